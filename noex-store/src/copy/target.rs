@@ -115,6 +115,7 @@ impl Target {
     pub(super) async fn put(&self, rows: Vec<Row>) -> Result<(), CopyError> {
         self.check_is_unused().await?;
         let stored = self.reader().read(&keys_of(&rows)).await?;
+
         let mut first = Vec::new();
         let mut first_old = Vec::new();
         let mut second = Vec::new();
@@ -139,6 +140,7 @@ impl Target {
                 }
             }
         }
+
         self.replace(&first_old, first).await?;
         self.replace(&second_old, second).await
     }

@@ -95,6 +95,7 @@ async fn transfer(
         total: source.reader().count_states().await?,
         report,
     };
+
     if is_marked {
         transfer.run(epochs).await?;
     } else if transfer.are_equal().await? {

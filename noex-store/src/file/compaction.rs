@@ -51,9 +51,11 @@ impl Compaction {
             let mut names = view.transaction.list_tables()?;
             Ok(names.all(|table| known.contains(&table.name())))
         })?;
+        // The new file would lack such a table.
         if !is_known {
             return Err(io::Error::other("it has tables of a newer release of noex").into());
         }
+
         Ok(Self {
             draft: file.create_draft()?,
             position: None,
@@ -96,6 +98,7 @@ impl Compaction {
                 let state = states.get((&kind[..], &key[..]))?;
                 draft.set(&kind, &key, state.as_ref().map(|guard| guard.value()))?;
             }
+
             let after = position.clone();
             let limit = *bytes + STEP_BYTES;
             let start = match &after {
@@ -116,6 +119,7 @@ impl Compaction {
             }
             Ok(true)
         };
+
         let both = |transaction: &WriteTransaction| {
             let has_all_states = copy(transaction)?;
             let has_all_auxiliary = self.auxiliary.step(&view, transaction)?;
@@ -166,6 +170,7 @@ impl AuxiliaryCopy {
             return Ok(true);
         };
         let mut draft = draft.open_table(AUXILIARY)?;
+
         for Fields(name) in mem::take(&mut self.changed) {
             match rows.get(&*name)? {
                 Some(value) => {
@@ -175,6 +180,7 @@ impl AuxiliaryCopy {
                 None => draft.remove(&*name)?,
             };
         }
+
         let after = self.position.clone();
         let ahead = mem::take(&mut self.ahead);
         let mut limit = usize::MAX;
@@ -185,6 +191,7 @@ impl AuxiliaryCopy {
             if count == ahead + STEP_ROWS || self.bytes >= limit {
                 return Ok(false);
             }
+
             let (name, value) = row?;
             let name = name.value();
             let value = value.value();
@@ -210,12 +217,14 @@ fn complete(draft: &WriteTransaction, view: &View, has_remains: bool) -> Result<
             "not all auxiliary rows can be listed".into(),
         ));
     }
+
     draft
         .open_table(STORE)?
         .insert((), (view.id, view.lease.get()))?;
     if let Some(schema) = file.open_table(SCHEMA)?.get(())?.map(|guard| guard.value()) {
         draft.open_table(SCHEMA)?.insert((), schema)?;
     }
+
     let mut compacted = draft.open_table(COMPACTED)?;
     compacted.remove(())?;
     if !has_remains {

@@ -43,6 +43,7 @@ impl Owner {
     ) -> Result<(Self, u64), StoreError> {
         let (requests, mut rx) = mpsc::channel(QUEUE_CAPACITY);
         let (opened, id) = oneshot::channel();
+
         // `close` waits until `rx` is dropped. `file` is dropped before `rx`, so the file is
         // unlocked when `close` returns.
         let run = move || {
@@ -58,6 +59,7 @@ impl Owner {
                 Err(error) => drop(opened.send(Err(error))),
             }
         };
+
         let thread = thread::Builder::new().name("noex-store".into()).spawn(run);
         thread.map_err(|error| StoreError::Unavailable(error.to_string()))?;
         let id = id.await.expect("the thread answers")?;
@@ -142,6 +144,7 @@ fn serve(
         if compactor.due().is_some_and(|due| due <= Instant::now()) {
             compactor.step(&mut file);
         }
+
         file.lend(gate);
         let request = match compactor.due() {
             Some(due) => timers.block_on(async { timeout_at(due, requests.recv()).await }),
@@ -153,6 +156,7 @@ fn serve(
             Err(_step_is_due) => {}
         }
     }
+
     compactor.cancel(&file);
     finish_lanes(&mut file);
 }

@@ -99,14 +99,17 @@ impl StorageBackend for StagedFile {
         if self.changes.lock().as_ref().is_none_or(Vec::is_empty) {
             return self.file.read(offset, out);
         }
+
         let end = offset.saturating_add(out.len() as u64);
         if end > self.len()? {
             return Err(io::Error::from(ErrorKind::UnexpectedEof).into());
         }
+
         let index_of = |position: u64| (position.clamp(offset, end) - offset) as usize;
         out.fill(0);
         self.file
             .read(offset, &mut out[..index_of(self.file.len()?)])?;
+
         for change in self.changes.lock().iter().flatten() {
             match change {
                 Change::Write(start, data) => {

@@ -106,12 +106,14 @@ impl Tables {
         let has_remains = view.has_remains()?;
         let has_auxiliary = view.auxiliary()?.into_table().is_some();
         drop(view);
+
         if schema.needs_migration() {
             tracing::info!(from = %schema, to = %Schema::CURRENT, "migrating the store");
             let transaction = begin_write(&database)?;
             migrate(&transaction)?;
             transaction.commit()?;
         }
+
         Ok(Self {
             database,
             gate: OnceCell::new(),
@@ -172,6 +174,7 @@ impl Tables {
             .iter()
             .map(|replacement| replacement.old.key.clone())
             .collect();
+
         let mut commits = Vec::new();
         let mut refused = Vec::new();
         for (replacement, stored) in replacements.iter().zip(self.view()?.read(keys)?) {
@@ -182,6 +185,7 @@ impl Tables {
                     continue;
                 }
             };
+
             let auxiliary = replacement.auxiliary.as_ref().map(|rows| {
                 Arc::new(AuxiliaryRows {
                     first: rows.first,
@@ -196,6 +200,7 @@ impl Tables {
             };
             commits.push((Commit { row, auxiliary }, lease));
         }
+
         let commits = commits.iter().map(|(commit, lease)| (commit, *lease));
         let edited = self.put(commits, |_, _, _| Outcome::Written)?;
         Ok(edited.map(|(_, traces)| (refused, traces)))
@@ -258,6 +263,7 @@ impl Tables {
                     Outcome::Written | Outcome::Repeated => {}
                     Outcome::Refused => refused.push(row.key.clone()),
                 }
+
                 let is_deletion = row.data.is_none() && is_state(&row.key.kind);
                 editor.traces.states.push((row.key.clone(), is_deletion));
             }
@@ -283,11 +289,14 @@ impl Tables {
                 return Ok(traces.map(|traces| (answer, traces)));
             }
         };
+
+        // The deletion is noted in its own transaction, so that a restart still compacts.
         let is_first_deletion = !self.has_remains() && traces.has_deleted();
         if is_first_deletion {
             transaction.open_table(COMPACTED)?.remove(())?;
         }
         transaction.commit()?;
+
         if is_first_deletion {
             self.has_remains.set(true);
         }
@@ -330,6 +339,7 @@ fn put_commit(
         }
         None => states.remove((kind, key))?,
     };
+
     let old = guard.as_ref().map(|guard| guard.value());
     let deleted = match old {
         Some(_) => None,
@@ -353,6 +363,7 @@ fn put_commit(
         }
         return Ok(outcome);
     }
+
     let old_due = old.and_then(alarm_of);
     let new_due = if row.data.is_some() {
         row.due.map(StoredTime::as_millis)
@@ -367,9 +378,11 @@ fn put_commit(
             alarms.insert((kind, due, key), ())?;
         }
     }
+
     if let Some(auxiliary) = auxiliary {
         editor.write(row, auxiliary)?;
     }
+
     // The first release does not know the kept versions, so there can be one next to a state.
     if deleted.is_some() || row.data.is_none() {
         editor.forget_version(&row.key)?;

@@ -56,6 +56,7 @@ impl View {
                 None
             },
         };
+
         let read = |key| {
             let Some(state) = states.get(key_of(&key))? else {
                 let deleted = auxiliary.deleted(&key)?;
@@ -65,6 +66,7 @@ impl View {
             if checksum(&key.key.0, version, format, due, data) != sum {
                 return Err(Error::Corrupted(format!("wrong checksum of {key:?}")));
             }
+
             let data = Some(Bytes::copy_from_slice(data));
             let row = Row {
                 key,
@@ -117,6 +119,7 @@ impl View {
             )),
             None => Included((kind, 0, &[][..])),
         };
+
         let mut page = Vec::new();
         for entry in alarms
             .range((start, Excluded((kind, due_by.as_millis() + 1, &[][..]))))?

@@ -104,12 +104,14 @@ impl Address {
         let mut config = self.config.clone();
         let timeout = *config.get_connect_timeout().unwrap_or(&default_timeout);
         config.port(host.port).connect_timeout(timeout);
+
         let mut hint = None;
         match self.password_from_file(host).await {
             Some(Ok(password)) => _ = config.password(password),
             Some(Err(reason)) => hint = Some(reason),
             None => {}
         }
+
         let session = self.log_in_at(host, config).await;
         session.map_err(|mut error| {
             if let Some(hint) = hint
@@ -252,6 +254,7 @@ fn hosts(keywords: &Keywords) -> Result<Vec<Host>, String> {
     if ![0, 1, count].contains(&ports.len()) {
         return Err("port (PGPORT) needs one number, or one for each host".into());
     }
+
     let host = |index: usize| -> Result<Host, String> {
         let name = element(&names, index);
         let addr_text = element(&addrs, index);
@@ -268,6 +271,7 @@ fn hosts(keywords: &Keywords) -> Result<Vec<Host>, String> {
         if addr.is_none() && is_mistyped(name) {
             return Err("host (PGHOST) is a number, but not an IP address such as 10.0.0.1".into());
         }
+
         let port = match port_text.map(|text| text.trim().parse::<u16>()) {
             None => DEFAULT_PORT,
             Some(Ok(port @ 1..)) => port,
@@ -281,6 +285,7 @@ fn hosts(keywords: &Keywords) -> Result<Vec<Host>, String> {
             port,
         })
     };
+
     (0..count).map(host).collect()
 }
 
@@ -312,6 +317,7 @@ fn config(keywords: &Keywords) -> Result<Config, String> {
         ("require", ChannelBinding::Require),
     ];
     let binding = keywords.choice("channel_binding", &bindings)?;
+
     let mut config = Config::new();
     config
         .user(user)
@@ -328,6 +334,7 @@ fn config(keywords: &Keywords) -> Result<Config, String> {
     if let Some(options) = keywords.get("options") {
         config.options(options);
     }
+
     // Zero and less select the default.
     let positive = |keyword: &str| -> Result<Option<u32>, String> {
         match keywords.number::<i32>(keyword)? {

@@ -60,6 +60,7 @@ impl AuxiliaryAccess {
         if self.is_granted() {
             return Ok(None);
         }
+
         let rows = session.run(&auxiliary_sql::ACCESS, &[&self.rights]).await?;
         let row = rows.first().expect("an aggregate has a row");
         let exists: bool = row.get(0);
@@ -70,6 +71,7 @@ impl AuxiliaryAccess {
             self.was_granted.store(true, Relaxed);
             return Ok(None);
         }
+
         let remedy = if let Some(tables) = hidden {
             row_security::remedy(&tables, row.get(4), self.rights)
         } else if exists {
@@ -83,6 +85,7 @@ impl AuxiliaryAccess {
         } else {
             MISSING.into()
         };
+
         let was_granted = self.was_granted.load(Relaxed);
         if was_granted {
             report!(

@@ -168,12 +168,14 @@ impl<S: Session + Send> AuxiliaryTables for AuxiliaryClient<S> {
                     &cursors.lanes,
                     &cursors.numbers,
                 ];
+
                 let count = reads.len();
                 let rows = self.look_up(IfDenied::Empty, count, &sql::MESSAGES, parameters);
                 let mut pages = vec![Vec::new(); count];
                 for row in rows.await? {
                     pages[number(&row, 7) as usize].push(message_of(&row));
                 }
+
                 if era == self.era() {
                     let mut cursors = self.cursors_of(era);
                     for (receiver, page) in receivers().zip(&pages) {
@@ -190,6 +192,7 @@ impl<S: Session + Send> AuxiliaryTables for AuxiliaryClient<S> {
             let after = scan.after.as_ref();
             let first = after.map_or(i16::MIN, |last| last.slot.to_stored());
             let done = scan.slots.partition_point(|slot| slot.to_stored() < first);
+            // As in `messages`, an answer only counts if the cursors were of its era.
             loop {
                 let era = self.era();
                 let busy = self.cursors_of(era).busy_receivers(&scan.kind);
@@ -209,6 +212,7 @@ impl<S: Session + Send> AuxiliaryTables for AuxiliaryClient<S> {
                     &cursors.lanes,
                     &cursors.numbers,
                 ];
+
                 let rows = self.scan(IfDenied::Empty, &sql::SCAN, parameters).await?;
                 if era == self.era() {
                     return Ok(column(&rows, |row| DueMessage {

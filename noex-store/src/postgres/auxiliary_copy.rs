@@ -85,6 +85,7 @@ impl Portable for PostgresStore {
                     AuxiliaryRow::View(key, view) => all.views.push(1, key, view),
                 }
             }
+
             let highest = all.put.values().map(|row| row.id.number).max();
             let frame = match highest {
                 Some(number) if number.is_assigned() => &sql::IMPORT_MESSAGES,

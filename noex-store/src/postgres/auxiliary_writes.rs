@@ -232,6 +232,7 @@ impl<'a> AuxiliaryWrites<'a> {
             types: frame.types.into(),
             values: Vec::new(),
         };
+
         draft.add(RECEIPTS, &self.receipts, |rows| {
             vec![
                 column("id", rows, |receipt| &receipt.id[..]),
@@ -241,6 +242,7 @@ impl<'a> AuxiliaryWrites<'a> {
                 column("reply", rows, |receipt| receipt.reply.as_deref()),
             ]
         });
+
         draft.add(SENT, &self.sent, message_columns);
         draft.add(PUT, &self.put, message_columns);
         draft.add(KEPT, &self.kept, message_columns);
@@ -248,6 +250,7 @@ impl<'a> AuxiliaryWrites<'a> {
         draft.add(REPLACED, &self.replaced, message_columns);
         draft.add(TAKEN, &self.taken, id_columns);
         draft.add(DELETED, &self.deleted, |_| Vec::new());
+
         draft.add(ENTRIES, &self.entries, |rows| {
             vec![
                 column("number", rows, |(number, _)| number.cast_signed()),
@@ -263,12 +266,14 @@ impl<'a> AuxiliaryWrites<'a> {
                 Column::new("first", rows.values().map(|(_, first)| first.cast_signed())),
             ]
         });
+
         draft.add(VIEWS, &self.views, |rows| {
             vec![
                 column("digest", rows, |view| view.digest.cast_signed()),
                 column("view", rows, |view| &*view.json),
             ]
         });
+
         draft.text.push_str(frame.tail);
         draft.text.push_str(&self.check());
         draft
@@ -295,6 +300,7 @@ impl<'a> AuxiliaryWrites<'a> {
         for receipt in &auxiliary.receipts {
             self.receipts.push(n, key, receipt);
         }
+
         for (to, message) in &auxiliary.sent {
             let row = MessageRow {
                 slot: to.slot,
@@ -307,6 +313,7 @@ impl<'a> AuxiliaryWrites<'a> {
                 self.sent.push(n, &to.key, row);
             }
         }
+
         let slot = auxiliary.slot;
         for (id, message) in &auxiliary.own {
             let row = message
@@ -320,6 +327,7 @@ impl<'a> AuxiliaryWrites<'a> {
                 (None, true) => self.taken.push(n, key, id),
             }
         }
+
         for (number, data) in &auxiliary.entries {
             self.entries.push(n, key, (*number, data));
         }
@@ -329,6 +337,7 @@ impl<'a> AuxiliaryWrites<'a> {
                 self.remnants.push(n, key, (key.remnant().key, first));
             }
         }
+
         if let Some(view) = &auxiliary.view {
             self.views.push(n, key, view);
         }
@@ -369,6 +378,7 @@ impl<'a> Draft<'a> {
         if rows.0.is_empty() {
             return;
         }
+
         let shared = [
             Column::new("n", rows.0.iter().map(|row| row.n)),
             Column::new(
@@ -393,6 +403,7 @@ impl<'a> Draft<'a> {
             names.push(name);
             parameters.push(format!("${}", self.types.len()));
         }
+
         let rows = format!(
             "(SELECT r.* FROM gate, unnest({}) r ({}) WHERE n <> ALL (skipped)) r",
             parameters.join(", "),

@@ -53,6 +53,7 @@ impl<'a> Certificate<'a> {
         if self.is_self_issued() && roots.iter().any(|root| root.signed == self.signed) {
             return Ok(());
         }
+
         let mut current: &Certificate<'_> = self;
         for below in 0..=INTERMEDIATES_MAX {
             // Version 1 can't say that it is an authority, so this is assumed for a root.
@@ -87,6 +88,7 @@ impl<'a> Certificate<'a> {
             Some((_, SubjectAltName(names))) => names,
             None => Vec::new(),
         };
+
         let mut is_match = false;
         let mut has_same_type = false;
         for name in names {
@@ -100,6 +102,7 @@ impl<'a> Certificate<'a> {
                 has_same_type = true;
             }
         }
+
         let mut attributes = self
             .fields()
             .subject
@@ -111,6 +114,7 @@ impl<'a> Certificate<'a> {
         {
             is_match |= matches(common_name.value.value(), &text);
         }
+
         if is_match {
             Ok(())
         } else {
@@ -172,12 +176,14 @@ impl<'a> Certificate<'a> {
         if now.as_secs() > fields.validity.not_after.to_unix_duration().as_secs() {
             return Err(CertificateError::Expired);
         }
+
         let purposes = fields.get::<ExtendedKeyUsage>().map_err(bad_encoding)?;
         if let Some((_, ExtendedKeyUsage(purposes))) = purposes
             && !purposes.contains(&rfc5280::ID_KP_SERVER_AUTH)
         {
             return Err(CertificateError::InvalidPurpose);
         }
+
         let handled = [
             rfc5280::ID_CE_BASIC_CONSTRAINTS,
             rfc5280::ID_CE_KEY_USAGE,

@@ -106,8 +106,10 @@ impl Channel {
         if connection.is_pooled {
             let next = async { Ok(self.turn.acquire().await) };
             turn = Some(within(self.request_timeout, next).await?);
+            // The request before this one may have dropped the connection.
             connection = self.connection().await?;
         }
+
         // If the caller gives up, the next request to a pooler must not follow an unanswered one.
         let mut request = Request {
             channel: self,
@@ -121,6 +123,7 @@ impl Channel {
             Role::Leases => self.change_lease(&connection, statement, parameters).await,
             Role::States => self.on_primary(&connection, statement, parameters).await,
         };
+
         // Drop the connection even if the server answered, because it may no longer be the primary.
         let has_failed = matches!(rows, Err(BackendError::Unavailable(_)));
         request.connection = if has_failed { Some(&connection) } else { None };
@@ -267,6 +270,7 @@ impl Database {
                 "the database now has another store; restart this node if that is intended",
             ));
         }
+
         match role {
             Role::Leases if address.hosts() == 1 => {}
             // A former primary still accepts logins, but can't commit without its standby.

@@ -101,6 +101,7 @@ impl Connection {
         let id = field(&row, 0)?;
         let pid = field(&row, 1)?;
         let has_standby: bool = field(&row, 2)?;
+
         // A wait for the standby goes on after its client has left. If each retry added one, they
         // would use up the server's connections. A user that may not see the waits goes on.
         if has_standby && let Ok(Some(_)) = client.query_typed_opt(sql::STALLED, &[]).await {
@@ -108,11 +109,13 @@ impl Connection {
                 "commits are waiting for the synchronous standby".into(),
             ));
         }
+
         let is_pooled = pooler::is_pooled(&client, pid).await;
         if !is_pooled {
             let set = client.batch_execute(&settings::for_session()).await;
             set.map_err(|error| unavailable(&error))?;
         }
+
         let standby_wait = if field(&row, 4)? {
             StandbyWait::Message
         } else {
@@ -335,6 +338,7 @@ impl Connection {
         let text = self.text(tables, statement, &guard);
         let types = statement.types.iter().cloned();
         let parameters = Vec::from_iter(parameters.iter().copied().zip(types));
+
         if self.has_short_waits {
             let begin = settings::for_transaction();
             // All three are sent at once. After an error, the `COMMIT` rolls back.
@@ -349,6 +353,8 @@ impl Connection {
             committed?;
             return Ok(rows);
         }
+
+        // Here the isolation level is the default of the server, which may be a stricter one.
         loop {
             match self.client.query_typed(&text, &parameters).await {
                 Err(error) if error.code() == Some(&SqlState::T_R_SERIALIZATION_FAILURE) => {}

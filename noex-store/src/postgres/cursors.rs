@@ -72,6 +72,7 @@ impl Cursors {
         if receiver.key.kind.starts_with(JOB_KINDS) {
             return;
         }
+
         // Only these are read from the front of their lane, and in its order.
         let at_once = page
             .iter()
@@ -95,6 +96,7 @@ impl Cursors {
                 cursor.messages += 1;
             }
         }
+
         if self.count > LANES_MAX {
             self.forget_half();
         }

@@ -47,6 +47,7 @@ pub(super) fn classify(error: &Error, statement: &Statement<'_>) -> BackendError
     if !is_bad_data(cause, statement) {
         return unavailable(error);
     }
+
     if cause.constraint() == Some(PATCH_CONFLICT) {
         return BackendError::BadData(PATCH_CONFLICT.into());
     }
@@ -60,6 +61,7 @@ pub(super) fn classify(error: &Error, statement: &Statement<'_>) -> BackendError
             return BackendError::BadData(own.into());
         }
     }
+
     // The code of this error is also that of an invalid escape in JSON.
     if cause.routine() == Some("report_untranslatable_char") {
         return BackendError::BadData(format!("{LACKS_CHARACTER} (SQLSTATE {code})"));

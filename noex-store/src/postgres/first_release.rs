@@ -54,6 +54,7 @@ pub(super) fn address(
     if let Ok(address) = of_url(&wanted) {
         return Ok(address);
     }
+
     for keyword in TLS {
         kept.set(keyword, wanted.get(keyword).unwrap_or_default());
     }

@@ -42,6 +42,7 @@ where
             sleep(DELAY).await;
         }
     };
+
     let mut running = Vec::from_iter((0..hosts).map(|host| Box::pin(repeat(host))));
     poll_fn(|cx| {
         let mut outcomes = running.iter_mut().map(|attempt| attempt.as_mut().poll(cx));

@@ -27,6 +27,7 @@ pub(super) async fn locate(text: &str) -> Result<Address, StoreError> {
         let current = completed.and_then(|()| Address::new(&keywords, Tls::new(&keywords)?));
         return current.map_err(StoreError::Invalid);
     };
+
     let current = completed.and_then(|()| first_release::of_url(&keywords));
     match (current, first_release::address(&url, &written, &keywords)) {
         (Ok(current), Ok(earlier)) if current.is_same_place(&earlier) => Ok(current),
@@ -59,6 +60,7 @@ async fn choose(current: Address, earlier: Address) -> Result<Address, StoreErro
              {problem}; write the address of the right one as `host=… port=… dbname=… user=…`"
         )
     };
+
     match examine_both(&current, &earlier).await {
         (Found::Store(ours), Found::Store(theirs)) if ours != theirs => {
             Err(StoreError::Invalid(explain("each has a store of its own")))

@@ -60,8 +60,10 @@ impl LockQueues {
             queue.is_locked.store(is_locked, Relaxed);
             outcome
         };
+
         if !has_lock() {
             let _sent = within(WAIT_MAX, async { Ok(queue.sent.acquire().await) }).await?;
+            // Another request may have met the lock during the wait.
             if !has_lock() {
                 match noted().await {
                     Err(BackendError::Locked) => {}
@@ -69,6 +71,7 @@ impl LockQueues {
                 }
             }
         }
+
         let front = timeout_at(deadline, queue.front.acquire()).await;
         let _front = front.map_err(|_elapsed| BackendError::Locked)?;
         while Instant::now() < deadline {

@@ -175,6 +175,7 @@ impl Writer<'_> {
         if keys.is_empty() {
             return Ok(BTreeSet::new());
         }
+
         let parameters: Parameters<'_> = &[
             &column(&keys, |server| kind_of(&server.kind)),
             &column(&keys, |server| &*server.key.0),
@@ -199,6 +200,7 @@ impl Writer<'_> {
         if wanted.is_empty() {
             return Ok(Vec::new());
         }
+
         let parameters: Parameters<'_> = &[
             &column(&wanted, |(server, _)| kind_of(&server.kind)),
             &column(&wanted, |(server, _)| &*server.key.0),

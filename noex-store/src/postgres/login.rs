@@ -97,6 +97,7 @@ pub(super) async fn log_in(
             }
             Err(error) => error,
         };
+
         let text = describe(&error);
         cause = match error.code().map(SqlState::code) {
             _ if !handshake.has_socket.load(Ordering::Relaxed) => Cause::Unreachable,
@@ -115,6 +116,7 @@ pub(super) async fn log_in(
         if !errors.contains(&text) {
             errors.push(text);
         }
+
         let lacks_tls = attempt != Attempt::Plain && !handshake.has_begun.load(Ordering::Relaxed);
         if cause == Cause::Unreachable || lacks_tls || !may_depend_on_tls(&error) {
             break;

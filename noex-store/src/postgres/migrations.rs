@@ -92,6 +92,7 @@ pub(super) async fn prepare(
             grants.join("\n"),
         ))
     };
+
     let create = format!("{script} {}", copy_mark.map(insert).unwrap_or_default());
     let location = connection.location().await?;
     if let (_, None) = location {
@@ -117,6 +118,7 @@ pub(super) async fn prepare(
             }
         },
     };
+
     connection.check_visible(&namespace).await?;
     let store = connection.store(&namespace).await;
     match store.map_err(|error| advice(format!("the tables can't be read ({error})")))? {

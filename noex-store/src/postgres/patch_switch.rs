@@ -138,6 +138,7 @@ async fn fold_all(session: &ToolSession) -> Result<Option<Key>, BackendError> {
         key = last.get(1);
         // This is the smallest key that is greater.
         key.push(0);
+
         let mut keys = Vec::new();
         for row in page.iter().filter(|row| row.get(2)) {
             keys.push(Key {

@@ -50,9 +50,11 @@ impl PostgresRows {
         let (connection, store) = within(OPEN_TIMEOUT, Box::pin(connect))
             .await
             .map_err(|error| StoreError::Unavailable(format!("{address:?}: {error}")))?;
+
         let (tables, schema) = store.ok_or_else(|| no_store(&address))?;
         let schema = schema.check();
         schema.map_err(|newer| StoreError::Invalid(format!("{address:?}: {newer}")))?;
+
         let session = Arc::new(ToolSession { connection, tables });
         let auxiliary = AuxiliaryClient::new(
             AuxiliaryAccess::new(READER),

@@ -91,10 +91,12 @@ impl PostgresStore {
         let leases = leases.await.expect("the thread runs")?;
         let connect = || open_patiently(address, leases.server.host);
         let (writes, reads) = tokio::try_join!(connect(), connect())?;
+
         let (tables, schema) = migrations::prepare(&writes, address, copy_mark).await?;
         if let Err(newer) = schema.check() {
             return Ok(Err(newer));
         }
+
         alterations::check(&writes, &tables.namespace).await?;
         for cause in writes.list(settings::HAZARDS, &tables.namespace).await? {
             report!(
@@ -106,6 +108,7 @@ impl PostgresStore {
         }
         migrations::warn_of_exposed(&writes, &tables).await?;
         let narrow_encoding = writes.list(settings::OTHER_ENCODING, "UTF8").await?.pop();
+
         let (writes, reads) =
             tokio::try_join!(writes.with_short_waits(), reads.with_short_waits())?;
         let id = tables.id;
@@ -117,11 +120,13 @@ impl PostgresStore {
         let channel = |first, role, timeout| Channel::new(first, role, &database, timeout);
         let [writes, reads, scans] = [Some(writes), Some(reads), None]
             .map(|first| Arc::new(channel(first, Role::States, REQUEST_TIMEOUT)));
+
         let access = AuxiliaryAccess::new(WRITER);
         // After an error, the first request that needs the tables asks again.
         if let Ok(Some(obstacle)) = access.obstacle(&*reads).await {
             migrations::warn_of(&obstacle, &database.tables, schema);
         }
+
         let migrate = migrations::keep_trying(Arc::clone(&database), schema);
         let history = Arc::default();
         let maintenance = maintain(Arc::clone(&writes), Arc::clone(&history), migrate);
@@ -222,6 +227,7 @@ impl Backend for PostgresStore {
                 self.reads.disconnect();
                 self.auxiliary.scans.disconnect();
             }
+
             let rows = rows?;
             let Some(own) = rows.iter().find(|row| number(row, 0) == lease.get()) else {
                 return Err(explain(&self.leases, &self.history, &fence).await);

@@ -95,6 +95,7 @@ async fn ask_host(
             };
         }
     };
+
     // The transport ends when the client is dropped. If it fails earlier, so does the query.
     let query = async move {
         let mut parameters: Vec<(&(dyn ToSql + Sync), Type)> = Vec::new();
@@ -108,6 +109,7 @@ async fn ask_host(
         }
     };
     let (answer, _) = tokio::join!(query, Box::pin(async move { transport.await.is_ok() }));
+
     match answer {
         Ok(Some(text)) => Found::Store(text),
         Ok(None) => Found::Nothing,

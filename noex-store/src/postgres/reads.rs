@@ -93,6 +93,7 @@ pub(super) async fn scan(
         .and_then(|last| last.due)
         .unwrap_or(StoredTime::ZERO)
         .cast_signed();
+
     let rows = match scan.due_by.map(StoredTime::cast_signed) {
         Some(by) => {
             let parameters: Parameters<'_> = &[&kind, &key, &limit, &due, &by];
@@ -101,6 +102,7 @@ pub(super) async fn scan(
         None => session.run(&sql::STATES, &[&kind, &key, &limit]).await,
     };
     let rows = rows.map_err(|error| unavailable(&error))?;
+
     Ok(column(&rows, |row| StateInfo {
         key: row.get::<_, &[u8]>(0).into(),
         version: number(row, 1),

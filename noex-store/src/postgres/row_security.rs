@@ -107,6 +107,7 @@ pub(super) fn guarded(
     if !start.starts_with("SELECT") && !start.starts_with("WITH RECURSIVE") {
         return text;
     }
+
     let check = if was_active {
         hides!("{table}", "'{SELECT}'::text[]")
     } else {
@@ -122,6 +123,7 @@ pub(super) fn guarded(
     if checks.is_empty() {
         return text;
     }
+
     format!(
         "SELECT * FROM ({text}) answer
         OFFSET (SELECT (CASE WHEN {} THEN '{MARK}' ELSE '0' END)::bigint)",

@@ -44,6 +44,7 @@ async fn read_all_tables(
     for (index, start) in starts.iter().enumerate() {
         calls.extend(start.calls.iter().map(|id| (index, id)));
     }
+
     let parameters: Parameters<'_> = &[
         &column(keys, |server| kind_of(&server.kind)),
         &column(keys, |server| &*server.key.0),
@@ -57,6 +58,7 @@ async fn read_all_tables(
         &column(&calls, |(_, id)| &id[..]),
     ];
     let rows = access.run(&Impatient(channel), &STARTS, parameters).await?;
+
     let mut stored = vec![None; keys.len()];
     let mut started = vec![StartRows::default(); starts.len()];
     for row in rows {

@@ -71,6 +71,7 @@ impl Tls {
             (None, Some(_)) => Mode::VerifyFull,
             (None, None) => Mode::Prefer,
         };
+
         keywords.allow_only("sslcertmode", &["disable", "allow"])?;
         keywords.allow_only("sslnegotiation", &["postgres", "direct"])?;
         let tls = Self {
@@ -145,6 +146,7 @@ impl Tls {
             check: self.server_check(attempt)?,
             algorithms: provider.signature_verification_algorithms,
         };
+
         let builder = ClientConfig::builder_with_provider(Arc::clone(&provider))
             .with_protocol_versions(&self.versions)
             .map_err(|error| error.to_string())?
@@ -154,6 +156,7 @@ impl Tls {
             Some(key) => builder.with_client_cert_resolver(Arc::new(SingleCertAndKey::from(key))),
             None => builder.with_no_client_auth(),
         };
+
         config.alpn_protocols = vec![b"postgresql".into()];
         config.enable_sni = self
             .keywords
@@ -171,6 +174,7 @@ impl Tls {
             Some(file) if named != Some(SYSTEM) && (is_required || file.exists()) => Some(file),
             Some(_) | None => None,
         };
+
         let roots = match (file, self.mode) {
             (Some(file), _) => Roots::File(
                 certificates(&file).map_err(|error| format!("sslrootcert={file:?}: {error}"))?,
@@ -187,6 +191,7 @@ impl Tls {
                 return Ok(Check::Nothing);
             }
         };
+
         self.keywords.allow_only("sslcrldir", &[])?;
         if let Some(list) = self.path("sslcrl", "root.crl", attempt)
             && list.exists()
@@ -195,6 +200,7 @@ impl Tls {
                 "sslcrl={list:?}: revocation lists are not supported"
             ));
         }
+
         Ok(match self.mode == Mode::VerifyFull {
             true => Check::IssuerAndName(roots),
             false => Check::Issuer(roots),

@@ -48,6 +48,7 @@ impl ServerCertVerifier for Verifier {
             Check::Issuer(roots) => (roots, None),
             Check::IssuerAndName(roots) => (roots, Some(name)),
         };
+
         let (Roots::System(trusted) | Roots::File(trusted)) = roots;
         let mut store = RootCertStore::empty();
         let all = self.algorithms.all;
@@ -59,6 +60,7 @@ impl ServerCertVerifier for Verifier {
                 None => Ok(()),
             }
         });
+
         let lenient = || -> Result<(), Error> {
             let parsed = Certificate::parse(certificate)?;
             parsed.verify_chain(intermediates, trusted, now, all)?;
@@ -67,6 +69,7 @@ impl ServerCertVerifier for Verifier {
             }
             Ok(())
         };
+
         match (strict, roots) {
             (strict @ Ok(()), _) | (strict, Roots::System(_)) => strict,
             // rustls objects to the form of the certificate, which is not the cause of a failure.

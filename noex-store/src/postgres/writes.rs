@@ -54,12 +54,15 @@ impl Writer<'_> {
         } else {
             self.commit(&fence, all, None).await
         };
+        // The failed statement had no effect, and whole states fit whatever the rows have.
         if self.has_met_patch_conflict(&outcome) {
             let whole = column(all, |_| None);
             outcome = self.commit(&fence, all, Some(&whole)).await;
         }
+
         let refused = self.explained(&fence, outcome).await?;
         let refused = column(&refused, |index| all[*index as usize].row.key.clone());
+
         let mut written = all
             .iter()
             .map(|commit| &commit.row)
@@ -97,6 +100,7 @@ impl Writer<'_> {
             )
         };
         let parameters = [&fence.parameters(), columns].concat();
+
         let frame = if self.patches.are_on(&self, &old).await? {
             &sql::REPLACE_WITH_BASES
         } else {
@@ -107,6 +111,7 @@ impl Writer<'_> {
             let frame = &sql::REPLACE_WITH_BASES;
             outcome = self.run(frame, &parameters, rows()).await;
         }
+
         let refused = self.explained(&fence, outcome).await?;
         Ok(column(&refused, |index| {
             all[*index as usize].old.key.clone()
@@ -126,6 +131,7 @@ impl Writer<'_> {
         } else if rows.has_deletions() && self.access.obstacle(self.channel).await?.is_some() {
             rows.forget_deletions();
         }
+
         let draft = rows.draft(frame);
         let mut parameters = parameters.to_vec();
         for values in &draft.values {
@@ -135,6 +141,7 @@ impl Writer<'_> {
             text: &draft.text,
             types: &draft.types,
         };
+
         // A statement also misses a message that is parked or retried while it runs.
         for _attempt in 0..ATTEMPTS_MAX {
             match self.access.run(&self, &statement, &parameters).await {
@@ -176,6 +183,7 @@ impl Writer<'_> {
             }
             bases.push(patched.as_ref().map(|patched| patched.new_base));
         }
+
         let columns: Parameters<'_> = &[
             &column(all, |commit| &*commit.row.key.kind),
             &column(all, |commit| &*commit.row.key.key.0),
@@ -188,6 +196,7 @@ impl Writer<'_> {
         if patched.is_none() && all.iter().all(|commit| commit.auxiliary.is_none()) {
             return refused(&Session::run(&self, &sql::WRITE, &parameters).await?);
         }
+
         let is_plain = column(all, |commit| commit.auxiliary.is_none());
         let mut parameters = [&parameters[..], &[&is_plain]].concat();
         let mut frame = &sql::COMMIT;

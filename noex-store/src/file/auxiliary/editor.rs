@@ -72,6 +72,7 @@ impl<'a> Editor<'a> {
         for (to, message) in &rows.sent {
             self.send(to, message)?;
         }
+
         for (id, message) in &rows.own {
             let mut message = message.clone();
             if message.is_some()
@@ -88,6 +89,7 @@ impl<'a> Editor<'a> {
                 self.bad_data = Some(DISCARDED);
             }
         }
+
         for (number, data) in &rows.entries {
             self.add_entry(key, *number, data)?;
         }
@@ -97,6 +99,7 @@ impl<'a> Editor<'a> {
                 self.raise_remnant(&key.remnant(), first)?;
             }
         }
+
         if state.data.is_none() {
             self.remove(Section::Views.of(key))?;
             self.remove_timers(key)?;

@@ -28,6 +28,7 @@ impl AuxiliaryView {
             None => section.name(),
         };
         let end = section.name().end();
+
         let mut next = || -> Result<Option<AuxiliaryRow>, Error> {
             while let Some(stored) = self.first(&start, &end)? {
                 start = stored.name.clone().end();
@@ -36,6 +37,7 @@ impl AuxiliaryView {
                     && let first = self.trim(key)?
                     && *number < first
                 {
+                    // Trimmed entries stay until the next purge, and are not copied.
                     start = Section::Entries.of(key).number(first);
                     continue;
                 }

@@ -323,22 +323,26 @@ pub(super) fn index_rows(
     let Receiver { key, slot } = to;
     let Message { id, due, .. } = message;
     let with_age = |value: Fields| value.time(message.since).number(message.failures.into());
+
     let mut ready = None;
     if is_ready {
         let name = ready_name(&key.kind, *slot, *due, &key.key.0);
         let name = name.message_number(id.number).text(&id.lane);
         ready = Some((name, with_age(Fields::default())));
     }
+
     let mut timed = None;
     if is_ready && !due.is_at_once() {
         let name = Section::Timed.of(key).due(*due);
         let name = name.text(&id.lane).message_number(id.number);
         timed = Some((name, Fields::default()));
     }
+
     let mut stuck = None;
     if !is_ready || has_failed(message) {
         let value = with_age(Fields::default().due(*due));
         stuck = Some((Section::Stuck.of_message(key, id), value));
     }
+
     [ready, timed, stuck].into_iter().flatten()
 }

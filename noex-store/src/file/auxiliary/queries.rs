@@ -60,6 +60,7 @@ impl AuxiliaryView {
     ) -> Result<Vec<Message>, Error> {
         let key = &read.receiver.key;
         let size = |message: &Message| message.data.len();
+
         let timed = Section::Timed.of(key);
         let rows = self.range(&timed, &timed.clone().time(due_by).end())?;
         let rows = rows.map(|row| {
@@ -68,6 +69,7 @@ impl AuxiliaryView {
             Ok(message)
         });
         let mut messages = page(rows, size)?;
+
         let mut lanes = Vec::new();
         for first in self.fronts(read)? {
             let end = Section::Messages.of(key).text(&first.id.lane).end();
@@ -94,6 +96,7 @@ impl AuxiliaryView {
             None => kind.clone(),
         };
         let end = kind.clone().end();
+
         let mut found = Vec::new();
         while found.len() < scan.limit
             && let Some(row) = self.first(&start, &end)?
@@ -102,11 +105,13 @@ impl AuxiliaryView {
             let slot = name.slot();
             let due = name.due();
             let key = name.text()[..].into();
+
             if due.is_due_by(scan.due_by) && scan.slots.binary_search(&slot).is_ok() {
                 let message = DueMessage { slot, due, key };
                 start = after(&message);
                 found.push(message);
             } else {
+                // A slot is sorted by time, so none of its later rows is wanted either.
                 let passed = scan.slots.partition_point(|wanted| *wanted <= slot);
                 start = match scan.slots.get(passed) {
                     Some(next) => kind.clone().slot(*next),
@@ -141,9 +146,11 @@ impl AuxiliaryView {
             });
             self.range(after.as_ref().unwrap_or(&kind), &kind.clone().end())
         };
+
         if !list.is_parked_only {
             return page(rows(Section::Messages)?.map(|row| Ok(row?.message())), size);
         }
+
         // An error is kept, so that it fails the page.
         let parked = rows(Section::Stuck)?.filter(|row| match row {
             Ok(row) => row.fields().due().is_parked(),
@@ -178,6 +185,7 @@ impl AuxiliaryView {
             }
             start = slot.end();
         }
+
         for row in self.under(&Section::Stuck.name())? {
             let row = row?;
             let mut value = row.fields();
@@ -200,6 +208,7 @@ impl AuxiliaryView {
             let rows = self.range(&log.clone().number(low), &log.clone().number(high))?;
             Ok::<_, Error>(rows.map(|row| row.map(VerifiedRow::entry)))
         };
+
         let trim = self.trim(key)?;
         let next = match between(trim, u64::MAX)?.next_back() {
             Some(entry) => {
@@ -215,6 +224,7 @@ impl AuxiliaryView {
             }
             None => next,
         };
+
         let size = |(_, data): &(u64, bytes::Bytes)| data.len();
         let entries = match *from {
             LogPosition::After(last) => {

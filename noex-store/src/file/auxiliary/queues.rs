@@ -55,6 +55,7 @@ impl Editor<'_> {
             None => self.remove(name)?,
         };
         let old = old.map(|row| row.message());
+
         let is_ready = !id.has_number() || self.is_ready(&to.key, id)?;
         let is_unfinished = id.has_number() && self.is_unfinished(&to.key, id)?;
         if let Some((to, old)) = &old {
@@ -66,6 +67,7 @@ impl Editor<'_> {
         if let Some(new) = new {
             self.index(to, new, is_ready)?;
         }
+
         let was_blocking = old.as_ref().is_some_and(|(_, old)| has_failed(old));
         let is_blocking = new.is_some_and(has_failed);
         if was_blocking != is_blocking && is_ready && !is_unfinished && id.has_number() {

@@ -74,6 +74,7 @@ impl Editor<'_> {
             lane: fields.text().into(),
             number: unfinished.fields().message_number(),
         };
+
         let mut is_ready = self.is_ready(&key, &next)?;
         let end = Section::Messages.of(&key).text(&next.lane).end();
         for _ in 0..limit {
@@ -87,6 +88,7 @@ impl Editor<'_> {
             is_ready &= !has_failed(&message);
             next.number = MessageNumber::from_stored(message.id.number.to_stored() + 1);
         }
+
         let from = Fields::default().message_number(next.number);
         self.put(unfinished.name, from).map(drop)
     }

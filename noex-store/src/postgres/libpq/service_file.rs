@@ -40,6 +40,7 @@ fn section(text: &str, service: &str) -> Result<Option<Options>, String> {
     if !lines.any(|(line, _)| line.starts_with(&header)) {
         return Ok(None);
     }
+
     let mut options = Vec::new();
     for (line, number) in lines {
         if line.starts_with('[') {

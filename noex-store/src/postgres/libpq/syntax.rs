@@ -31,6 +31,7 @@ fn url(text: &str) -> Option<Options> {
     if rest.contains("password=") || (rest.contains('@') && login.contains(':')) {
         return None;
     }
+
     let (authority, dbname) = rest.split_once('/').unwrap_or((rest, ""));
     let hosts = authority.split(',').map(host_and_port);
     let (hosts, ports): (Vec<&str>, Vec<&str>) = hosts.collect::<Option<_>>()?;
@@ -43,6 +44,7 @@ fn url(text: &str) -> Option<Options> {
         ("port", &*ports),
         ("dbname", dbname),
     ];
+
     let decode = |text: &str| percent_decode_str(text).decode_utf8_lossy().into_owned();
     let mut options = Vec::new();
     for (name, value) in parts {
