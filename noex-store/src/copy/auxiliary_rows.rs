@@ -42,8 +42,11 @@ impl<'a> AuxiliaryPages<'a> {
     /// Returns the next rows. They are of the same table.
     pub(super) async fn next_page(&mut self) -> Result<Option<Vec<AuxiliaryRow>>, CopyError> {
         while let [table, later @ ..] = self.tables {
-            let page = self.store.export(*table, self.after.as_ref()).await;
-            let page = page.map_err(|error| (self.error)(error.into()))?;
+            let page = self
+                .store
+                .export(*table, self.after.as_ref())
+                .await
+                .map_err(|error| (self.error)(error.into()))?;
             self.after = page.last().cloned();
             if !page.is_empty() {
                 return Ok(Some(page));

@@ -30,8 +30,10 @@ impl Source {
     /// Opens a store that no node uses.
     pub(super) async fn open_stopped(url: &str) -> Result<Self, CopyError> {
         let source = if let Some(path) = file_of(url) {
-            let file = Snapshot::of_closed(&path).map_err(CopyError::Source)?;
-            file.map(Box::new).map(Self::File)
+            Snapshot::of_closed(&path)
+                .map_err(CopyError::Source)?
+                .map(Box::new)
+                .map(Self::File)
         } else {
             let store = open_database(url, IfMissing::Fail).await;
             let lease = SoleLease::begin(store.map_err(CopyError::Source)?).await;
@@ -80,8 +82,9 @@ impl Source {
 
     /// Fails if the source is itself an unfinished copy.
     pub(super) async fn check_is_whole(&self) -> Result<(), CopyError> {
-        let checked = check_is_whole(self.reader().rows).await;
-        checked.map_err(CopyError::Source)
+        check_is_whole(self.reader().rows)
+            .await
+            .map_err(CopyError::Source)
     }
 
     /// Fails if a node has started to use the source.
@@ -127,8 +130,8 @@ impl Export for Snapshot {
         after: Option<&'a AuxiliaryRow>,
     ) -> Answer<'a, Vec<AuxiliaryRow>> {
         Box::pin(async move {
-            let page = self.with_view(|view| view.auxiliary()?.export(table, after));
-            page.map_err(|error| BackendError::Unavailable(error.to_string()))
+            self.with_view(|view| view.auxiliary()?.export(table, after))
+                .map_err(|error| BackendError::Unavailable(error.to_string()))
         })
     }
 }

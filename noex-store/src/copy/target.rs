@@ -26,18 +26,18 @@ impl Target {
         let path = file_of(url);
         let mark = Mark::new(source_id).row();
         let backend = match path.clone() {
-            Some(path) => {
-                let file = FileStore::open_target(path, mark).await;
-                file.map(|store| Arc::new(store) as Arc<dyn Portable>)
-            }
+            Some(path) => FileStore::open_target(path, mark)
+                .await
+                .map(|store| Arc::new(store) as Arc<dyn Portable>),
             None => open_database(url, IfMissing::CreateWith(&mark)).await,
         };
         let backend = backend.map_err(CopyError::Target)?;
         if backend.id() == source_id {
             return Err(CopyError::SameStore);
         }
-        let lease = SoleLease::begin(backend).await;
-        let lease = lease.map_err(CopyError::of_target)?;
+        let lease = SoleLease::begin(backend)
+            .await
+            .map_err(CopyError::of_target)?;
         Ok(Self {
             lease: lease.ok_or(CopyError::TargetInUse)?,
             path,
@@ -97,7 +97,9 @@ impl Target {
         while let Some(mut rows) = claims.next().await? {
             // The keys of the other rows of this kind are not UTF-8.
             rows.retain(|row| row.version < highest && str::from_utf8(&row.key.key.0).is_ok());
-            rows.iter_mut().for_each(|row| row.version = highest);
+            for row in &mut rows {
+                row.version = highest;
+            }
             self.put(rows).await?;
         }
         let floor = Row {
@@ -158,8 +160,11 @@ impl Target {
 
     pub(super) async fn put_auxiliary(&self, rows: Vec<AuxiliaryRow>) -> Result<(), CopyError> {
         self.check_is_unused().await?;
-        let imported = self.lease.backend.import(self.lease.number, rows.into());
-        imported.await.map_err(CopyError::of_target)
+        self.lease
+            .backend
+            .import(self.lease.number, rows.into())
+            .await
+            .map_err(CopyError::of_target)
     }
 
     pub(super) async fn check_is_unused(&self) -> Result<(), CopyError> {
@@ -190,11 +195,15 @@ impl Target {
             rows.push(mark.row());
             rows.sort_by(|a, b| a.key.cmp(&b.key));
         }
-        let refused = self.lease.backend.write(
-            self.lease.number,
-            rows.into_iter().map(Into::into).collect(),
-        );
-        let refused = refused.await.map_err(CopyError::of_target)?;
+        let refused = self
+            .lease
+            .backend
+            .write(
+                self.lease.number,
+                rows.into_iter().map(Into::into).collect(),
+            )
+            .await
+            .map_err(CopyError::of_target)?;
         if refused.is_empty() {
             Ok(())
         } else {

@@ -174,7 +174,12 @@ impl Portable for FileStore {
 
     fn import(&self, lease: LeaseId, rows: Arc<[AuxiliaryRow]>) -> Answer<'_, ()> {
         self.owner.change(Some(lease), move |tables| {
-            tables.edit_auxiliary(|editor| rows.iter().try_for_each(|row| editor.import(row)))
+            tables.edit_auxiliary(|editor| {
+                for row in &*rows {
+                    editor.import(row)?;
+                }
+                Ok(())
+            })
         })
     }
 

@@ -210,8 +210,9 @@ fn create(path: &Path, copy_mark: Option<&Row>) -> Result<(), Error> {
         draft.file.set_len(0)?;
         let tables = draft.open_tables(Tables::create)?;
         if let Some(mark) = copy_mark {
-            let written = tables.write(&[mark.clone().into()])?;
-            written.map_err(io::Error::other)?;
+            tables
+                .write(&[mark.clone().into()])?
+                .map_err(io::Error::other)?;
         }
         drop(tables);
         fs::rename(draft_path(path), path)?;

@@ -26,8 +26,9 @@ pub(super) fn schema_of(database: &impl ReadableDatabase) -> Result<Schema, Erro
     };
     let row = table.get(())?.map(|guard| guard.value());
     let (version, revision) = row.ok_or_else(|| Error::Corrupted("no schema version".into()))?;
-    let schema = Schema { version, revision }.check_up_to(UNFINISHED_VERSION);
-    schema.map_err(|newer| io::Error::other(newer).into())
+    Schema { version, revision }
+        .check_up_to(UNFINISHED_VERSION)
+        .map_err(|newer| io::Error::other(newer).into())
 }
 
 /// Brings the file to the current schema. The only migration records the schema.

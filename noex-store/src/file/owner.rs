@@ -47,8 +47,10 @@ impl Owner {
         // `close` waits until `rx` is dropped. `file` is dropped before `rx`, so the file is
         // unlocked when `close` returns.
         let run = move || {
-            let timers = Builder::new_current_thread().enable_time().build();
-            let timers = timers.map_err(|error| StoreError::Unavailable(error.to_string()));
+            let timers = Builder::new_current_thread()
+                .enable_time()
+                .build()
+                .map_err(|error| StoreError::Unavailable(error.to_string()));
             match timers
                 .and_then(|timers| Ok((timers, LockedFile::open(&path, copy_mark.as_ref())?)))
             {
@@ -60,8 +62,10 @@ impl Owner {
             }
         };
 
-        let thread = thread::Builder::new().name("noex-store".into()).spawn(run);
-        thread.map_err(|error| StoreError::Unavailable(error.to_string()))?;
+        thread::Builder::new()
+            .name("noex-store".into())
+            .spawn(run)
+            .map_err(|error| StoreError::Unavailable(error.to_string()))?;
         let id = id.await.expect("the thread answers")?;
         Ok((Self(requests), id))
     }

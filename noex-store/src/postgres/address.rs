@@ -112,8 +112,7 @@ impl Address {
             None => {}
         }
 
-        let session = self.log_in_at(host, config).await;
-        session.map_err(|mut error| {
+        self.log_in_at(host, config).await.map_err(|mut error| {
             if let Some(hint) = hint
                 && error.text.contains("password missing")
             {
@@ -236,8 +235,9 @@ impl Host {
         if let Some(addr) = self.addr {
             return Ok(vec![addr]);
         }
-        let found = lookup_host((&*self.name, self.port)).await;
-        let found = found.map_err(|error| LoginError::new(Cause::Unreachable, error))?;
+        let found = lookup_host((&*self.name, self.port))
+            .await
+            .map_err(|error| LoginError::new(Cause::Unreachable, error))?;
         let mut addrs = Vec::from_iter(found.map(|addr| addr.ip()));
         let first = Creation::random().bits() as usize % addrs.len().max(1);
         addrs.rotate_left(first);

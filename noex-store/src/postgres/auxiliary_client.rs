@@ -101,8 +101,9 @@ impl<S: Session> AuxiliaryClient<S> {
         statement: &Statement<'_>,
         parameters: Parameters<'_>,
     ) -> Result<Vec<Row>, BackendError> {
-        let rows = self.run(&self.scans, if_denied, statement, parameters);
-        rows.await.map_err(|error| unavailable(&error))
+        self.run(&self.scans, if_denied, statement, parameters)
+            .await
+            .map_err(|error| unavailable(&error))
     }
 
     async fn run(

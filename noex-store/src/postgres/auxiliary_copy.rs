@@ -139,8 +139,10 @@ fn row_of(table: AuxiliaryTable, row: &Row) -> Result<AuxiliaryRow, BackendError
     };
     Ok(match table {
         AuxiliaryTable::Receipts => {
-            let id = row.get::<_, &[u8]>("id").try_into();
-            let id = id.map_err(|_length| BackendError::BadData("a receipt is damaged".into()))?;
+            let id = row
+                .get::<_, &[u8]>("id")
+                .try_into()
+                .map_err(|_length| BackendError::BadData("a receipt is damaged".into()))?;
             AuxiliaryRow::Receipt(key, receipt_of(row, id))
         }
         AuxiliaryTable::Messages => {

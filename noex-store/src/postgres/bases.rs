@@ -45,8 +45,10 @@ impl Bases {
 
     /// Returns the base of the version before `row`, if this node has written that version.
     pub(super) fn before(&self, row: &Row) -> Option<Arc<Base>> {
-        let written = self.young.get(&row.key);
-        let written = written.or_else(|| self.old.get(&row.key))?;
+        let written = self
+            .young
+            .get(&row.key)
+            .or_else(|| self.old.get(&row.key))?;
         if written.version.next() == row.version {
             Some(Arc::clone(&written.base))
         } else {

@@ -123,8 +123,11 @@ impl<'a> Certificate<'a> {
     }
 
     pub(super) fn public_key(&self) -> Result<SubjectPublicKeyInfoDer<'static>, CertificateError> {
-        let key = self.fields().subject_public_key_info.to_der();
-        key.map(Into::into).map_err(bad_encoding)
+        self.fields()
+            .subject_public_key_info
+            .to_der()
+            .map(Into::into)
+            .map_err(bad_encoding)
     }
 
     /// Returns whether the key of this certificate has made `signature` with one of `algorithms`.

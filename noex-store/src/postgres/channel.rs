@@ -140,8 +140,9 @@ impl Channel {
         statement: &Statement<'_>,
         parameters: Parameters<'_>,
     ) -> Result<Vec<Row>, BackendError> {
-        let rows = self.execute(statement, parameters).await;
-        rows.map_err(|error| BackendError::Unavailable(error.to_string()))
+        self.execute(statement, parameters)
+            .await
+            .map_err(|error| BackendError::Unavailable(error.to_string()))
     }
 
     /// Counts the attempts that have failed with [`BackendError::Locked`].
@@ -158,7 +159,9 @@ impl Channel {
 
     pub(super) async fn close(&self) {
         self.connecting.close();
-        self.dialers.iter().for_each(Dialer::cancel);
+        for dialer in &self.dialers {
+            dialer.cancel();
+        }
         let connection = self.current.lock().take();
         if let Some(connection) = connection.and_then(Arc::into_inner) {
             connection.close().await;
@@ -241,7 +244,9 @@ impl Channel {
             within(ATTEMPT_TIMEOUT, self.dialers[host].attempt(login))
         };
         let connection = Arc::new(hosts::first_of(self.dialers.len(), last, attempt).await?);
-        self.dialers.iter().for_each(Dialer::cancel);
+        for dialer in &self.dialers {
+            dialer.cancel();
+        }
         self.reconnects.fetch_add(1, Ordering::Relaxed);
         *self.current.lock() = Some(Arc::clone(&connection));
         Ok(connection)
@@ -262,8 +267,9 @@ impl Database {
         let connection = Connection::open(address, host).await?;
         connection.check_visible(&tables.namespace).await?;
         let (found, schema) = connection.store(&tables.namespace).await?;
-        let schema = schema.check();
-        schema.map_err(|newer| LoginError::new(Cause::Refused, newer))?;
+        schema
+            .check()
+            .map_err(|newer| LoginError::new(Cause::Refused, newer))?;
         if found.id != tables.id {
             return Err(LoginError::new(
                 Cause::Refused,
@@ -275,8 +281,9 @@ impl Database {
             Role::Leases if address.hosts() == 1 => {}
             // A former primary still accepts logins, but can't commit without its standby.
             Role::Leases => {
-                let confirm = connection.query(tables, &sql::CONFIRM, &[], LOGIN_TIME_MAX);
-                confirm.await?;
+                connection
+                    .query(tables, &sql::CONFIRM, &[], LOGIN_TIME_MAX)
+                    .await?;
             }
             Role::States => {
                 let renewed = self.primary_is(|id| id == connection.server.id);

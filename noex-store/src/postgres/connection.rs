@@ -96,8 +96,10 @@ impl Connection {
             sql::SERVER,
             row_security::IS_ACTIVE
         );
-        let row = client.query_typed_one(&identify, &[]).await;
-        let row = row.map_err(|error| unavailable(&error))?;
+        let row = client
+            .query_typed_one(&identify, &[])
+            .await
+            .map_err(|error| unavailable(&error))?;
         let id = field(&row, 0)?;
         let pid = field(&row, 1)?;
         let has_standby: bool = field(&row, 2)?;
@@ -112,8 +114,10 @@ impl Connection {
 
         let is_pooled = pooler::is_pooled(&client, pid).await;
         if !is_pooled {
-            let set = client.batch_execute(&settings::for_session()).await;
-            set.map_err(|error| unavailable(&error))?;
+            client
+                .batch_execute(&settings::for_session())
+                .await
+                .map_err(|error| unavailable(&error))?;
         }
 
         let standby_wait = if field(&row, 4)? {
@@ -148,8 +152,10 @@ impl Connection {
     pub(super) async fn with_short_waits(mut self) -> Result<Self, BackendError> {
         if !self.is_pooled {
             let set = format!("SET lock_timeout = '{}'", settings::LOCK_TIMEOUT);
-            let set = self.client.batch_execute(&set).await;
-            set.map_err(|error| unavailable(&error))?;
+            self.client
+                .batch_execute(&set)
+                .await
+                .map_err(|error| unavailable(&error))?;
         }
         self.has_short_waits = true;
         Ok(self)
@@ -230,8 +236,8 @@ impl Connection {
         let row = self
             .client
             .query_typed_one(row_security::HIDDEN, &parameters)
-            .await;
-        let row = row.map_err(|error| unavailable(&error))?;
+            .await
+            .map_err(|error| unavailable(&error))?;
         let Some(tables) = field::<Option<Vec<String>>>(&row, 0)? else {
             return Ok(());
         };
@@ -258,8 +264,11 @@ impl Connection {
             Ok((Tables { id, namespace }, schema))
         };
         let text = sql::STORE.text(namespace, "true", StandbyWait::Never);
-        let row = self.client.query_typed_one(&text, &[]).await;
-        row.and_then(read).map_err(|error| unavailable(&error))
+        self.client
+            .query_typed_one(&text, &[])
+            .await
+            .and_then(read)
+            .map_err(|error| unavailable(&error))
     }
 
     /// Runs a query of the catalogs, whose parameter is `text`.
@@ -269,8 +278,10 @@ impl Connection {
         text: &str,
     ) -> Result<Vec<Row>, BackendError> {
         let parameters: [(&(dyn ToSql + Sync), Type); 1] = [(&text, Type::TEXT)];
-        let rows = self.client.query_typed(query, &parameters).await;
-        rows.map_err(|error| unavailable(&error))
+        self.client
+            .query_typed(query, &parameters)
+            .await
+            .map_err(|error| unavailable(&error))
     }
 
     /// Returns the first column of [`catalog_rows`](Self::catalog_rows).
@@ -377,8 +388,9 @@ impl Connection {
             return Ok(prepared.clone());
         }
         let text = self.text(tables, statement, "true");
-        let prepared = timeout(limit, self.client.prepare_typed(&text, statement.types)).await;
-        let prepared = prepared.map_err(|_elapsed| no_answer(limit))?;
+        let prepared = timeout(limit, self.client.prepare_typed(&text, statement.types))
+            .await
+            .map_err(|_elapsed| no_answer(limit))?;
         let prepared = prepared.map_err(|error| {
             if self.is_lock_timeout(&error) {
                 BackendError::Locked
@@ -410,8 +422,9 @@ pub(super) async fn within<T>(
     limit: Duration,
     request: impl Future<Output = Result<T, BackendError>>,
 ) -> Result<T, BackendError> {
-    let outcome = timeout(limit, request).await;
-    outcome.map_err(|_elapsed| no_answer(limit))?
+    timeout(limit, request)
+        .await
+        .map_err(|_elapsed| no_answer(limit))?
 }
 
 fn field<'a, T: FromSql<'a>>(row: &'a Row, index: usize) -> Result<T, BackendError> {

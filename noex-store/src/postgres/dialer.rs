@@ -77,8 +77,9 @@ impl Dialer {
     async fn race(&self, login: impl Future<Output = Outcome> + Send + 'static) -> Outcome {
         let mut oldest = self.oldest.lock().await;
         let mut login: Login = Box::pin(async {
-            let outcome = timeout(LOGIN_TIME_MAX, login).await;
-            outcome.map_err(|_elapsed| no_answer(LOGIN_TIME_MAX))?
+            timeout(LOGIN_TIME_MAX, login)
+                .await
+                .map_err(|_elapsed| no_answer(LOGIN_TIME_MAX))?
         });
         let connected = match &mut *oldest {
             None => None,

@@ -72,8 +72,9 @@ impl LockQueues {
             }
         }
 
-        let front = timeout_at(deadline, queue.front.acquire()).await;
-        let _front = front.map_err(|_elapsed| BackendError::Locked)?;
+        let _front = timeout_at(deadline, queue.front.acquire())
+            .await
+            .map_err(|_elapsed| BackendError::Locked)?;
         while Instant::now() < deadline {
             match noted().await {
                 Err(BackendError::Locked) => {}

@@ -161,8 +161,9 @@ pub(super) async fn confirm_primary(connection: &Connection) -> Result<(), Backe
         && let Ok((tables, schema)) = connection.store(&namespace).await
         && schema.check().is_ok()
     {
-        let confirm = connection.query(&tables, &sql::CONFIRM, &[], LOGIN_TIME_MAX);
-        confirm.await?;
+        connection
+            .query(&tables, &sql::CONFIRM, &[], LOGIN_TIME_MAX)
+            .await?;
     }
     Ok(())
 }
@@ -294,8 +295,9 @@ fn script_after(schema: Schema, namespace: &str) -> String {
 }
 
 fn one_line(statements: &str) -> String {
-    let lines = statements.lines();
-    let code = lines.map(|line| line.split_once("--").map_or(line, |(code, _comment)| code));
+    let code = statements
+        .lines()
+        .map(|line| line.split_once("--").map_or(line, |(code, _comment)| code));
     Vec::from_iter(code.flat_map(str::split_whitespace)).join(" ")
 }
 

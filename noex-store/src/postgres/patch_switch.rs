@@ -90,15 +90,19 @@ const RETRY_DELAY: Duration = Duration::from_millis(200);
 pub(crate) async fn set_patches(url: &str, are_on: bool) -> Result<(), StoreError> {
     let address = Box::pin(locate(url)).await?;
     let failed = |error| StoreError::Unavailable(format!("{address:?}: {error}"));
-    let connection = within(OPEN_TIMEOUT, Box::pin(open_primary(address.clone()))).await;
-    let connection = connection.map_err(failed)?;
+    let connection = within(OPEN_TIMEOUT, Box::pin(open_primary(address.clone())))
+        .await
+        .map_err(failed)?;
     let (_, namespace) = connection.location().await.map_err(failed)?;
     let namespace = namespace.ok_or_else(|| no_store(&address))?;
-    let visible = connection.check_visible(&namespace).await;
-    visible.map_err(|error| failed(error.into()))?;
+    connection
+        .check_visible(&namespace)
+        .await
+        .map_err(|error| failed(error.into()))?;
     let (tables, schema) = connection.store(&namespace).await.map_err(failed)?;
-    let schema = schema.check();
-    let schema = schema.map_err(|newer| StoreError::Invalid(format!("{address:?}: {newer}")))?;
+    let schema = schema
+        .check()
+        .map_err(|newer| StoreError::Invalid(format!("{address:?}: {newer}")))?;
     let session = ToolSession { connection, tables };
     if are_on {
         alter(&session, TURN_ON).await.map_err(failed)?;

@@ -52,8 +52,9 @@ impl PostgresRows {
             .map_err(|error| StoreError::Unavailable(format!("{address:?}: {error}")))?;
 
         let (tables, schema) = store.ok_or_else(|| no_store(&address))?;
-        let schema = schema.check();
-        schema.map_err(|newer| StoreError::Invalid(format!("{address:?}: {newer}")))?;
+        schema
+            .check()
+            .map_err(|newer| StoreError::Invalid(format!("{address:?}: {newer}")))?;
 
         let session = Arc::new(ToolSession { connection, tables });
         let auxiliary = AuxiliaryClient::new(
@@ -76,8 +77,9 @@ impl Session for ToolSession {
         parameters: Parameters<'_>,
     ) -> Result<Vec<tokio_postgres::Row>, BackendError> {
         let Self { connection, tables } = self;
-        let rows = connection.query(tables, statement, parameters, REQUEST_TIMEOUT);
-        rows.await
+        connection
+            .query(tables, statement, parameters, REQUEST_TIMEOUT)
+            .await
     }
 }
 

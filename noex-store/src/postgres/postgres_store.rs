@@ -83,12 +83,13 @@ impl PostgresStore {
         address: &Address,
         copy_mark: Option<&Row>,
     ) -> Result<Result<Self, NewerSchema>, BackendError> {
-        let lease_thread = LeaseThread::start().await;
-        let lease_thread =
-            lease_thread.map_err(|error| BackendError::Unavailable(error.to_string()))?;
+        let lease_thread = LeaseThread::start()
+            .await
+            .map_err(|error| BackendError::Unavailable(error.to_string()))?;
         // A connection is driven by the runtime on which it was opened.
-        let leases = task::spawn_on(&lease_thread.runtime, open_primary(address.clone()));
-        let leases = leases.await.expect("the thread runs")?;
+        let leases = task::spawn_on(&lease_thread.runtime, open_primary(address.clone()))
+            .await
+            .expect("the thread runs")?;
         let connect = || open_patiently(address, leases.server.host);
         let (writes, reads) = tokio::try_join!(connect(), connect())?;
 

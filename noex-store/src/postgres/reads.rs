@@ -113,8 +113,10 @@ pub(super) async fn scan(
 }
 
 pub(super) async fn kinds(session: &impl Session) -> Result<Vec<String>, BackendError> {
-    let rows = session.run(&sql::KINDS, &[]).await;
-    let rows = rows.map_err(|error| unavailable(&error))?;
+    let rows = session
+        .run(&sql::KINDS, &[])
+        .await
+        .map_err(|error| unavailable(&error))?;
     Ok(column(&rows, |row| row.get(0)))
 }
 

@@ -40,8 +40,9 @@ impl Statement<'_> {
     }
 
     pub(super) fn text(&self, namespace: &str, guard: &str, wait: StandbyWait) -> String {
-        let text = self.text.replace("{replicated}", wait.condition());
-        text.replace("{guard}", guard)
+        self.text
+            .replace("{replicated}", wait.condition())
+            .replace("{guard}", guard)
             .replace("{schema}", namespace)
     }
 }

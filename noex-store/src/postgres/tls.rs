@@ -201,10 +201,11 @@ impl Tls {
             ));
         }
 
-        Ok(match self.mode == Mode::VerifyFull {
-            true => Check::IssuerAndName(roots),
-            false => Check::Issuer(roots),
-        })
+        if self.mode == Mode::VerifyFull {
+            Ok(Check::IssuerAndName(roots))
+        } else {
+            Ok(Check::Issuer(roots))
+        }
     }
 
     /// Returns the client certificate and its key. As in libpq, a missing certificate is no error.
@@ -220,11 +221,12 @@ impl Tls {
             return Ok(None);
         }
         let chain = certificates(&file).map_err(|error| format!("sslcert={file:?}: {error}"))?;
-        let file = self.path("sslkey", "postgresql.key", Attempt::Encrypted);
-        let file = file.ok_or("sslcert needs sslkey")?;
-        let key =
-            private_key(&file).and_then(|key| Ok(provider.key_provider.load_private_key(key)?));
-        let key = key.map_err(|error| format!("sslkey={file:?}: {error}"))?;
+        let file = self
+            .path("sslkey", "postgresql.key", Attempt::Encrypted)
+            .ok_or("sslcert needs sslkey")?;
+        let key = private_key(&file)
+            .and_then(|key| Ok(provider.key_provider.load_private_key(key)?))
+            .map_err(|error| format!("sslkey={file:?}: {error}"))?;
         // `CertifiedKey::from_der` would refuse a certificate of X.509 version 1.
         Ok(Some(CertifiedKey::new(chain, key)))
     }
@@ -315,7 +317,8 @@ fn private_key(path: &Path) -> Result<PrivateKeyDer<'static>, Box<dyn Error>> {
     if String::from_utf8_lossy(&bytes).contains("ENCRYPTED") {
         return Err("the key is encrypted, and sslpassword is not supported".into());
     }
-    let key = PrivateKeyDer::from_pem_slice(&bytes).ok();
-    let key = key.or_else(|| PrivateKeyDer::try_from(bytes).ok());
+    let key = PrivateKeyDer::from_pem_slice(&bytes)
+        .ok()
+        .or_else(|| PrivateKeyDer::try_from(bytes).ok());
     Ok(key.ok_or("no private key found")?)
 }

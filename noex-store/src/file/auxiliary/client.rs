@@ -68,8 +68,9 @@ impl Client {
                 }
             }),
             Self::Snapshot(moment) => Box::pin(async move {
-                let answer = moment.with_view(|view| work(&view.auxiliary()?));
-                answer.map_err(|error| BackendError::Unavailable(error.to_string()))
+                moment
+                    .with_view(|view| work(&view.auxiliary()?))
+                    .map_err(|error| BackendError::Unavailable(error.to_string()))
             }),
         }
     }

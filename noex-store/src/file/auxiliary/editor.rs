@@ -326,8 +326,9 @@ impl<'a> Editor<'a> {
     reason = "a stored time must outlast the process"
 )]
 fn wall_clock() -> Duration {
-    let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH);
-    now.unwrap_or_default()
+    SystemTime::now()
+        .duration_since(SystemTime::UNIX_EPOCH)
+        .unwrap_or_default()
 }
 
 fn expiry(expires: StoredTime, name: &Fields) -> Fields {

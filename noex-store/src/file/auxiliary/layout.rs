@@ -282,14 +282,18 @@ pub(super) fn receipt_name(server: &Key, receipt: &Receipt) -> Fields {
 }
 
 pub(super) fn receipt_value(receipt: &Receipt) -> Fields {
-    let value = Fields::default().number(receipt.digest);
-    let value = value.time(receipt.expires).flag(receipt.reply.is_some());
+    let value = Fields::default()
+        .number(receipt.digest)
+        .time(receipt.expires)
+        .flag(receipt.reply.is_some());
     value.raw(receipt.reply.as_deref().unwrap_or_default())
 }
 
 pub(super) fn message_value(slot: ReceiverSlot, message: &Message) -> Fields {
-    let value = Fields::default().slot(slot).due(message.due);
-    let value = value.time(message.since);
+    let value = Fields::default()
+        .slot(slot)
+        .due(message.due)
+        .time(message.since);
     let value = value.raw(&message.failures.to_be_bytes());
     let value = match &message.error {
         Some(error) => value.flag(true).text(error.as_bytes()),
@@ -299,14 +303,14 @@ pub(super) fn message_value(slot: ReceiverSlot, message: &Message) -> Fields {
 }
 
 pub(super) fn view_value(view: &View) -> Fields {
-    let value = Fields::default().number(view.digest);
-    value.raw(view.json.as_bytes())
+    Fields::default()
+        .number(view.digest)
+        .raw(view.json.as_bytes())
 }
 
 /// Returns the beginning of the names in `Ready` of one receiver and one `due`.
 pub(super) fn ready_name(kind: &str, slot: ReceiverSlot, due: NextAttempt, key: &[u8]) -> Fields {
-    let name = Section::Ready.of_kind(kind).slot(slot);
-    name.due(due).text(key)
+    Section::Ready.of_kind(kind).slot(slot).due(due).text(key)
 }
 
 /// Returns `true` if this message blocks the later ones of its lane.
@@ -326,15 +330,19 @@ pub(super) fn index_rows(
 
     let mut ready = None;
     if is_ready {
-        let name = ready_name(&key.kind, *slot, *due, &key.key.0);
-        let name = name.message_number(id.number).text(&id.lane);
+        let name = ready_name(&key.kind, *slot, *due, &key.key.0)
+            .message_number(id.number)
+            .text(&id.lane);
         ready = Some((name, with_age(Fields::default())));
     }
 
     let mut timed = None;
     if is_ready && !due.is_at_once() {
-        let name = Section::Timed.of(key).due(*due);
-        let name = name.text(&id.lane).message_number(id.number);
+        let name = Section::Timed
+            .of(key)
+            .due(*due)
+            .text(&id.lane)
+            .message_number(id.number);
         timed = Some((name, Fields::default()));
     }
 

@@ -62,19 +62,21 @@ impl AuxiliaryView {
         let size = |message: &Message| message.data.len();
 
         let timed = Section::Timed.of(key);
-        let rows = self.range(&timed, &timed.clone().time(due_by).end())?;
-        let rows = rows.map(|row| {
-            let id = Parser(&row?.name.0[timed.0.len() + 8..]).message_id();
-            let (_, message) = self.indexed(key, &id)?;
-            Ok(message)
-        });
+        let rows = self
+            .range(&timed, &timed.clone().time(due_by).end())?
+            .map(|row| {
+                let id = Parser(&row?.name.0[timed.0.len() + 8..]).message_id();
+                let (_, message) = self.indexed(key, &id)?;
+                Ok(message)
+            });
         let mut messages = page(rows, size)?;
 
         let mut lanes = Vec::new();
         for first in self.fronts(read)? {
             let end = Section::Messages.of(key).text(&first.id.lane).end();
-            let later = self.range(&Section::Messages.of_message(key, &first.id).end(), &end)?;
-            let later = later.map(|row| row.map(|row| row.message().1));
+            let later = self
+                .range(&Section::Messages.of_message(key, &first.id).end(), &end)?
+                .map(|row| row.map(|row| row.message().1));
             // An error is kept, so that it fails the page.
             let later = later.take_while(|row| match row {
                 Ok(message) => message.due.is_at_once(),
@@ -141,8 +143,11 @@ impl AuxiliaryView {
         let rows = |section: Section| {
             let kind = section.of_kind(&list.kind);
             let after = list.after.as_ref().map(|(key, id)| {
-                let name = kind.clone().text(&key.0).text(&id.lane);
-                name.message_number(id.number).end()
+                kind.clone()
+                    .text(&key.0)
+                    .text(&id.lane)
+                    .message_number(id.number)
+                    .end()
             });
             self.range(after.as_ref().unwrap_or(&kind), &kind.clone().end())
         };
@@ -252,11 +257,13 @@ impl AuxiliaryView {
             Bound::Excluded(key) => kind.clone().text(&key.0).end(),
             Bound::Unbounded => kind.clone(),
         };
-        let rows = self.range(&start, &kind.end())?.take(list.limit);
-        let rows = rows.map(|row| {
-            let row = row?;
-            Ok((row.name.parse().server().key, row.view()))
-        });
+        let rows = self
+            .range(&start, &kind.end())?
+            .take(list.limit)
+            .map(|row| {
+                let row = row?;
+                Ok((row.name.parse().server().key, row.view()))
+            });
         page(rows, |(_, view)| view.json.len())
     }
 

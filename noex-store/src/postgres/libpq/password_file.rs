@@ -14,8 +14,11 @@ impl PasswordFile {
         } else {
             ".pgpass"
         };
-        let path = keywords.get("passfile").map(PathBuf::from);
-        path.or_else(|| Some(files::home()?.join(name))).map(Self)
+        keywords
+            .get("passfile")
+            .map(PathBuf::from)
+            .or_else(|| Some(files::home()?.join(name)))
+            .map(Self)
     }
 
     /// Reads the file, and returns the password of the first line that matches `login`: the host,
@@ -23,8 +26,9 @@ impl PasswordFile {
     pub(crate) fn find(&self, login: &[String; 4]) -> Result<Vec<u8>, String> {
         let path = &self.0;
         // Unlike libpq, this accepts a Secret of Kubernetes, which belongs to root and the pod's group.
-        let text = files::check_private(path, 0o040).and_then(|()| files::read(path));
-        let text = text.map_err(|error| format!("password file {path:?}: {error}"))?;
+        let text = files::check_private(path, 0o040)
+            .and_then(|()| files::read(path))
+            .map_err(|error| format!("password file {path:?}: {error}"))?;
         let mut lines = text.split(|byte| *byte == b'\n');
         match lines.find_map(|line| password_in(line, login)) {
             Some(password) if !password.is_empty() => Ok(password),
