@@ -274,6 +274,11 @@ impl<'a> AuxiliaryWrites<'a> {
             ]
         });
 
+        debug_assert_eq!(
+            draft.types.len(),
+            frame.types.len() + draft.values.len(),
+            "each added parameter has a type and a value"
+        );
         draft.text.push_str(frame.tail);
         draft.text.push_str(&self.check());
         draft

@@ -143,6 +143,7 @@ impl Cursors {
     fn forget_half(&mut self) {
         let cursors = self.receivers.values().flat_map(Lanes::values);
         let mut ranks: Vec<_> = cursors.map(Cursor::rank).collect();
+        debug_assert_eq!(ranks.len(), self.count, "each lane is counted once");
         ranks.sort_unstable();
         let median = ranks[ranks.len() / 2];
         self.receivers.retain(|_, lanes| {

@@ -81,6 +81,10 @@ impl Base {
             }
             let (new, known) = rest.split_at(position);
             let length = self.common_length(block, known);
+            debug_assert!(
+                position + length > 0,
+                "each piece covers a part of the state"
+            );
             put_piece(&mut patch, new, block * self.block_size, length);
             rest = &known[length..];
         }

@@ -175,6 +175,11 @@ impl Writer<'_> {
         all: &[Commit],
         patched: Option<&[Option<Patched<'_>>]>,
     ) -> Result<Vec<i64>, BackendError> {
+        debug_assert!(
+            patched.is_none_or(|patched| patched.len() == all.len()),
+            "patches are matched with commits by their position"
+        );
+
         let mut data = column(all, |commit| commit.row.data.as_deref());
         let mut bases = Vec::new();
         for (data, patched) in data.iter_mut().zip(patched.unwrap_or_default()) {
