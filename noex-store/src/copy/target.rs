@@ -189,12 +189,14 @@ impl Target {
         let Some(first) = rows.first() else {
             return Ok(());
         };
+
         if is_state(&first.key.kind) {
             let mut mark = self.stored_mark().await?.ok_or(CopyError::TargetInUse)?;
             mark.handle_write(old, &rows);
             rows.push(mark.row());
             rows.sort_by(|a, b| a.key.cmp(&b.key));
         }
+
         let refused = self
             .lease
             .backend

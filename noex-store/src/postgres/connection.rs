@@ -387,6 +387,7 @@ impl Connection {
         if let Some(prepared) = self.prepared.lock().get(statement.text) {
             return Ok(prepared.clone());
         }
+
         let text = self.text(tables, statement, "true");
         let prepared = timeout(limit, self.client.prepare_typed(&text, statement.types))
             .await
@@ -398,6 +399,7 @@ impl Connection {
                 unavailable(&error)
             }
         })?;
+
         self.prepared
             .lock()
             .insert(statement.text.into(), prepared.clone());

@@ -93,6 +93,7 @@ pub(crate) async fn set_patches(url: &str, are_on: bool) -> Result<(), StoreErro
     let connection = within(OPEN_TIMEOUT, Box::pin(open_primary(address.clone())))
         .await
         .map_err(failed)?;
+
     let (_, namespace) = connection.location().await.map_err(failed)?;
     let namespace = namespace.ok_or_else(|| no_store(&address))?;
     connection
@@ -103,6 +104,7 @@ pub(crate) async fn set_patches(url: &str, are_on: bool) -> Result<(), StoreErro
     let schema = schema
         .check()
         .map_err(|newer| StoreError::Invalid(format!("{address:?}: {newer}")))?;
+
     let session = ToolSession { connection, tables };
     if are_on {
         alter(&session, TURN_ON).await.map_err(failed)?;
