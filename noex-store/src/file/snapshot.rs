@@ -155,7 +155,7 @@ fn retry(
 /// Catches panics, because redb can panic on a damaged page.
 fn guarded<T>(path: &Path, work: impl FnOnce() -> Result<T, Error>) -> Result<T, StoreError> {
     let invalid = || io::Error::new(io::ErrorKind::InvalidData, "a page is not valid");
-    let outcome =
-        catch_unwind(AssertUnwindSafe(work)).unwrap_or_else(|_panic| Err(invalid().into()));
-    outcome.map_err(|error| store_error(path, error))
+    catch_unwind(AssertUnwindSafe(work))
+        .unwrap_or_else(|_panic| Err(invalid().into()))
+        .map_err(|error| store_error(path, error))
 }

@@ -391,14 +391,14 @@ impl Connection {
         let text = self.text(tables, statement, "true");
         let prepared = timeout(limit, self.client.prepare_typed(&text, statement.types))
             .await
-            .map_err(|_elapsed| no_answer(limit))?;
-        let prepared = prepared.map_err(|error| {
-            if self.is_lock_timeout(&error) {
-                BackendError::Locked
-            } else {
-                unavailable(&error)
-            }
-        })?;
+            .map_err(|_elapsed| no_answer(limit))?
+            .map_err(|error| {
+                if self.is_lock_timeout(&error) {
+                    BackendError::Locked
+                } else {
+                    unavailable(&error)
+                }
+            })?;
 
         self.prepared
             .lock()

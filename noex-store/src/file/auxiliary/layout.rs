@@ -282,19 +282,19 @@ pub(super) fn receipt_name(server: &Key, receipt: &Receipt) -> Fields {
 }
 
 pub(super) fn receipt_value(receipt: &Receipt) -> Fields {
-    let value = Fields::default()
+    Fields::default()
         .number(receipt.digest)
         .time(receipt.expires)
-        .flag(receipt.reply.is_some());
-    value.raw(receipt.reply.as_deref().unwrap_or_default())
+        .flag(receipt.reply.is_some())
+        .raw(receipt.reply.as_deref().unwrap_or_default())
 }
 
 pub(super) fn message_value(slot: ReceiverSlot, message: &Message) -> Fields {
     let value = Fields::default()
         .slot(slot)
         .due(message.due)
-        .time(message.since);
-    let value = value.raw(&message.failures.to_be_bytes());
+        .time(message.since)
+        .raw(&message.failures.to_be_bytes());
     let value = match &message.error {
         Some(error) => value.flag(true).text(error.as_bytes()),
         None => value.flag(false),
