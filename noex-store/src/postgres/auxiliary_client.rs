@@ -189,6 +189,8 @@ impl<S: Session + Send> AuxiliaryTables for AuxiliaryClient<S> {
     }
 
     fn scan_messages<'a>(&'a self, scan: &'a MessageScan) -> Answer<'a, Vec<DueMessage>> {
+        debug_assert!(scan.slots.is_sorted(), "the slots of a scan are sorted");
+
         Box::pin(async move {
             let after = scan.after.as_ref();
             let first = after.map_or(i16::MIN, |last| last.slot.to_stored());

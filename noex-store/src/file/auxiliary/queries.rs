@@ -90,6 +90,8 @@ impl AuxiliaryView {
 
     /// Each step seeks the next row that can be a result, so later timers cost one step for each slot.
     pub(crate) fn scan(&self, scan: &MessageScan) -> Result<Vec<DueMessage>, Error> {
+        debug_assert!(scan.slots.is_sorted(), "the slots of a scan are sorted");
+
         let kind = Section::Ready.of_kind(&scan.kind);
         let after =
             |found: &DueMessage| ready_name(&scan.kind, found.slot, found.due, &found.key.0).end();
