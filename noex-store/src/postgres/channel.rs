@@ -106,8 +106,10 @@ impl Channel {
         if connection.is_pooled {
             let next = async { Ok(self.turn.acquire().await) };
             turn = Some(within(self.request_timeout, next).await?);
+            // The request before this one may have dropped the connection.
             connection = self.connection().await?;
         }
+
         // If the caller gives up, the next request to a pooler must not follow an unanswered one.
         let mut request = Request {
             channel: self,
@@ -121,6 +123,7 @@ impl Channel {
             Role::Leases => self.change_lease(&connection, statement, parameters).await,
             Role::States => self.on_primary(&connection, statement, parameters).await,
         };
+
         // Drop the connection even if the server answered, because it may no longer be the primary.
         let has_failed = matches!(rows, Err(BackendError::Unavailable(_)));
         request.connection = if has_failed { Some(&connection) } else { None };
@@ -137,8 +140,9 @@ impl Channel {
         statement: &Statement<'_>,
         parameters: Parameters<'_>,
     ) -> Result<Vec<Row>, BackendError> {
-        let rows = self.execute(statement, parameters).await;
-        rows.map_err(|error| BackendError::Unavailable(error.to_string()))
+        self.execute(statement, parameters)
+            .await
+            .map_err(|error| BackendError::Unavailable(error.to_string()))
     }
 
     /// Counts the attempts that have failed with [`BackendError::Locked`].
@@ -155,7 +159,9 @@ impl Channel {
 
     pub(super) async fn close(&self) {
         self.connecting.close();
-        self.dialers.iter().for_each(Dialer::cancel);
+        for dialer in &self.dialers {
+            dialer.cancel();
+        }
         let connection = self.current.lock().take();
         if let Some(connection) = connection.and_then(Arc::into_inner) {
             connection.close().await;
@@ -238,7 +244,9 @@ impl Channel {
             within(ATTEMPT_TIMEOUT, self.dialers[host].attempt(login))
         };
         let connection = Arc::new(hosts::first_of(self.dialers.len(), last, attempt).await?);
-        self.dialers.iter().for_each(Dialer::cancel);
+        for dialer in &self.dialers {
+            dialer.cancel();
+        }
         self.reconnects.fetch_add(1, Ordering::Relaxed);
         *self.current.lock() = Some(Arc::clone(&connection));
         Ok(connection)
@@ -259,20 +267,23 @@ impl Database {
         let connection = Connection::open(address, host).await?;
         connection.check_visible(&tables.namespace).await?;
         let (found, schema) = connection.store(&tables.namespace).await?;
-        let schema = schema.check();
-        schema.map_err(|newer| LoginError::new(Cause::Refused, newer))?;
+        schema
+            .check()
+            .map_err(|newer| LoginError::new(Cause::Refused, newer))?;
         if found.id != tables.id {
             return Err(LoginError::new(
                 Cause::Refused,
                 "the database now has another store; restart this node if that is intended",
             ));
         }
+
         match role {
             Role::Leases if address.hosts() == 1 => {}
             // A former primary still accepts logins, but can't commit without its standby.
             Role::Leases => {
-                let confirm = connection.query(tables, &sql::CONFIRM, &[], LOGIN_TIME_MAX);
-                confirm.await?;
+                connection
+                    .query(tables, &sql::CONFIRM, &[], LOGIN_TIME_MAX)
+                    .await?;
             }
             Role::States => {
                 let renewed = self.primary_is(|id| id == connection.server.id);

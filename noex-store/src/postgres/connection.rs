@@ -96,11 +96,14 @@ impl Connection {
             sql::SERVER,
             row_security::IS_ACTIVE
         );
-        let row = client.query_typed_one(&identify, &[]).await;
-        let row = row.map_err(|error| unavailable(&error))?;
+        let row = client
+            .query_typed_one(&identify, &[])
+            .await
+            .map_err(|error| unavailable(&error))?;
         let id = field(&row, 0)?;
         let pid = field(&row, 1)?;
         let has_standby: bool = field(&row, 2)?;
+
         // A wait for the standby goes on after its client has left. If each retry added one, they
         // would use up the server's connections. A user that may not see the waits goes on.
         if has_standby && let Ok(Some(_)) = client.query_typed_opt(sql::STALLED, &[]).await {
@@ -108,11 +111,15 @@ impl Connection {
                 "commits are waiting for the synchronous standby".into(),
             ));
         }
+
         let is_pooled = pooler::is_pooled(&client, pid).await;
         if !is_pooled {
-            let set = client.batch_execute(&settings::for_session()).await;
-            set.map_err(|error| unavailable(&error))?;
+            client
+                .batch_execute(&settings::for_session())
+                .await
+                .map_err(|error| unavailable(&error))?;
         }
+
         let standby_wait = if field(&row, 4)? {
             StandbyWait::Message
         } else {
@@ -145,8 +152,10 @@ impl Connection {
     pub(super) async fn with_short_waits(mut self) -> Result<Self, BackendError> {
         if !self.is_pooled {
             let set = format!("SET lock_timeout = '{}'", settings::LOCK_TIMEOUT);
-            let set = self.client.batch_execute(&set).await;
-            set.map_err(|error| unavailable(&error))?;
+            self.client
+                .batch_execute(&set)
+                .await
+                .map_err(|error| unavailable(&error))?;
         }
         self.has_short_waits = true;
         Ok(self)
@@ -227,8 +236,8 @@ impl Connection {
         let row = self
             .client
             .query_typed_one(row_security::HIDDEN, &parameters)
-            .await;
-        let row = row.map_err(|error| unavailable(&error))?;
+            .await
+            .map_err(|error| unavailable(&error))?;
         let Some(tables) = field::<Option<Vec<String>>>(&row, 0)? else {
             return Ok(());
         };
@@ -255,8 +264,11 @@ impl Connection {
             Ok((Tables { id, namespace }, schema))
         };
         let text = sql::STORE.text(namespace, "true", StandbyWait::Never);
-        let row = self.client.query_typed_one(&text, &[]).await;
-        row.and_then(read).map_err(|error| unavailable(&error))
+        self.client
+            .query_typed_one(&text, &[])
+            .await
+            .and_then(read)
+            .map_err(|error| unavailable(&error))
     }
 
     /// Runs a query of the catalogs, whose parameter is `text`.
@@ -266,8 +278,10 @@ impl Connection {
         text: &str,
     ) -> Result<Vec<Row>, BackendError> {
         let parameters: [(&(dyn ToSql + Sync), Type); 1] = [(&text, Type::TEXT)];
-        let rows = self.client.query_typed(query, &parameters).await;
-        rows.map_err(|error| unavailable(&error))
+        self.client
+            .query_typed(query, &parameters)
+            .await
+            .map_err(|error| unavailable(&error))
     }
 
     /// Returns the first column of [`catalog_rows`](Self::catalog_rows).
@@ -335,6 +349,7 @@ impl Connection {
         let text = self.text(tables, statement, &guard);
         let types = statement.types.iter().cloned();
         let parameters = Vec::from_iter(parameters.iter().copied().zip(types));
+
         if self.has_short_waits {
             let begin = settings::for_transaction();
             // All three are sent at once. After an error, the `COMMIT` rolls back.
@@ -349,6 +364,8 @@ impl Connection {
             committed?;
             return Ok(rows);
         }
+
+        // Here the isolation level is the default of the server, which may be a stricter one.
         loop {
             match self.client.query_typed(&text, &parameters).await {
                 Err(error) if error.code() == Some(&SqlState::T_R_SERIALIZATION_FAILURE) => {}
@@ -370,16 +387,19 @@ impl Connection {
         if let Some(prepared) = self.prepared.lock().get(statement.text) {
             return Ok(prepared.clone());
         }
+
         let text = self.text(tables, statement, "true");
-        let prepared = timeout(limit, self.client.prepare_typed(&text, statement.types)).await;
-        let prepared = prepared.map_err(|_elapsed| no_answer(limit))?;
-        let prepared = prepared.map_err(|error| {
-            if self.is_lock_timeout(&error) {
-                BackendError::Locked
-            } else {
-                unavailable(&error)
-            }
-        })?;
+        let prepared = timeout(limit, self.client.prepare_typed(&text, statement.types))
+            .await
+            .map_err(|_elapsed| no_answer(limit))?
+            .map_err(|error| {
+                if self.is_lock_timeout(&error) {
+                    BackendError::Locked
+                } else {
+                    unavailable(&error)
+                }
+            })?;
+
         self.prepared
             .lock()
             .insert(statement.text.into(), prepared.clone());
@@ -404,8 +424,9 @@ pub(super) async fn within<T>(
     limit: Duration,
     request: impl Future<Output = Result<T, BackendError>>,
 ) -> Result<T, BackendError> {
-    let outcome = timeout(limit, request).await;
-    outcome.map_err(|_elapsed| no_answer(limit))?
+    timeout(limit, request)
+        .await
+        .map_err(|_elapsed| no_answer(limit))?
 }
 
 fn field<'a, T: FromSql<'a>>(row: &'a Row, index: usize) -> Result<T, BackendError> {

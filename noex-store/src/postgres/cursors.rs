@@ -72,6 +72,7 @@ impl Cursors {
         if receiver.key.kind.starts_with(JOB_KINDS) {
             return;
         }
+
         // Only these are read from the front of their lane, and in its order.
         let at_once = page
             .iter()
@@ -95,6 +96,7 @@ impl Cursors {
                 cursor.messages += 1;
             }
         }
+
         if self.count > LANES_MAX {
             self.forget_half();
         }
@@ -141,6 +143,7 @@ impl Cursors {
     fn forget_half(&mut self) {
         let cursors = self.receivers.values().flat_map(Lanes::values);
         let mut ranks: Vec<_> = cursors.map(Cursor::rank).collect();
+        debug_assert_eq!(ranks.len(), self.count, "each lane is counted once");
         ranks.sort_unstable();
         let median = ranks[ranks.len() / 2];
         self.receivers.retain(|_, lanes| {

@@ -92,6 +92,7 @@ pub(super) async fn prepare(
             grants.join("\n"),
         ))
     };
+
     let create = format!("{script} {}", copy_mark.map(insert).unwrap_or_default());
     let location = connection.location().await?;
     if let (_, None) = location {
@@ -117,6 +118,7 @@ pub(super) async fn prepare(
             }
         },
     };
+
     connection.check_visible(&namespace).await?;
     let store = connection.store(&namespace).await;
     match store.map_err(|error| advice(format!("the tables can't be read ({error})")))? {
@@ -159,8 +161,9 @@ pub(super) async fn confirm_primary(connection: &Connection) -> Result<(), Backe
         && let Ok((tables, schema)) = connection.store(&namespace).await
         && schema.check().is_ok()
     {
-        let confirm = connection.query(&tables, &sql::CONFIRM, &[], LOGIN_TIME_MAX);
-        confirm.await?;
+        connection
+            .query(&tables, &sql::CONFIRM, &[], LOGIN_TIME_MAX)
+            .await?;
     }
     Ok(())
 }
@@ -292,8 +295,9 @@ fn script_after(schema: Schema, namespace: &str) -> String {
 }
 
 fn one_line(statements: &str) -> String {
-    let lines = statements.lines();
-    let code = lines.map(|line| line.split_once("--").map_or(line, |(code, _comment)| code));
+    let code = statements
+        .lines()
+        .map(|line| line.split_once("--").map_or(line, |(code, _comment)| code));
     Vec::from_iter(code.flat_map(str::split_whitespace)).join(" ")
 }
 

@@ -71,6 +71,7 @@ impl Tls {
             (None, Some(_)) => Mode::VerifyFull,
             (None, None) => Mode::Prefer,
         };
+
         keywords.allow_only("sslcertmode", &["disable", "allow"])?;
         keywords.allow_only("sslnegotiation", &["postgres", "direct"])?;
         let tls = Self {
@@ -145,6 +146,7 @@ impl Tls {
             check: self.server_check(attempt)?,
             algorithms: provider.signature_verification_algorithms,
         };
+
         let builder = ClientConfig::builder_with_provider(Arc::clone(&provider))
             .with_protocol_versions(&self.versions)
             .map_err(|error| error.to_string())?
@@ -154,6 +156,7 @@ impl Tls {
             Some(key) => builder.with_client_cert_resolver(Arc::new(SingleCertAndKey::from(key))),
             None => builder.with_no_client_auth(),
         };
+
         config.alpn_protocols = vec![b"postgresql".into()];
         config.enable_sni = self
             .keywords
@@ -171,6 +174,7 @@ impl Tls {
             Some(file) if named != Some(SYSTEM) && (is_required || file.exists()) => Some(file),
             Some(_) | None => None,
         };
+
         let roots = match (file, self.mode) {
             (Some(file), _) => Roots::File(
                 certificates(&file).map_err(|error| format!("sslrootcert={file:?}: {error}"))?,
@@ -187,6 +191,7 @@ impl Tls {
                 return Ok(Check::Nothing);
             }
         };
+
         self.keywords.allow_only("sslcrldir", &[])?;
         if let Some(list) = self.path("sslcrl", "root.crl", attempt)
             && list.exists()
@@ -195,10 +200,12 @@ impl Tls {
                 "sslcrl={list:?}: revocation lists are not supported"
             ));
         }
-        Ok(match self.mode == Mode::VerifyFull {
-            true => Check::IssuerAndName(roots),
-            false => Check::Issuer(roots),
-        })
+
+        if self.mode == Mode::VerifyFull {
+            Ok(Check::IssuerAndName(roots))
+        } else {
+            Ok(Check::Issuer(roots))
+        }
     }
 
     /// Returns the client certificate and its key. As in libpq, a missing certificate is no error.
@@ -214,11 +221,12 @@ impl Tls {
             return Ok(None);
         }
         let chain = certificates(&file).map_err(|error| format!("sslcert={file:?}: {error}"))?;
-        let file = self.path("sslkey", "postgresql.key", Attempt::Encrypted);
-        let file = file.ok_or("sslcert needs sslkey")?;
-        let key =
-            private_key(&file).and_then(|key| Ok(provider.key_provider.load_private_key(key)?));
-        let key = key.map_err(|error| format!("sslkey={file:?}: {error}"))?;
+        let file = self
+            .path("sslkey", "postgresql.key", Attempt::Encrypted)
+            .ok_or("sslcert needs sslkey")?;
+        let key = private_key(&file)
+            .and_then(|key| Ok(provider.key_provider.load_private_key(key)?))
+            .map_err(|error| format!("sslkey={file:?}: {error}"))?;
         // `CertifiedKey::from_der` would refuse a certificate of X.509 version 1.
         Ok(Some(CertifiedKey::new(chain, key)))
     }
@@ -309,7 +317,8 @@ fn private_key(path: &Path) -> Result<PrivateKeyDer<'static>, Box<dyn Error>> {
     if String::from_utf8_lossy(&bytes).contains("ENCRYPTED") {
         return Err("the key is encrypted, and sslpassword is not supported".into());
     }
-    let key = PrivateKeyDer::from_pem_slice(&bytes).ok();
-    let key = key.or_else(|| PrivateKeyDer::try_from(bytes).ok());
+    let key = PrivateKeyDer::from_pem_slice(&bytes)
+        .ok()
+        .or_else(|| PrivateKeyDer::try_from(bytes).ok());
     Ok(key.ok_or("no private key found")?)
 }

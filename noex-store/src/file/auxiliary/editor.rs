@@ -72,6 +72,7 @@ impl<'a> Editor<'a> {
         for (to, message) in &rows.sent {
             self.send(to, message)?;
         }
+
         for (id, message) in &rows.own {
             let mut message = message.clone();
             if message.is_some()
@@ -88,6 +89,7 @@ impl<'a> Editor<'a> {
                 self.bad_data = Some(DISCARDED);
             }
         }
+
         for (number, data) in &rows.entries {
             self.add_entry(key, *number, data)?;
         }
@@ -97,6 +99,7 @@ impl<'a> Editor<'a> {
                 self.raise_remnant(&key.remnant(), first)?;
             }
         }
+
         if state.data.is_none() {
             self.remove(Section::Views.of(key))?;
             self.remove_timers(key)?;
@@ -323,8 +326,9 @@ impl<'a> Editor<'a> {
     reason = "a stored time must outlast the process"
 )]
 fn wall_clock() -> Duration {
-    let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH);
-    now.unwrap_or_default()
+    SystemTime::now()
+        .duration_since(SystemTime::UNIX_EPOCH)
+        .unwrap_or_default()
 }
 
 fn expiry(expires: StoredTime, name: &Fields) -> Fields {

@@ -60,19 +60,23 @@ impl AuxiliaryView {
     ) -> Result<Vec<Message>, Error> {
         let key = &read.receiver.key;
         let size = |message: &Message| message.data.len();
+
         let timed = Section::Timed.of(key);
-        let rows = self.range(&timed, &timed.clone().time(due_by).end())?;
-        let rows = rows.map(|row| {
-            let id = Parser(&row?.name.0[timed.0.len() + 8..]).message_id();
-            let (_, message) = self.indexed(key, &id)?;
-            Ok(message)
-        });
+        let rows = self
+            .range(&timed, &timed.clone().time(due_by).end())?
+            .map(|row| {
+                let id = Parser(&row?.name.0[timed.0.len() + 8..]).message_id();
+                let (_, message) = self.indexed(key, &id)?;
+                Ok(message)
+            });
         let mut messages = page(rows, size)?;
+
         let mut lanes = Vec::new();
         for first in self.fronts(read)? {
             let end = Section::Messages.of(key).text(&first.id.lane).end();
-            let later = self.range(&Section::Messages.of_message(key, &first.id).end(), &end)?;
-            let later = later.map(|row| row.map(|row| row.message().1));
+            let later = self
+                .range(&Section::Messages.of_message(key, &first.id).end(), &end)?
+                .map(|row| row.map(|row| row.message().1));
             // An error is kept, so that it fails the page.
             let later = later.take_while(|row| match row {
                 Ok(message) => message.due.is_at_once(),
@@ -86,6 +90,8 @@ impl AuxiliaryView {
 
     /// Each step seeks the next row that can be a result, so later timers cost one step for each slot.
     pub(crate) fn scan(&self, scan: &MessageScan) -> Result<Vec<DueMessage>, Error> {
+        debug_assert!(scan.slots.is_sorted(), "the slots of a scan are sorted");
+
         let kind = Section::Ready.of_kind(&scan.kind);
         let after =
             |found: &DueMessage| ready_name(&scan.kind, found.slot, found.due, &found.key.0).end();
@@ -94,6 +100,7 @@ impl AuxiliaryView {
             None => kind.clone(),
         };
         let end = kind.clone().end();
+
         let mut found = Vec::new();
         while found.len() < scan.limit
             && let Some(row) = self.first(&start, &end)?
@@ -102,11 +109,13 @@ impl AuxiliaryView {
             let slot = name.slot();
             let due = name.due();
             let key = name.text()[..].into();
+
             if due.is_due_by(scan.due_by) && scan.slots.binary_search(&slot).is_ok() {
                 let message = DueMessage { slot, due, key };
                 start = after(&message);
                 found.push(message);
             } else {
+                // A slot is sorted by time, so none of its later rows is wanted either.
                 let passed = scan.slots.partition_point(|wanted| *wanted <= slot);
                 start = match scan.slots.get(passed) {
                     Some(next) => kind.clone().slot(*next),
@@ -136,14 +145,19 @@ impl AuxiliaryView {
         let rows = |section: Section| {
             let kind = section.of_kind(&list.kind);
             let after = list.after.as_ref().map(|(key, id)| {
-                let name = kind.clone().text(&key.0).text(&id.lane);
-                name.message_number(id.number).end()
+                kind.clone()
+                    .text(&key.0)
+                    .text(&id.lane)
+                    .message_number(id.number)
+                    .end()
             });
             self.range(after.as_ref().unwrap_or(&kind), &kind.clone().end())
         };
+
         if !list.is_parked_only {
             return page(rows(Section::Messages)?.map(|row| Ok(row?.message())), size);
         }
+
         // An error is kept, so that it fails the page.
         let parked = rows(Section::Stuck)?.filter(|row| match row {
             Ok(row) => row.fields().due().is_parked(),
@@ -178,6 +192,7 @@ impl AuxiliaryView {
             }
             start = slot.end();
         }
+
         for row in self.under(&Section::Stuck.name())? {
             let row = row?;
             let mut value = row.fields();
@@ -200,6 +215,7 @@ impl AuxiliaryView {
             let rows = self.range(&log.clone().number(low), &log.clone().number(high))?;
             Ok::<_, Error>(rows.map(|row| row.map(VerifiedRow::entry)))
         };
+
         let trim = self.trim(key)?;
         let next = match between(trim, u64::MAX)?.next_back() {
             Some(entry) => {
@@ -215,6 +231,7 @@ impl AuxiliaryView {
             }
             None => next,
         };
+
         let size = |(_, data): &(u64, bytes::Bytes)| data.len();
         let entries = match *from {
             LogPosition::After(last) => {
@@ -242,11 +259,13 @@ impl AuxiliaryView {
             Bound::Excluded(key) => kind.clone().text(&key.0).end(),
             Bound::Unbounded => kind.clone(),
         };
-        let rows = self.range(&start, &kind.end())?.take(list.limit);
-        let rows = rows.map(|row| {
-            let row = row?;
-            Ok((row.name.parse().server().key, row.view()))
-        });
+        let rows = self
+            .range(&start, &kind.end())?
+            .take(list.limit)
+            .map(|row| {
+                let row = row?;
+                Ok((row.name.parse().server().key, row.view()))
+            });
         page(rows, |(_, view)| view.json.len())
     }
 
