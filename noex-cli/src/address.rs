@@ -45,6 +45,7 @@ impl FromStr for Address {
         if let Ok(port) = text.parse::<u16>() {
             return format!("127.0.0.1:{port}").parse();
         }
+
         let (scheme, rest) = text.split_once("://").unwrap_or(("", text));
         let (is_https, default_port) = match &*scheme.to_ascii_lowercase() {
             "" => (false, DEFAULT_PORT),
@@ -52,6 +53,7 @@ impl FromStr for Address {
             "https" => (true, 443),
             _ => return Err(AddressError),
         };
+
         let (authority, rest) = rest.split_at(rest.find(['/', '?', '#']).unwrap_or(rest.len()));
         let (user, authority) = match authority.rsplit_once('@') {
             Some((user, authority)) => (Some(user), authority),
@@ -59,6 +61,7 @@ impl FromStr for Address {
         };
         let authority = authority.to_ascii_lowercase();
         let (host, port) = split_port(&authority).ok_or(AddressError)?;
+
         Ok(Self {
             is_https,
             host: host.to_owned(),

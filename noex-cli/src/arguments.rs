@@ -129,6 +129,7 @@ pub(crate) fn parse(arguments: &[OsString]) -> Result<Task, String> {
         Ok(matches) => return task(&matches),
         Err(error) => error,
     };
+
     let wants_help = arguments
         .iter()
         .any(|argument| argument == "-h" || argument == "--help");
@@ -290,17 +291,20 @@ fn change(kind: String, verdict: Verdict, given: &ArgMatches) -> Result<Change, 
     if ways.into_iter().filter(|is_used| *is_used).count() != 1 {
         return Err("give either an ID or `--all`, or else filters such as `--cast METHOD`");
     }
+
     let mut filter = message_filter::parse(&kind, given);
     if let Some(id) = id {
         let invalid = "ID is not valid: copy the field `id` that `noex store messages` prints";
         filter = filter.id(MessageRef::parse(id).ok_or(invalid)?);
     }
+
     let mut is_drastic = false;
     match verdict {
         Verdict::Park => {}
         Verdict::Discard if has_filters || given.get_flag("waiting") => is_drastic = true,
         Verdict::Retry | Verdict::Discard => filter = filter.parked(),
     }
+
     Ok(Change {
         kind,
         filter,
@@ -338,6 +342,7 @@ fn store_command() -> Command {
         let command = Command::new(name).about(about);
         command.args([from, to]).after_help(STORE)
     };
+
     let store = Arg::new("STORE")
         .required(true)
         .help("The store; leave it out to use NOEX_STORE");
@@ -345,6 +350,7 @@ fn store_command() -> Command {
         let command = Command::new(name).about(about);
         command.arg(&store).after_help(STATES)
     };
+
     let kind = Arg::new("KIND").help("The protocol name of the servers");
     let key = Arg::new("KEY")
         .allow_negative_numbers(true)
@@ -354,12 +360,14 @@ fn store_command() -> Command {
         let flag = Arg::new(name).long(name).action(ArgAction::SetTrue);
         flag.help(help)
     };
+
     let change = |name: &'static str, about: &'static str, all: &'static str| {
         let id = Arg::new("ID").help("The `id` of the message, as `messages` prints it");
         let command = Command::new(name).about(about).after_help(CHANGE);
         let command = command.args([store.clone(), one_kind.clone(), id, flag("all", all)]);
         command.args(message_filter::arguments())
     };
+
     let messages = read(
         "messages",
         "Prints the messages and timers that wait, parked or not",
@@ -374,6 +382,7 @@ fn store_command() -> Command {
         .arg(Arg::new("KIND").help("The kind of a function, such as noex.job:order.checkout"))
         .args(message_filter::arguments())
         .after_help(JOBS);
+
     let all_parked = "Selects all parked messages of KIND";
     let discard = change("discard", "Removes messages permanently", all_parked).args([
         flag(
@@ -385,6 +394,7 @@ fn store_command() -> Command {
             "Does not ask before it removes what filters or --waiting select",
         ),
     ]);
+
     let patches = Command::new("patches")
         .about("Lets PostgreSQL store only the changed bytes of large states")
         .args([
@@ -394,6 +404,7 @@ fn store_command() -> Command {
                 .value_parser(["on", "off"]),
         ])
         .after_help(PATCHES);
+
     let show = "Prints stored states; with a key, also the view, the log and the messages";
     Command::new("store")
         .about("Reads, copies or backs up a store, and parks, retries or discards its messages")

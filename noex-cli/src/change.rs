@@ -50,6 +50,7 @@ pub(crate) fn run(store: &str, change: &Change) -> Outcome<ExitCode> {
     let Some(tally) = runtime.block_on(Box::pin(count(store, change)))? else {
         return Ok(ExitCode::FAILURE);
     };
+
     if change.is_drastic {
         let filter = harmless(&change.filter.to_string());
         let count = change.amount(tally.count);
@@ -64,8 +65,10 @@ pub(crate) fn run(store: &str, change: &Change) -> Outcome<ExitCode> {
         writeln!(stderr(), "noex: {MAY_REPEAT}")?;
         confirm(change, "retry them anyway")?;
     }
+
     let filter = change.filter.clone().up_to(tally.newest);
     let count = runtime.block_on(Box::pin(open_and_apply(store, &filter, change.verdict)))?;
+
     let done = match change.verdict {
         Verdict::Park => "parked",
         Verdict::Retry => "will be tried again",

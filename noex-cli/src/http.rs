@@ -86,6 +86,7 @@ pub(crate) fn tls() -> Result<TlsConnector, String> {
             "no certificates to trust{cause}; set SSL_CERT_FILE to the PEM file of a CA"
         ));
     }
+
     #[expect(
         deprecated,
         reason = "ring has no post-quantum algorithms, but the store already builds it"

@@ -100,6 +100,7 @@ impl Listing {
                 link: Some(Link::Node(node.id.clone())),
             }
         });
+
         Self {
             titles: &[
                 "NODE",
@@ -147,6 +148,7 @@ impl Listing {
             let by_key = (order.key)(b).total_cmp(&(order.key)(a));
             by_key.then(b.rate.total_cmp(&a.rate))
         });
+
         let rows = all.into_iter().take(PROCESSES_MAX).map(|(node, process)| {
             let cells = vec![
                 process.label().to_owned(),
@@ -159,6 +161,7 @@ impl Listing {
             ];
             Row::of(Some(process), cells)
         });
+
         Self {
             titles: &[
                 "PROCESS", "NODE", "MAILBOX", "MSG/S", "MEMORY", "AGE", "TYPE",
@@ -193,6 +196,7 @@ impl Listing {
                 Row::of(process, cells)
             }));
         }
+
         Self {
             titles: &["CHILD", "TYPE", "MAILBOX", "RESTARTS", "LAST REASON"],
             rows,
@@ -218,6 +222,7 @@ impl Listing {
             .iter()
             .map(|row| row.cells.iter().map(String::as_str).collect());
         let lines: Vec<Vec<&str>> = [self.titles.to_vec()].into_iter().chain(rows).collect();
+
         let widths = (0..self.titles.len()).map(|column| {
             let cells = lines.iter().filter_map(|cells| cells.get(column));
             let width = cells.map(|cell| cell.chars().count()).max().unwrap_or(0);
@@ -228,6 +233,7 @@ impl Listing {
             }
         });
         let widths: Vec<usize> = widths.collect();
+
         lines.into_iter().map(move |cells| {
             let cells = cells
                 .iter()
@@ -285,6 +291,7 @@ fn facts(inspection: &Inspection) -> Vec<Row> {
         ),
         Row::fact("age", &span(process.age)),
     ];
+
     for node in &inspection.called_nodes {
         rows.push(Row::fact("waits for", node));
     }
@@ -303,6 +310,7 @@ fn facts(inspection: &Inspection) -> Vec<Row> {
             rows.push(Row::fact("", &format!("and {more} more")));
         }
     }
+
     let missing = if inspection.is_busy {
         "too busy to show it"
     } else if inspection.is_hidden {
@@ -315,6 +323,7 @@ fn facts(inspection: &Inspection) -> Vec<Row> {
         let title = if index == 0 { "state" } else { "" };
         rows.push(Row::fact(title, line));
     }
+
     for message in &inspection.messages {
         let name = message.name.as_deref().unwrap_or_default();
         rows.push(Row::fact("traced", &format!("{} {name}", message.kind)));

@@ -48,6 +48,7 @@ fn main() -> ExitCode {
 fn run() -> Result<ExitCode, Box<dyn Error>> {
     let mut given = Vec::from_iter(env::args_os());
     arguments::add_default_store(&mut given)?;
+
     match arguments::parse(&given)? {
         Task::Print(text) => output::print_line(text.trim_end())?,
         Task::Top { address } => top::run(client(address)?)?,

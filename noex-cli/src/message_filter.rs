@@ -17,6 +17,7 @@ pub(crate) fn arguments() -> Vec<Arg> {
         argument.allow_negative_numbers(true).help(help)
     };
     let flag = |name: &'static str| Arg::new(name).long(name).action(ArgAction::SetTrue);
+
     let conditions = [
         value(
             "receiver",
@@ -49,6 +50,7 @@ pub(crate) fn is_given(given: &ArgMatches) -> bool {
 pub(crate) fn parse(kind: &str, given: &ArgMatches) -> MessageFilter {
     let text = |name| given.get_one::<String>(name);
     let mut filter = MessageFilter::new(kind);
+
     if let Some(key) = text("receiver") {
         filter = filter.written_receiver(KeyPattern::written(key, print));
     }
@@ -64,6 +66,7 @@ pub(crate) fn parse(kind: &str, given: &ArgMatches) -> MessageFilter {
     if let Some(name) = text("cast") {
         filter = filter.cast(name);
     }
+
     if given.get_flag("parked") {
         filter = filter.parked();
     }

@@ -175,10 +175,12 @@ impl<'a> Line<'a> {
         let data = json::of(&stored_cast_of(&message.data));
         let waiting = WaitingMessage::new(receiver, message);
         let is_retried = matches!(waiting.status, MessageStatus::RetryAt(_));
+
         let mut steps = Vec::new();
         for (name, value) in steps_of(message) {
             steps.push(json!({ "name": name, "value": json::of(&value) }));
         }
+
         Self {
             kind: &receiver.kind,
             key: json::of(&receiver.key.0),

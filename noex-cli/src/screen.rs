@@ -61,6 +61,7 @@ impl Screen {
     pub(crate) fn handle_key(&mut self, key: Key) {
         let before = self.query.clone();
         let row = self.row();
+
         match key {
             Key::Char('1') => self.query = Query::default(),
             Key::Char('2') => self.open(Page::Processes),
@@ -82,6 +83,7 @@ impl Screen {
             Key::Esc => self.query = Query::default(),
             _ => {}
         }
+
         if self.query != before {
             self.cursor = ListState::default();
             self.lookup = None;

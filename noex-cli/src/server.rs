@@ -21,6 +21,7 @@ pub(crate) fn show(store: &str, kind: &str, key: &str) -> Outcome<ExitCode> {
         let Some((key, row)) = locate(rows, kind, key).await? else {
             return Ok(false);
         };
+
         // A role may have the right to read only the states.
         let details = Details::read(rows.auxiliary(), &key, None).await;
         let details = details.inspect_err(|error| {
@@ -28,6 +29,7 @@ pub(crate) fn show(store: &str, kind: &str, key: &str) -> Outcome<ExitCode> {
             let error = harmless(&error.to_string());
             let _the_state_matters_more = writeln!(stderr(), "{hint}: {error}");
         });
+
         let state = match &row {
             Some(row) => Head::State(states::Line::of_row(row)),
             None => Head::NoState {

@@ -64,6 +64,7 @@ pub(crate) fn run(
         lines: BufWriter::new(stdout().lock()),
         has_printed: false,
     };
+
     let runtime = Builder::new_current_thread().enable_all().build()?;
     let printed: Outcome<bool> = runtime.block_on(Box::pin(async {
         let rows = noex_store::open_to_read(store).await?;
@@ -71,6 +72,7 @@ pub(crate) fn run(
         out.lines.flush()?;
         Ok(is_found)
     }));
+
     let is_closed = |error: &io::Error| error.kind() == ErrorKind::BrokenPipe;
     match printed {
         Ok(true) => Ok(ExitCode::SUCCESS),

@@ -32,6 +32,7 @@ pub(crate) fn run(
         };
         let _the_copy_matters_more = writeln!(stderr(), "{text}");
     };
+
     let runtime = Builder::new_current_thread().enable_all().build()?;
     let count = runtime.block_on(Box::pin(copy(&report)))?;
     print_line(&format!("done: both stores have the same {count} states"))?;

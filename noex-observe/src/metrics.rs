@@ -57,6 +57,7 @@ fn node(out: &mut Exposition, state: &State) {
     .value(u8::from(state.reason_not_ready().is_none()));
     out.metric("noex_uptime_seconds", "Time since the node started.")
         .value(node.uptime().as_secs());
+
     out.metric(
         "noex_start_time_seconds",
         "When the node started, since the Unix epoch.",
@@ -74,6 +75,7 @@ fn node(out: &mut Exposition, state: &State) {
         )
         .value(bytes);
     }
+
     out.metric("noex_entities", "Entities that run on this node.");
     for table in node.entity_tables() {
         out.sample(&[("entity", table.name())], table.running());
@@ -85,6 +87,7 @@ fn node(out: &mut Exposition, state: &State) {
     for table in node.entity_tables() {
         out.sample(&[("entity", table.name())], table.held_bytes());
     }
+
     out.metric(
         "noex_events_total",
         "Events, by the field `event` of their log lines.",
@@ -103,6 +106,7 @@ fn store(out: &mut Exposition, node: &LocalNode) {
             out.value(value(stats));
         }
     };
+
     metric(
         "noex_store_available",
         "1 if durable servers can answer.",
@@ -133,6 +137,7 @@ fn backlog(out: &mut Exposition, state: &State) {
     if Store::of(&state.node).is_ok() {
         out.value(u8::from(kinds.is_some()));
     }
+
     let mut each = |name, help, value: fn(&Backlog) -> u64| {
         out.metric(name, help);
         for backlog in kinds.iter().flatten() {
@@ -156,6 +161,7 @@ fn backlog(out: &mut Exposition, state: &State) {
         "Durable messages and timers that wait for an operator, in the whole store.",
         |backlog| backlog.parked,
     );
+
     jobs(out, &kinds.unwrap_or_default());
 }
 
@@ -166,6 +172,7 @@ fn jobs(out: &mut Exposition, kinds: &[Backlog]) {
             functions.push((function, backlog));
         }
     }
+
     out.metric(
         "noex_store_jobs",
         "Jobs that have not ended, in the whole store.",
@@ -180,6 +187,7 @@ fn jobs(out: &mut Exposition, kinds: &[Backlog]) {
             out.sample(&[("function", function), ("status", status)], count);
         }
     }
+
     out.metric(
         "noex_store_oldest_job_seconds",
         "The age of the oldest job that is not parked, in the whole store.",
@@ -207,6 +215,7 @@ fn membership(out: &mut Exposition, state: &State) {
         let count = peers.iter().filter(|peer| peer.status == status).count();
         out.sample(&[("status", &status.to_string())], count);
     }
+
     out.metric(
         "noex_peer_left",
         "1 if the peer has left the cluster gracefully, and is not back.",
@@ -216,6 +225,7 @@ fn membership(out: &mut Exposition, state: &State) {
     for peer in peers.iter().take(LABELS_MAX) {
         out.sample(&[("peer", &peer.id.to_string())], 1);
     }
+
     out.metric(
         "noex_stopped_peer_event",
         "1 if the peer had this event in the last 10 minutes, and has stopped since.",
@@ -230,6 +240,7 @@ fn membership(out: &mut Exposition, state: &State) {
 fn sessions(out: &mut Exposition, mut sessions: Vec<Session>) {
     out.metric("noex_sessions", "Open sessions with other nodes.")
         .value(sessions.len());
+
     sessions
         .sort_by_key(|session| Reverse(session.stats.sent_bytes + session.stats.received_bytes));
     sessions.truncate(LABELS_MAX);
@@ -241,6 +252,7 @@ fn sessions(out: &mut Exposition, mut sessions: Vec<Session>) {
             }
         }
     };
+
     each(
         "noex_session_sent_bytes_total",
         "Bytes of messages to the peer.",
@@ -286,6 +298,7 @@ fn processes(out: &mut Exposition, state: &State) {
             out.sample(&[("server", server)], value(totals));
         }
     };
+
     each("noex_processes", "Running processes.", |totals| {
         totals.processes
     });
@@ -330,16 +343,19 @@ fn calls(out: &mut Exposition) {
         let called = all.iter().filter(|(_, stats)| stats.calls > 0);
         called.map(|((server, message), stats)| (("server", *server), ("message", *message), stats))
     };
+
     out.metric("noex_calls_total", "Calls that this program has made.");
     for (server, message, stats) in calls() {
         out.sample(&[server, message], stats.calls);
     }
+
     out.metric("noex_call_errors_total", "Calls that got no reply.");
     for (server, message, stats) in calls() {
         for (error, count) in &stats.errors {
             out.sample(&[server, message, ("error", error)], count);
         }
     }
+
     out.histogram(
         "noex_call_duration_seconds",
         "Duration of calls as seen by the caller, estimated from samples.",
@@ -355,6 +371,7 @@ fn calls(out: &mut Exposition) {
         out.part("_sum", &[server, message], stats.duration_sum.as_secs_f64());
         out.part("_count", &[server, message], count);
     }
+
     out.metric(
         "noex_refused_casts_total",
         "Casts that were returned to the sender because a queue was full.",

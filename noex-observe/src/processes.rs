@@ -89,6 +89,7 @@ pub(crate) async fn page(node: &LocalNode, sort: SortBy, rows: Range<usize>) -> 
         before = unblock(node, move |node| all(node).map(count).collect()).await;
         sleep(RATE_TIME).await;
     }
+
     let value = move |process: &ProcessSummary| match sort {
         SortBy::Mailbox => process.mailbox.len as u64,
         SortBy::Rate => rate(process, &before),
@@ -96,6 +97,7 @@ pub(crate) async fn page(node: &LocalNode, sort: SortBy, rows: Range<usize>) -> 
         // Give every process the same value: ties are broken by pid, and pids are in start order.
         SortBy::Age => 0,
     };
+
     unblock(node, move |node| {
         let values = all(node).map(|process| (Reverse(value(&process)), process.pid));
         let Page { rows, total } = Page::of(values.collect(), rows);

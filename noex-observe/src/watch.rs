@@ -71,6 +71,7 @@ impl Scanner {
                 ..ServerTotals::default()
             };
         }
+
         let histories = std::mem::take(&mut self.histories);
         let previous = Arc::clone(&self.census);
         let mut census = previous.next(node.uptime());
@@ -87,9 +88,11 @@ impl Scanner {
                 dropped: mailbox.dropped,
                 is_same_handler: is_handling && !is_waiting && node.mark_handler(pid),
             };
+
             let before = histories.get(&pid).copied().unwrap_or_default();
             let history = before.after(reading, elapsed);
             census.add(&process, history);
+
             let totals = self.totals.entry(server_type(&process)).or_default();
             totals.processes += 1;
             totals.queued += mailbox.len as u64;
@@ -98,11 +101,13 @@ impl Scanner {
             totals.full_mailboxes += u64::from(history.is_full());
             totals.slow_handlers += u64::from(history.is_slow());
             totals.dropped += history.dropped.saturating_sub(before.dropped);
+
             if history != History::default() {
                 self.histories.insert(pid, history);
                 self.report(node, &process, history);
             }
         }
+
         self.census = Arc::new(census.finish());
         self
     }
@@ -115,6 +120,7 @@ impl Scanner {
         let mut is_due = |kind| self.limiter.is_due(kind, server.clone(), now());
         let name = || names_of(node, [pid]).into_values().flatten().next();
         let key = || node.key_of(pid).map(|key| format!("{key:?}"));
+
         if history.is_slow() && is_due(EventKind::SlowHandler) {
             let name = name();
             let handling = process.last_message;
@@ -132,6 +138,7 @@ impl Scanner {
                 "slow handler: the server takes no other message until it returns; {advice}"
             );
         }
+
         if history.is_full() && is_due(EventKind::MailboxFull) {
             let name = name();
             let key = key();
@@ -168,6 +175,7 @@ fn server_type(process: &ProcessSummary) -> ServerType {
 async fn watch_calls(node: &LocalNode) {
     let mut limiter = ReportLimiter::default();
     let mut seen: BTreeMap<_, CallCounts> = BTreeMap::new();
+
     loop {
         sleep(INTERVAL).await;
         call_stats::restart_sampling();

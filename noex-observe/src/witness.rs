@@ -40,10 +40,12 @@ pub(crate) fn tell_neighbours(state: &State) {
         };
         own.add(event, now);
     }
+
     let events = [own.current(now), state.last_events.lock().current(now)].concat();
     if events.is_empty() {
         return;
     }
+
     let _inside = node.enter();
     let neighbours = node.neighbours().into_iter();
     for peer in neighbours.filter_map(|neighbour| node.node_of(neighbour)) {

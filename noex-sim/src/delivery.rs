@@ -86,10 +86,12 @@ impl World {
         if target.held_since.is_some() {
             return self.hold(to, packet, now);
         }
+
         let (sent_at, batch) = target.departure(now);
         if let Some(batch) = batch {
             return self.queue.push(batch.at, Event::Packet { end: to, packet });
         }
+
         match self.paths.transmit(source, target.host, &mut self.rng) {
             Transmission::Arrives { delay, is_resent } => {
                 let at = target.last_at.max(sent_at + delay);
@@ -168,6 +170,7 @@ impl World {
         let host = target.host;
         let instance = target.instance;
         let node = &self.nodes[host];
+
         if node.instance != instance || node.condition == Condition::Ended {
             // The receiving process has ended, so its host closes the connection. If the host has
             // no power, its path is blocked and the close does not arrive.
@@ -181,6 +184,7 @@ impl World {
         if !target.is_open {
             return;
         }
+
         let session = end.session();
         let input = match packet {
             Packet::Message(message) => Input::Message { session, message },

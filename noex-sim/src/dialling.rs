@@ -48,6 +48,7 @@ impl World {
         let Some((from, dial)) = self.asked.remove(&(to, session)) else {
             return;
         };
+
         match answer {
             // Four one-way trips: one for the answer, two to connect the lane, and one for the
             // first message on it.
@@ -132,6 +133,7 @@ impl World {
         if target.condition != Condition::Running {
             return;
         }
+
         let instance = target.instance;
         let connection = self.connections.len();
         self.connections.push(Connection {
@@ -142,9 +144,11 @@ impl World {
             dialled.session = Some(session);
         }
         self.asked.insert((found.to, session), (from, dial));
+
         let peer = self.nodes[from].peer.clone();
         let key = key_of(peer.creation);
         self.input(found.to, Input::Asked { session, peer, key });
+
         let at = self.now + HANDSHAKE_TIMEOUT;
         let instance = self.nodes[from].instance;
         let input = Input::DialFailed {
@@ -173,10 +177,12 @@ impl World {
         if !self.dials.contains_key(&(from, dial)) {
             return self.input(to, Input::AcceptFailed { session });
         }
+
         self.connections[end.connection()].ends[end.end()].is_open = true;
         self.connections[end.connection()].ends[end.other().end()].is_open = true;
         self.nodes[to].ends.insert(end);
         self.nodes[from].ends.insert(end.other());
+
         let peer = self.nodes[from].peer.clone();
         let incarnation = self.nodes[from].incarnation;
         let key = key_of(peer.creation);
@@ -192,6 +198,7 @@ impl World {
             };
             self.queue.push(at, Event::Dial(step));
         }
+
         self.input(
             to,
             Input::SessionOpened {

@@ -157,12 +157,14 @@ impl Invariant for NeverEarly {
         let EventKind::Down(NodeDownReason::HeartbeatTimeout) = entry.kind else {
             return Ok(());
         };
+
         let to = truth.instance(entry.to);
         let about = truth.instance(entry.about);
         let silent = |instance: &Instance| {
             let is_silent = instance.is_silent(entry.at, truth.silence_min);
             instance.silent_since.filter(|_| is_silent)
         };
+
         // If the reporting node (`to`) can't send, it gets no answers either. So it may also report
         // another node down when it is the silent one itself.
         let reasons = [silent(about), about.ended_at, silent(to)];
@@ -172,6 +174,7 @@ impl Invariant for NeverEarly {
                 entry.to, entry.about
             ));
         };
+
         let after = entry.at - since;
         // Allow 2 % less, because the clocks of the nodes can run at different rates.
         let earliest = truth.silence_min.mul_f64(0.98).saturating_sub(SLACK);
@@ -381,6 +384,7 @@ impl Invariant for OneView {
         if view == living {
             return Ok(());
         }
+
         let missing: Vec<_> = living
             .iter()
             .filter(|instance| !view.contains(instance))

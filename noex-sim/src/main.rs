@@ -42,6 +42,7 @@ fn parse(options: &[&str]) -> Result<Run, String> {
     let mut size = 100;
     let mut seed = 1;
     let mut length = None;
+
     for pair in options.chunks(2) {
         let &[name, value] = pair else {
             return Err(format!("{} needs a value", pair[0]));
@@ -59,6 +60,7 @@ fn parse(options: &[&str]) -> Result<Run, String> {
             _ => return Err(format!("unknown option {name}")),
         }
     }
+
     let run = Run::new(scenario.ok_or("--scenario is missing")?, size, seed);
     Ok(length.map_or(run, |length| run.lasting(length)))
 }
@@ -73,6 +75,7 @@ fn print_run(run: &Run) -> bool {
         tally,
         ..
     } = run.run();
+
     println!("{run}");
     for (name, mut figures) in figures {
         figures.sort_by(f64::total_cmp);
@@ -92,6 +95,7 @@ fn print_run(run: &Run) -> bool {
     for violation in &violations {
         println!("violation {violation}");
     }
+
     println!("{events} events in {:?}", begin.elapsed());
     violations.is_empty()
 }

@@ -102,6 +102,7 @@ impl World {
                 node.considers_up(about)
             }
         };
+
         let load = Load {
             sessions: node.machine.session_count(),
             dials: node.machine.dial_count(),

@@ -32,6 +32,7 @@ pub fn print(plan: Plan) -> bool {
     let mut found: Vec<Option<Figures>> = vec![None; runs.len()];
     let mut is_good = true;
     let next = AtomicUsize::new(0);
+
     println!("| what | N | goal | measured | |");
     println!("|---|---|---|---|---|");
     thread::scope(|scope| {
@@ -43,6 +44,7 @@ pub fn print(plan: Plan) -> bool {
             scope.spawn(move || run_all(runs, next, &done_tx));
         }
         drop(done_tx);
+
         for (count, (index, figures)) in (1..).zip(done_rx) {
             let all = runs.len();
             let seconds = begin.elapsed().as_secs();
@@ -54,6 +56,7 @@ pub fn print(plan: Plan) -> bool {
             }
         }
     });
+
     let seconds = begin.elapsed().as_secs();
     println!(
         "\n{plan:?} table in {seconds} s; goals {}",
@@ -81,6 +84,7 @@ fn run_all(runs: &[Run], next: &AtomicUsize, done_tx: &SyncSender<(usize, Figure
 fn lay_out(plan: Plan) -> (Vec<Line>, Vec<Run>) {
     let mut lines = Vec::new();
     let mut runs = Vec::new();
+
     for row in ROWS {
         for size in row.sizes(plan) {
             let sample = row.sample(plan, size);

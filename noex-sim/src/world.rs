@@ -169,6 +169,7 @@ impl World {
             key: key_of(creation),
             incarnation,
         };
+
         let instance = InstanceIndex(
             u32::try_from(self.truth.instances.len()).expect("fewer than 2^32 instances"),
         );
@@ -180,6 +181,7 @@ impl World {
             repaired_at: None,
         });
         self.creations.insert(creation, instance);
+
         let names = seeds.iter().map(|_| None).collect();
         let now = self.base + self.now.elapsed();
         let machine = Machine::new(own, self.rules, names, self.rng.random(), now);
@@ -204,6 +206,7 @@ impl World {
             assert_eq!(host, self.nodes.len(), "new hosts are started in order");
             self.nodes.push(node);
         }
+
         self.paths.power_on(host);
         self.truth.size = self.nodes.len();
         self.truth.seeds.extend(seeds);

@@ -48,6 +48,7 @@ impl Browser {
     /// Starts Chromium with an empty profile.
     pub fn start() -> Self {
         run(Command::new("chromium").arg("--version"));
+
         let profile = TempDir::new().unwrap();
         let mut command = Command::new("sh");
         command.args(["-c", COMMAND, "sh"]).process_group(0);
@@ -57,6 +58,7 @@ impl Browser {
         }
         command.stdin(Stdio::piped()).stdout(Stdio::piped());
         let mut process = Process::spawn_with_own_stdout(&mut command);
+
         let output = BufReader::new(process.take_stdout());
         let (tx, messages) = channel();
         std::thread::spawn(move || {
@@ -66,6 +68,7 @@ impl Browser {
             }
             Some(())
         });
+
         let mut browser = Self {
             process,
             messages,
@@ -73,6 +76,7 @@ impl Browser {
             console: RefCell::default(),
             _profile: profile,
         };
+
         let mut target = browser.send("Target.createTarget", &json!({ "url": "about:blank" }));
         target["flatten"] = true.into();
         browser.session = Some(browser.send("Target.attachToTarget", &target)["sessionId"].take());

@@ -80,6 +80,7 @@ async fn forward(
     let opened = Instant::now();
     let client_port = client.peer_addr()?.port();
     let proxy_port = client.local_addr()?.port();
+
     let mut transfer = pin!(async {
         let mut server = TcpStream::connect(("127.0.0.1", server)).await?;
         server.set_nodelay(true)?;
@@ -95,6 +96,7 @@ async fn forward(
             ended = copy_later(from_client, to_server, delay) => ended,
         }
     });
+
     loop {
         let is_cut = match *cut.borrow_and_update() {
             Cut::Nothing => false,
@@ -128,6 +130,7 @@ async fn copy_later(
             tx.send(chunk).await.map_err(io::Error::other)?;
         }
     };
+
     let write = async {
         while let Some((due, chunk)) = rx.recv().await {
             sleep_until(due).await;
@@ -135,6 +138,7 @@ async fn copy_later(
         }
         io::Result::Ok(())
     };
+
     tokio::try_join!(biased; read, write).map(drop)
 }
 

@@ -86,6 +86,7 @@ impl TamperingProxy {
         let accepted = Arc::clone(&connections);
         let server = Arc::new(Mutex::new(server));
         let target = Arc::clone(&server);
+
         // The thread accepts connections until the test's process ends.
         std::thread::spawn(move || {
             for client in listener.incoming().map_while(Result::ok) {
@@ -98,6 +99,7 @@ impl TamperingProxy {
                 forward(client, server, &connection);
             }
         });
+
         Self {
             address,
             server,
@@ -189,6 +191,7 @@ fn forward_messages(
         let size = u16::from_be_bytes([length[0], length[1]]);
         Ok([length, read(size.into())?].concat())
     };
+
     if sender == Side::Client {
         to.write_all(&read(PREAMBLE_SIZE)?)?;
     }

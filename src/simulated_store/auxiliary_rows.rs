@@ -64,6 +64,7 @@ impl AuxiliaryData {
                 Some(receipt.clone()),
             );
         }
+
         for (to, message) in &rows.sent {
             let mut message = message.clone();
             if !message.id.is_job() {
@@ -75,6 +76,7 @@ impl AuxiliaryData {
                 Some((to.slot, message)),
             );
         }
+
         for (id, message) in &rows.own {
             let name = (key.clone(), id.clone());
             let mut message = message.clone();
@@ -86,6 +88,7 @@ impl AuxiliaryData {
             let row = message.map(|message| (rows.slot, message));
             self.messages.set(name, row);
         }
+
         for (number, data) in &rows.entries {
             self.entries.set((key.clone(), *number), Some(data.clone()));
         }
@@ -96,6 +99,7 @@ impl AuxiliaryData {
                 self.trims.set(key.remnant(), Some(first));
             }
         }
+
         if rows.view.is_some() || state.data.is_none() {
             self.views.set(key.clone(), rows.view.clone());
         }
@@ -194,6 +198,7 @@ impl AuxiliaryData {
             .iter()
             .map(|((key, _), (slot, _))| (key, *slot))
             .collect();
+
         let mut found = BTreeSet::new();
         for (key, slot) in receivers {
             if key.kind == scan.kind && scan.slots.binary_search(&slot).is_ok() {
@@ -208,6 +213,7 @@ impl AuxiliaryData {
                 }
             }
         }
+
         let later = found
             .into_iter()
             .filter(|found| Some(found) > scan.after.as_ref());
@@ -277,6 +283,7 @@ impl AuxiliaryData {
                 .range((key.clone(), low)..(key.clone(), high.max(low)));
             rows.map(|((_, number), data)| (*number, data.clone()))
         };
+
         let trim = self.trims.get(key).copied().unwrap_or(1);
         let next = match between(trim, u64::MAX).next_back() {
             Some((newest, _)) => newest + 1,
@@ -286,6 +293,7 @@ impl AuxiliaryData {
             Some((oldest, _)) => oldest,
             None => next,
         };
+
         let size = |(_, data): &(u64, Bytes)| data.len();
         let entries = match *from {
             LogPosition::After(last) => {

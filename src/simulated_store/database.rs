@@ -141,6 +141,7 @@ impl Database {
 
     fn write(&mut self, lease: LeaseId, commits: &[Commit]) -> Result<Vec<Key>, BackendError> {
         self.check_lease(lease)?;
+
         let mut written = Vec::new();
         let mut refused = Vec::new();
         for commit in commits {
@@ -152,6 +153,7 @@ impl Database {
                 Outcome::Refused => refused.push(commit.row.key.clone()),
             }
         }
+
         for commit in &written {
             if let Some(auxiliary) = &commit.auxiliary {
                 self.auxiliary.check(&commit.row.key, auxiliary)?;
@@ -162,6 +164,7 @@ impl Database {
                 return Err(BackendError::BadData(cause));
             }
         }
+
         for mut commit in written.into_iter().cloned() {
             if let Some(interceptor) = &mut self.interceptor {
                 interceptor.written(&mut commit);

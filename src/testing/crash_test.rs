@@ -97,6 +97,7 @@ pub async fn crash_at_each_commit(host_all: impl AsyncFn(), scenario: impl Async
         }
         run
     };
+
     if let Some(point) = selected_point() {
         let run = run(Some(point), Duration::MAX).await;
         let count = run.seen.commits.len();
@@ -106,11 +107,13 @@ pub async fn crash_at_each_commit(host_all: impl AsyncFn(), scenario: impl Async
         );
         return;
     }
+
     let first = run(None, Duration::MAX).await;
     assert!(
         !first.seen.commits.is_empty(),
         "the scenario has no commit to crash at: it must use a durable server that `host_all` hosts"
     );
+
     let mut point = CrashPoint::FIRST;
     let limit = 2 * first.time + EXTRA_TIME;
     while run(Some(point), limit).await.seen.crash.is_some() {
@@ -156,11 +159,13 @@ impl Run {
         start(&net, HOST).await;
         net.run_on(HOST, host_all()).await;
         net.settle().await;
+
         let seen = Arc::new(watch::Sender::new(Seen::default()));
         net.intercept_commits(Trap {
             point,
             seen: Arc::clone(&seen),
         });
+
         let crash = async {
             let mut seen = seen.subscribe();
             drop(seen.wait_for(|seen| seen.crash.is_some()).await);
@@ -176,9 +181,11 @@ impl Run {
                 () = net.run_on(CLIENT, scenario()) => {}
             }
         };
+
         let began = Instant::now();
         let ended = timeout(limit, catching(both)).await;
         let ended = ended.unwrap_or_else(|_| Err(format!("it has not ended after {limit:?}")));
+
         // Otherwise the nodes would go on running during all later runs.
         net.kill_all();
         Self {

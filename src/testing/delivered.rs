@@ -83,6 +83,7 @@ async fn describe(tables: &dyn AuxiliaryTables, now: StoredTime) -> Result<Strin
     let backlog = tables.backlog(now).await?;
     for Backlog { kind, waiting, .. } in backlog.into_iter().filter(|backlog| backlog.waiting > 0) {
         let _infallible = write!(text, "\n  {waiting} for `{kind}`");
+
         let list = MessageList {
             kind,
             is_parked_only: false,

@@ -74,6 +74,7 @@ fn idle_time(network: &Network, store: &SimulatedStore) -> Duration {
     if has_clock_skew(&nodes) {
         return Duration::ZERO;
     }
+
     nodes.retain(|node| Store::of(node).is_ok());
     let database = store.database();
     // The rows of another store are unknown. A lease without a node of this cluster has to expire,
@@ -83,6 +84,7 @@ fn idle_time(network: &Network, store: &SimulatedStore) -> Duration {
     if !is_all_known || network.has_cuts() || database.has_faults() {
         return Duration::ZERO;
     }
+
     let clocks = nodes.iter().map(LocalNode::wall_clock);
     let latest = clocks.chain(store.clock.get().map(WallClock::now)).max();
     if let Some(now) = latest

@@ -52,11 +52,13 @@ pub(super) async fn perform(node: LocalNode, pid: Pid, action: Action) -> Result
     if is_protected && matches!(action, Action::Suspend | Action::Stop | Action::Restart) {
         return Err(ActionError::Protected);
     }
+
     let server = info.server;
     report!(
         info, node, EventKind::OperatorAction, ?action, %pid, server?,
         "action requested through the dashboard"
     );
+
     let supervisor = match info.parent {
         Some(parent) if info.started_linked => node.process_summary(parent).filter(is_supervisor),
         Some(_) | None => None,
@@ -68,6 +70,7 @@ pub(super) async fn perform(node: LocalNode, pid: Pid, action: Action) -> Result
             Err(ActionError::NoProcess)
         }
     };
+
     match action {
         Action::Trace => found(node.trace(pid, true)),
         Action::Untrace => found(node.trace(pid, false)),
@@ -88,6 +91,7 @@ async fn stop(
 ) -> Result<(), ActionError> {
     // Resume the process first, because a suspended process would not handle the stop request.
     node.resume(pid);
+
     match supervisor {
         Some(supervisor) if is::<Supervisor>(&supervisor) => {
             let child = child_of(&supervisor, pid).await?;

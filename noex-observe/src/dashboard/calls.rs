@@ -44,6 +44,7 @@ impl CallWindow {
             let own = ["noex_observe::", "noex_gen_server::store::"];
             !own.iter().any(|prefix| server.starts_with(prefix)) && *message != "WhichChildren"
         });
+
         while self
             .readings
             .get(1)
@@ -51,6 +52,7 @@ impl CallWindow {
         {
             self.readings.pop_front();
         }
+
         let mut rows = Vec::new();
         let zero = CallStats::default();
         if let Some((time, first)) = self.readings.front()
@@ -64,6 +66,7 @@ impl CallWindow {
                 }
             }
         }
+
         self.readings.push_back((now, totals));
         rows
     }
@@ -78,6 +81,7 @@ impl CallRow {
         time: Duration,
     ) -> Self {
         let rate = |count: u64| count as f32 / time.as_secs_f32();
+
         let mut errors = BTreeMap::new();
         for (name, count) in &after.errors {
             let new = count - before.errors.get(name).unwrap_or(&0);
@@ -85,6 +89,7 @@ impl CallRow {
                 errors.insert((*name).to_owned(), rate(new));
             }
         }
+
         let mut row = Self {
             server: short_type(server),
             message: message.to_owned(),

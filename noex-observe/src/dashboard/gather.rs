@@ -57,15 +57,18 @@ pub(super) async fn moment(recording: &Recording, selection: &Selection) -> Stri
     let Some(own) = recording.report(selection.at) else {
         return "null".to_owned();
     };
+
     let age = selection.at.map(|at| recording.now().saturating_sub(at));
     let briefs = &own.briefs;
     let (_figures, known_problems) = summarize_known(node.id(), &own);
     let troubled = &problems::names(&known_problems);
+
     let mut peers = nodes_to_ask(node.id(), &own, selection.node.as_ref());
     if age.is_some() {
         let up = recording.state.cluster.connected_nodes();
         peers.retain(|peer| up.contains(peer));
     }
+
     let calls = peers.into_iter().map(|peer| async move {
         let request = |reply| Request::Report {
             view,
@@ -89,6 +92,7 @@ pub(super) async fn moment(recording: &Recording, selection: &Selection) -> Stri
         }
         Some((peer.clone(), part))
     });
+
     let mut parts: BTreeMap<_, _> = join_all(calls).await.into_iter().flatten().collect();
     parts.insert(node.id().clone(), own.select(view, troubled));
     serde_json::to_string(&Moment::new(node.id(), &own, &parts))

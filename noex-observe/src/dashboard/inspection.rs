@@ -168,6 +168,7 @@ impl Scan<'_> {
             monitored_by,
             ..
         } = &info;
+
         let lists = [
             &awaited.processes,
             info.parent.as_slice(),
@@ -186,12 +187,14 @@ impl Scan<'_> {
                 total: pids.len(),
             }
         });
+
         let messages = info.traced_messages.into_iter().map(|message| Message {
             time: since_epoch(message.time),
             kind: message.kind.to_string(),
             name: message.name,
             queued: message.queued,
         });
+
         Some(Inspection {
             node: self.node.id().clone(),
             process: self

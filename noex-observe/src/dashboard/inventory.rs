@@ -161,6 +161,7 @@ impl Tree<'_> {
             (Some(parent), Some(id)) => self.restarts(parent, Some(id)),
             _ => Restarts::default(),
         };
+
         let running = Branch {
             depth: row.depth,
             id: id
@@ -176,6 +177,7 @@ impl Tree<'_> {
             restarts,
             child_restarts: self.restarts(pid, None),
         };
+
         let children = self.children.get(&pid).into_iter().flatten();
         let absent = children
             .filter(|child| child.pid.is_none())

@@ -105,6 +105,7 @@ impl Members {
         let started = now.saturating_sub(millis(peer.uptime));
         let heard = now.saturating_sub(millis(peer.last_heartbeat_ago));
         let mut member = Member::up(peer.id.clone(), started, peer.process_count);
+
         if peer.status != NodeStatus::Up {
             let (since, reason) = known.downs.get(&peer.id).copied().unwrap_or((heard, None));
             self.downs.insert(peer.id.clone(), (since, reason));

@@ -103,6 +103,7 @@ pub(super) async fn settle(
         (None, true) => parked,
         (Some(_), true) | (None, false) => return Err(SettleError::Choice),
     };
+
     let store = Store::of(node)?;
     let server = kind.escape_debug();
     let id = id.as_deref().unwrap_or("all");
@@ -110,6 +111,7 @@ pub(super) async fn settle(
         info, node, EventKind::OperatorAction, ?action, %server, %id,
         "action on parked messages requested through the dashboard"
     );
+
     let count = match action {
         Decision::Retry => store.retry_messages(&filter).await?,
         Decision::Discard => store.discard_messages(&filter).await?,
@@ -137,6 +139,7 @@ pub(super) fn row(receiver: &Key, message: &Message) -> Value {
     } else {
         None
     };
+
     let mut row = json!({
         "id": MessageRef(receiver.key.clone(), message.id.clone()).to_string(),
         "key": format!("{:?}", receiver.key), "source": shown.source.to_string(),
@@ -144,6 +147,7 @@ pub(super) fn row(receiver: &Key, message: &Message) -> Value {
         "failures": shown.failures, "error": shown.error.unwrap_or_default(),
         "method": shown.method, "cast": shown.cast,
     });
+
     if let Some(every) = shown.every {
         row["every"] = every.to_string().into();
     }

@@ -77,6 +77,7 @@ impl<'a> Moment<'a> {
             Some(part) => Some(&part.brief),
             None => own.briefs.get(id),
         };
+
         let (figures, mut problems) = summarize(own, brief_of);
         let mut more_problems = problems::limit(&mut problems);
         for member in own.members.iter() {
@@ -86,6 +87,7 @@ impl<'a> Moment<'a> {
                 more_problems = more_problems.saturating_add(brief.more_problems);
             }
         }
+
         let nodes = own.members.iter().map(|member| {
             let brief = if member.state == MemberState::Up {
                 brief_of(&member.id)
@@ -104,6 +106,7 @@ impl<'a> Moment<'a> {
                 }),
             }
         });
+
         let mut events = Vec::new();
         for (node, part) in parts {
             for event in part.events.iter() {
@@ -112,6 +115,7 @@ impl<'a> Moment<'a> {
         }
         events.sort_by_key(|row| Reverse(row.event.time));
         events.truncate(EVENTS_MAX);
+
         let placement = placement(parts.get(served_by).into_iter().chain(parts.values()));
         let troubled = first_named(&placement, &problems::names(&problems));
         Self {

@@ -83,9 +83,11 @@ pub(super) fn update<'a>(
         let Some(children) = answers.get(supervisor) else {
             return before;
         };
+
         let mut items: Vec<_> = children.iter().take(ITEMS_MAX).collect();
         // Sort by length first, so that the id `9` comes before `10`.
         items.sort_by_key(|item| (item.id.len(), &item.id));
+
         let mut placement = before.unwrap_or_default();
         placement.supervisor.clone_from(supervisor);
         if let HostName::Entities { protocol } = HostName::parse(supervisor) {
@@ -102,10 +104,12 @@ pub(super) fn update<'a>(
             };
             placement.set_ids(items.iter().map(|item| cut(&item.id)).collect());
         }
+
         let holders: Vec<_> = items.iter().map(|item| item.node.as_ref()).collect();
         placement.set_holders(&holders, now);
         Some(placement)
     });
+
     let mut updated: Vec<_> = updated.collect();
     updated.sort_by_key(|placement| Reverse(placement.holders.len()));
     updated

@@ -125,6 +125,7 @@ pub(super) fn of_node(
         .iter()
         .take_while(|event| report.time < event.time + EVENT_TIME);
     let recent = &report.events[..recent.count()];
+
     let mut found = Vec::new();
     found.extend(of_runtime(id, runtime_delay));
     if lacks_store {
@@ -139,6 +140,7 @@ pub(super) fn of_node(
     found.extend(report.placement.iter().filter_map(of_placement));
     found.extend(recent.iter().filter_map(of_event));
     found.extend(recent.iter().filter_map(|event| of_restart(event, recent)));
+
     for problem in &mut found {
         problem.since = match before.iter().find(|known| known.subject == problem.subject) {
             Some(known) => known.since,
@@ -171,6 +173,7 @@ pub(super) fn of_members(members: &[Member], now: Millis) -> Vec<Problem> {
             .filter(|member| member.state == state)
             .collect();
         nodes.sort_by_key(|member| Reverse(member.since));
+
         let problem = |node: &Member, title, text| Problem {
             since: node.since,
             level: if now < node.since + DOWN_TIME {
@@ -180,6 +183,7 @@ pub(super) fn of_members(members: &[Member], now: Millis) -> Vec<Problem> {
             },
             ..Problem::new(level, Subject::Node(node.id.clone()), title, text)
         };
+
         if nodes.len() > NAMED_NODES_MAX {
             let text = format!("The latest is {}. {}", nodes[0].name, cause(nodes[0]));
             let title = format!("{} nodes are {word}", nodes.len());
@@ -251,6 +255,7 @@ fn of_process(process: &Process) -> Option<Problem> {
             "It is slower than its senders",
         ),
     };
+
     let Process {
         pid,
         name,
@@ -378,6 +383,7 @@ fn of_event(event: &EventRow) -> Option<Problem> {
         EventKind::WrongSecret => "A peer has a different secret",
         _ => return None,
     };
+
     let text = event.fields.get("chain").unwrap_or(&event.message).clone();
     let mut fields = ["entity", "kind", "supervisor", "item", "server"].into_iter();
     let name = fields.find_map(|field| event.fields.get(field));

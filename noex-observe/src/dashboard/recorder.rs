@@ -55,6 +55,7 @@ async fn make_reports(recording: &Recording) {
     let mut recorder = Recorder::default();
     let mut events = recording.state.cluster.subscribe();
     let mut due = Instant::now();
+
     loop {
         tokio::select! {
             biased;
@@ -115,6 +116,7 @@ async fn fetch_briefs(recording: &Recording) {
             if offer.is_some() || asked.elapsed() < BRIEF_TIMEOUT {
                 return offer;
             }
+
             let mut last = recording
                 .briefs
                 .lock()
@@ -129,6 +131,7 @@ async fn fetch_briefs(recording: &Recording) {
             last.hops = 0;
             Some([(peer, last)].into())
         });
+
         let offers = join_all(calls).await.into_iter().flatten();
         *recording.briefs.lock() = Arc::new(briefs::merge(node.id(), offers));
     }
@@ -153,6 +156,7 @@ impl Recorder {
         let state = &recording.state;
         let node = recording.node();
         self.read_events(recording);
+
         let time = recording.now();
         let started = time.saturating_sub(millis(node.uptime()));
         let own = Member::up(node.id().clone(), started, node.process_count() as u64);
@@ -163,6 +167,7 @@ impl Recorder {
             received_bytes: session.stats.received_bytes,
             peer: session.stats.peer,
         });
+
         let mut report = Report {
             time,
             connections: connections.take(CONNECTIONS_MAX).collect(),
@@ -177,6 +182,7 @@ impl Recorder {
         };
         report.brief.figures = self.figures(recording, &report.calls);
         report.brief.versions = Some(Versions::of(node));
+
         let delay = *state.runtime_delay.lock();
         let before = recording.latest.borrow();
         let lacks_store = Store::of(node).is_ok_and(|store| !store.stats().is_available);
@@ -252,6 +258,7 @@ impl Recorder {
         let node = recording.node();
         let time = report.time;
         let (figures, problems) = summarize_known(node.id(), report);
+
         let current = problems
             .iter()
             .map(|problem| (problem.subject.clone(), problem.level));
@@ -261,6 +268,7 @@ impl Recorder {
             self.history_due = node.uptime() + HISTORY_INTERVAL;
             recording.keep(report, is_change);
         }
+
         let new = problems
             .iter()
             .find(|problem| !before.contains(&(problem.subject.clone(), problem.level)));

@@ -81,6 +81,7 @@ pub(crate) fn router(recording: Arc<Recording>, access: Access) -> Router {
         streams: Arc::new(Semaphore::new(STREAMS_MAX)),
         moments: Mutex::default(),
     });
+
     Router::new()
         .route("/api/live", get(live))
         .route("/api/moment", get(moment))

@@ -52,12 +52,14 @@ impl Timeline {
             [first, .., last] => last.time - first.time,
             [] | [_] => 0,
         };
+
         // Round the step to a power of two, so that small changes of the period don't change how
         // the points are grouped.
         let step = (length / POINTS_MAX as Millis)
             .max(STEP_MIN)
             .next_power_of_two();
         let groups = || all.chunk_by(|a, b| a.time / step == b.time / step);
+
         let point = |group: &[&Point]| {
             group
                 .iter()
@@ -72,6 +74,7 @@ impl Timeline {
                 .filter_map(|point| point.incident.as_ref());
             incidents.max_by_key(|incident| incident.level).cloned()
         };
+
         Self {
             first: history.iter().next().map(|entry| entry.time),
             points: groups().filter_map(point).collect(),

@@ -71,6 +71,7 @@ impl Conditions {
             let invalid = || StoreError::Codec("`id` is not the id of a message".into());
             filter = filter.id(MessageRef::parse(id).ok_or_else(invalid)?);
         }
+
         if let Some(key) = &self.receiver {
             filter = filter.written_receiver(KeyPattern::written(key, print));
         }
@@ -86,6 +87,7 @@ impl Conditions {
         if let Some(name) = &self.cast {
             filter = filter.cast(name);
         }
+
         if self.parked {
             filter = filter.parked();
         }

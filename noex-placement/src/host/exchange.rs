@@ -50,10 +50,12 @@ impl DistributedSupervisor {
             all_slots,
             content,
         } = message;
+
         if let Some(host) = host {
             self.hosts.heard_from(from, host);
         }
         self.hosts.set_heard(from);
+
         if let Some(lease) = stalled_lease {
             self.probe_for(from, lease, cx);
         }
@@ -66,6 +68,7 @@ impl DistributedSupervisor {
         } else {
             self.handle_content(from, content, cx);
         }
+
         self.handle(Input::Heard { node: from }, cx);
     }
 
@@ -123,6 +126,7 @@ impl DistributedSupervisor {
                 busy: self.servers.busy(),
             },
         };
+
         self.handle(input, cx);
     }
 
@@ -149,6 +153,7 @@ impl DistributedSupervisor {
         let Some(host) = self.hosts.pid(to) else {
             return;
         };
+
         let message = HostMessage {
             from: cx.node().creation(),
             host: Some(cx.pid()),
@@ -163,6 +168,7 @@ impl DistributedSupervisor {
             all_slots,
             content,
         };
+
         match Self::cast(host, message) {
             Ok(()) => {}
             // The queue to that node is full of other messages, so wait for room in a separate

@@ -37,6 +37,7 @@ fn break_something(world: &mut World, size: usize) {
     let other = world.rng().random_range(0..size);
     let is_alive = world.live_hosts().any(|live| live == host);
     let is_crowded = world.live_hosts().count() > size / 2;
+
     match world.rng().random_range(0..12) {
         0 if is_alive && is_crowded => world.power_off(host),
         1 if is_alive && is_crowded => world.kill(host),

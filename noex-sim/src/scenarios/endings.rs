@@ -87,16 +87,20 @@ const LEAVE: Ending = Ending {
 fn end_one(world: &mut World, outcome: &mut Outcome, ending: &Ending) {
     let pause = Duration::from_millis(world.rng().random_range(0..2_000));
     world.run_for(pause);
+
     let hosts: Vec<usize> = world.live_hosts().collect();
     let host = hosts[world.rng().random_range(0..hosts.len())];
     let instance = world.instance_on(host);
     let since = world.now;
     let before = world.traffic();
+
     (ending.end)(world, host);
     world.run_for(Duration::from_secs(8));
     let after = world.traffic();
+
     outcome.add_downs(ending.after, world, instance, since);
     outcome.add_spread(ending.spread, world, instance);
+
     let hosts: Vec<usize> = world.live_hosts().collect();
     let sent: Vec<usize> = hosts
         .iter()
@@ -108,6 +112,7 @@ fn end_one(world: &mut World, outcome: &mut Outcome, ending: &Ending) {
         ending.messages_max,
         count_of(sent.into_iter().max().unwrap_or(0)),
     );
+
     outcome.add_false_downs("false", world);
     world.log.clear();
 }

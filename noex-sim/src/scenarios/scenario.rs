@@ -327,10 +327,12 @@ fn pauses(run: &Run, share: f64) -> Outcome {
     let mut outcome = Outcome::default();
     let mut world = World::formed(run.rules(), run.size, run.seed);
     world.truth.forbids_false_downs = true;
+
     let longest = run.rules().detection_time().mul_f64(share);
     let end = world.now + LENGTH;
     let count = (run.size / 100).max(1);
     let mut paused: Vec<(At, usize)> = Vec::new();
+
     while world.now < end {
         while paused.len() < count {
             let host = world.rng().random_range(0..run.size);
@@ -344,6 +346,7 @@ fn pauses(run: &Run, share: f64) -> Outcome {
             world.resume(host);
         }
     }
+
     for (_, host) in paused {
         world.resume(host);
     }
@@ -381,14 +384,17 @@ fn suspension(run: &Run) -> Outcome {
 fn split(run: &Run, percent: u8, length: Duration) -> Outcome {
     // The time limit for all nodes to have the same view again.
     const HEALING_MAX: Duration = Duration::from_secs(60);
+
     let mut outcome = Outcome::default();
     let mut world = World::formed(run.rules(), run.size, run.seed);
     let mut hosts: Vec<usize> = (0..run.size).collect();
     hosts.shuffle(world.rng());
     hosts.truncate((run.size * usize::from(percent) / 100).max(1));
+
     let since = world.now;
     world.split(&hosts);
     world.run_for(length);
+
     let changes = world.log.iter().filter(|entry| entry.kind.is_change());
     let changed_at = changes.map(|entry| entry.at).max().unwrap_or(since);
     let is_stable = world.holds_sides(&hosts);
@@ -399,6 +405,7 @@ fn split(run: &Run, percent: u8, length: Duration) -> Outcome {
     };
     outcome.add("stable", stable);
     world.log.clear();
+
     // The repair only brings nodes back up. It must not take any node down.
     world.truth.forbids_false_downs = true;
     world.heal();
@@ -474,6 +481,7 @@ fn closing_idle(run: &Run) -> Outcome {
     let mut outcome = Outcome::default();
     let mut world = World::formed(run.rules(), run.size, run.seed);
     world.truth.forbids_false_downs = true;
+
     let end = world.now + run.length;
     while world.now < end {
         let user = world.rng().random_range(0..run.size);
@@ -485,12 +493,14 @@ fn closing_idle(run: &Run) -> Outcome {
         let host = world.rng().random_range(0..run.size);
         world.close_idle_sessions(host);
     }
+
     // New sessions carry gossip for a while and don't count as idle, so wait until that has ended.
     world.run_for(Duration::from_secs(15));
     for host in 0..run.size {
         world.close_idle_sessions(host);
     }
     world.run_for(Duration::from_secs(5));
+
     let left = (0..run.size).map(|host| world.unneeded_sessions(host).len());
     outcome.add("left", count_of(left.sum()));
     let count = |what| world.log.iter().filter(|entry| entry.kind == what).count();
