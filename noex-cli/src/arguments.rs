@@ -339,16 +339,20 @@ fn store_command() -> Command {
     let transfer = |name: &'static str, about: &'static str| {
         let from = Arg::new("FROM").required(true).help("The store to read");
         let to = Arg::new("TO").required(true).help("The store to fill");
-        let command = Command::new(name).about(about);
-        command.args([from, to]).after_help(STORE)
+        Command::new(name)
+            .about(about)
+            .args([from, to])
+            .after_help(STORE)
     };
 
     let store = Arg::new("STORE")
         .required(true)
         .help("The store; leave it out to use NOEX_STORE");
     let read = |name: &'static str, about: &'static str| {
-        let command = Command::new(name).about(about);
-        command.arg(&store).after_help(STATES)
+        Command::new(name)
+            .about(about)
+            .arg(&store)
+            .after_help(STATES)
     };
 
     let kind = Arg::new("KIND").help("The protocol name of the servers");
@@ -357,15 +361,19 @@ fn store_command() -> Command {
         .help("The key as `list` prints it; text needs no quotes");
     let one_kind = kind.clone().required(true);
     let flag = |name: &'static str, help: &'static str| {
-        let flag = Arg::new(name).long(name).action(ArgAction::SetTrue);
-        flag.help(help)
+        Arg::new(name)
+            .long(name)
+            .action(ArgAction::SetTrue)
+            .help(help)
     };
 
     let change = |name: &'static str, about: &'static str, all: &'static str| {
         let id = Arg::new("ID").help("The `id` of the message, as `messages` prints it");
-        let command = Command::new(name).about(about).after_help(CHANGE);
-        let command = command.args([store.clone(), one_kind.clone(), id, flag("all", all)]);
-        command.args(message_filter::arguments())
+        Command::new(name)
+            .about(about)
+            .after_help(CHANGE)
+            .args([store.clone(), one_kind.clone(), id, flag("all", all)])
+            .args(message_filter::arguments())
     };
 
     let messages = read(

@@ -92,8 +92,9 @@ async fn count(store: &str, change: &Change) -> Outcome<Option<Tally>> {
     if tally.count > 0 {
         return Ok(Some(tally));
     }
-    let reason = unknown_kind(&*rows, &change.kind).await?;
-    let mut reason = reason.unwrap_or_else(|| no_match(&change.filter));
+    let mut reason = unknown_kind(&*rows, &change.kind)
+        .await?
+        .unwrap_or_else(|| no_match(&change.filter));
     if change.verdict == Verdict::Discard && !change.is_drastic {
         reason.push_str("\nTo discard messages that are not parked, add `--waiting`.");
     }

@@ -224,8 +224,12 @@ impl Listing {
         let lines: Vec<Vec<&str>> = [self.titles.to_vec()].into_iter().chain(rows).collect();
 
         let widths = (0..self.titles.len()).map(|column| {
-            let cells = lines.iter().filter_map(|cells| cells.get(column));
-            let width = cells.map(|cell| cell.chars().count()).max().unwrap_or(0);
+            let width = lines
+                .iter()
+                .filter_map(|cells| cells.get(column))
+                .map(|cell| cell.chars().count())
+                .max()
+                .unwrap_or(0);
             match self.titles[column] {
                 // Two versions often differ only at their end.
                 "PROGRAM" => width,

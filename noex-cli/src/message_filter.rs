@@ -13,8 +13,11 @@ const FLAGS: [&str; 3] = ["parked", "running", "retried"];
 
 pub(crate) fn arguments() -> Vec<Arg> {
     let value = |name: &'static str, value: &'static str, help: &'static str| {
-        let argument = Arg::new(name).long(name).value_name(value);
-        argument.allow_negative_numbers(true).help(help)
+        Arg::new(name)
+            .long(name)
+            .value_name(value)
+            .allow_negative_numbers(true)
+            .help(help)
     };
     let flag = |name: &'static str| Arg::new(name).long(name).action(ArgAction::SetTrue);
 

@@ -40,8 +40,9 @@ pub(crate) fn list(store: &str, query: &Query) -> Outcome<ExitCode> {
         if print_kind(rows, out, query, kind).await? > 0 {
             return Ok(true);
         }
-        let reason = unknown_kind(rows, kind).await?;
-        let reason = reason.unwrap_or_else(|| no_match(&(query.filter)(kind)));
+        let reason = unknown_kind(rows, kind)
+            .await?
+            .unwrap_or_else(|| no_match(&(query.filter)(kind)));
         let _the_exit_code_tells = writeln!(stderr(), "noex: {}", harmless(&reason));
         Ok(false)
     })

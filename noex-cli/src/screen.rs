@@ -190,8 +190,10 @@ impl Screen {
                 style(Some(problem.level)),
             ));
         }
-        let more = problems.len().saturating_sub(PROBLEMS_MAX);
-        let more = more.saturating_add(self.moment.more_problems);
+        let more = problems
+            .len()
+            .saturating_sub(PROBLEMS_MAX)
+            .saturating_add(self.moment.more_problems);
         if more > 0 {
             lines.push(format!("  and {more} more; see `noex status`").into());
         }

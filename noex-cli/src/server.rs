@@ -23,12 +23,13 @@ pub(crate) fn show(store: &str, kind: &str, key: &str) -> Outcome<ExitCode> {
         };
 
         // A role may have the right to read only the states.
-        let details = Details::read(rows.auxiliary(), &key, None).await;
-        let details = details.inspect_err(|error| {
-            let hint = "noex: the view, the log and the messages can't be read";
-            let error = harmless(&error.to_string());
-            let _the_state_matters_more = writeln!(stderr(), "{hint}: {error}");
-        });
+        let details = Details::read(rows.auxiliary(), &key, None)
+            .await
+            .inspect_err(|error| {
+                let hint = "noex: the view, the log and the messages can't be read";
+                let error = harmless(&error.to_string());
+                let _the_state_matters_more = writeln!(stderr(), "{hint}: {error}");
+            });
 
         let state = match &row {
             Some(row) => Head::State(states::Line::of_row(row)),

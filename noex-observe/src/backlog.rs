@@ -37,8 +37,12 @@ pub(crate) async fn watch(state: &State) {
         } else {
             None
         };
-        let peers = state.cluster.nodes().into_iter();
-        let peers = peers.filter(|peer| peer.status == NodeStatus::Up).count();
+        let peers = state
+            .cluster
+            .nodes()
+            .into_iter()
+            .filter(|peer| peer.status == NodeStatus::Up)
+            .count();
         let pause = pause_after(began.elapsed(), peers + 1);
         let _either_ends_the_pause = timeout(pause, state.backlog_changed.notified()).await;
     }

@@ -72,13 +72,18 @@ impl Observer {
         node.keep_events();
         call_stats::enable();
         let state = Arc::new(State::new(node.clone(), cluster));
-        let server = QueryServer::start(Arc::clone(&state));
-        let server = server.name(query::NAME).on(node).await?.pid();
-        let witness = Witness::start(Arc::clone(&state));
-        let witness = witness.name(Witness::protocol()).on(node).await?.pid();
+        let server = QueryServer::start(Arc::clone(&state))
+            .name(query::NAME)
+            .on(node)
+            .await?
+            .pid();
+        let witness = Witness::start(Arc::clone(&state))
+            .name(Witness::protocol())
+            .on(node)
+            .await?
+            .pid();
         let recording = Arc::new(Recording::new(Arc::clone(&state)));
-        let dashboard = DashboardServer::start(Arc::clone(&recording));
-        let dashboard = dashboard
+        let dashboard = DashboardServer::start(Arc::clone(&recording))
             .name(DashboardServer::protocol())
             .on(node)
             .await?

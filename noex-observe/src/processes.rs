@@ -181,8 +181,9 @@ pub(crate) fn global_names(node: &LocalNode) -> Vec<(Arc<str>, Pid)> {
 
 /// Returns all processes, sorted by pid. The iterator holds no lock between items.
 pub(crate) fn all(node: &LocalNode) -> impl Iterator<Item = ProcessSummary> {
-    let pids = node.processes().into_iter();
-    pids.filter_map(|pid| node.process_summary(pid))
+    node.processes()
+        .into_iter()
+        .filter_map(|pid| node.process_summary(pid))
 }
 
 /// Runs `work` on the blocking thread pool. Used for work that is slow on a node with many

@@ -152,11 +152,13 @@ pub(crate) fn is<S>(process: &ProcessSummary) -> bool {
 }
 
 pub(crate) async fn placement(node: &LocalNode) -> BTreeMap<String, Vec<DistributedChildInfo>> {
-    let supervisors = unblock(node, DistributedSupervisor::all).await.into_iter();
-    let calls = supervisors.map(|(name, supervisor)| async move {
-        let children = ask(node, supervisor.pid(), supervisor.which_children()).await?;
-        Some((name, children))
-    });
+    let calls = unblock(node, DistributedSupervisor::all)
+        .await
+        .into_iter()
+        .map(|(name, supervisor)| async move {
+            let children = ask(node, supervisor.pid(), supervisor.which_children()).await?;
+            Some((name, children))
+        });
     join_all(calls).await.into_iter().flatten().collect()
 }
 

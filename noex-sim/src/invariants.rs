@@ -161,8 +161,11 @@ impl Invariant for NeverEarly {
         let to = truth.instance(entry.to);
         let about = truth.instance(entry.about);
         let silent = |instance: &Instance| {
-            let is_silent = instance.is_silent(entry.at, truth.silence_min);
-            instance.silent_since.filter(|_| is_silent)
+            if instance.is_silent(entry.at, truth.silence_min) {
+                instance.silent_since
+            } else {
+                None
+            }
         };
 
         // If the reporting node (`to`) can't send, it gets no answers either. So it may also report

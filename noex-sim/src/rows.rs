@@ -49,8 +49,10 @@ impl Row {
             Plan::Full => usize::MAX,
             Plan::Quick => self.quick_max,
         };
-        let sizes = self.sizes.iter().copied();
-        sizes.filter(move |size| *size <= largest)
+        self.sizes
+            .iter()
+            .copied()
+            .filter(move |size| *size <= largest)
     }
 
     /// Returns the number and the length of the runs for a cluster size.

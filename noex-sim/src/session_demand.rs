@@ -63,8 +63,11 @@ impl World {
     /// Returns the open sessions of a host.
     #[must_use]
     pub fn sessions(&self, host: usize) -> Vec<SessionId> {
-        let ends = self.nodes[host].ends.iter();
-        ends.map(|end| end.session()).collect()
+        self.nodes[host]
+            .ends
+            .iter()
+            .map(|end| end.session())
+            .collect()
     }
 
     /// Ends the session of a host with another node, and opens no new one before

@@ -64,8 +64,10 @@ impl Tally {
 
     /// Returns the kinds that were sent at least once, with their counts.
     pub fn iter(&self) -> impl Iterator<Item = (&'static str, usize)> + '_ {
-        let all = KINDS.into_iter().zip(self.0);
-        all.filter(|(_, count)| *count > 0)
+        KINDS
+            .into_iter()
+            .zip(self.0)
+            .filter(|(_, count)| *count > 0)
     }
 }
 

@@ -287,8 +287,7 @@ impl World {
 
     /// Returns the hosts of all live nodes, without those that are leaving.
     pub fn live_hosts(&self) -> impl Iterator<Item = usize> + '_ {
-        let hosts = 0..self.nodes.len();
-        hosts.filter(|host| !self.truth.is_over(self.nodes[*host].instance))
+        (0..self.nodes.len()).filter(|host| !self.truth.is_over(self.nodes[*host].instance))
     }
 
     /// Returns the latest instance on a host.
@@ -306,8 +305,9 @@ impl World {
     /// Returns the hosts of the nodes that a node considers up.
     #[must_use]
     pub fn view(&self, host: usize) -> Vec<usize> {
-        let instances = self.nodes[host].up_instances().into_iter();
-        instances
+        self.nodes[host]
+            .up_instances()
+            .into_iter()
             .map(|instance| self.truth.instance(instance).node)
             .collect()
     }

@@ -66,8 +66,10 @@ impl NodeGroup {
     }
 
     fn latest(&self, name: &str) -> &Run {
-        let run = self.runs.iter().rfind(|run| run.name == name);
-        run.expect("the node was started")
+        self.runs
+            .iter()
+            .rfind(|run| run.name == name)
+            .expect("the node was started")
     }
 }
 

@@ -79,8 +79,10 @@ impl Output {
     }
 
     pub(crate) fn writer(&self) -> File {
-        let file = File::options().append(true).open(&self.stream.path);
-        file.unwrap()
+        File::options()
+            .append(true)
+            .open(&self.stream.path)
+            .unwrap()
     }
 
     pub(crate) fn set_quiet(&self) {

@@ -168,8 +168,9 @@ impl Process {
     fn is_in_state(&self, states: WaitIdOptions) -> bool {
         let pid = Pid::from_child(&self.child);
         // `NOWAIT` leaves the exit status to `child`.
-        let state = retry_on_intr(|| waitid(WaitId::Pid(pid), states | WaitIdOptions::NOWAIT));
-        state.expect("it is a child process").is_some()
+        retry_on_intr(|| waitid(WaitId::Pid(pid), states | WaitIdOptions::NOWAIT))
+            .expect("it is a child process")
+            .is_some()
     }
 }
 

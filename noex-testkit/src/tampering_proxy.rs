@@ -154,8 +154,9 @@ impl TamperingProxy {
 
     fn recorded(&self, which: impl Fn(&Connection) -> &Mutex<Vec<u8>>) -> Vec<Vec<u8>> {
         let connections = self.connections.lock().unwrap();
-        let each = connections.iter();
-        each.map(|connection| which(connection).lock().unwrap().clone())
+        connections
+            .iter()
+            .map(|connection| which(connection).lock().unwrap().clone())
             .collect()
     }
 }

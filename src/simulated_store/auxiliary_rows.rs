@@ -146,8 +146,12 @@ impl AuxiliaryData {
         let below = |(key, first): (&Key, &u64)| {
             self.entries.range((key.clone(), 0)..(key.clone(), *first))
         };
-        let trimmed = self.trims.iter().flat_map(below);
-        let trimmed = trimmed.map(|(key, _)| key.clone()).collect();
+        let trimmed = self
+            .trims
+            .iter()
+            .flat_map(below)
+            .map(|(key, _)| key.clone())
+            .collect();
         self.entries.remove_all(trimmed);
         // The other stores keep the trim of a deleted log for a day, for earlier releases.
         let mut replaced = Vec::new();
@@ -324,8 +328,9 @@ impl AuxiliaryData {
 
     /// Returns the messages and timers of a server, ordered by id.
     fn messages_of<'a>(&'a self, key: &'a Key) -> impl Iterator<Item = &'a Message> {
-        let rows = self.messages.range((key.clone(), MessageId::MIN)..);
-        rows.take_while(move |((receiver, _), _)| receiver == key)
+        self.messages
+            .range((key.clone(), MessageId::MIN)..)
+            .take_while(move |((receiver, _), _)| receiver == key)
             .map(|(_, (_, message))| message)
     }
 

@@ -183,8 +183,9 @@ impl Run {
         };
 
         let began = Instant::now();
-        let ended = timeout(limit, catching(both)).await;
-        let ended = ended.unwrap_or_else(|_| Err(format!("it has not ended after {limit:?}")));
+        let ended = timeout(limit, catching(both))
+            .await
+            .unwrap_or_else(|_| Err(format!("it has not ended after {limit:?}")));
 
         // Otherwise the nodes would go on running during all later runs.
         net.kill_all();
@@ -224,8 +225,12 @@ struct Trap {
 
 impl Interceptor for Trap {
     fn sent(&mut self, node: &str, batch: &[Commit]) -> Fate {
-        let keys = batch.iter().map(|commit| &commit.row.key);
-        let keys: Vec<Key> = keys.filter(|key| is_state(&key.kind)).cloned().collect();
+        let keys: Vec<Key> = batch
+            .iter()
+            .map(|commit| &commit.row.key)
+            .filter(|key| is_state(&key.kind))
+            .cloned()
+            .collect();
         if node != HOST || keys.is_empty() || self.seen.borrow().crash.is_some() {
             return Fate::Usual;
         }
@@ -246,8 +251,9 @@ impl Interceptor for Trap {
 
 async fn start(net: &TestCluster, node: &str) {
     net.start(node).await;
-    let opened = net.open_store(node).await;
-    opened.expect("the simulated store answers a new node");
+    net.open_store(node)
+        .await
+        .expect("the simulated store answers a new node");
 }
 
 /// Returns the message of the panic, if `future` panics.

@@ -31,8 +31,8 @@ const LISTED_MAX: usize = 10;
 /// Panics if the current node has no store, or if messages are left after five minutes. The panic
 /// lists their receivers and their errors.
 pub async fn delivered() {
-    let node = LocalNode::current();
-    let node = node.expect("`delivered` runs on a node: use `net.run_on(name, delivered())`");
+    let node = LocalNode::current()
+        .expect("`delivered` runs on a node: use `net.run_on(name, delivered())`");
     let store = Store::of(&node).expect("`delivered` runs on a node that has opened its store");
     let tables = store.backend().auxiliary();
     let began = Instant::now();
@@ -42,8 +42,9 @@ pub async fn delivered() {
         }
         if began.elapsed() >= TIMEOUT {
             let now = StoredTime::ceil(store_time(&node));
-            let left = describe(tables, now).await;
-            let left = left.unwrap_or_else(|error| format!(" the store has failed: {error}"));
+            let left = describe(tables, now)
+                .await
+                .unwrap_or_else(|error| format!(" the store has failed: {error}"));
             panic!("messages are not delivered after {TIMEOUT:?}:{left}");
         }
         sleep(INTERVAL).await;

@@ -351,8 +351,10 @@ fn names_and_groups(node: &LocalNode) -> Known {
     let Some(registry) = Registry::of(node) else {
         return Vec::new();
     };
-    let names = registry.names().into_iter();
-    let names = names.map(|(name, pid)| (name, vec![pid]));
+    let names = registry
+        .names()
+        .into_iter()
+        .map(|(name, pid)| (name, vec![pid]));
     let groups = registry.groups().into_iter().map(|group| {
         let members = registry.members(&group);
         (group, members)

@@ -135,8 +135,11 @@ async fn restart(
 }
 
 async fn start(supervisor: Pid, child: &str) -> Result<(), ActionError> {
-    let started = Supervisor::at(supervisor).restart_child(child).await;
-    started.map(drop).map_err(failed)
+    Supervisor::at(supervisor)
+        .restart_child(child)
+        .await
+        .map(drop)
+        .map_err(failed)
 }
 
 async fn child_of(supervisor: &ProcessSummary, pid: Pid) -> Result<ChildInfo, ActionError> {

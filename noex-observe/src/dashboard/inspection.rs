@@ -243,8 +243,9 @@ impl Scan<'_> {
             }
         }
         let names = self.names(top.pids());
-        let found = BTreeSet::from_iter(top.pids()).into_iter();
-        let found = found.filter_map(|pid| self.node.process_summary(pid));
+        let found = BTreeSet::from_iter(top.pids())
+            .into_iter()
+            .filter_map(|pid| self.node.process_summary(pid));
         Matches {
             processes: found
                 .map(|process| self.census.describe(&process, &names))

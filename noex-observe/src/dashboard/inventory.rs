@@ -54,8 +54,11 @@ pub(super) struct Branch {
 impl Inventory {
     pub(super) async fn take(recording: &Arc<Recording>, census: Arc<Census>) -> Self {
         let node = recording.node();
-        let rows = census.forest.rows(node, listed_children);
-        let rows: Vec<TreeRow> = rows.take(BRANCHES_MAX).collect();
+        let rows: Vec<TreeRow> = census
+            .forest
+            .rows(node, listed_children)
+            .take(BRANCHES_MAX)
+            .collect();
         let (children, placed) = tokio::join!(
             supervisors::children(node, &rows),
             supervisors::placement(node)

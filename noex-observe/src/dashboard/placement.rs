@@ -117,8 +117,9 @@ pub(super) fn update<'a>(
 
 /// Returns the placement for the first of `names` that refers to one.
 pub(super) fn first_named<'a>(all: &'a [Placement], names: &[String]) -> Option<&'a Placement> {
-    let mut names = names.iter();
-    names.find_map(|name| all.iter().find(|placement| placement.is_named_by(name)))
+    names
+        .iter()
+        .find_map(|name| all.iter().find(|placement| placement.is_named_by(name)))
 }
 
 impl Placement {

@@ -385,8 +385,9 @@ fn of_event(event: &EventRow) -> Option<Problem> {
     };
 
     let text = event.fields.get("chain").unwrap_or(&event.message).clone();
-    let mut fields = ["entity", "kind", "supervisor", "item", "server"].into_iter();
-    let name = fields.find_map(|field| event.fields.get(field));
+    let name = ["entity", "kind", "supervisor", "item", "server"]
+        .into_iter()
+        .find_map(|field| event.fields.get(field));
     let problem = Problem::new(
         event.level?,
         Subject::Events(event.kind),

@@ -229,8 +229,9 @@ async fn act(
     target: Query<Target>,
     Json(action): Json<Action>,
 ) -> impl IntoResponse {
-    let outcome = gather::act(&port.recording, &target.pid, action).await;
-    outcome.map_err(|error| (StatusCode::CONFLICT, format!("{error}\n")))
+    gather::act(&port.recording, &target.pid, action)
+        .await
+        .map_err(|error| (StatusCode::CONFLICT, format!("{error}\n")))
 }
 
 async fn states(port: State<Arc<Port>>, Query(listing): Query<Listing>) -> Json<Value> {

@@ -46,8 +46,11 @@ impl Timeline {
     /// Returns the timeline for `period`. Where points or incidents are too close together to be
     /// drawn separately, only the most severe one is kept.
     pub(super) fn of(history: &History<Point>, period: &RangeInclusive<Millis>) -> Self {
-        let all = history.iter().map(|entry| &entry.value);
-        let all: Vec<&Point> = all.filter(|point| period.contains(&point.time)).collect();
+        let all: Vec<&Point> = history
+            .iter()
+            .map(|entry| &entry.value)
+            .filter(|point| period.contains(&point.time))
+            .collect();
         let length = match all[..] {
             [first, .., last] => last.time - first.time,
             [] | [_] => 0,

@@ -69,8 +69,12 @@ impl Outcome {
     pub(crate) fn add_spread(&mut self, name: &'static str, world: &World, about: InstanceIndex) {
         let is_down =
             |entry: &&LogEntry| entry.about == about && matches!(entry.kind, EventKind::Down(_));
-        let downs = world.log.iter().filter(is_down).map(|entry| entry.at);
-        let downs: Vec<At> = downs.collect();
+        let downs: Vec<At> = world
+            .log
+            .iter()
+            .filter(is_down)
+            .map(|entry| entry.at)
+            .collect();
         let first = downs.iter().min().copied().unwrap_or_default();
         for at in downs {
             self.add(name, seconds(at - first));

@@ -311,8 +311,11 @@ fn deaf(run: &Run) -> Outcome {
     let before = world.traffic();
     world.run_for(LENGTH);
     let after = world.traffic();
-    let sent = after.iter().zip(&before);
-    let sent: Vec<usize> = sent.map(|(a, b)| a.messages - b.messages).collect();
+    let sent: Vec<usize> = after
+        .iter()
+        .zip(&before)
+        .map(|(a, b)| a.messages - b.messages)
+        .collect();
     let mean = count_of(sent.iter().sum()) / count_of(run.size) / seconds(LENGTH);
     outcome.add("messages", mean);
     let most = sent.into_iter().max().unwrap_or_default();

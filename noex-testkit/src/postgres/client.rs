@@ -42,8 +42,12 @@ impl PostgresServer {
     /// Counts `rows`, which is what follows `FROM` in a query.
     pub async fn count(&self, rows: &str) -> i64 {
         let sql = format!("SELECT count(*) FROM {rows}");
-        let row = self.client().await.query_one(&sql, &[]).await;
-        row.unwrap().get(0)
+        self.client()
+            .await
+            .query_one(&sql, &[])
+            .await
+            .unwrap()
+            .get(0)
     }
 
     /// Changes a setting of the whole server, and waits until new sessions have it.

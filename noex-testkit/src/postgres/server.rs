@@ -54,8 +54,9 @@ impl PostgresServer {
         command.args(["-D", ".", "-R", "--checkpoint=fast", "--no-sync", "-d"]);
         command.arg(postgres_url(primary));
         // The port may be that of a proxy on this thread.
-        let copied = tokio::task::spawn_blocking(move || run(&mut command));
-        copied.await.unwrap();
+        tokio::task::spawn_blocking(move || run(&mut command))
+            .await
+            .unwrap();
         Self::start_in(folder, port).await
     }
 
