@@ -61,6 +61,7 @@ impl Screen {
     pub(crate) fn handle_key(&mut self, key: Key) {
         let before = self.query.clone();
         let row = self.row();
+
         match key {
             Key::Char('1') => self.query = Query::default(),
             Key::Char('2') => self.open(Page::Processes),
@@ -82,6 +83,7 @@ impl Screen {
             Key::Esc => self.query = Query::default(),
             _ => {}
         }
+
         if self.query != before {
             self.cursor = ListState::default();
             self.lookup = None;
@@ -188,8 +190,10 @@ impl Screen {
                 style(Some(problem.level)),
             ));
         }
-        let more = problems.len().saturating_sub(PROBLEMS_MAX);
-        let more = more.saturating_add(self.moment.more_problems);
+        let more = problems
+            .len()
+            .saturating_sub(PROBLEMS_MAX)
+            .saturating_add(self.moment.more_problems);
         if more > 0 {
             lines.push(format!("  and {more} more; see `noex status`").into());
         }

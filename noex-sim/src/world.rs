@@ -169,6 +169,7 @@ impl World {
             key: key_of(creation),
             incarnation,
         };
+
         let instance = InstanceIndex(
             u32::try_from(self.truth.instances.len()).expect("fewer than 2^32 instances"),
         );
@@ -180,6 +181,7 @@ impl World {
             repaired_at: None,
         });
         self.creations.insert(creation, instance);
+
         let names = seeds.iter().map(|_| None).collect();
         let now = self.base + self.now.elapsed();
         let machine = Machine::new(own, self.rules, names, self.rng.random(), now);
@@ -204,6 +206,7 @@ impl World {
             assert_eq!(host, self.nodes.len(), "new hosts are started in order");
             self.nodes.push(node);
         }
+
         self.paths.power_on(host);
         self.truth.size = self.nodes.len();
         self.truth.seeds.extend(seeds);
@@ -284,8 +287,7 @@ impl World {
 
     /// Returns the hosts of all live nodes, without those that are leaving.
     pub fn live_hosts(&self) -> impl Iterator<Item = usize> + '_ {
-        let hosts = 0..self.nodes.len();
-        hosts.filter(|host| !self.truth.is_over(self.nodes[*host].instance))
+        (0..self.nodes.len()).filter(|host| !self.truth.is_over(self.nodes[*host].instance))
     }
 
     /// Returns the latest instance on a host.
@@ -303,8 +305,9 @@ impl World {
     /// Returns the hosts of the nodes that a node considers up.
     #[must_use]
     pub fn view(&self, host: usize) -> Vec<usize> {
-        let instances = self.nodes[host].up_instances().into_iter();
-        instances
+        self.nodes[host]
+            .up_instances()
+            .into_iter()
             .map(|instance| self.truth.instance(instance).node)
             .collect()
     }

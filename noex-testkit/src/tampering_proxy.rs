@@ -86,6 +86,7 @@ impl TamperingProxy {
         let accepted = Arc::clone(&connections);
         let server = Arc::new(Mutex::new(server));
         let target = Arc::clone(&server);
+
         // The thread accepts connections until the test's process ends.
         std::thread::spawn(move || {
             for client in listener.incoming().map_while(Result::ok) {
@@ -98,6 +99,7 @@ impl TamperingProxy {
                 forward(client, server, &connection);
             }
         });
+
         Self {
             address,
             server,
@@ -152,8 +154,9 @@ impl TamperingProxy {
 
     fn recorded(&self, which: impl Fn(&Connection) -> &Mutex<Vec<u8>>) -> Vec<Vec<u8>> {
         let connections = self.connections.lock().unwrap();
-        let each = connections.iter();
-        each.map(|connection| which(connection).lock().unwrap().clone())
+        connections
+            .iter()
+            .map(|connection| which(connection).lock().unwrap().clone())
             .collect()
     }
 }
@@ -189,6 +192,7 @@ fn forward_messages(
         let size = u16::from_be_bytes([length[0], length[1]]);
         Ok([length, read(size.into())?].concat())
     };
+
     if sender == Side::Client {
         to.write_all(&read(PREAMBLE_SIZE)?)?;
     }

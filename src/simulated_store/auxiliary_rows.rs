@@ -64,6 +64,7 @@ impl AuxiliaryData {
                 Some(receipt.clone()),
             );
         }
+
         for (to, message) in &rows.sent {
             let mut message = message.clone();
             if !message.id.is_job() {
@@ -75,6 +76,7 @@ impl AuxiliaryData {
                 Some((to.slot, message)),
             );
         }
+
         for (id, message) in &rows.own {
             let name = (key.clone(), id.clone());
             let mut message = message.clone();
@@ -86,6 +88,7 @@ impl AuxiliaryData {
             let row = message.map(|message| (rows.slot, message));
             self.messages.set(name, row);
         }
+
         for (number, data) in &rows.entries {
             self.entries.set((key.clone(), *number), Some(data.clone()));
         }
@@ -96,6 +99,7 @@ impl AuxiliaryData {
                 self.trims.set(key.remnant(), Some(first));
             }
         }
+
         if rows.view.is_some() || state.data.is_none() {
             self.views.set(key.clone(), rows.view.clone());
         }
@@ -142,8 +146,12 @@ impl AuxiliaryData {
         let below = |(key, first): (&Key, &u64)| {
             self.entries.range((key.clone(), 0)..(key.clone(), *first))
         };
-        let trimmed = self.trims.iter().flat_map(below);
-        let trimmed = trimmed.map(|(key, _)| key.clone()).collect();
+        let trimmed = self
+            .trims
+            .iter()
+            .flat_map(below)
+            .map(|(key, _)| key.clone())
+            .collect();
         self.entries.remove_all(trimmed);
         // The other stores keep the trim of a deleted log for a day, for earlier releases.
         let mut replaced = Vec::new();
@@ -194,6 +202,7 @@ impl AuxiliaryData {
             .iter()
             .map(|((key, _), (slot, _))| (key, *slot))
             .collect();
+
         let mut found = BTreeSet::new();
         for (key, slot) in receivers {
             if key.kind == scan.kind && scan.slots.binary_search(&slot).is_ok() {
@@ -208,6 +217,7 @@ impl AuxiliaryData {
                 }
             }
         }
+
         let later = found
             .into_iter()
             .filter(|found| Some(found) > scan.after.as_ref());
@@ -277,6 +287,7 @@ impl AuxiliaryData {
                 .range((key.clone(), low)..(key.clone(), high.max(low)));
             rows.map(|((_, number), data)| (*number, data.clone()))
         };
+
         let trim = self.trims.get(key).copied().unwrap_or(1);
         let next = match between(trim, u64::MAX).next_back() {
             Some((newest, _)) => newest + 1,
@@ -286,6 +297,7 @@ impl AuxiliaryData {
             Some((oldest, _)) => oldest,
             None => next,
         };
+
         let size = |(_, data): &(u64, Bytes)| data.len();
         let entries = match *from {
             LogPosition::After(last) => {
@@ -316,8 +328,9 @@ impl AuxiliaryData {
 
     /// Returns the messages and timers of a server, ordered by id.
     fn messages_of<'a>(&'a self, key: &'a Key) -> impl Iterator<Item = &'a Message> {
-        let rows = self.messages.range((key.clone(), MessageId::MIN)..);
-        rows.take_while(move |((receiver, _), _)| receiver == key)
+        self.messages
+            .range((key.clone(), MessageId::MIN)..)
+            .take_while(move |((receiver, _), _)| receiver == key)
             .map(|(_, (_, message))| message)
     }
 

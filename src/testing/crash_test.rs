@@ -97,6 +97,7 @@ pub async fn crash_at_each_commit(host_all: impl AsyncFn(), scenario: impl Async
         }
         run
     };
+
     if let Some(point) = selected_point() {
         let run = run(Some(point), Duration::MAX).await;
         let count = run.seen.commits.len();
@@ -106,11 +107,13 @@ pub async fn crash_at_each_commit(host_all: impl AsyncFn(), scenario: impl Async
         );
         return;
     }
+
     let first = run(None, Duration::MAX).await;
     assert!(
         !first.seen.commits.is_empty(),
         "the scenario has no commit to crash at: it must use a durable server that `host_all` hosts"
     );
+
     let mut point = CrashPoint::FIRST;
     let limit = 2 * first.time + EXTRA_TIME;
     while run(Some(point), limit).await.seen.crash.is_some() {
@@ -156,11 +159,13 @@ impl Run {
         start(&net, HOST).await;
         net.run_on(HOST, host_all()).await;
         net.settle().await;
+
         let seen = Arc::new(watch::Sender::new(Seen::default()));
         net.intercept_commits(Trap {
             point,
             seen: Arc::clone(&seen),
         });
+
         let crash = async {
             let mut seen = seen.subscribe();
             drop(seen.wait_for(|seen| seen.crash.is_some()).await);
@@ -176,9 +181,12 @@ impl Run {
                 () = net.run_on(CLIENT, scenario()) => {}
             }
         };
+
         let began = Instant::now();
-        let ended = timeout(limit, catching(both)).await;
-        let ended = ended.unwrap_or_else(|_| Err(format!("it has not ended after {limit:?}")));
+        let ended = timeout(limit, catching(both))
+            .await
+            .unwrap_or_else(|_| Err(format!("it has not ended after {limit:?}")));
+
         // Otherwise the nodes would go on running during all later runs.
         net.kill_all();
         Self {
@@ -217,8 +225,12 @@ struct Trap {
 
 impl Interceptor for Trap {
     fn sent(&mut self, node: &str, batch: &[Commit]) -> Fate {
-        let keys = batch.iter().map(|commit| &commit.row.key);
-        let keys: Vec<Key> = keys.filter(|key| is_state(&key.kind)).cloned().collect();
+        let keys: Vec<Key> = batch
+            .iter()
+            .map(|commit| &commit.row.key)
+            .filter(|key| is_state(&key.kind))
+            .cloned()
+            .collect();
         if node != HOST || keys.is_empty() || self.seen.borrow().crash.is_some() {
             return Fate::Usual;
         }
@@ -239,8 +251,9 @@ impl Interceptor for Trap {
 
 async fn start(net: &TestCluster, node: &str) {
     net.start(node).await;
-    let opened = net.open_store(node).await;
-    opened.expect("the simulated store answers a new node");
+    net.open_store(node)
+        .await
+        .expect("the simulated store answers a new node");
 }
 
 /// Returns the message of the panic, if `future` panics.

@@ -54,8 +54,11 @@ pub(super) struct Branch {
 impl Inventory {
     pub(super) async fn take(recording: &Arc<Recording>, census: Arc<Census>) -> Self {
         let node = recording.node();
-        let rows = census.forest.rows(node, listed_children);
-        let rows: Vec<TreeRow> = rows.take(BRANCHES_MAX).collect();
+        let rows: Vec<TreeRow> = census
+            .forest
+            .rows(node, listed_children)
+            .take(BRANCHES_MAX)
+            .collect();
         let (children, placed) = tokio::join!(
             supervisors::children(node, &rows),
             supervisors::placement(node)
@@ -161,6 +164,7 @@ impl Tree<'_> {
             (Some(parent), Some(id)) => self.restarts(parent, Some(id)),
             _ => Restarts::default(),
         };
+
         let running = Branch {
             depth: row.depth,
             id: id
@@ -176,6 +180,7 @@ impl Tree<'_> {
             restarts,
             child_restarts: self.restarts(pid, None),
         };
+
         let children = self.children.get(&pid).into_iter().flatten();
         let absent = children
             .filter(|child| child.pid.is_none())

@@ -81,6 +81,7 @@ pub(crate) fn router(recording: Arc<Recording>, access: Access) -> Router {
         streams: Arc::new(Semaphore::new(STREAMS_MAX)),
         moments: Mutex::default(),
     });
+
     Router::new()
         .route("/api/live", get(live))
         .route("/api/moment", get(moment))
@@ -228,8 +229,9 @@ async fn act(
     target: Query<Target>,
     Json(action): Json<Action>,
 ) -> impl IntoResponse {
-    let outcome = gather::act(&port.recording, &target.pid, action).await;
-    outcome.map_err(|error| (StatusCode::CONFLICT, format!("{error}\n")))
+    gather::act(&port.recording, &target.pid, action)
+        .await
+        .map_err(|error| (StatusCode::CONFLICT, format!("{error}\n")))
 }
 
 async fn states(port: State<Arc<Port>>, Query(listing): Query<Listing>) -> Json<Value> {

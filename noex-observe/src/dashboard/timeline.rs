@@ -46,18 +46,23 @@ impl Timeline {
     /// Returns the timeline for `period`. Where points or incidents are too close together to be
     /// drawn separately, only the most severe one is kept.
     pub(super) fn of(history: &History<Point>, period: &RangeInclusive<Millis>) -> Self {
-        let all = history.iter().map(|entry| &entry.value);
-        let all: Vec<&Point> = all.filter(|point| period.contains(&point.time)).collect();
+        let all: Vec<&Point> = history
+            .iter()
+            .map(|entry| &entry.value)
+            .filter(|point| period.contains(&point.time))
+            .collect();
         let length = match all[..] {
             [first, .., last] => last.time - first.time,
             [] | [_] => 0,
         };
+
         // Round the step to a power of two, so that small changes of the period don't change how
         // the points are grouped.
         let step = (length / POINTS_MAX as Millis)
             .max(STEP_MIN)
             .next_power_of_two();
         let groups = || all.chunk_by(|a, b| a.time / step == b.time / step);
+
         let point = |group: &[&Point]| {
             group
                 .iter()
@@ -72,6 +77,7 @@ impl Timeline {
                 .filter_map(|point| point.incident.as_ref());
             incidents.max_by_key(|incident| incident.level).cloned()
         };
+
         Self {
             first: history.iter().next().map(|entry| entry.time),
             points: groups().filter_map(point).collect(),
