@@ -369,7 +369,7 @@ impl Queue {
     }
 
     fn expect(&mut self, due: NextAttempt) {
-        self.next_due = Some(due.time().min(self.next_due.unwrap_or(due.time())));
+        self.next_due = Some(due.time().min(self.next_due.unwrap_or_else(|| due.time())));
     }
 
     fn change(&mut self, old: MessageId, effect: Effect) {

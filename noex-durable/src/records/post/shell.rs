@@ -147,7 +147,7 @@ impl PostShell<'_> {
         };
         record.with_post(|post| {
             post.lineage
-                .begin_handler(record.shared.origin, record.key(), &row)
+                .begin_handler(record.shared.origin, record.key(), &row);
         });
         // The first commit of the handler deletes the row, or stores the next run of its series.
         self.change_stored(row.id, next);
