@@ -240,7 +240,7 @@ async fn contract_c74_names_and_reasons_forge_no_line_in_a_subscriber_of_the_pro
 fn the_error_of_a_failed_start_is_not_clipped() {
     let (log, _guard) = Log::start();
     let statements = "CREATE TABLE t (); ".repeat(500);
-    noex_core::report!(error, EventKind::ProgramFailed, "run {statements}GRANT");
+    report!(error, EventKind::ProgramFailed, "run {statements}GRANT");
     assert_eq!(log.lines("(); GRANT").len(), 1);
 }
 
