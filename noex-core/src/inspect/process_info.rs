@@ -326,7 +326,6 @@ impl Future for ProcessState {
 /// Inspection data shared by all processes of one type: the server's type name, and functions that
 /// return the kind and the name of a message. It is set when the process is spawned.
 #[derive(Debug, Clone, Copy)]
-#[doc(hidden)]
 pub struct ProcessType {
     server: Option<fn() -> &'static str>,
     kind: fn(&dyn Any) -> MessageKind,
