@@ -463,3 +463,12 @@ impl StateInfo {
         self.due.and_then(StoredTime::to_system_time)
     }
 }
+
+impl StoredTime {
+    /// Returns `None` if the platform can't represent this time.
+    #[must_use]
+    #[inline]
+    pub fn to_system_time(self) -> Option<SystemTime> {
+        SystemTime::UNIX_EPOCH.checked_add(self.to_duration())
+    }
+}

@@ -1,5 +1,7 @@
 //! Pure: `MessageNumber`, which orders the messages of a lane, and tells them from timers.
 
+use super::stored;
+
 /// The position of a message in its lane. Numbers sort like their stored form.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct MessageNumber(u64);

@@ -10,7 +10,6 @@ mod interface;
 pub mod auxiliary;
 mod lane;
 mod job_lane;
-#[macro_use]
 mod row_kind;
 mod message_number;
 mod next_attempt;
@@ -30,7 +29,7 @@ pub use interface::{
 pub use noex_gen_server::StoreError;
 pub use numbers::{LeaseId, StoredTime, Version};
 pub use origin::Origin;
-pub use row_kind::RowKind;
+pub use row_kind::{RowKind, stored};
 pub use start_read::{StartRead, StartRows};
 
 pub(crate) use interface::CLAIMS;

@@ -1,6 +1,6 @@
 //! Pure: `NextAttempt`, which says when a message or a timer is tried next.
 
-use super::StoredTime;
+use super::{StoredTime, stored};
 
 /// When a message or a timer is tried next: at once, at a time, or never because it is parked.
 ///

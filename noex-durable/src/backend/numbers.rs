@@ -2,7 +2,7 @@
 
 use std::fmt;
 use std::ops::Add;
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
@@ -107,13 +107,6 @@ impl StoredTime {
     #[inline]
     pub const fn to_duration(self) -> Duration {
         Duration::from_millis(self.0)
-    }
-
-    /// Returns `None` if the platform can't represent this time.
-    #[must_use]
-    #[inline]
-    pub fn to_system_time(self) -> Option<SystemTime> {
-        SystemTime::UNIX_EPOCH.checked_add(self.to_duration())
     }
 
     /// Returns zero if `earlier` is later.

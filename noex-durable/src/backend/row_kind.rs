@@ -7,7 +7,7 @@ use super::{JobLane, Stage};
 /// Expands to a stored value that has a meaning. It is a literal, so that `concat!` can put it into SQL.
 #[doc(hidden)]
 #[macro_export]
-macro_rules! stored {
+macro_rules! __stored {
     (due_at_once) => {
         0
     };
@@ -36,6 +36,8 @@ macro_rules! stored {
         "00ff"
     };
 }
+
+pub use __stored as stored;
 
 /// What a stored row is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

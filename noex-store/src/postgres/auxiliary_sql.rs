@@ -7,7 +7,7 @@
 //! `{replicated}` among the columns, instead of in the condition, makes only a read that finds rows
 //! wait for the standby.
 
-use noex_durable::stored;
+use noex_durable::backend::stored;
 use tokio_postgres::types::Type;
 
 use super::row_security::hides;

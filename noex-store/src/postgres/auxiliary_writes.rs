@@ -7,8 +7,7 @@ use noex_core::id::EncodedKey;
 use noex_durable::backend::auxiliary::{
     AuxiliaryRows, DISCARDED, Message, MessageId, Receipt, ReceiverSlot, View,
 };
-use noex_durable::backend::{Key, Row, is_state};
-use noex_durable::stored;
+use noex_durable::backend::{Key, Row, is_state, stored};
 use tokio_postgres::types::{ToSql, Type};
 
 use super::sql::Frame;
