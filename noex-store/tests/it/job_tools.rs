@@ -121,12 +121,12 @@ async fn contract_c77_the_dashboard_shows_jobs_and_their_steps_as_text_and_chang
         depot.address.port()
     ));
     browser.sees(".jobs tr", "courier.ship2110");
-    browser.sees(".stored [data-row]", "7");
-    browser.click(".jobs a", "courier.ship");
     browser.click(".stored button", "Sign in");
     browser.sees("dialog[open]", "Sign in");
     browser.write(TOKEN);
     browser.press("Enter");
+    browser.sees(".stored [data-row]", "7");
+    browser.click(".jobs a", "courier.ship");
     browser.sees(".message", "running");
     browser.click(".choice button", "Retried");
     browser.until("document.querySelectorAll('.message').length === 1");

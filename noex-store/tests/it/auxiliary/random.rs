@@ -55,6 +55,11 @@ async fn answers(store: &dyn Backend, seed: u64) -> Vec<String> {
     let (reader, keys) = (writer.reader(), [key(KIND, b"a"), key(KIND, b"b")]);
     let mut answers = Vec::new();
     for step in 0..STEPS {
+        // The node of the simulated store removes a lease that is not renewed.
+        if store.is_shared() {
+            store.renew(writer.lease, &[]).await.unwrap();
+        }
+
         let key = keys.choose(&mut rng).unwrap();
         let mut own = reader.list(KIND, false).await;
         own.retain(|it| it.0.key == *key);
