@@ -26,10 +26,16 @@ async fn postgres_conforms() {
 #[tokio::test(start_paused = true)]
 async fn the_simulated_store_conforms() {
     let net = noex::testing::cluster(1).await;
-    conforms(net.open_store("a").await.unwrap().backend()).await;
+    conforms_beside_a_node(net.open_store("a").await.unwrap().backend()).await;
 }
 
 pub(crate) async fn conforms(store: &dyn Backend) {
+    assert_eq!(store.kinds().await.unwrap(), [""; 0]);
+    conforms_beside_a_node(store).await;
+}
+
+/// A node writes rows of the kind of claims at any time, so the store need not be empty.
+async fn conforms_beside_a_node(store: &dyn Backend) {
     kinds_are_distinct_and_sorted(store).await;
     rows_are_read_as_they_were_written(store).await;
     a_row_follows_the_stored_one_or_replaces_one_of_its_lease(store).await;
@@ -49,7 +55,6 @@ pub(crate) async fn conforms(store: &dyn Backend) {
 }
 
 async fn kinds_are_distinct_and_sorted(store: &dyn Backend) {
-    assert_eq!(store.kinds().await.unwrap(), [""; 0]);
     let rows = [
         ("B", b"1"),
         ("a", b"1"),
