@@ -12,9 +12,9 @@ const LIMITED: JobOptions = JobOptions {
 };
 
 /// Gives the queue a page, and lets its jobs begin.
-fn read(queue: &mut Queue, rows: Vec<Message>) -> Vec<JobId> {
+fn read(queue: &mut Queue, rows: &[Message]) -> Vec<JobId> {
     queue.handle_read_begun(NOW);
-    let (aborted, cancellations) = queue.handle_page(rows.clone(), NOW);
+    let (aborted, cancellations) = queue.handle_page(rows.to_vec(), NOW);
     for cancellation in cancellations {
         let row = rows
             .iter()
@@ -36,7 +36,7 @@ fn cancel(number: u8) -> Message {
 /// Returns a queue in which job 1 runs.
 fn running(options: JobOptions) -> Queue {
     let mut queue = Queue::new(options, 0);
-    read(&mut queue, rows(&[1]));
+    read(&mut queue, &rows(&[1]));
     assert_eq!(commit(&mut queue), "begin 1");
     queue
 }
@@ -65,7 +65,7 @@ fn commit(queue: &mut Queue) -> String {
 #[test]
 fn the_oldest_jobs_begin_and_the_next_one_waits_for_a_place() {
     let mut queue = Queue::new(LIMITED, 0);
-    read(&mut queue, rows(&[3, 1, 2]));
+    read(&mut queue, &rows(&[3, 1, 2]));
     assert_eq!(commit(&mut queue), "begin 1, begin 2");
 
     queue.handle_ended(job(2).id, Outcome::Done(None), NOW);
@@ -76,7 +76,7 @@ fn the_oldest_jobs_begin_and_the_next_one_waits_for_a_place() {
 #[test]
 fn an_old_page_is_read_again_instead_of_being_used() {
     let mut queue = Queue::new(LIMITED, 0);
-    read(&mut queue, rows(&[1, 2, 3]));
+    read(&mut queue, &rows(&[1, 2, 3]));
     commit(&mut queue);
     assert!(!queue.poll_read(NOW));
     assert!(queue.poll_read(NOW + PAGE_TIME));
@@ -101,7 +101,7 @@ fn a_queue_reads_when_a_failed_job_is_due() {
 fn a_queue_that_stops_begins_no_job_and_counts_no_failure() {
     let mut queue = running(OPTIONS);
     queue.handle_stop();
-    read(&mut queue, rows(&[2]));
+    read(&mut queue, &rows(&[2]));
     queue.handle_ended(job(1).id, Outcome::Failed("down".into()), NOW);
     assert_eq!(commit(&mut queue), "keep 1");
 }
@@ -118,21 +118,21 @@ fn only_the_running_attempt_stores_steps() {
 #[test]
 fn a_job_that_is_cancelled_in_the_same_page_does_not_begin() {
     let mut queue = Queue::new(OPTIONS, 0);
-    read(&mut queue, [rows(&[1, 2]), vec![cancel(1)]].concat());
+    read(&mut queue, &[rows(&[1, 2]), vec![cancel(1)]].concat());
     assert_eq!(commit(&mut queue), "abandon 1, begin 2, remove");
 }
 
 #[test]
 fn a_request_interrupts_only_an_abortable_job_and_then_stays_stored() {
     let mut queue = running(OPTIONS);
-    assert_eq!(read(&mut queue, vec![cancel(1)]), []);
+    assert_eq!(read(&mut queue, &[cancel(1)]), []);
     assert_eq!(commit(&mut queue), "remove");
 
     let mut queue = running(JobOptions {
         is_abortable: true,
         ..OPTIONS
     });
-    assert_eq!(read(&mut queue, vec![cancel(1)]), [job(1).id]);
+    assert_eq!(read(&mut queue, &[cancel(1)]), [job(1).id]);
     assert_eq!(commit(&mut queue), "");
 }
 
@@ -140,7 +140,7 @@ fn a_request_interrupts_only_an_abortable_job_and_then_stays_stored() {
 fn an_attempt_whose_row_is_taken_away_keeps_its_place_and_stores_nothing() {
     let mut queue = running(LIMITED);
     queue.handle_taken_away(job(1).id);
-    read(&mut queue, rows(&[1, 2, 3]));
+    read(&mut queue, &rows(&[1, 2, 3]));
     assert_eq!(commit(&mut queue), "begin 2");
 
     queue.handle_ended(job(1).id, Outcome::Done(None), NOW);
@@ -150,7 +150,7 @@ fn an_attempt_whose_row_is_taken_away_keeps_its_place_and_stores_nothing() {
 #[test]
 fn under_a_limit_the_other_queues_forward_jobs_and_requests() {
     let mut queue = Queue::new(LIMITED, 3);
-    read(&mut queue, vec![job(1).encode(), cancel(2)]);
+    read(&mut queue, &[job(1).encode(), cancel(2)]);
     assert_eq!(commit(&mut queue), "forward, forward");
 }
 
@@ -159,7 +159,7 @@ fn a_damaged_row_is_parked_and_its_neighbour_begins() {
     let mut page = rows(&[1, 2]);
     page[0].data = "?".into();
     let mut queue = Queue::new(OPTIONS, 0);
-    read(&mut queue, page);
+    read(&mut queue, &page);
     assert_eq!(commit(&mut queue), "park, begin 2");
 }
 

@@ -115,7 +115,7 @@ fn an_alarm_is_stored_until_the_last_commit_of_its_handler() {
     assert_eq!(record.alarm(), None);
     assert_eq!(
         commit(&mut record, 2).unwrap().row.due,
-        Some(5).map(StoredTime::from_millis)
+        Some(StoredTime::from_millis(5))
     );
     assert_eq!(end_handler(&mut record, 2).unwrap().row.due, None);
 }
