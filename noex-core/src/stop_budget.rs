@@ -18,7 +18,7 @@ pub const TURN_MAX: Duration = Duration::from_millis(400);
 /// The same in all turns.
 const TURNS_MAX: Duration = Duration::from_secs(2);
 
-/// The last part of the handover, in which the items move whose servers were killed.
+/// The last part of the handover. It moves the items of the servers that were killed.
 pub const LAST_MOVE: Duration = Duration::from_millis(700);
 
 /// How long a queue of jobs waits for its attempts.

@@ -26,7 +26,7 @@ struct Details {
     is_missing_field: bool,
     /// Whether a type has written the cause, which can therefore quote the value.
     may_quote: bool,
-    /// The starts of the maps around the failed value whose keys are data.
+    /// The starts of the maps that contain the failed value and have data as their keys.
     maps: Vec<Position>,
 }
 

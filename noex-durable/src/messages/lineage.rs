@@ -10,7 +10,7 @@ use crate::backend::{Key, Origin, StoredTime};
 
 #[derive(Debug)]
 pub(crate) struct Lineage {
-    /// The seed of the row whose handler runs.
+    /// The seed of the row that is being handled.
     parent: Option<Seed>,
     /// How often that handler has stored each thing. Only equal things are numbered, so their order
     /// among the others does not count.

@@ -271,7 +271,7 @@ impl Connection {
             .map_err(|error| unavailable(&error))
     }
 
-    /// Runs a query of the catalogs, whose parameter is `text`.
+    /// Runs a query of the catalogs, with `text` as its parameter.
     pub(super) async fn catalog_rows(
         &self,
         query: &str,
