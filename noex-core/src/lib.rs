@@ -69,6 +69,8 @@ mod testing;
 mod timer;
 #[doc(hidden)]
 pub mod trace;
+#[doc(hidden)]
+pub mod units;
 
 pub use call::ReplyTo;
 pub use call::{CallError, ReplyAddress, Retry};

@@ -4,8 +4,8 @@ use std::net::Ipv6Addr;
 
 use noex_core::report;
 use noex_core::setting::{self, clean, is_blank};
+use noex_core::units::{parse_duration, parse_size};
 
-use super::units::{parse_duration, parse_size};
 use super::{ClusterConfig, ConfigError, Jitter, Preset};
 use crate::secret::{Secret, SecretFile};
 

@@ -5,7 +5,6 @@ mod cluster_config;
 mod preset;
 mod seed;
 mod fields;
-mod units;
 mod file;
 pub(crate) mod text_file;
 mod env;

@@ -5,7 +5,8 @@ use std::time::Duration;
 const SECOND: u128 = 1_000_000_000;
 
 /// Parses numbers with units, the largest unit first: `500ms`, `1.5s`, `1m30s`, `2 minutes`.
-pub(super) fn parse_duration(text: &str) -> Option<Duration> {
+#[must_use]
+pub fn parse_duration(text: &str) -> Option<Duration> {
     if text == "0" {
         return Some(Duration::ZERO);
     }
@@ -44,7 +45,8 @@ pub(super) fn parse_duration(text: &str) -> Option<Duration> {
 /// Parses a number of bytes, or a number with a binary unit: `64KiB`, `512Mi`, `1.5 GiB`.
 ///
 /// `MB` and `M` are refused: they are 1,000,000 bytes in Kubernetes, and 1,048,576 in Docker.
-pub(super) fn parse_size(text: &str) -> Option<usize> {
+#[must_use]
+pub fn parse_size(text: &str) -> Option<usize> {
     let (number, name, "") = split_quantity(text) else {
         return None;
     };
