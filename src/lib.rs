@@ -672,7 +672,7 @@ pub mod __private {
     pub use inventory;
     pub use noex_core::codec::{decode_state, encode_state};
     pub use noex_core::key::KeyCodec;
-    pub use noex_durable::JobFunction;
+    pub use noex_durable::{JobFunction, StepType, StepWitness};
     pub use noex_gen_server::durable::{JobOptions, NewJob};
     pub use noex_macros::implement;
     #[cfg(feature = "entities")]

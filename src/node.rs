@@ -22,7 +22,7 @@ use noex_gen_server::ServerRef;
 use noex_gen_server::StoreError;
 #[cfg(feature = "observe")]
 use noex_observe::Observer;
-use noex_placement::{hand_over_by, hand_over_children, route_children};
+use noex_placement::{finish_steps, hand_over_by, hand_over_children, route_children};
 use noex_registry::Registry;
 use noex_supervisor::{ApplicationServer, Spawner};
 use tokio::sync::Mutex;
@@ -270,6 +270,25 @@ impl Node {
     /// Changes the status to `stopping`, which readiness checks read. The node still serves calls.
     pub(crate) fn prepare_stop(&self) {
         self.0.cluster.prepare_stop();
+    }
+
+    /// Prepares a [stop](Self::stop), which only gives running jobs a few seconds. No job begins on this
+    /// node any more, and each running one goes on until it has stored its next step. The jobs then
+    /// continue on other nodes.
+    ///
+    /// Returns when no attempt is left, or after `limit`. Stop the node afterwards. Under
+    /// [`#[noex::main]`](macro@crate::main), set `NOEX_JOB_STOP_TIMEOUT` instead.
+    pub async fn finish_steps(&self, limit: Duration) {
+        tracing::info!(node = %self.id(), ?limit, "waiting for the running steps of jobs");
+        if timeout(limit, finish_steps(self.local())).await.is_err() {
+            report!(
+                warn,
+                self.local(),
+                EventKind::UncleanStop,
+                ?limit,
+                "steps of jobs not finished in time: they are interrupted, and run again"
+            );
+        }
     }
 
     /// Stops the node gracefully. The other nodes are told that it leaves.

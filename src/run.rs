@@ -7,10 +7,12 @@ use std::io::Write;
 use std::pin::{Pin, pin};
 use std::process::{ExitCode, Termination};
 use std::sync::{Arc, OnceLock};
+use std::time::Duration;
 
 #[cfg(feature = "cluster")]
 use noex_cluster::{BindError, ClusterConfig};
 use noex_core::stop_budget::{MAIN_TIMEOUT, RUNTIME_TIMEOUT, StopBudget};
+use noex_core::units::parse_duration;
 use noex_core::{EventKind, LocalNode, report, setting, task};
 use noex_supervisor::RootFailure;
 use tokio::runtime::{Builder, Runtime};
@@ -75,7 +77,11 @@ fn run_with<G, E: Display, F: Future<Output: Termination>>(
     }
 
     let root_failure = Arc::new(RootFailure::default());
-    let budget = StopBudget::AFTER_SIGNAL;
+    let job_time = match job_stop_timeout() {
+        Ok(time) => time,
+        Err(error) => return refuse(&error),
+    };
+    let budget = StopBudget::AFTER_SIGNAL.after_jobs(job_time);
     if let Err(error) = stopping::exit_after(budget.program_end(), Arc::clone(&root_failure)) {
         return refuse(&format!("cannot start the shutdown timer: {error}"));
     }
@@ -91,7 +97,7 @@ fn run_with<G, E: Display, F: Future<Output: Termination>>(
     let code = match logging() {
         Ok(_guard) => {
             let body = Box::pin(async { body().await.report() });
-            run_on(&runtime, &node, root_failure, budget, body)
+            run_on(&runtime, &node, root_failure, job_time, body)
         }
         Err(error) => refuse(&format!("cannot set up logging: {error}")),
     };
@@ -111,10 +117,10 @@ fn run_on(
     runtime: &Runtime,
     node: &OnceLock<LocalNode>,
     root_failure: Arc<RootFailure>,
-    budget: StopBudget,
+    job_time: Duration,
     body: Body<'_>,
 ) -> ExitCode {
-    let code = runtime.block_on(run_node(node, root_failure, budget, body));
+    let code = runtime.block_on(run_node(node, root_failure, job_time, body));
     if let Some(node) = node.get() {
         node.flush_log();
     }
@@ -139,7 +145,7 @@ fn runtime(
 async fn run_node(
     bound: &OnceLock<LocalNode>,
     root_failure: Arc<RootFailure>,
-    budget: StopBudget,
+    job_time: Duration,
     body: Body<'_>,
 ) -> ExitCode {
     let mut signals = match StopSignals::listen() {
@@ -182,18 +188,29 @@ async fn run_node(
         code = &mut body => (exit_code(node.local(), code), false),
     };
 
-    let stop = async {
-        if !is_requested {
-            return node.stop().await;
+    let finish_steps = async {
+        if !job_time.is_zero() {
+            node.finish_steps(job_time).await;
         }
+    };
+    let stop = async {
         let asked = Instant::now();
         node.prepare_stop();
-        if stopping::request_stop() {
-            // The entities and children stay until then. If all nodes stop together, the calls of
-            // `main` would otherwise find no host.
-            let _code_is_that_of_the_request = timeout_at(asked + MAIN_TIMEOUT, body).await;
+        if !is_requested {
+            finish_steps.await;
+            return node.stop().await;
         }
+        let finish_main = async {
+            if stopping::request_stop() {
+                // The entities and children stay until then. If all nodes stop together, the calls of
+                // `main` would otherwise find no host.
+                let _code_is_that_of_the_request = timeout_at(asked + MAIN_TIMEOUT, body).await;
+            }
+        };
+        tokio::join!(finish_main, finish_steps);
 
+        // The later steps don't get the time that the jobs have left.
+        let budget = StopBudget::AFTER_SIGNAL.after_jobs(job_time.min(asked.elapsed()));
         let stopped = timeout_at(asked + budget.leave_end(), node.stop_within(budget, asked)).await;
         if stopped.is_err() {
             report!(
@@ -214,6 +231,20 @@ async fn run_node(
             ExitCode::FAILURE
         }
     }
+}
+
+/// Returns how long a stop waits for the running steps of jobs.
+fn job_stop_timeout() -> Result<Duration, String> {
+    const NAME: &str = "NOEX_JOB_STOP_TIMEOUT";
+    let Some(text) = setting::variable(NAME).map_err(|error| error.to_string())? else {
+        return Ok(Duration::ZERO);
+    };
+    parse_duration(setting::clean(&text))
+        .filter(|time| *time <= Duration::from_hours(24))
+        .ok_or_else(|| {
+            let text = text.escape_debug();
+            format!("{NAME} `{text}`: write a time with its unit, such as 90s or 5m, up to 24h")
+        })
 }
 
 /// Returns the exit code of `main`. A failure is reported while the node still runs, so that its

@@ -8,7 +8,7 @@ use std::sync::Mutex;
 use std::time::Duration;
 
 use noex_core::setting::{clean, variable};
-use noex_durable::backend::auxiliary::NextAttempt;
+use noex_durable::backend::auxiliary_tables::Backlog;
 use noex_durable::backend::pages::Rows;
 use noex_durable::{JobFunction, StateType, job_function_of, job_kind};
 use noex_gen_server::GenServer;
@@ -221,14 +221,16 @@ async fn check_jobs(rows: &dyn Rows) -> Result<Verdict, StoreError> {
     for function in functions {
         let kind = kind_of(function);
         let report = function.check_jobs(rows).await?;
-        print(&mut stdout(), &format!("{kind}: {report}"));
+        if function.options.alias_of.is_none() || report.jobs > 0 {
+            print(&mut stdout(), &format!("{kind}: {report}"));
+        }
         if report.failed > 0 {
             verdict = Verdict::Failed;
         }
         known.insert(kind);
     }
 
-    for backlog in rows.auxiliary().backlog(NextAttempt::LATEST.time()).await? {
+    for backlog in rows.auxiliary().backlog(Backlog::ANY_TIME).await? {
         if job_function_of(&backlog.kind).is_some() && !known.contains(&*backlog.kind) {
             let line = format!(
                 "{}: not checked: this program has no such function, so its {} jobs would wait",

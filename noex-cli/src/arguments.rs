@@ -302,7 +302,7 @@ fn change(kind: String, verdict: Verdict, given: &ArgMatches) -> Result<Change, 
     match verdict {
         Verdict::Park => {}
         Verdict::Discard if has_filters || given.get_flag("waiting") => is_drastic = true,
-        Verdict::Retry | Verdict::Discard => filter = filter.parked(),
+        Verdict::Retry | Verdict::Discard | Verdict::GiveUp => filter = filter.parked(),
     }
 
     Ok(Change {

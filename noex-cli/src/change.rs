@@ -72,7 +72,7 @@ pub(crate) fn run(store: &str, change: &Change) -> Outcome<ExitCode> {
     let done = match change.verdict {
         Verdict::Park => "parked",
         Verdict::Retry => "will be tried again",
-        Verdict::Discard => "discarded",
+        Verdict::Discard | Verdict::GiveUp => "discarded",
     };
     print_line(&format!("{} {done}", change.amount(count)))?;
     if count < tally.count {
@@ -148,7 +148,7 @@ async fn apply(
     match verdict {
         Verdict::Park => selection.park().await,
         Verdict::Retry => selection.retry().await,
-        Verdict::Discard => selection.discard().await,
+        Verdict::Discard | Verdict::GiveUp => selection.discard().await,
     }
 }
 

@@ -9,7 +9,7 @@ use noex_durable::backend::auxiliary::Message;
 use noex_durable::backend::pages::Rows;
 use noex_durable::backend::{Key, StoredTime};
 use noex_durable::{MessageFilter, MessageRef, MessageSource, MessageStatus};
-use noex_durable::{Selection, Tally, WaitingMessage, steps_of, stored_cast_of};
+use noex_durable::{Selection, Tally, WaitingMessage, steps_of, stored_cast_of, with_first_steps};
 use serde::Serialize;
 use serde_json::{Value, json};
 
@@ -131,8 +131,9 @@ pub(crate) async fn print_lines(
     let mut count = 0;
     let mut pages = selection.pages(None);
     while let Some(page) = pages.next().await? {
-        for (receiver, message) in &page {
-            out.write(&Line::new(receiver, message))?;
+        for (receiver, message) in page {
+            let message = with_first_steps(rows.auxiliary(), &receiver, message).await?;
+            out.write(&Line::new(&receiver, &message))?;
             count += 1;
         }
     }

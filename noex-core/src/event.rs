@@ -200,6 +200,10 @@ kinds! {
     StoreWentBack = "store_went_back",
     /// A durable server has sent a plain cast to another one, which a crash can lose.
     PlainCast = "plain_cast",
+    /// An attempt of a job has blocked its thread for a second.
+    JobBlocks = "job_blocks",
+    /// An owner has cancelled a job that has begun and is not `abortable`, so the job goes on.
+    JobNotCancelled = "job_not_cancelled",
 }
 
 /// Something that has happened on a node.
@@ -295,6 +299,12 @@ impl LocalNode {
     #[must_use]
     pub fn event_count(&self, kind: EventKind) -> u64 {
         self.event_log().counts[kind as usize].load(Ordering::Relaxed)
+    }
+
+    /// Counts events that the line of another event stands for.
+    #[doc(hidden)]
+    pub fn count_events(&self, kind: EventKind, count: u64) {
+        self.event_log().counts[kind as usize].fetch_add(count, Ordering::Relaxed);
     }
 
     /// Counts an event, and keeps it for observers.

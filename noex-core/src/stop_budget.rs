@@ -120,6 +120,13 @@ impl StopBudget {
         lead_time: MAIN_TIMEOUT,
     };
 
+    /// Returns the budget if the jobs have until `time` after the request to finish their steps.
+    #[must_use]
+    pub fn after_jobs(self, time: Duration) -> Self {
+        let lead_time = self.lead_time.max(time);
+        Self { lead_time }
+    }
+
     /// Returns when the node no longer waits for the handover.
     #[must_use]
     pub fn handover_end(self) -> Duration {
@@ -298,6 +305,14 @@ mod tests {
         assert_eq!(time_to_leave(Duration::ZERO), millis(2_050));
         assert_eq!(time_to_leave(KILL_TIMEOUT), millis(1_550));
         assert!(budget.leave_end() + RUNTIME_TIMEOUT < budget.program_end());
+    }
+
+    #[test]
+    fn the_time_of_jobs_moves_all_later_ends_and_includes_that_of_main() {
+        let after = |time| StopBudget::AFTER_SIGNAL.after_jobs(millis(time));
+        assert_eq!(after(3_000).program_end(), millis(24_000));
+        assert_eq!(after(60_000).entities_end(), millis(75_000));
+        assert_eq!(after(60_000).program_end(), millis(79_000));
     }
 
     #[test]

@@ -48,8 +48,10 @@ pub use tools::{RefreshReport, Repair};
 pub use backend::encode_key;
 pub use blame::{Blame, Eviction, OUTSIDE_CAUSES};
 pub use conflicts::{ClusterName, Conflicts, JoinScope, Joiner, States};
-pub use jobs::{Attempt, JobFunction, JobQueue, Jobs};
-pub use jobs::{job_function_of, job_host_name, job_kind, job_queue_name};
+pub use jobs::{Attempt, JobFunction, JobQueue, Jobs, StepType, StepWitness, VACATE_TIME, Vacate};
+pub use jobs::{
+    has_queue, job_function_of, job_host_name, job_kind, job_queue_name, with_first_steps,
+};
 pub use leases::{Claim, LEAD_TIME, Leases};
 pub use noex_gen_server::durable::JobId;
 pub use noex_gen_server::durable::stored_cast_of;

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use noex_cluster::NodeStatus;
 use noex_core::{EventKind, LocalNode};
-use noex_durable::{Backlog, Store, StoreStats, job_function_of};
+use noex_durable::{Backlog, Store, StoreStats, has_queue, job_function_of};
 use noex_gen_server::call_stats::{self, DURATION_BOUNDS};
 use noex_placement::DistributedChildInfo;
 use noex_registry::Registry;
@@ -162,10 +162,10 @@ fn backlog(out: &mut Exposition, state: &State) {
         |backlog| backlog.parked,
     );
 
-    jobs(out, &kinds.unwrap_or_default());
+    jobs(out, &state.node, &kinds.unwrap_or_default());
 }
 
-fn jobs(out: &mut Exposition, kinds: &[Backlog]) {
+fn jobs(out: &mut Exposition, node: &LocalNode, kinds: &[Backlog]) {
     let mut functions = Vec::new();
     for backlog in kinds {
         if let Some(function) = job_function_of(&backlog.kind) {
@@ -186,6 +186,15 @@ fn jobs(out: &mut Exposition, kinds: &[Backlog]) {
         ] {
             out.sample(&[("function", function), ("status", status)], count);
         }
+    }
+
+    out.metric(
+        "noex_job_function_hosted",
+        "1 if this node knows of a node that runs the jobs of the function.",
+    );
+    for &(function, backlog) in &functions {
+        let is_hosted = has_queue(node, &backlog.kind);
+        out.sample(&[("function", function)], u8::from(is_hosted));
     }
 
     out.metric(

@@ -29,6 +29,6 @@ pub mod entity;
 pub use children::{DistributedSupervisorBuilder, route_children};
 pub use host::{
     DistributedChildInfo, DistributedSupervisor, DistributedSupervisorArgs,
-    DistributedSupervisorCall, DistributedSupervisorClient, HostMessage, StateChunk, hand_over_by,
-    hand_over_children,
+    DistributedSupervisorCall, DistributedSupervisorClient, HostMessage, StateChunk, finish_steps,
+    hand_over_by, hand_over_children,
 };

@@ -128,8 +128,11 @@ impl AuxiliaryData {
             if let Some((slot, message)) = self.messages.get(&row).cloned()
                 && verdict.applies_to(&message)
             {
-                let settled = verdict.apply(message).map(|message| (slot, message));
-                self.messages.set(row, settled);
+                self.messages.set(row.clone(), None);
+                if let Some(new) = verdict.apply(message) {
+                    self.messages
+                        .set((row.0, new.id.clone()), Some((slot, new)));
+                }
                 count += 1;
             }
         }
@@ -185,6 +188,7 @@ impl AuxiliaryData {
             .filter(|message| message.due.is_due_by(due_by));
         let (mut timed, new): (Vec<_>, Vec<_>) =
             ready.partition(|message| !message.due.is_at_once());
+        timed.retain(|message| message.due >= read.from);
         timed.sort_by_key(|message| message.due);
         let lanes = new
             .chunk_by(|one, other| one.id.lane == other.id.lane)

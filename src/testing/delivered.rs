@@ -4,7 +4,7 @@ use std::fmt::Write;
 use std::time::Duration;
 
 use noex_core::LocalNode;
-use noex_durable::backend::auxiliary::{JOB_KINDS, NextAttempt};
+use noex_durable::backend::auxiliary::JOB_KINDS;
 use noex_durable::backend::auxiliary_tables::{AuxiliaryTables, Backlog, MessageList};
 use noex_durable::backend::{BackendError, StoredTime};
 use noex_gen_server::durable::store_time;
@@ -57,7 +57,7 @@ async fn is_delivered(
 ) -> Result<bool, BackendError> {
     // A job or a timer that is stored during a request is due after the time in that request. So
     // this one asks for all rows, and the clock is read afterwards.
-    let all = tables.backlog(NextAttempt::LATEST.time()).await?;
+    let all = tables.backlog(Backlog::ANY_TIME).await?;
     let now = StoredTime::ceil(store_time(node));
     if all.iter().all(|backlog| backlog.waiting == 0) {
         return Ok(true);
@@ -76,7 +76,7 @@ async fn is_delivered(
     if due.iter().any(|backlog| backlog.waiting > 0) {
         return Ok(false);
     }
-    Ok(tables.backlog(NextAttempt::LATEST.time()).await? == all)
+    Ok(tables.backlog(Backlog::ANY_TIME).await? == all)
 }
 
 async fn describe(tables: &dyn AuxiliaryTables, now: StoredTime) -> Result<String, BackendError> {

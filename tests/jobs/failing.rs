@@ -4,15 +4,16 @@ use std::time::Duration;
 
 use noex::job::JobError;
 use noex::prelude::*;
-use noex::testing::{TestCluster, cluster, delivered};
+use noex::store::MessageFilter;
+use noex::testing::{TestCluster, cluster};
 use noex_core::EventKind;
 use tokio::time::{Instant, advance, sleep};
 
 use crate::lab::Function::{Limited, Plain, Thrice};
 use crate::lab::{
     Act, LIMIT, Lab, LabClient, TIMEOUT, add_host, all_of, attempts, done, effects, events,
-    final_results, laboratory, millis, parked, results, secs, slow_step, step, store_of, submit,
-    submit_all, world,
+    final_results, given_up, laboratory, lines, millis, parked, results, secs, slow_step, step,
+    store_of, submit, submit_all, world,
 };
 
 /// Checks that a job in each queue ends at once.
@@ -122,23 +123,12 @@ async fn a_loop_that_ignores_failed_steps_ends_at_its_time_limit() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_repeated_name_and_a_value_of_another_type_fail_each_attempt() {
+async fn a_repeated_name_fails_each_attempt() {
     let net = laboratory(0, &["b"]).await;
-    let scripts = vec![vec![step("charge"), step("charge")], vec![Act::ChangeType]];
-    let ids = submit_all(&net, Thrice, scripts).await;
-    let mut results = final_results(&net).await;
-    results.sort_by_key(|(id, _)| ids.iter().position(|known| known == id));
-    for ((_, result), cause) in results
-        .iter()
-        .zip(["used its name before", "can't be decoded"])
-    {
-        assert!(
-            matches!(result, Err(JobError::GaveUp(error)) if error.contains(cause)),
-            "{result:?}"
-        );
-    }
-    assert_eq!(results.len(), 2);
-    assert_eq!(effects(ids[0]), ["charge"]);
+    let id = submit(&net, Thrice, vec![step("charge"), step("charge")]).await;
+    let results = final_results(&net).await;
+    assert!(given_up(&results)[0].contains("used its name before"));
+    assert_eq!(effects(id), ["charge"]);
 }
 
 #[tokio::test(start_paused = true)]
@@ -274,7 +264,7 @@ async fn parking_ends_a_running_attempt_and_a_retry_goes_on_after_its_steps() {
         store.park_messages(&all_of("limited")).await,
         Ok(LIMIT as u64)
     );
-    assert_eq!(world(|world| world.limited.len()), 0);
+    assert_eq!(world(|world| world.count(Limited)), 0);
     assert_eq!(
         store.retry_messages(&all_of("limited")).await,
         Ok(LIMIT as u64)
@@ -451,7 +441,7 @@ mod with_number {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_argument_whose_type_has_changed_is_neither_in_the_log_nor_in_the_result() {
+async fn contract_c82_a_job_whose_argument_has_changed_waits_and_does_not_show_it() {
     let net = cluster(2).await;
     net.open_store("a").await.unwrap();
     net.open_store("b").await.unwrap();
@@ -463,17 +453,15 @@ async fn an_argument_whose_type_has_changed_is_neither_in_the_log_nor_in_the_res
 
     net.node("a").local().keep_events();
     net.run_on("a", with_number::Door::host(())).await.unwrap();
-    net.run_on("a", delivered()).await;
+    sleep(Duration::from_hours(2)).await;
     let door = with_number::Door::of(0);
     let ask = with_number::DoorClient::last_error(&door);
-    let error = net.run_on("a", ask).await.unwrap();
-    let Some(JobError::GaveUp(cause)) = error else {
-        panic!("{error:?}");
-    };
+    assert_eq!(net.run_on("a", ask).await, Ok(None));
 
-    // An event has the message and the fields of its line in the log.
-    let log = format!("{:?}", net.node("a").local().events());
-    for text in [cause, log] {
+    let filter = MessageFilter::jobs("door", "unlock").retried();
+    let mut waiting = store_of(&net).messages(&filter, None).await.unwrap();
+    let log = lines(&net, "a", EventKind::BadMessage).remove(0);
+    for text in [waiting.remove(0).error.unwrap(), log] {
         assert!(text.contains("expected u64"), "{text}");
         assert!(!text.contains("hunter2"), "{text}");
     }

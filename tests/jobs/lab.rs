@@ -21,6 +21,12 @@ use tokio::time::{Instant, sleep};
 pub(crate) const TIMEOUT: Duration = secs(30);
 pub(crate) const LIMIT: usize = 3;
 
+/// The options of the patient function, and of the hasty one.
+pub(crate) const PATIENCE: Duration = Duration::from_hours(6);
+pub(crate) const PATIENT_LIMIT: usize = 4;
+pub(crate) const HASTE: Duration = secs(60);
+pub(crate) const LIMIT_PER_NODE: usize = 2;
+
 /// The keys that tests use. Only their slots are placed.
 pub(crate) const KEYS: u64 = 4;
 
@@ -39,8 +45,16 @@ pub(crate) enum Act {
     Insist,
     /// Two steps at the same time.
     Both(String, String),
-    /// A step whose value is a number in the first attempt, and a text later.
-    ChangeType,
+    /// A step that fails while the provider is down.
+    Charge,
+    /// A step that the provider accepts ten times in each second.
+    Throttled,
+    /// A step of a second, and beside it one that fails up to this attempt.
+    MailAndFail(u32),
+    /// A step whose value is a number. In later attempts, a bad release expects a text.
+    Versioned,
+    /// This many small steps.
+    Loop(usize),
     LargeStep(usize),
     FailAfter(Duration),
     /// Each attempt stores a step that takes the first time, fails, and waits for the second one.
@@ -49,6 +63,7 @@ pub(crate) enum Act {
     /// Waits outside of a step.
     Pause(Duration),
     Hang,
+    HangUntil(u32),
     /// The test kills the node.
     Abort,
     Return(usize),
@@ -61,11 +76,21 @@ pub(crate) struct World {
     pub(crate) effects: Vec<Effect>,
     /// The steps that have returned `Ok`, with the number of effects at that time.
     pub(crate) finished: BTreeMap<(JobId, String), usize>,
-    /// The node of each running attempt of the limited function.
-    pub(crate) limited: Vec<String>,
-    /// The most that have run at once, on the nodes that are not in `excused`.
+    /// The steps that were dropped before their work had ended, each with its node.
+    pub(crate) cut: Vec<(Effect, String)>,
+    /// The attempts that exist, whether or not they stand still.
+    pub(crate) places: Vec<Occupant>,
+    /// The most attempts of the limited function that have run at once, on the nodes that are not in
+    /// `excused`. The same for the hasty function, on one node.
     pub(crate) limited_max: usize,
+    pub(crate) per_node_max: usize,
     pub(crate) excused: Vec<String>,
+    /// Each attempt of the patient function, and the attempts that have run beside it when it began.
+    pub(crate) company: Vec<(Occupant, Vec<Occupant>)>,
+    pub(crate) is_provider_down: bool,
+    pub(crate) is_release_bad: bool,
+    /// When the provider has accepted each throttled request.
+    pub(crate) accepted: Vec<Instant>,
     pub(crate) aborted: Option<String>,
 }
 
@@ -74,6 +99,24 @@ pub(crate) struct Effect {
     pub(crate) job: JobId,
     pub(crate) step: String,
     pub(crate) id: StepId,
+}
+
+#[derive(Debug, Clone)]
+pub(crate) struct Occupant {
+    pub(crate) function: Function,
+    pub(crate) job: JobId,
+    pub(crate) attempt: u32,
+    pub(crate) began: Instant,
+    pub(crate) node: String,
+    store: Store,
+}
+
+impl World {
+    /// Returns the number of the attempts of a function that exist.
+    pub(crate) fn count(&self, function: Function) -> usize {
+        let places = self.places.iter();
+        places.filter(|place| place.function == function).count()
+    }
 }
 
 thread_local! {
@@ -90,6 +133,8 @@ pub(crate) enum Function {
     Limited,
     Abortable,
     Thrice,
+    Patient,
+    Hasty,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -117,6 +162,8 @@ impl Lab {
             Function::Limited => cx.job().limited(script),
             Function::Abortable => cx.job().abortable(script),
             Function::Thrice => cx.job().thrice(script),
+            Function::Patient => cx.job().patient(script),
+            Function::Hasty => cx.job().hasty(script),
         };
         scripts.into_iter().map(start).collect()
     }
@@ -162,7 +209,7 @@ impl Lab {
 
     #[job(then = finished, timeout = TIMEOUT, limit = LIMIT)]
     async fn limited(script: Script, job: Job<Self>) -> Result<Bytes, Failure> {
-        let _place = Place::take();
+        let _place = Place::take(Function::Limited, &job);
         follow(script, &job).await
     }
 
@@ -176,27 +223,55 @@ impl Lab {
         follow(script, &job).await
     }
 
+    #[job(then = finished, timeout = TIMEOUT, give_up_after = PATIENCE, limit = PATIENT_LIMIT)]
+    async fn patient(script: Script, job: Job<Self>) -> Result<Bytes, Failure> {
+        let _place = Place::take(Function::Patient, &job);
+        follow(script, &job).await
+    }
+
+    #[job(then = finished, timeout = TIMEOUT, give_up_after = HASTE, limit_per_node = LIMIT_PER_NODE)]
+    async fn hasty(script: Script, job: Job<Self>) -> Result<Bytes, Failure> {
+        let _place = Place::take(Function::Hasty, &job);
+        follow(script, &job).await
+    }
+
     #[cast]
     fn finished(&mut self, id: JobId, result: Outcome) {
         self.results.push((id, result));
     }
 }
 
-/// Counts an attempt of the limited function.
-struct Place(String);
+/// Counts an attempt of a function that has a limit.
+struct Place(JobId, u32);
 
 impl Place {
-    fn take() -> Self {
-        let node = node_name();
+    fn take(function: Function, job: &Job<Lab>) -> Self {
+        let own = Occupant {
+            function,
+            job: job.id(),
+            attempt: job.attempt(),
+            began: Instant::now(),
+            node: node_name(),
+            store: Store::current().unwrap(),
+        };
         world(|world| {
-            world.limited.push(node.clone());
-            let counted = world
-                .limited
-                .iter()
-                .filter(|node| !world.excused.contains(node));
-            world.limited_max = world.limited_max.max(counted.count());
+            let mut others = world.places.clone();
+            others
+                .retain(|other| other.function == function && !world.excused.contains(&other.node));
+            // An attempt stands still while the lease of its node is overdue.
+            others.retain(|other| other.store.leases().overdue_lease().is_none());
+
+            if function == Function::Hasty {
+                let neighbours = others.iter().filter(|other| other.node == own.node);
+                world.per_node_max = world.per_node_max.max(neighbours.count() + 1);
+            } else if function == Function::Patient {
+                world.company.push((own.clone(), others));
+            } else if !world.excused.contains(&own.node) {
+                world.limited_max = world.limited_max.max(others.len() + 1);
+            }
+            world.places.push(own);
         });
-        Self(node)
+        Self(job.id(), job.attempt())
     }
 }
 
@@ -204,11 +279,18 @@ impl Drop for Place {
     fn drop(&mut self) {
         // The runtime of a test may end after its thread's variables.
         let _has_ended = WORLD.try_with(|world| {
-            let limited = &mut world.borrow_mut().limited;
-            if let Some(index) = limited.iter().position(|node| *node == self.0) {
-                limited.remove(index);
-            }
+            let places = &mut world.borrow_mut().places;
+            places.retain(|place| (place.job, place.attempt) != (self.0, self.1));
         });
+    }
+}
+
+/// Records a step whose work is dropped.
+struct Work(Option<(Effect, String)>);
+
+impl Drop for Work {
+    fn drop(&mut self) {
+        let _has_ended = WORLD.try_with(|world| world.borrow_mut().cut.extend(self.0.take()));
     }
 }
 
@@ -245,15 +327,29 @@ async fn follow(script: Script, job: &Job<Lab>) -> Result<Bytes, Failure> {
                 let time = secs(1);
                 tokio::try_join!(perform(job, one, time, 0), perform(job, other, time, 0))?;
             }
-            Act::ChangeType if job.attempt() == 1 => {
-                job.step("value", |_| async { Ok::<_, Failure>(7) }).await?;
-                return Err("deployed".into());
+            Act::Charge => {
+                let is_down = world(|world| world.is_provider_down);
+                let last_failure = if is_down { u32::MAX } else { 0 };
+                perform(job, "charge".into(), millis(50), last_failure).await?;
             }
-            Act::ChangeType => {
-                drop(
-                    job.step("value", |_| async { Ok::<_, Failure>(String::new()) })
-                        .await,
-                );
+            Act::Throttled => job.step("throttled", async |_id| throttle()).await?,
+            Act::MailAndFail(last) => {
+                let mail = perform(job, "mail".into(), secs(1), 0);
+                tokio::try_join!(mail, perform(job, "fail".into(), millis(10), last))?;
+            }
+            Act::Versioned if job.attempt() > 1 && world(|world| world.is_release_bad) => {
+                // The function can't ignore that the value does not decode.
+                let text = async |_id| Err::<String, _>("it is not stored");
+                drop(job.step("value", text).await);
+            }
+            Act::Versioned => job
+                .step("value", async |_id| Ok::<u8, Failure>(7))
+                .await
+                .map(drop)?,
+            Act::Loop(count) => {
+                for number in 0..count {
+                    perform(job, format!("item {number}"), Duration::ZERO, 0).await?;
+                }
             }
             Act::LargeStep(size) => {
                 let value = Bytes::from(vec![0; size]);
@@ -270,7 +366,8 @@ async fn follow(script: Script, job: &Job<Lab>) -> Result<Bytes, Failure> {
                 return Err(Failure::after(delay, "busy"));
             }
             Act::PanicUntil(last) if job.attempt() <= last => resume_unwind(Box::new("on purpose")),
-            Act::FailAfter(_) | Act::PanicUntil(_) => {}
+            Act::HangUntil(last) if job.attempt() <= last => pending().await,
+            Act::FailAfter(_) | Act::PanicUntil(_) | Act::HangUntil(_) => {}
             Act::Pause(time) => sleep(time).await,
             Act::Hang => pending().await,
             Act::Abort => {
@@ -292,16 +389,16 @@ async fn perform(
 ) -> Result<(), Failure> {
     let step = name.clone();
     let work = async |id| {
-        let job_id = job.id();
-        world(|world| {
-            world.effects.push(Effect {
-                job: job_id,
-                step,
-                id,
-            });
-        });
+        let effect = Effect {
+            job: job.id(),
+            step,
+            id,
+        };
+        world(|world| world.effects.push(effect.clone()));
         if !time.is_zero() {
+            let mut work = Work(Some((effect, node_name())));
             sleep(time).await;
+            work.0 = None;
         }
         if job.attempt() <= last_failure {
             Err("the provider is down")
@@ -315,6 +412,17 @@ async fn perform(
         world.finished.entry((job.id(), name)).or_insert(effects);
     });
     Ok(())
+}
+
+fn throttle() -> Result<(), Failure> {
+    world(|world| {
+        let tenth_last = world.accepted.iter().rev().nth(9);
+        if tenth_last.is_some_and(|time| time.elapsed() < secs(1)) {
+            return Err(Failure::after(secs(1), "429"));
+        }
+        world.accepted.push(Instant::now());
+        Ok(())
+    })
 }
 
 pub(crate) const fn secs(count: u64) -> Duration {
@@ -335,7 +443,7 @@ pub(crate) fn slow_step(name: &str, time: Duration) -> Act {
 
 /// Starts the node "a", which only calls, and these `hosts`.
 pub(crate) async fn laboratory(seed: u64, hosts: &[&str]) -> TestCluster {
-    world(|world| *world = World::default());
+    drop(world(std::mem::take));
     let net = cluster_with_seed(1, seed).await;
     net.open_store("a").await.unwrap();
     for name in hosts {
@@ -347,6 +455,7 @@ pub(crate) async fn laboratory(seed: u64, hosts: &[&str]) -> TestCluster {
 
 pub(crate) async fn add_host(net: &TestCluster, name: &str) {
     let node = net.start(name).await;
+    node.local().keep_events();
     while net.open_store(name).await.is_err() {}
     let slot = |key| Lab::of(key).as_entity().unwrap().slot;
     node.local()
@@ -423,6 +532,33 @@ pub(crate) async fn parked(net: &TestCluster) -> Vec<String> {
         .into_iter()
         .map(|job| job.error.unwrap_or_default())
         .collect()
+}
+
+/// Returns the log lines that a node has kept for one kind of event.
+pub(crate) fn lines(net: &TestCluster, node: &str, kind: EventKind) -> Vec<String> {
+    let mut events = net.node(node).local().events();
+    events.retain(|event| event.kind == kind);
+    events.into_iter().map(|event| event.text).collect()
+}
+
+/// Returns the causes with which jobs have given up.
+pub(crate) fn given_up(results: &[(JobId, Outcome)]) -> Vec<&str> {
+    let mut causes = Vec::new();
+    for (_, result) in results {
+        if let Err(JobError::GaveUp(cause)) = result {
+            causes.push(cause.as_str());
+        }
+    }
+    causes
+}
+
+/// Returns in the millisecond after `condition` has become true.
+pub(crate) async fn until(condition: impl Fn() -> bool) {
+    let deadline = Instant::now() + secs(60);
+    while !condition() {
+        assert!(Instant::now() < deadline, "the condition stays false");
+        sleep(millis(1)).await;
+    }
 }
 
 pub(crate) fn events(net: &TestCluster, node: &str, kind: EventKind) -> u64 {

@@ -129,7 +129,7 @@ async fn a_delay_frees_the_place_of_a_job() {
     assert_eq!(final_results(&net).await.len(), LIMIT + 1);
     let times = attempts(waiting[0]);
     assert!(
-        (secs(100)..secs(101)).contains(&(times[1] - times[0])),
+        (secs(100)..secs(126)).contains(&(times[1] - times[0])),
         "{times:?}"
     );
 }
@@ -168,6 +168,11 @@ async fn only_a_job_that_has_not_begun_is_cancelled() {
     all.retain(|(_, result)| result.is_err());
     let cancelled = [at_once, waiting].map(|id| (id, Err(JobError::Cancelled)));
     assert_eq!(all, cancelled);
+    assert_eq!(
+        events(&net, "b", EventKind::JobNotCancelled)
+            + events(&net, "c", EventKind::JobNotCancelled),
+        2
+    );
     assert!(attempts(at_once).is_empty() && attempts(waiting).is_empty());
 }
 

@@ -10,12 +10,12 @@ use noex::testing::{TestCluster, delivered};
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 use tokio::runtime::Builder;
-use tokio::time::{Instant, sleep};
+use tokio::time::sleep;
 
 use crate::lab::{
     Act, Function, KEYS, LIMIT, Lab, LabClient, Outcome, add_host, attempts, done, effects,
     final_results, laboratory, millis, run_name, secs, slow_step, step, store_of, submit,
-    submit_all, world,
+    submit_all, until, world,
 };
 use crate::seeds::seeds;
 
@@ -52,28 +52,27 @@ fn contract_c77_jobs_end_once_in_many_more_random_schedules() {
 
 /// Another node may take over the queue only 60 ms later.
 #[tokio::test(start_paused = true)]
-async fn attempts_under_a_limit_end_before_the_lease_of_their_node_does() {
+async fn attempts_under_a_limit_stand_still_before_the_lease_of_their_node_ends() {
     // The attempts begin at different times between two renewals of the lease.
     for delay in [0, 70, 140] {
         let net = laboratory(0, &["b"]).await;
         sleep(millis(delay)).await;
-        let scripts = vec![vec![slow_step("long", secs(20))]; LIMIT];
+        let scripts = vec![vec![slow_step("long", secs(5))]; LIMIT];
         let jobs = submit_all(&net, Function::Limited, scripts).await;
-        let running = || world(|world| world.limited.len());
-        until(|| running() == LIMIT).await;
+        until(|| world(|world| world.count(Function::Limited)) == LIMIT).await;
 
         // The node can't hand over its queue, and does not learn that it is taken.
         net.cut_store("b");
         net.split(&["b"]);
-        let store = Store::of(&net.node("b")).unwrap();
-        until(|| store.leases().overdue_lease().is_some()).await;
-        assert_eq!(running(), 0, "{delay}");
-
         add_host(&net, "c").await;
+        until(|| world(|world| world.finished.len()) == LIMIT).await;
         net.heal();
+
         let results = BTreeMap::from_iter(final_results(&net).await);
         assert_eq!(results, jobs.into_iter().map(done).collect());
         assert_eq!(world(|world| world.limited_max), LIMIT);
+        // The first attempts were not polled again, although their time was over.
+        until(|| world(|world| world.cut.len()) == LIMIT).await;
     }
 }
 
@@ -95,15 +94,6 @@ async fn a_node_that_was_frozen_begins_no_step_until_its_lease_is_renewed() {
     until(|| store.leases().overdue_lease().is_none()).await;
     assert_eq!(final_results(&net).await, [done(job)]);
     assert_eq!(effects(job), ["charge"]);
-}
-
-/// Returns in the millisecond after `condition` has become true.
-async fn until(condition: impl Fn() -> bool) {
-    let deadline = Instant::now() + secs(60);
-    while !condition() {
-        assert!(Instant::now() < deadline, "the condition stays false");
-        sleep(millis(1)).await;
-    }
 }
 
 fn run_seed(seed: u64) {

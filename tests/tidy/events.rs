@@ -12,6 +12,7 @@ const HARMLESS: &[&str] = &[
     "ChildrenClaimed",
     "SlotsMoved",
     "OperatorAction",
+    "JobNotCancelled",
 ];
 
 /// Returns the files of the library, without their comments and their tests.

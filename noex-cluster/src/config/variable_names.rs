@@ -11,11 +11,12 @@ use super::fields::{names, nearest};
 const PREFIX: &str = "NOEX_";
 
 /// The names of the variables that other parts of noex read.
-const OTHERS: [&str; 6] = [
+const OTHERS: [&str; 7] = [
     "store",
     "check_store",
     "http",
     "http_token",
+    "job_stop_timeout",
     "log",
     "program_version",
 ];

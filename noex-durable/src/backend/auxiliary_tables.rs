@@ -10,6 +10,7 @@ use std::ops::{Bound, Range};
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
 use noex_core::id::EncodedKey;
 
 use super::auxiliary::{
@@ -17,7 +18,7 @@ use super::auxiliary::{
 };
 use super::interface::{Answer, Key};
 use super::message_page::{LaneFront, LaneRead, MessageRead};
-use super::{JobState, LeaseId, StoredTime};
+use super::{JobLane, JobState, LeaseId, Stage, StoredTime, stored};
 
 pub use noex_gen_server::durable::{LogPage, LogPosition};
 
@@ -162,6 +163,9 @@ pub enum Verdict {
     Retry,
     /// If it is parked, it is removed.
     Discard,
+    /// If the job is parked, it is replaced by a row without data, which its queue removes. The new row
+    /// has another stage, so a commit that expects the old one is refused.
+    GiveUp,
 }
 
 impl Verdict {
@@ -170,7 +174,7 @@ impl Verdict {
     pub const fn applies_to(self, message: &Message) -> bool {
         match self {
             Self::Park => !message.due.is_parked(),
-            Self::Retry | Self::Discard => message.due.is_parked(),
+            Self::Retry | Self::Discard | Self::GiveUp => message.due.is_parked(),
         }
     }
 
@@ -183,6 +187,7 @@ impl Verdict {
             Self::Retry if !message.id.has_number() => (NextAttempt::at(message.since), 0),
             Self::Retry => (NextAttempt::AT_ONCE, 0),
             Self::Discard => return None,
+            Self::GiveUp => return given_up(&message),
         };
         Some(Message {
             due,
@@ -190,6 +195,19 @@ impl Verdict {
             ..message
         })
     }
+}
+
+fn given_up(job: &Message) -> Option<Message> {
+    let mut lane = JobLane::parse(&job.id.lane)?;
+    lane.stage = match lane.stage {
+        Stage::New => Stage::Again,
+        Stage::Running | Stage::Again => Stage::New,
+    };
+    Some(Message {
+        since: job.since,
+        error: Some(stored!(given_up).into()),
+        ..Message::timer(lane.row_id(), NextAttempt::EARLIEST, Bytes::new())
+    })
 }
 
 /// The messages and timers of one kind that are due, have failed, or are parked.
@@ -210,6 +228,9 @@ pub struct Backlog {
 }
 
 impl Backlog {
+    /// The time by which all rows are due, except for those with the steps of jobs.
+    pub const ANY_TIME: StoredTime = StoredTime::from_millis(stored!(due_latest) - 1);
+
     /// Counts a row that is not parked.
     pub fn add_waiting(&mut self, since: StoredTime) {
         self.waiting += 1;

@@ -24,6 +24,8 @@ pub(super) const BEFORE_SENDERS: &[u8] = &[0, 0xff];
 pub struct MessageRead {
     /// Whose rows are read.
     pub receiver: Receiver,
+    /// The first part only has rows that are due from this time on.
+    pub from: NextAttempt,
     /// The second part only has lanes that sort after this one.
     pub after: Bytes,
 }
@@ -32,6 +34,7 @@ impl From<Receiver> for MessageRead {
     fn from(receiver: Receiver) -> Self {
         Self {
             receiver,
+            from: NextAttempt::EARLIEST,
             after: Bytes::from_static(BEFORE_SENDERS),
         }
     }

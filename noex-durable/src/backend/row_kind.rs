@@ -29,6 +29,15 @@ macro_rules! __stored {
     (no_number) => {
         0
     };
+    (stage_again) => {
+        0xfd
+    };
+    (stage_new) => {
+        0xfe
+    };
+    (given_up) => {
+        "it is discarded, and waits for a node that has its function"
+    };
     (hex_running_lanes) => {
         "00fc"
     };
@@ -167,6 +176,8 @@ mod tests {
             Stage::Running.start().lane[..],
             bytes(stored!(hex_running_lanes))
         );
+        assert_eq!(Stage::Again as u8, stored!(stage_again));
+        assert_eq!(Stage::New as u8, stored!(stage_new));
         assert_eq!(BEFORE_SENDERS, bytes(stored!(hex_before_senders)));
         assert_eq!(concat!("= ", stored!(due_parked)), "= 9223372036854775807");
     }

@@ -32,7 +32,8 @@ pub fn job_queue_name(function: &str, queue: u8) -> String {
 }
 
 /// Returns `true` if some node runs the function whose jobs have this `kind`.
-pub(crate) fn has_queue(node: &LocalNode, kind: &str) -> bool {
+#[must_use]
+pub fn has_queue(node: &LocalNode, kind: &str) -> bool {
     let names = kind.strip_prefix(JOB_KINDS);
     let Some((owner, function)) = names.and_then(|names| names.rsplit_once('.')) else {
         return false;

@@ -1,30 +1,36 @@
 //! `Attempt`: one run of the function of a job, as a task, and its steps.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
-use std::fmt;
-use std::future::pending;
+use std::future::{pending, poll_fn};
+use std::pin::{Pin, pin};
 use std::sync::Arc;
+use std::task::Poll;
 use std::time::Duration;
 
 use bytes::Bytes;
-use noex_core::codec::{check_state, decode_state, encode_state};
+use noex_core::codec::{check_state, encode_state};
+use noex_core::exit::Panic;
 use noex_core::id::EncodedKey;
 use noex_core::process::{Contained, catch_future};
-use noex_core::trace::{Handler, Scope, Step, within};
+use noex_core::trace::{self, Handler, Scope, within};
 use noex_core::{ExitReason, LocalNode, TraceContext, Wire};
 use noex_gen_server::durable::{JobId, trace_of};
 use noex_gen_server::moving::cause_of;
 use parking_lot::Mutex;
-use serde::{Serialize, Serializer};
-use tokio::sync::{mpsc, oneshot, watch};
+use tokio::sync::{Notify, mpsc, oneshot, watch};
 use tokio::task::yield_now;
 use tokio::time::{Instant, sleep, sleep_until};
 
+use super::blocking::watched;
+use super::function::decode_step;
 use super::queue::Outcome;
-use super::row::{BYTES_MAX, JobRow};
-use super::{Failure, JobFunction};
-use crate::backend::Lane;
+use super::reporting::report_blocking;
+use super::row::{BYTES_MAX, JobRow, Step};
+use super::step_reads::{ReadSteps, read_series};
+use super::step_rows::Series;
+use super::steps::{Number, Start, Steps};
+use super::{Failure, JobFunction, StepId, Vacate};
+use crate::backend::{Key, Lane};
 use crate::leases::Lease;
 
 /// How often an attempt checks whether an overdue lease is renewed.
@@ -32,33 +38,26 @@ const RENEWAL_CHECK_INTERVAL: Duration = Duration::from_millis(50);
 
 const OVER: &str = "this attempt of the job is over";
 
-/// Identifies one step of one job, and is the same in each attempt. Pass it to the receiver of the
-/// step's request, as the `.id()` of a call or as an idempotency key. It is written like a UUID.
-///
-/// # Examples
-/// ```
-/// use noex::job::StepId;
-///
-/// fn header(id: StepId) -> (&'static str, String) {
-///     ("Idempotency-Key", id.to_string())
-/// }
-/// ```
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct StepId(u128);
+tokio::task_local! {
+    /// The steps whose work is being polled, the outermost first.
+    static ENCLOSING: Vec<Number>;
+}
 
-/// What an attempt tells its queue.
+/// What a queue is told.
 #[derive(Debug)]
 pub(super) enum Event {
+    /// An attempt has read the series of its job.
+    Series(JobId, ReadSteps),
     Step {
         id: JobId,
         attempt: u32,
-        name: String,
-        value: Bytes,
+        step: Step,
         /// Used after the commit, and otherwise dropped.
         stored: oneshot::Sender<()>,
     },
     /// The future of the function has been dropped.
     Ended(JobId, Outcome),
+    Vacate(Vacate),
 }
 
 /// The part of `noex::job::Job` that does not depend on the type of the owner.
@@ -68,34 +67,26 @@ pub struct Attempt(Arc<Shared>);
 #[derive(Debug)]
 struct Shared {
     lease: Arc<Lease>,
+    queue: Key,
     owner_kind: &'static str,
     function: &'static str,
     id: JobId,
     number: u32,
+    /// The lane of the owner, and its key.
+    owner_lane: Bytes,
     owner: EncodedKey,
     arguments: Bytes,
+    series: Option<Series>,
     steps: Mutex<Steps>,
+    /// Notified when the steps may have [settled](Steps::are_settled).
+    settled: Notify,
+    /// Notified when the attempt can end, because its node stops.
+    has_left: Notify,
     clock: watch::Sender<Clock>,
-    queue: mpsc::UnboundedSender<Event>,
+    events: mpsc::UnboundedSender<Event>,
 }
 
-#[derive(Debug)]
-struct Steps {
-    /// The values from earlier attempts.
-    stored: BTreeMap<String, Bytes>,
-    /// The names that this attempt has used.
-    used: BTreeSet<String>,
-    /// The steps whose work has begun, and has not returned.
-    unfinished: BTreeSet<String>,
-    /// What counts towards [`BYTES_MAX`].
-    size: usize,
-    /// Why no other step begins.
-    barrier: Option<Failure>,
-    /// A failure that the function can't ignore.
-    fault: Option<Failure>,
-}
-
-/// Measures the time limit of an attempt. It does not run while a step waits for the store.
+/// Measures the time limit of an attempt. It does not run while the attempt waits for the store.
 #[derive(Debug, Clone, Copy)]
 struct Clock {
     since: Instant,
@@ -105,21 +96,33 @@ struct Clock {
 /// Stops the clock for as long as it exists.
 struct Storing<'a>(&'a watch::Sender<Clock>);
 
+/// Keeps a step open for as long as it exists.
+struct OpenStep<'a> {
+    attempt: &'a Attempt,
+    number: Number,
+    /// The enclosing steps, and this one.
+    path: Vec<Number>,
+    scope: Option<Scope>,
+}
+
+/// Exists while a step waits for the others. It has the enclosing steps.
+struct Wait<'a>(&'a Attempt, Vec<Number>);
+
+enum Begun<'a> {
+    Stored(Bytes),
+    Open(OpenStep<'a>),
+}
+
 impl Attempt {
     pub(super) fn new(
         lease: Arc<Lease>,
+        queue: Key,
         function: &JobFunction,
         job: JobRow,
-        queue: mpsc::UnboundedSender<Event>,
+        events: mpsc::UnboundedSender<Event>,
     ) -> Self {
-        let steps = Steps {
-            size: job.data.size(),
-            stored: job.data.steps.into_iter().collect(),
-            used: BTreeSet::new(),
-            unfinished: BTreeSet::new(),
-            barrier: None,
-            fault: None,
-        };
+        let mut steps = Steps::default();
+        steps.load(job.steps_in_row());
         let clock = Clock {
             since: Instant::now(),
             storing: 0,
@@ -127,15 +130,20 @@ impl Attempt {
 
         Self(Arc::new(Shared {
             lease,
+            queue,
             owner_kind: (function.owner)(),
             function: function.options.name,
             id: job.id,
             number: job.data.attempt,
+            series: job.series(),
             owner: Lane::key_of_sender(&job.owner),
+            owner_lane: job.owner,
             arguments: job.data.stored,
             steps: Mutex::new(steps),
+            settled: Notify::new(),
+            has_left: Notify::new(),
             clock: watch::Sender::new(clock),
-            queue,
+            events,
         }))
     }
 
@@ -180,47 +188,36 @@ impl Attempt {
         T: Wire,
         X: Into<Failure>,
     {
-        self.until_lease_is_valid().await?;
-        let stored = self.begin_step(&name);
-        if stored.is_err() {
-            // Otherwise a loop that tries steps until one succeeds would block its thread.
-            yield_now().await;
-        }
-        if let Some(stored) = stored? {
-            return decode_state(&stored).map_err(|error| {
-                let cause = format!("its stored value can't be decoded: {}", cause_of(&error));
-                self.fail(Failure::from(cause).in_step(&name))
-            });
-        }
-
-        let message = format!("{}.{name}", self.0.function);
-        let scope = self.scope(TraceContext::current(), Step::JobStep, &message);
-        let id = StepId::of(self.id(), &name);
-        let work = async { work(id).await.map_err(Into::<Failure>::into) };
-        self.0.steps.lock().unfinished.insert(name.clone());
-        let result = within(scope.clone(), work).await;
-        self.0.steps.lock().unfinished.remove(&name);
-
-        let value = match result {
-            Ok(value) => value,
-            Err(failure) => {
-                if let Some(scope) = scope {
-                    scope.fail(&failure);
+        let failure = match self.begin_step(&name).await {
+            Err(failure) => failure,
+            Ok(Begun::Stored(value)) => match decode_step(&value) {
+                Ok(value) => return Ok(value),
+                Err(cause) => self.fail(Failure::undecodable(cause).in_step(&name)),
+            },
+            Ok(Begun::Open(step)) => {
+                let id = StepId::of(self.id(), &name);
+                let work = async { work(id).await.map_err(Into::<Failure>::into) };
+                let work = ENCLOSING.scope(step.path.clone(), within(step.scope.clone(), work));
+                let result = catch_future(work).await;
+                match result {
+                    Ok(Ok(value)) => {
+                        let encoded = encode_state(&value)
+                            .and_then(|data| check_state::<T>(&data).map(|()| data))
+                            .map_err(|error| cause_of(&error));
+                        match self.store_step(name, encoded).await {
+                            Ok(()) => return Ok(value),
+                            Err(failure) => failure,
+                        }
+                    }
+                    Ok(Err(failure)) => step.fail(failure, &name),
+                    Err(panic) => self.fail(step.fail(failure_of(panic), &name)),
                 }
-                let failure = failure.in_step(&name);
-                self.0
-                    .steps
-                    .lock()
-                    .barrier
-                    .get_or_insert_with(|| failure.clone());
-                return Err(failure);
             }
         };
 
-        let encoded = encode_state(&value).and_then(|data| check_state::<T>(&data).map(|()| data));
-        self.store_step(name, encoded.map_err(|error| cause_of(&error)))
-            .await?;
-        Ok(value)
+        // `try_join!` would drop the other steps, and each attempt would repeat their requests.
+        self.until_settled().await;
+        Err(failure)
     }
 
     /// Runs the function until it returns, is over its time limit, or the sender of `interrupted` is
@@ -229,38 +226,87 @@ impl Attempt {
         self,
         function: JobFunction,
         interrupted: oneshot::Receiver<Infallible>,
+        place: impl Send,
     ) {
-        let scope = self.scope(trace_of(self.arguments()), Step::Job, self.0.function);
+        let scope = self.scope(
+            trace_of(self.arguments()),
+            trace::Step::Job,
+            self.0.function,
+        );
         let work = within(scope.clone(), async {
             self.until_lease_is_valid().await?;
+            self.load_series().await?;
             (function.run)(self.clone()).await
         });
         let mut work = Contained::new(Box::pin(catch_future(work)));
 
         let timeout = function.options.timeout;
+        let is_fenced = function.options.limit.is_some();
         let result = tokio::select! {
             biased;
             _dropped = interrupted => None,
-            result = &mut *work => Some(result.unwrap_or_else(|panic| {
-                Err(ExitReason::Panic(panic).to_string().into())
-            })),
+            result = self.drive(work.as_mut(), is_fenced) => {
+                result.map(|result| result.unwrap_or_else(|panic| Err(failure_of(panic))))
+            }
+            () = self.0.has_left.notified() => None,
             () = self.stands_still(timeout) => Some(Err(self.timed_out(timeout))),
-            () = self.0.lease.overdue(), if function.options.limit.is_some() => None,
         };
         drop(work);
+        drop(place);
 
         let outcome = self.end(result);
         if let (Some(scope), Outcome::Failed(failure)) = (scope, &outcome) {
             scope.fail(failure);
         }
-        let _queue_has_ended = self.0.queue.send(Event::Ended(self.id(), outcome));
+        self.tell(Event::Ended(self.id(), outcome));
+    }
+
+    /// Ends the attempt when its open steps are stored, and it would begin another one.
+    pub(super) fn leave(&self) {
+        self.0.steps.lock().leave();
+    }
+
+    pub(super) fn is(&self, other: &Self) -> bool {
+        Arc::ptr_eq(&self.0, &other.0)
+    }
+
+    pub(super) fn report_blocking(&self) {
+        let step = self.0.steps.lock().first_open().map(str::to_owned);
+        let Shared {
+            queue, owner_lane, ..
+        } = &*self.0;
+        report_blocking(self.node(), queue, self.id(), owner_lane, step.as_deref());
+    }
+
+    /// Polls the function. If it `is_fenced`, it stands still while another node may count its place.
+    /// Returns `None` if the lease ends meanwhile.
+    async fn drive<F: Future>(&self, mut work: Pin<&mut F>, is_fenced: bool) -> Option<F::Output> {
+        let lease = &self.0.lease;
+        loop {
+            let mut overdue = pin!(lease.overdue());
+            let output = poll_fn(|cx| {
+                // After a freeze, the function can be woken before the timer.
+                if is_fenced && (!lease.is_valid() || overdue.as_mut().poll(cx).is_ready()) {
+                    return Poll::Ready(None);
+                }
+                watched(self, || work.as_mut().poll(cx)).map(Some)
+            });
+            if let Some(output) = output.await {
+                return Some(output);
+            }
+
+            // The lease may be at its last instant, in which it is still valid.
+            let _storing = Storing::begin(&self.0.clock);
+            sleep(RENEWAL_CHECK_INTERVAL).await;
+            self.until_lease_is_valid().await.ok()?;
+        }
     }
 
     /// Returns the outcome for the `result` of the function, which is `None` if it was interrupted.
     fn end(&self, result: Option<Result<Option<Bytes>, Failure>>) -> Outcome {
         let mut steps = self.0.steps.lock();
-        steps.barrier = Some(OVER.into());
-        match (steps.fault.take(), result) {
+        steps.bar(OVER.into());
+        match (steps.take_fault(), result) {
             (Some(failure), _) | (None, Some(Err(failure))) => Outcome::Failed(failure),
             (None, Some(Ok(Some(cast)))) if cast.len() > BYTES_MAX => {
                 let cause = format!("{} bytes are over the limit of {BYTES_MAX}", cast.len());
@@ -287,59 +333,108 @@ impl Attempt {
         Ok(())
     }
 
-    /// Returns the value of the step, if an earlier attempt has stored it.
-    fn begin_step(&self, name: &str) -> Result<Option<Bytes>, Failure> {
-        let mut steps = self.0.steps.lock();
-        if let Some(barrier) = &steps.barrier {
-            return Err(barrier.clone());
+    async fn load_series(&self) -> Result<(), Failure> {
+        let Shared {
+            lease,
+            queue,
+            series: Some(series),
+            ..
+        } = &*self.0
+        else {
+            return Ok(());
+        };
+
+        let _storing = Storing::begin(&self.0.clock);
+        let read = || read_series(lease.auxiliary(), queue, *series, usize::MAX);
+        let read = Box::pin(lease.until_known(read))
+            .await
+            .map_err(Failure::undecodable)?;
+        if read.is_damaged {
+            return Err(Failure::undecodable(
+                "some of its stored steps are missing or damaged",
+            ));
         }
-        if steps.used.insert(name.into()) {
-            return Ok(steps.stored.remove(name));
+
+        self.0.steps.lock().load(&read.steps);
+        self.tell(Event::Series(self.id(), read));
+        Ok(())
+    }
+
+    async fn begin_step(&self, name: &str) -> Result<Begun<'_>, Failure> {
+        self.until_lease_is_valid().await?;
+        let mut path = enclosing_steps();
+        let start = self.0.steps.lock().begin(name, !path.is_empty())?;
+
+        match start {
+            Start::Stored(value) => Ok(Begun::Stored(value)),
+            Start::Open(number) => {
+                path.push(number);
+                let message = format!("{}.{name}", self.0.function);
+                Ok(Begun::Open(OpenStep {
+                    attempt: self,
+                    number,
+                    path,
+                    scope: self.scope(TraceContext::current(), trace::Step::JobStep, &message),
+                }))
+            }
+            Start::Leave => {
+                self.until_settled().await;
+                self.0.has_left.notify_one();
+                pending().await
+            }
         }
-        drop(steps);
-        let cause = "this attempt has used its name before; number the steps of a loop";
-        Err(self.fail(Failure::from(cause).in_step(name)))
     }
 
     async fn store_step(&self, name: String, value: Result<Bytes, String>) -> Result<(), Failure> {
-        let value = value.and_then(|value| {
-            let mut steps = self.0.steps.lock();
-            steps.size += name.len() + value.len();
-            let size = steps.size;
-            if size > BYTES_MAX {
-                return Err(format!(
-                    "the arguments and the steps have {size} bytes, and the limit is {BYTES_MAX}"
-                ));
-            }
-            Ok(value)
-        });
-        let unstorable = |cause: String| Failure::unstorable("its value", &cause).in_step(&name);
-        let value = value.map_err(|cause| self.fail(unstorable(cause)))?;
+        let value = value
+            .and_then(|value| self.0.steps.lock().count(&name, &value).map(|()| value))
+            .map_err(|cause| self.fail(Failure::unstorable("its value", &cause).in_step(&name)))?;
 
         // The time limit pauses, or an outage of the store would make jobs give up.
         let _storing = Storing::begin(&self.0.clock);
         let (stored, is_stored) = oneshot::channel();
-        let _queue_has_ended = self.0.queue.send(Event::Step {
+        self.tell(Event::Step {
             id: self.id(),
             attempt: self.number(),
-            name,
-            value,
+            step: (name, value),
             stored,
         });
         is_stored.await.map_err(|_dropped| self.fail(OVER.into()))
     }
 
-    /// Fails the attempt, whatever its function returns.
+    /// Waits until the other open steps are stored or have failed, except for the enclosing ones.
+    async fn until_settled(&self) {
+        // Otherwise a loop that tries steps until one succeeds would block its thread.
+        yield_now().await;
+
+        let wait = Wait(self, enclosing_steps());
+        self.0.steps.lock().begin_wait(&wait.1);
+        self.0.settled.notify_waiters();
+        loop {
+            let changed = self.0.settled.notified();
+            if self.0.steps.lock().are_settled() {
+                return;
+            }
+            changed.await;
+        }
+    }
+
+    /// See [`Steps::fail`].
     fn fail(&self, failure: Failure) -> Failure {
-        let mut steps = self.0.steps.lock();
-        steps.barrier.get_or_insert_with(|| failure.clone());
-        steps.fault.get_or_insert_with(|| failure.clone());
-        failure
+        self.0.steps.lock().fail(failure)
+    }
+
+    fn tell(&self, event: Event) {
+        let _queue_has_ended = self.0.events.send(event);
     }
 
     fn timed_out(&self, limit: Duration) -> Failure {
+        let steps = self.0.steps.lock();
+        if let Some(failure) = steps.first_failure() {
+            return failure;
+        }
         let failure = Failure::from(format!("it has stored no step within {limit:?}"));
-        match self.0.steps.lock().unfinished.first() {
+        match steps.first_open() {
             Some(name) => failure.in_step(name),
             None => failure,
         }
@@ -369,7 +464,12 @@ impl Attempt {
         }
     }
 
-    fn scope(&self, parent: Option<TraceContext>, step: Step, message: &str) -> Option<Scope> {
+    fn scope(
+        &self,
+        parent: Option<TraceContext>,
+        step: trace::Step,
+        message: &str,
+    ) -> Option<Scope> {
         let handler = Handler {
             step,
             protocol: Some(self.0.owner_kind),
@@ -377,6 +477,29 @@ impl Attempt {
             queued: None,
         };
         Scope::handler(parent?, handler)
+    }
+}
+
+impl OpenStep<'_> {
+    /// Records that the work has failed.
+    fn fail(&self, failure: Failure, name: &str) -> Failure {
+        if let Some(scope) = &self.scope {
+            scope.fail(&failure);
+        }
+        self.attempt.0.steps.lock().bar(failure.in_step(name))
+    }
+}
+
+impl Drop for OpenStep<'_> {
+    fn drop(&mut self) {
+        self.attempt.0.steps.lock().close(self.number);
+        self.attempt.0.settled.notify_waiters();
+    }
+}
+
+impl Drop for Wait<'_> {
+    fn drop(&mut self) {
+        self.0.0.steps.lock().end_wait(&self.1);
     }
 }
 
@@ -396,48 +519,10 @@ impl Drop for Storing<'_> {
     }
 }
 
-impl StepId {
-    fn of(job: JobId, name: &str) -> Self {
-        let mut bytes = [0; 16];
-        let mut hasher = blake3::Hasher::new();
-        hasher.update(&job.to_bytes()).update(name.as_bytes());
-        hasher.finalize_xof().fill(&mut bytes);
-        // The version and the variant of a random UUID, which some receivers require.
-        bytes[6] = bytes[6] & 0x0f | 0x40;
-        bytes[8] = bytes[8] & 0x3f | 0x80;
-        Self(u128::from_be_bytes(bytes))
-    }
+fn enclosing_steps() -> Vec<Number> {
+    ENCLOSING.try_with(Vec::clone).unwrap_or_default()
 }
 
-impl fmt::Display for StepId {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let mut text = format!("{:032x}", self.0);
-        for position in [20, 16, 12, 8] {
-            text.insert(position, '-');
-        }
-        f.write_str(&text)
-    }
-}
-
-impl fmt::Debug for StepId {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "StepId({self})")
-    }
-}
-
-impl Serialize for StepId {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        serializer.serialize_str(&self.to_string())
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_id_of_a_step_never_changes() {
-        let id = StepId::of(JobId::from_bytes([7; 16]), "charge");
-        assert_eq!(id.to_string(), "a2304b5e-6be7-4846-bdbe-be02b1507881");
-    }
+fn failure_of(panic: Panic) -> Failure {
+    ExitReason::Panic(panic).to_string().into()
 }

@@ -1,12 +1,12 @@
 //! Pure: `Change`, what the commit of a queue does for one job.
 
-use std::collections::BTreeSet;
-
 use bytes::Bytes;
 use noex_gen_server::durable::JobId;
 
 use super::JobError;
 use super::row::JobRow;
+use super::step_rows::Write;
+use crate::backend::JobLane;
 use crate::backend::auxiliary::{AuxiliaryRows, Message, MessageId, Receiver, ReceiverSlot};
 
 #[derive(Debug)]
@@ -14,6 +14,8 @@ pub(super) struct Change {
     /// The row that is replaced or removed.
     pub(super) old: MessageId,
     pub(super) effect: Effect,
+    /// The rows of series that are stored or removed with it.
+    pub(super) steps: Vec<Write>,
 }
 
 #[derive(Debug)]
@@ -22,18 +24,31 @@ pub(super) enum Effect {
     Begin(JobRow),
     /// The running job has new steps.
     Advance(JobRow),
-    /// The job waits or is parked. If it `has_failed`, that is reported.
-    Keep { job: JobRow, has_failed: bool },
+    /// The row is not written. It is that of a running job, or a purge.
+    Stay,
+    /// The job waits or is parked.
+    Keep { job: JobRow, reason: Reason },
     /// The row is removed, and the owner gets this cast, if any.
     Finish(JobRow, Option<Bytes>),
     /// The row is removed, and the owner gets this error.
     Abandon(Abandoned, JobError),
-    /// The row moves to the first queue.
-    Forward(Message),
+    /// The row moves to the first queue of this function.
+    Forward(Message, &'static str),
     /// The row can't be decoded, and is stored like this.
     Park(Message),
-    /// The row, which is a request to cancel, is removed.
+    /// The row is removed, and has no result.
     Remove,
+    /// The request to cancel this job is removed, because the job has begun.
+    Refuse(JobId),
+}
+
+/// Why a job waits or is parked.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Reason {
+    Failure,
+    Crash,
+    /// Nothing has gone wrong, so nothing is reported.
+    None,
 }
 
 /// A job that has ended without a result.
@@ -55,23 +70,31 @@ impl From<JobRow> for Abandoned {
     }
 }
 
-impl Effect {
-    pub(super) const fn failed(job: JobRow) -> Self {
-        Self::Keep {
-            job,
-            has_failed: true,
-        }
+impl Abandoned {
+    pub(super) const fn unread(id: JobId, owner: Bytes) -> Self {
+        let stored = Bytes::new();
+        Self { id, owner, stored }
     }
+}
 
+impl Effect {
     pub(super) const fn put_back(job: JobRow) -> Self {
-        Self::Keep {
-            job,
-            has_failed: false,
-        }
+        let reason = Reason::None;
+        Self::Keep { job, reason }
     }
 }
 
 impl Change {
+    /// Returns the job if it runs after this change.
+    pub(super) fn attempt(&self) -> Option<JobId> {
+        match self.effect {
+            Effect::Begin(_) | Effect::Advance(_) | Effect::Stay => {
+                Some(JobLane::parse(&self.old.lane)?.id)
+            }
+            _ => None,
+        }
+    }
+
     /// Returns the row that takes the place of the old one.
     fn new_row(&self) -> Option<Message> {
         match &self.effect {
@@ -79,7 +102,12 @@ impl Change {
                 Some(job.encode())
             }
             Effect::Park(row) => Some(row.clone()),
-            Effect::Finish(..) | Effect::Abandon(..) | Effect::Forward(_) | Effect::Remove => None,
+            Effect::Stay
+            | Effect::Finish(..)
+            | Effect::Abandon(..)
+            | Effect::Forward(..)
+            | Effect::Remove
+            | Effect::Refuse(_) => None,
         }
     }
 }
@@ -93,10 +121,14 @@ pub(super) fn rows_of(
     let mut rows = AuxiliaryRows {
         sent,
         slot,
-        expected: BTreeSet::from_iter(changes.iter().map(|change| change.old.clone())),
         ..AuxiliaryRows::default()
     };
     for change in changes {
+        rows.own.extend(change.steps.iter().cloned());
+        if matches!(change.effect, Effect::Stay) {
+            continue;
+        }
+        rows.expected.insert(change.old.clone());
         rows.own.insert(change.old.clone(), None);
         if let Some(row) = change.new_row() {
             rows.own.insert(row.id.clone(), Some(row));

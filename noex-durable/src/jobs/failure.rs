@@ -42,12 +42,16 @@ pub(super) enum Next {
     BackOff,
     After(Duration),
     /// Another attempt would repeat an effect, and fail again.
-    Park,
+    End,
+    /// This program can't decode what is stored. Another one may, so the attempt does not count.
+    AwaitRelease,
 }
 
 impl Failure {
     /// Returns a failure after which the next attempt waits for `delay`, such as the `Retry-After`
-    /// of an HTTP response. It counts like any other failure.
+    /// of an HTTP response. The wait is longer by a random part, so that jobs don't return together.
+    ///
+    /// The failure counts for `attempts`, but does not lengthen the delays after other failures.
     pub fn after(delay: Duration, cause: impl Into<Self>) -> Self {
         Self {
             next: Next::After(delay),
@@ -55,18 +59,23 @@ impl Failure {
         }
     }
 
-    /// Returns a failure that parks its job at once.
+    /// Returns a failure after which its job is parked or gives up at once.
     #[doc(hidden)]
     #[must_use]
     pub fn unstorable(what: &str, cause: &str) -> Self {
         Self {
             cause: format!("{what} can't be stored, so a retry repeats its effect: {cause}").into(),
-            next: Next::Park,
+            next: Next::End,
         }
     }
 
-    pub(super) fn parks(&self) -> bool {
-        self.next == Next::Park
+    /// Returns the failure of a job whose arguments or steps this program can't decode.
+    #[doc(hidden)]
+    pub fn undecodable(cause: impl Into<Self>) -> Self {
+        Self {
+            next: Next::AwaitRelease,
+            ..cause.into()
+        }
     }
 
     /// Names the step that has failed.
@@ -125,7 +134,8 @@ pub enum JobError {
     /// Its owner has cancelled it. Unless its function is `abortable`, it has not begun.
     #[error("the job was cancelled")]
     Cancelled,
-    /// It has used up its `attempts`. This is the cause of the last failure.
+    /// It has used up its `attempts`, or has `give_up_after` and can't go on. The text is the cause,
+    /// which is usually the last failure. Its last step may have taken effect.
     #[error("the job has given up: {0}")]
     GaveUp(String),
 }

@@ -1,8 +1,15 @@
 //! `JobFunction`: a function with `#[job]`, independent of its types.
 
+use std::fmt;
+use std::marker::PhantomData;
+
 use bytes::Bytes;
+use noex_core::Wire;
+use noex_core::codec::decode_state;
 use noex_core::id::EncodedKey;
+use noex_core::process::catch;
 use noex_gen_server::durable::{BoxFuture, EntitySlot, JobId, JobOptions};
+use noex_gen_server::moving::cause_of;
 
 use super::{Attempt, Failure, JobError};
 
@@ -20,6 +27,67 @@ pub struct JobFunction {
     pub encode_error: fn(JobId, JobError, &[u8]) -> Option<Bytes>,
     /// Fails with the cause if encoded arguments can't be decoded.
     pub check: fn(&[u8]) -> Result<(), String>,
+    /// Returns the steps whose types are known without running the function.
+    pub step_types: fn() -> Vec<StepType>,
     /// Returns the slot of the owner with this key.
     pub slot_of: fn(&EncodedKey) -> EntitySlot,
+}
+
+/// The type of the value of a step.
+#[derive(Debug, Clone, Copy)]
+pub struct StepType {
+    /// Its name, or the text from which `format!` makes that.
+    name: &'static str,
+    /// Fails with the cause if an encoded value does not have this type.
+    pub(crate) check: fn(&[u8]) -> Result<(), String>,
+}
+
+/// Lets the compiler infer the type of a step, in a copy of its function that never runs.
+pub struct StepWitness<T>(PhantomData<fn() -> T>);
+
+impl StepType {
+    /// Returns `true` if a step with this `name` may be this one.
+    pub(crate) fn may_be_named(&self, name: &str) -> bool {
+        match self.name.split_once('{') {
+            Some((prefix, _)) => name.starts_with(prefix),
+            None => name == self.name,
+        }
+    }
+}
+
+impl<T: Wire> StepWitness<T> {
+    /// A witness for any type.
+    pub const NEW: Self = Self(PhantomData);
+
+    /// Returns `step` unchanged.
+    pub const fn of<F: Future<Output = Result<T, Failure>>>(self, step: F) -> F {
+        step
+    }
+
+    /// Returns the type of the step.
+    #[must_use]
+    pub const fn named(self, name: &'static str) -> StepType {
+        let check = |value: &[u8]| decode_step::<T>(value).map(drop);
+        StepType { name, check }
+    }
+}
+
+impl<T> Clone for StepWitness<T> {
+    fn clone(&self) -> Self {
+        *self
+    }
+}
+
+impl<T> Copy for StepWitness<T> {}
+
+impl<T> fmt::Debug for StepWitness<T> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("StepWitness")
+    }
+}
+
+pub(super) fn decode_step<T: Wire>(value: &[u8]) -> Result<T, String> {
+    catch(|| decode_state(value))
+        .map_err(|panic| format!("the decoder of its stored value {panic}"))?
+        .map_err(|error| format!("its stored value can't be decoded: {}", cause_of(&error)))
 }

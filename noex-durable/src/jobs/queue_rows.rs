@@ -11,15 +11,16 @@ use noex_gen_server::durable::{JobId, WakeUp, encode_if_exists};
 use tokio::sync::{Notify, mpsc};
 
 use super::address::QueueAddress;
-use super::changes::{Change, Effect, rows_of};
-use super::reporting::report_change;
+use super::changes::{Change, Effect, Reason, rows_of};
+use super::reporting::report_changes;
+use super::step_reads::rows_under;
 use super::{JobError, JobFunction};
 use crate::backend::auxiliary::{Message, MessageId, NextAttempt, Receiver, ReceiverSlot};
 use crate::backend::auxiliary_tables::MessageList;
-use crate::backend::message_page::LaneRead;
+use crate::backend::message_page::{LaneRead, MessageRead};
 use crate::backend::{
-    BackendError, Commit, JobLane, JobState, Key, Lane, Row, Stage, StoredTime, Version,
-    encode_key, lane_of_sender,
+    BackendError, Commit, JobLane, Key, Lane, Row, Stage, StoredTime, Version, encode_key,
+    lane_of_sender,
 };
 use crate::conflicts::Conflicts;
 use crate::leases::{Lease, OpenKey, Writer};
@@ -100,19 +101,33 @@ impl QueueRows {
         pin!(self.handle.woken.notified()).enable()
     }
 
-    /// Reads the oldest jobs that are due soon, and the requests to cancel.
-    pub(super) async fn page(&self) -> Result<Vec<Message>, BackendError> {
-        let read = self.receiver.clone().into();
+    /// Reads the earliest jobs that are due `from` a time until soon, and the requests to cancel.
+    pub(super) async fn page(&self, from: NextAttempt) -> Result<Vec<Message>, BackendError> {
+        let read = MessageRead {
+            from,
+            ..self.receiver.clone().into()
+        };
         self.lease().reads.messages.ask(read).await
     }
 
-    /// Returns the next rows that are stored as running, or `None` at their end.
-    pub(super) async fn running_page(
+    /// Returns the next rows that a `purge` removes, and whether none follow.
+    pub(super) async fn purged_by(
+        &self,
+        purge: &MessageId,
+    ) -> Result<(Vec<Message>, bool), BackendError> {
+        let lease = self.lease();
+        let list = || rows_under(lease.auxiliary(), self.key(), purge, purge.clone());
+        lease.until_known(list).await
+    }
+
+    /// Returns the next rows in the stage `Running`, and then the first one in `Again`. No rows are
+    /// left if `after` is `None` afterwards.
+    pub(super) async fn left_page(
         &self,
         after: &mut Option<MessageId>,
-    ) -> Result<Option<Vec<Message>>, BackendError> {
+    ) -> Result<Vec<Message>, BackendError> {
         if self.version == Version::NONE {
-            return Ok(None);
+            return Ok(Vec::new());
         }
 
         let start = after.take().unwrap_or_else(|| Stage::Running.start());
@@ -127,16 +142,17 @@ impl QueueRows {
         let mut page = Vec::new();
         for (to, row) in listed.await? {
             let stage = JobLane::parse(&row.id.lane).map(|lane| lane.stage);
-            if to.key != *self.key() || stage != Some(Stage::Running) {
+            *after = None;
+            if to.key != *self.key() || matches!(stage, None | Some(Stage::New)) {
                 break;
             }
-            *after = Some(row.id.clone());
-            // An operator has changed the others.
-            if row.job_state() == Some(JobState::Running) {
-                page.push(row);
+            page.push(row.clone());
+            if stage == Some(Stage::Again) {
+                break;
             }
+            *after = Some(row.id);
         }
-        Ok(if after.is_some() { Some(page) } else { None })
+        Ok(page)
     }
 
     /// Returns those of the rows that are stored, each with its `due`.
@@ -189,9 +205,7 @@ impl QueueRows {
                 return Err(BackendError::BadData(cause));
             }
         }
-        for change in &changes {
-            report_change(&self.lease().node, self.key(), change);
-        }
+        report_changes(&self.lease().node, self.key(), &changes);
         Ok((changes, dropped))
     }
 
@@ -199,11 +213,9 @@ impl QueueRows {
     /// because they get other rows.
     async fn keep_parked(&self, changes: &mut [Change]) {
         let mut failed = BTreeMap::new();
-        for Change { old, effect } in changes {
-            if let Effect::Keep {
-                job,
-                has_failed: true,
-            } = effect
+        for Change { old, effect, .. } in changes {
+            if let Effect::Keep { job, reason } = effect
+                && *reason != Reason::None
             {
                 failed.insert(old.clone(), job);
             }
@@ -262,8 +274,11 @@ impl QueueRows {
                 }
                 Some(self.result(job.id, &job.owner, cast))
             }
-            Effect::Forward(row) => {
-                let first = address_of(&self.function, 0);
+            Effect::Forward(row, function) => {
+                let first = QueueAddress {
+                    function,
+                    ..address_of(&self.function, 0)
+                };
                 Some(Sent {
                     to: first.receiver(),
                     row: row.clone(),
@@ -272,9 +287,11 @@ impl QueueRows {
             }
             Effect::Begin(_)
             | Effect::Advance(_)
+            | Effect::Stay
             | Effect::Keep { .. }
             | Effect::Park(_)
-            | Effect::Remove => None,
+            | Effect::Remove
+            | Effect::Refuse(_) => None,
         }
     }
 

@@ -9,17 +9,21 @@ use std::time::Duration;
 use noex_core::stop_budget::{JOB_GRACE_TIME, JOB_INTERRUPT_TIME};
 use noex_core::{ExitReason, LocalNode, Pid, task};
 use noex_gen_server::durable::JobId;
-use tokio::sync::{Notify, mpsc, oneshot, watch};
+use tokio::sync::{Notify, Semaphore, mpsc, oneshot, watch};
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep_until};
 
 use super::JobFunction;
 use super::attempt::{Attempt, Event};
 use super::changes::Effect;
+use super::places::Places;
 use super::queue::Queue;
 use super::queue_rows::QueueRows;
-use super::row::Turn;
+use super::row::JobRow;
+use super::setback::Turn;
+use super::vacating::{Vacate, Vacating};
 use crate::backend::BackendError;
+use crate::backend::auxiliary::NextAttempt;
 use crate::conflicts::Conflicts;
 use crate::messages::{Company, Permit, Quarantine};
 
@@ -29,6 +33,9 @@ const LOOK_INTERVAL: Duration = Duration::from_secs(1);
 /// A commit takes no further events once it has this many, or steps and results of this size.
 const EVENTS_MAX: usize = 1_024;
 const EVENT_BYTES_MAX: usize = 4 << 20;
+
+/// How many pages a queue reads between two commits to look ahead, and to purge.
+const EXTRA_PAGES_MAX: usize = 8;
 
 /// What the queues of a node share.
 #[derive(Debug)]
@@ -43,6 +50,7 @@ pub struct JobQueue {
     task: JoinHandle<()>,
     woken: Arc<Notify>,
     stop: watch::Sender<bool>,
+    events: mpsc::UnboundedSender<Event>,
 }
 
 struct Shell {
@@ -50,6 +58,8 @@ struct Shell {
     queue: Queue,
     rows: QueueRows,
     tasks: BTreeMap<JobId, AttemptTask>,
+    places: Places,
+    vacating: Vacating,
     quarantine: Arc<Quarantine>,
     /// The permits of the jobs that take turns.
     permits: BTreeMap<JobId, Arc<Permit>>,
@@ -64,6 +74,7 @@ struct Shell {
 }
 
 struct AttemptTask {
+    attempt: Attempt,
     began: Instant,
     /// Dropped to interrupt the attempt.
     interrupt: Option<oneshot::Sender<Infallible>>,
@@ -71,7 +82,7 @@ struct AttemptTask {
 
 impl JobQueue {
     /// Starts the queue `number` of a function. It is bound to the process `pid`, which ends if the
-    /// queue fails.
+    /// queue fails. `places` has the `limit_per_node` of the function, for all its queues on this node.
     #[must_use]
     pub fn start(
         jobs: Jobs,
@@ -79,7 +90,11 @@ impl JobQueue {
         pid: Pid,
         function: JobFunction,
         number: u8,
+        places: Option<Arc<Semaphore>>,
     ) -> Self {
+        #[expect(clippy::disallowed_methods, reason = "each step waits for its commit")]
+        let (events_tx, events) = mpsc::unbounded_channel();
+        let own_events = events_tx.clone();
         let woken = Arc::new(Notify::new());
         let (stop, mut is_stopped) = watch::channel(false);
         let own_node = node.clone();
@@ -99,7 +114,21 @@ impl JobQueue {
                 rows = open => rows?,
             };
 
-            let mut shell = Shell::new(function, number, rows, jobs.quarantine);
+            let mut shell = Shell {
+                queue: Queue::new(function.options, number, rows.lease().node.creation()),
+                function,
+                rows,
+                tasks: BTreeMap::new(),
+                places: Places::new(places),
+                vacating: Vacating::Open { tried: None },
+                quarantine: jobs.quarantine,
+                permits: BTreeMap::new(),
+                storing: Vec::new(),
+                events,
+                events_tx: own_events,
+                looked_at: Instant::now(),
+                stopping: None,
+            };
             shell
                 .run(&own_woken, is_stopped)
                 .await
@@ -111,7 +140,17 @@ impl JobQueue {
                 own_node.end_process(pid, reason);
             }
         });
-        Self { task, woken, stop }
+        Self {
+            task,
+            woken,
+            stop,
+            events: events_tx,
+        }
+    }
+
+    /// Asks the queue to run empty, so that it can move.
+    pub fn vacate(&self, request: Vacate) {
+        let _has_ended = self.events.send(Event::Vacate(request));
     }
 
     /// Lets the queue read its rows.
@@ -133,41 +172,12 @@ impl Drop for JobQueue {
 }
 
 impl Shell {
-    fn new(
-        function: JobFunction,
-        number: u8,
-        rows: QueueRows,
-        quarantine: Arc<Quarantine>,
-    ) -> Self {
-        #[expect(clippy::disallowed_methods, reason = "each step waits for its commit")]
-        let (events_tx, events) = mpsc::unbounded_channel();
-        Self {
-            queue: Queue::new(function.options, number),
-            function,
-            rows,
-            tasks: BTreeMap::new(),
-            quarantine,
-            permits: BTreeMap::new(),
-            storing: Vec::new(),
-            events,
-            events_tx,
-            looked_at: Instant::now(),
-            stopping: None,
-        }
-    }
-
     async fn run(
         &mut self,
         woken: &Notify,
         mut is_stopped: watch::Receiver<bool>,
     ) -> Result<(), BackendError> {
-        let mut after = None;
-        while let Some(page) = self.rows.running_page(&mut after).await? {
-            for row in page {
-                self.queue.handle_left_running(row);
-            }
-            self.commit().await?;
-        }
+        self.take_over().await?;
 
         loop {
             let is_asked = *is_stopped.borrow_and_update();
@@ -183,14 +193,32 @@ impl Shell {
             } else if is_asked && self.has_stopped() {
                 return Ok(());
             } else {
+                self.vacating.handle_idle(!self.tasks.is_empty());
                 let pause = self.pause();
                 tokio::select! {
                     biased;
                     _changed = is_stopped.changed(), if !is_asked => {}
                     Some(event) = self.events.recv() => drop(self.handle_event(event)),
                     () = woken.notified() => self.queue.handle_wake_up(),
+                    () = self.places.granted() => {}
                     () = pause => {}
                 }
+            }
+        }
+    }
+
+    /// Handles the jobs that the last queue has left running.
+    async fn take_over(&mut self) -> Result<(), BackendError> {
+        let node = self.rows.lease().node.clone();
+        let mut after = None;
+        loop {
+            for row in self.rows.left_page(&mut after).await? {
+                let is_up = |creation| node.node_of(creation).is_some();
+                self.queue.handle_left(row, is_up, self.rows.now());
+            }
+            self.commit().await?;
+            if after.is_none() {
+                return Ok(());
             }
         }
     }
@@ -213,31 +241,56 @@ impl Shell {
             self.take_events();
         }
 
-        let lease = self.rows.lease();
-        // Otherwise another node may run the jobs of this queue.
-        if lease.is_valid() {
-            self.queue.begin_jobs(self.rows.now(), |id, turn| {
-                let key = self.rows.key();
-                let permit = match turn {
-                    Turn::Group(group) => self.quarantine.ask_for_group(lease, key, group),
-                    Turn::Alone => self.quarantine.ask(lease, key, Company::None).map(Arc::new),
-                };
-                let Some(permit) = permit else { return false };
-                self.permits.insert(id, permit);
-                true
-            });
-        }
-
+        self.begin_jobs();
         self.commit().await
+    }
+
+    fn begin_jobs(&mut self) {
+        self.vacating.handle_timeout(Instant::now());
+        // Without a valid lease, another node may run the jobs of this queue.
+        let lease = self.rows.lease();
+        let wanted = if lease.is_valid() && self.vacating.is_open() {
+            self.queue.places_wanted()
+        } else {
+            0
+        };
+
+        let count = self.places.take(wanted);
+        self.queue.begin_jobs(count, self.rows.now(), |id, turn| {
+            let key = self.rows.key();
+            let permit = match turn {
+                Turn::Group(group) => self.quarantine.ask_for_group(lease, key, group),
+                Turn::Alone => self.quarantine.ask(lease, key, Company::None).map(Arc::new),
+            };
+            let Some(permit) = permit else { return false };
+            self.permits.insert(id, permit);
+            true
+        });
     }
 
     async fn read(&mut self) -> Result<(), BackendError> {
         self.queue.handle_read_begun(self.rows.now());
-        let page = self.rows.page().await?;
-        let (aborted, cancellations) = self.queue.handle_page(page, self.rows.now());
-        for id in aborted {
+        let page = self.rows.page(NextAttempt::EARLIEST).await?;
+        let errands = self.queue.handle_page(page, self.rows.now());
+        for id in errands.aborted {
             self.interrupt(id);
         }
+
+        for _page in 0..EXTRA_PAGES_MAX {
+            let Some(from) = self.queue.poll_ahead() else {
+                break;
+            };
+            let page = self.rows.page(from).await?;
+            self.queue.handle_ahead(page);
+        }
+
+        for purge in errands.purges.into_iter().take(EXTRA_PAGES_MAX) {
+            let (rows, is_last) = self.rows.purged_by(&purge).await?;
+            self.queue.handle_purged(purge, rows, is_last);
+        }
+
+        // This comes last, because a cancelled job can be in any of the pages.
+        let cancellations = errands.cancellations;
         let places = cancellations.iter().flat_map(|one| one.places.clone());
         let found = self.rows.look_up(places.collect()).await?;
         for cancellation in cancellations {
@@ -246,7 +299,7 @@ impl Shell {
                 .iter()
                 .find(|id| found.contains_key(id))
                 .cloned();
-            self.queue.handle_found(cancellation, row);
+            self.queue.handle_found(cancellation, row, self.rows.now());
         }
         Ok(())
     }
@@ -256,14 +309,15 @@ impl Shell {
         let changes = self.queue.take_changes();
         if changes.is_empty() {
             self.storing.clear();
+            self.places.release();
             return Ok(false);
         }
 
         let (stored, dropped) = self.rows.commit(changes).await?;
         for change in &dropped {
             self.queue.handle_dropped(change);
-            if let Effect::Begin(job) | Effect::Advance(job) = &change.effect {
-                self.interrupt(job.id);
+            if let Some(id) = change.attempt() {
+                self.interrupt(id);
             }
         }
 
@@ -284,24 +338,33 @@ impl Shell {
                 self.permits.remove(&job.id);
             }
             if let Effect::Begin(job) = change.effect {
-                let lease = Arc::clone(self.rows.lease());
-                let node = lease.node.clone();
-                let (interrupt, interrupted) = oneshot::channel();
-                let task = AttemptTask {
-                    began: Instant::now(),
-                    interrupt: Some(interrupt),
-                };
-                self.tasks.insert(job.id, task);
-                let events = self.events_tx.clone();
-                let attempt = Attempt::new(lease, &self.function, job, events);
-                // It ends when `interrupt` is dropped, at the latest.
-                drop(task::spawn(&node, attempt.run(self.function, interrupted)));
+                self.spawn(job);
             }
         }
+        self.places.release();
 
         // A job that has ended is a suspect until that is stored.
         self.permits.retain(|id, _| self.tasks.contains_key(id));
         Ok(true)
+    }
+
+    fn spawn(&mut self, job: JobRow) {
+        let lease = Arc::clone(self.rows.lease());
+        let queue = self.rows.key().clone();
+        let attempt = Attempt::new(lease, queue, &self.function, job, self.events_tx.clone());
+        let (interrupt, interrupted) = oneshot::channel();
+
+        // It ends when `interrupt` is dropped, at the latest.
+        let place = self.places.next();
+        let run = attempt.clone().run(self.function, interrupted, place);
+        drop(task::spawn(attempt.node(), run));
+
+        let task = AttemptTask {
+            attempt,
+            began: Instant::now(),
+            interrupt: Some(interrupt),
+        };
+        self.tasks.insert(task.attempt.id(), task);
     }
 
     /// Interrupts an attempt if an operator has parked or removed its row.
@@ -347,17 +410,30 @@ impl Shell {
     fn handle_event(&mut self, event: Event) -> usize {
         let now = self.rows.now();
         match event {
+            Event::Series(id, read) => {
+                self.queue.handle_series(id, read);
+                0
+            }
             Event::Step {
                 id,
                 attempt,
-                name,
-                value,
+                step,
                 stored,
             } => {
-                if self.queue.handle_step(id, attempt, name, value, now) {
+                let size = step.1.len() + self.queue.size_of(id);
+                if self.queue.handle_step(id, attempt, step, now) {
                     self.storing.push((id, stored));
                 }
-                self.queue.size_of(id)
+                size
+            }
+            Event::Vacate(request) => {
+                let oldest = self.tasks.values().map(|task| task.began).min();
+                self.vacating
+                    .handle_request(request, oldest, Instant::now());
+                if self.vacating.is_final() {
+                    self.tasks.values().for_each(|task| task.attempt.leave());
+                }
+                0
             }
             Event::Ended(id, outcome) => {
                 let size = outcome.size() + self.queue.size_of(id);
@@ -384,7 +460,7 @@ impl Shell {
     fn pause(&self) -> impl Future<Output = ()> + use<> {
         let now = self.rows.now();
         let delay = self.queue.poll_timeout().map(|due| due.duration_since(now));
-        let mut deadlines = Vec::new();
+        let mut deadlines = Vec::from_iter(self.vacating.poll_timeout());
         if !self.tasks.is_empty() {
             deadlines.push(self.looked_at + LOOK_INTERVAL);
         }

@@ -1,8 +1,10 @@
 //! Tests of `Queue`.
 
 use super::*;
+use crate::backend::auxiliary::ReceiverSlot;
+use crate::jobs::changes::rows_of;
 use crate::jobs::request_to_cancel;
-use crate::jobs::row::tests::{OPTIONS, job};
+use crate::jobs::row::tests::{NODE, OPTIONS, job};
 
 const NOW: StoredTime = StoredTime::from_millis(1_000);
 
@@ -14,15 +16,15 @@ const LIMITED: JobOptions = JobOptions {
 /// Gives the queue a page, and lets its jobs begin.
 fn read(queue: &mut Queue, rows: &[Message]) -> Vec<JobId> {
     queue.handle_read_begun(NOW);
-    let (aborted, cancellations) = queue.handle_page(rows.to_vec(), NOW);
-    for cancellation in cancellations {
+    let errands = queue.handle_page(rows.to_vec(), NOW);
+    for cancellation in errands.cancellations {
         let row = rows
             .iter()
             .find(|row| cancellation.places.contains(&row.id));
-        queue.handle_found(cancellation, row.map(|row| row.id.clone()));
+        queue.handle_found(cancellation, row.map(|row| row.id.clone()), NOW);
     }
-    queue.begin_jobs(NOW, |_, _| true);
-    aborted
+    queue.begin_jobs(usize::MAX, NOW, |_, _| true);
+    errands.aborted
 }
 
 fn rows(numbers: &[u8]) -> Vec<Message> {
@@ -35,7 +37,7 @@ fn cancel(number: u8) -> Message {
 
 /// Returns a queue in which job 1 runs.
 fn running(options: JobOptions) -> Queue {
-    let mut queue = Queue::new(options, 0);
+    let mut queue = Queue::new(options, 0, NODE);
     read(&mut queue, &rows(&[1]));
     assert_eq!(commit(&mut queue), "begin 1");
     queue
@@ -50,12 +52,16 @@ fn commit(queue: &mut Queue) -> String {
         .map(|change| match change.effect {
             Effect::Begin(job) => name("begin", job.id),
             Effect::Advance(job) => name("advance", job.id),
-            Effect::Keep { job, has_failed } => {
-                name(if has_failed { "fail" } else { "keep" }, job.id)
-            }
+            Effect::Stay => "stay".into(),
+            Effect::Keep { job, reason } => match reason {
+                Reason::Failure => name("fail", job.id),
+                Reason::Crash => name("crash", job.id),
+                Reason::None => name("keep", job.id),
+            },
+            Effect::Refuse(id) => name("refuse", id),
             Effect::Finish(job, _) => name("finish", job.id),
             Effect::Abandon(job, _) => name("abandon", job.id),
-            Effect::Forward(_) => "forward".into(),
+            Effect::Forward(..) => "forward".into(),
             Effect::Park(_) => "park".into(),
             Effect::Remove => "remove".into(),
         });
@@ -64,25 +70,25 @@ fn commit(queue: &mut Queue) -> String {
 
 #[test]
 fn the_oldest_jobs_begin_and_the_next_one_waits_for_a_place() {
-    let mut queue = Queue::new(LIMITED, 0);
+    let mut queue = Queue::new(LIMITED, 0, NODE);
     read(&mut queue, &rows(&[3, 1, 2]));
     assert_eq!(commit(&mut queue), "begin 1, begin 2");
 
     queue.handle_ended(job(2).id, Outcome::Done(None), NOW);
-    queue.begin_jobs(NOW, |_, _| true);
+    queue.begin_jobs(usize::MAX, NOW, |_, _| true);
     assert_eq!(commit(&mut queue), "finish 2, begin 3");
 }
 
 #[test]
 fn an_old_page_is_read_again_instead_of_being_used() {
-    let mut queue = Queue::new(LIMITED, 0);
+    let mut queue = Queue::new(LIMITED, 0, NODE);
     read(&mut queue, &rows(&[1, 2, 3]));
     commit(&mut queue);
     assert!(!queue.poll_read(NOW));
     assert!(queue.poll_read(NOW + PAGE_TIME));
 
     queue.handle_ended(job(2).id, Outcome::Done(None), NOW + PAGE_TIME);
-    queue.begin_jobs(NOW + PAGE_TIME, |_, _| true);
+    queue.begin_jobs(usize::MAX, NOW + PAGE_TIME, |_, _| true);
     assert_eq!(commit(&mut queue), "finish 2");
 }
 
@@ -109,15 +115,16 @@ fn a_queue_that_stops_begins_no_job_and_counts_no_failure() {
 #[test]
 fn only_the_running_attempt_stores_steps() {
     let mut queue = running(OPTIONS);
-    let mut step =
-        |number, attempt| queue.handle_step(job(number).id, attempt, "a".into(), Bytes::new(), NOW);
+    let mut step = |number, attempt| {
+        queue.handle_step(job(number).id, attempt, ("a".into(), Bytes::new()), NOW)
+    };
     assert_eq!([step(1, 0), step(2, 1), step(1, 1)], [false, false, true]);
     assert_eq!(commit(&mut queue), "advance 1");
 }
 
 #[test]
 fn a_job_that_is_cancelled_in_the_same_page_does_not_begin() {
-    let mut queue = Queue::new(OPTIONS, 0);
+    let mut queue = Queue::new(OPTIONS, 0, NODE);
     read(&mut queue, &[rows(&[1, 2]), vec![cancel(1)]].concat());
     assert_eq!(commit(&mut queue), "abandon 1, begin 2, remove");
 }
@@ -125,8 +132,9 @@ fn a_job_that_is_cancelled_in_the_same_page_does_not_begin() {
 #[test]
 fn a_request_interrupts_only_an_abortable_job_and_then_stays_stored() {
     let mut queue = running(OPTIONS);
-    assert_eq!(read(&mut queue, &[cancel(1)]), []);
-    assert_eq!(commit(&mut queue), "remove");
+    let stored = job(1).begun_at(1_000).encode();
+    assert_eq!(read(&mut queue, &[cancel(1), stored]), []);
+    assert_eq!(commit(&mut queue), "refuse 1");
 
     let mut queue = running(JobOptions {
         is_abortable: true,
@@ -149,7 +157,7 @@ fn an_attempt_whose_row_is_taken_away_keeps_its_place_and_stores_nothing() {
 
 #[test]
 fn under_a_limit_the_other_queues_forward_jobs_and_requests() {
-    let mut queue = Queue::new(LIMITED, 3);
+    let mut queue = Queue::new(LIMITED, 3, NODE);
     read(&mut queue, &[job(1).encode(), cancel(2)]);
     assert_eq!(commit(&mut queue), "forward, forward");
 }
@@ -158,17 +166,57 @@ fn under_a_limit_the_other_queues_forward_jobs_and_requests() {
 fn a_damaged_row_is_parked_and_its_neighbour_begins() {
     let mut page = rows(&[1, 2]);
     page[0].data = "?".into();
-    let mut queue = Queue::new(OPTIONS, 0);
+    let mut queue = Queue::new(OPTIONS, 0, NODE);
     read(&mut queue, &page);
     assert_eq!(commit(&mut queue), "park, begin 2");
 }
 
 #[test]
 fn a_suspect_without_a_permit_waits_in_the_store() {
-    let suspect = (0..3).fold(job(1), |job, _| job.begun(NOW).crashed());
-    let mut queue = Queue::new(OPTIONS, 0);
+    let suspect = (0..3).fold(job(1), |job, _| job.begun_at(1_000).after_crash());
+    let mut queue = Queue::new(OPTIONS, 0, NODE);
     queue.handle_page(vec![suspect.encode(), job(2).encode()], NOW);
-    queue.begin_jobs(NOW, |_, _| false);
+    queue.begin_jobs(usize::MAX, NOW, |_, _| false);
     assert_eq!(commit(&mut queue), "keep 1, begin 2");
     assert!(queue.poll_timeout().unwrap() > NOW);
+}
+
+#[test]
+fn an_attempt_whose_node_still_runs_has_not_crashed() {
+    let mut queue = Queue::new(OPTIONS, 0, NODE);
+    queue.handle_left(job(1).begun_at(200).encode(), |node| node == NODE, NOW);
+    queue.handle_left(job(2).begun_at(200).encode(), |_| false, NOW);
+    assert_eq!(commit(&mut queue), "keep 1, crash 2");
+}
+
+#[test]
+fn with_one_place_retries_and_new_jobs_alternate() {
+    let limit = Some(1);
+    let mut queue = Queue::new(JobOptions { limit, ..OPTIONS }, 0, NODE);
+    let retry = |number| job(number).begun_at(200).again_at(NextAttempt::at(NOW));
+    let retries = [retry(1).encode(), retry(2).encode()];
+    read(&mut queue, &[&retries[..], &rows(&[3, 4])].concat());
+
+    for number in [1, 3, 2, 4] {
+        assert!(commit(&mut queue).ends_with(&format!("begin {number}")));
+        queue.handle_ended(job(number).id, Outcome::Done(None), NOW);
+        queue.begin_jobs(usize::MAX, NOW, |_, _| true);
+    }
+}
+
+#[test]
+fn the_bytes_for_a_step_depend_neither_on_the_earlier_steps_nor_on_the_arguments() {
+    let mut long_list = job(1);
+    long_list.data.stored = vec![0; 100_000].into();
+    let mut queue = Queue::new(OPTIONS, 0, NODE);
+    read(&mut queue, &[long_list.encode()]);
+
+    let mut sizes = Vec::new();
+    for number in 0..2_000 {
+        let step = (format!("{number:05}"), Bytes::from_static(&[0; 16]));
+        assert!(queue.handle_step(job(1).id, 1, step, NOW));
+        let rows = rows_of(&queue.take_changes(), Vec::new(), ReceiverSlot::NAMED);
+        sizes.push(rows.load().bytes);
+    }
+    assert_eq!(sizes[17..], [52; 2_000 - 17]);
 }

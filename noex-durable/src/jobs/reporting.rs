@@ -1,10 +1,10 @@
-//! The log lines about jobs that have failed, or whose owner is deleted.
+//! The log lines about jobs.
 
 use noex_core::{EventKind, LocalNode, report};
 use noex_gen_server::durable::{JobId, trace_of};
 
 use super::JobError;
-use super::changes::{Change, Effect};
+use super::changes::{Change, Effect, Reason};
 use crate::backend::auxiliary::Message;
 use crate::backend::{JobLane, Key};
 use crate::messages::MessageSource;
@@ -21,8 +21,56 @@ pub(crate) fn report_dropped_result(node: &LocalNode, owner: &Key, result: &Mess
     );
 }
 
-/// Reports a `change` that the `queue` has stored, if it is a setback.
-pub(super) fn report_change(node: &LocalNode, queue: &Key, change: &Change) {
+pub(super) fn report_blocking(
+    node: &LocalNode,
+    queue: &Key,
+    job: JobId,
+    owner: &[u8],
+    step: Option<&str>,
+) {
+    let kind = &queue.kind;
+    let owner = MessageSource::of_lane(owner);
+    report!(
+        target: LOG, warn, node, EventKind::JobBlocks, %kind, %job, %owner, step?,
+        "job blocks its thread: other tasks of this node wait, and its `timeout` can't end it; \
+         move the blocking code into `spawn_blocking`"
+    );
+}
+
+/// Reports the setbacks among the `changes` that a `queue` has stored.
+pub(super) fn report_changes(node: &LocalNode, queue: &Key, changes: &[Change]) {
+    let mut crashed = Vec::new();
+    for change in changes {
+        match &change.effect {
+            Effect::Keep { job, reason } if *reason == Reason::Crash && !job.due.is_parked() => {
+                crashed.push(job);
+            }
+            Effect::Refuse(job) => {
+                let kind = &queue.kind;
+                let owner = MessageSource::of_lane(&change.old.lane);
+                report!(
+                    target: LOG, info, node, EventKind::JobNotCancelled, %kind, %job, %owner,
+                    "job not cancelled: it has begun, and is not `abortable`; it goes on"
+                );
+            }
+            _ => report_change(node, queue, change),
+        }
+    }
+
+    // A crash is one line, but each job counts.
+    if let Some(job) = crashed.iter().max_by_key(|job| job.data.crashes) {
+        let kind = &queue.kind;
+        let count = crashed.len();
+        let reason = job.error.as_deref().unwrap_or_default();
+        report!(
+            target: LOG, warn, node, EventKind::JobFailed, %kind, count, reason,
+            "jobs interrupted by a crash: they continue after their last stored step"
+        );
+        node.count_events(EventKind::JobFailed, count as u64 - 1);
+    }
+}
+
+fn report_change(node: &LocalNode, queue: &Key, change: &Change) {
     let Some(JobLane { id, owner, .. }) = JobLane::parse(&change.old.lane) else {
         return;
     };
@@ -38,12 +86,11 @@ pub(super) fn report_change(node: &LocalNode, queue: &Key, change: &Change) {
     };
 
     match &change.effect {
-        Effect::Keep {
-            job,
-            has_failed: true,
-        } => {
+        Effect::Keep { job, reason } if *reason != Reason::None => {
             let what = if job.due.is_parked() {
                 What::Parked
+            } else if job.data.undecoded > 0 {
+                What::Undecodable
             } else {
                 What::Retried {
                     failures: job.failures,
@@ -57,17 +104,20 @@ pub(super) fn report_change(node: &LocalNode, queue: &Key, change: &Change) {
         Effect::Park(row) => report(What::Parked, row.error.as_deref(), &[]),
         Effect::Begin(_)
         | Effect::Advance(_)
+        | Effect::Stay
         | Effect::Keep { .. }
         | Effect::Finish(..)
         | Effect::Abandon(..)
-        | Effect::Forward(_)
-        | Effect::Remove => {}
+        | Effect::Forward(..)
+        | Effect::Remove
+        | Effect::Refuse(_) => {}
     }
 }
 
 #[derive(Clone, Copy)]
 enum What {
     Retried { failures: u32 },
+    Undecodable,
     GaveUp,
     Parked,
 }
@@ -100,10 +150,18 @@ impl Setback<'_> {
                 trace_id, baggage,
                 "job failed: trying it again; its stored steps are not repeated"
             ),
+            What::Undecodable => {
+                node.count_events(EventKind::JobFailed, 1);
+                report!(
+                    target: LOG, error, node, EventKind::BadMessage, kind, %job, %owner, reason,
+                    trace_id, baggage,
+                    "job can't be decoded: it waits, and continues after a roll-back or a fix"
+                );
+            }
             What::GaveUp => report!(
                 target: LOG, warn, node, EventKind::JobFailed, kind, %job, %owner, reason, trace_id,
                 baggage,
-                "job failed for the last of its attempts: giving up; its steps are not undone"
+                "job failed for the last time: giving up; its steps are not undone"
             ),
             What::Parked => report!(
                 target: LOG, error, node, EventKind::JobParked, kind, %job, %owner, reason, trace_id,

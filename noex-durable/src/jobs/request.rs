@@ -5,7 +5,17 @@ use noex_core::codec::{decode_value, encode_value};
 use noex_gen_server::durable::JobId;
 use serde::{Deserialize, Serialize};
 
-use crate::backend::auxiliary::Message;
+use crate::backend::auxiliary::{Message, MessageId};
+use crate::backend::{JobLane, Stage};
+
+/// A request to cancel a job, unless that interrupts an attempt.
+#[derive(Debug)]
+pub(super) struct Cancellation {
+    pub(super) request: Message,
+    pub(super) id: JobId,
+    /// The rows that the job may have.
+    pub(super) places: [MessageId; 3],
+}
 
 /// The data of the only message that a queue gets. It looks like a stored cast, for the tools.
 #[derive(Serialize, Deserialize)]
@@ -16,6 +26,18 @@ struct Request {
 #[derive(Serialize, Deserialize)]
 enum Cast {
     CancelJob { id: JobId },
+}
+
+impl Cancellation {
+    pub(super) fn new(id: JobId, request: Message) -> Self {
+        let owner = &request.id.lane[..];
+        let places = Stage::ALL.map(|stage| JobLane { stage, id, owner }.row_id());
+        Self {
+            request,
+            id,
+            places,
+        }
+    }
 }
 
 /// Returns the data of the message that cancels the job `id`.

@@ -1,12 +1,18 @@
 //! Tests of `JobRow`.
 
+use std::time::Duration;
+
 use super::*;
-use crate::backend::auxiliary_tables::Verdict;
+use crate::jobs::Failure;
+use crate::jobs::setback::{Setback, Turn};
 
 pub(in super::super) const OPTIONS: JobOptions = JobOptions {
     name: "charge",
     timeout: Duration::from_secs(30),
+    alias_of: None,
     limit: None,
+    limit_per_node: None,
+    give_up_after: None,
     attempts: None,
     is_abortable: false,
 };
@@ -21,13 +27,37 @@ pub(in super::super) fn job(number: u8) -> JobRow {
         JobId::from_bytes([number; 16]),
         &owner,
         "args".into(),
+        &OPTIONS,
         StoredTime::from_millis(100 + u64::from(number)),
     )
 }
 
+pub(in super::super) const NODE: Creation = Creation::from_bits(9);
+
+const HOUR: u64 = 3_600_000;
+
+const PATIENT: JobOptions = JobOptions {
+    give_up_after: Some(Duration::from_hours(30)),
+    ..OPTIONS
+};
+
+const fn at(millis: u64) -> StoredTime {
+    StoredTime::from_millis(millis)
+}
+
+impl JobRow {
+    pub(in super::super) fn begun_at(self, millis: u64) -> Self {
+        self.begun(&OPTIONS, NODE, at(millis))
+    }
+
+    pub(in super::super) fn after_crash(self) -> Self {
+        kept(self.crashed(&OPTIONS))
+    }
+}
+
 /// Lets an attempt begin and fail at the time 1,000.
 fn attempt(job: JobRow, failure: impl Into<Failure>, attempts: Option<u32>) -> Setback {
-    job.begun(StoredTime::from_millis(1_000)).failed(
+    job.begun_at(1_000).failed(
         &failure.into(),
         &JobOptions {
             attempts,
@@ -55,7 +85,7 @@ fn the_stored_form_of_a_job_never_changes() {
     assert_eq!(new.due.to_stored(), 101);
     assert_eq!(new.data, b"\x81\xa6stored\xc4\x04args"[..]);
 
-    let running = job(1).begun(StoredTime::from_millis(200)).encode();
+    let running = job(1).begun_at(200).encode();
     assert_eq!(running.id.lane, lane(0xfc));
     assert_eq!(running.due.to_stored(), (1 << 63) - 2);
 
@@ -83,7 +113,10 @@ fn the_delay_doubles_with_jitter_and_the_twentieth_failure_parks() {
 #[test]
 fn a_failure_can_choose_its_delay_or_park_at_once() {
     let busy = Failure::after(Duration::from_secs(7), "busy");
-    assert_eq!(kept(attempt(job(1), busy, None)).due.to_stored(), 8_000);
+    let times = (0..=255).map(|number| kept(attempt(job(number), busy.clone(), None)).due);
+    let times = Vec::from_iter(times.map(NextAttempt::to_stored));
+    assert!((8_000..8_100).contains(times.iter().min().unwrap()));
+    assert!((9_650..=9_750).contains(times.iter().max().unwrap()));
 
     let unstorable = Failure::unstorable("its value", "too large");
     assert!(kept(attempt(job(1), unstorable, Some(1))).due.is_parked());
@@ -92,9 +125,9 @@ fn a_failure_can_choose_its_delay_or_park_at_once() {
 #[test]
 fn crashes_and_interruptions_use_up_no_attempts() {
     let job = job(1)
-        .begun(StoredTime::from_millis(200))
-        .crashed()
-        .begun(StoredTime::from_millis(300))
+        .begun_at(200)
+        .after_crash()
+        .begun_at(300)
         .interrupted();
     assert_eq!(job.due.to_stored(), 101, "it keeps its place");
 
@@ -104,12 +137,8 @@ fn crashes_and_interruptions_use_up_no_attempts() {
 
 #[test]
 fn a_new_step_forgets_the_earlier_failures() {
-    let mut job = kept(attempt(job(1), "down", Some(2))).begun(StoredTime::from_millis(2_000));
-    job.add_step(
-        "reserve".into(),
-        Bytes::new(),
-        StoredTime::from_millis(2_000),
-    );
+    let mut job = kept(attempt(job(1), "down", Some(2))).begun_at(2_000);
+    job.advance(at(2_000));
 
     let job = kept(attempt(job.interrupted(), "down", Some(2)));
     assert_eq!(job.failures, 1);
@@ -117,11 +146,7 @@ fn a_new_step_forgets_the_earlier_failures() {
 
 #[test]
 fn a_job_that_keeps_crashing_runs_in_a_group_then_alone_and_is_then_parked() {
-    let after = |crashes| {
-        (0..crashes).fold(job(1), |job, _| {
-            job.begun(StoredTime::from_millis(200)).crashed()
-        })
-    };
+    let after = |crashes| (0..crashes).fold(job(1), |job, _| job.begun_at(200).after_crash());
     assert!(after(2).turn().is_none());
     assert!(matches!(after(3).turn(), Some(Turn::Group(_))));
     assert!(matches!(after(4).turn(), Some(Turn::Alone)));
@@ -131,27 +156,103 @@ fn a_job_that_keeps_crashing_runs_in_a_group_then_alone_and_is_then_parked() {
 
 #[test]
 fn only_a_job_that_has_begun_can_stand_still_for_too_long() {
-    let limit = 200 + 23 * 3_600_000;
-    assert_eq!(job(1).obstacle(StoredTime::from_millis(limit + 1)), None);
-    assert_eq!(
-        job(1)
-            .begun(StoredTime::from_millis(200))
-            .obstacle(StoredTime::from_millis(limit)),
-        None
-    );
-    assert_eq!(
-        job(1)
-            .begun(StoredTime::from_millis(200))
-            .obstacle(StoredTime::from_millis(limit + 1)),
-        Some(STOOD_STILL)
-    );
+    let limit = 200 + 23 * HOUR;
+    let begun = job(1).begun_at(200);
+    assert!(job(1).obstacle(&OPTIONS, at(limit + 1)).is_none());
+    assert!(begun.obstacle(&OPTIONS, at(limit)).is_none());
+
+    let parked = kept(begun.obstacle(&OPTIONS, at(limit + 1)).unwrap());
+    assert!(parked.due.is_parked());
+    let setback = begun.obstacle(&PATIENT, at(limit + 1));
+    assert!(matches!(setback, Some(Setback::GaveUp(_))));
+}
+
+#[test]
+fn chosen_delays_park_after_an_hour_and_do_not_advance_the_doubling() {
+    let busy = Failure::after(Duration::ZERO, "busy");
+    let job = (0..500).fold(job(1), |job, _| kept(attempt(job, busy.clone(), None)));
+    assert!((1_001..=2_000).contains(&job.due.to_stored()), "{job:?}");
+
+    let job = kept(attempt(job, "down", None));
+    assert!((1_750..=2_000).contains(&job.due.to_stored()), "{job:?}");
+    let later = job.begun_at(1_000 + HOUR);
+    let job = kept(later.failed(&busy, &OPTIONS, at(1_000 + HOUR)));
+    assert!(job.due.is_parked());
+}
+
+#[test]
+fn with_a_deadline_nothing_parks_a_job() {
+    let unstorable = Failure::unstorable("its value", "too large");
+    let setback = job(1).begun_at(200).failed(&unstorable, &PATIENT, at(200));
+    assert!(matches!(setback, Setback::GaveUp(_)));
+
+    let suspect = (0..4).fold(job(1), |job, _| job.begun_at(200).after_crash());
+    let setback = suspect.begun_at(200).crashed(&PATIENT);
+    assert!(matches!(setback, Setback::GaveUp(_)));
+}
+
+#[test]
+fn the_deadline_ends_a_wait_unless_the_last_attempt_did_not_count() {
+    let deadline = 101 + 30 * HOUR;
+    let begun = job(1).begun_at(deadline - 1);
+    let fail = |failure| kept(begun.clone().failed(&failure, &PATIENT, at(deadline - 1)));
+    let has_expired = |job: JobRow| job.has_expired(&PATIENT, at(deadline));
+
+    assert!(!job(1).has_expired(&PATIENT, at(deadline - 1)));
+    assert!(has_expired(job(1)));
+    assert_eq!(fail("down".into()).due.to_stored(), deadline);
+    assert!(has_expired(fail("down".into())));
+
+    assert!(!has_expired(begun.clone().interrupted()));
+    assert!(!has_expired(begun.clone().after_crash()));
+    assert!(!has_expired(fail(Failure::undecodable("a new field"))));
+}
+
+#[test]
+fn attempts_that_could_not_decode_the_job_do_not_count() {
+    let mut job = kept(attempt(job(1), "down", Some(3)));
+    for _attempt in 0..50 {
+        job = kept(attempt(job, Failure::undecodable("a new field"), Some(3)));
+    }
+    let stood_still = job.obstacle(&PATIENT, at(24 * HOUR)).unwrap();
+    assert!(kept(stood_still).due.is_parked());
+
+    let job = kept(attempt(job, "down", Some(3)));
+    assert!(matches!(attempt(job, "down", Some(3)), Setback::GaveUp(_)));
+}
+
+#[test]
+fn a_job_whose_function_has_never_run_can_wait_for_a_release_for_ever() {
+    let job = kept(attempt(
+        job(1),
+        Failure::undecodable("a new argument"),
+        None,
+    ));
+    assert!(job.obstacle(&PATIENT, at(100 * HOUR)).is_none());
+}
+
+#[test]
+fn a_release_without_series_can_not_decode_a_job_that_has_one() {
+    #[derive(Debug, Deserialize)]
+    struct Released {
+        steps: Vec<Step>,
+    }
+
+    let mut job = job(1);
+    job.data.steps = StoredSteps::InRow(vec![("a".into(), "1".into())]);
+    let released: Released = decode_value(&job.encode().data).unwrap();
+    assert_eq!(released.steps, job.steps_in_row());
+
+    job.data.steps = StoredSteps::InSeries(3);
+    let row = job.encode();
+    assert_eq!(row.data, b"\x82\xa6stored\xc4\x04args\xa5steps\x03"[..]);
+    assert!(decode_value::<Released>(&row.data).is_err());
+    assert_eq!(JobRow::decode(&row).unwrap().encode(), row);
 }
 
 #[test]
 fn the_retry_of_an_operator_forgets_crashes_and_the_standstill() {
-    let parked = (0..5).fold(job(1), |job, _| {
-        job.begun(StoredTime::from_millis(200)).crashed()
-    });
+    let parked = (0..5).fold(job(1), |job, _| job.begun_at(200).after_crash());
     let job = JobRow::decode(&Verdict::Retry.apply(parked.encode()).unwrap()).unwrap();
     assert!(job.turn().is_none());
     assert_eq!(job.safe_until(), None);

@@ -34,7 +34,7 @@ pub(crate) fn add_job(
 
     match arguments {
         Ok(arguments) => {
-            let mut row = JobRow::new(id, owner.key(), arguments, now);
+            let mut row = JobRow::new(id, owner.key(), arguments, function, now);
             if function.limit.is_some() {
                 row.due = NextAttempt::at(owner.with_post(|post| post.job_order.next_due(id, now)));
             }

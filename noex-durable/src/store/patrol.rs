@@ -76,11 +76,14 @@ impl Patrol<'_> {
         let mut found = BTreeSet::new();
         let reported = mem::take(&mut self.backlogs);
         for backlog in self.lease.auxiliary().backlog(now).await? {
+            // Jobs wait for their limit, and have time limits of their own.
+            if has_queue(&self.lease.node, &backlog.kind) {
+                continue;
+            }
             if is_older(&backlog, WAIT_MAX) && backlog.waiting >= BACKLOG_MAX {
                 self.check_length(&backlog, reported.get(&backlog.kind).copied());
             }
-            // Jobs wait for their limit, and have time limits of their own.
-            if is_older(&backlog, INTERVAL / 3) && !has_queue(&self.lease.node, &backlog.kind) {
+            if is_older(&backlog, INTERVAL / 3) {
                 found.extend(self.next_receivers(backlog.kind, now).await?);
             }
         }

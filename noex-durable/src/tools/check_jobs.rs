@@ -1,6 +1,7 @@
-//! The part of `NOEX_CHECK_STORE` that decodes the arguments of jobs. This is not part of the public
-//! API.
+//! The part of `NOEX_CHECK_STORE` that decodes the arguments and the steps of jobs. This is not part
+//! of the public API.
 
+use std::collections::BTreeSet;
 use std::fmt;
 
 use tokio::task::coop::consume_budget;
@@ -9,22 +10,25 @@ use super::check::{LINES_MAX, printable, shortened};
 use super::{MessageFilter, Selection};
 use crate::backend::pages::Rows;
 use crate::backend::{JobLane, StoreError};
-use crate::jobs::{JobFunction, JobRow};
+use crate::jobs::{JobFunction, JobRow, StepType, is_discarded, read_steps};
 use crate::messages::MessageSource;
 use crate::store::contained;
 
 /// What the check of the jobs of one function has found.
 #[derive(Debug, Default)]
 pub struct JobsReport {
-    jobs: u64,
+    /// The number of jobs.
+    pub jobs: u64,
     /// The number of jobs that this program can't decode.
     pub failed: u64,
     /// The errors of the first of these.
     errors: Vec<String>,
+    /// The first names of the steps whose types are not known.
+    unchecked: BTreeSet<String>,
 }
 
 impl JobFunction {
-    /// Decodes the arguments of the stored jobs. The types of steps are only known when they run.
+    /// Decodes the arguments of the stored jobs, and the steps whose types are known.
     ///
     /// # Errors
     /// Those of `rows`.
@@ -32,16 +36,32 @@ impl JobFunction {
         let filter = MessageFilter::jobs((self.owner)(), self.options.name);
         let selection = Selection::new(rows.auxiliary(), &filter).await?;
         let mut pages = selection.pages(None);
+        let types = (self.step_types)();
         let mut report = JobsReport::default();
         while let Some(page) = pages.next().await? {
-            for (_, row) in page {
+            for (queue, row) in page {
                 // The other rows are requests to cancel a job.
                 let Some(JobLane { id, owner, .. }) = JobLane::parse(&row.id.lane) else {
                     continue;
                 };
+                if is_discarded(&row) {
+                    continue;
+                }
+
+                let job = JobRow::decode(&row);
+                let steps = match &job {
+                    Ok(job) => read_steps(rows.auxiliary(), &queue, job, usize::MAX).await?,
+                    Err(_) => Vec::new(),
+                };
+                let check = || {
+                    (self.check)(&job?.data.stored)?;
+                    let mut steps = steps.iter();
+                    steps.try_for_each(|(name, value)| report.check_step(&types, name, value))
+                };
+
+                let checked = contained(check);
                 report.jobs += 1;
-                let check = || (self.check)(&JobRow::decode(&row)?.data.stored);
-                if let Err(cause) = contained(check) {
+                if let Err(cause) = checked {
                     report.add_failed(&format!(
                         "{id} ({}): {cause}",
                         MessageSource::of_lane(owner)
@@ -55,6 +75,23 @@ impl JobFunction {
 }
 
 impl JobsReport {
+    /// Several steps of a function can have one name, so the value may have any of their types.
+    fn check_step(&mut self, types: &[StepType], name: &str, value: &[u8]) -> Result<(), String> {
+        let mut failure = None;
+        for step in types.iter().filter(|step| step.may_be_named(name)) {
+            match (step.check)(value) {
+                Ok(()) => return Ok(()),
+                Err(cause) => failure = Some(format!("step {name:?}: {cause}")),
+            }
+        }
+
+        if failure.is_none() && self.unchecked.len() < LINES_MAX {
+            self.unchecked
+                .insert(printable(&shortened(&format!("{name:?}"))));
+        }
+        failure.map_or(Ok(()), Err)
+    }
+
     fn add_failed(&mut self, error: &str) {
         self.failed += 1;
         if self.errors.len() < LINES_MAX {
@@ -71,6 +108,12 @@ impl fmt::Display for JobsReport {
         }
         for error in &self.errors {
             write!(f, "\n    {error}")?;
+        }
+        if !self.unchecked.is_empty() {
+            f.write_str("\n  steps that are not checked, because their types are not known:")?;
+        }
+        for name in &self.unchecked {
+            write!(f, "\n    {name}")?;
         }
         Ok(())
     }

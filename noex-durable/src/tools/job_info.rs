@@ -23,7 +23,7 @@ pub struct JobInfo {
     /// The number of the last attempt that has begun, or 0.
     pub attempt: u32,
     /// The name and the value of each stored step, the oldest first. A value is text for people, and
-    /// is cut after 4 KiB.
+    /// is cut after 4 KiB. The steps after the first 256 KiB may be left out.
     pub steps: Vec<(String, String)>,
     /// After this time, the ids of its steps may have expired, so a retry can repeat the effect of its
     /// next step. It is `None` until an attempt begins.
@@ -42,9 +42,9 @@ impl JobInfo {
         if let Ok(job) = JobRow::decode(row) {
             info.attempt = job.data.attempt;
             info.safe_until = job.safe_until().and_then(StoredTime::to_system_time);
-            for (name, value) in job.data.steps {
-                let value = Shown::of(&value).line(VALUE_SIZE_MAX);
-                info.steps.push((name, value));
+            for (name, value) in job.steps_in_row() {
+                let value = Shown::of(value).line(VALUE_SIZE_MAX);
+                info.steps.push((name.clone(), value));
             }
         }
         Some(info)
@@ -55,5 +55,6 @@ impl JobInfo {
 #[must_use]
 pub fn steps_of(row: &Message) -> Vec<(String, Bytes)> {
     let job = JobRow::decode(row);
-    job.map(|job| job.data.steps).unwrap_or_default()
+    job.map(|job| job.steps_in_row().to_vec())
+        .unwrap_or_default()
 }

@@ -11,6 +11,7 @@ use super::shown::Shown;
 use crate::backend::auxiliary::{Message, MessageId};
 use crate::backend::auxiliary_tables::{MessageList, Verdict};
 use crate::backend::{Key, StoreError};
+use crate::jobs::verdict_to_discard;
 use crate::messages::{MessageSource, ServerId};
 use crate::store::Store;
 
@@ -38,6 +39,8 @@ pub struct ParkedMessage {
     pub every: Option<Every>,
     #[doc(hidden)]
     pub id: MessageId,
+    /// How it is discarded.
+    removal: Verdict,
 }
 
 impl Store {
@@ -94,14 +97,14 @@ impl Store {
     }
 
     /// Removes a parked message, so that the later ones of its sender are handled. The
-    /// sender is not told.
+    /// sender is not told, but the owner of a job with `give_up_after` gets `GaveUp`.
     ///
     /// Returns `false`, and changes nothing, if the message is no longer parked.
     ///
     /// # Errors
     /// [`StoreError::Unavailable`] if the store does not answer. The request may have taken effect.
     pub async fn discard(&self, message: &ParkedMessage) -> Result<bool, StoreError> {
-        self.settle(message, Verdict::Discard).await
+        self.settle(message, message.removal).await
     }
 
     async fn settle(&self, message: &ParkedMessage, verdict: Verdict) -> Result<bool, StoreError> {
@@ -135,6 +138,7 @@ impl ParkedMessage {
             // Damaged data is shown in `cast`.
             every: schedule_of(&message.data).unwrap_or_default(),
             id: message.id.clone(),
+            removal: verdict_to_discard(message),
         }
     }
 }

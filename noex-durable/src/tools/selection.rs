@@ -17,8 +17,8 @@ use super::message_ref::MessageRef;
 use super::picked::{Identity, Picked};
 use crate::backend::auxiliary::Message;
 use crate::backend::auxiliary_tables::{AuxiliaryTables, MessageList, PARK_DELAY, Verdict};
-use crate::backend::{Key, StoreError, StoredTime};
-use crate::jobs::{JobRow, job_function_of};
+use crate::backend::{Key, Stage, StoreError, StoredTime};
+use crate::jobs::{JobRow, is_discarded, is_step_row, job_function_of, verdict_to_discard};
 
 /// How often a message is parked at most. A commit can lock its row, or replace it with a failure or
 /// with the next timer.
@@ -41,6 +41,8 @@ pub struct Selection<'a> {
     receiver: Option<EncodedKey>,
     park_delay: Duration,
     picked: Picked,
+    /// Whether it has left jobs to their queues. A later round must not remove these.
+    has_given_up: bool,
 }
 
 /// A position in a [`Selection`]. It only advances, so no message is returned twice.
@@ -116,6 +118,7 @@ impl<'a> Selection<'a> {
             receiver,
             park_delay: PARK_DELAY,
             picked: Picked::default(),
+            has_given_up: false,
         })
     }
 
@@ -253,23 +256,37 @@ impl<'a> Selection<'a> {
     async fn apply(&mut self, verdict: Verdict) -> Result<Pass, StoreError> {
         let mut pass = Pass::default();
         let mut picked = Vec::new();
+        let mut has_given_up = false;
         let mut pages = self.pages(None);
         while let Some(page) = pages.next().await? {
             let mut rows = Vec::new();
+            let mut given_up = Vec::new();
             for (receiver, message) in page {
+                // Such a row can also move to a later page of this pass.
+                if is_discarded(&message) && (has_given_up || self.has_given_up) {
+                    continue;
+                }
                 if self.filter.excludes_parked() {
                     picked.push(Identity::of(&receiver, &message.id));
                 }
-                if verdict != Verdict::Park || !message.due.is_parked() {
+                if verdict == Verdict::Discard && verdict_to_discard(&message) == Verdict::GiveUp {
+                    given_up.push((receiver, message.id));
+                } else if verdict != Verdict::Park || !message.due.is_parked() {
                     pass.has_found_jobs |= message.id.is_job();
                     rows.push((receiver, message.id));
                 }
             }
-            if !rows.is_empty() {
-                pass.found += rows.len() as u64;
-                pass.changed += self.tables.settle(&rows, verdict).await?;
+
+            has_given_up |= !given_up.is_empty();
+            for (rows, verdict) in [(rows, verdict), (given_up, Verdict::GiveUp)] {
+                if !rows.is_empty() {
+                    pass.found += rows.len() as u64;
+                    pass.changed += self.tables.settle(&rows, verdict).await?;
+                }
             }
         }
+
+        self.has_given_up |= has_given_up;
         self.picked.rows.extend(picked);
         Ok(pass)
     }
@@ -340,6 +357,10 @@ impl SelectedPages<'_> {
             if self.selection.ends_before(&position) {
                 self.is_finished = true;
                 break;
+            }
+            if is_step_row(&message.id) {
+                self.after = Some(MessageRef(to.key.key, Stage::Running.start()));
+                continue;
             }
             self.after = if filter.ends_at(&message) {
                 Some(MessageRef::after(to.key.key.clone()))

@@ -11,6 +11,7 @@ use super::parked::{ParkedMessage, failures_of};
 use super::selection::Selection;
 use crate::backend::auxiliary::{Message, MessageId};
 use crate::backend::{JobState, Key, StoreError};
+use crate::jobs::with_first_steps;
 use crate::messages::{MessageSource, ServerId, cast_name};
 use crate::store::Store;
 
@@ -115,8 +116,9 @@ impl Store {
         while messages.is_empty()
             && let Some(page) = pages.next().await?
         {
-            for (receiver, message) in &page {
-                messages.push(WaitingMessage::new(receiver, message));
+            for (receiver, row) in page {
+                let row = with_first_steps(self.backend().auxiliary(), &receiver, row).await?;
+                messages.push(WaitingMessage::new(&receiver, &row));
             }
         }
         Ok(messages)
@@ -160,8 +162,9 @@ impl Store {
     }
 
     /// Removes the messages and timers that `filter` selects, and ends the handlers that are running
-    /// for them. Their senders are not told. Those that are not parked are
-    /// [parked](Self::park_messages) first, which takes a few seconds.
+    /// for them. Their senders are not told, but the owner of a job with `give_up_after` gets
+    /// `GaveUp`. Those that are not parked are [parked](Self::park_messages) first, which takes a few
+    /// seconds.
     ///
     /// Returns the number of removed messages. None of them has changed the state of its receiver: a
     /// message that is handled in the meantime is not counted. During an upgrade of noex, see

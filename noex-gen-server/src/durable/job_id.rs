@@ -35,12 +35,18 @@ pub struct JobId(u128);
 #[derive(Debug, Clone, Copy)]
 #[expect(clippy::exhaustive_structs, reason = "generated code creates it")]
 pub struct JobOptions {
-    /// The name of the function.
+    /// The name under which the jobs of the function are stored.
     pub name: &'static str,
+    /// The name under which new jobs are stored, if `name` is only an alias.
+    pub alias_of: Option<&'static str>,
     /// The time limit for an attempt that stores no step.
     pub timeout: Duration,
     /// How many attempts may run in the cluster.
     pub limit: Option<usize>,
+    /// How many attempts may run on each node.
+    pub limit_per_node: Option<usize>,
+    /// How long after it was stored a job gives up.
+    pub give_up_after: Option<Duration>,
     /// After how many failures without a new step a job gives up.
     pub attempts: Option<u32>,
     /// Whether a job that has begun can be cancelled.

@@ -13,14 +13,16 @@ use syn::{
 use super::arguments::Arguments;
 use super::block::{Server, functions};
 use super::handler::{Handler, Kind};
-use super::messages;
+use super::job_names::StoredNames;
 use super::owned_type::{last_segment, replace_self_type};
+use super::{job_steps, messages};
 
 const SIGNATURE: &str = "a job runs outside of its entity, so it has no `self` and no context: write \
     `async fn work(argument: String, job: Job<Self>) -> Result<T, Failure>`";
 
 const OPTIONS: &str = "unknown option; write `timeout = Duration::from_secs(30)`, `then = finished`, \
-    `limit = 5`, `attempts = 3` or `abortable`";
+    `give_up_after = Duration::from_hours(6)`, `attempts = 3`, `limit = 5`, `limit_per_node = 4` or \
+    `abortable`";
 
 const NO_TIMEOUT: &str = "a job needs a time limit for an attempt that stores no step: write \
     `#[job(timeout = Duration::from_secs(30))]`";
@@ -34,6 +36,8 @@ pub(crate) struct JobFunction {
     call: Handler,
     result: Type,
     options: Options,
+    /// The method that returns the types of its steps, if any is known.
+    step_types: Option<TokenStream>,
 }
 
 #[derive(Default)]
@@ -41,7 +45,9 @@ struct Options {
     timeout: Option<Expr>,
     then: Option<Ident>,
     limit: Option<Expr>,
+    limit_per_node: Option<Expr>,
     attempts: Option<Expr>,
+    give_up_after: Option<Expr>,
     is_abortable: bool,
 }
 
@@ -73,7 +79,7 @@ pub(super) fn read_all(
             continue;
         }
 
-        match JobFunction::read(marker, function, &block.self_ty) {
+        match JobFunction::read(marker, function, block) {
             Ok(job) => jobs.push(job),
             Err(error) => errors.push(error),
         }
@@ -93,7 +99,8 @@ pub(super) fn check_then(jobs: &[JobFunction], handlers: &[Handler], errors: &mu
 }
 
 impl JobFunction {
-    fn read(marker: &Attribute, function: &ImplItemFn, server: &Type) -> syn::Result<Self> {
+    fn read(marker: &Attribute, function: &ImplItemFn, block: &ItemImpl) -> syn::Result<Self> {
+        let server = &block.self_ty;
         let options = Options::read(marker)?;
         let mut signature = function.sig.clone();
         let is_last = signature.inputs.last().is_some_and(is_job);
@@ -116,7 +123,9 @@ impl JobFunction {
             return Err(Error::new(signature.ident.span(), SIGNATURE));
         };
 
+        let method = step_types_method(&call.name);
         Ok(Self {
+            step_types: job_steps::method(&method, function, block, result),
             call,
             result: replace_self_type(result, server)?,
             options,
@@ -137,7 +146,7 @@ impl JobFunction {
     }
 
     /// Generates that enum, and its `impl JobCall`.
-    fn expand(&self, server: &Server) -> TokenStream {
+    fn expand(&self, server: &Server, stored_name: &str) -> TokenStream {
         let Self { call, result, .. } = self;
         let ty = &server.ty;
         let name = &call.name;
@@ -150,7 +159,14 @@ impl JobFunction {
         let value = |index| format_ident!("value_{index}", span = Span::mixed_site());
         let values = Vec::from_iter((0..call.inputs.len()).map(value));
         let pattern = call.message(&arguments, &values, &TokenStream::new());
-        let options = self.options.expand(&name.unraw().to_string());
+        let options = self.options.expand(stored_name);
+        let (step_types_impl, step_types) = match &self.step_types {
+            Some(method) => {
+                let name = step_types_method(name);
+                (quote! { impl #ty { #method } }, quote! { <#ty>::#name() })
+            }
+            None => (TokenStream::new(), quote! { ::std::vec::Vec::new() }),
+        };
         let [job, id, outcome] =
             ["job", "id", "outcome"].map(|name| Ident::new(name, Span::mixed_site()));
         let then = match self.then(&server.handlers) {
@@ -171,6 +187,7 @@ impl JobFunction {
             #[allow(non_camel_case_types)]
             enum #arguments { #variant }
             #serde
+            #step_types_impl
 
             impl __noex::__private::JobCall for #arguments {
                 type Owner = #ty;
@@ -184,6 +201,10 @@ impl JobFunction {
                     #checks
                     let #pattern = self;
                     <#ty>::#name(#(#values,)* #job)
+                }
+
+                fn step_types() -> ::std::vec::Vec<__noex::__private::StepType> {
+                    #step_types
                 }
 
                 fn then(
@@ -227,6 +248,10 @@ impl Options {
                     Some("then") => options.then = Some(option.value()?.parse()?),
                     Some("limit") => options.limit = Some(option.value()?.parse()?),
                     Some("attempts") => options.attempts = Some(option.value()?.parse()?),
+                    Some("limit_per_node") => {
+                        options.limit_per_node = Some(option.value()?.parse()?);
+                    }
+                    Some("give_up_after") => options.give_up_after = Some(option.value()?.parse()?),
                     Some("abortable") => options.is_abortable = true,
                     _ => return Err(option.error(OPTIONS)),
                 }
@@ -245,15 +270,24 @@ impl Options {
             is_abortable,
             ..
         } = self;
-        let [limit, attempts] = [&self.limit, &self.attempts].map(|value| match value {
+        let optional = [
+            &self.limit,
+            &self.limit_per_node,
+            &self.attempts,
+            &self.give_up_after,
+        ];
+        let [limit, limit_per_node, attempts, give_up_after] = optional.map(|value| match value {
             Some(value) => quote! { ::core::option::Option::Some(#value) },
             None => quote! { ::core::option::Option::None },
         });
         quote! {
             __noex::__private::JobOptions {
                 name: #name,
+                alias_of: ::core::option::Option::None,
                 timeout: #timeout,
                 limit: #limit,
+                limit_per_node: #limit_per_node,
+                give_up_after: #give_up_after,
                 attempts: #attempts,
                 is_abortable: #is_abortable,
             }
@@ -268,9 +302,30 @@ pub(super) fn expand(server: &Server) -> TokenStream {
     }
     let ty = &server.ty;
     let allow_attribute = Server::allow_attribute();
-    let calls = server.jobs.iter().map(|job| job.expand(server));
     let methods = server.jobs.iter().map(JobFunction::method);
-    let arguments = Vec::from_iter(server.jobs.iter().map(JobFunction::arguments));
+    let names = StoredNames::of_all(&Vec::from_iter(server.jobs.iter().map(|job| &job.call)));
+
+    // Each name of a function has queues of its own.
+    let mut calls = Vec::new();
+    let mut arguments = Vec::new();
+    let mut options = Vec::new();
+    for (job, StoredNames { main, aliases }) in server.jobs.iter().zip(names) {
+        calls.push(job.expand(server, &main));
+        let call = job.arguments();
+        let own = quote! { <#call as __noex::__private::JobCall>::OPTIONS };
+        arguments.extend(vec![call; 1 + aliases.len()]);
+        options.push(own.clone());
+        options.extend(aliases.iter().map(|alias| {
+            quote! {
+                __noex::__private::JobOptions {
+                    name: #alias,
+                    alias_of: ::core::option::Option::Some(#main),
+                    ..#own
+                }
+            }
+        }));
+    }
+
     let new = Ident::new("new", Span::mixed_site());
     quote! {
         #allow_attribute
@@ -288,8 +343,7 @@ pub(super) fn expand(server: &Server) -> TokenStream {
             #[automatically_derived]
             impl __noex::job::HasJobs for #ty {
                 type Jobs<'__a> = __Jobs<'__a>;
-                const JOB_OPTIONS: &'static [__noex::__private::JobOptions] =
-                    &[#(<#arguments as __noex::__private::JobCall>::OPTIONS),*];
+                const JOB_OPTIONS: &'static [__noex::__private::JobOptions] = &[#(#options),*];
                 fn jobs(#new: __noex::__private::NewJob<'_>) -> Self::Jobs<'_> {
                     __Jobs(#new)
                 }
@@ -297,7 +351,7 @@ pub(super) fn expand(server: &Server) -> TokenStream {
 
             impl __noex::__private::JobFunctions for #ty {
                 const ALL: &'static [__noex::__private::JobFunction] =
-                    &[#(__noex::__private::job_function::<#arguments>()),*];
+                    &[#(__noex::__private::job_function::<#arguments>(#options)),*];
             }
 
             __noex::__private::inventory::submit! {
@@ -316,6 +370,14 @@ pub(super) fn functions_of_entity(server: &Server) -> TokenStream {
         const JOB_FUNCTIONS: &'static [__noex::__private::JobFunction] =
             <Self as __noex::__private::JobFunctions>::ALL;
     }
+}
+
+fn step_types_method(function: &Ident) -> Ident {
+    format_ident!(
+        "__step_types_of_{}",
+        function.unraw(),
+        span = Span::call_site()
+    )
 }
 
 fn is_job(input: &FnArg) -> bool {

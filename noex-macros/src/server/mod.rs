@@ -28,6 +28,8 @@ mod client;
 mod casts;
 mod entity;
 mod jobs;
+mod job_names;
+mod job_steps;
 mod registration;
 
 pub(crate) use expand::{expand, imports};

@@ -24,6 +24,9 @@ pub(crate) struct SerdeAttributes {
     rename: Option<LitStr>,
     aliases: Vec<LitStr>,
     options: Vec<TokenStream>,
+    /// The names as they are written.
+    written_rename: Option<String>,
+    written_aliases: Vec<String>,
 }
 
 impl SerdeAttributes {
@@ -63,25 +66,35 @@ impl SerdeAttributes {
         [sent].into_iter().chain(self.aliases.clone()).collect()
     }
 
+    pub(crate) fn written_rename(&self) -> Option<&str> {
+        self.written_rename.as_deref()
+    }
+
+    pub(crate) fn written_aliases(&self) -> impl Iterator<Item = &str> {
+        self.written_aliases.iter().map(String::as_str)
+    }
+
     /// Returns `false` if `meta` is neither a `rename` nor an `alias`.
     fn add_name(&mut self, meta: &Meta, convert: fn(&str) -> String) -> syn::Result<bool> {
         let is_alias = meta.path().is_ident("alias");
         if !is_alias && !meta.path().is_ident("rename") {
             return Ok(false);
         }
-        let name = text_of(meta).map(|text| {
-            let name = convert(text.value().trim_start_matches("r#"));
-            LitStr::new(&name, text.span())
-        });
+        let written = text_of(meta).map(LitStr::value).unwrap_or_default();
+        let written = written.trim_start_matches("r#");
+        let name = text_of(meta).map(|text| LitStr::new(&convert(written), text.span()));
         let Some(name) = name.filter(|name| !name.value().is_empty()) else {
             let hint = "expected a name: write `rename = \"old_name\"` or `alias = \"other_name\"`";
             return Err(Error::new_spanned(meta, hint));
         };
         if is_alias {
             self.aliases.push(name);
+            self.written_aliases.push(written.into());
         } else if self.rename.replace(name).is_some() {
             let hint = "only one name can be sent: make this one an `alias`";
             return Err(Error::new_spanned(meta, hint));
+        } else {
+            self.written_rename = Some(written.into());
         }
         Ok(true)
     }

@@ -137,6 +137,7 @@ const fn level(kind: EventKind) -> Option<Level> {
         | EventKind::ChildMoved
         | EventKind::SlotsMoved
         | EventKind::ChildrenClaimed
+        | EventKind::JobNotCancelled
         | EventKind::OperatorAction => None,
         EventKind::NodeCrashed
         | EventKind::NodeTimedOut

@@ -6,7 +6,7 @@ use axum::http::StatusCode;
 use noex_core::{EventKind, LocalNode, report};
 use noex_durable::backend::Key;
 use noex_durable::backend::auxiliary::Message;
-use noex_durable::{Backlog, MessageFilter, MessageRef, MessageStatus};
+use noex_durable::{Backlog, MessageFilter, MessageRef, MessageStatus, with_first_steps};
 use noex_durable::{Selection, Store, WaitingMessage};
 use noex_gen_server::StoreError;
 use serde::Deserialize;
@@ -82,8 +82,9 @@ pub(super) async fn parked(store: Store, listing: Listing) -> Result<Value, Stor
     while rows.len() <= PAGE_SIZE
         && let Some(page) = pages.next().await?
     {
-        for (receiver, message) in page.iter().take(PAGE_SIZE + 1) {
-            rows.push(row(receiver, message));
+        for (receiver, message) in page.into_iter().take(PAGE_SIZE + 1) {
+            let message = with_first_steps(store.backend().auxiliary(), &receiver, message).await?;
+            rows.push(row(&receiver, &message));
         }
     }
     let has_more = rows.len() > PAGE_SIZE;

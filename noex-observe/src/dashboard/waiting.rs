@@ -7,7 +7,9 @@ use std::time::Duration;
 
 use noex_core::id::EncodedKey;
 use noex_core::{EventKind, LocalNode, report};
-use noex_durable::{KeyPattern, MessageFilter, MessageRef, Selection, Store, Tally};
+use noex_durable::{
+    KeyPattern, MessageFilter, MessageRef, Selection, Store, Tally, with_first_steps,
+};
 use noex_gen_server::StoreError;
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -115,11 +117,12 @@ pub(super) async fn list(store: Store, conditions: Conditions) -> Result<Value, 
     };
     let mut rows: Vec<Value> = Vec::new();
     while let Some(page) = pages.next().await? {
-        for (receiver, message) in &page {
+        for (receiver, message) in page {
             if rows.len() == PAGE_SIZE {
                 return Ok(json!({ "rows": rows, "next": rows[PAGE_SIZE - 1]["id"] }));
             }
-            rows.push(show(receiver, message));
+            let message = with_first_steps(store.backend().auxiliary(), &receiver, message).await?;
+            rows.push(show(&receiver, &message));
         }
         if Instant::now() >= deadline {
             break;

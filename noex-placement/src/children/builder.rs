@@ -2,12 +2,13 @@
 
 use std::sync::Arc;
 
+use noex_durable::VACATE_TIME;
 use noex_gen_server::Start;
 use noex_supervisor::ChildSpec;
 use noex_supervisor::parts::PlacedSpec;
 
 use super::child_servers::Children;
-use crate::host::{DistributedSupervisor, start_host};
+use crate::host::{DistributedSupervisor, runs_jobs, start_host};
 use crate::plan::Settings;
 
 /// The settings of a [`DistributedSupervisor`]. Created by
@@ -86,6 +87,7 @@ impl DistributedSupervisorBuilder {
             min_hosts: self.min_hosts,
             rebalances: self.moves_all || has_movable,
             batch_size: usize::MAX,
+            notice: runs_jobs(&self.name).then_some(VACATE_TIME),
         };
         start_host(Arc::clone(&self.name), settings, move |node, host| {
             let children = Children::new(node, host, self.name, self.children, self.moves_all)?;

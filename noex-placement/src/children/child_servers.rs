@@ -1,28 +1,32 @@
 //! `Children`: starts and stops the children that a distributed supervisor owns.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::convert::Infallible;
 use std::future::ready;
 use std::sync::Arc;
 
 use noex_core::log::Escaped;
 use noex_core::mailbox::Info;
 use noex_core::{CallError, EventKind, ExitReason, LocalNode, Pid, report, task};
-use noex_durable::Store;
-use noex_durable::{Blame, Claim, States};
+use noex_durable::{Blame, Claim, States, Store, Vacate};
 use noex_gen_server::StartError;
 use noex_gen_server::mail::Mail;
 use noex_gen_server::task::Task;
 use noex_supervisor::parts::{FailedStart, PlacedSpec, Tasks, stop_child_with, stop_children};
-use tokio::sync::oneshot;
+use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinSet;
 
+use super::job_conflicts::report_conflict;
 use super::kept::report_dropped;
 use super::local_child::{Arrival, LocalChild};
 use super::route_children;
 use super::starting::{StartOutcome, Starting};
 use super::stopping::{Next, Stopping};
 use super::table::courier_of;
-use crate::host::{AnyState, Cause, Change, Decoded, Done, End, Fate, ItemEnded, Packed, Servers};
+use crate::host::{
+    AnyState, Cause, Change, Decoded, Done, End, Fate, ItemEnded, Leaving, Packed, Servers,
+    Vacated, runs_jobs,
+};
 use crate::log_target::CHILDREN as LOG;
 use crate::plan::ItemId;
 
@@ -44,6 +48,8 @@ pub(super) struct Children {
     /// The children that were asked to stop for a move.
     moving: BTreeSet<ItemId>,
     is_stopping: bool,
+    /// Set once all children must run empty, because the node stops.
+    leaving: Option<mpsc::WeakSender<Infallible>>,
     /// The exit reasons of recently ended processes that are not in `items_by_pid`. They are kept
     /// because the exit of a server can be reported before its start.
     ended_early: BTreeMap<Pid, ExitReason>,
@@ -112,6 +118,7 @@ impl Children {
             items_by_pid: BTreeMap::new(),
             moving: BTreeSet::new(),
             is_stopping: false,
+            leaving: None,
             ended_early: BTreeMap::new(),
             tasks: Tasks::default(),
             store,
@@ -163,6 +170,10 @@ impl Children {
                     self.exited(pid, reason);
                 } else if let Some(end) = end {
                     self.stop(item, end);
+                } else if let Some(leaving) = &self.leaving {
+                    // Nothing may wait for it any more.
+                    let leaving = leaving.upgrade().unwrap_or_else(|| mpsc::channel(1).0);
+                    self.vacate(&item, Some(leaving));
                 }
             }
             // Only a newer program can load its state. Its messages wait until it has moved.
@@ -424,6 +435,27 @@ impl Servers for Children {
         self.is_stopping = true;
     }
 
+    fn vacate(&mut self, item: &ItemId, leaving: Option<Leaving>) {
+        if let Some(leaving) = &leaving {
+            self.leaving = Some(leaving.downgrade());
+        }
+        let Some(&Server::Running(pid)) = self.servers.get(item) else {
+            return;
+        };
+
+        let node = self.node.clone();
+        let host = self.host;
+        let vacated = Info::Other(Box::new(Vacated(Arc::clone(item))));
+        let request = Vacate {
+            is_final: leaving.is_some(),
+            done: Box::new(move || {
+                node.post(host, vacated);
+                drop(leaving);
+            }),
+        };
+        self.node.post(pid, Info::Other(Box::new(request)));
+    }
+
     fn hurry(&mut self) {
         for (item, server) in &self.servers {
             let pid = match server {
@@ -511,6 +543,7 @@ impl Servers for Children {
                 target: LOG, supervisor = %Escaped(&supervisor), count, children,
                 "took over children from another node"
             ),
+            Change::Lost(winner) if runs_jobs(supervisor) => report_conflict(&self.node, winner),
             Change::Lost(winner) => {
                 let child = children;
                 let winner_node = self.node.node_of(winner.creation());

@@ -5,7 +5,7 @@ use std::fmt;
 use std::pin::Pin;
 
 use noex_core::process::Contained;
-use noex_core::{ExitReason, LocalNode, Pid, task};
+use noex_core::{ExitReason, LocalNode, Pid};
 use noex_durable::Store;
 use noex_gen_server::durable::{
     BoxFuture, format_of, has_casts, has_history, has_view, is_durable,
@@ -14,7 +14,7 @@ use noex_gen_server::{ServerRef, Start, StartError};
 
 use super::Entity;
 use super::due_work::{start, start_scans};
-use super::job_queues::run_queues;
+use super::job_queues::start_queues;
 use super::names::host_name;
 use super::renamed::warn_if_renamed;
 use super::slots::{Durable, Slots, TableRef};
@@ -107,6 +107,7 @@ impl<E: Entity> Host<E> {
             min_hosts,
         } = self;
         let settings = Settings {
+            notice: None,
             min_hosts,
             rebalances: true,
             batch_size: BATCH_SIZE,
@@ -184,9 +185,7 @@ fn start_slots<E: Entity>(
     }
 
     if const { !E::JOB_FUNCTIONS.is_empty() } {
-        let queues = run_queues(node.clone(), host, E::protocol(), E::JOB_FUNCTIONS);
-        // The task ends with the host.
-        drop(task::spawn(node, queues));
+        start_queues(node, host, E::protocol(), E::JOB_FUNCTIONS);
     }
     Ok(slots)
 }

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use noex_core::{TraceContext, Wire};
-use noex_durable::{Attempt, Failure, JobError, JobFunction};
+use noex_durable::{Attempt, Failure, JobError, JobFunction, StepType};
 use noex_gen_server::GenServer;
 use noex_gen_server::durable::{JobId, JobOptions, decode_stored, encode_stored, trace_of};
 use noex_gen_server::entity::protocol_of;
@@ -23,6 +23,9 @@ pub trait JobCall: Wire {
 
     /// Calls the function.
     fn run(self, job: Job<Self::Owner>) -> impl Future<Output = Self::Result> + Send;
+
+    /// Returns the types of the steps that the macro has found in the function.
+    fn step_types() -> Vec<StepType>;
 
     /// Returns the cast that `then` names, if there is one.
     fn then(
@@ -55,13 +58,12 @@ impl<T, X: Into<Failure>> JobResult for Result<T, X> {
     }
 }
 
-/// Returns the function with the arguments `C`.
+/// Returns the function with the arguments `C`, under the name in `options`.
 ///
 /// # Panics
 /// Panics, at compile time, if an option of the function is zero.
 #[must_use]
-pub const fn job_function<C: JobCall>() -> JobFunction {
-    let options = C::OPTIONS;
+pub const fn job_function<C: JobCall>(options: JobOptions) -> JobFunction {
     assert!(
         !options.timeout.is_zero(),
         "the `timeout` of a job can't be zero"
@@ -69,6 +71,14 @@ pub const fn job_function<C: JobCall>() -> JobFunction {
     assert!(
         !matches!(options.limit, Some(0)),
         "the `limit` of a job can't be zero"
+    );
+    assert!(
+        !matches!(options.limit_per_node, Some(0)),
+        "the `limit_per_node` of a job can't be zero"
+    );
+    assert!(
+        !matches!(options.give_up_after, Some(time) if time.is_zero()),
+        "the `give_up_after` of a job can't be zero"
     );
     assert!(
         !matches!(options.attempts, Some(0)),
@@ -85,6 +95,7 @@ pub const fn job_function<C: JobCall>() -> JobFunction {
             encode_stored(cast, trace_of(stored).as_ref()).ok()
         },
         check: |stored| decode_stored::<C>(stored).map(drop),
+        step_types: C::step_types,
         slot_of: |key| {
             let id = key::id_of_encoded(protocol_of::<C::Owner>(), key.clone());
             entity_slot::<C::Owner>(id.slot)
@@ -93,8 +104,8 @@ pub const fn job_function<C: JobCall>() -> JobFunction {
 }
 
 async fn run<C: JobCall>(attempt: Attempt) -> Result<Option<Bytes>, Failure> {
-    let (call, _trace) = decode_stored::<C>(attempt.arguments())?;
-    let key = attempt.owner().decode()?;
+    let (call, _trace) = decode_stored::<C>(attempt.arguments()).map_err(Failure::undecodable)?;
+    let key = attempt.owner().decode().map_err(Failure::undecodable)?;
     let table = Table::<C::Owner>::of(attempt.node()).ok();
     let shared = table
         .and_then(Table::shared)

@@ -1,18 +1,21 @@
 //! Runs the queues of the jobs of an entity type, as the children of a distributed supervisor. So a
 //! queue only runs on a node that has its function.
 
+use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
 use noex_core::mailbox::Info;
-use noex_core::{EventKind, ExitReason, LocalNode, Pid, Signal, Target, report};
-use noex_durable::{JobFunction, JobQueue, Store, job_host_name, job_queue_name};
+use noex_core::{EventKind, ExitReason, LocalNode, Pid, Signal, Target, report, task};
+use noex_durable::{JobFunction, JobQueue, Store, Vacate, job_host_name, job_queue_name};
 use noex_gen_server::durable::{JOB_QUEUES, WokenUp};
 use noex_gen_server::{Context, Flow, GenServer};
 use noex_supervisor::ChildSpec;
+use tokio::sync::Semaphore;
 use tokio::time::sleep;
 
-use crate::DistributedSupervisor;
 use crate::log_target::CHILDREN;
+use crate::{DistributedSupervisor, DistributedSupervisorBuilder};
 
 /// The pause before the supervisor is started again. The one of an earlier host may still be stopping.
 const RESTART_DELAY: Duration = Duration::from_millis(200);
@@ -24,26 +27,61 @@ const REPORTED_FAILURE: u64 = 30;
 /// The process of a queue.
 struct QueueServer(JobQueue);
 
-/// Keeps the queues of the type `owner` running for as long as its `host` is. They are not linked to
-/// it: a node that stops then ends them first, while their attempts can still call entities.
-pub(super) async fn run_queues(
-    node: LocalNode,
+/// The arguments of a queue: its function, its number, and the places of that function on this node.
+type QueueArgs = (JobFunction, u8, Option<Arc<Semaphore>>);
+
+/// Runs the queues of the type `owner` for as long as its `host` runs.
+pub(super) fn start_queues(
+    node: &LocalNode,
     host: Pid,
     owner: &'static str,
     functions: &'static [JobFunction],
 ) {
+    let mut places = BTreeMap::new();
+    let mut supervisors = BTreeMap::<String, Vec<ChildSpec>>::new();
+    for function in functions {
+        let options = function.options;
+        let places = options.limit_per_node.map(|limit| {
+            let new = || Arc::new(Semaphore::new(limit.min(Semaphore::MAX_PERMITS)));
+            let name = options.alias_of.unwrap_or(options.name);
+            Arc::clone(places.entry(name).or_insert_with(new))
+        });
+
+        for number in 0..JOB_QUEUES {
+            // Each host must get a share of these queues, so they are balanced apart from the others.
+            // The names of the items are the same in both cases.
+            let (supervisor, child) = if places.is_some() && options.limit.is_none() {
+                let supervisor = format!("{}/{}", job_host_name(owner), options.name);
+                (supervisor, number.to_string())
+            } else {
+                (job_host_name(owner), job_queue_name(options.name, number))
+            };
+            let args: QueueArgs = (*function, number, places.clone());
+            let start = move || QueueServer::start(args.clone());
+            let children = supervisors.entry(supervisor).or_default();
+            children.push(ChildSpec::new(child, start));
+        }
+    }
+
+    for (name, children) in supervisors {
+        let builder = DistributedSupervisor::builder(name).children(children);
+        let supervise = supervise(node.clone(), host, owner, builder.rebalance());
+        // The task ends with the host.
+        drop(task::spawn(node, supervise));
+    }
+}
+
+/// Keeps a supervisor of queues running. It is not linked to the `host`: a node that stops then ends the
+/// queues first, while their attempts can still call entities.
+async fn supervise(
+    node: LocalNode,
+    host: Pid,
+    owner: &'static str,
+    builder: DistributedSupervisorBuilder,
+) {
     let mut failures = 0;
     while node.is_alive(host) && !node.is_draining() {
-        let mut builder = DistributedSupervisor::builder(job_host_name(owner)).rebalance();
-        for function in functions {
-            for number in 0..JOB_QUEUES {
-                let name = job_queue_name(function.options.name, number);
-                let start = move || QueueServer::start((*function, number));
-                builder = builder.child(ChildSpec::new(name, start));
-            }
-        }
-
-        match builder.start().await {
+        match builder.clone().start().await {
             Ok(supervisor) => {
                 failures = 0;
                 let pid = supervisor.pid();
@@ -71,19 +109,19 @@ pub(super) async fn run_queues(
 }
 
 impl GenServer for QueueServer {
-    type Args = (JobFunction, u8);
+    type Args = QueueArgs;
     type Call = ();
     type Cast = ();
 
     const TAKES_WAKE_UPS: bool = true;
 
     async fn init(
-        (function, number): Self::Args,
+        (function, number, places): Self::Args,
         cx: &mut Context<Self>,
     ) -> Result<Self, ExitReason> {
         cx.trap_exit(true);
         let store = Store::of(cx.node()).map_err(ExitReason::error)?;
-        let queue = JobQueue::start(store.jobs(), cx.node(), cx.pid(), function, number);
+        let queue = JobQueue::start(store.jobs(), cx.node(), cx.pid(), function, number, places);
         Ok(Self(queue))
     }
 
@@ -92,8 +130,12 @@ impl GenServer for QueueServer {
     }
 
     async fn handle_info(&mut self, info: Info, _cx: &mut Context<Self>) -> Flow {
-        if matches!(info, Info::Other(other) if other.is::<WokenUp>()) {
-            self.0.wake();
+        if let Info::Other(other) = info {
+            if other.is::<WokenUp>() {
+                self.0.wake();
+            } else if let Ok(request) = other.downcast::<Vacate>() {
+                self.0.vacate(*request);
+            }
         }
         Flow::Continue
     }

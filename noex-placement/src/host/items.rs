@@ -4,12 +4,13 @@ use std::sync::Arc;
 
 use noex_core::log::Escaped;
 use noex_core::{EventKind, ExitReason, report};
+use noex_durable::Blame;
 use noex_gen_server::Context;
 use noex_registry::{ItemEvent, ItemHolder};
 
 use super::client::DistributedChildInfo;
 use super::server::{DistributedSupervisor, Role};
-use super::servers::{Cause, Change, Fate, ItemEnded};
+use super::servers::{Cause, Change, Fate, ItemEnded, runs_jobs};
 use crate::clock::now;
 use crate::log_target::HOST as LOG;
 use crate::plan::{Input, ItemId};
@@ -176,6 +177,12 @@ impl DistributedSupervisor {
                     %supervisor, child, error, restart_in?,
                     "child failed to start"
                 );
+            }
+            // The line about the cause, such as a lost lease, is all that users need.
+            (Cause::Exited(_, reason), Some(_))
+                if runs_jobs(supervisor) && Blame::of(&reason) == Blame::Eviction =>
+            {
+                cx.node().count_events(EventKind::ChildBacksOff, 1);
             }
             (Cause::Exited(pid, reason), Some(restart_in)) => {
                 let reason = reason.to_string();

@@ -30,12 +30,13 @@ mod host_store;
 pub use client::{DistributedChildInfo, DistributedSupervisorCall, DistributedSupervisorClient};
 pub use message::HostMessage;
 pub use server::{DistributedSupervisor, DistributedSupervisorArgs};
-pub use stopping::{hand_over_by, hand_over_children};
+pub use stopping::{finish_steps, hand_over_by, hand_over_children};
 pub use transfers::StateChunk;
 
 pub(crate) use server::start_host;
 pub(crate) use servers::{
-    AnyState, Cause, Change, Decoded, Done, End, Fate, ItemEnded, Packed, Servers,
+    AnyState, Cause, Change, Decoded, Done, End, Fate, ItemEnded, Leaving, Packed, Servers,
+    Vacated, runs_jobs,
 };
 #[cfg(feature = "entities")]
 pub(crate) use {server::local_name, servers::PassOn};

@@ -18,7 +18,7 @@ use super::client::DistributedSupervisorCall;
 use super::handover::ANNOUNCE_TIMEOUT;
 use super::hosts::Hosts;
 use super::message::{Content, HostMessage};
-use super::servers::{AnyState, Change, End, ItemEnded, PassOn, Servers};
+use super::servers::{AnyState, Change, End, ItemEnded, Leaving, PassOn, Servers, Vacated};
 use super::store_checks::{CheckStore, store_of_servers};
 use super::transfers::{Progress, Transfers};
 use crate::clock::now;
@@ -137,6 +137,8 @@ pub(super) enum Posted {
     Offer(OwnOffer, Progress),
     /// The node stops, and other hosts hand over their items first.
     AwaitTurn,
+    /// The node stops, and each of these queues of jobs moves when it has run empty.
+    Vacate(Leaving),
     /// The node must stop soon.
     Hurry,
     /// The host is about to end, and an offer that is open then would lose its item.
@@ -217,6 +219,7 @@ impl DistributedSupervisor {
                 Output::StopInOrder(item) => self.servers.stop(item, End::InOrder),
                 Output::Probe(node) => self.send(node, Content::Introduce, cx),
                 Output::Evict { item, winner } => self.servers.stop(item, End::Evicted(winner)),
+                Output::Vacate(item) => self.servers.vacate(&item, None),
                 Output::AnnounceHandover(items) => self.announce_handover(items, cx),
                 Output::Offer(offer) => self.send_state(offer, cx),
                 Output::TakeBack { item, attempts } => self.take_back(item, attempts, cx),
@@ -271,6 +274,9 @@ impl DistributedSupervisor {
         } else if posted.is::<PassOn>() {
             let PassOn { item, to } = *posted.downcast()?;
             self.handle(Input::Unloadable { item, to }, cx);
+        } else if posted.is::<Vacated>() {
+            let Vacated(item) = *posted.downcast()?;
+            self.handle(Input::Vacated { item }, cx);
         } else if posted.is::<Tick>() {
             self.timer.fired();
             self.placement.handle_timeout(now());
@@ -283,6 +289,12 @@ impl DistributedSupervisor {
                 Posted::Offer(offer, progress) => self.continue_offer(offer, progress, cx),
                 Posted::KeepTheRest => self.handle(Input::KeepTheRest, cx),
                 Posted::AwaitTurn => self.begin_to_stop(Input::AwaitTurn, cx),
+                Posted::Vacate(leaving) => {
+                    self.begin_to_stop(Input::AwaitTurn, cx);
+                    for item in self.servers.items() {
+                        self.servers.vacate(&item, Some(leaving.clone()));
+                    }
+                }
                 Posted::Hurry => self.servers.hurry(),
                 Posted::Probed(asker, lease) => self.send(asker, Content::Wrote(lease), cx),
                 Posted::LogTakeovers => {

@@ -2,6 +2,7 @@
 
 use std::any::Any;
 use std::collections::BTreeSet;
+use std::convert::Infallible;
 use std::fmt::Debug;
 use std::future::ready;
 use std::pin::Pin;
@@ -9,7 +10,8 @@ use std::pin::Pin;
 use bytes::Bytes;
 use noex_core::mailbox::Info;
 use noex_core::{CallError, Creation, ExitReason, LocalNode, Pid};
-use noex_durable::{States, Store};
+use noex_durable::{States, Store, job_function_of};
+use tokio::sync::mpsc;
 
 use crate::plan::ItemId;
 
@@ -22,6 +24,14 @@ pub(crate) type Packed = Pin<Box<dyn Future<Output = Option<Bytes>> + Send>>;
 
 /// The decoded state of an item, with its type erased.
 pub(crate) type AnyState = Box<dyn Any + Send>;
+
+/// Its receiver is closed when all servers of a node that stops have run empty.
+pub(crate) type Leaving = mpsc::Sender<Infallible>;
+
+/// Returns `true` if the children of the supervisor with this `name` are queues of jobs.
+pub(crate) fn runs_jobs(name: &str) -> bool {
+    job_function_of(name).is_some()
+}
 
 /// Runs the items that a host owns: the children of a distributed supervisor, or the slots of an
 /// entity type. An implementation must post one [`ItemEnded`] to the host for each item that it
@@ -70,6 +80,9 @@ pub(crate) trait Servers: Debug + Send {
 
     /// Called before the items are handed over, because the node stops.
     fn begin_to_stop(&mut self);
+
+    /// Asks the server of an item to run empty. It posts [`Vacated`] if it does.
+    fn vacate(&mut self, _item: &ItemId, _leaving: Option<Leaving>) {}
 
     /// Kills what keeps items from moving, because the node must stop soon.
     fn hurry(&mut self) {}
@@ -210,6 +223,10 @@ impl ItemEnded {
         node.post(host, Info::Other(Box::new(self)));
     }
 }
+
+/// Tells the host that the server of this item has run empty.
+#[derive(Debug)]
+pub(crate) struct Vacated(pub(crate) ItemId);
 
 /// Asks the host to give an item to the host on `to`, which may be able to decode its state.
 #[derive(Debug)]

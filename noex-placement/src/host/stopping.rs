@@ -7,10 +7,11 @@ use noex_core::stop_budget::{LAST_MOVE, TURN_MAX, turns_timeout};
 use noex_core::{LocalNode, report};
 use noex_gen_server::GenServer;
 use noex_registry::HostName;
+use tokio::sync::mpsc;
 use tokio::time::{Instant, timeout, timeout_at};
 
 use super::server::Posted;
-use super::{DistributedSupervisor, DistributedSupervisorCall};
+use super::{DistributedSupervisor, DistributedSupervisorCall, runs_jobs};
 use crate::log_target::HOST as LOG;
 
 /// How many hosts begin to hand over their items together.
@@ -40,6 +41,20 @@ pub async fn hand_over_by(node: &LocalNode, deadline: Instant) -> bool {
     }
     post_to_hosts(node, || Posted::Hurry);
     handover.await
+}
+
+/// Lets no job begin on `node` any more, and waits until each attempt has stored its next step. Each
+/// queue moves to another node as soon as it is empty.
+#[doc(hidden)]
+pub async fn finish_steps(node: &LocalNode) {
+    let (leaving, mut left) = mpsc::channel(1);
+    for (name, host) in DistributedSupervisor::all(node) {
+        if runs_jobs(&name) {
+            Posted::Vacate(leaving.clone()).post(node, host.pid());
+        }
+    }
+    drop(leaving);
+    left.recv().await;
 }
 
 /// Lets the hosts of entities begin a few at a time, except for the last ones. Each move is work for all

@@ -101,15 +101,23 @@ impl Placement {
             return;
         }
 
+        let is_running = |item: &&ItemId| matches!(self.state(item), Some(State::Running { .. }));
+        let asked_at = |item: &ItemId| self.items[item].asked.map(|(at, _)| at);
+        let notice = self.settings.notice.unwrap_or_default();
+        let is_vacating = |item: &&ItemId| asked_at(item).is_some_and(|at| now < at + notice);
+
         let share = self.items.len() / self.hosts.len();
+        let vacating = self.items.keys().filter(is_running).filter(is_vacating);
         let spare = self
             .loads_after_handovers()
             .of(self.me)
-            .saturating_sub(share);
+            .saturating_sub(share + vacating.count());
 
-        let is_running = |item: &&ItemId| matches!(self.state(item), Some(State::Running { .. }));
         let can_move = |item: &&ItemId| {
-            host.can_run(item) && !pinned.contains(*item) && !host.refused.contains(*item)
+            host.can_run(item)
+                && !pinned.contains(*item)
+                && !host.refused.contains(*item)
+                && !is_vacating(item)
         };
         let count = items.iter().filter(is_running).count().min(spare);
 
@@ -120,10 +128,17 @@ impl Placement {
             .map(|(id, _)| id);
         let requested = items.iter().filter(is_running);
         let movable = requested.chain(others).filter(can_move);
-        let (busy_items, idle_items): (Vec<_>, Vec<_>) =
-            movable.partition(|item| busy.contains(*item));
-        let chosen = idle_items.into_iter().chain(busy_items).take(count);
-        let moves = chosen.map(|item| (Arc::clone(item), by)).collect();
-        self.begin_handover(moves);
+
+        // Servers that have stayed when they were asked come last, so that all get asked in turn.
+        let mut chosen = Vec::from_iter(movable.cloned());
+        chosen.sort_by_key(|item| (busy.contains(item), asked_at(item)));
+        chosen.truncate(count);
+        if self.settings.notice.is_none() {
+            return self.begin_handover(chosen.into_iter().map(|item| (item, by)).collect());
+        }
+        for id in chosen {
+            self.items.get_mut(&id).expect("it is running").asked = Some((now, by));
+            self.outputs.push_back(Output::Vacate(id));
+        }
     }
 }

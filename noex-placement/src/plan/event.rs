@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::time::Duration;
 
 use noex_core::{Creation, Pid};
 use noex_registry::{ClaimHistory, ItemHolder};
@@ -21,6 +22,8 @@ pub(crate) struct Settings {
     /// How many items a stopping host hands over at a time. Only calls to the items of the current
     /// batch have to wait.
     pub batch_size: usize,
+    /// If the servers are [asked](Output::Vacate) before they move for balance, how long they may take.
+    pub notice: Option<Duration>,
 }
 
 /// An offer from the node `from` to hand over an item to this host.
@@ -95,6 +98,8 @@ pub(crate) enum Input {
         pinned: BTreeSet<ItemId>,
         busy: BTreeSet<ItemId>,
     },
+    /// The server of an item was asked to run empty, and now waits to be moved.
+    Vacated { item: ItemId },
     /// This host can't load the stored state of an item. Hand the item over to the host `to`.
     Unloadable { item: ItemId, to: Creation },
     /// Hand over all items, because this host is about to stop, or can't reach the store.
@@ -129,6 +134,8 @@ pub(crate) enum Output {
     /// Stop a server at once, because another node owns the item. The process `winner` now has the
     /// item's name.
     Evict { item: ItemId, winner: Pid },
+    /// Ask the server of an item to run empty, and report [`Input::Vacated`] if it does.
+    Vacate(ItemId),
     /// Make the callers of these items wait for the next holder.
     AnnounceHandover(Vec<ItemId>),
     /// Offer an item, and report [`Input::Lost`] or [`Input::OfferRefused`].

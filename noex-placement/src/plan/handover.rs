@@ -68,6 +68,18 @@ impl Placement {
         }
     }
 
+    pub(super) fn vacated(&mut self, item: ItemId) {
+        let to = if self.is_stopping {
+            self.emptiest_host(&item, &self.loads_after_handovers(), None)
+        } else {
+            let asked = self.items.get(&item).and_then(|known| known.asked);
+            asked.map(|(_, host)| host)
+        };
+        if let Some(to) = to {
+            self.give_away(item, to);
+        }
+    }
+
     pub(super) fn hand_over_batch(&mut self, now: Instant) {
         self.batch_at = None;
         let own: Vec<ItemId> = self

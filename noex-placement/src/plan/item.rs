@@ -29,6 +29,8 @@ pub(super) struct Item {
     /// Whether the item's server has ended on its last holder and will not be restarted. A finished
     /// item still has a holder, so that hosts that join later learn that it is finished.
     pub(super) is_finished: bool,
+    /// When its server was last asked to run empty, and for which host.
+    pub(super) asked: Option<(Instant, Creation)>,
 }
 
 impl Item {
@@ -40,6 +42,7 @@ impl Item {
             server: Server::Ended,
             restarts: 0,
             is_finished: false,
+            asked: None,
         }
     }
 }

@@ -176,9 +176,11 @@ impl Placement {
                 pinned,
                 busy,
             } => self.pulled_by(by, &items, &pinned, &busy, now),
+            Input::Vacated { item } => self.vacated(item),
             Input::Unloadable { item, to } => self.give_away(item, to),
             Input::Stop | Input::AwaitTurn => {
-                self.waits_for_turn = matches!(input, Input::AwaitTurn) && !self.is_stopping;
+                let has_begun = self.is_stopping && !self.waits_for_turn;
+                self.waits_for_turn = matches!(input, Input::AwaitTurn) && !has_begun;
                 self.stop(now);
             }
             Input::KeepTheRest => self.keeps_the_rest = true,

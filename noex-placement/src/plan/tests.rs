@@ -13,6 +13,7 @@ use super::{Input, ItemId, Offer, Output, OwnOffer, Placement, Settings};
 const ME: u64 = 1;
 
 const SETTINGS: Settings = Settings {
+    notice: None,
     min_hosts: 1,
     rebalances: false,
     batch_size: usize::MAX,

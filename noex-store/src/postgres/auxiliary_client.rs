@@ -168,6 +168,7 @@ impl<S: Session + Send> AuxiliaryTables for AuxiliaryClient<S> {
                     &cursors.highs,
                     &cursors.lanes,
                     &cursors.numbers,
+                    &column(reads, |read| signed(read.from.to_stored())),
                 ];
 
                 let count = reads.len();
@@ -280,6 +281,7 @@ impl<S: Session + Send> AuxiliaryTables for AuxiliaryClient<S> {
                 Verdict::Park => &sql::PARK,
                 Verdict::Retry => &sql::RETRY,
                 Verdict::Discard => &sql::DISCARD,
+                Verdict::GiveUp => &sql::GIVE_UP,
             };
             let parameters: Parameters<'_> = &[
                 &column(rows, |(server, _)| kind_of(&server.kind)),

@@ -136,17 +136,18 @@ pub(super) static RECEIPTS: Statement<'_> = Statement {
 };
 
 /// Reads a page of each receiver, as `MessageRead` describes it. `$5` is the highest `due`, and
-/// `$6` to `$9` are the cursors.
+/// `$10` the lowest. `$6` to `$9` are the cursors.
 pub(super) static MESSAGES: Statement<'_> = Statement {
     text: concat!(
         "SELECT lane, number, due, since, failures, error, data, n - 1, {replicated}
-        FROM unnest($1, $2, $3, $4, $6, $7) WITH ORDINALITY
-            wanted (kind, key, slot, after, low, high, n), LATERAL (",
+        FROM unnest($1, $2, $3, $4, $6, $7, $10) WITH ORDINALITY
+            wanted (kind, key, slot, after, low, high, earliest, n), LATERAL (",
         page!(
             "data",
             "SELECT lane, number, due, since, failures, error, data FROM {schema}.noex_message m
             WHERE (slot, kind) = (wanted.slot, wanted.kind)
-                AND key BETWEEN wanted.key AND wanted.key AND due BETWEEN 1 AND $5 AND ",
+                AND key BETWEEN wanted.key AND wanted.key
+                AND due BETWEEN wanted.earliest AND $5 AND ",
             is_ready!(),
             " ORDER BY due, key LIMIT 256"
         ),
@@ -174,6 +175,7 @@ pub(super) static MESSAGES: Statement<'_> = Statement {
         Type::INT4_ARRAY,
         Type::INT4_ARRAY,
         Type::BYTEA_ARRAY,
+        Type::INT8_ARRAY,
         Type::INT8_ARRAY,
     ],
 };
@@ -413,6 +415,22 @@ pub(super) static RETRY: Statement<'_> = settle!(
     "="
 );
 pub(super) static DISCARD: Statement<'_> = settle!("DELETE FROM {schema}.noex_message", "=");
+pub(super) static GIVE_UP: Statement<'_> = settle!(
+    concat!(
+        "UPDATE {schema}.noex_message SET failures = 0, data = '', error = '",
+        stored!(given_up),
+        "', due = ",
+        stored!(due_earliest),
+        ", lane = set_byte(lane, 1, CASE get_byte(lane, 1) WHEN ",
+        stored!(stage_new),
+        " THEN ",
+        stored!(stage_again),
+        " ELSE ",
+        stored!(stage_new),
+        " END)"
+    ),
+    "="
+);
 
 /// Sums up the messages that are due by `$1`, or have failed. It jumps from each slot and kind to
 /// the next, over the timers that are due later.

@@ -62,8 +62,9 @@ impl AuxiliaryView {
         let size = |message: &Message| message.data.len();
 
         let timed = Section::Timed.of(key);
+        let start = timed.clone().due(read.from);
         let rows = self
-            .range(&timed, &timed.clone().time(due_by).end())?
+            .range(&start, &timed.clone().time(due_by).end())?
             .map(|row| {
                 let id = Parser(&row?.name.0[timed.0.len() + 8..]).message_id();
                 let (_, message) = self.indexed(key, &id)?;

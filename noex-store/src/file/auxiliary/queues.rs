@@ -24,8 +24,14 @@ impl Editor<'_> {
             if let Some((to, message)) = row.map(|row| row.message())
                 && verdict.applies_to(&message)
             {
-                self.set_message(&to, id, verdict.apply(message).as_ref())?;
-                self.traces.has_deleted_auxiliary |= verdict == Verdict::Discard;
+                let new = verdict.apply(message);
+                if new.as_ref().is_none_or(|new| new.id != *id) {
+                    self.set_message(&to, id, None)?;
+                    self.traces.has_deleted_auxiliary = true;
+                }
+                if let Some(new) = new {
+                    self.set_message(&to, &new.id, Some(&new))?;
+                }
                 count += 1;
             }
         }

@@ -359,6 +359,7 @@ async fn lanes_share_a_page_and_a_read_can_begin_at_any_of_them(writer: &Writer<
     let page = reader.ready(&key, 0).await.concat();
     assert_eq!(page, format!("abc{}", "a".repeat(85)));
     let reads = [MessageRead {
+        from: NextAttempt::EARLIEST,
         receiver: to(&key),
         after: message("a", "").id.lane,
     }];

@@ -1,0 +1,221 @@
+//! Pure: `Lines`, the jobs of a queue that are due, and which of them is next.
+//!
+//! *Retries* wait in one line, and all other jobs in a second one. A retry goes first, because it is
+//! older. But while other jobs wait, retries take at most half of the places.
+//!
+//! The store sorts both by `due`, so a page can be full of one line. The queue then *looks ahead* for
+//! the other one, from a position that only advances. If it passes a job, that job is still found
+//! when it gets to the front.
+
+use std::collections::VecDeque;
+use std::mem;
+use std::time::Duration;
+
+use crate::backend::StoredTime;
+use crate::backend::auxiliary::{Message, MessageId, NextAttempt};
+
+/// How long after its time a new job may become visible.
+const COMMIT_TIME: Duration = Duration::from_secs(10);
+
+#[derive(Debug)]
+pub(super) struct Lines {
+    retries: Line,
+    others: Line,
+    /// No stored retry is due later. `None` if there is none.
+    last_retry: Option<NextAttempt>,
+    /// The line to look ahead for, and from where.
+    ahead: Option<(Kind, NextAttempt)>,
+    /// The line of the last job that has begun.
+    last_begun: Kind,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Kind {
+    Retry,
+    Other,
+}
+
+#[derive(Debug)]
+struct Line {
+    /// The earliest is first.
+    rows: VecDeque<Message>,
+    /// Whether these are from a full page.
+    may_have_rest: bool,
+    /// No job of this line is expected between the first page and this time.
+    position: NextAttempt,
+}
+
+/// The times of a page.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Extent {
+    pub(super) last: NextAttempt,
+    pub(super) is_full: bool,
+}
+
+impl Kind {
+    /// A job that was interrupted is due since it was stored, and is no retry.
+    pub(super) fn of(due: NextAttempt, since: StoredTime, failures: u32) -> Self {
+        if failures > 0 && due.time() != since {
+            Self::Retry
+        } else {
+            Self::Other
+        }
+    }
+
+    fn of_row(row: &Message) -> Self {
+        Self::of(row.due, row.since, row.failures)
+    }
+}
+
+impl Lines {
+    pub(super) const fn new() -> Self {
+        Self {
+            retries: Line::new(),
+            others: Line::new(),
+            last_retry: None,
+            ahead: None,
+            last_begun: Kind::Other,
+        }
+    }
+
+    /// Records that an earlier queue has left jobs, which may be retries.
+    pub(super) const fn expect_any_retry(&mut self) {
+        self.last_retry = Some(NextAttempt::LATEST);
+    }
+
+    /// Records that the queue stores a job that is `due` at this time.
+    pub(super) fn expect(&mut self, kind: Kind, due: NextAttempt) {
+        if kind == Kind::Retry {
+            if self.last_retry < Some(self.retries.position) {
+                self.retries.position = due;
+            }
+            self.last_retry = self.last_retry.max(Some(due));
+        }
+        let line = self.line(kind);
+        line.position = line.position.min(due);
+    }
+
+    /// Takes the due jobs of the first page, the earliest first.
+    pub(super) fn handle_first_page(&mut self, jobs: Vec<Message>, extent: Extent) {
+        self.clear();
+        for job in jobs {
+            let line = self.line(Kind::of_row(&job));
+            line.rows.push_back(job);
+            line.may_have_rest = extent.is_full;
+        }
+
+        if extent.is_full {
+            let shorter = if self.retries.rows.len() < self.others.rows.len() {
+                Kind::Retry
+            } else {
+                Kind::Other
+            };
+            let from = self.line(shorter).position.max(extent.last);
+            self.ahead = Some((shorter, from));
+        }
+    }
+
+    /// Returns the time from which another page must be read, if any.
+    pub(super) fn poll_ahead(&self, now: StoredTime) -> Option<NextAttempt> {
+        let (kind, from) = self.ahead?;
+        let may_exist = kind == Kind::Other || Some(from) <= self.last_retry;
+        if may_exist && from.is_due_by(now) {
+            Some(from)
+        } else {
+            None
+        }
+    }
+
+    /// Takes the due jobs of that page, which was read at the time `now`.
+    pub(super) fn handle_ahead(&mut self, mut jobs: Vec<Message>, extent: Extent, now: StoredTime) {
+        let Some((kind, from)) = self.ahead.take() else {
+            return;
+        };
+        jobs.retain(|job| Kind::of_row(job) == kind);
+        let line = self.line(kind);
+
+        if let Some(first) = jobs.first() {
+            line.position = first.due;
+            line.may_have_rest = extent.is_full;
+            // Jobs with the same time can be in both pages.
+            jobs.retain(|job| line.rows.iter().all(|known| known.id != job.id));
+            line.rows.extend(jobs);
+        } else if extent.is_full && extent.last.is_due_by(now) {
+            // A page can't begin among the rows of one millisecond, so the rest of them is passed.
+            let next = NextAttempt::at(from.time() + Duration::from_millis(1));
+            let position = extent.last.max(next);
+            line.position = position;
+            self.ahead = Some((kind, position));
+        } else {
+            let margin = match kind {
+                Kind::Retry => Duration::ZERO,
+                Kind::Other => COMMIT_TIME,
+            };
+            let passed = now.to_duration().saturating_sub(margin);
+            line.position = NextAttempt::at(StoredTime::floor(passed));
+        }
+    }
+
+    /// Returns the job for a free place, if retries have `taken` this many of all `places`.
+    pub(super) fn pop(&mut self, taken: usize, places: usize) -> Option<(Message, Kind)> {
+        let do_others_wait = !self.others.rows.is_empty() || self.others.may_have_rest;
+        let has_share = match places {
+            1 => self.last_begun == Kind::Other,
+            _ => taken < places / 2,
+        };
+        let kind = if !self.retries.rows.is_empty() && (has_share || !do_others_wait) {
+            Kind::Retry
+        } else {
+            Kind::Other
+        };
+        Some((self.line(kind).rows.pop_front()?, kind))
+    }
+
+    pub(super) const fn handle_begun(&mut self, kind: Kind) {
+        self.last_begun = kind;
+    }
+
+    /// Returns `true`, once, if a line is empty and the store may have more for it.
+    pub(super) fn poll_exhausted(&mut self) -> bool {
+        let mut is_exhausted = false;
+        for line in [&mut self.retries, &mut self.others] {
+            is_exhausted |= line.rows.is_empty() && mem::take(&mut line.may_have_rest);
+        }
+        is_exhausted
+    }
+
+    pub(super) fn remove(&mut self, row: &MessageId) {
+        for line in [&mut self.retries, &mut self.others] {
+            line.rows.retain(|job| job.id != *row);
+        }
+    }
+
+    pub(super) fn clear(&mut self) {
+        self.ahead = None;
+        for line in [&mut self.retries, &mut self.others] {
+            line.rows.clear();
+            line.may_have_rest = false;
+        }
+    }
+
+    pub(super) fn len(&self) -> usize {
+        self.retries.rows.len() + self.others.rows.len()
+    }
+
+    const fn line(&mut self, kind: Kind) -> &mut Line {
+        match kind {
+            Kind::Retry => &mut self.retries,
+            Kind::Other => &mut self.others,
+        }
+    }
+}
+
+impl Line {
+    const fn new() -> Self {
+        Self {
+            rows: VecDeque::new(),
+            may_have_rest: false,
+            position: NextAttempt::EARLIEST,
+        }
+    }
+}

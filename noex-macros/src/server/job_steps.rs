@@ -1,0 +1,185 @@
+//! Finds the types of the steps of a job, for `NOEX_CHECK_STORE`.
+//!
+//! Only the compiler knows them. So the macro copies the body into a closure that is never called, and
+//! passes each `job.step("name", …)` of the copy through a witness, whose type the compiler infers.
+
+use proc_macro2::{Delimiter, Group, Ident, Span, TokenStream, TokenTree};
+use quote::{ToTokens, format_ident, quote, quote_spanned};
+use syn::{Attribute, FnArg, ImplItemFn, ItemImpl, LitStr, Meta, Pat, Type, parse2};
+
+/// A body with one of these words is not copied. Its items could clash with their copies, or a witness
+/// could be out of reach or unused.
+const OBSTACLES: [&str; 5] = ["fn", "impl", "macro_rules", "cfg", "cfg_attr"];
+
+/// The macros that are known to evaluate their arguments. The steps within others are left alone.
+const MACROS: [&str; 4] = ["join", "try_join", "select", "vec"];
+
+struct Finder<'a> {
+    job: &'a Ident,
+    /// The name of each step, or the text from which `format!` makes it.
+    names: Vec<LitStr>,
+}
+
+/// Generates the method `name`, which returns the types. Returns `None` if none is known.
+pub(super) fn method(
+    name: &Ident,
+    function: &ImplItemFn,
+    block: &ItemImpl,
+    result: &Type,
+) -> Option<TokenStream> {
+    let mut patterns = Vec::new();
+    let mut types = Vec::new();
+    for input in &function.sig.inputs {
+        if let FnArg::Typed(input) = input {
+            patterns.push(&*input.pat);
+            types.push(&input.ty);
+        }
+    }
+    let body = function.block.to_token_stream();
+    let Some(Pat::Ident(job)) = patterns.last() else {
+        return None;
+    };
+    if has_obstacle(body.clone()) || !function.sig.generics.params.is_empty() {
+        return None;
+    }
+
+    let mut finder = Finder {
+        job: &job.ident,
+        names: Vec::new(),
+    };
+    let body = finder.rewrite(body);
+    let names = finder.names;
+    if names.is_empty() {
+        return None;
+    }
+
+    let witnesses = Vec::from_iter((0..names.len()).map(witness));
+    let allowed = block.attrs.iter().chain(&function.attrs);
+    let allowed = allowed.filter_map(as_allow);
+    let value = Ident::new("value", Span::mixed_site());
+    Some(quote! {
+        #(#allowed)*
+        #[allow(warnings)]
+        fn #name() -> ::std::vec::Vec<__noex::__private::StepType> {
+            #(let #witnesses = __noex::__private::StepWitness::NEW;)*
+            let _ = |#(#patterns: #types),*| async move {
+                // This gives `?` and `return` their type.
+                if let ::core::option::Option::Some(#value) = ::core::option::Option::None::<#result> {
+                    return #value;
+                }
+                let #value: #result = #body;
+                #value
+            };
+            ::std::vec![#(#witnesses.named(#names)),*]
+        }
+    })
+}
+
+impl Finder<'_> {
+    fn rewrite(&mut self, tokens: TokenStream) -> TokenStream {
+        let tokens = Vec::from_iter(tokens);
+        let mut rewritten = TokenStream::new();
+        let mut index = 0;
+        while let Some(token) = tokens.get(index) {
+            let (before, rest) = tokens.split_at(index);
+            if let Some(name) = self.name_of_step(before, rest) {
+                let witness = witness(self.names.len());
+                self.names.push(name);
+                let receiver = &rest[..3];
+                let arguments = self.rewrite(rest[3].to_token_stream());
+                let step = quote! { #(#receiver)* #arguments };
+                rewritten.extend(quote_spanned! { token.span()=> #witness.of(#step) });
+                index += 4;
+                continue;
+            }
+
+            match token {
+                TokenTree::Group(group) if !is_unknown_macro(before) => {
+                    let mut copy = Group::new(group.delimiter(), self.rewrite(group.stream()));
+                    copy.set_span(group.span());
+                    rewritten.extend([TokenTree::Group(copy)]);
+                }
+                _ => rewritten.extend([token.clone()]),
+            }
+            index += 1;
+        }
+        rewritten
+    }
+
+    /// Returns the name if `rest` begins with `job.step("name", …)` or `job.step(format!("name"), …)`.
+    fn name_of_step(&self, before: &[TokenTree], rest: &[TokenTree]) -> Option<LitStr> {
+        let [
+            TokenTree::Ident(job),
+            dot,
+            TokenTree::Ident(step),
+            TokenTree::Group(arguments),
+            ..,
+        ] = rest
+        else {
+            return None;
+        };
+        let is_field = before.last().is_some_and(|token| is_punct(token, '.'));
+        let is_call = is_punct(dot, '.') && arguments.delimiter() == Delimiter::Parenthesis;
+        if job != self.job || step != "step" || !is_call || is_field {
+            return None;
+        }
+
+        let arguments = Vec::from_iter(arguments.stream());
+        let name = match &arguments[..] {
+            [name, comma, ..] if is_punct(comma, ',') => name.clone(),
+            [
+                TokenTree::Ident(format),
+                _,
+                TokenTree::Group(text),
+                comma,
+                ..,
+            ]
+            | [
+                _,
+                TokenTree::Ident(format),
+                _,
+                TokenTree::Group(text),
+                comma,
+                ..,
+            ] if format == "format" && is_punct(comma, ',') => text.stream().into_iter().next()?,
+            _ => return None,
+        };
+        // A name that begins with a value could be that of any step.
+        let name: LitStr = parse2(name.into()).ok()?;
+        Some(name).filter(|name| !name.value().starts_with('{'))
+    }
+}
+
+fn witness(number: usize) -> Ident {
+    format_ident!("step_{number}", span = Span::mixed_site())
+}
+
+fn has_obstacle(tokens: TokenStream) -> bool {
+    tokens.into_iter().any(|token| match token {
+        TokenTree::Group(group) => has_obstacle(group.stream()),
+        TokenTree::Ident(word) => OBSTACLES.iter().any(|obstacle| word == obstacle),
+        TokenTree::Punct(_) | TokenTree::Literal(_) => false,
+    })
+}
+
+/// Returns `true` if a group that follows these tokens may be the input of a macro that is not known.
+fn is_unknown_macro(before: &[TokenTree]) -> bool {
+    let [.., TokenTree::Ident(name), mark] = before else {
+        return false;
+    };
+    is_punct(mark, '!') && name != "if" && !MACROS.iter().any(|known| name == known)
+}
+
+fn is_punct(token: &TokenTree, character: char) -> bool {
+    matches!(token, TokenTree::Punct(punct) if punct.as_char() == character)
+}
+
+/// The copy needs the exceptions of the original from lints that a crate denies.
+fn as_allow(attr: &Attribute) -> Option<TokenStream> {
+    let Meta::List(list) = &attr.meta else {
+        return None;
+    };
+    let lints = &list.tokens;
+    let is_exception = list.path.is_ident("allow") || list.path.is_ident("expect");
+    is_exception.then(|| quote! { #[allow(#lints)] })
+}
