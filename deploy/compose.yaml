@@ -12,6 +12,8 @@ x-node: &node
     NOEX_HTTP: 0.0.0.0:9464
     # Without a token, the dashboard refuses all requests for data.
     NOEX_HTTP_TOKEN: ${NOEX_HTTP_TOKEN:-}
+    # How long a stop waits for the running steps of jobs. See "Long jobs" in README.md.
+    NOEX_JOB_STOP_TIMEOUT: 60s
     # With these two, the queues fit into the memory limit. See "Memory" in README.md.
     NOEX_MEMORY_BUDGET: 96Mi
     NOEX_SEND_QUEUE_SIZE_MAX: 16Mi
@@ -19,8 +21,8 @@ x-node: &node
   read_only: true
   cap_drop: [ALL]
   restart: unless-stopped
-  # A node needs up to 25 s to stop. The default is 10 s.
-  stop_grace_period: 30s
+  # A node needs up to 25 s to stop, and 60 s for its jobs. The default is 10 s.
+  stop_grace_period: 90s
 
 # The host name is the name of the node.
 services:

@@ -16,13 +16,13 @@
 //!
 //! #[derive(Serialize, Deserialize)]
 //! struct Order {
-//!     is_paid: bool,
+//!     payment: Option<Result<bool, JobError>>,
 //! }
 //!
 //! #[noex::server(entity, durable, protocol = "order")]
 //! impl Order {
 //!     fn init(_number: u64) -> Self {
-//!         Self { is_paid: false }
+//!         Self { payment: None }
 //!     }
 //!
 //!     #[call]
@@ -30,14 +30,18 @@
 //!         cx.job().pay(cents)
 //!     }
 //!
-//!     #[job(then = paid, timeout = Duration::from_secs(30), limit = 5)]
+//!     #[job(
+//!         then = paid,
+//!         timeout = Duration::from_secs(30),
+//!         give_up_after = Duration::from_hours(6)
+//!     )]
 //!     async fn pay(cents: u64, job: Job<Self>) -> Result<bool, Failure> {
 //!         job.step("charge", |id| charge(id, cents)).await
 //!     }
 //!
 //!     #[cast]
 //!     fn paid(&mut self, _id: JobId, result: Result<bool, JobError>) {
-//!         self.is_paid = result == Ok(true);
+//!         self.payment = Some(result);
 //!     }
 //! }
 //! ```

@@ -52,13 +52,13 @@
 //!
 //! #[derive(Serialize, Deserialize)]
 //! struct Order {
-//!     is_paid: bool,
+//!     payment: Option<Result<bool, JobError>>,
 //! }
 //!
 //! #[noex::server(entity, durable, protocol = "order")]
 //! impl Order {
 //!     fn init(_number: u64) -> Self {
-//!         Self { is_paid: false }
+//!         Self { payment: None }
 //!     }
 //!
 //!     /// On any node: `Order::of(17).place(4_900).id(&request_id).await?`
@@ -67,15 +67,15 @@
 //!         cx.job().pay(cents); // stored with the state, before the reply is sent
 //!     }
 //!
-//!     /// Is tried again until it succeeds, through errors, crashes and deployments.
-//!     #[job(then = paid, timeout = Duration::from_secs(30))]
+//!     /// Is tried again for up to six hours, through errors, crashes and deployments.
+//!     #[job(then = paid, timeout = Duration::from_secs(30), give_up_after = Duration::from_hours(6))]
 //!     async fn pay(cents: u64, job: Job<Self>) -> Result<bool, Failure> {
 //!         job.step("charge", |id| charge(id, cents)).await
 //!     }
 //!
 //!     #[cast]
 //!     fn paid(&mut self, _id: JobId, result: Result<bool, JobError>) {
-//!         self.is_paid = result == Ok(true);
+//!         self.payment = Some(result);
 //!     }
 //! }
 //!

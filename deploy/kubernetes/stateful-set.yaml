@@ -16,8 +16,8 @@ spec:
     metadata:
       labels: { app: counters }
     spec:
-      # 5 s for preStop, up to 25 s for the node to stop, and 5 s to spare.
-      terminationGracePeriodSeconds: 35
+      # 5 s for preStop, up to 60 s for jobs, 25 s for the node to stop, and 5 s to spare.
+      terminationGracePeriodSeconds: 95
       # Nodes find each other by DNS, and need no variables for the Services of the namespace.
       enableServiceLinks: false
       automountServiceAccountToken: false
@@ -68,6 +68,9 @@ spec:
             - name: NOEX_HTTP_TOKEN
               valueFrom:
                 secretKeyRef: { name: counters-dashboard, key: token, optional: true }
+            # How long a stop waits for the running steps of jobs. See "Long jobs" in README.md.
+            - name: NOEX_JOB_STOP_TIMEOUT
+              value: 60s
             # With these two, the queues of up to five pods fit into the memory limit.
             - name: NOEX_MEMORY_BUDGET
               value: 96Mi

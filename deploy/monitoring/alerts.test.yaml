@@ -77,6 +77,16 @@ tests:
       - { eval_time: 27m, expr: 'count(ALERTS{alertname="NoexJobsNotRun",alertstate="firing"})', exp_samples: [{ value: 1 }] }
       - { eval_time: 27m, expr: 'count(ALERTS)', exp_samples: [{ value: 2 }] }
 
+  # In minute 10, the only node with a function crashes. Its jobs stay stored as running.
+  - interval: 1m
+    input_series:
+      - { series: 'noex_store_jobs{job="shop",instance="a",function="order.pay",status="running"}', values: 5x30 }
+      - { series: 'noex_store_oldest_job_seconds{job="shop",instance="a",function="order.pay"}', values: 4000x30 }
+      - { series: 'noex_job_function_hosted{job="shop",instance="a",function="order.pay"}', values: 1x9 0x20 }
+    promql_expr_test:
+      - { eval_time: 9m, expr: 'count(ALERTS)', exp_samples: [] }
+      - { eval_time: 16m, expr: 'count(ALERTS{alertname="NoexJobsNotRun",alertstate="firing"})', exp_samples: [{ value: 1 }] }
+
   # The only node crashes in minute 10. Its target is removed after three hours.
   - interval: 1m
     input_series:
@@ -204,6 +214,7 @@ tests:
       - { series: 'noex_events_total{job="shop",instance="a",event="state_refused"}', values: 1x10 2x1 }
       - { series: 'noex_events_total{job="shop",instance="a",event="claim_taken"}', values: 1x10 2x1 }
       - { series: 'noex_events_total{job="shop",instance="a",event="job_result_dropped"}', values: 1x10 2x1 }
+      - { series: 'noex_events_total{job="shop",instance="a",event="job_blocks"}', values: 1x10 2x1 }
     promql_expr_test:
       - { eval_time: 10m, expr: 'count(ALERTS{alertname="NoexNodeLost"})', exp_samples: [] }
       - { eval_time: 11m, expr: 'count(ALERTS{alertname="NoexNodeLost",alertstate="firing"})', exp_samples: [{ value: 1 }] }
@@ -232,7 +243,9 @@ tests:
       - { eval_time: 10m, expr: 'count(ALERTS{alertname="NoexEntitiesUnavailable"})', exp_samples: [] }
       - { eval_time: 11m, expr: 'count(ALERTS{alertname="NoexEntitiesUnavailable",alertstate="firing"})', exp_samples: [{ value: 1 }] }
       - { eval_time: 10m, expr: 'count(ALERTS{alertname="NoexJobResultDropped"})', exp_samples: [] }
+      - { eval_time: 10m, expr: 'count(ALERTS{alertname="NoexJobBlocks"})', exp_samples: [] }
       - { eval_time: 11m, expr: 'count(ALERTS{alertname="NoexJobResultDropped",alertstate="firing"})', exp_samples: [{ value: 1 }] }
+      - { eval_time: 11m, expr: 'count(ALERTS{alertname="NoexJobBlocks",alertstate="firing"})', exp_samples: [{ value: 1 }] }
       - { eval_time: 10m, expr: 'count(ALERTS{alertname="NoexStateRefused"})', exp_samples: [] }
       - { eval_time: 11m, expr: 'count(ALERTS{alertname="NoexStateRefused",alertstate="firing"})', exp_samples: [{ value: 1 }] }
       - { eval_time: 10m, expr: 'count(ALERTS{alertname="NoexStoreTrouble"})', exp_samples: [] }

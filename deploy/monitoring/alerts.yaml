@@ -168,7 +168,7 @@ groups:
         expr: noex:recent_events{event="bad_message"} > 0
         labels: { severity: warning }
         annotations:
-          summary: '{{ $labels.instance }} drops messages that it fails to decode or encode'
+          summary: '{{ $labels.instance }} fails to decode or encode messages or jobs'
           runbook: docs/guide/troubleshooting.md#a-message-cant-be-decoded
 
       - alert: NoexProgrammingError
@@ -288,17 +288,30 @@ groups:
           summary: 'Parked jobs of {{ $labels.function }}: {{ $value }}; retry or discard them'
           runbook: docs/guide/troubleshooting.md#a-job-fails
 
-      # Jobs that wait for their limit don't fire this, because others are running.
+      # Jobs that wait for their limit don't fire this, because others are running. After a crash,
+      # jobs stay stored as running until a node has their function.
       - alert: NoexJobsNotRun
         expr: |
-          max by (job, function) (noex_store_jobs{status="waiting"}) > 0
-            and max by (job, function) (noex_store_jobs{status="running"}) == 0
-            and max by (job, function) (noex_store_oldest_job_seconds) > 300
+          max by (job, function) (noex_store_oldest_job_seconds) > 300
+            and (
+              max by (job, function) (noex_job_function_hosted) == 0
+              or (
+                max by (job, function) (noex_store_jobs{status="waiting"}) > 0
+                and max by (job, function) (noex_store_jobs{status="running"}) == 0
+              )
+            )
         for: 5m
         labels: { severity: warning }
         annotations:
           summary: 'Jobs of {{ $labels.function }} wait, and none runs; does a node have this function?'
           runbook: docs/guide/troubleshooting.md#jobs-do-not-end
+
+      - alert: NoexJobBlocks
+        expr: noex:recent_events{event="job_blocks"} > 0
+        labels: { severity: warning }
+        annotations:
+          summary: 'A job blocks a thread of {{ $labels.instance }}; its log names the job'
+          runbook: docs/guide/troubleshooting.md#a-job-blocks-its-thread
 
       - alert: NoexJobResultDropped
         expr: noex:recent_events{event="job_result_dropped"} > 0

@@ -75,7 +75,13 @@ impl Session {
 
     /// Lets the model continue the transcript that begins with the entry `first`. After a failure,
     /// a move or a crash, the next attempt finds the tokens so far in the log.
-    #[job(then = finished, timeout = Duration::from_mins(10), attempts = 3, abortable)]
+    #[job(
+        then = finished,
+        timeout = Duration::from_mins(10),
+        give_up_after = Duration::from_mins(30),
+        attempts = 3,
+        abortable
+    )]
     async fn answer(first: u64, job: Job<Self>) -> Result<End, Failure> {
         let session = job.owner();
         let write = |entry| session.write(job.id(), job.attempt(), entry);

@@ -41,6 +41,9 @@ pub(crate) enum Status {
     /// The provider has accepted the charge, and its webhook will tell the outcome.
     Pending,
     Paid,
+    /// The job has given up. The card may be charged, so the stock stays reserved until a webhook or a
+    /// person settles the order.
+    Unknown,
 }
 
 #[noex::server(entity, durable, protocol = "order")]
@@ -72,7 +75,12 @@ impl Order {
 
     /// After an error or a crash, this function runs again, and skips its finished steps. A step
     /// can be interrupted after its effect, so each one passes its `id` to the receiver.
-    #[job(then = checked_out, timeout = Duration::from_secs(30), limit = 5)]
+    #[job(
+        then = checked_out,
+        timeout = Duration::from_secs(30),
+        give_up_after = Duration::from_hours(6),
+        limit = 5
+    )]
     async fn checkout(basket: Basket, job: Job<Self>) -> Result<Status, Failure> {
         let stock = Product::of(&basket.product);
         let reserve = |id| stock.reserve(basket.count.get()).id(&id);
@@ -82,14 +90,14 @@ impl Order {
         job.step("charge", |id| charge(&job, id, &basket)).await
     }
 
-    /// Gets the result of `checkout`, once. There is no error, because nothing cancels this job,
-    /// and it never gives up: after an hour of failures, it is parked for an operator.
+    /// Gets the result of `checkout`, once.
     #[cast]
     fn checked_out(&mut self, _id: JobId, end: Result<Status, JobError>, cx: &mut Context<Self>) {
         match end {
             Ok(Status::Declined) => self.settle(false, cx),
             // The webhook may have been faster.
             Ok(status) if self.status == Status::Placed => self.status = status,
+            Err(_) if self.status == Status::Placed => self.status = Status::Unknown,
             Ok(_) | Err(_) => {}
         }
     }
@@ -99,7 +107,10 @@ impl Order {
     #[call]
     fn settle(&mut self, is_paid: bool, cx: &mut Context<Self>) {
         let Some(basket) = &self.basket else { return };
-        if !matches!(self.status, Status::Placed | Status::Pending) {
+        if !matches!(
+            self.status,
+            Status::Placed | Status::Pending | Status::Unknown
+        ) {
             return;
         }
         if is_paid {

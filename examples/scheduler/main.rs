@@ -77,7 +77,12 @@ impl Scheduler {
     }
 
     /// Replace this with your own work.
-    #[job(then = finished, timeout = Duration::from_mins(10), attempts = 5)]
+    #[job(
+        then = finished,
+        timeout = Duration::from_mins(10),
+        give_up_after = Duration::from_hours(1),
+        attempts = 5
+    )]
     async fn perform(name: String, run: u64, job: Job<Self>) -> Result<(), Failure> {
         tracing::info!(name, run, attempt = job.attempt(), "job started");
         tokio::time::sleep(Duration::from_millis(500)).await;

@@ -38,7 +38,13 @@ impl Task {
 
     /// Four tasks run at once, all on one node. Without `limit`, they spread over the cluster. An
     /// error, a panic or a time-out uses up one of the `attempts`; a crash or a move does not.
-    #[job(then = finished, timeout = Duration::from_secs(30), limit = 4, attempts = 3)]
+    #[job(
+        then = finished,
+        timeout = Duration::from_secs(30),
+        give_up_after = Duration::from_hours(24),
+        limit = 4,
+        attempts = 3
+    )]
     #[expect(clippy::panic, reason = "shows what a bug in a task does")]
     async fn perform(work: Work, job: Job<Self>) -> Result<String, Failure> {
         let attempt = job.attempt();

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use noex::observe::parse_address;
 use noex::prelude::*;
+use noex_core::units::parse_duration;
 use noex_testkit::SECRET;
 use tempfile::NamedTempFile;
 
@@ -29,6 +30,10 @@ fn config(variables: &Pairs) -> ClusterConfig {
     ClusterConfig::from_vars(|name| variables.get(name).cloned()).unwrap()
 }
 
+fn stop_time(variables: &Pairs) -> Duration {
+    STOP_TIMEOUT + parse_duration(&variables["NOEX_JOB_STOP_TIMEOUT"]).unwrap()
+}
+
 /// Returns the `NOEX_` variables that a node would ignore.
 fn unknown(variables: &Pairs) -> Vec<String> {
     let unread = RefCell::new(variables.clone());
@@ -38,6 +43,7 @@ fn unknown(variables: &Pairs) -> Vec<String> {
     let http = parse_address(&unread.remove("NOEX_HTTP").unwrap()).unwrap();
     assert_eq!(http, ([0, 0, 0, 0], port("metrics")).into());
     unread.remove("NOEX_HTTP_TOKEN");
+    unread.remove("NOEX_JOB_STOP_TIMEOUT");
     assert!(unread.remove("NOEX_LOG").is_none_or(|log| log == "json"));
     unread
         .into_keys()
@@ -94,7 +100,7 @@ fn contract_c73_the_manifests_describe_the_same_pods() {
 fn contract_c73_the_grace_period_is_longer_than_an_orderly_stop() {
     let pre_stop = Manifest::container().seconds("lifecycle.preStop.sleep.seconds");
     let grace = Manifest::pod().seconds("spec.terminationGracePeriodSeconds");
-    assert!(grace > pre_stop + STOP_TIMEOUT);
+    assert!(grace > pre_stop + stop_time(&pod_variables(SECRET).0));
 }
 
 #[test]
@@ -126,7 +132,7 @@ fn contract_c73_the_compose_file_configures_three_nodes_that_are_each_others_see
         assert_eq!(variables["NOEX_SEEDS"], seeds.join(","));
         let grace = service.text("stop_grace_period");
         let grace = grace.trim_end_matches('s').parse().unwrap();
-        assert!(Duration::from_secs(grace) > STOP_TIMEOUT);
+        assert!(Duration::from_secs(grace) > stop_time(&variables));
     }
 }
 

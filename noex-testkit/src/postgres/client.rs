@@ -1,5 +1,7 @@
 //! Sessions with a [`PostgresServer`].
 
+use std::time::Duration;
+
 use rustix::process::{Pid, Signal, kill_process};
 use tokio_postgres::{Client, NoTls};
 
@@ -26,6 +28,15 @@ impl PostgresServer {
             let pid = Pid::from_raw(row.get(0)).unwrap();
             let _already_ended = kill_process(pid, Signal::STOP);
             self.frozen.push(pid);
+        }
+    }
+
+    /// Suspends the server for this `time`.
+    pub async fn pause(&mut self, time: Duration) {
+        self.freeze().await;
+        tokio::time::sleep(time).await;
+        for pid in self.frozen.drain(..) {
+            let _already_ended = kill_process(pid, Signal::CONT);
         }
     }
 

@@ -21,6 +21,10 @@ const ORDER: &str = "release-order";
 /// limit keeps the last job from beginning. Of the ended job, the result is left.
 const STAGES: [&str; 5] = ["ended", "parked", "retried", "running", "waiting"];
 
+/// The order whose job has this many more steps.
+const LONG: &str = "long";
+const ITEMS: u32 = 40;
+
 /// Whether jobs and their results get stuck.
 static IS_BROKEN: AtomicBool = AtomicBool::new(false);
 
@@ -51,6 +55,12 @@ impl Order {
         let reserved = job
             .step("reserve", |_id| order.reserve().timeout(TIMEOUT))
             .await?;
+        for item in (0..ITEMS).filter(|_| stage == LONG) {
+            job.step(format!("item {item}"), |_id| {
+                order.reserve().timeout(TIMEOUT)
+            })
+            .await?;
+        }
         job.step("charge", |id| charge(&stage, id)).await?;
         Ok(reserved)
     }
@@ -85,7 +95,7 @@ async fn charge(stage: &str, id: StepId) -> Result<String, Failure> {
         // A step that is too large parks its job at once.
         "parked" => Ok("x".repeat(300_000)),
         "retried" => Err("the provider is down".into()),
-        "running" => std::future::pending().await,
+        "running" | LONG => std::future::pending().await,
         _ => Ok(String::new()),
     }
 }
@@ -148,6 +158,33 @@ pub(crate) async fn check() -> Outcome {
             "{stage}: {charges:?}"
         );
     }
+    Ok(())
+}
+
+/// Lets the long job run up to its last step, which hangs.
+pub(crate) async fn begin_long() -> Outcome {
+    IS_BROKEN.store(true, Ordering::Relaxed);
+    Order::host(()).await?;
+    let store = Store::current()?;
+    Order::of(LONG).place(LONG.into()).timeout(TIMEOUT).await?;
+    wait_until(async || Ok(!order_of(&store, LONG).await?.charges.is_empty())).await
+}
+
+pub(crate) async fn find_long_parked() -> Outcome {
+    Order::host(()).await?;
+    let store = Store::current()?;
+    wait_until(async || Ok(job_of(&store, LONG).await?.status == MessageStatus::Parked)).await
+}
+
+pub(crate) async fn finish_long() -> Outcome {
+    let store = Store::current()?;
+    store.retry_messages(&jobs()).await?;
+    Order::host(()).await?;
+    wait_until(async || Ok(!order_of(&store, LONG).await?.results.is_empty())).await?;
+
+    let order = order_of(&store, LONG).await?;
+    assert_eq!((order.reservations, order.charges.len()), (1 + ITEMS, 2));
+    assert_eq!(store.count_messages(&jobs()).await?, 0);
     Ok(())
 }
 

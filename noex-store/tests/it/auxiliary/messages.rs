@@ -27,6 +27,44 @@ pub(super) async fn conform(writer: &Writer<'_>) {
     a_commit_is_refused_if_its_message_is_gone(writer).await;
     a_kept_timer_only_gets_new_data_if_it_is_due_no_later_or_parked(writer).await;
     a_job_has_no_number_and_stays_parked_if_its_queue_stores_it_again(writer).await;
+    a_job_that_is_given_up_gets_another_stage_and_loses_its_data(writer).await;
+    a_read_can_begin_at_a_time(writer).await;
+}
+
+async fn a_job_that_is_given_up_gets_another_stage_and_loses_its_data(writer: &Writer<'_>) {
+    let reader = writer.reader();
+    for stage in [0xfc, 0xfd, 0xfe] {
+        let queue = key("given up", &[stage]);
+        let mut job = parked(timer("job", 5));
+        job.id.lane = [&[0, stage][..], &[7; 16]].concat().into();
+        writer.commit(&queue, set([job.clone()])).await;
+
+        let rows = [(queue.clone(), job.id.clone())];
+        for count in [1, 0] {
+            assert_eq!(
+                reader.tables.settle(&rows, Verdict::GiveUp).await,
+                Ok(count)
+            );
+        }
+        let left = Verdict::GiveUp.apply(job.clone()).unwrap();
+        assert!(left.id != job.id && left.data.is_empty());
+        assert_eq!(reader.messages(&queue, FAR).await, [left]);
+    }
+}
+
+async fn a_read_can_begin_at_a_time(writer: &Writer<'_>) {
+    let key = key("from", b"a");
+    let timers = [timer("a", 5), timer("b", 6), timer("c", 7), timer("d", 8)];
+    writer.commit(&key, set(timers)).await;
+    let reads = [6, 9].map(|from| MessageRead {
+        from: NextAttempt::from_stored(from),
+        ..to(&key).into()
+    });
+    let tables = writer.reader().tables;
+    let pages = tables.messages(writer.lease, &reads, StoredTime::from_millis(7));
+    let pages = pages.await.unwrap();
+    assert_eq!(String::from_iter(pages[0].iter().map(text)), "bc");
+    assert_eq!(pages[1], []);
 }
 
 async fn a_job_has_no_number_and_stays_parked_if_its_queue_stores_it_again(writer: &Writer<'_>) {

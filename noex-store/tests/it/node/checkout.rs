@@ -18,18 +18,11 @@ use tokio::task::JoinSet;
 use crate::crashing::crash;
 use crate::purchase::{End, Purchase, REQUESTS_MAX, Stock, basket};
 
-const TIMEOUT: Duration = Duration::from_secs(60);
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(60);
 
 #[noex::main(worker_threads = 2)]
 pub(crate) async fn main() -> Result<(), Box<dyn Error>> {
-    let (tx, mut numbers) = mpsc::channel(16);
-    std::thread::spawn(move || {
-        for line in stdin().lines() {
-            let _is_stopping = tx.blocking_send(line.unwrap().parse().unwrap());
-        }
-        // The test has ended or was killed. Don't outlive it.
-        crash();
-    });
+    let mut numbers = read_numbers();
     Product::host(()).await?;
     Order::host(var("TEST_CHECKOUT")?.parse()?).await?;
     println!("ready");
@@ -43,6 +36,18 @@ pub(crate) async fn main() -> Result<(), Box<dyn Error>> {
             Some(number) = numbers.recv() => drop(calls.spawn(place(number))),
         }
     }
+}
+
+pub(crate) fn read_numbers() -> mpsc::Receiver<u64> {
+    let (tx, numbers) = mpsc::channel(16);
+    std::thread::spawn(move || {
+        for line in stdin().lines() {
+            let _is_stopping = tx.blocking_send(line.unwrap().parse().unwrap());
+        }
+        // The test has ended or was killed. Don't outlive it.
+        crash();
+    });
+    numbers
 }
 
 async fn place(number: u64) -> Result<(), CallError> {
@@ -135,7 +140,7 @@ impl Product {
 }
 
 /// Returns `false` if the card is declined.
-async fn charge(provider: SocketAddr, key: StepId, order: u64) -> Result<bool, Failure> {
+pub(crate) async fn charge(provider: SocketAddr, key: StepId, order: u64) -> Result<bool, Failure> {
     let node = var("NOEX_NAME")?;
     let headers = format!("Idempotency-Key: {key}\r\nUser-Agent: {node}");
     let request = format!("POST /charges/{order} HTTP/1.0\r\n{headers}\r\n\r\n");

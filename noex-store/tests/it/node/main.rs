@@ -15,6 +15,7 @@ mod release;
 
 mod program;
 mod bank;
+mod billing;
 mod checkout;
 mod counter;
 mod counter_host;
@@ -43,6 +44,7 @@ fn main() -> std::process::ExitCode {
         None if std::env::var_os("TEST_TELLER").is_some() => teller::main(),
         None if std::env::var_os("TEST_SHOP").is_some() => shop::main(),
         None if std::env::var_os("TEST_POISONED").is_some() => poisoned::main(),
+        None if std::env::var_os("TEST_BILLING").is_some() => billing::main(),
         None if std::env::var_os("TEST_CHECKOUT").is_some() => checkout::main(),
         None if std::env::var_os("TEST_WORKER").is_some() => worker::main(),
         None if std::env::var_os("TEST_SIGN_UP").is_some() => sign_up::main(),

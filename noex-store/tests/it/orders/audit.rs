@@ -80,7 +80,7 @@ pub(super) async fn audit(url: &str, shops: &Shops, provider: &Provider) {
     assert!(books.failures > 0 && books.repeats > 0);
 }
 
-async fn states<T: DeserializeOwned>(store: &dyn Rows, kind: &str) -> Vec<T> {
+pub(super) async fn states<T: DeserializeOwned>(store: &dyn Rows, kind: &str) -> Vec<T> {
     let mut pages = Pages::new(kind);
     let mut states = Vec::new();
     while let Some(rows) = pages.next(store).await.unwrap() {

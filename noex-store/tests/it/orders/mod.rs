@@ -2,6 +2,7 @@
 //! while these fail.
 
 mod faults;
+mod bad_day;
 mod shops;
 mod provider;
 mod audit;

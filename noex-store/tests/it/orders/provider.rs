@@ -27,6 +27,8 @@ pub(super) struct Books {
     /// The requests with a key that was executed before.
     pub(super) repeats: usize,
     pub(super) failures: usize,
+    /// Whether each request fails.
+    pub(super) is_down: bool,
     /// The most requests that were open at once, without those of nodes that were frozen.
     pub(super) open_max: usize,
     /// The same, with those.
@@ -70,6 +72,12 @@ impl Provider {
         Vec::from_iter(books.held.iter().map(|request| request.node.clone()))
     }
 
+    /// Returns how many of these requests their nodes still wait for.
+    pub(super) fn held_and_connected(&self) -> usize {
+        let books = self.books();
+        books.held.iter().filter(|held| held.is_connected()).count()
+    }
+
     pub(super) fn release(&self) {
         self.books().held.clear();
     }
@@ -97,7 +105,10 @@ impl Books {
             .filter(|open| !self.excused.contains(&open.node));
         self.open_max = self.open_max.max(counted.count());
         self.open_max_of_all = self.open_max_of_all.max(self.open.len());
-        if self.to_hold > 0 {
+        if self.is_down {
+            self.failures += 1;
+            return Some(503);
+        } else if self.to_hold > 0 {
             self.to_hold -= 1;
             self.held.push(Arc::clone(request));
         } else if rand::random_ratio(1, 25) {

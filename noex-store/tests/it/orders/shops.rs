@@ -1,8 +1,7 @@
-//! `Shops`: nodes of the program `node/checkout.rs`, and the client that keeps them busy.
+//! `Shops`: nodes of `node/checkout.rs` or `node/billing.rs`, and the client that keeps them busy.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
-use std::process::ExitStatus;
 use std::time::Duration;
 
 use noex_testkit::{NodeCommand, NodeGroup, Process, example, free_port};
@@ -13,20 +12,20 @@ use crate::support::TIMEOUT;
 
 const STEP: Duration = Duration::from_millis(20);
 
-/// A node gets no new order while this many of its orders have not ended.
-const OPEN_ORDERS_MAX: usize = 30;
-
 pub(super) struct Shops {
     /// The number of orders so far.
     pub(super) placed: usize,
-    placed_max: usize,
+    pub(super) placed_max: usize,
+    /// A node gets no new order while this many of its orders have not ended.
+    pub(super) open_max: usize,
+    /// The variables for the next node that starts.
+    pub(super) variables: Vec<(&'static str, String)>,
     ended: BTreeSet<usize>,
     /// The open orders of nodes that have ended. Another node places them again, with the same id.
     orphans: Vec<usize>,
     nodes: BTreeMap<String, Shop>,
     started: usize,
     url: String,
-    provider: SocketAddr,
     group: NodeGroup,
 }
 
@@ -42,29 +41,32 @@ impl Shops {
         Self {
             placed: 0,
             placed_max: usize::MAX,
+            open_max: 30,
+            variables: vec![("TEST_CHECKOUT", provider.to_string())],
             ended: BTreeSet::new(),
             orphans: Vec::new(),
             nodes: BTreeMap::new(),
             started: 0,
             url,
-            provider,
             group: NodeGroup::default(),
         }
     }
 
-    /// Starts a node that joins the running ones.
-    pub(super) async fn start(&mut self) {
+    /// Starts a node that joins the running ones, and returns its name.
+    pub(super) async fn start(&mut self) -> String {
         self.started += 1;
         let name = format!("n{}", self.started);
         let port = free_port();
-        let command = NodeCommand::new(example("test_store_node"), &name)
+        let mut command = NodeCommand::new(example("test_store_node"), &name)
             .port(port)
             .advertise(port)
             .seed_ports(self.nodes.values().map(|shop| shop.port))
             .store(&self.url)
             .heartbeat_interval(Duration::from_millis(500))
-            .log("info")
-            .variable("TEST_CHECKOUT", self.provider);
+            .log("info");
+        for (name, value) in &self.variables {
+            command = command.variable(name, value);
+        }
         let shop = Shop {
             process: self.group.spawn(command),
             port,
@@ -74,15 +76,39 @@ impl Shops {
         self.nodes.insert(name.clone(), shop);
         self.until("the node is ready", |shops| shops.nodes[&name].is_ready)
             .await;
+        name
     }
 
     pub(super) async fn kill(&mut self, node: &str) {
-        self.end(node, Signal::KILL).await;
+        self.signal(node, Signal::KILL);
+        self.nodes.get_mut(node).unwrap().is_ready = false;
+        self.ended_process(node).await.wait();
     }
 
     pub(super) async fn stop(&mut self, node: &str) {
-        let status = self.end(node, Signal::TERM).await;
+        self.begin_to_stop(node);
+        self.wait_for_stop(node).await;
+    }
+
+    pub(super) fn begin_to_stop(&mut self, node: &str) {
+        self.signal(node, Signal::TERM);
+        self.nodes.get_mut(node).unwrap().is_ready = false;
+    }
+
+    /// Returns the log of the node.
+    pub(super) async fn wait_for_stop(&mut self, node: &str) -> String {
+        let mut process = self.ended_process(node).await;
+        let status = process.wait();
         assert!(status.success(), "{node} has stopped with {status}");
+        process.log().text()
+    }
+
+    pub(super) fn log_of(&self, node: &str) -> String {
+        self.nodes[node].process.log().text()
+    }
+
+    pub(super) fn has_logged(&self, text: &str) -> bool {
+        self.running().any(|node| self.log_of(&node).contains(text))
     }
 
     /// Waits until this many more orders have ended.
@@ -123,9 +149,7 @@ impl Shops {
         self.nodes[node].process.signal(signal);
     }
 
-    async fn end(&mut self, node: &str, signal: Signal) -> ExitStatus {
-        self.signal(node, signal);
-        self.nodes.get_mut(node).unwrap().is_ready = false;
+    async fn ended_process(&mut self, node: &str) -> Process {
         self.until("the node has ended", |shops| {
             shops.nodes[node].process.has_ended()
         })
@@ -133,7 +157,7 @@ impl Shops {
         self.collect();
         let mut shop = self.nodes.remove(node).unwrap();
         self.orphans.append(&mut shop.open);
-        shop.process.wait()
+        shop.process
     }
 
     /// Records what the nodes have printed.
@@ -154,7 +178,7 @@ impl Shops {
     fn place(&mut self) {
         for shop in self.nodes.values_mut() {
             shop.open.retain(|order| !self.ended.contains(order));
-            while shop.is_ready && shop.open.len() < OPEN_ORDERS_MAX {
+            while shop.is_ready && shop.open.len() < self.open_max {
                 let order = match self.orphans.pop() {
                     Some(order) => order,
                     None if self.placed == self.placed_max => break,

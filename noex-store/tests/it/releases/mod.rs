@@ -12,3 +12,4 @@ mod tools;
 mod auxiliary;
 mod outside;
 mod patches;
+mod long_jobs;
