@@ -226,6 +226,8 @@ async fn check_jobs(rows: &dyn Rows) -> Result<Verdict, StoreError> {
         }
         if report.failed > 0 {
             verdict = Verdict::Failed;
+        } else if !report.doubts.is_empty() {
+            verdict = verdict.max(Verdict::Doubtful);
         }
         known.insert(kind);
     }

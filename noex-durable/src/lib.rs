@@ -48,7 +48,8 @@ pub use tools::{RefreshReport, Repair};
 pub use backend::encode_key;
 pub use blame::{Blame, Eviction, OUTSIDE_CAUSES};
 pub use conflicts::{ClusterName, Conflicts, JoinScope, Joiner, States};
-pub use jobs::{Attempt, JobFunction, JobQueue, Jobs, StepType, StepWitness, VACATE_TIME, Vacate};
+pub use jobs::{Attempt, JobFunction, JobQueue, Jobs, StepType, StepWitness};
+pub use jobs::{Urgency, VACATE_TIME, Vacate};
 pub use jobs::{
     has_queue, job_function_of, job_host_name, job_kind, job_queue_name, with_first_steps,
 };

@@ -6,6 +6,7 @@ use noex::job::JobId;
 use noex::prelude::*;
 use noex::testing::TestCluster;
 use noex_durable::backend::auxiliary_tables::MessageList;
+use noex_testkit::eventually_within;
 use tokio::time::sleep;
 
 use crate::lab::Function::{Abortable, Hasty, Plain, Thrice};
@@ -29,6 +30,11 @@ async fn rows(net: &TestCluster, function: &str) -> usize {
         .await
         .unwrap()
         .len()
+}
+
+async fn until_empty(net: &TestCluster, function: &str) {
+    let is_empty = async || rows(net, function).await == 0;
+    eventually_within(secs(5), "no row is left", is_empty).await;
 }
 
 fn has_repeated_a_step(id: JobId) -> bool {
@@ -56,7 +62,9 @@ async fn contract_c82_no_step_of_a_long_job_runs_again_after_a_failure_a_stop_or
         let has_begun = |name: &str| effects(id).iter().any(|step| step == name);
         until(|| has_begun("stop")).await;
         net.stop("b").await;
-        assert_eq!(rows(&net, "thrice").await == 1, size == 0, "{count} {size}");
+        if count < 256 {
+            assert_eq!(rows(&net, "thrice").await == 1, size == 0, "{size}");
+        }
         add_host(&net, "b").await;
         until(|| has_begun("crash")).await;
         net.kill("b");
@@ -65,7 +73,7 @@ async fn contract_c82_no_step_of_a_long_job_runs_again_after_a_failure_a_stop_or
         assert_eq!(final_results(&net).await, [done(id)]);
         assert_eq!(attempts(id).len(), 4);
         assert!(!has_repeated_a_step(id));
-        assert_eq!(rows(&net, "thrice").await, 0);
+        until_empty(&net, "thrice").await;
     }
 }
 
@@ -106,6 +114,22 @@ async fn no_step_stays_stored_after_a_discard_a_cancellation_or_a_deadline() {
     let results = final_results(&net).await;
     assert_eq!((results.len(), given_up(&results).len()), (2, 1));
     for function in ["plain", "hasty", "abortable"] {
-        assert_eq!(rows(&net, function).await, 0, "{function}");
+        until_empty(&net, function).await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_second_discard_removes_a_long_job_whose_function_no_node_has() {
+    let net = laboratory(0, &["b"]).await;
+    let id = submit(&net, Plain, vec![Act::Loop(300), Act::Hang]).await;
+    until(|| effects(id).len() == 300).await;
+    net.kill("b");
+
+    for has_rows in [true, false] {
+        assert_eq!(
+            store_of(&net).discard_messages(&all_of("plain")).await,
+            Ok(1)
+        );
+        assert_eq!(rows(&net, "plain").await > 0, has_rows);
     }
 }

@@ -1,21 +1,25 @@
 //! Long steps while nodes join and stop, and limits for each node.
 
+use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::hint::spin_loop;
+use std::sync::Arc;
 use std::time::Duration;
 
+use noex::gen_server::Dest;
 use noex::job::{Failure, Job};
 use noex::prelude::*;
 use noex::testing::cluster;
 use noex_core::EventKind;
 use noex_core::event::Event;
+use noex_placement::entity::PlacedSlots;
 use tokio::time::{Instant, sleep};
 
 use crate::lab::Function::{Hasty, Limited, Plain};
 use crate::lab::{
     Act, LIMIT, LIMIT_PER_NODE, Script, TIMEOUT, add_host, attempts, effects, events,
-    final_results, laboratory, lines, millis, run_name, secs, slow_step, step, submit, submit_all,
-    until, world,
+    final_results, laboratory, lines, millis, run_name, secs, slow_step, step, store_of, submit,
+    submit_all, until, world,
 };
 
 fn steps(count: usize, time: Duration) -> Script {
@@ -126,6 +130,56 @@ async fn the_last_host_begins_no_job_while_it_waits_and_stops_when_its_time_is_o
     add_host(&net, "b").await;
     assert_eq!(final_results(&net).await.len(), 2);
     assert_eq!(effects(slow), ["0", "0"]);
+}
+
+thread_local! {
+    static RENDERERS: RefCell<BTreeSet<String>> = RefCell::default();
+}
+
+#[derive(Serialize, Deserialize)]
+struct Farm;
+
+#[noex::server(entity, durable, protocol = "farm")]
+impl Farm {
+    const fn init(_key: u64) -> Self {
+        Self
+    }
+
+    #[call]
+    fn submit(&self, cx: &mut Context<Self>) {
+        for number in 0..800 {
+            cx.job().render(40 + number % 17);
+        }
+    }
+
+    #[job(timeout = secs(60), limit_per_node = 32)]
+    async fn render(seconds: u64, job: Job<Self>) -> Result<(), Failure> {
+        assert_eq!(job.attempt(), 1);
+        let node = run_name(&Node::current().unwrap());
+        RENDERERS.with_borrow_mut(|nodes| nodes.insert(node));
+        sleep(secs(seconds)).await;
+        Ok(())
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn with_a_limit_for_each_node_eight_hosts_get_work_although_no_queue_is_ever_empty() {
+    let net = laboratory(0, &[]).await;
+    for number in 0..9 {
+        let name = format!("n{number}");
+        let node = net.start(&name).await;
+        node.local().extend(Arc::new(PlacedSlots(
+            [Farm::of(0).as_entity().unwrap().slot].into(),
+        )));
+        net.open_store(&name).await.unwrap();
+        net.run_on(&name, Farm::host(())).await.unwrap();
+        if number == 0 {
+            net.run_on("a", Farm::of(0).submit()).await.unwrap();
+        }
+    }
+    sleep(secs(80)).await;
+    assert_eq!(RENDERERS.take().len(), 8);
+    assert_eq!(store_of(&net).backlog().await.unwrap()[0].retried, 0);
 }
 
 #[derive(Serialize, Deserialize)]

@@ -200,8 +200,8 @@ impl Verdict {
 fn given_up(job: &Message) -> Option<Message> {
     let mut lane = JobLane::parse(&job.id.lane)?;
     lane.stage = match lane.stage {
-        Stage::New => Stage::Again,
-        Stage::Running | Stage::Again => Stage::New,
+        Stage::Again => Stage::Running,
+        Stage::Running | Stage::New => Stage::Again,
     };
     Some(Message {
         since: job.since,

@@ -32,8 +32,8 @@ macro_rules! __stored {
     (stage_again) => {
         0xfd
     };
-    (stage_new) => {
-        0xfe
+    (stage_running) => {
+        0xfc
     };
     (given_up) => {
         "it is discarded, and waits for a node that has its function"
@@ -177,7 +177,7 @@ mod tests {
             bytes(stored!(hex_running_lanes))
         );
         assert_eq!(Stage::Again as u8, stored!(stage_again));
-        assert_eq!(Stage::New as u8, stored!(stage_new));
+        assert_eq!(Stage::Running as u8, stored!(stage_running));
         assert_eq!(BEFORE_SENDERS, bytes(stored!(hex_before_senders)));
         assert_eq!(concat!("= ", stored!(due_parked)), "= 9223372036854775807");
     }

@@ -249,7 +249,7 @@ impl Attempt {
                 result.map(|result| result.unwrap_or_else(|panic| Err(failure_of(panic))))
             }
             () = self.0.has_left.notified() => None,
-            () = self.stands_still(timeout) => Some(Err(self.timed_out(timeout))),
+            () = self.stands_still(timeout) => self.0.steps.lock().timed_out(timeout).map(Err),
         };
         drop(work);
         drop(place);
@@ -426,18 +426,6 @@ impl Attempt {
 
     fn tell(&self, event: Event) {
         let _queue_has_ended = self.0.events.send(event);
-    }
-
-    fn timed_out(&self, limit: Duration) -> Failure {
-        let steps = self.0.steps.lock();
-        if let Some(failure) = steps.first_failure() {
-            return failure;
-        }
-        let failure = Failure::from(format!("it has stored no step within {limit:?}"));
-        match steps.first_open() {
-            Some(name) => failure.in_step(name),
-            None => failure,
-        }
     }
 
     /// Waits until no step was stored for the time `limit`.

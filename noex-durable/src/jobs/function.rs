@@ -46,11 +46,16 @@ pub struct StepType {
 pub struct StepWitness<T>(PhantomData<fn() -> T>);
 
 impl StepType {
-    /// Returns `true` if a step with this `name` may be this one.
+    /// Returns `true` if a step with this `name` is this one.
+    pub(crate) fn is_named(&self, name: &str) -> bool {
+        name == self.name
+    }
+
+    /// Returns `true` if it may be.
     pub(crate) fn may_be_named(&self, name: &str) -> bool {
         match self.name.split_once('{') {
             Some((prefix, _)) => name.starts_with(prefix),
-            None => name == self.name,
+            None => self.is_named(name),
         }
     }
 }

@@ -38,12 +38,12 @@ pub use function::{JobFunction, StepType, StepWitness};
 pub use queue_shell::{JobQueue, Jobs};
 pub use step_id::StepId;
 pub use step_reads::with_first_steps;
-pub use vacating::{VACATE_TIME, Vacate};
+pub use vacating::{Urgency, VACATE_TIME, Vacate};
 
 pub(crate) use address::QueueAddress;
 pub(crate) use reporting::report_dropped_result;
 pub(crate) use request::request_to_cancel;
 pub(crate) use row::{JobRow, is_discarded, verdict_to_discard};
 pub(crate) use start_order::StartOrder;
-pub(crate) use step_reads::read_steps;
+pub(crate) use step_reads::{read_steps, remove_series};
 pub(crate) use step_rows::is_step_row;

@@ -4,7 +4,7 @@
 //! The shell alternates between reads and commits, so a row of a page can only be outdated by a
 //! change that this still has.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::mem;
 use std::time::Duration;
 
@@ -20,7 +20,7 @@ use super::row::{JobRow, Step, is_discarded};
 use super::running::Running;
 use super::setback::{Setback, Turn, is_over};
 use super::step_reads::ReadSteps;
-use super::step_rows::{Write, is_step_row, purge_all};
+use super::step_rows::{Write, is_purge, is_step_row, purge_all, write};
 use super::{Failure, JobError};
 use crate::backend::auxiliary::{Message, MessageId, NextAttempt};
 use crate::backend::{JobLane, JobState, Stage, StoredTime};
@@ -56,8 +56,6 @@ pub(super) struct Errands {
     pub(super) aborted: Vec<JobId>,
     /// The other requests to cancel, whose jobs must be looked up.
     pub(super) cancellations: Vec<Cancellation>,
-    /// The purges, whose rows must be listed.
-    pub(super) purges: Vec<MessageId>,
 }
 
 #[derive(Debug)]
@@ -80,6 +78,8 @@ pub(super) struct Queue {
     changes: BTreeMap<MessageId, Effect>,
     /// The rows of series that go with these changes.
     step_writes: BTreeMap<MessageId, Vec<Write>>,
+    /// The stored purges.
+    purges: BTreeSet<MessageId>,
     is_stopping: bool,
 }
 
@@ -106,17 +106,22 @@ impl Queue {
             running: BTreeMap::new(),
             changes: BTreeMap::new(),
             step_writes: BTreeMap::new(),
+            purges: BTreeSet::new(),
             is_stopping: false,
         }
     }
 
-    /// Takes a row of a job that an earlier queue has begun.
+    /// Takes a purge from an earlier queue, or the row of a job that it has begun.
     pub(super) fn handle_left(
         &mut self,
         row: Message,
         is_up: impl Fn(Creation) -> bool,
         now: StoredTime,
     ) {
+        if is_purge(&row.id) {
+            self.purges.insert(row.id);
+            return;
+        }
         if row.job_state() != Some(JobState::Running) {
             return self.lines.expect_any_retry();
         }
@@ -191,7 +196,11 @@ impl Queue {
             if row.id.is_job() {
                 jobs.push(row);
             } else if is_step_row(&row.id) {
-                errands.purges.push(row.id);
+                // The tools of release 0.1.2 take it for a timer, and can make it due.
+                let old = row.id.clone();
+                self.writes_of(&old)
+                    .push(write(row.id, row.data, row.since));
+                self.change(old, Effect::Stay);
             } else if let Some(id) = cancelled_by(&row) {
                 // An operator has retried the request.
                 errands.cancellations.push(Cancellation::new(id, row));
@@ -259,10 +268,18 @@ impl Queue {
         self.change(request.id, Effect::Remove);
     }
 
-    /// Takes the next `rows` that a `purge` removes.
+    /// Returns a purge whose next rows must be listed.
+    pub(super) fn poll_purge(&self) -> Option<MessageId> {
+        self.purges.first().filter(|_| !self.is_stopping).cloned()
+    }
+
+    /// Takes these rows.
     pub(super) fn handle_purged(&mut self, purge: MessageId, rows: Vec<Message>, is_last: bool) {
         let removals = rows.into_iter().map(|row| (row.id, None));
         self.writes_of(&purge).extend(removals);
+        if is_last {
+            self.purges.remove(&purge);
+        }
         self.change(
             purge,
             if is_last {
@@ -271,7 +288,6 @@ impl Queue {
                 Effect::Stay
             },
         );
-        self.has_more = true;
     }
 
     /// Begins up to `count` jobs, if there is room for them. `admit` returns whether a job that may
@@ -407,6 +423,9 @@ impl Queue {
                     .expect(Kind::of(job.due, job.since, job.failures), job.due);
             }
             let steps = self.step_writes.remove(&old).unwrap_or_default();
+            let written = steps.iter().map(|(id, _)| id);
+            self.purges
+                .extend(written.filter(|id| is_purge(id)).cloned());
             changes.push(Change { old, effect, steps });
         }
         debug_assert!(self.step_writes.is_empty(), "steps go with a change");

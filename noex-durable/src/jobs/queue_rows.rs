@@ -14,6 +14,7 @@ use super::address::QueueAddress;
 use super::changes::{Change, Effect, Reason, rows_of};
 use super::reporting::report_changes;
 use super::step_reads::rows_under;
+use super::step_rows::{is_purge, start_of_purges, target_of};
 use super::{JobError, JobFunction};
 use crate::backend::auxiliary::{Message, MessageId, NextAttempt, Receiver, ReceiverSlot};
 use crate::backend::auxiliary_tables::MessageList;
@@ -116,12 +117,13 @@ impl QueueRows {
         purge: &MessageId,
     ) -> Result<(Vec<Message>, bool), BackendError> {
         let lease = self.lease();
-        let list = || rows_under(lease.auxiliary(), self.key(), purge, purge.clone());
+        let start = target_of(purge);
+        let list = || rows_under(lease.auxiliary(), self.key(), &start, start.clone());
         lease.until_known(list).await
     }
 
-    /// Returns the next rows in the stage `Running`, and then the first one in `Again`. No rows are
-    /// left if `after` is `None` afterwards.
+    /// Returns the next purges and jobs in the stage `Running`, and then the first one in `Again`. No
+    /// rows are left if `after` is `None` afterwards.
     pub(super) async fn left_page(
         &self,
         after: &mut Option<MessageId>,
@@ -130,7 +132,7 @@ impl QueueRows {
             return Ok(Vec::new());
         }
 
-        let start = after.take().unwrap_or_else(|| Stage::Running.start());
+        let start = after.take().unwrap_or_else(start_of_purges);
         let list = MessageList {
             kind: Arc::clone(&self.key().kind),
             is_parked_only: false,
@@ -143,7 +145,8 @@ impl QueueRows {
         for (to, row) in listed.await? {
             let stage = JobLane::parse(&row.id.lane).map(|lane| lane.stage);
             *after = None;
-            if to.key != *self.key() || matches!(stage, None | Some(Stage::New)) {
+            let is_left = is_purge(&row.id) || stage.is_some_and(|stage| stage != Stage::New);
+            if to.key != *self.key() || !is_left {
                 break;
             }
             page.push(row.clone());

@@ -34,7 +34,7 @@ const LOOK_INTERVAL: Duration = Duration::from_secs(1);
 const EVENTS_MAX: usize = 1_024;
 const EVENT_BYTES_MAX: usize = 4 << 20;
 
-/// How many pages a queue reads between two commits to look ahead, and to purge.
+/// How many pages a queue reads between two commits to look ahead.
 const EXTRA_PAGES_MAX: usize = 8;
 
 /// What the queues of a node share.
@@ -241,6 +241,11 @@ impl Shell {
             self.take_events();
         }
 
+        if let Some(purge) = self.queue.poll_purge() {
+            let (rows, is_last) = self.rows.purged_by(&purge).await?;
+            self.queue.handle_purged(purge, rows, is_last);
+        }
+
         self.begin_jobs();
         self.commit().await
     }
@@ -282,11 +287,6 @@ impl Shell {
             };
             let page = self.rows.page(from).await?;
             self.queue.handle_ahead(page);
-        }
-
-        for purge in errands.purges.into_iter().take(EXTRA_PAGES_MAX) {
-            let (rows, is_last) = self.rows.purged_by(&purge).await?;
-            self.queue.handle_purged(purge, rows, is_last);
         }
 
         // This comes last, because a cancelled job can be in any of the pages.
@@ -430,7 +430,7 @@ impl Shell {
                 let oldest = self.tasks.values().map(|task| task.began).min();
                 self.vacating
                     .handle_request(request, oldest, Instant::now());
-                if self.vacating.is_final() {
+                if self.vacating.is_leaving() {
                     self.tasks.values().for_each(|task| task.attempt.leave());
                 }
                 0

@@ -214,6 +214,7 @@ fn attempts_that_could_not_decode_the_job_do_not_count() {
     for _attempt in 0..50 {
         job = kept(attempt(job, Failure::undecodable("a new field"), Some(3)));
     }
+    assert_eq!(job.failures, 2);
     let stood_still = job.obstacle(&PATIENT, at(24 * HOUR)).unwrap();
     assert!(kept(stood_still).due.is_parked());
 

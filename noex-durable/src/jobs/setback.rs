@@ -1,5 +1,6 @@
 //! Pure: `Setback`, what becomes of a job that has failed, has crashed, or has waited for too long.
 
+use std::mem;
 use std::time::Duration;
 
 use noex_gen_server::durable::JobOptions;
@@ -156,9 +157,10 @@ impl JobRow {
             Next::BackOff => None,
         };
 
+        if mem::take(&mut self.data.undecoded) > 0 {
+            self.failures = self.failures.saturating_sub(1).max(1);
+        }
         // A crash may be a neighbour's fault, so it uses up none of the attempts.
-        self.failures = self.failures.saturating_sub(self.data.undecoded).max(1);
-        self.data.undecoded = 0;
         let failures = self.failures.saturating_sub(self.data.crashes);
         if chosen_delay.is_some() {
             self.data.delayed.get_or_insert((0, now)).0 += 1;
@@ -204,7 +206,12 @@ impl JobRow {
     }
 
     fn undecoded(mut self, now: StoredTime) -> Self {
+        // All of these attempts are one of the `failures`, which is all that release 0.1.2 counts.
+        if self.data.undecoded > 0 {
+            self.failures = self.failures.saturating_sub(1).max(1);
+        }
         self.data.undecoded = self.data.undecoded.saturating_add(1);
+
         // Its function has never run, so it has no step whose id could expire.
         if self.data.undecoded == self.data.attempt && self.data.steps == StoredSteps::default() {
             self.data.advanced = None;

@@ -1,14 +1,14 @@
-//! Reads the steps that are in a [`Series`].
+//! The requests that read and remove a [`Series`].
 
 use std::sync::Arc;
 
 use noex_core::codec::decode_value;
 
 use super::row::{BYTES_MAX, JobRow, Step, StoredSteps, size_of_steps};
-use super::step_rows::Series;
+use super::step_rows::{Series, start_of_job};
 use crate::backend::auxiliary::{Message, MessageId};
-use crate::backend::auxiliary_tables::{AuxiliaryTables, MessageList};
-use crate::backend::{BackendError, Key};
+use crate::backend::auxiliary_tables::{AuxiliaryTables, MessageList, Verdict};
+use crate::backend::{BackendError, JobLane, Key};
 
 /// What was read of a series.
 #[derive(Debug, Clone, Default)]
@@ -48,6 +48,29 @@ pub async fn with_first_steps(
         row.data = job.encode().data;
     }
     Ok(row)
+}
+
+/// Removes the steps of a `job` without its queue, which may not exist any more.
+pub(crate) async fn remove_series(
+    tables: &dyn AuxiliaryTables,
+    queue: &Key,
+    job: &MessageId,
+) -> Result<(), BackendError> {
+    let Some(JobLane { id, .. }) = JobLane::parse(&job.lane) else {
+        return Ok(());
+    };
+    let start = start_of_job(id);
+    let mut after = start.clone();
+    loop {
+        let (rows, _) = rows_under(tables, queue, &start, after).await?;
+        let rows = Vec::from_iter(rows.into_iter().map(|row| (queue.clone(), row.id)));
+        let Some((_, last)) = rows.last() else {
+            return Ok(());
+        };
+        after = last.clone();
+        tables.settle(&rows, Verdict::Park).await?;
+        tables.settle(&rows, Verdict::Discard).await?;
+    }
 }
 
 pub(super) async fn read_series(

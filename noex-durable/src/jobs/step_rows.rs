@@ -1,9 +1,11 @@
 //! Pure: `Series`, the rows for the steps of a job that has too many for its own row.
 //!
-//! | row | lane | due |
-//! |---|---|---|
-//! | one or more steps | `PREFIX`, the id of the job, the number of the series, its own number | never |
-//! | a *purge* | the beginning of the lanes that the queue must remove | at once |
+//! | row | lane |
+//! |---|---|
+//! | one or more steps | `SERIES`, the id of the job, the number of the series, its own number |
+//! | a *purge*, which says that the queue must remove such rows | `PURGE`, and the beginning of theirs |
+//!
+//! Neither is ever due, so a release that does not know them leaves them alone.
 
 use bytes::Bytes;
 use noex_core::codec::encode_value;
@@ -13,8 +15,9 @@ use super::row::{JobRow, Step, StoredSteps};
 use crate::backend::StoredTime;
 use crate::backend::auxiliary::{Message, MessageId, MessageNumber, NextAttempt};
 
-/// It sorts just before the lanes of jobs. Like these, it is not valid UTF-8, so no timer has it.
-const PREFIX: [u8; 2] = [0, 0xfb];
+/// These sort just before the lanes of jobs. They are not valid UTF-8, so no timer has them.
+const SERIES: [u8; 2] = [0, 0xfa];
+const PURGE: [u8; 2] = [0, 0xfb];
 
 /// A row to store, or to remove.
 pub(super) type Write = (MessageId, Option<Message>);
@@ -42,15 +45,11 @@ impl Series {
 
     pub(super) fn write(self, index: u32, steps: &[Step], now: StoredTime) -> Write {
         let data = encode_value(&steps).expect("plain data can be encoded");
-        let row = Message {
-            since: now,
-            ..Message::timer(self.row_id(index), NextAttempt::LATEST, data)
-        };
-        (row.id.clone(), Some(row))
+        write(self.row_id(index), data, now)
     }
 
     pub(super) fn purge(self, now: StoredTime) -> Write {
-        purge(self.start(), now)
+        write(with_prefix(PURGE, &self.start()), Bytes::new(), now)
     }
 }
 
@@ -65,24 +64,51 @@ impl JobRow {
 
 /// Returns the purge of each series that the job may have.
 pub(super) fn purge_all(job: JobId, now: StoredTime) -> Write {
-    purge(id_of(job, &[]), now)
+    write(with_prefix(PURGE, &start_of_job(job)), Bytes::new(), now)
+}
+
+/// Returns an id that sorts just before all series of a job.
+pub(super) fn start_of_job(job: JobId) -> MessageId {
+    id_of(job, &[])
+}
+
+/// Returns an id that sorts just before all purges.
+pub(super) fn start_of_purges() -> MessageId {
+    with_prefix(PURGE, &MessageId::MIN)
+}
+
+/// Returns an id that sorts just before the rows that a `purge` removes.
+pub(super) fn target_of(purge: &MessageId) -> MessageId {
+    with_prefix(SERIES, purge)
+}
+
+pub(super) fn is_purge(id: &MessageId) -> bool {
+    id.lane.starts_with(&PURGE)
 }
 
 /// Returns `true` for a row of a series, and for a purge.
 pub(crate) fn is_step_row(id: &MessageId) -> bool {
-    id.lane.starts_with(&PREFIX) && !id.has_number()
+    id.lane.starts_with(&SERIES) || is_purge(id)
 }
 
-fn purge(id: MessageId, now: StoredTime) -> Write {
+pub(super) fn write(id: MessageId, data: Bytes, now: StoredTime) -> Write {
     let row = Message {
         since: now,
-        ..Message::timer(id, NextAttempt::EARLIEST, Bytes::new())
+        ..Message::timer(id, NextAttempt::LATEST, data)
     };
     (row.id.clone(), Some(row))
 }
 
+fn with_prefix(prefix: [u8; 2], id: &MessageId) -> MessageId {
+    let rest = id.lane.get(prefix.len()..).unwrap_or_default();
+    MessageId {
+        lane: [&prefix[..], rest].concat().into(),
+        number: MessageNumber::TIMER,
+    }
+}
+
 fn id_of(job: JobId, numbers: &[u32]) -> MessageId {
-    let mut lane = [&PREFIX[..], &job.to_bytes()].concat();
+    let mut lane = [&SERIES[..], &job.to_bytes()].concat();
     for number in numbers {
         lane.extend(number.to_be_bytes());
     }

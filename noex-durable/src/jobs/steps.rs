@@ -1,6 +1,7 @@
 //! Pure: `Steps`, what an attempt knows about its steps, and which of them may begin.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use bytes::Bytes;
 
@@ -33,6 +34,8 @@ pub(super) struct Steps {
     fault: Option<Failure>,
     /// Whether the node stops, so that the next step belongs to another attempt.
     is_leaving: bool,
+    /// Whether the function has asked for that step.
+    has_left: bool,
 }
 
 /// What becomes of a step that the function asks for.
@@ -67,6 +70,7 @@ impl Steps {
             return Ok(Start::Stored(value));
         }
         if self.is_leaving && !is_enclosed {
+            self.has_left = true;
             return Ok(Start::Leave);
         }
         let number = self.used.len();
@@ -137,8 +141,17 @@ impl Steps {
             .all(|number| self.enclosing.contains(number))
     }
 
-    pub(super) fn first_failure(&self) -> Option<Failure> {
-        self.barrier.clone()
+    /// Returns the failure of an attempt that is over its time `limit`, or `None` if it only waits for
+    /// its node to stop.
+    pub(super) fn timed_out(&self, limit: Duration) -> Option<Failure> {
+        if self.barrier.is_some() || self.has_left {
+            return self.barrier.clone();
+        }
+        let failure = Failure::from(format!("it has stored no step within {limit:?}"));
+        Some(match self.first_open() {
+            Some(name) => failure.in_step(name),
+            None => failure,
+        })
     }
 
     /// Returns the name of the oldest open step.

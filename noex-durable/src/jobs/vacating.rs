@@ -14,11 +14,22 @@ const RETRY_DELAY: Duration = Duration::from_mins(1);
 /// Asks a queue to run empty.
 #[expect(clippy::exhaustive_structs, reason = "noex-placement creates it")]
 pub struct Vacate {
-    /// Whether the node stops. The queue then never begins a job again, and its attempts end after
-    /// their next step. Otherwise it goes on if it does not run empty soon.
-    pub is_final: bool,
+    /// How hard it tries.
+    pub urgency: Urgency,
     /// Called when the queue is empty. It then stays so until it is stopped.
     pub done: Box<dyn FnOnce() + Send>,
+}
+
+/// What a queue does if it does not run empty soon.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[expect(clippy::exhaustive_enums, reason = "only noex uses it")]
+pub enum Urgency {
+    /// It goes on with its jobs.
+    Try,
+    /// It waits until its attempts have ended.
+    Wait,
+    /// Its node stops, so its attempts end after their next step.
+    Leave,
 }
 
 /// ```text
@@ -42,8 +53,8 @@ impl Vacating {
         now: Instant,
     ) {
         let is_taken = match (&*self, oldest) {
-            _ if request.is_final => true,
-            (Self::Emptying { .. }, _) => false,
+            (Self::Emptying { request: last, .. }, _) => request.urgency >= last.urgency,
+            _ if request.urgency > Urgency::Try => true,
             (Self::Open { tried }, Some(oldest)) => {
                 now < oldest + VACATE_TIME && tried.is_none_or(|tried| now >= tried + RETRY_DELAY)
             }
@@ -73,7 +84,9 @@ impl Vacating {
 
     pub(super) fn poll_timeout(&self) -> Option<Instant> {
         match self {
-            Self::Emptying { request, since } if !request.is_final => Some(*since + VACATE_TIME),
+            Self::Emptying { request, since } if request.urgency == Urgency::Try => {
+                Some(*since + VACATE_TIME)
+            }
             Self::Open { .. } | Self::Emptying { .. } | Self::Empty => None,
         }
     }
@@ -84,8 +97,8 @@ impl Vacating {
     }
 
     /// Returns `true` if the attempts must end after their next step.
-    pub(super) const fn is_final(&self) -> bool {
-        matches!(self, Self::Emptying { request, .. } if request.is_final)
+    pub(super) fn is_leaving(&self) -> bool {
+        matches!(self, Self::Emptying { request, .. } if request.urgency == Urgency::Leave)
     }
 }
 

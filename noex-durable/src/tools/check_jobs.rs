@@ -23,6 +23,8 @@ pub struct JobsReport {
     pub failed: u64,
     /// The errors of the first of these.
     errors: Vec<String>,
+    /// The first errors of steps that `format!` may have named. Another step can have such a name.
+    pub doubts: Vec<String>,
     /// The first names of the steps whose types are not known.
     unchecked: BTreeSet<String>,
 }
@@ -85,11 +87,16 @@ impl JobsReport {
             }
         }
 
-        if failure.is_none() && self.unchecked.len() < LINES_MAX {
-            self.unchecked
-                .insert(printable(&shortened(&format!("{name:?}"))));
+        let line = |text: &str| printable(&shortened(text));
+        match failure {
+            Some(failure) if types.iter().any(|step| step.is_named(name)) => return Err(failure),
+            Some(failure) if self.doubts.len() < LINES_MAX => self.doubts.push(line(&failure)),
+            None if self.unchecked.len() < LINES_MAX => {
+                self.unchecked.insert(line(&format!("{name:?}")));
+            }
+            Some(_) | None => {}
         }
-        failure.map_or(Ok(()), Err)
+        Ok(())
     }
 
     fn add_failed(&mut self, error: &str) {
@@ -108,6 +115,9 @@ impl fmt::Display for JobsReport {
         }
         for error in &self.errors {
             write!(f, "\n    {error}")?;
+        }
+        for doubt in &self.doubts {
+            write!(f, "\n  if the function names it with `format!`, {doubt}")?;
         }
         if !self.unchecked.is_empty() {
             f.write_str("\n  steps that are not checked, because their types are not known:")?;

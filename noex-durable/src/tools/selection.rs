@@ -18,7 +18,9 @@ use super::picked::{Identity, Picked};
 use crate::backend::auxiliary::Message;
 use crate::backend::auxiliary_tables::{AuxiliaryTables, MessageList, PARK_DELAY, Verdict};
 use crate::backend::{Key, Stage, StoreError, StoredTime};
-use crate::jobs::{JobRow, is_discarded, is_step_row, job_function_of, verdict_to_discard};
+use crate::jobs::{
+    JobRow, is_discarded, is_step_row, job_function_of, remove_series, verdict_to_discard,
+};
 
 /// How often a message is parked at most. A commit can lock its row, or replace it with a failure or
 /// with the next timer.
@@ -265,6 +267,9 @@ impl<'a> Selection<'a> {
                 // Such a row can also move to a later page of this pass.
                 if is_discarded(&message) && (has_given_up || self.has_given_up) {
                     continue;
+                }
+                if is_discarded(&message) && verdict == Verdict::Discard {
+                    remove_series(self.tables, &receiver, &message.id).await?;
                 }
                 if self.filter.excludes_parked() {
                     picked.push(Identity::of(&receiver, &message.id));

@@ -22,8 +22,11 @@ impl StoredNames {
         }));
 
         // Released programs can have a `rename` that clashes, because it only named the arguments.
-        let are_distinct =
-            (0..renamed.len()).all(|index| !renamed[..index].contains(&renamed[index]));
+        let is_own = |(index, name): (usize, &String)| {
+            let is_of_other = own.contains(name) && own[index] != *name;
+            !is_of_other && !renamed[..index].contains(name)
+        };
+        let are_distinct = renamed.iter().enumerate().all(is_own);
         let mains = if are_distinct { renamed } else { own.clone() };
 
         // A program that had a `rename` all along has stored its jobs under the function's own name.

@@ -39,7 +39,8 @@ pub(super) fn method(
     let Some(Pat::Ident(job)) = patterns.last() else {
         return None;
     };
-    if has_obstacle(body.clone()) || !function.sig.generics.params.is_empty() {
+    let is_plain = function.sig.generics.params.is_empty() && function.attrs.iter().all(is_inert);
+    if !is_plain || has_obstacle(body.clone(), &job.ident) {
         return None;
     }
 
@@ -154,12 +155,41 @@ fn witness(number: usize) -> Ident {
     format_ident!("step_{number}", span = Span::mixed_site())
 }
 
-fn has_obstacle(tokens: TokenStream) -> bool {
-    tokens.into_iter().any(|token| match token {
-        TokenTree::Group(group) => has_obstacle(group.stream()),
+/// Returns `true` for one of the [`OBSTACLES`], and if the name `job` may get another meaning.
+fn has_obstacle(tokens: TokenStream, job: &Ident) -> bool {
+    let tokens = Vec::from_iter(tokens);
+    let is_job = |token: &TokenTree| matches!(token, TokenTree::Ident(word) if word == job);
+    tokens.iter().enumerate().any(|(index, token)| match token {
+        TokenTree::Group(group) => has_obstacle(group.stream(), job),
+        TokenTree::Ident(word) if word == job => {
+            let is_borrowed = index > 0 && is_punct(&tokens[index - 1], '&');
+            match &tokens[index + 1..] {
+                // `let job = &job;`
+                [equals, and, same, end, ..] if is_punct(equals, '=') => {
+                    !(is_punct(and, '&') && is_job(same) && is_punct(end, ';'))
+                }
+                [next, ..] => !is_borrowed && !is_punct(next, '.'),
+                [] => !is_borrowed,
+            }
+        }
         TokenTree::Ident(word) => OBSTACLES.iter().any(|obstacle| word == obstacle),
         TokenTree::Punct(_) | TokenTree::Literal(_) => false,
     })
+}
+
+/// Returns `true` if the body of a function compiles without this attribute.
+fn is_inert(attr: &Attribute) -> bool {
+    let known = [
+        "job",
+        "serde",
+        "doc",
+        "allow",
+        "expect",
+        "cfg",
+        "instrument",
+    ];
+    let last = attr.path().segments.last();
+    last.is_some_and(|last| known.iter().any(|name| last.ident == name))
 }
 
 /// Returns `true` if a group that follows these tokens may be the input of a macro that is not known.
@@ -182,4 +212,44 @@ fn as_allow(attr: &Attribute) -> Option<TokenStream> {
     let lints = &list.tokens;
     let is_exception = list.path.is_ident("allow") || list.path.is_ident("expect");
     is_exception.then(|| quote! { #[allow(#lints)] })
+}
+
+#[cfg(test)]
+mod tests {
+    use syn::parse_quote;
+
+    use super::*;
+
+    /// Returns the names of the steps that are found in a `body`.
+    fn found(body: &str) -> Vec<String> {
+        let function = format!("async fn pay(job: Job<Self>) -> R {{ {body} }}");
+        let function = syn::parse_str(&function).unwrap();
+        let block = parse_quote!(impl Order {});
+        let method = method(&parse_quote!(types), &function, &block, &parse_quote!(R));
+        let text = method.unwrap_or_default().to_string();
+        let names = text.split(". named (\"").skip(1);
+        Vec::from_iter(names.map(|rest| rest.split('"').next().unwrap().to_owned()))
+    }
+
+    #[test]
+    fn steps_are_found_by_literals_and_formats_also_in_joins_and_in_other_steps() {
+        let body = r#"
+            let job = &job;
+            try_join!(job.step("a", |_| job.step("b", work)), job.step(&format!("c {n}"), work))?;
+            job.step(name, work); log!(job.step("d", work)); other.job.step("e", work); f(&job)"#;
+        assert_eq!(found(body), ["a", "b", "c {n}"]);
+    }
+
+    #[test]
+    fn a_body_whose_copy_might_not_compile_is_not_copied() {
+        for obstacle in [
+            "let job = Traced(job);",
+            "run(|job| 1);",
+            "impl Order {}",
+            "#[cfg(unix)] f();",
+        ] {
+            let body = format!(r#"{obstacle} job.step("a", work)"#);
+            assert_eq!(found(&body), [""; 0], "{obstacle}");
+        }
+    }
 }

@@ -2,14 +2,13 @@
 
 use std::sync::Arc;
 
-use noex_durable::VACATE_TIME;
 use noex_gen_server::Start;
 use noex_supervisor::ChildSpec;
 use noex_supervisor::parts::PlacedSpec;
 
 use super::child_servers::Children;
-use crate::host::{DistributedSupervisor, runs_jobs, start_host};
-use crate::plan::Settings;
+use crate::host::{DistributedSupervisor, start_host};
+use crate::plan::{Notice, Settings};
 
 /// The settings of a [`DistributedSupervisor`]. Created by
 /// [`DistributedSupervisor::builder`].
@@ -19,6 +18,8 @@ pub struct DistributedSupervisorBuilder {
     name: Arc<str>,
     min_hosts: usize,
     moves_all: bool,
+    /// Only the supervisors of jobs have one.
+    pub(crate) notice: Option<Notice>,
     children: Vec<PlacedSpec>,
 }
 
@@ -29,6 +30,7 @@ impl DistributedSupervisor {
             name: name.into(),
             min_hosts: 1,
             moves_all: false,
+            notice: None,
             children: Vec::new(),
         }
     }
@@ -87,7 +89,7 @@ impl DistributedSupervisorBuilder {
             min_hosts: self.min_hosts,
             rebalances: self.moves_all || has_movable,
             batch_size: usize::MAX,
-            notice: runs_jobs(&self.name).then_some(VACATE_TIME),
+            notice: self.notice,
         };
         start_host(Arc::clone(&self.name), settings, move |node, host| {
             let children = Children::new(node, host, self.name, self.children, self.moves_all)?;

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use noex_core::log::Escaped;
 use noex_core::mailbox::Info;
 use noex_core::{CallError, EventKind, ExitReason, LocalNode, Pid, report, task};
-use noex_durable::{Blame, Claim, States, Store, Vacate};
+use noex_durable::{Blame, Claim, States, Store, Urgency, Vacate};
 use noex_gen_server::StartError;
 use noex_gen_server::mail::Mail;
 use noex_gen_server::task::Task;
@@ -171,9 +171,7 @@ impl Children {
                 } else if let Some(end) = end {
                     self.stop(item, end);
                 } else if let Some(leaving) = &self.leaving {
-                    // Nothing may wait for it any more.
-                    let leaving = leaving.upgrade().unwrap_or_else(|| mpsc::channel(1).0);
-                    self.vacate(&item, Some(leaving));
+                    self.vacate(&item, Urgency::Leave, leaving.upgrade());
                 }
             }
             // Only a newer program can load its state. Its messages wait until it has moved.
@@ -435,7 +433,7 @@ impl Servers for Children {
         self.is_stopping = true;
     }
 
-    fn vacate(&mut self, item: &ItemId, leaving: Option<Leaving>) {
+    fn vacate(&mut self, item: &ItemId, urgency: Urgency, leaving: Option<Leaving>) {
         if let Some(leaving) = &leaving {
             self.leaving = Some(leaving.downgrade());
         }
@@ -447,7 +445,7 @@ impl Servers for Children {
         let host = self.host;
         let vacated = Info::Other(Box::new(Vacated(Arc::clone(item))));
         let request = Vacate {
-            is_final: leaving.is_some(),
+            urgency,
             done: Box::new(move || {
                 node.post(host, vacated);
                 drop(leaving);

@@ -7,7 +7,9 @@ use std::time::Duration;
 
 use noex_core::mailbox::Info;
 use noex_core::{EventKind, ExitReason, LocalNode, Pid, Signal, Target, report, task};
-use noex_durable::{JobFunction, JobQueue, Store, Vacate, job_host_name, job_queue_name};
+use noex_durable::{
+    JobFunction, JobQueue, Store, VACATE_TIME, Vacate, job_host_name, job_queue_name,
+};
 use noex_gen_server::durable::{JOB_QUEUES, WokenUp};
 use noex_gen_server::{Context, Flow, GenServer};
 use noex_supervisor::ChildSpec;
@@ -15,6 +17,7 @@ use tokio::sync::Semaphore;
 use tokio::time::sleep;
 
 use crate::log_target::CHILDREN;
+use crate::plan::Notice;
 use crate::{DistributedSupervisor, DistributedSupervisorBuilder};
 
 /// The pause before the supervisor is started again. The one of an earlier host may still be stopping.
@@ -38,7 +41,7 @@ pub(super) fn start_queues(
     functions: &'static [JobFunction],
 ) {
     let mut places = BTreeMap::new();
-    let mut supervisors = BTreeMap::<String, Vec<ChildSpec>>::new();
+    let mut supervisors = BTreeMap::<(String, bool), Vec<ChildSpec>>::new();
     for function in functions {
         let options = function.options;
         let places = options.limit_per_node.map(|limit| {
@@ -50,7 +53,8 @@ pub(super) fn start_queues(
         for number in 0..JOB_QUEUES {
             // Each host must get a share of these queues, so they are balanced apart from the others.
             // The names of the items are the same in both cases.
-            let (supervisor, child) = if places.is_some() && options.limit.is_none() {
+            let is_spread = places.is_some() && options.limit.is_none();
+            let (supervisor, child) = if is_spread {
                 let supervisor = format!("{}/{}", job_host_name(owner), options.name);
                 (supervisor, number.to_string())
             } else {
@@ -58,13 +62,18 @@ pub(super) fn start_queues(
             };
             let args: QueueArgs = (*function, number, places.clone());
             let start = move || QueueServer::start(args.clone());
-            let children = supervisors.entry(supervisor).or_default();
+            let children = supervisors.entry((supervisor, is_spread)).or_default();
             children.push(ChildSpec::new(child, start));
         }
     }
 
-    for (name, children) in supervisors {
-        let builder = DistributedSupervisor::builder(name).children(children);
+    for ((name, is_spread), children) in supervisors {
+        let mut builder = DistributedSupervisor::builder(name).children(children);
+        // While such a queue runs empty, the others use its places, so it can take its time.
+        builder.notice = Some(Notice {
+            time: VACATE_TIME,
+            insists: is_spread,
+        });
         let supervise = supervise(node.clone(), host, owner, builder.rebalance());
         // The task ends with the host.
         drop(task::spawn(node, supervise));

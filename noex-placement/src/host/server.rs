@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use noex_core::mailbox::Info;
 use noex_core::{Creation, ExitReason, LocalNode, Pid, ReplyTo};
-use noex_durable::NewerFormat;
+use noex_durable::{NewerFormat, Urgency};
 use noex_gen_server::{Context, Flow, GenServer, ServerRef, Start};
 use noex_registry::{GroupEvent, ItemEvent, Registry};
 use noex_supervisor::parts::{MachineTimer, Tasks, Tick};
@@ -219,7 +219,10 @@ impl DistributedSupervisor {
                 Output::StopInOrder(item) => self.servers.stop(item, End::InOrder),
                 Output::Probe(node) => self.send(node, Content::Introduce, cx),
                 Output::Evict { item, winner } => self.servers.stop(item, End::Evicted(winner)),
-                Output::Vacate(item) => self.servers.vacate(&item, None),
+                Output::Vacate { item, insists } => {
+                    let urgency = if insists { Urgency::Wait } else { Urgency::Try };
+                    self.servers.vacate(&item, urgency, None);
+                }
                 Output::AnnounceHandover(items) => self.announce_handover(items, cx),
                 Output::Offer(offer) => self.send_state(offer, cx),
                 Output::TakeBack { item, attempts } => self.take_back(item, attempts, cx),
@@ -292,7 +295,8 @@ impl DistributedSupervisor {
                 Posted::Vacate(leaving) => {
                     self.begin_to_stop(Input::AwaitTurn, cx);
                     for item in self.servers.items() {
-                        self.servers.vacate(&item, Some(leaving.clone()));
+                        self.servers
+                            .vacate(&item, Urgency::Leave, Some(leaving.clone()));
                     }
                 }
                 Posted::Hurry => self.servers.hurry(),

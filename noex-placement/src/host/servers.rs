@@ -10,7 +10,7 @@ use std::pin::Pin;
 use bytes::Bytes;
 use noex_core::mailbox::Info;
 use noex_core::{CallError, Creation, ExitReason, LocalNode, Pid};
-use noex_durable::{States, Store, job_function_of};
+use noex_durable::{States, Store, Urgency, job_function_of};
 use tokio::sync::mpsc;
 
 use crate::plan::ItemId;
@@ -82,7 +82,7 @@ pub(crate) trait Servers: Debug + Send {
     fn begin_to_stop(&mut self);
 
     /// Asks the server of an item to run empty. It posts [`Vacated`] if it does.
-    fn vacate(&mut self, _item: &ItemId, _leaving: Option<Leaving>) {}
+    fn vacate(&mut self, _item: &ItemId, _urgency: Urgency, _leaving: Option<Leaving>) {}
 
     /// Kills what keeps items from moving, because the node must stop soon.
     fn hurry(&mut self) {}

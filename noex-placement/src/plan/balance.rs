@@ -7,8 +7,8 @@ use std::time::{Duration, Instant};
 
 use noex_core::Creation;
 
-use super::event::{ItemId, Output};
-use super::item::State;
+use super::event::{ItemId, Notice, Output};
+use super::item::{Asked, State};
 use super::placement::Placement;
 
 /// How long a host runs before it asks other hosts for items.
@@ -39,7 +39,7 @@ impl Placement {
         }
 
         let mut loads = self.loads();
-        let share = self.items.len() / self.hosts.len();
+        let share = self.share();
         let room = share
             .saturating_sub(loads.of(self.me) + self.pulled.len())
             .min(PULL_MAX.saturating_sub(self.pulled.len()));
@@ -102,11 +102,12 @@ impl Placement {
         }
 
         let is_running = |item: &&ItemId| matches!(self.state(item), Some(State::Running { .. }));
-        let asked_at = |item: &ItemId| self.items[item].asked.map(|(at, _)| at);
-        let notice = self.settings.notice.unwrap_or_default();
-        let is_vacating = |item: &&ItemId| asked_at(item).is_some_and(|at| now < at + notice);
+        let asked = |item: &ItemId| self.items[item].asked;
+        let is_vacating = |item: &&ItemId| {
+            asked(item).is_some_and(|asked| asked.until.is_none_or(|until| now < until))
+        };
 
-        let share = self.items.len() / self.hosts.len();
+        let share = self.share();
         let vacating = self.items.keys().filter(is_running).filter(is_vacating);
         let spare = self
             .loads_after_handovers()
@@ -131,14 +132,36 @@ impl Placement {
 
         // Servers that have stayed when they were asked come last, so that all get asked in turn.
         let mut chosen = Vec::from_iter(movable.cloned());
-        chosen.sort_by_key(|item| (busy.contains(item), asked_at(item)));
+        chosen.sort_by_key(|item| (busy.contains(item), asked(item).map(|asked| asked.at)));
         chosen.truncate(count);
-        if self.settings.notice.is_none() {
-            return self.begin_handover(chosen.into_iter().map(|item| (item, by)).collect());
+        match self.settings.notice {
+            Some(notice) => self.ask_to_vacate(chosen, by, notice, now),
+            None => self.begin_handover(chosen.into_iter().map(|item| (item, by)).collect()),
         }
-        for id in chosen {
-            self.items.get_mut(&id).expect("it is running").asked = Some((now, by));
-            self.outputs.push_back(Output::Vacate(id));
+    }
+
+    fn ask_to_vacate(&mut self, items: Vec<ItemId>, by: Creation, notice: Notice, now: Instant) {
+        for item in items {
+            let known = self.items.get_mut(&item).expect("it is running");
+            let insists = notice.insists && known.asked.is_some();
+            let until = if insists {
+                None
+            } else {
+                Some(now + notice.time)
+            };
+            known.asked = Some(Asked { at: now, by, until });
+            self.outputs.push_back(Output::Vacate { item, insists });
+        }
+    }
+
+    /// Returns how many items each host should have at least.
+    fn share(&self) -> usize {
+        let share = self.items.len() / self.hosts.len();
+        // With more hosts than queues of jobs, one host would otherwise keep all of them.
+        if self.settings.notice.is_some() {
+            share.max(1)
+        } else {
+            share
         }
     }
 }

@@ -22,8 +22,16 @@ pub(crate) struct Settings {
     /// How many items a stopping host hands over at a time. Only calls to the items of the current
     /// batch have to wait.
     pub batch_size: usize,
-    /// If the servers are [asked](Output::Vacate) before they move for balance, how long they may take.
-    pub notice: Option<Duration>,
+    /// Set if the servers are [asked](Output::Vacate) before they move for balance.
+    pub notice: Option<Notice>,
+}
+
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Notice {
+    /// How long a server tries to run empty.
+    pub time: Duration,
+    /// Whether a server that is asked a second time must go on until it is empty.
+    pub insists: bool,
 }
 
 /// An offer from the node `from` to hand over an item to this host.
@@ -135,7 +143,7 @@ pub(crate) enum Output {
     /// item's name.
     Evict { item: ItemId, winner: Pid },
     /// Ask the server of an item to run empty, and report [`Input::Vacated`] if it does.
-    Vacate(ItemId),
+    Vacate { item: ItemId, insists: bool },
     /// Make the callers of these items wait for the next holder.
     AnnounceHandover(Vec<ItemId>),
     /// Offer an item, and report [`Input::Lost`] or [`Input::OfferRefused`].

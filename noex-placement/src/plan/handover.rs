@@ -68,13 +68,14 @@ impl Placement {
         }
     }
 
-    pub(super) fn vacated(&mut self, item: ItemId) {
-        let to = if self.is_stopping {
-            self.emptiest_host(&item, &self.loads_after_handovers(), None)
-        } else {
-            let asked = self.items.get(&item).and_then(|known| known.asked);
-            asked.map(|(_, host)| host)
-        };
+    pub(super) fn vacated(&mut self, item: ItemId, now: Instant) {
+        // The host that has asked may have got other items since.
+        let is_trusted = |host: &Creation| self.hosts[host].trusted_at.is_none_or(|at| at <= now);
+        let emptiest = self.emptiest_host(&item, &self.loads_after_handovers(), None);
+        let asked = self.items.get(&item).and_then(|known| known.asked);
+        let to = emptiest
+            .filter(|host| self.is_stopping || is_trusted(host))
+            .or_else(|| asked.map(|asked| asked.by));
         if let Some(to) = to {
             self.give_away(item, to);
         }

@@ -29,8 +29,16 @@ pub(super) struct Item {
     /// Whether the item's server has ended on its last holder and will not be restarted. A finished
     /// item still has a holder, so that hosts that join later learn that it is finished.
     pub(super) is_finished: bool,
-    /// When its server was last asked to run empty, and for which host.
-    pub(super) asked: Option<(Instant, Creation)>,
+    /// The last request to its present server to run empty.
+    pub(super) asked: Option<Asked>,
+}
+
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Asked {
+    pub(super) at: Instant,
+    pub(super) by: Creation,
+    /// When the server gives up. `None` if it does not.
+    pub(super) until: Option<Instant>,
 }
 
 impl Item {

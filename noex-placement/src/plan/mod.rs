@@ -14,7 +14,7 @@ mod balance;
 #[cfg(test)]
 mod tests;
 
-pub(crate) use event::{Input, ItemId, Offer, Output, OwnOffer, Settings};
+pub(crate) use event::{Input, ItemId, Notice, Offer, Output, OwnOffer, Settings};
 pub(crate) use host_order::Seed;
 pub(crate) use placement::Placement;
 pub(crate) use runnable::Runnable;

@@ -176,7 +176,7 @@ impl Placement {
                 pinned,
                 busy,
             } => self.pulled_by(by, &items, &pinned, &busy, now),
-            Input::Vacated { item } => self.vacated(item),
+            Input::Vacated { item } => self.vacated(item, now),
             Input::Unloadable { item, to } => self.give_away(item, to),
             Input::Stop | Input::AwaitTurn => {
                 let has_begun = self.is_stopping && !self.waits_for_turn;

@@ -37,6 +37,7 @@ impl Placement {
             return;
         };
         let before = std::mem::replace(&mut known.server, Server::Ended);
+        known.asked = None;
         match self.state(item) {
             Some(State::Running { .. }) if before == Server::Evicted => {
                 self.start(Arc::clone(item), now);

@@ -422,11 +422,11 @@ pub(super) static GIVE_UP: Statement<'_> = settle!(
         "', due = ",
         stored!(due_earliest),
         ", lane = set_byte(lane, 1, CASE get_byte(lane, 1) WHEN ",
-        stored!(stage_new),
-        " THEN ",
         stored!(stage_again),
+        " THEN ",
+        stored!(stage_running),
         " ELSE ",
-        stored!(stage_new),
+        stored!(stage_again),
         " END)"
     ),
     "="

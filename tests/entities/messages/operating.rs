@@ -5,7 +5,7 @@ use std::time::Duration;
 use noex::prelude::*;
 use noex::store::{MessageFilter, MessageStatus, Store, StoreError};
 use noex::testing::TestCluster;
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 use super::desk::{
     Desk, DeskClient, INIT_FAILS, NOTE_TIME, PANICS, UNREADABLE, office, received, remind, runs,
@@ -171,12 +171,29 @@ async fn contract_c76_each_message_is_either_handled_or_counted_as_discarded() {
 async fn contract_c76_a_server_that_misses_a_discard_cannot_commit_the_message() {
     let net = office(&["b"]).await;
     let store = store_of(&net);
+    NOTE_TIME.set(millis(500));
+    send(&net, 1, 0, [1]).await;
+    sleep(millis(100)).await;
+    assert_eq!(runs(), [1]);
+
+    // The tool does not wait for the server, whose handler ends before any look at the row.
+    timeout(millis(100), store.park_messages(&desks()))
+        .await
+        .unwrap_err();
+    assert_eq!(store.discard_messages(&desks().parked()).await, Ok(1));
+    send(&net, 1, 0, [2]).await;
+    assert_eq!(received(&net, 0).await, [2]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_message_that_is_discarded_while_its_node_is_frozen_takes_no_effect() {
+    let net = office(&["b"]).await;
+    let store = store_of(&net);
     net.set_detection_time(secs(60));
     NOTE_TIME.set(millis(500));
     send(&net, 1, 0, [1]).await;
     sleep(millis(100)).await;
     assert_eq!(runs(), [1]);
-    // The handler ends as soon as its node goes on, before any look at the row.
     net.freeze("b", millis(3_500));
     assert_eq!(store.discard_messages(&desks()).await, Ok(1));
     send(&net, 1, 0, [2]).await;
