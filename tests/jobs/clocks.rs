@@ -102,7 +102,11 @@ async fn on_a_file_what_has_failed_under_a_clock_that_was_ahead_keeps_its_delay(
     };
     let now = std::time::UNIX_EPOCH + net.node("a").local().wall_clock();
     let delay = time.duration_since(now).unwrap();
-    assert!(delay.abs_diff(hour) < secs(120), "{delay:?}");
+    // Its jitter is up to five minutes.
+    assert!(
+        (hour - secs(120)..hour + secs(300)).contains(&delay),
+        "{delay:?}"
+    );
 }
 
 #[tokio::test(start_paused = true)]
