@@ -109,7 +109,7 @@ async fn contract_c82_a_renamed_function_runs_the_stored_jobs_and_so_does_the_ro
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_jobs_of_an_alias_count_towards_the_limit_and_can_be_cancelled() {
+async fn contract_c82_the_jobs_of_an_alias_count_towards_the_limit_and_can_be_cancelled() {
     let net = twenty_jobs_of_the_original().await;
     net.stop("b").await;
     aliased::deploy(&net, "b").await;
