@@ -662,8 +662,8 @@ pub mod prelude {
 pub mod __private {
     pub use crate::init_error::{BoxedError, InitError, TextError, exit_reason};
     pub use crate::private::{
-        ForThen, JobFunctions, Module, NoMessage, OtherType, Pair, Probe, ReplyOf, SameAs,
-        SameReply, any_info_as, convert_back, debug_text, durable_codec, for_then, info_as,
+        ForThen, JobFunctions, Module, NoMessage, NoStepType, OtherType, Pair, Probe, ReplyOf,
+        SameAs, SameReply, any_info_as, convert_back, debug_text, durable_codec, for_then, info_as,
         is_message, name_program, own_info_as, refuse_decode, refuse_encode, require_send, same,
         same_reply, state_codec, unhandled, unhandled_continue,
     };

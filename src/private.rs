@@ -8,7 +8,7 @@ use std::marker::PhantomData;
 use noex_core::codec::NodeLocal;
 use noex_core::mailbox::Info;
 use noex_core::{Pid, Wire, report};
-use noex_durable::JobFunction;
+use noex_durable::{JobFunction, StepType, StepWitness};
 use noex_gen_server::{Context, Flow, GenServer, Migration, ReplyTo, StateCodec};
 use serde::de::Error as _;
 use serde::{Deserializer, Serialize, Serializer};
@@ -56,6 +56,16 @@ impl<R: Send + 'static> NoMessage<R> for ReplyTo<R> {
         unreachable!("the program does not compile")
     }
 }
+
+/// The same for [`StepWitness::named`], if the value of a step can't be stored.
+pub trait NoStepType: Sized {
+    /// Never called, because the program does not compile.
+    fn named(self, _name: &'static str) -> StepType {
+        unreachable!("the program does not compile")
+    }
+}
+
+impl<T> NoStepType for StepWitness<T> {}
 
 /// Lets generated code mark the prelude import as used. Otherwise the compiler would report `use
 /// noex::prelude::*` as unused in a module that contains only a server or a protocol.

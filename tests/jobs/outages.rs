@@ -219,8 +219,8 @@ async fn contract_c82_pauses_of_the_store_restart_no_step_under_a_limit() {
 #[tokio::test(start_paused = true)]
 async fn lost_leases_are_no_crashes_and_each_is_one_line() {
     let net = laboratory(0, &["b"]).await;
-    let id = submit(&net, Limited, vec![Act::HangUntil(6)]).await;
-    for attempt in 1..=6 {
+    let id = submit(&net, Limited, vec![Act::HangUntil(5)]).await;
+    for attempt in 1..=5 {
         until(|| attempts(id).len() == attempt).await;
         sleep(secs(6)).await;
         net.cut_store("b");
@@ -230,7 +230,7 @@ async fn lost_leases_are_no_crashes_and_each_is_one_line() {
     assert_eq!(final_results(&net).await, [done(id)]);
 
     assert_eq!(events(&net, "b", EventKind::JobFailed), 0);
-    assert_eq!(lines(&net, "b", EventKind::LeaseLost).len(), 6);
+    assert_eq!(lines(&net, "b", EventKind::LeaseLost).len(), 5);
     assert_eq!(lines(&net, "b", EventKind::ChildBacksOff), [""; 0]);
     assert!(events(&net, "b", EventKind::ChildBacksOff) > 6);
 }

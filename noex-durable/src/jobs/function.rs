@@ -60,7 +60,7 @@ impl StepType {
     }
 }
 
-impl<T: Wire> StepWitness<T> {
+impl<T> StepWitness<T> {
     /// A witness for any type.
     pub const NEW: Self = Self(PhantomData);
 
@@ -68,7 +68,9 @@ impl<T: Wire> StepWitness<T> {
     pub const fn of<F: Future<Output = Result<T, Failure>>>(self, step: F) -> F {
         step
     }
+}
 
+impl<T: Wire> StepWitness<T> {
     /// Returns the type of the step.
     #[must_use]
     pub const fn named(self, name: &'static str) -> StepType {

@@ -63,6 +63,7 @@ pub(super) struct Queue {
     options: JobOptions,
     number: u8,
     node: Creation,
+    started: StoredTime,
     /// The due jobs of the last pages.
     lines: Lines,
     read_at: StoredTime,
@@ -93,11 +94,17 @@ impl Outcome {
 }
 
 impl Queue {
-    pub(super) const fn new(options: JobOptions, number: u8, node: Creation) -> Self {
+    pub(super) const fn new(
+        options: JobOptions,
+        number: u8,
+        node: Creation,
+        now: StoredTime,
+    ) -> Self {
         Self {
             options,
             number,
             node,
+            started: now,
             lines: Lines::new(),
             read_at: StoredTime::ZERO,
             has_more: true,
@@ -127,13 +134,13 @@ impl Queue {
         }
         let Some(job) = self.decode(row) else { return };
 
-        // A node that still runs has only lost its lease.
         let old = job.row_id();
-        if job.data.node.map(Creation::from_bits).is_some_and(is_up) {
-            self.change(old, Effect::put_back(job.interrupted()));
+        let (setback, reason) = if job.data.node.map(Creation::from_bits).is_some_and(is_up) {
+            job.evicted(&self.options)
         } else {
-            self.set_back(old, job.crashed(&self.options), Reason::Crash, now);
-        }
+            (job.crashed(&self.options), Reason::Crash)
+        };
+        self.set_back(old, setback, reason, now);
     }
 
     pub(super) const fn handle_wake_up(&mut self) {
@@ -500,7 +507,7 @@ impl Queue {
                 self.expect(row.due);
             } else if is_over(row.since, &self.options, now)
                 && let Ok(job) = JobRow::decode(&row)
-                && let Some(setback) = job.obstacle(&self.options, now)
+                && let Some(setback) = job.obstacle(&self.options, self.started, now)
             {
                 self.set_back(row.id, setback, Reason::Failure, now);
             } else {
@@ -529,7 +536,7 @@ impl Queue {
             && job.series().is_none()
         {
             self.change(old, Effect::Forward(row, function));
-        } else if let Some(setback) = job.obstacle(&self.options, now) {
+        } else if let Some(setback) = job.obstacle(&self.options, self.started, now) {
             self.set_back(old, setback, Reason::Failure, now);
         } else if is_retried && let Some(time) = self.pace_retried(now) {
             self.change(old, Effect::put_back(job.again_at(NextAttempt::at(time))));

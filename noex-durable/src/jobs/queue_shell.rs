@@ -19,6 +19,7 @@ use super::changes::Effect;
 use super::places::Places;
 use super::queue::Queue;
 use super::queue_rows::QueueRows;
+use super::reporting::report_interrupted;
 use super::row::JobRow;
 use super::setback::Turn;
 use super::vacating::{Vacate, Vacating};
@@ -114,8 +115,9 @@ impl JobQueue {
                 rows = open => rows?,
             };
 
+            let node = rows.lease().node.creation();
             let mut shell = Shell {
-                queue: Queue::new(function.options, number, rows.lease().node.creation()),
+                queue: Queue::new(function.options, number, node, rows.now()),
                 function,
                 rows,
                 tasks: BTreeMap::new(),
@@ -229,8 +231,10 @@ impl Shell {
             .stopping
             .is_some_and(|since| since.elapsed() >= JOB_GRACE_TIME)
         {
-            for task in self.tasks.values_mut() {
-                task.interrupt = None;
+            let tasks = self.tasks.values_mut();
+            let count = tasks.filter_map(|task| task.interrupt.take()).count();
+            if count > 0 {
+                report_interrupted(self.rows.key(), count);
             }
         }
 

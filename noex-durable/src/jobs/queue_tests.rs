@@ -37,7 +37,7 @@ fn cancel(number: u8) -> Message {
 
 /// Returns a queue in which job 1 runs.
 fn running(options: JobOptions) -> Queue {
-    let mut queue = Queue::new(options, 0, NODE);
+    let mut queue = Queue::new(options, 0, NODE, NOW);
     read(&mut queue, &rows(&[1]));
     assert_eq!(commit(&mut queue), "begin 1");
     queue
@@ -70,7 +70,7 @@ fn commit(queue: &mut Queue) -> String {
 
 #[test]
 fn the_oldest_jobs_begin_and_the_next_one_waits_for_a_place() {
-    let mut queue = Queue::new(LIMITED, 0, NODE);
+    let mut queue = Queue::new(LIMITED, 0, NODE, NOW);
     read(&mut queue, &rows(&[3, 1, 2]));
     assert_eq!(commit(&mut queue), "begin 1, begin 2");
 
@@ -81,7 +81,7 @@ fn the_oldest_jobs_begin_and_the_next_one_waits_for_a_place() {
 
 #[test]
 fn an_old_page_is_read_again_instead_of_being_used() {
-    let mut queue = Queue::new(LIMITED, 0, NODE);
+    let mut queue = Queue::new(LIMITED, 0, NODE, NOW);
     read(&mut queue, &rows(&[1, 2, 3]));
     commit(&mut queue);
     assert!(!queue.poll_read(NOW));
@@ -124,7 +124,7 @@ fn only_the_running_attempt_stores_steps() {
 
 #[test]
 fn a_job_that_is_cancelled_in_the_same_page_does_not_begin() {
-    let mut queue = Queue::new(OPTIONS, 0, NODE);
+    let mut queue = Queue::new(OPTIONS, 0, NODE, NOW);
     read(&mut queue, &[rows(&[1, 2]), vec![cancel(1)]].concat());
     assert_eq!(commit(&mut queue), "abandon 1, begin 2, remove");
 }
@@ -157,7 +157,7 @@ fn an_attempt_whose_row_is_taken_away_keeps_its_place_and_stores_nothing() {
 
 #[test]
 fn under_a_limit_the_other_queues_forward_jobs_and_requests() {
-    let mut queue = Queue::new(LIMITED, 3, NODE);
+    let mut queue = Queue::new(LIMITED, 3, NODE, NOW);
     read(&mut queue, &[job(1).encode(), cancel(2)]);
     assert_eq!(commit(&mut queue), "forward, forward");
 }
@@ -166,7 +166,7 @@ fn under_a_limit_the_other_queues_forward_jobs_and_requests() {
 fn a_damaged_row_is_parked_and_its_neighbour_begins() {
     let mut page = rows(&[1, 2]);
     page[0].data = "?".into();
-    let mut queue = Queue::new(OPTIONS, 0, NODE);
+    let mut queue = Queue::new(OPTIONS, 0, NODE, NOW);
     read(&mut queue, &page);
     assert_eq!(commit(&mut queue), "park, begin 2");
 }
@@ -174,7 +174,7 @@ fn a_damaged_row_is_parked_and_its_neighbour_begins() {
 #[test]
 fn a_suspect_without_a_permit_waits_in_the_store() {
     let suspect = (0..3).fold(job(1), |job, _| job.begun_at(1_000).after_crash());
-    let mut queue = Queue::new(OPTIONS, 0, NODE);
+    let mut queue = Queue::new(OPTIONS, 0, NODE, NOW);
     queue.handle_page(vec![suspect.encode(), job(2).encode()], NOW);
     queue.begin_jobs(usize::MAX, NOW, |_, _| false);
     assert_eq!(commit(&mut queue), "keep 1, begin 2");
@@ -183,7 +183,7 @@ fn a_suspect_without_a_permit_waits_in_the_store() {
 
 #[test]
 fn an_attempt_whose_node_still_runs_has_not_crashed() {
-    let mut queue = Queue::new(OPTIONS, 0, NODE);
+    let mut queue = Queue::new(OPTIONS, 0, NODE, NOW);
     queue.handle_left(job(1).begun_at(200).encode(), |node| node == NODE, NOW);
     queue.handle_left(job(2).begun_at(200).encode(), |_| false, NOW);
     assert_eq!(commit(&mut queue), "keep 1, crash 2");
@@ -192,7 +192,7 @@ fn an_attempt_whose_node_still_runs_has_not_crashed() {
 #[test]
 fn with_one_place_retries_and_new_jobs_alternate() {
     let limit = Some(1);
-    let mut queue = Queue::new(JobOptions { limit, ..OPTIONS }, 0, NODE);
+    let mut queue = Queue::new(JobOptions { limit, ..OPTIONS }, 0, NODE, NOW);
     let retry = |number| job(number).begun_at(200).again_at(NextAttempt::at(NOW));
     let retries = [retry(1).encode(), retry(2).encode()];
     read(&mut queue, &[&retries[..], &rows(&[3, 4])].concat());
@@ -208,7 +208,7 @@ fn with_one_place_retries_and_new_jobs_alternate() {
 fn the_bytes_for_a_step_depend_neither_on_the_earlier_steps_nor_on_the_arguments() {
     let mut long_list = job(1);
     long_list.data.stored = vec![0; 100_000].into();
-    let mut queue = Queue::new(OPTIONS, 0, NODE);
+    let mut queue = Queue::new(OPTIONS, 0, NODE, NOW);
     read(&mut queue, &[long_list.encode()]);
 
     let mut sizes = Vec::new();

@@ -1,5 +1,6 @@
 //! The log lines about jobs.
 
+use noex_core::log::Escaped;
 use noex_core::{EventKind, LocalNode, report};
 use noex_gen_server::durable::{JobId, trace_of};
 
@@ -34,6 +35,14 @@ pub(super) fn report_blocking(
         target: LOG, warn, node, EventKind::JobBlocks, %kind, %job, %owner, step?,
         "job blocks its thread: other tasks of this node wait, and its `timeout` can't end it; \
          move the blocking code into `spawn_blocking`"
+    );
+}
+
+pub(super) fn report_interrupted(queue: &Key, count: usize) {
+    tracing::info!(
+        target: LOG, kind = %Escaped(&queue.kind), count,
+        "interrupting jobs: their running steps begin again; to let them finish, set \
+         NOEX_JOB_STOP_TIMEOUT"
     );
 }
 

@@ -46,6 +46,9 @@ pub(crate) struct JobData {
     /// The attempts since the last new step that have never ended.
     #[serde(default, skip_serializing_if = "is_default")]
     pub(super) crashes: u32,
+    /// The attempts since the last new step that a lost lease has interrupted.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(super) evictions: u32,
     /// When the job has begun, or has last stored a step.
     #[serde(default, skip_serializing_if = "is_default")]
     pub(super) advanced: Option<StoredTime>,
@@ -177,6 +180,7 @@ impl JobRow {
 impl JobData {
     const fn forget_failures(&mut self) {
         self.crashes = 0;
+        self.evictions = 0;
         self.delay = None;
         self.delayed = None;
         self.undecoded = 0;

@@ -158,12 +158,12 @@ fn a_job_that_keeps_crashing_runs_in_a_group_then_alone_and_is_then_parked() {
 fn only_a_job_that_has_begun_can_stand_still_for_too_long() {
     let limit = 200 + 23 * HOUR;
     let begun = job(1).begun_at(200);
-    assert!(job(1).obstacle(&OPTIONS, at(limit + 1)).is_none());
-    assert!(begun.obstacle(&OPTIONS, at(limit)).is_none());
+    assert!(job(1).obstacle(&OPTIONS, at(0), at(limit + 1)).is_none());
+    assert!(begun.obstacle(&OPTIONS, at(0), at(limit)).is_none());
 
-    let parked = kept(begun.obstacle(&OPTIONS, at(limit + 1)).unwrap());
+    let parked = kept(begun.obstacle(&OPTIONS, at(0), at(limit + 1)).unwrap());
     assert!(parked.due.is_parked());
-    let setback = begun.obstacle(&PATIENT, at(limit + 1));
+    let setback = begun.obstacle(&PATIENT, at(0), at(limit + 1));
     assert!(matches!(setback, Some(Setback::GaveUp(_))));
 }
 
@@ -196,16 +196,36 @@ fn the_deadline_ends_a_wait_unless_the_last_attempt_did_not_count() {
     let deadline = 101 + 30 * HOUR;
     let begun = job(1).begun_at(deadline - 1);
     let fail = |failure| kept(begun.clone().failed(&failure, &PATIENT, at(deadline - 1)));
-    let has_expired = |job: JobRow| job.has_expired(&PATIENT, at(deadline));
+    let has_expired = |job: JobRow| job.has_expired(&PATIENT, at(0), at(deadline));
 
-    assert!(!job(1).has_expired(&PATIENT, at(deadline - 1)));
+    assert!(!job(1).has_expired(&PATIENT, at(0), at(deadline - 1)));
     assert!(has_expired(job(1)));
     assert_eq!(fail("down".into()).due.to_stored(), deadline);
     assert!(has_expired(fail("down".into())));
 
+    let restarted = at(deadline);
+    assert!(!fail("down".into()).has_expired(&PATIENT, restarted, restarted));
     assert!(!has_expired(begun.clone().interrupted()));
     assert!(!has_expired(begun.clone().after_crash()));
     assert!(!has_expired(fail(Failure::undecodable("a new field"))));
+}
+
+#[test]
+fn a_back_off_leaves_time_for_a_last_attempt() {
+    let deadline = 101 + 30 * HOUR;
+    let mut job = job(1).begun_at(deadline - 60_000);
+    job.failures = 15;
+    let job = kept(job.failed(&"down".into(), &PATIENT, at(deadline - 60_000)));
+    assert!((1_000..=2_000).contains(&(deadline - job.due.to_stored())));
+}
+
+#[test]
+fn a_job_that_keeps_costing_its_node_the_lease_is_parked_in_the_end() {
+    let evict = |job: JobRow, _| kept(job.begun_at(200).evicted(&OPTIONS).0);
+    assert_eq!((0..5).fold(job(1), evict).failures, 0);
+
+    let job = (0..10).fold(job(1), evict);
+    assert!(job.due.is_parked() && job.error.unwrap().contains("job_blocks"));
 }
 
 #[test]
@@ -215,7 +235,7 @@ fn attempts_that_could_not_decode_the_job_do_not_count() {
         job = kept(attempt(job, Failure::undecodable("a new field"), Some(3)));
     }
     assert_eq!(job.failures, 2);
-    let stood_still = job.obstacle(&PATIENT, at(24 * HOUR)).unwrap();
+    let stood_still = job.obstacle(&PATIENT, at(0), at(24 * HOUR)).unwrap();
     assert!(kept(stood_still).due.is_parked());
 
     let job = kept(attempt(job, "down", Some(3)));
@@ -229,7 +249,7 @@ fn a_job_whose_function_has_never_run_can_wait_for_a_release_for_ever() {
         Failure::undecodable("a new argument"),
         None,
     ));
-    assert!(job.obstacle(&PATIENT, at(100 * HOUR)).is_none());
+    assert!(job.obstacle(&PATIENT, at(0), at(100 * HOUR)).is_none());
 }
 
 #[test]

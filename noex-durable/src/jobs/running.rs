@@ -61,8 +61,8 @@ impl Running {
         let mut steps = vec![step];
         let fits = self.job.size() + size_of_steps(&steps) <= BYTES_MAX;
         let is_recent = |time: StoredTime| now.abs_diff(time) < LAG_MAX;
-        let mut is_current =
-            self.job.failures == 1 && self.job.data.advanced.is_some_and(is_recent);
+        let has_setbacks = self.job.failures > 1 || self.job.data.evictions > 0;
+        let mut is_current = !has_setbacks && self.job.data.advanced.is_some_and(is_recent);
 
         if let StoredSteps::InRow(earlier) = &mut self.job.data.steps {
             if fits && earlier.len() < STEPS_IN_ROW_MAX {

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use noex_gen_server::durable::JobOptions;
 
+use super::changes::Reason;
 use super::failure::{Failure, Next};
 use super::row::{JobRow, StoredSteps};
 use crate::backend::auxiliary::NextAttempt;
@@ -20,6 +21,13 @@ const DELAY_MAX: Duration = STANDSTILL_MAX.saturating_add(Duration::from_millis(
 /// How long a job that chooses its delays may fail. The usual delays take about as long.
 const PATIENCE: Duration = Duration::from_hours(1);
 
+/// The last attempt begins between once and twice this time before the deadline.
+const LAST_CHANCE: Duration = Duration::from_secs(1);
+
+/// After this many lost leases without a new step, the job may be what stalls its nodes. Further ones
+/// count like crashes.
+const EVICTIONS_MAX: u32 = 5;
+
 /// After these numbers of crashes without a new step, a job runs in a group, runs alone, and ends.
 const CRASHES_IN_GROUP: u32 = 3;
 const CRASHES_ALONE: u32 = 4;
@@ -33,6 +41,8 @@ const CRASHED: &str = "its node has crashed, or is unreachable";
 const CRASHED_AGAIN: &str = "its node has crashed again: it takes turns with the other jobs that \
                              were running, to find one that aborts the program";
 const CRASHED_TOO_OFTEN: &str = "the program has crashed each time that it ran this job";
+const STALLED_TOO_OFTEN: &str = "its node has lost its lease or has crashed each time that it ran this \
+                                 job; look for the event `job_blocks`";
 const STOOD_STILL: &str = "it has stored no step for 23 hours; the ids of its steps may have expired, \
                            so a retry can repeat the effect of its next step";
 const NEVER_BEGUN: &str = "it could not begin within its `give_up_after`";
@@ -72,14 +82,27 @@ impl JobRow {
         if may_be_delayed { None } else { Some(now) }
     }
 
-    /// Returns `true` if the job waits, and its time is over. A job gets another attempt all the same
-    /// if its last one did not count, or if an operator has retried it.
-    pub(super) fn has_expired(&self, options: &JobOptions, now: StoredTime) -> bool {
-        is_over(self.since, options, now) && (self.stage == Stage::New || self.data.delay.is_some())
+    /// Returns `true` if the job waits, and its time is over. A job that has begun gets another attempt
+    /// all the same if its last one did not count, if an operator has retried it, or if its time has ended
+    /// before its queue has `started`.
+    pub(super) fn has_expired(
+        &self,
+        options: &JobOptions,
+        started: StoredTime,
+        now: StoredTime,
+    ) -> bool {
+        let has_had_its_chance =
+            self.data.delay.is_some() && !is_over(self.since, options, started);
+        is_over(self.since, options, now) && (self.stage == Stage::New || has_had_its_chance)
     }
 
     /// Returns what happens to the job instead of an attempt, if anything.
-    pub(super) fn obstacle(&self, options: &JobOptions, now: StoredTime) -> Option<Setback> {
+    pub(super) fn obstacle(
+        &self,
+        options: &JobOptions,
+        started: StoredTime,
+        now: StoredTime,
+    ) -> Option<Setback> {
         if self.safe_until().is_some_and(|limit| now > limit) {
             let job = self.clone();
             if self.data.undecoded > 0 {
@@ -88,7 +111,7 @@ impl JobRow {
             return Some(job.stuck(STOOD_STILL, options));
         }
 
-        if self.has_expired(options, now) {
+        if self.has_expired(options, started, now) {
             let mut job = self.clone();
             job.error.get_or_insert_with(|| NEVER_BEGUN.into());
             return Some(Setback::GaveUp(job));
@@ -126,12 +149,25 @@ impl JobRow {
         self.again_at(NextAttempt::PARKED)
     }
 
+    /// Handles an attempt whose node has lost its lease, and still runs.
+    pub(super) fn evicted(mut self, options: &JobOptions) -> (Setback, Reason) {
+        if self.data.evictions >= EVICTIONS_MAX {
+            return (self.crashed(options), Reason::Crash);
+        }
+        self.data.evictions += 1;
+        (Setback::Kept(self.interrupted()), Reason::None)
+    }
+
     /// Handles an attempt whose node has ended. That is no failure, because it may be the fault of
     /// another job.
     pub(super) fn crashed(mut self, options: &JobOptions) -> Setback {
         self.data.crashes += 1;
         if self.data.crashes >= CRASHES_MAX {
-            return self.stuck(CRASHED_TOO_OFTEN, options);
+            let cause = match self.data.evictions {
+                EVICTIONS_MAX.. => STALLED_TOO_OFTEN,
+                _ => CRASHED_TOO_OFTEN,
+            };
+            return self.stuck(cause, options);
         }
 
         let cause = match self.turn() {
@@ -183,7 +219,13 @@ impl JobRow {
             None => self.backoff(doublings),
         };
         if let Some(limit) = options.give_up_after {
-            delay = delay.min((self.since + limit).duration_since(now));
+            let left = (self.since + limit).duration_since(now);
+            // The provider may be back shortly before the end, so a back-off leaves time for a last attempt.
+            if chosen_delay.is_none() && left > 2 * LAST_CHANCE {
+                let jitter = Duration::from_millis(self.jitter(ceil_millis(LAST_CHANCE)));
+                delay = delay.min(left - LAST_CHANCE - jitter);
+            }
+            delay = delay.min(left);
         }
         self.data.delay = Some(ceil_millis(delay));
         Setback::Kept(self.again_at(NextAttempt::at(now + delay)))

@@ -144,9 +144,19 @@ impl Steps {
     /// Returns the failure of an attempt that is over its time `limit`, or `None` if it only waits for
     /// its node to stop.
     pub(super) fn timed_out(&self, limit: Duration) -> Option<Failure> {
-        if self.barrier.is_some() || self.has_left {
-            return self.barrier.clone();
+        match (&self.barrier, self.first_open()) {
+            (Some(failure), Some(name)) => {
+                let cause = format!("{failure}; step {name:?} has not ended within {limit:?}");
+                return Some(Failure {
+                    cause: cause.into(),
+                    next: failure.next,
+                });
+            }
+            (Some(failure), None) => return Some(failure.clone()),
+            (None, _) if self.has_left => return None,
+            (None, _) => {}
         }
+
         let failure = Failure::from(format!("it has stored no step within {limit:?}"));
         Some(match self.first_open() {
             Some(name) => failure.in_step(name),

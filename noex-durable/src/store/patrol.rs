@@ -14,7 +14,7 @@ use super::rewinding::rewind_at;
 use crate::backend::auxiliary::{Message, MessageId, Receiver, ReceiverSlot};
 use crate::backend::auxiliary_tables::{Backlog, DueMessage, MessageScan};
 use crate::backend::{BackendError, Key, NO_LEASE, StoredTime};
-use crate::jobs::has_queue;
+use crate::jobs::{has_queue, job_function_of};
 use crate::leases::Lease;
 use crate::messages::{MessageSource, cast_name};
 
@@ -177,6 +177,12 @@ impl Patrol<'_> {
         let from = MessageSource::of_lane(&row.id.lane);
         let cast = cast_name(&row.data);
         let age = Duration::from_secs(now.duration_since(row.since).as_secs());
+        if job_function_of(kind).is_some() {
+            return report!(
+                target: LOG, warn, self.lease.node, EventKind::MessageWaits, %kind, %from, ?age,
+                "job not run yet: no node has its function; deploy a program that has it"
+            );
+        }
         report!(
             target: LOG, warn, self.lease.node, EventKind::MessageWaits, %kind, ?key, %from, cast, ?age,
             "durable message not handled yet: check that its receiver exists and starts, and that \

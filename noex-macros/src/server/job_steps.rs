@@ -62,6 +62,7 @@ pub(super) fn method(
         #(#allowed)*
         #[allow(warnings)]
         fn #name() -> ::std::vec::Vec<__noex::__private::StepType> {
+            use __noex::__private::NoStepType as _;
             #(let #witnesses = __noex::__private::StepWitness::NEW;)*
             let _ = |#(#patterns: #types),*| async move {
                 // This gives `?` and `return` their type.

@@ -179,10 +179,14 @@ impl DistributedSupervisor {
                 );
             }
             // The line about the cause, such as a lost lease, is all that users need.
-            (Cause::Exited(_, reason), Some(_))
+            (Cause::Exited(_, reason), _)
                 if runs_jobs(supervisor) && Blame::of(&reason) == Blame::Eviction =>
             {
-                cx.node().count_events(EventKind::ChildBacksOff, 1);
+                let kind = match restart_in {
+                    Some(_) => EventKind::ChildBacksOff,
+                    None => EventKind::ChildFailed,
+                };
+                cx.node().count_events(kind, 1);
             }
             (Cause::Exited(pid, reason), Some(restart_in)) => {
                 let reason = reason.to_string();

@@ -203,6 +203,7 @@ fn text(output: Output) -> String {
         Output::StopInOrder(item) => format!("stop {item}"),
         Output::Probe(host) => format!("probe {}", host.bits()),
         Output::Evict { item, .. } => format!("evict {item}"),
+        Output::Vacate { item, .. } => format!("vacate {item}"),
         Output::AnnounceHandover(items) => format!("announce {}", items.join(" ")),
         Output::Offer(OwnOffer {
             item,
