@@ -202,8 +202,8 @@ async fn run_node(
         }
         let finish_main = async {
             if stopping::request_stop() {
-                // The entities and children stay until then. If all nodes stop together, the calls of
-                // `main` would otherwise find no host.
+                // The entities and children stay until then. If all nodes stop together, the calls
+                // of `main` would otherwise find no host.
                 let _code_is_that_of_the_request = timeout_at(asked + MAIN_TIMEOUT, body).await;
             }
         };

@@ -41,8 +41,8 @@ pub(crate) enum Status {
     /// The provider has accepted the charge, and its webhook will tell the outcome.
     Pending,
     Paid,
-    /// The job has given up. The card may be charged, so the stock stays reserved until a webhook or a
-    /// person settles the order.
+    /// The job has given up. The card may be charged, so the stock stays reserved until a webhook
+    /// or a person settles the order.
     Unknown,
 }
 

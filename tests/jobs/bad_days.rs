@@ -1,4 +1,5 @@
-//! Random jobs on random bad days, without an operator. `NOEX_TEST_SEEDS=0..10000` runs more of them.
+//! Random jobs on random bad days, without an operator. `NOEX_TEST_SEEDS=0..10000` runs more of
+//! them.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -36,8 +37,8 @@ struct Day {
     rng: StdRng,
     hosts: Vec<String>,
     jobs: BTreeMap<JobId, Submitted>,
-    /// When a node has first stopped, or was first killed or cut off. After that, an attempt that is
-    /// not the first one of its job need not be a retry.
+    /// When a node has first stopped, or was first killed or cut off. After that, an attempt that
+    /// is not the first one of its job need not be a retry.
     disturbed: Option<Instant>,
 }
 

@@ -80,12 +80,13 @@ pub(crate) struct World {
     pub(crate) cut: Vec<(Effect, String)>,
     /// The attempts that exist, whether or not they stand still.
     pub(crate) places: Vec<Occupant>,
-    /// The most attempts of the limited function that have run at once, on the nodes that are not in
-    /// `excused`. The same for the hasty function, on one node.
+    /// The most attempts of the limited function that have run at once, on the nodes that are not
+    /// in `excused`. The same for the hasty function, on one node.
     pub(crate) limited_max: usize,
     pub(crate) per_node_max: usize,
     pub(crate) excused: Vec<String>,
-    /// Each attempt of the patient function, and the attempts that have run beside it when it began.
+    /// Each attempt of the patient function, and the attempts that have run beside it when it
+    /// began.
     pub(crate) company: Vec<(Occupant, Vec<Occupant>)>,
     pub(crate) is_provider_down: bool,
     pub(crate) is_release_bad: bool,

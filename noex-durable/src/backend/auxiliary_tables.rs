@@ -163,8 +163,8 @@ pub enum Verdict {
     Retry,
     /// If it is parked, it is removed.
     Discard,
-    /// If the job is parked, it is replaced by a row without data, which its queue removes. The new row
-    /// has another stage, so a commit that expects the old one is refused.
+    /// If the job is parked, it is replaced by a row without data, which its queue removes. The new
+    /// row has another stage, so a commit that expects the old one is refused.
     GiveUp,
 }
 

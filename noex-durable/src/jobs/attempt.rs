@@ -278,8 +278,8 @@ impl Attempt {
         report_blocking(self.node(), queue, self.id(), owner_lane, step.as_deref());
     }
 
-    /// Polls the function. If it `is_fenced`, it stands still while another node may count its place.
-    /// Returns `None` if the lease ends meanwhile.
+    /// Polls the function. If it `is_fenced`, it stands still while another node may count its
+    /// place. Returns `None` if the lease ends meanwhile.
     async fn drive<F: Future>(&self, mut work: Pin<&mut F>, is_fenced: bool) -> Option<F::Output> {
         let lease = &self.0.lease;
         loop {

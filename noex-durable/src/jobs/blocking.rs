@@ -1,5 +1,5 @@
-//! Names the attempts that block their threads. A thread of its own looks for them, because the blocked
-//! threads may be all that the runtime has.
+//! Names the attempts that block their threads. A thread of its own looks for them, because the
+//! blocked threads may be all that the runtime has.
 
 use std::mem;
 use std::thread::{Builder, park_timeout};

@@ -49,7 +49,8 @@ pub(super) enum Next {
 
 impl Failure {
     /// Returns a failure after which the next attempt waits for `delay`, such as the `Retry-After`
-    /// of an HTTP response. The wait is longer by a random part, so that jobs don't return together.
+    /// of an HTTP response. The wait is longer by a random part, so that jobs don't return
+    /// together.
     ///
     /// The failure counts for `attempts`, but does not lengthen the delays after other failures.
     pub fn after(delay: Duration, cause: impl Into<Self>) -> Self {
@@ -134,8 +135,8 @@ pub enum JobError {
     /// Its owner has cancelled it. Unless its function is `abortable`, it has not begun.
     #[error("the job was cancelled")]
     Cancelled,
-    /// It has used up its `attempts`, or has `give_up_after` and can't go on. The text is the cause,
-    /// which is usually the last failure. Its last step may have taken effect.
+    /// It has used up its `attempts`, or has `give_up_after` and can't go on. The text is the
+    /// cause, which is usually the last failure. Its last step may have taken effect.
     #[error("the job has given up: {0}")]
     GaveUp(String),
 }

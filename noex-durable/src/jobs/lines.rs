@@ -1,11 +1,11 @@
 //! Pure: `Lines`, the jobs of a queue that are due, and which of them is next.
 //!
-//! *Retries* wait in one line, and all other jobs in a second one. A retry goes first, because it is
-//! older. But while other jobs wait, retries take at most half of the places.
+//! *Retries* wait in one line, and all other jobs in a second one. A retry goes first, because it
+//! is older. But while other jobs wait, retries take at most half of the places.
 //!
-//! The store sorts both by `due`, so a page can be full of one line. The queue then *looks ahead* for
-//! the other one, from a position that only advances. If it passes a job, that job is still found
-//! when it gets to the front.
+//! The store sorts both by `due`, so a page can be full of one line. The queue then *looks ahead*
+//! for the other one, from a position that only advances. If it passes a job, that job is still
+//! found when it gets to the front.
 
 use std::collections::VecDeque;
 use std::mem;

@@ -12,7 +12,8 @@ pub(super) struct Places {
     of_node: Option<Arc<Semaphore>>,
     /// The places for the attempts that are about to begin.
     taken: Vec<OwnedSemaphorePermit>,
-    /// The request for one more. It is kept, so that the queues of the node get their places in turn.
+    /// The request for one more. It is kept, so that the queues of the node get their places in
+    /// turn.
     request: Option<BoxFuture<'static, OwnedSemaphorePermit>>,
 }
 
@@ -25,7 +26,8 @@ impl Places {
         }
     }
 
-    /// Takes up to `wanted` places, and returns their number. Asks for one more if they are too few.
+    /// Takes up to `wanted` places, and returns their number. Asks for one more if they are too
+    /// few.
     pub(super) fn take(&mut self, wanted: usize) -> usize {
         let Some(of_node) = &self.of_node else {
             return wanted;

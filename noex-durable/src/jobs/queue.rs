@@ -483,7 +483,8 @@ impl Queue {
         }
     }
 
-    /// Returns those of the `jobs` that wait for a place, the earliest first. Ends those that need none.
+    /// Returns those of the `jobs` that wait for a place, the earliest first. Ends those that need
+    /// none.
     fn due_jobs(&mut self, jobs: Vec<Message>, extent: Extent, now: StoredTime) -> Vec<Message> {
         let changes = self.changes.len();
         let mut due = Vec::new();

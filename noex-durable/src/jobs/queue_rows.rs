@@ -122,8 +122,8 @@ impl QueueRows {
         lease.until_known(list).await
     }
 
-    /// Returns the next purges and jobs in the stage `Running`, and then the first one in `Again`. No
-    /// rows are left if `after` is `None` afterwards.
+    /// Returns the next purges and jobs in the stage `Running`, and then the first one in `Again`.
+    /// No rows are left if `after` is `None` afterwards.
     pub(super) async fn left_page(
         &self,
         after: &mut Option<MessageId>,

@@ -83,7 +83,8 @@ struct AttemptTask {
 
 impl JobQueue {
     /// Starts the queue `number` of a function. It is bound to the process `pid`, which ends if the
-    /// queue fails. `places` has the `limit_per_node` of the function, for all its queues on this node.
+    /// queue fails. `places` has the `limit_per_node` of the function, for all its queues on this
+    /// node.
     #[must_use]
     pub fn start(
         jobs: Jobs,

@@ -73,8 +73,8 @@ pub(crate) struct JobData {
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(untagged)]
 pub(super) enum StoredSteps {
-    /// They are in the [series](super::step_rows::Series) with this number. A release without series
-    /// can't decode the number, so it parks the job instead of repeating its steps.
+    /// They are in the [series](super::step_rows::Series) with this number. A release without
+    /// series can't decode the number, so it parks the job instead of repeating its steps.
     InSeries(u32),
     InRow(Vec<Step>),
 }

@@ -1,7 +1,7 @@
 //! Pure: `Running`, a job during an attempt, which decides where its steps are written.
 //!
-//! The first steps are in the row of the job, which each of them writes again. After these, all are in
-//! a [`Series`], so that the cost of a step does not depend on the number of earlier ones.
+//! The first steps are in the row of the job, which each of them writes again. After these, all are
+//! in a [`Series`], so that the cost of a step does not depend on the number of earlier ones.
 
 use std::mem;
 use std::time::Duration;

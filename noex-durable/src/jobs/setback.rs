@@ -24,8 +24,8 @@ const PATIENCE: Duration = Duration::from_hours(1);
 /// The last attempt begins between once and twice this time before the deadline.
 const LAST_CHANCE: Duration = Duration::from_secs(1);
 
-/// After this many lost leases without a new step, the job may be what stalls its nodes. Further ones
-/// count like crashes.
+/// After this many lost leases without a new step, the job may be what stalls its nodes. Further
+/// ones count like crashes.
 const EVICTIONS_MAX: u32 = 5;
 
 /// After these numbers of crashes without a new step, a job runs in a group, runs alone, and ends.
@@ -41,10 +41,10 @@ const CRASHED: &str = "its node has crashed, or is unreachable";
 const CRASHED_AGAIN: &str = "its node has crashed again: it takes turns with the other jobs that \
                              were running, to find one that aborts the program";
 const CRASHED_TOO_OFTEN: &str = "the program has crashed each time that it ran this job";
-const STALLED_TOO_OFTEN: &str = "its node has lost its lease or has crashed each time that it ran this \
-                                 job; look for the event `job_blocks`";
-const STOOD_STILL: &str = "it has stored no step for 23 hours; the ids of its steps may have expired, \
-                           so a retry can repeat the effect of its next step";
+const STALLED_TOO_OFTEN: &str = "its node has lost its lease or has crashed each time that it ran \
+                                 this job; look for the event `job_blocks`";
+const STOOD_STILL: &str = "it has stored no step for 23 hours; the ids of its steps may have \
+                           expired, so a retry can repeat the effect of its next step";
 const NEVER_BEGUN: &str = "it could not begin within its `give_up_after`";
 
 #[derive(Debug)]
@@ -82,9 +82,9 @@ impl JobRow {
         if may_be_delayed { None } else { Some(now) }
     }
 
-    /// Returns `true` if the job waits, and its time is over. A job that has begun gets another attempt
-    /// all the same if its last one did not count, if an operator has retried it, or if its time has ended
-    /// before its queue has `started`.
+    /// Returns `true` if the job waits, and its time is over. A job that has begun gets another
+    /// attempt all the same if its last one did not count, if an operator has retried it, or if its
+    /// time has ended before its queue has `started`.
     pub(super) fn has_expired(
         &self,
         options: &JobOptions,
@@ -220,7 +220,8 @@ impl JobRow {
         };
         if let Some(limit) = options.give_up_after {
             let left = (self.since + limit).duration_since(now);
-            // The provider may be back shortly before the end, so a back-off leaves time for a last attempt.
+            // The provider may be back shortly before the end, so a back-off leaves time for a last
+            // attempt.
             if chosen_delay.is_none() && left > 2 * LAST_CHANCE {
                 let jitter = Duration::from_millis(self.jitter(ceil_millis(LAST_CHANCE)));
                 delay = delay.min(left - LAST_CHANCE - jitter);

@@ -3,7 +3,7 @@
 //! | row | lane |
 //! |---|---|
 //! | one or more steps | `SERIES`, the id of the job, the number of the series, its own number |
-//! | a *purge*, which says that the queue must remove such rows | `PURGE`, and the beginning of theirs |
+//! | a *purge*: the queue must remove such rows | `PURGE`, and the beginning of theirs |
 //!
 //! Neither is ever due, so a release that does not know them leaves them alone.
 

@@ -141,8 +141,8 @@ impl Steps {
             .all(|number| self.enclosing.contains(number))
     }
 
-    /// Returns the failure of an attempt that is over its time `limit`, or `None` if it only waits for
-    /// its node to stop.
+    /// Returns the failure of an attempt that is over its time `limit`, or `None` if it only waits
+    /// for its node to stop.
     pub(super) fn timed_out(&self, limit: Duration) -> Option<Failure> {
         match (&self.barrier, self.first_open()) {
             (Some(failure), Some(name)) => {

@@ -1,5 +1,5 @@
-//! The part of `NOEX_CHECK_STORE` that decodes the arguments and the steps of jobs. This is not part
-//! of the public API.
+//! The part of `NOEX_CHECK_STORE` that decodes the arguments and the steps of jobs. This is not
+//! part of the public API.
 
 use std::collections::BTreeSet;
 use std::fmt;

@@ -163,8 +163,8 @@ impl Store {
 
     /// Removes the messages and timers that `filter` selects, and ends the handlers that are running
     /// for them. Their senders are not told, but the owner of a job with `give_up_after` gets
-    /// `GaveUp`. Those that are not parked are [parked](Self::park_messages) first, which takes a few
-    /// seconds.
+    /// `GaveUp`. Those that are not parked are [parked](Self::park_messages) first, which takes a
+    /// few seconds.
     ///
     /// Returns the number of removed messages. None of them has changed the state of its receiver: a
     /// message that is handled in the meantime is not counted. During an upgrade of noex, see

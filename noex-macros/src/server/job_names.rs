@@ -29,7 +29,8 @@ impl StoredNames {
         let are_distinct = renamed.iter().enumerate().all(is_own);
         let mains = if are_distinct { renamed } else { own.clone() };
 
-        // A program that had a `rename` all along has stored its jobs under the function's own name.
+        // A program that had a `rename` all along has stored its jobs under the function's own
+        // name.
         let mut taken = mains.clone();
         let mut all = Vec::new();
         for ((function, own), main) in functions.iter().zip(own).zip(mains) {

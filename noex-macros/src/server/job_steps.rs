@@ -1,14 +1,15 @@
 //! Finds the types of the steps of a job, for `NOEX_CHECK_STORE`.
 //!
-//! Only the compiler knows them. So the macro copies the body into a closure that is never called, and
-//! passes each `job.step("name", …)` of the copy through a witness, whose type the compiler infers.
+//! Only the compiler knows them. So the macro copies the body into a closure that is never called,
+//! and passes each `job.step("name", …)` of the copy through a witness, whose type the compiler
+//! infers.
 
 use proc_macro2::{Delimiter, Group, Ident, Span, TokenStream, TokenTree};
 use quote::{ToTokens, format_ident, quote, quote_spanned};
 use syn::{Attribute, FnArg, ImplItemFn, ItemImpl, LitStr, Meta, Pat, Type, parse2};
 
-/// A body with one of these words is not copied. Its items could clash with their copies, or a witness
-/// could be out of reach or unused.
+/// A body with one of these words is not copied. Its items could clash with their copies, or a
+/// witness could be out of reach or unused.
 const OBSTACLES: [&str; 5] = ["fn", "impl", "macro_rules", "cfg", "cfg_attr"];
 
 /// The macros that are known to evaluate their arguments. The steps within others are left alone.
@@ -108,7 +109,8 @@ impl Finder<'_> {
         rewritten
     }
 
-    /// Returns the name if `rest` begins with `job.step("name", …)` or `job.step(format!("name"), …)`.
+    /// Returns the name if `rest` begins with `job.step("name", …)` or
+    /// `job.step(format!("name"), …)`.
     fn name_of_step(&self, before: &[TokenTree], rest: &[TokenTree]) -> Option<LitStr> {
         let [
             TokenTree::Ident(job),
@@ -193,7 +195,8 @@ fn is_inert(attr: &Attribute) -> bool {
     last.is_some_and(|last| known.iter().any(|name| last.ident == name))
 }
 
-/// Returns `true` if a group that follows these tokens may be the input of a macro that is not known.
+/// Returns `true` if a group that follows these tokens may be the input of a macro that is not
+/// known.
 fn is_unknown_macro(before: &[TokenTree]) -> bool {
     let [.., TokenTree::Ident(name), mark] = before else {
         return false;

@@ -21,8 +21,8 @@ const SIGNATURE: &str = "a job runs outside of its entity, so it has no `self` a
     `async fn work(argument: String, job: Job<Self>) -> Result<T, Failure>`";
 
 const OPTIONS: &str = "unknown option; write `timeout = Duration::from_secs(30)`, `then = finished`, \
-    `give_up_after = Duration::from_hours(6)`, `attempts = 3`, `limit = 5`, `limit_per_node = 4` or \
-    `abortable`";
+    `give_up_after = Duration::from_hours(6)`, `attempts = 3`, `limit = 5`, `limit_per_node = 4` \
+    or `abortable`";
 
 const NO_TIMEOUT: &str = "a job needs a time limit for an attempt that stores no step: write \
     `#[job(timeout = Duration::from_secs(30))]`";

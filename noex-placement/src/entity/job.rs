@@ -62,13 +62,14 @@ impl<E: Entity> Job<E> {
     /// attempt ends before the value is stored. So pass its [`StepId`] to the receiver of its request.
     ///
     /// # Errors
-    /// The error of `work`. After it, this attempt begins no other step. The error is only returned when
-    /// the steps that run beside this one have ended, so `try_join!` drops none of their requests.
+    /// The error of `work`. After it, this attempt begins no other step. The error is only returned
+    /// when the steps that run beside this one have ended, so `try_join!` drops none of their
+    /// requests.
     ///
-    /// The attempt fails, whatever its function returns, if it has used `name` before, if `work` panics,
-    /// or if the stored value is not a `T`. The job is parked, or gives up if it has `give_up_after`, if
-    /// the value can't be encoded or has more than 256 KiB. So it is if the job then has more than
-    /// 100,000 steps, or 64 MiB of them.
+    /// The attempt fails, whatever its function returns, if it has used `name` before, if `work`
+    /// panics, or if the stored value is not a `T`. The job is parked, or gives up if it has
+    /// `give_up_after`, if the value can't be encoded or has more than 256 KiB. So it is if the job
+    /// then has more than 100,000 steps, or 64 MiB of them.
     pub fn step<T, X, W, F>(
         &self,
         name: impl Into<String>,

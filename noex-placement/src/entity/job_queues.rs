@@ -30,7 +30,8 @@ const REPORTED_FAILURE: u64 = 30;
 /// The process of a queue.
 struct QueueServer(JobQueue);
 
-/// The arguments of a queue: its function, its number, and the places of that function on this node.
+/// The arguments of a queue: its function, its number, and the places of that function on this
+/// node.
 type QueueArgs = (JobFunction, u8, Option<Arc<Semaphore>>);
 
 /// Runs the queues of the type `owner` for as long as its `host` runs.
@@ -51,8 +52,8 @@ pub(super) fn start_queues(
         });
 
         for number in 0..JOB_QUEUES {
-            // Each host must get a share of these queues, so they are balanced apart from the others.
-            // The names of the items are the same in both cases.
+            // Each host must get a share of these queues, so they are balanced apart from the
+            // others. The names of the items are the same in both cases.
             let is_spread = places.is_some() && options.limit.is_none();
             let (supervisor, child) = if is_spread {
                 let supervisor = format!("{}/{}", job_host_name(owner), options.name);
@@ -80,8 +81,8 @@ pub(super) fn start_queues(
     }
 }
 
-/// Keeps a supervisor of queues running. It is not linked to the `host`: a node that stops then ends the
-/// queues first, while their attempts can still call entities.
+/// Keeps a supervisor of queues running. It is not linked to the `host`: a node that stops then
+/// ends the queues first, while their attempts can still call entities.
 async fn supervise(
     node: LocalNode,
     host: Pid,

@@ -43,8 +43,8 @@ pub async fn hand_over_by(node: &LocalNode, deadline: Instant) -> bool {
     handover.await
 }
 
-/// Lets no job begin on `node` any more, and waits until each attempt has stored its next step. Each
-/// queue moves to another node as soon as it is empty.
+/// Lets no job begin on `node` any more, and waits until each attempt has stored its next step.
+/// Each queue moves to another node as soon as it is empty.
 #[doc(hidden)]
 pub async fn finish_steps(node: &LocalNode) {
     let (leaving, mut left) = mpsc::channel(1);

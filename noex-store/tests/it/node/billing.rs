@@ -1,5 +1,6 @@
-//! Like `checkout`, with a job that has a deadline, and in two releases. `TEST_BILLING` is the address of
-//! the payment provider. With `TEST_BAD_RELEASE`, the value of a step has one more field.
+//! Like `checkout`, with a job that has a deadline, and in two releases. `TEST_BILLING` is the
+//! address of the payment provider. With `TEST_BAD_RELEASE`, the value of a step has one more
+//! field.
 
 use std::env::{var, var_os};
 use std::error::Error;

@@ -1,5 +1,5 @@
-//! Orders go through an outage of the provider, a bad release and its roll-back, a join, a pause of the
-//! database and a deployment. Nothing but the nodes changes the store.
+//! Orders go through an outage of the provider, a bad release and its roll-back, a join, a pause of
+//! the database and a deployment. Nothing but the nodes changes the store.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
