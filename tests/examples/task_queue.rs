@@ -44,7 +44,9 @@ fn a_kill_loses_neither_running_nor_waiting_tasks() {
         assert_eq!(result(&node, number), done(2));
     }
     assert_eq!(result(&node, 5), done(1));
-    assert_eq!(node.logged("job_failed").len(), 4);
+    let lines = node.logged("job_failed");
+    assert_eq!(lines.len(), 1);
+    assert_eq!(lines[0]["count"], 4);
 }
 
 #[test]
