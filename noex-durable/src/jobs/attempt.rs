@@ -39,7 +39,7 @@ const RENEWAL_CHECK_INTERVAL: Duration = Duration::from_millis(50);
 const OVER: &str = "this attempt of the job is over";
 
 tokio::task_local! {
-    /// The steps whose work is being polled, the outermost first.
+    /// The stack of nested steps that this task is polling. The outermost step is first.
     static ENCLOSING: Vec<Number>;
 }
 

@@ -70,7 +70,7 @@ impl Failure {
         }
     }
 
-    /// Returns the failure of a job whose arguments or steps this program can't decode.
+    /// Reports that this program can't decode the arguments or a step of the job.
     #[doc(hidden)]
     pub fn undecodable(cause: impl Into<Self>) -> Self {
         Self {

@@ -27,7 +27,7 @@ pub struct JobFunction {
     pub encode_error: fn(JobId, JobError, &[u8]) -> Option<Bytes>,
     /// Fails with the cause if encoded arguments can't be decoded.
     pub check: fn(&[u8]) -> Result<(), String>,
-    /// Returns the steps whose types are known without running the function.
+    /// Returns the step types that the compiler has inferred.
     pub step_types: fn() -> Vec<StepType>,
     /// Returns the slot of the owner with this key.
     pub slot_of: fn(&EncodedKey) -> EntitySlot,

@@ -54,7 +54,7 @@ pub(super) enum Outcome {
 pub(super) struct Errands {
     /// The running attempts to interrupt.
     pub(super) aborted: Vec<JobId>,
-    /// The other requests to cancel, whose jobs must be looked up.
+    /// The other requests to cancel. The shell must look up their jobs.
     pub(super) cancellations: Vec<Cancellation>,
 }
 
@@ -275,7 +275,7 @@ impl Queue {
         self.change(request.id, Effect::Remove);
     }
 
-    /// Returns a purge whose next rows must be listed.
+    /// Returns an unfinished purge. The shell must list the next rows to remove.
     pub(super) fn poll_purge(&self) -> Option<MessageId> {
         self.purges.first().filter(|_| !self.is_stopping).cloned()
     }
@@ -472,7 +472,8 @@ impl Queue {
         self.options.is_abortable && running.is_some_and(|running| running.job.owner == owner)
     }
 
-    /// Returns the function whose first queue counts the limit for a job, unless this queue does.
+    /// Only the first queue of a function counts its limit. If the job must move to that queue,
+    /// returns the name of the function.
     fn forwards_to(&self, id: JobId) -> Option<&'static str> {
         self.options.limit?;
         match self.options.alias_of {

@@ -149,7 +149,7 @@ impl JobRow {
         self.again_at(NextAttempt::PARKED)
     }
 
-    /// Handles an attempt whose node has lost its lease, and still runs.
+    /// Handles an attempt that a lost lease has interrupted. Its node is still up.
     pub(super) fn evicted(mut self, options: &JobOptions) -> (Setback, Reason) {
         if self.data.evictions >= EVICTIONS_MAX {
             return (self.crashed(options), Reason::Crash);
@@ -158,8 +158,8 @@ impl JobRow {
         (Setback::Kept(self.interrupted()), Reason::None)
     }
 
-    /// Handles an attempt whose node has ended. That is no failure, because it may be the fault of
-    /// another job.
+    /// Handles an attempt that a crash has interrupted. This does not count as a failure, because
+    /// another job may have caused the crash.
     pub(super) fn crashed(mut self, options: &JobOptions) -> Setback {
         self.data.crashes += 1;
         if self.data.crashes >= CRASHES_MAX {
@@ -255,7 +255,7 @@ impl JobRow {
         }
         self.data.undecoded = self.data.undecoded.saturating_add(1);
 
-        // Its function has never run, so it has no step whose id could expire.
+        // The function has never run, so no step id can expire.
         if self.data.undecoded == self.data.attempt && self.data.steps == StoredSteps::default() {
             self.data.advanced = None;
         }

@@ -109,7 +109,7 @@ pub(super) async fn read_series(
     }
 }
 
-/// Returns the next rows whose lanes begin with that of `start`, and whether none follow.
+/// Returns the next rows that have the lane of `start` as a prefix, and `true` if no more follow.
 pub(super) async fn rows_under(
     tables: &dyn AuxiliaryTables,
     queue: &Key,

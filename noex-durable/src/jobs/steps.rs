@@ -23,7 +23,8 @@ pub(super) struct Steps {
     used: BTreeSet<String>,
     /// The steps that have begun, and are neither stored nor dropped, and have not failed.
     open: BTreeMap<Number, String>,
-    /// The open steps in whose work a step waits for the others, once for each such step.
+    /// A failed step waits for the other steps. This lists the steps that enclose it, once for each
+    /// waiting step.
     enclosing: Vec<Number>,
     /// The number and the size of the steps of all attempts.
     count: usize,

@@ -24,9 +24,9 @@ pub struct Vacate {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 #[expect(clippy::exhaustive_enums, reason = "only noex uses it")]
 pub enum Urgency {
-    /// It goes on with its jobs.
+    /// The queue stays, and continues its jobs.
     Try,
-    /// It waits until its attempts have ended.
+    /// The queue waits until its attempts have ended.
     Wait,
     /// Its node stops, so its attempts end after their next step.
     Leave,

@@ -25,12 +25,12 @@ pub struct JobsReport {
     errors: Vec<String>,
     /// The first errors of steps that `format!` may have named. Another step can have such a name.
     pub doubts: Vec<String>,
-    /// The first names of the steps whose types are not known.
+    /// The names of the first few steps that have no known type.
     unchecked: BTreeSet<String>,
 }
 
 impl JobFunction {
-    /// Decodes the arguments of the stored jobs, and the steps whose types are known.
+    /// Decodes the arguments of the stored jobs, and each step that has a known type.
     ///
     /// # Errors
     /// Those of `rows`.

@@ -8,7 +8,7 @@ use super::handler::Handler;
 pub(super) struct StoredNames {
     /// The name for new jobs.
     pub(super) main: String,
-    /// The other names whose jobs the function runs.
+    /// The function also runs the jobs that are stored under these names.
     pub(super) aliases: Vec<String>,
 }
 
