@@ -9,13 +9,12 @@ use noex::prelude::*;
 use noex::testing::TestCluster;
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
-use tokio::runtime::Builder;
 use tokio::time::{Instant, sleep};
 
 use crate::lab::Function::{Hasty, Patient, Thrice};
 use crate::lab::{
     Act, Function, HASTE, LIMIT_PER_NODE, PATIENT_LIMIT, Script, World, add_host, laboratory,
-    millis, run_name, secs, slow_step, step, store_of, world,
+    millis, run_name, run_seed, secs, slow_step, step, store_of, world,
 };
 use crate::lab::{Lab, LabClient, Outcome};
 use crate::seeds::seeds;
@@ -44,22 +43,13 @@ struct Day {
 
 #[test]
 fn contract_c82_random_jobs_outlast_random_bad_days() {
-    seeds(0..20).for_each(run_seed);
+    seeds(0..20).for_each(|seed| run_seed(seed, run));
 }
 
 #[test]
 #[ignore = "takes long: many random schedules"]
 fn contract_c82_jobs_outlast_many_more_bad_days() {
-    seeds(20..200).for_each(run_seed);
-}
-
-fn run_seed(seed: u64) {
-    println!("seed {seed}");
-    let runtime = Builder::new_current_thread()
-        .enable_time()
-        .start_paused(true)
-        .build();
-    runtime.unwrap().block_on(Box::pin(run(seed)));
+    seeds(20..200).for_each(|seed| run_seed(seed, run));
 }
 
 async fn run(seed: u64) {

@@ -16,6 +16,7 @@ use noex::store::{MessageFilter, Store};
 use noex::testing::{TestCluster, cluster_with_seed, delivered};
 use noex_core::EventKind;
 use noex_placement::entity::PlacedSlots;
+use tokio::runtime::Builder;
 use tokio::time::{Instant, sleep};
 
 pub(crate) const TIMEOUT: Duration = secs(30);
@@ -564,4 +565,14 @@ pub(crate) async fn until(condition: impl Fn() -> bool) {
 
 pub(crate) fn events(net: &TestCluster, node: &str, kind: EventKind) -> u64 {
     net.node(node).local().event_count(kind)
+}
+
+/// Runs a seeded schedule on a runtime of its own, with a paused clock.
+pub(crate) fn run_seed(seed: u64, run: impl AsyncFnOnce(u64)) {
+    println!("seed {seed}");
+    let runtime = Builder::new_current_thread()
+        .enable_time()
+        .start_paused(true)
+        .build();
+    runtime.unwrap().block_on(Box::pin(run(seed)));
 }

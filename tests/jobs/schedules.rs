@@ -9,12 +9,11 @@ use noex::store::Store;
 use noex::testing::{TestCluster, delivered};
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
-use tokio::runtime::Builder;
 use tokio::time::sleep;
 
 use crate::lab::{
     Act, Function, KEYS, LIMIT, Lab, LabClient, Outcome, add_host, attempts, done, effects,
-    final_results, laboratory, millis, run_name, secs, slow_step, step, store_of, submit,
+    final_results, laboratory, millis, run_name, run_seed, secs, slow_step, step, store_of, submit,
     submit_all, until, world,
 };
 use crate::seeds::seeds;
@@ -38,7 +37,7 @@ struct Schedule {
 #[test]
 fn contract_c77_random_jobs_end_once_through_random_faults() {
     for seed in seeds(0..20) {
-        run_seed(seed);
+        run_seed(seed, run);
     }
 }
 
@@ -46,7 +45,7 @@ fn contract_c77_random_jobs_end_once_through_random_faults() {
 #[ignore = "takes long: many random schedules"]
 fn contract_c77_jobs_end_once_in_many_more_random_schedules() {
     for seed in seeds(20..200) {
-        run_seed(seed);
+        run_seed(seed, run);
     }
 }
 
@@ -94,15 +93,6 @@ async fn a_node_that_was_frozen_begins_no_step_until_its_lease_is_renewed() {
     until(|| store.leases().overdue_lease().is_none()).await;
     assert_eq!(final_results(&net).await, [done(job)]);
     assert_eq!(effects(job), ["charge"]);
-}
-
-fn run_seed(seed: u64) {
-    println!("seed {seed}");
-    let runtime = Builder::new_current_thread()
-        .enable_time()
-        .start_paused(true)
-        .build();
-    runtime.unwrap().block_on(Box::pin(run(seed)));
 }
 
 async fn run(seed: u64) {
