@@ -673,7 +673,7 @@ pub mod __private {
     pub use noex_core::codec::{decode_state, encode_state};
     pub use noex_core::key::KeyCodec;
     pub use noex_durable::{JobFunction, StepType, StepWitness};
-    pub use noex_gen_server::durable::{JobOptions, NewJob};
+    pub use noex_gen_server::durable::{JobOptions, NewJob, Per, Rate};
     pub use noex_macros::implement;
     #[cfg(feature = "entities")]
     pub use noex_placement::entity::{JobCall, JobResult, job_function};

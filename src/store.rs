@@ -44,9 +44,9 @@
 //! ```
 
 pub use noex_durable::{
-    Backlog, CheckReport, FailedState, JobInfo, MessageFilter, MessageSource, MessageStatus,
-    ParkedMessage, PreparedMessage, RefreshReport, Repair, ServerId, StateInfo, StateKey, Store,
-    StoreStats, WaitingMessage,
+    Backlog, CheckReport, FailedState, JobControl, JobInfo, JobScope, JobSetting, MessageFilter,
+    MessageSource, MessageStatus, ParkedMessage, PreparedMessage, RefreshReport, Repair, ServerId,
+    StateInfo, StateKey, Store, StoreStats, WaitingMessage,
 };
 pub use noex_gen_server::{
     Alarm, Delivery, Due, Durable, Follow, HasLog, HasView, Log, LogError, Recipient, StoreError,

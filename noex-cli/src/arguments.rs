@@ -5,12 +5,12 @@ use std::ffi::OsString;
 use clap::error::{ContextKind, ErrorKind};
 use clap::{Arg, ArgAction, ArgMatches, Command};
 use noex_core::setting::{NotText, clean, variable};
-use noex_durable::MessageRef;
 use noex_durable::backend::auxiliary_tables::Verdict;
+use noex_durable::{Adjustment, MessageRef};
 
 use crate::change::Change;
-use crate::message_filter;
 use crate::messages::Query;
+use crate::{job_settings, message_filter};
 
 const ADDRESS: &str =
     "The HTTP port of any node, as PORT, HOST:PORT or a URL. The default is NOEX_HTTP, or 9464";
@@ -97,6 +97,13 @@ pub(crate) enum Task {
     Change {
         store: String,
         change: Box<Change>,
+    },
+    Adjust {
+        store: String,
+        change: Adjustment,
+    },
+    Settings {
+        store: String,
     },
     Copy {
         from: String,
@@ -259,6 +266,13 @@ fn task(matches: &ArgMatches) -> Result<Task, String> {
                         change: Box::new(change(required("KIND"), verdict, given)?),
                     }
                 }
+                "pause" | "resume" | "set" | "reset" => Task::Adjust {
+                    store: required("STORE"),
+                    change: job_settings::parse(name, given),
+                },
+                "settings" => Task::Settings {
+                    store: required("STORE"),
+                },
                 "patches" => Task::Patches {
                     store: required("STORE"),
                     are_on: required("SWITCH") == "on",
@@ -415,7 +429,7 @@ fn store_command() -> Command {
 
     let show = "Prints stored states; with a key, also the view, the log and the messages";
     Command::new("store")
-        .about("Reads, copies or backs up a store, and parks, retries or discards its messages")
+        .about("Reads, copies or backs up a store, and changes its messages and jobs")
         .subcommand_required(true)
         .arg_required_else_help(true)
         .subcommands([
@@ -441,6 +455,9 @@ fn store_command() -> Command {
                 "Does not ask before it retries a job that can repeat an effect",
             )),
             discard,
+        ])
+        .subcommands(job_settings::commands(&store))
+        .subcommands([
             transfer("copy", "Copies a store whose nodes are stopped"),
             transfer("backup", "Copies a file to a new file while its node runs"),
             patches,

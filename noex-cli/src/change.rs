@@ -2,6 +2,7 @@
 
 use std::io::{IsTerminal, Write, stderr, stdin, stdout};
 use std::process::ExitCode;
+use std::sync::Arc;
 
 use noex_durable::backend::auxiliary_tables::Verdict;
 use noex_durable::backend::{Backend, NO_LEASE};
@@ -124,11 +125,15 @@ fn confirm(change: &Change, action: &str) -> Outcome<()> {
     }
 }
 
+pub(crate) async fn open_to_change(store: &str) -> Outcome<Arc<dyn Backend>> {
+    match noex_store::open(store).await {
+        Err(error) if is_locked(&error) => Err(LOCKED.into()),
+        opened => Ok(opened?),
+    }
+}
+
 async fn open_and_apply(store: &str, filter: &MessageFilter, verdict: Verdict) -> Outcome<u64> {
-    let backend = match noex_store::open(store).await {
-        Err(error) if is_locked(&error) => return Err(LOCKED.into()),
-        opened => opened?,
-    };
+    let backend = open_to_change(store).await?;
     let count = apply(&*backend, filter, verdict).await;
     let _each_change_is_stored = backend.close(NO_LEASE).await;
     let hint = "some messages may have been parked or changed; run this command again, or see \

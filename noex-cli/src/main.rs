@@ -25,6 +25,7 @@ mod server;
 mod messages;
 mod jobs;
 mod change;
+mod job_settings;
 mod json;
 
 use std::env;
@@ -69,6 +70,8 @@ fn run() -> Result<ExitCode, Box<dyn Error>> {
         Task::JobCounts { store } => return jobs::count(&store),
         Task::Jobs { store, query } => return jobs::list(&store, &query),
         Task::Change { store, change } => return change::run(&store, &change),
+        Task::Adjust { store, change } => return job_settings::change(&store, &change),
+        Task::Settings { store } => return job_settings::list(&store),
         Task::Copy { from, to } => {
             store::run(async |report| noex_store::copy(&from, &to, report).await)?;
         }

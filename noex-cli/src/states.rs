@@ -137,7 +137,7 @@ async fn find_key(rows: &dyn Rows, kind: &str, wanted: &Value) -> Outcome<Option
 
 pub(crate) struct Output {
     lines: BufWriter<StdoutLock<'static>>,
-    has_printed: bool,
+    pub(crate) has_printed: bool,
 }
 
 impl Output {

@@ -86,6 +86,7 @@ impl HttpStatus for StoreError {
         match self {
             // A node that starts or stops has no store either.
             Self::NoStore | Self::Unavailable(_) => 503,
+            Self::Refused(_) => 400,
             Self::TooLarge { .. } => 413,
             Self::Unconfirmed(_) => 504,
             Self::Invalid(_) | Self::Damaged(_) | Self::Codec(_) => 500,

@@ -8,7 +8,7 @@ use noex_durable::backend::auxiliary_tables::{
     AuxiliaryTables, Backlog, DueMessage, LogPage, LogRead, MessageList, MessageScan, Verdict,
     ViewList,
 };
-use noex_durable::backend::message_page::{LaneFront, LaneRead, MessageRead};
+use noex_durable::backend::message_page::{LaneFront, LaneRead, MessageRead, RangeRead};
 use noex_durable::backend::{Answer, Key, LeaseId, NO_LEASE, StoredTime};
 
 use super::auxiliary_rows::AuxiliaryData;
@@ -61,6 +61,10 @@ impl AuxiliaryTables for Client {
 
     fn lanes<'a>(&'a self, reads: &'a [LaneRead]) -> Answer<'a, Vec<Option<LaneFront>>> {
         self.answer_each(NO_LEASE, reads, AuxiliaryData::lane)
+    }
+
+    fn ranges<'a>(&'a self, reads: &'a [RangeRead]) -> Answer<'a, Vec<Vec<Message>>> {
+        self.answer_each(NO_LEASE, reads, AuxiliaryData::range)
     }
 
     fn list_messages<'a>(&'a self, list: &'a MessageList) -> Answer<'a, Vec<(Receiver, Message)>> {

@@ -15,7 +15,7 @@ use noex_durable::backend::auxiliary_tables::{
     Backlog, DueMessage, LogPage, LogPosition, LogRead, MessageList, MessageScan, PAGE_ROWS,
     Verdict, ViewList, page_of,
 };
-use noex_durable::backend::message_page::{LaneFront, LaneRead, MessageRead, in_turns};
+use noex_durable::backend::message_page::{LaneFront, LaneRead, MessageRead, RangeRead, in_turns};
 use noex_durable::backend::{BackendError, Key, Row, StoredTime};
 
 use super::table::Table;
@@ -188,7 +188,7 @@ impl AuxiliaryData {
             .filter(|message| message.due.is_due_by(due_by));
         let (mut timed, new): (Vec<_>, Vec<_>) =
             ready.partition(|message| !message.due.is_at_once());
-        timed.retain(|message| message.due >= read.from);
+        timed.retain(|message| (read.from..=read.until).contains(&message.due));
         timed.sort_by_key(|message| message.due);
         let lanes = new
             .chunk_by(|one, other| one.id.lane == other.id.lane)
@@ -241,6 +241,18 @@ impl AuxiliaryData {
             due: first.due,
             length: 1 + rows.count(),
         })
+    }
+
+    pub(super) fn range(&self, read: &RangeRead) -> Vec<Message> {
+        let RangeRead { key, lanes, limit } = read;
+        let first = MessageId {
+            lane: lanes.start.clone(),
+            ..MessageId::MIN
+        };
+        let rows = self.messages.range((key.clone(), first)..).take(*limit);
+        rows.take_while(|((receiver, id), _)| receiver == key && id.lane < lanes.end)
+            .map(|(_, (_, message))| message.clone())
+            .collect()
     }
 
     pub(super) fn list(&self, list: &MessageList) -> Vec<(Receiver, Message)> {

@@ -17,7 +17,7 @@ use super::auxiliary::{
     Message, MessageId, NextAttempt, Receipt, Receiver, ReceiverSlot, RequestHash, View,
 };
 use super::interface::{Answer, Key};
-use super::message_page::{LaneFront, LaneRead, MessageRead};
+use super::message_page::{LaneFront, LaneRead, MessageRead, RangeRead};
 use super::{JobLane, JobState, LeaseId, Stage, StoredTime, stored};
 
 pub use noex_gen_server::durable::{LogPage, LogPosition};
@@ -59,6 +59,9 @@ pub trait AuxiliaryTables: Send + Sync {
 
     /// Returns the front of each lane, or `None` if it has no such rows.
     fn lanes<'a>(&'a self, reads: &'a [LaneRead]) -> Answer<'a, Vec<Option<LaneFront>>>;
+
+    /// Returns the rows of each range, ordered by id.
+    fn ranges<'a>(&'a self, reads: &'a [RangeRead]) -> Answer<'a, Vec<Vec<Message>>>;
 
     /// Lists messages and timers, ordered by key and id, within the limits of a page.
     fn list_messages<'a>(&'a self, list: &'a MessageList) -> Answer<'a, Vec<(Receiver, Message)>>;

@@ -4,6 +4,7 @@
 
 use std::collections::VecDeque;
 use std::iter::{Take, from_fn};
+use std::ops::Range;
 
 use bytes::Bytes;
 
@@ -26,6 +27,8 @@ pub struct MessageRead {
     pub receiver: Receiver,
     /// The first part only has rows that are due from this time on.
     pub from: NextAttempt,
+    /// Nor has it rows that are due after this time.
+    pub until: NextAttempt,
     /// The second part only has lanes that sort after this one.
     pub after: Bytes,
 }
@@ -35,9 +38,21 @@ impl From<Receiver> for MessageRead {
         Self {
             receiver,
             from: NextAttempt::EARLIEST,
+            until: NextAttempt::LATEST,
             after: Bytes::from_static(BEFORE_SENDERS),
         }
     }
+}
+
+/// Selects the first rows in a range of lanes, whether they are ready or not.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct RangeRead {
+    /// The receiver.
+    pub key: Key,
+    /// The lanes.
+    pub lanes: Range<Bytes>,
+    /// The maximum number of rows. Their size has no limit.
+    pub limit: usize,
 }
 
 /// Selects the rows of one lane, whether they are ready or not.

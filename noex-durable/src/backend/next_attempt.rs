@@ -1,5 +1,7 @@
 //! Pure: `NextAttempt`, which says when a message or a timer is tried next.
 
+use std::ops::RangeInclusive;
+
 use super::{StoredTime, stored};
 
 /// When a message or a timer is tried next: at once, at a time, or never because it is parked.
@@ -26,6 +28,20 @@ impl NextAttempt {
 
     /// The row is not tried again until an operator says so.
     pub const PARKED: Self = Self(stored!(due_parked));
+
+    /// The values of *filed* jobs, which wait for the turn of their key. These are 99 days of 1987,
+    /// so a queue without keys runs such a job, and a queue with keys can read around it.
+    pub(crate) const FILED: RangeInclusive<Self> = Self(1 << 39)..=Self((1 << 39) + (1 << 33));
+
+    /// Returns the value of a filed job that is stored `since` this time. Older jobs sort first.
+    pub(crate) fn filed(since: StoredTime) -> Self {
+        let seconds = since.to_duration().as_secs();
+        Self(Self::FILED.start().0 + seconds).min(*Self::FILED.end())
+    }
+
+    pub(crate) fn is_filed(self) -> bool {
+        Self::FILED.contains(&self)
+    }
 
     /// Returns an attempt at `time`, which is clamped to the range from
     /// [`EARLIEST`](Self::EARLIEST) to [`LATEST`](Self::LATEST).

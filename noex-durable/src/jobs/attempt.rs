@@ -241,7 +241,7 @@ impl Attempt {
         let mut work = Contained::new(Box::pin(catch_future(work)));
 
         let timeout = function.options.timeout;
-        let is_fenced = function.options.limit.is_some();
+        let is_fenced = function.options.has_one_queue();
         let result = tokio::select! {
             biased;
             _dropped = interrupted => None,

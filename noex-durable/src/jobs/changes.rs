@@ -34,6 +34,8 @@ pub(super) enum Effect {
     Abandon(Abandoned, JobError),
     /// The row moves to the first queue of this function.
     Forward(Message, &'static str),
+    /// The job is filed, or is taken out of the filed ones.
+    Put(Message),
     /// The row can't be decoded, and is stored like this.
     Park(Message),
     /// The row is removed, and has no result.
@@ -101,7 +103,7 @@ impl Change {
             Effect::Begin(job) | Effect::Advance(job) | Effect::Keep { job, .. } => {
                 Some(job.encode())
             }
-            Effect::Park(row) => Some(row.clone()),
+            Effect::Put(row) | Effect::Park(row) => Some(row.clone()),
             Effect::Stay
             | Effect::Finish(..)
             | Effect::Abandon(..)

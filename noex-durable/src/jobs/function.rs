@@ -11,7 +11,7 @@ use noex_core::process::catch;
 use noex_gen_server::durable::{BoxFuture, EntitySlot, JobId, JobOptions};
 use noex_gen_server::moving::cause_of;
 
-use super::{Attempt, Failure, JobError};
+use super::{Attempt, Failure, JobError, JobKey};
 
 /// What a queue needs to run the jobs of one function.
 #[derive(Debug, Clone, Copy)]
@@ -21,6 +21,8 @@ pub struct JobFunction {
     pub owner: fn() -> &'static str,
     /// What its attribute says.
     pub options: JobOptions,
+    /// Finds the key of a job, if the function has `per`.
+    pub key: JobKey,
     /// Runs an attempt. The result is the encoded cast for `then`, if the function has that.
     pub run: fn(Attempt) -> BoxFuture<'static, Result<Option<Bytes>, Failure>>,
     /// Returns the encoded cast for `then`, for a job with these encoded arguments.

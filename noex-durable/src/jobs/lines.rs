@@ -53,6 +53,28 @@ pub(super) struct Extent {
 }
 
 impl Kind {
+    pub(super) const ALL: [Self; 2] = [Self::Retry, Self::Other];
+
+    /// Returns the line that gets a free place, if retries have `taken` this many of all `places`.
+    /// `is_waiting` has an entry for each line.
+    pub(super) fn next(
+        is_waiting: [bool; 2],
+        last_begun: Self,
+        taken: usize,
+        places: usize,
+    ) -> Self {
+        let [do_retries_wait, do_others_wait] = is_waiting;
+        let has_share = match places {
+            1 => last_begun == Self::Other,
+            _ => taken < places / 2,
+        };
+        if do_retries_wait && (has_share || !do_others_wait) {
+            Self::Retry
+        } else {
+            Self::Other
+        }
+    }
+
     /// A job that was interrupted is due since it was stored, and is no retry.
     pub(super) fn of(due: NextAttempt, since: StoredTime, failures: u32) -> Self {
         if failures > 0 && due.time() != since {
@@ -62,7 +84,7 @@ impl Kind {
         }
     }
 
-    fn of_row(row: &Message) -> Self {
+    pub(super) fn of_row(row: &Message) -> Self {
         Self::of(row.due, row.since, row.failures)
     }
 }
@@ -159,15 +181,8 @@ impl Lines {
     /// Returns the job for a free place, if retries have `taken` this many of all `places`.
     pub(super) fn pop(&mut self, taken: usize, places: usize) -> Option<(Message, Kind)> {
         let do_others_wait = !self.others.rows.is_empty() || self.others.may_have_rest;
-        let has_share = match places {
-            1 => self.last_begun == Kind::Other,
-            _ => taken < places / 2,
-        };
-        let kind = if !self.retries.rows.is_empty() && (has_share || !do_others_wait) {
-            Kind::Retry
-        } else {
-            Kind::Other
-        };
+        let is_waiting = [!self.retries.rows.is_empty(), do_others_wait];
+        let kind = Kind::next(is_waiting, self.last_begun, taken, places);
         Some((self.line(kind).rows.pop_front()?, kind))
     }
 
@@ -196,6 +211,11 @@ impl Lines {
             line.rows.clear();
             line.may_have_rest = false;
         }
+    }
+
+    /// Returns `true` if the jobs of the last pages have all begun, and no others were due.
+    pub(super) fn is_drained(&self) -> bool {
+        self.len() == 0 && !self.retries.may_have_rest && !self.others.may_have_rest
     }
 
     pub(super) fn len(&self) -> usize {

@@ -1,44 +1,43 @@
-//! Pure: `Queue`, which decides when the rows of a queue are read, which jobs begin, and what is
-//! stored for them.
+//! Pure: `Queue`, which decides when the rows of a queue are read, and what is stored for its jobs.
+//! `beginning.rs` decides which of them begin.
 //!
 //! The shell alternates between reads and commits, so a row of a page can only be outdated by a
 //! change that this still has.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::mem;
+use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use bytes::Bytes;
 use noex_core::Creation;
-use noex_gen_server::durable::{JOB_QUEUES, JobId, JobOptions};
+use noex_gen_server::durable::{JobId, JobOptions};
 
 use super::changes::{Abandoned, Change, Effect, Reason};
+use super::controls::Setting;
 use super::failure::Next;
 use super::lines::{Extent, Kind, Lines};
+use super::pace::Pace;
 use super::request::{Cancellation, cancelled_by};
 use super::row::{JobRow, Step, is_discarded};
 use super::running::Running;
-use super::setback::{Setback, Turn, is_over};
+use super::setback::{Setback, is_over};
 use super::step_reads::ReadSteps;
 use super::step_rows::{Write, is_purge, is_step_row, purge_all, write};
-use super::{Failure, JobError};
+use super::turn_rows::is_turn_row;
+use super::turns::Turns;
+use super::{Failure, JobError, JobKey};
 use crate::backend::auxiliary::{Message, MessageId, NextAttempt};
-use crate::backend::{JobLane, JobState, Stage, StoredTime};
+use crate::backend::{JobLane, JobState, Stage, StoredTime, Version};
 use crate::messages::{has_reached_a_limit, stored_cause};
-
-/// How many attempts a queue runs if its function has no limit.
-const RUNNING_MAX: usize = 1_024;
 
 /// For how long the rows of a page are used. An operator may have parked them since.
 const PAGE_TIME: Duration = Duration::from_secs(1);
 
-/// The time between two jobs of a function that an operator has retried.
-const RETRIED_INTERVAL: Duration = Duration::from_millis(10);
-
-/// Those of this long a time begin at once.
-const RETRIED_BURST: Duration = Duration::from_secs(1);
-
 const DISCARDED: &str = "an operator has discarded it";
+
+/// The values of `due` that a page can have.
+pub(super) type Times = RangeInclusive<NextAttempt>;
 
 /// How an attempt has ended.
 #[derive(Debug)]
@@ -60,28 +59,46 @@ pub(super) struct Errands {
 
 #[derive(Debug)]
 pub(super) struct Queue {
-    options: JobOptions,
-    number: u8,
-    node: Creation,
-    started: StoredTime,
-    /// The due jobs of the last pages.
-    lines: Lines,
+    pub(super) options: JobOptions,
+    pub(super) number: u8,
+    pub(super) node: Creation,
+    pub(super) started: StoredTime,
+    /// The due jobs of the last pages, unless there are `turns`.
+    pub(super) lines: Lines,
+    pub(super) turns: Option<Turns>,
     read_at: StoredTime,
+    /// When the rows before the filed jobs were read.
+    front_read_at: StoredTime,
     /// Whether the store may have rows that the last page has not.
-    has_more: bool,
+    pub(super) has_more: bool,
+    /// Whether these may be requests to cancel.
+    pub(super) may_miss_requests: bool,
     /// When the first job is due that this queue knows of, and has not in its lines.
     next_due: Option<StoredTime>,
     /// When the last job that an operator has retried may begin.
-    retried_at: StoredTime,
+    pub(super) retried_at: StoredTime,
+
+    /// What holds for the function, after the controls.
+    pub(super) setting: Setting,
+    pub(super) is_suspended: bool,
+    pub(super) controls_version: Option<Version>,
+    pub(super) controls_read_at: StoredTime,
+    pub(super) pace: Pace,
+    /// When the last round has begun, as a time since 1970.
+    pub(super) round: Duration,
+
     /// The attempts that take a place. `None` if an operator has taken the row away.
-    running: BTreeMap<JobId, Option<Running>>,
+    pub(super) running: BTreeMap<JobId, Option<Running>>,
     /// The next commit, by the row that each change replaces.
-    changes: BTreeMap<MessageId, Effect>,
+    pub(super) changes: BTreeMap<MessageId, Effect>,
     /// The rows of series that go with these changes.
     step_writes: BTreeMap<MessageId, Vec<Write>>,
     /// The stored purges.
     purges: BTreeSet<MessageId>,
-    is_stopping: bool,
+    /// Whether a release with `per` may have left its rows, and the removals of these.
+    needs_sweep: bool,
+    swept: Vec<Write>,
+    pub(super) is_stopping: bool,
 }
 
 impl Outcome {
@@ -106,15 +123,38 @@ impl Queue {
             node,
             started: now,
             lines: Lines::new(),
+            turns: None,
             read_at: StoredTime::ZERO,
+            front_read_at: StoredTime::ZERO,
             has_more: true,
+            may_miss_requests: false,
             next_due: None,
             retried_at: StoredTime::ZERO,
+            setting: Setting::new(options.limit, options.rate),
+            is_suspended: false,
+            controls_version: None,
+            controls_read_at: StoredTime::ZERO,
+            pace: Pace(Duration::ZERO),
+            round: Duration::ZERO,
             running: BTreeMap::new(),
             changes: BTreeMap::new(),
             step_writes: BTreeMap::new(),
             purges: BTreeSet::new(),
+            needs_sweep: false,
+            swept: Vec::new(),
             is_stopping: false,
+        }
+    }
+
+    /// Lets the keys take turns, if the function has `per` and this queue counts its jobs.
+    pub(super) fn open_turns(&mut self, key: JobKey, has_commits: bool) {
+        match self.options.per {
+            _ if self.number != 0 => {}
+            Some(per) if self.options.alias_of.is_none() => {
+                let usual = Setting::new(per.limit, per.rate);
+                self.turns = Some(Turns::new(key, usual, has_commits));
+            }
+            Some(_) | None => self.needs_sweep = has_commits,
         }
     }
 
@@ -165,20 +205,53 @@ impl Queue {
         if self.next_due.take_if(|due| *due <= now).is_some() {
             self.has_more = true;
         }
-        // Without room, a read can only find rows that end.
-        let is_useful = self.room() > 0 || is_stale || self.options.is_abortable;
+        // Without room, a read can only find rows that end or are filed.
+        let is_useful =
+            self.room() > 0 || is_stale || self.options.is_abortable || self.turns.is_some();
         self.has_more && is_useful && !self.is_stopping
     }
 
     /// Returns the time by which [`poll_read`](Self::poll_read) must be called again.
-    pub(super) const fn poll_timeout(&self) -> Option<StoredTime> {
-        self.next_due
+    pub(super) fn poll_timeout(&self) -> Option<StoredTime> {
+        let times = self.next_due.into_iter().chain(self.next_beginning());
+        times.min().filter(|_| !self.is_stopping)
     }
 
-    /// Records that a read begins. Later wake-ups cause another one.
-    pub(super) const fn handle_read_begun(&mut self, now: StoredTime) {
+    /// Records that a read begins. Later wake-ups cause another one. Returns the times of the first
+    /// page, and perhaps those of a *front* that goes before it.
+    pub(super) fn handle_read_begun(&mut self, now: StoredTime) -> (Times, Option<Times>) {
         self.has_more = false;
         self.read_at = now;
+        let Some(turns) = &self.turns else {
+            return (NextAttempt::EARLIEST..=NextAttempt::LATEST, None);
+        };
+        let last_filed = *NextAttempt::FILED.end();
+        let page = NextAttempt::from_stored(last_filed.to_stored() + 1)..=NextAttempt::LATEST;
+        if now.abs_diff(self.front_read_at) < PAGE_TIME {
+            return (page, None);
+        }
+
+        // The front has what operators have retried, and the filed jobs that are too old or that
+        // no ticket leads to.
+        self.front_read_at = now;
+        let patience = self.options.give_up_after.unwrap_or(Duration::MAX);
+        let since = now.to_duration().saturating_sub(patience);
+        let too_old = StoredTime::floor(since.saturating_sub(Duration::from_secs(1)));
+        let end = if turns.may_have_jobs() {
+            NextAttempt::filed(too_old)
+        } else {
+            last_filed
+        };
+        (page, Some(NextAttempt::EARLIEST..=end))
+    }
+
+    /// Takes the front, and returns its rows for the first page.
+    pub(super) fn handle_front(&mut self, mut rows: Vec<Message>) -> Vec<Message> {
+        rows.retain(|row| !row.due.is_at_once());
+        if has_reached_a_limit(&rows) {
+            self.front_read_at = StoredTime::ZERO;
+        }
+        rows
     }
 
     /// Takes the first page.
@@ -202,7 +275,7 @@ impl Queue {
         for row in timed {
             if row.id.is_job() {
                 jobs.push(row);
-            } else if is_step_row(&row.id) {
+            } else if is_step_row(&row.id) || is_turn_row(&row.id) {
                 // The tools of release 0.1.2 take it for a timer, and can make it due.
                 let old = row.id.clone();
                 self.writes_of(&old)
@@ -217,9 +290,16 @@ impl Queue {
         }
 
         let due = self.due_jobs(jobs, extent, now);
-        self.lines.handle_first_page(due, extent);
+        if self.turns.is_some() {
+            self.has_more |= extent.is_full && !due.is_empty();
+            self.handle_arrivals(due, now);
+        } else {
+            self.lines.handle_first_page(due, extent);
+        }
+
         // No job begins before all requests are known.
-        if !has_all_requests && !errands.cancellations.is_empty() {
+        self.may_miss_requests = !has_all_requests && !errands.cancellations.is_empty();
+        if self.may_miss_requests {
             self.has_more = true;
             self.lines.clear();
         }
@@ -297,43 +377,15 @@ impl Queue {
         );
     }
 
-    /// Begins up to `count` jobs, if there is room for them. `admit` returns whether a job that may
-    /// crash the program can run now.
-    pub(super) fn begin_jobs(
-        &mut self,
-        count: usize,
-        now: StoredTime,
-        mut admit: impl FnMut(JobId, Turn) -> bool,
-    ) {
-        let mut left = count.min(self.places_wanted());
-        if left == 0 {
-            return;
-        }
-        let attempts = self.running.values().flatten();
-        let mut retries = attempts.filter(|running| running.is_retry).count();
-        // The queues of a node share these places, so each may only get one now and then.
-        let places = match (self.options.limit, self.options.limit_per_node) {
-            (None, Some(_)) => 1,
-            _ => self.places(),
-        };
+    /// Returns `true` if the shell must list the rows that `per` has left. No filed job needs them.
+    pub(super) fn poll_sweep(&self) -> bool {
+        self.needs_sweep && !self.has_more && self.lines.is_drained() && !self.is_stopping
+    }
 
-        while left > 0
-            && let Some((row, kind)) = self.lines.pop(retries, places)
-        {
-            let Some(job) = self.clear_to_begin(row, now, &mut admit) else {
-                continue;
-            };
-            let old = job.row_id();
-            let job = job.begun(&self.options, self.node, now);
-            let is_retry = kind == Kind::Retry;
-            self.running
-                .insert(job.id, Some(Running::new(job.clone(), is_retry)));
-            self.change(old, Effect::Begin(job));
-
-            self.lines.handle_begun(kind);
-            retries += usize::from(is_retry);
-            left -= 1;
-        }
+    /// Takes the first of these rows.
+    pub(super) fn handle_swept(&mut self, rows: Vec<Message>) {
+        self.needs_sweep = !rows.is_empty();
+        self.swept = rows.into_iter().map(|row| (row.id, None)).collect();
     }
 
     /// Takes the series that an attempt has read.
@@ -370,7 +422,7 @@ impl Queue {
     }
 
     pub(super) fn handle_ended(&mut self, id: JobId, outcome: Outcome, now: StoredTime) {
-        let Some(Some(running)) = self.running.remove(&id) else {
+        let Some(running) = self.remove_running(id) else {
             return;
         };
         let old = running.job.row_id();
@@ -409,7 +461,7 @@ impl Queue {
     /// Records that a change is not stored, because its row is gone.
     pub(super) fn handle_dropped(&mut self, change: &Change) {
         if let Effect::Begin(job) = &change.effect {
-            self.running.remove(&job.id);
+            self.remove_running(job.id);
         } else if let Some(id) = change.attempt() {
             self.handle_taken_away(id);
         }
@@ -439,12 +491,12 @@ impl Queue {
         changes
     }
 
-    /// Returns how many jobs could begin now.
-    pub(super) fn places_wanted(&self) -> usize {
-        if self.is_stopping {
-            return 0;
+    /// Returns the turns, heads and tickets that go with these changes.
+    pub(super) fn take_turn_writes(&mut self) -> Vec<Write> {
+        match &mut self.turns {
+            Some(turns) => turns.take_writes(),
+            None => mem::take(&mut self.swept),
         }
-        self.room().min(self.lines.len())
     }
 
     /// Returns the row of a running attempt.
@@ -458,30 +510,16 @@ impl Queue {
         running.map_or(0, |running| running.job.size())
     }
 
-    fn places(&self) -> usize {
-        let places = self.options.limit.unwrap_or(RUNNING_MAX);
-        places.min(self.options.limit_per_node.unwrap_or(places))
-    }
-
-    fn room(&self) -> usize {
-        self.places().saturating_sub(self.running.len())
+    fn remove_running(&mut self, id: JobId) -> Option<Running> {
+        if let Some(turns) = &mut self.turns {
+            turns.handle_ended(id);
+        }
+        self.running.remove(&id)?
     }
 
     fn is_aborted(&self, id: JobId, owner: &[u8]) -> bool {
         let running = self.running.get(&id).and_then(Option::as_ref);
         self.options.is_abortable && running.is_some_and(|running| running.job.owner == owner)
-    }
-
-    /// Only the first queue of a function counts its limit. If the job must move to that queue,
-    /// returns the name of the function.
-    fn forwards_to(&self, id: JobId) -> Option<&'static str> {
-        self.options.limit?;
-        match self.options.alias_of {
-            // The releases of a deployment can disagree about the name. So a job moves only once.
-            Some(function) if id.may_be_of(&self.options) => Some(function),
-            _ if self.number != 0 => Some(self.options.name),
-            _ => None,
-        }
     }
 
     /// Returns those of the `jobs` that wait for a place, the earliest first. Ends those that need
@@ -522,47 +560,8 @@ impl Queue {
         due
     }
 
-    /// Returns the job if it can begin. Otherwise stores what happens instead.
-    fn clear_to_begin(
-        &mut self,
-        row: Message,
-        now: StoredTime,
-        admit: &mut impl FnMut(JobId, Turn) -> bool,
-    ) -> Option<JobRow> {
-        let old = row.id.clone();
-        let is_retried = row.job_state() == Some(JobState::Retried);
-        let job = self.decode(row.clone())?;
-
-        // A series can't leave its queue.
-        if let Some(function) = self.forwards_to(job.id)
-            && job.series().is_none()
-        {
-            self.change(old, Effect::Forward(row, function));
-        } else if let Some(setback) = job.obstacle(&self.options, self.started, now) {
-            self.set_back(old, setback, Reason::Failure, now);
-        } else if is_retried && let Some(time) = self.pace_retried(now) {
-            self.change(old, Effect::put_back(job.again_at(NextAttempt::at(time))));
-        } else if job.turn().is_some_and(|turn| !admit(job.id, turn)) {
-            self.change(old, Effect::put_back(job.postponed(now)));
-        } else {
-            return Some(job);
-        }
-        None
-    }
-
-    /// Returns when the next job that an operator has retried may begin, unless that is now.
-    fn pace_retried(&mut self, now: StoredTime) -> Option<StoredTime> {
-        let queues = match self.options.limit {
-            Some(_) => 1,
-            None => u32::from(JOB_QUEUES),
-        };
-        let earliest = StoredTime::floor(now.to_duration().saturating_sub(RETRIED_BURST));
-        self.retried_at = self.retried_at.max(earliest) + RETRIED_INTERVAL * queues;
-        Some(self.retried_at).filter(|time| *time > now)
-    }
-
     /// Parks a row that is damaged.
-    fn decode(&mut self, row: Message) -> Option<JobRow> {
+    pub(super) fn decode(&mut self, row: Message) -> Option<JobRow> {
         let cause = match JobRow::decode(&row) {
             Ok(job) => return Some(job),
             Err(cause) => cause,
@@ -577,7 +576,13 @@ impl Queue {
         None
     }
 
-    fn set_back(&mut self, old: MessageId, setback: Setback, reason: Reason, now: StoredTime) {
+    pub(super) fn set_back(
+        &mut self,
+        old: MessageId,
+        setback: Setback,
+        reason: Reason,
+        now: StoredTime,
+    ) {
         let effect = match setback {
             Setback::Kept(job) => Effect::Keep { job, reason },
             Setback::GaveUp(job) => {
@@ -599,7 +604,7 @@ impl Queue {
         self.step_writes.entry(old.clone()).or_default()
     }
 
-    fn change(&mut self, old: MessageId, effect: Effect) {
+    pub(super) fn change(&mut self, old: MessageId, effect: Effect) {
         self.changes.insert(old, effect);
     }
 }

@@ -10,15 +10,19 @@ use noex_core::{ExitReason, Pid};
 use noex_gen_server::durable::{JobId, WakeUp, encode_if_exists};
 use tokio::sync::{Notify, mpsc};
 
-use super::address::QueueAddress;
+use super::address::{QueueAddress, job_kind};
 use super::changes::{Change, Effect, Reason, rows_of};
+use super::control_rows::{read_controls, write_controls};
+use super::controls::{Controls, Declared};
+use super::queue::Times;
 use super::reporting::report_changes;
 use super::step_reads::rows_under;
-use super::step_rows::{is_purge, start_of_purges, target_of};
+use super::step_rows::{Write, is_purge, start_of_purges, target_of};
+use super::turn_rows::Sought;
 use super::{JobError, JobFunction};
 use crate::backend::auxiliary::{Message, MessageId, NextAttempt, Receiver, ReceiverSlot};
 use crate::backend::auxiliary_tables::MessageList;
-use crate::backend::message_page::{LaneRead, MessageRead};
+use crate::backend::message_page::{LaneRead, MessageRead, RangeRead};
 use crate::backend::{
     BackendError, Commit, JobLane, Key, Lane, Row, Stage, StoredTime, Version, encode_key,
     lane_of_sender,
@@ -28,6 +32,9 @@ use crate::leases::{Lease, OpenKey, Writer};
 
 /// MessagePack's nil. The state of a queue only exists for its version, which fences the commits.
 const STATE: &[u8] = &[0xc0];
+
+/// How often a queue tries to store its declaration while others write the row.
+const DECLARATIONS_MAX: usize = 5;
 
 pub(super) struct QueueRows {
     function: JobFunction,
@@ -102,13 +109,68 @@ impl QueueRows {
         pin!(self.handle.woken.notified()).enable()
     }
 
-    /// Reads the earliest jobs that are due `from` a time until soon, and the requests to cancel.
-    pub(super) async fn page(&self, from: NextAttempt) -> Result<Vec<Message>, BackendError> {
+    pub(super) fn has_commits(&self) -> bool {
+        self.version != Version::NONE
+    }
+
+    /// Begins to read the earliest jobs within these `times` that are due soon, and the requests to
+    /// cancel.
+    pub(super) fn page(
+        &self,
+        times: &Times,
+    ) -> impl Future<Output = Result<Vec<Message>, BackendError>> + use<> {
         let read = MessageRead {
-            from,
+            from: *times.start(),
+            until: *times.end(),
             ..self.receiver.clone().into()
         };
-        self.lease().reads.messages.ask(read).await
+        self.lease().reads.messages.ask(read)
+    }
+
+    /// Returns the rows of each range.
+    pub(super) async fn ranges(&self, all: Vec<Sought>) -> Result<Vec<Vec<Message>>, BackendError> {
+        if all.is_empty() {
+            return Ok(Vec::new());
+        }
+        let key = self.key();
+        let reads = all.into_iter().map(|(lanes, limit)| RangeRead {
+            key: key.clone(),
+            lanes,
+            limit,
+        });
+        self.lease().reads.ranges.ask_all(reads.collect()).await
+    }
+
+    /// Returns the row of the controls. The queues of an alias obey those of its function.
+    pub(super) async fn controls(&self) -> Result<Row, BackendError> {
+        let JobFunction { owner, options, .. } = self.function;
+        let kind = job_kind(owner(), options.alias_of.unwrap_or(options.name));
+        let lease = self.lease();
+        let read = || read_controls(lease.backend(), &kind);
+        lease.until_known(read).await
+    }
+
+    /// Stores what the function declares, for the tools.
+    pub(super) async fn declare(&self) -> Result<(), BackendError> {
+        let lease = self.lease();
+        let declared = Declared::of(&self.function);
+        let declare = || async {
+            let old = read_controls(lease.backend(), &self.key().kind).await?;
+            let mut controls = Controls::decode(&old);
+            if old.data.is_none() || controls.declared != declared {
+                controls.declared = declared.clone();
+                let new = controls.encode(&old).expect("it has no more keys");
+                return write_controls(lease.backend(), lease.number, old, new).await;
+            }
+            Ok(true)
+        };
+        // If the row is locked for long, the tools go by the last release until the next start.
+        for _attempt in 0..DECLARATIONS_MAX {
+            if lease.until_known(declare).await? {
+                break;
+            }
+        }
+        Ok(())
     }
 
     /// Returns the next rows that a `purge` removes, and whether none follow.
@@ -128,7 +190,7 @@ impl QueueRows {
         &self,
         after: &mut Option<MessageId>,
     ) -> Result<Vec<Message>, BackendError> {
-        if self.version == Version::NONE {
+        if !self.has_commits() {
             return Ok(Vec::new());
         }
 
@@ -194,10 +256,11 @@ impl QueueRows {
     pub(super) async fn commit(
         &mut self,
         mut changes: Vec<Change>,
+        turn_writes: &[Write],
     ) -> Result<(Vec<Change>, Vec<Change>), BackendError> {
         self.keep_parked(&mut changes).await;
         let mut dropped = Vec::new();
-        while let Err(cause) = self.write(&changes).await? {
+        while let Err(cause) = self.write(&changes, turn_writes).await? {
             let old = changes.iter().map(|change| change.old.clone());
             let found = self.look_up(old.collect()).await?;
             let count = dropped.len();
@@ -236,7 +299,11 @@ impl QueueRows {
     }
 
     /// Returns the cause if the store refuses the commit.
-    async fn write(&mut self, changes: &[Change]) -> Result<Result<(), String>, BackendError> {
+    async fn write(
+        &mut self,
+        changes: &[Change],
+        turn_writes: &[Write],
+    ) -> Result<Result<(), String>, BackendError> {
         let mut sent = Vec::new();
         let mut wake_ups = BTreeMap::new();
         for Sent { to, row, wake_up } in changes.iter().filter_map(|change| self.sent_by(change)) {
@@ -248,7 +315,9 @@ impl QueueRows {
             data: Some(Bytes::from_static(STATE)),
             ..Row::deleted(self.key().clone(), self.version.next())
         };
-        let auxiliary = Some(Arc::new(rows_of(changes, sent, self.receiver.slot)));
+        let mut rows = rows_of(changes, sent, self.receiver.slot);
+        rows.own.extend(turn_writes.iter().cloned());
+        let auxiliary = Some(Arc::new(rows));
         let lease = Arc::clone(self.lease());
         let handle = Arc::clone(&self.handle);
         let version = lease.write(Commit { row, auxiliary }, handle)?;
@@ -292,6 +361,7 @@ impl QueueRows {
             | Effect::Advance(_)
             | Effect::Stay
             | Effect::Keep { .. }
+            | Effect::Put(_)
             | Effect::Park(_)
             | Effect::Remove
             | Effect::Refuse(_) => None,

@@ -6,6 +6,7 @@ use std::future::pending;
 use std::sync::Arc;
 use std::time::Duration;
 
+use noex_core::inspect::Status;
 use noex_core::stop_budget::{JOB_GRACE_TIME, JOB_INTERRUPT_TIME};
 use noex_core::{ExitReason, LocalNode, Pid, task};
 use noex_gen_server::durable::JobId;
@@ -22,9 +23,11 @@ use super::queue_rows::QueueRows;
 use super::reporting::report_interrupted;
 use super::row::JobRow;
 use super::setback::Turn;
+use super::turn_rows::all_turn_rows;
 use super::vacating::{Vacate, Vacating};
 use crate::backend::BackendError;
 use crate::backend::auxiliary::NextAttempt;
+use crate::backend::auxiliary_tables::PAGE_ROWS;
 use crate::conflicts::Conflicts;
 use crate::messages::{Company, Permit, Quarantine};
 
@@ -55,6 +58,7 @@ pub struct JobQueue {
 }
 
 struct Shell {
+    pid: Pid,
     function: JobFunction,
     queue: Queue,
     rows: QueueRows,
@@ -117,8 +121,11 @@ impl JobQueue {
             };
 
             let node = rows.lease().node.creation();
+            let mut queue = Queue::new(function.options, number, node, rows.now());
+            queue.open_turns(function.key, rows.has_commits());
             let mut shell = Shell {
-                queue: Queue::new(function.options, number, node, rows.now()),
+                pid,
+                queue,
                 function,
                 rows,
                 tasks: BTreeMap::new(),
@@ -180,6 +187,9 @@ impl Shell {
         woken: &Notify,
         mut is_stopped: watch::Receiver<bool>,
     ) -> Result<(), BackendError> {
+        if self.queue.number == 0 && self.function.options.alias_of.is_none() {
+            self.rows.declare().await?;
+        }
         self.take_over().await?;
 
         loop {
@@ -226,7 +236,7 @@ impl Shell {
         }
     }
 
-    /// Does what is due. Returns `false` if there was nothing to store.
+    /// Does what is due. Returns `false` if nothing is left until the next event.
     async fn work(&mut self) -> Result<bool, BackendError> {
         if self
             .stopping
@@ -241,31 +251,35 @@ impl Shell {
 
         self.look_at_running().await;
         self.take_events();
-        if self.queue.poll_read(self.rows.now()) {
-            self.read().await?;
-            self.take_events();
-        }
+        self.read().await?;
+        self.take_events();
 
+        if self.queue.poll_sweep() {
+            let found = self.rows.ranges(vec![(all_turn_rows(), PAGE_ROWS)]).await?;
+            self.queue.handle_swept(found.concat());
+        }
         if let Some(purge) = self.queue.poll_purge() {
             let (rows, is_last) = self.rows.purged_by(&purge).await?;
             self.queue.handle_purged(purge, rows, is_last);
         }
 
-        self.begin_jobs();
-        self.commit().await
+        let count = self.take_places();
+        let has_read = self.read_turns(count).await?;
+        self.begin_jobs(count);
+        Ok(self.commit().await? || has_read)
     }
 
-    fn begin_jobs(&mut self) {
+    /// Returns how many jobs may begin.
+    fn take_places(&mut self) -> usize {
         self.vacating.handle_timeout(Instant::now());
+        let wanted = self.queue.places_wanted(self.rows.now());
         // Without a valid lease, another node may run the jobs of this queue.
-        let lease = self.rows.lease();
-        let wanted = if lease.is_valid() && self.vacating.is_open() {
-            self.queue.places_wanted()
-        } else {
-            0
-        };
+        let is_open = self.rows.lease().is_valid() && self.vacating.is_open();
+        self.places.take(if is_open { wanted } else { 0 })
+    }
 
-        let count = self.places.take(wanted);
+    fn begin_jobs(&mut self, count: usize) {
+        let lease = self.rows.lease();
         self.queue.begin_jobs(count, self.rows.now(), |id, turn| {
             let key = self.rows.key();
             let permit = match turn {
@@ -278,9 +292,30 @@ impl Shell {
         });
     }
 
+    /// Reads the controls and the first page, as far as these are due.
     async fn read(&mut self) -> Result<(), BackendError> {
-        self.queue.handle_read_begun(self.rows.now());
-        let page = self.rows.page(NextAttempt::EARLIEST).await?;
+        let now = self.rows.now();
+        let pages = self.queue.poll_read(now).then(|| {
+            let (page, front) = self.queue.handle_read_begun(now);
+            (
+                self.rows.page(&page),
+                front.map(|front| self.rows.page(&front)),
+            )
+        });
+        if self.queue.poll_controls(pages.is_some(), now) {
+            let controls = self.rows.controls().await?;
+            let process = self.rows.lease().node.process_summary(self.pid);
+            let is_suspended = process.is_some_and(|process| process.status == Status::Suspended);
+            self.queue.handle_controls(&controls, is_suspended);
+        }
+
+        let Some((page, front)) = pages else {
+            return Ok(());
+        };
+        let mut page = page.await?;
+        if let Some(front) = front {
+            page.extend(self.queue.handle_front(front.await?));
+        }
         let errands = self.queue.handle_page(page, self.rows.now());
         for id in errands.aborted {
             self.interrupt(id);
@@ -290,7 +325,7 @@ impl Shell {
             let Some(from) = self.queue.poll_ahead() else {
                 break;
             };
-            let page = self.rows.page(from).await?;
+            let page = self.rows.page(&(from..=NextAttempt::LATEST)).await?;
             self.queue.handle_ahead(page);
         }
 
@@ -309,16 +344,42 @@ impl Shell {
         Ok(())
     }
 
+    /// Reads what the next `count` jobs of a function with `per` need. Returns `true` if that has
+    /// changed what it knows.
+    async fn read_turns(&mut self, count: usize) -> Result<bool, BackendError> {
+        let places = self.queue.places();
+        let Some(turns) = &mut self.queue.turns else {
+            return Ok(false);
+        };
+
+        let sought = turns.seek_turns(count, places);
+        let has_read_turns = !sought.is_empty();
+        if has_read_turns {
+            turns.handle_turns(self.rows.ranges(sought).await?.concat());
+        }
+        let heads = self.rows.ranges(turns.seek_heads()).await?;
+        turns.handle_heads(&heads.concat());
+
+        let tickets = self.rows.ranges(turns.seek_tickets(count, places)).await?;
+        let has_read_tickets = !tickets.is_empty();
+        let jobs = self.rows.ranges(turns.seek_jobs(tickets)).await?;
+        for row in turns.handle_jobs(jobs) {
+            self.queue.put(row.due, row);
+        }
+        Ok(has_read_turns || has_read_tickets)
+    }
+
     /// Stores the changes, and then acts on them. Returns `false` if there were none.
     async fn commit(&mut self) -> Result<bool, BackendError> {
         let changes = self.queue.take_changes();
-        if changes.is_empty() {
+        let turn_writes = self.queue.take_turn_writes();
+        if changes.is_empty() && turn_writes.is_empty() {
             self.storing.clear();
             self.places.release();
             return Ok(false);
         }
 
-        let (stored, dropped) = self.rows.commit(changes).await?;
+        let (stored, dropped) = self.rows.commit(changes, &turn_writes).await?;
         for change in &dropped {
             self.queue.handle_dropped(change);
             if let Some(id) = change.attempt() {
@@ -354,6 +415,7 @@ impl Shell {
     }
 
     fn spawn(&mut self, job: JobRow) {
+        self.queue.handle_spawned(job.id, self.rows.now());
         let lease = Arc::clone(self.rows.lease());
         let queue = self.rows.key().clone();
         let attempt = Attempt::new(lease, queue, &self.function, job, self.events_tx.clone());

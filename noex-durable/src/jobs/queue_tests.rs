@@ -23,8 +23,13 @@ fn read(queue: &mut Queue, rows: &[Message]) -> Vec<JobId> {
             .find(|row| cancellation.places.contains(&row.id));
         queue.handle_found(cancellation, row.map(|row| row.id.clone()), NOW);
     }
-    queue.begin_jobs(usize::MAX, NOW, |_, _| true);
+    begin(queue);
     errands.aborted
+}
+
+fn begin(queue: &mut Queue) {
+    let count = queue.places_wanted(NOW);
+    queue.begin_jobs(count, NOW, |_, _| true);
 }
 
 fn rows(numbers: &[u8]) -> Vec<Message> {
@@ -62,6 +67,7 @@ fn commit(queue: &mut Queue) -> String {
             Effect::Finish(job, _) => name("finish", job.id),
             Effect::Abandon(job, _) => name("abandon", job.id),
             Effect::Forward(..) => "forward".into(),
+            Effect::Put(_) => "put".into(),
             Effect::Park(_) => "park".into(),
             Effect::Remove => "remove".into(),
         });
@@ -75,7 +81,7 @@ fn the_oldest_jobs_begin_and_the_next_one_waits_for_a_place() {
     assert_eq!(commit(&mut queue), "begin 1, begin 2");
 
     queue.handle_ended(job(2).id, Outcome::Done(None), NOW);
-    queue.begin_jobs(usize::MAX, NOW, |_, _| true);
+    begin(&mut queue);
     assert_eq!(commit(&mut queue), "finish 2, begin 3");
 }
 
@@ -200,7 +206,7 @@ fn with_one_place_retries_and_new_jobs_alternate() {
     for number in [1, 3, 2, 4] {
         assert!(commit(&mut queue).ends_with(&format!("begin {number}")));
         queue.handle_ended(job(number).id, Outcome::Done(None), NOW);
-        queue.begin_jobs(usize::MAX, NOW, |_, _| true);
+        begin(&mut queue);
     }
 }
 

@@ -118,6 +118,7 @@ fn report_change(node: &LocalNode, queue: &Key, change: &Change) {
         | Effect::Finish(..)
         | Effect::Abandon(..)
         | Effect::Forward(..)
+        | Effect::Put(_)
         | Effect::Remove
         | Effect::Refuse(_) => {}
     }

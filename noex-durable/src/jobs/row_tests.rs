@@ -11,6 +11,8 @@ pub(in super::super) const OPTIONS: JobOptions = JobOptions {
     timeout: Duration::from_secs(30),
     alias_of: None,
     limit: None,
+    rate: None,
+    per: None,
     limit_per_node: None,
     give_up_after: None,
     attempts: None,

@@ -12,7 +12,7 @@ use tokio::sync::{Notify, oneshot};
 use super::lease::Lease;
 use crate::backend::auxiliary::{Message, Receipt, RequestHash};
 use crate::backend::auxiliary_tables::{LogPage, LogRead};
-use crate::backend::message_page::{LaneFront, LaneRead, MessageRead};
+use crate::backend::message_page::{LaneFront, LaneRead, MessageRead, RangeRead};
 use crate::backend::{
     Answer, BackendError, Commit, Key, Replaced, Replacement, StoredTime, replace_all,
 };
@@ -30,6 +30,7 @@ pub(crate) struct AuxiliaryReads {
     /// A page includes the rows that are due within [`LEAD_TIME`].
     pub(crate) messages: Questions<MessageRead, Vec<Message>>,
     pub(crate) lanes: Questions<LaneRead, Option<LaneFront>>,
+    pub(crate) ranges: Questions<RangeRead, Vec<Message>>,
     pub(crate) entries: Questions<LogRead, LogPage>,
     pub(crate) view_digests: Questions<Key, Option<u64>>,
     /// Stores the views that starting servers have found to be outdated. The answer is `None` if
@@ -50,6 +51,9 @@ impl AuxiliaryReads {
         let lanes = self
             .lanes
             .serve(lease, PAGES_MAX, |lease, all| lease.auxiliary().lanes(all));
+        let ranges = self
+            .ranges
+            .serve(lease, ROWS_MAX, |lease, all| lease.auxiliary().ranges(all));
         let entries = self.entries.serve(lease, PAGES_MAX, |lease, all| {
             lease.auxiliary().entries(lease.number, all)
         });
@@ -65,6 +69,7 @@ impl AuxiliaryReads {
             _lost = receipts => {}
             _lost = messages => {}
             _lost = lanes => {}
+            _lost = ranges => {}
             _lost = entries => {}
             _lost = digests => {}
             _lost = new_views => {}
@@ -76,6 +81,7 @@ impl AuxiliaryReads {
         self.receipts.close();
         self.messages.close();
         self.lanes.close();
+        self.ranges.close();
         self.entries.close();
         self.view_digests.close();
         self.new_views.close();

@@ -35,7 +35,7 @@ pub(crate) fn add_job(
     match arguments {
         Ok(arguments) => {
             let mut row = JobRow::new(id, owner.key(), arguments, function, now);
-            if function.limit.is_some() {
+            if function.has_one_queue() {
                 row.due = NextAttempt::at(owner.with_post(|post| post.job_order.next_due(id, now)));
             }
             send(owner, function, id, "a job", row.encode());

@@ -282,7 +282,8 @@ impl Store {
         Ok(self.backend().scan(&scan).await?)
     }
 
-    pub(crate) fn rows(&self) -> BackendRows {
+    #[must_use]
+    pub fn rows(&self) -> BackendRows {
         BackendRows(Arc::clone(&self.leases.connection.backend))
     }
 

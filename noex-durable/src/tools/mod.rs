@@ -18,11 +18,15 @@ mod job_search;
 mod job_info;
 mod waiting;
 mod details;
+mod adjustment;
+mod job_control;
 
+pub use adjustment::Adjustment;
 pub use backlog::Backlog;
 pub use check::{CheckReport, FailedState};
 pub use check_jobs::JobsReport;
 pub use details::Details;
+pub use job_control::{JobControl, JobScope, JobSetting, all_controls, job_settings};
 pub use job_info::{JobInfo, steps_of};
 pub use key_pattern::KeyPattern;
 pub use message_filter::MessageFilter;

@@ -19,7 +19,8 @@ use crate::backend::auxiliary::Message;
 use crate::backend::auxiliary_tables::{AuxiliaryTables, MessageList, PARK_DELAY, Verdict};
 use crate::backend::{Key, Stage, StoreError, StoredTime};
 use crate::jobs::{
-    JobRow, is_discarded, is_step_row, job_function_of, remove_series, verdict_to_discard,
+    JobRow, is_discarded, is_step_row, is_turn_row, job_function_of, remove_series,
+    verdict_to_discard,
 };
 
 /// How often a message is parked at most. A commit can lock its row, or replace it with a failure or
@@ -363,7 +364,7 @@ impl SelectedPages<'_> {
                 self.is_finished = true;
                 break;
             }
-            if is_step_row(&message.id) {
+            if is_step_row(&message.id) || is_turn_row(&message.id) {
                 self.after = Some(MessageRef(to.key.key, Stage::Running.start()));
                 continue;
             }

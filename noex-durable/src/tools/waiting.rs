@@ -10,7 +10,7 @@ use super::message_ref::MessageRef;
 use super::parked::{ParkedMessage, failures_of};
 use super::selection::Selection;
 use crate::backend::auxiliary::{Message, MessageId};
-use crate::backend::{JobState, Key, StoreError};
+use crate::backend::{JobState, Key, StoreError, StoredTime};
 use crate::jobs::with_first_steps;
 use crate::messages::{MessageSource, ServerId, cast_name};
 use crate::store::Store;
@@ -67,12 +67,21 @@ impl MessageStatus {
         } else if row.job_state() == Some(JobState::Running) {
             Self::Running
         } else if failures_of(row) > 0
-            && let Some(time) = row.due.time().to_system_time()
+            && let Some(time) = retry_time(row).to_system_time()
         {
             Self::RetryAt(time)
         } else {
             Self::Waiting
         }
+    }
+}
+
+/// A filed job is due, but does not say since when.
+fn retry_time(row: &Message) -> StoredTime {
+    if row.due.is_filed() {
+        row.since
+    } else {
+        row.due.time()
     }
 }
 

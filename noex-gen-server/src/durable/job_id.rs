@@ -8,6 +8,7 @@ use std::time::Duration;
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
+use super::Rate;
 use crate::request::protocol_id;
 
 /// The number of queues of each function. It never changes.
@@ -43,6 +44,10 @@ pub struct JobOptions {
     pub timeout: Duration,
     /// How many attempts may run in the cluster.
     pub limit: Option<usize>,
+    /// How many attempts may begin in the cluster.
+    pub rate: Option<Rate>,
+    /// What holds for each key, if the keys take turns.
+    pub per: Option<Per>,
     /// How many attempts may run on each node.
     pub limit_per_node: Option<usize>,
     /// How long after it was stored a job gives up.
@@ -53,16 +58,37 @@ pub struct JobOptions {
     pub is_abortable: bool,
 }
 
+/// What `per(…)` says about each key.
+#[derive(Debug, Clone, Copy)]
+#[expect(clippy::exhaustive_structs, reason = "generated code creates it")]
+pub struct Per {
+    /// How many attempts may run.
+    pub limit: Option<usize>,
+    /// How many attempts may begin.
+    pub rate: Option<Rate>,
+}
+
+impl JobOptions {
+    /// Returns `true` if all jobs go to the first queue, because that must count them.
+    #[must_use]
+    pub const fn has_one_queue(&self) -> bool {
+        self.limit.is_some() || self.rate.is_some() || self.per.is_some()
+    }
+
+    /// Returns how many queues get new jobs.
+    #[must_use]
+    pub const fn queues(&self) -> u8 {
+        if self.has_one_queue() { 1 } else { JOB_QUEUES }
+    }
+}
+
 /// These methods are for the other crates of noex.
 #[doc(hidden)]
 impl JobId {
     /// Returns the id of the job that a node with this `creation` makes as its `count`th one.
     #[must_use]
     pub fn new(function: &JobOptions, millis: u64, count: u64, creation: u64) -> Self {
-        let queue = match function.limit {
-            Some(_) => 0,
-            None => count % u64::from(JOB_QUEUES),
-        };
+        let queue = count % u64::from(function.queues());
         let parts = [
             (protocol_id(function.name), 16),
             (queue, 8),
@@ -80,10 +106,7 @@ impl JobId {
     /// Returns the id of the job with this `hash`. It differs from each id of [`new`](Self::new).
     #[must_use]
     pub fn derived(function: &JobOptions, hash: [u8; 16]) -> Self {
-        let queue = match function.limit {
-            Some(_) => 0,
-            None => hash[2] % JOB_QUEUES,
-        };
+        let queue = hash[2] % function.queues();
         let mut bytes = hash;
         bytes[..2].copy_from_slice(&(protocol_id(function.name) as u16).to_be_bytes());
         bytes[2] = DERIVED | queue;

@@ -21,6 +21,7 @@ mod held_cast;
 mod plain_casts;
 mod delivery;
 mod every;
+mod rate;
 mod job_id;
 mod new_job;
 mod cast_digest;
@@ -37,11 +38,12 @@ pub use delivery::{Delivery, Due, Durable, Recipient, encode_message};
 pub use durability::{BoxFuture, Durability, Opened, Registration, StartingServer};
 pub use durability::{has_held_casts, install, store_time};
 pub use every::{Every, EveryError};
-pub use job_id::{JOB_QUEUES, JobId, JobOptions};
+pub use job_id::{JOB_QUEUES, JobId, JobOptions, Per};
 pub use keeper::{Change, Keeper, Prompted};
 pub use location::{Destination, EntitySlot, Home, StateLocation, WakeUp};
 pub use log::{Follow, HasLog, Log, LogError, LogFeed, LogPage, LogPosition, LogSource};
 pub use new_job::{HasJobs, NewJob};
+pub use rate::Rate;
 pub use server_type::{
     ServerType, entry_check, format_of, has_casts, has_history, has_view, is_durable,
 };

@@ -37,4 +37,7 @@ pub enum StoreError {
     /// A message may or may not be stored.
     #[error("the store has not confirmed the message: {0}")]
     Unconfirmed(String),
+    /// A change to the settings of jobs does not fit their function. Nothing was changed.
+    #[error("{0}")]
+    Refused(String),
 }

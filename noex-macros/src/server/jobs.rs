@@ -6,26 +6,20 @@ use quote::{format_ident, quote, quote_spanned};
 use syn::ext::IdentExt;
 use syn::spanned::Spanned;
 use syn::{
-    Attribute, Error, Expr, FnArg, Generics, ImplItemFn, ItemImpl, Meta, ReturnType, Signature,
-    Type, parse_quote,
+    Attribute, Error, FnArg, Generics, ImplItemFn, ItemImpl, ReturnType, Signature, Type,
+    parse_quote,
 };
 
 use super::arguments::Arguments;
 use super::block::{Server, functions};
 use super::handler::{Handler, Kind};
 use super::job_names::StoredNames;
+use super::job_options::{Options, Per};
 use super::owned_type::{last_segment, replace_self_type};
 use super::{job_steps, messages};
 
 const SIGNATURE: &str = "a job runs outside of its entity, so it has no `self` and no context: write \
     `async fn work(argument: String, job: Job<Self>) -> Result<T, Failure>`";
-
-const OPTIONS: &str = "unknown option; write `timeout = Duration::from_secs(30)`, `then = finished`, \
-    `give_up_after = Duration::from_hours(6)`, `attempts = 3`, `limit = 5`, `limit_per_node = 4` \
-    or `abortable`";
-
-const NO_TIMEOUT: &str = "a job needs a time limit for an attempt that stores no step: write \
-    `#[job(timeout = Duration::from_secs(30))]`";
 
 const THEN: &str = "`then` must name a cast of this block: write \
     `#[cast] fn finished(&mut self, id: JobId, result: Result<T, JobError>)`";
@@ -38,17 +32,6 @@ pub(crate) struct JobFunction {
     options: Options,
     /// The method that returns the types of its steps, if any is known.
     step_types: Option<TokenStream>,
-}
-
-#[derive(Default)]
-struct Options {
-    timeout: Option<Expr>,
-    then: Option<Ident>,
-    limit: Option<Expr>,
-    limit_per_node: Option<Expr>,
-    attempts: Option<Expr>,
-    give_up_after: Option<Expr>,
-    is_abortable: bool,
 }
 
 /// Returns `true` for `#[job]` on a function with a parameter `Job<Self>`. On other functions, it is an
@@ -123,6 +106,10 @@ impl JobFunction {
             return Err(Error::new(signature.ident.span(), SIGNATURE));
         };
 
+        if let Some(per) = &options.per {
+            per.check(&call.inputs)?;
+        }
+
         let method = step_types_method(&call.name);
         Ok(Self {
             step_types: job_steps::method(&method, function, block, result),
@@ -145,6 +132,28 @@ impl JobFunction {
         format_ident!("__Job_{}", self.call.name.unraw())
     }
 
+    /// Generates the key of `per`. `pattern` gives the arguments the names in `values`.
+    fn key(&self, owner: &Type, pattern: &TokenStream, values: &[Ident]) -> TokenStream {
+        let owner_type = quote! { <#owner as __noex::entity::Entity>::Key };
+        let owner = Ident::new("owner", Span::mixed_site());
+        let inputs = &self.call.inputs;
+        let (ty, value) = match self.options.per.as_ref().map(|per| Per::index(per, inputs)) {
+            None => (quote! { () }, TokenStream::new()),
+            Some(None) => (owner_type.clone(), quote! { #owner }),
+            Some(Some(index)) => {
+                let (ty, value) = (&inputs[index].ty, &values[index]);
+                (quote! { #ty }, quote! { let #pattern = self; #value })
+            }
+        };
+        quote! {
+            type Key = #ty;
+
+            fn key(self, #owner: #owner_type) -> Self::Key {
+                #value
+            }
+        }
+    }
+
     /// Generates that enum, and its `impl JobCall`.
     fn expand(&self, server: &Server, stored_name: &str) -> TokenStream {
         let Self { call, result, .. } = self;
@@ -160,6 +169,7 @@ impl JobFunction {
         let values = Vec::from_iter((0..call.inputs.len()).map(value));
         let pattern = call.message(&arguments, &values, &TokenStream::new());
         let options = self.options.expand(stored_name);
+        let key = self.key(ty, &pattern, &values);
         let (step_types_impl, step_types) = match &self.step_types {
             Some(method) => {
                 let name = step_types_method(name);
@@ -193,6 +203,7 @@ impl JobFunction {
                 type Owner = #ty;
                 #result
                 const OPTIONS: __noex::__private::JobOptions = #options;
+                #key
 
                 fn run(
                     self,
@@ -232,64 +243,6 @@ impl JobFunction {
             #docs
             pub fn #name(self, #(#names: #types),*) -> __noex::job::JobId {
                 self.0.start(&<#arguments as __noex::__private::JobCall>::OPTIONS, #message)
-            }
-        }
-    }
-}
-
-impl Options {
-    fn read(marker: &Attribute) -> syn::Result<Self> {
-        let mut options = Self::default();
-        if !matches!(marker.meta, Meta::Path(_)) {
-            marker.parse_nested_meta(|option| {
-                let name = option.path.get_ident().map(Ident::to_string);
-                match name.as_deref() {
-                    Some("timeout") => options.timeout = Some(option.value()?.parse()?),
-                    Some("then") => options.then = Some(option.value()?.parse()?),
-                    Some("limit") => options.limit = Some(option.value()?.parse()?),
-                    Some("attempts") => options.attempts = Some(option.value()?.parse()?),
-                    Some("limit_per_node") => {
-                        options.limit_per_node = Some(option.value()?.parse()?);
-                    }
-                    Some("give_up_after") => options.give_up_after = Some(option.value()?.parse()?),
-                    Some("abortable") => options.is_abortable = true,
-                    _ => return Err(option.error(OPTIONS)),
-                }
-                Ok(())
-            })?;
-        }
-        if options.timeout.is_none() {
-            return Err(Error::new_spanned(marker, NO_TIMEOUT));
-        }
-        Ok(options)
-    }
-
-    fn expand(&self, name: &str) -> TokenStream {
-        let Self {
-            timeout,
-            is_abortable,
-            ..
-        } = self;
-        let optional = [
-            &self.limit,
-            &self.limit_per_node,
-            &self.attempts,
-            &self.give_up_after,
-        ];
-        let [limit, limit_per_node, attempts, give_up_after] = optional.map(|value| match value {
-            Some(value) => quote! { ::core::option::Option::Some(#value) },
-            None => quote! { ::core::option::Option::None },
-        });
-        quote! {
-            __noex::__private::JobOptions {
-                name: #name,
-                alias_of: ::core::option::Option::None,
-                timeout: #timeout,
-                limit: #limit,
-                limit_per_node: #limit_per_node,
-                give_up_after: #give_up_after,
-                attempts: #attempts,
-                is_abortable: #is_abortable,
             }
         }
     }
@@ -393,6 +346,7 @@ fn is_job(input: &FnArg) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use super::super::job_options::{NO_TIMEOUT, OPTIONS, PER};
     use super::*;
 
     #[test]
@@ -404,6 +358,21 @@ mod tests {
             (entity, job.replace("(timeout = T)", ""), NO_TIMEOUT),
             (entity, job.replace("= T", "= T, retries = 1"), OPTIONS),
             (entity, job.replace("= T", "= T, then = paid"), THEN),
+            (entity, job.replace("= T", "= T, per = tenant"), PER),
+            (entity, job.replace("= T", "= T, per(limit = 3)"), PER),
+            (entity, job.replace("= T", "= T, per(a, b)"), PER),
+            (entity, job.replace("= T", "= T, per(user.id)"), PER),
+            (
+                entity,
+                job.replace("= T", "= T, per(user)"),
+                "no parameter `user`",
+            ),
+            (entity, job.replace("= T", "= T, rate = 10"), "needs a unit"),
+            (
+                entity,
+                job.replace("= T", "= T, rate = 10/s"),
+                "needs a unit",
+            ),
             (entity, job.replace("async", ""), SIGNATURE),
             (entity, job.replace("(job", "(&self, job"), SIGNATURE),
             (
@@ -418,7 +387,7 @@ mod tests {
             let arguments = arguments.parse().unwrap();
             let expanded = crate::server::expand(&arguments, &block.parse().unwrap()).to_string();
             assert!(expanded.contains("compile_error"), "{expanded}");
-            assert!(expanded.contains(hint), "{expanded}");
+            assert!(expanded.replace('\\', "").contains(hint), "{expanded}");
         }
     }
 }

@@ -29,6 +29,7 @@ mod casts;
 mod entity;
 mod jobs;
 mod job_names;
+mod job_options;
 mod job_steps;
 mod registration;
 

@@ -4,6 +4,7 @@ import { usePage } from '../data.js';
 import { count, plural, span } from '../format.js';
 import { html } from '../html.js';
 import { Link, Mark } from './common.js';
+import { summaryOf } from './job-controls.js';
 
 // The kinds of jobs begin with this, and so do the names of the supervisors of their queues.
 const PREFIX = 'noex.job:';
@@ -18,7 +19,7 @@ export const MAY_REPEAT =
 export const mayRepeat = (safeUntil, now) => Boolean(safeUntil) && safeUntil < now;
 
 // `kinds` also has the functions that have no jobs now, and so no row in the `backlog`.
-export const Functions = ({ kinds, backlog }) => html`
+export const Functions = ({ kinds, backlog, controls }) => html`
   <div class="card list backlog jobs">
     <table>
       <thead><tr>
@@ -29,19 +30,21 @@ export const Functions = ({ kinds, backlog }) => html`
       <tbody>
         ${kinds.map(
           (kind) => html`
-          <${Counts} key=${kind} kind=${kind} ...${backlog.find((it) => it.kind === kind) ?? {}} />`,
+          <${Counts} key=${kind} kind=${kind} note=${summaryOf(controls[kind])}
+            ...${backlog.find((it) => it.kind === kind) ?? {}} />`,
         )}
       </tbody>
     </table>
   </div>`;
 
-const Counts = ({ kind, waiting = 0, running = 0, retried = 0, parked = 0, oldest }) => html`
+const Counts = ({ kind, note, waiting = 0, running = 0, retried = 0, parked = 0, oldest }) => html`
   <tr class=${parked > 0 ? 'failure' : ''}>
     <td class="wrap">
       <${Link} data-row
         to=${{ kind, sort: parked > 0 ? 'parked' : 'messages', filter: null, after: null }}>
         ${functionOf(kind)}
       <//>
+      ${note && html` <span class="pill">${note}</span>`}
     </td>
     <td class="number">${count(waiting - running - retried)}</td>
     <td class="number">${count(running)}</td>

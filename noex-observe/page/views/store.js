@@ -6,6 +6,7 @@ import { html } from '../html.js';
 import { useEffect, useState } from '../render.js';
 import { adjust, go } from '../route.js';
 import { Choice, Empty, Filter, SignInTo } from '../parts/common.js';
+import { JobControls } from '../parts/job-controls.js';
 import { Functions, functionOf, isOfJobs } from '../parts/jobs.js';
 import { Backlog } from '../parts/messages.js';
 import { StoredServer } from '../parts/stored-server.js';
@@ -38,6 +39,8 @@ export function Store() {
   const isAllowed = access.right === 'act';
   const listing = { kind: chosen, alarms: sort === 'alarm', after, due };
   const list = useRefreshed('states', isAllowed && listing);
+  const [changes, setChanges] = useState(0);
+  const controls = useRefreshed('job-settings', isAllowed && {}, changes)?.functions ?? {};
   // Keep the kind when its last message is gone, so that no other one takes its place.
   useEffect(() => {
     if (chosen && !route.kind) adjust({ kind: chosen });
@@ -58,7 +61,7 @@ export function Store() {
   const selection = filter ? { job: filter } : status;
   const isServer = filter && !isJobs;
   return html`
-    <${Counts} kinds=${kinds} backlog=${backlog} />
+    <${Counts} kinds=${kinds} backlog=${backlog} controls=${controls} />
     <div class="toolbar">
       <select aria-label="Kind" value=${kind}
         onChange=${({ target }) => go({ kind: target.value, ...FIRST_PAGE })}>
@@ -70,6 +73,12 @@ export function Store() {
         onChange=${(sort) => go({ sort, filter: !isJobs && filter, ...FIRST_PAGE })} />
       ${at && html`<span class="pill">The store shows only the present</span>`}
     </div>
+    ${
+      isJobs &&
+      controls[kind] &&
+      html`<${JobControls} key=${kind} kind=${kind} controls=${controls[kind]}
+        onChange=${() => setChanges((count) => count + 1)} />`
+    }
     <div class="card list stored">
       ${isServer && html`<${StoredServer} lookup=${{ kind, key: filter }} />`}
       ${
@@ -82,12 +91,15 @@ export function Store() {
 }
 
 // The numbers of messages and jobs, which need no token.
-function Counts({ kinds, backlog }) {
+function Counts({ kinds, backlog, controls = {} }) {
   const functions = kinds.filter(isOfJobs);
   const messages = backlog.filter((it) => !isOfJobs(it.kind));
   return html`
     ${messages.length > 0 && html`<${Backlog} rows=${messages} />`}
-    ${functions.length > 0 && html`<${Functions} kinds=${functions} backlog=${backlog} />`}`;
+    ${
+      functions.length > 0 &&
+      html`<${Functions} kinds=${functions} backlog=${backlog} controls=${controls} />`
+    }`;
 }
 
 // Returns the kind that a list of messages or jobs opens with.

@@ -32,6 +32,7 @@ const FILES: &[(&str, &str)] = files![
     "parts/common.js",
     "parts/event.js",
     "parts/header.js",
+    "parts/job-controls.js",
     "parts/jobs.js",
     "parts/messages.js",
     "parts/node-map.js",

@@ -134,11 +134,9 @@ pub(super) fn position(after: Option<&str>) -> Result<Option<MessageRef>, StoreE
 
 pub(super) fn row(receiver: &Key, message: &Message) -> Value {
     let shown = WaitingMessage::new(receiver, message);
-    let is_retried = matches!(shown.status, MessageStatus::RetryAt(_));
-    let retry_at = if is_retried {
-        Some(message.due.time())
-    } else {
-        None
+    let retry_at = match shown.status {
+        MessageStatus::RetryAt(time) => time.duration_since(UNIX_EPOCH).ok().map(millis),
+        _ => None,
     };
 
     let mut row = json!({

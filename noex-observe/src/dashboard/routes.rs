@@ -14,7 +14,7 @@ use axum::routing::{get, post};
 use axum::{Json, Router};
 use futures_util::{StreamExt, stream};
 use noex_core::{NodeId, task};
-use noex_durable::Store;
+use noex_durable::{Adjustment, Store};
 use noex_gen_server::StoreError;
 use parking_lot::Mutex;
 use serde::Deserialize;
@@ -96,6 +96,7 @@ pub(crate) fn router(recording: Arc<Recording>, access: Access) -> Router {
         .route("/api/messages", get(list_messages).post(change_messages))
         .route("/api/messages/count", get(count_messages))
         .route("/api/messages/outcome", get(change_outcome))
+        .route("/api/job-settings", get(job_settings).post(adjust))
         .route("/api/act", post(act))
         .route_layer(from_fn_with_state(Arc::clone(&port), authorize))
         // The routes after this line are public.
@@ -319,6 +320,18 @@ async fn outcome_of(port: &Port, ticket: &str) -> Response {
         )
             .into_response(),
     }
+}
+
+async fn job_settings(port: State<Arc<Port>>) -> Json<Value> {
+    with_store(&port, stored::controls).await
+}
+
+async fn adjust(port: State<Arc<Port>>, Json(change): Json<Adjustment>) -> impl IntoResponse {
+    let adjusted = async { Store::of(&port.recording.state.node)?.adjust(&change).await };
+    adjusted.await.map_err(|error| match error {
+        StoreError::Refused(_) => (StatusCode::BAD_REQUEST, format!("{error}\n")),
+        _ => (StatusCode::CONFLICT, format!("{error}\n")),
+    })
 }
 
 async fn with_store<F>(port: &Port, ask: impl FnOnce(Store) -> F) -> Json<Value>

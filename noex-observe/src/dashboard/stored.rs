@@ -1,8 +1,10 @@
 //! Lists and reads the states, alarms, logs and views in the store of the serving node.
 
+use std::collections::BTreeMap;
+
 use noex_core::id::EncodedKey;
 use noex_durable::backend::{Key, StoredTime};
-use noex_durable::{Details, Shown, encode_key, job_function_of};
+use noex_durable::{Details, Shown, all_controls, encode_key, job_function_of};
 use noex_durable::{StateInfo, Store};
 use noex_gen_server::StoreError;
 use serde::Deserialize;
@@ -83,6 +85,12 @@ pub(super) async fn read(store: Store, lookup: Lookup) -> Result<Value, StoreErr
         }
     }
     Ok(json!({ "text": "The store has no state with this key." }))
+}
+
+/// Returns what each function with jobs declares, and what operators have set for it.
+pub(super) async fn controls(store: Store) -> Result<Value, StoreError> {
+    let functions = all_controls(&store.rows()).await?;
+    Ok(json!({ "functions": BTreeMap::from_iter(functions) }))
 }
 
 /// Returns the view of a server, a page of its log, and its timers and messages.

@@ -2,9 +2,9 @@
 
 use bytes::Bytes;
 use noex_core::{TraceContext, Wire};
-use noex_durable::{Attempt, Failure, JobError, JobFunction, StepType};
+use noex_durable::{Attempt, Failure, JobError, JobFunction, JobKey, KeyShape, StepType, key_text};
 use noex_gen_server::GenServer;
-use noex_gen_server::durable::{JobId, JobOptions, decode_stored, encode_stored, trace_of};
+use noex_gen_server::durable::{JobId, JobOptions, Per, decode_stored, encode_stored, trace_of};
 use noex_gen_server::entity::protocol_of;
 
 use super::table::Table;
@@ -17,12 +17,17 @@ pub trait JobCall: Wire {
     type Owner: Entity;
     /// What the function returns.
     type Result: JobResult;
+    /// The key of `per`.
+    type Key: Wire;
 
     /// What the attribute says.
     const OPTIONS: JobOptions;
 
     /// Calls the function.
     fn run(self, job: Job<Self::Owner>) -> impl Future<Output = Self::Result> + Send;
+
+    /// Returns the key of `per`, for a job of this `owner`.
+    fn key(self, owner: <Self::Owner as Entity>::Key) -> Self::Key;
 
     /// Returns the types of the steps that the macro has found in the function.
     fn step_types() -> Vec<StepType>;
@@ -73,6 +78,10 @@ pub const fn job_function<C: JobCall>(options: JobOptions) -> JobFunction {
         "the `limit` of a job can't be zero"
     );
     assert!(
+        !matches!(options.per, Some(Per { limit: Some(0), .. })),
+        "the `limit` in `per` can't be zero"
+    );
+    assert!(
         !matches!(options.limit_per_node, Some(0)),
         "the `limit_per_node` of a job can't be zero"
     );
@@ -88,6 +97,13 @@ pub const fn job_function<C: JobCall>(options: JobOptions) -> JobFunction {
     JobFunction {
         owner: C::Owner::protocol,
         options,
+        key: JobKey {
+            text: |stored, owner| {
+                let (call, _trace) = decode_stored::<C>(stored).ok()?;
+                key_text(&call.key(owner.decode().ok()?))
+            },
+            shape: KeyShape::of::<C::Key>,
+        },
         run: |attempt| Box::pin(run::<C>(attempt)),
         encode_error: |id, error, stored| {
             let cast = C::then(id, Err(error))?;

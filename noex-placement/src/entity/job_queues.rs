@@ -54,7 +54,7 @@ pub(super) fn start_queues(
         for number in 0..JOB_QUEUES {
             // Each host must get a share of these queues, so they are balanced apart from the
             // others. The names of the items are the same in both cases.
-            let is_spread = places.is_some() && options.limit.is_none();
+            let is_spread = places.is_some() && !options.has_one_queue();
             let (supervisor, child) = if is_spread {
                 let supervisor = format!("{}/{}", job_host_name(owner), options.name);
                 (supervisor, number.to_string())

@@ -15,8 +15,10 @@
 //! | `transfers` | durable messages against an outbox and SQL, and their latency |
 //! | `backlog` | a message beside a long backlog of another sender, against a short one |
 //! | `timers` | a million waiting timers against ten |
-//! | `jobs` | jobs against other queues, their latency, a million waiting ones, and an idle node |
-//! | `jobs=speed`, `jobs=waiting`, `jobs=idle` | one of these |
+//! | `jobs` | all of the next three lines |
+//! | `jobs=speed`, `jobs=waiting`, `jobs=idle` | jobs against other queues; a million waiting ones; an idle node |
+//! | `jobs=orders`, `jobs=tenants` | orders against DBOS; jobs under `per`, also against awa |
+//! | `jobs=transaction` | jobs beside an open transaction of another client |
 //! | `steady`, `steady=SECONDS` | the size of the store under a steady load; from 720 s, with receipts |
 //! | `log` | a log of a million entries against one of ten |
 //! | `followers` | 10,000 followers of 1,000 logs against 1,000 |
@@ -73,7 +75,7 @@ use tokio::runtime::Runtime;
 use crate::scratch_store::ScratchStore;
 
 const STORES: [&str; 2] = ["file", "postgres"];
-const PARTS: [&str; 13] = [
+const PARTS: [&str; 16] = [
     "plain",
     "calls",
     "distant",
@@ -83,6 +85,9 @@ const PARTS: [&str; 13] = [
     "jobs=speed",
     "jobs=waiting",
     "jobs=idle",
+    "jobs=orders",
+    "jobs=tenants",
+    "jobs=transaction",
     "steady",
     "log",
     "followers",
@@ -156,6 +161,13 @@ async fn measure(store: &str, part: &str, steady_time: Duration, receivers: u64)
         "jobs=speed" => jobs::measure_speed(scratch).await,
         "jobs=waiting" => jobs::measure_waiting(scratch, &ScratchStore::new(store).await).await,
         "jobs=idle" => jobs::measure_idle(scratch, &ScratchStore::new(store).await).await,
+        "jobs=orders" => jobs::orders::measure(scratch).await,
+        "jobs=tenants" => {
+            let new = || ScratchStore::new(store);
+            jobs::tenants::measure(scratch, &new().await).await;
+            jobs::tenants::measure_memory(&new().await, &new().await).await;
+        }
+        "jobs=transaction" => jobs::tenants::measure_beside_transaction(scratch).await,
         "steady" => steady::measure(scratch, steady_time).await,
         "log" => long_log::measure(scratch).await,
         "broadcast" => broadcast::measure(scratch, receivers).await,

@@ -34,6 +34,7 @@ pub(crate) async fn run(work: &str) {
     match work.parse() {
         Ok(key) => long_log::use_log(&store, key).await,
         Err(_) if work == jobs::WORK => jobs::wait().await,
+        Err(_) if work == jobs::tenants::WORK => jobs::tenants::work(&store).await,
         Err(_) => timers::wait(work).await,
     }
     let status = fs::read_to_string("/proc/self/status").unwrap();

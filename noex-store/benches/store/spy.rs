@@ -11,13 +11,16 @@ use noex_durable::backend::auxiliary_tables::{
     AuxiliaryTables, Backlog, DueMessage, LogPage, LogRead, MessageList, MessageScan, Verdict,
     ViewList,
 };
-use noex_durable::backend::message_page::{LaneFront, LaneRead, MessageRead};
+use noex_durable::backend::message_page::{LaneFront, LaneRead, MessageRead, RangeRead};
 use noex_durable::backend::{
     Answer, Backend, Beat, Blocker, Commit, DueRows, Key, LeaseId, Replacement, Scan, StartRead,
-    StartRows, StateInfo, StoredRow, StoredTime,
+    StartRows, StateInfo, StoredRow, StoredTime, stored,
 };
 use parking_lot::Mutex;
 use tokio::runtime::Handle;
+
+/// The second byte in the lane of a running job.
+const RUNNING: u8 = stored!(stage_running);
 
 #[derive(Debug)]
 pub(crate) struct Spy {
@@ -27,6 +30,7 @@ pub(crate) struct Spy {
     requests: AtomicU64,
     log_requests: AtomicU64,
     removed_jobs: AtomicU64,
+    read_jobs: AtomicU64,
 }
 
 impl Spy {
@@ -37,6 +41,7 @@ impl Spy {
             requests: AtomicU64::new(0),
             log_requests: AtomicU64::new(0),
             removed_jobs: AtomicU64::new(0),
+            read_jobs: AtomicU64::new(0),
         })
     }
 
@@ -55,13 +60,23 @@ impl Spy {
         self.removed_jobs.swap(0, Ordering::Relaxed)
     }
 
+    /// Returns how often queues have stored a job again, because it begins or is filed.
+    pub(crate) fn read_jobs(&self) -> u64 {
+        self.read_jobs.load(Ordering::Relaxed)
+    }
+
     fn note_write<'a>(
         &'a self,
         commits: &[Commit],
         write: Answer<'a, Vec<Key>>,
     ) -> Answer<'a, Vec<Key>> {
         self.requests.fetch_add(1, Ordering::Relaxed);
-        let removed = commits.iter().map(removed_jobs).sum();
+        let (mut read, mut removed) = (0, 0);
+        for (id, row) in commits.iter().flat_map(jobs_of) {
+            read += u64::from(row.is_some());
+            // The row of a job is replaced by one with another id when it begins.
+            removed += u64::from(row.is_none() && id.lane[1] == RUNNING);
+        }
         let mut rows = commits.iter().flat_map(|commit| &commit.auxiliary);
         let is_sending = rows.any(|rows| !rows.sent.is_empty());
         Box::pin(async move {
@@ -70,21 +85,16 @@ impl Spy {
                 *self.last_sent.lock() = Instant::now();
             }
             self.removed_jobs.fetch_add(removed, Ordering::Relaxed);
+            self.read_jobs.fetch_add(read, Ordering::Relaxed);
             Ok(refused)
         })
     }
 }
 
-/// Returns how many more rows the commit of a job queue removes than it adds.
-fn removed_jobs(commit: &Commit) -> u64 {
-    if commit.row.key.kind.starts_with("noex.job:")
-        && let Some(rows) = &commit.auxiliary
-    {
-        let added = rows.own.values().flatten().count();
-        let removed = rows.own.len() - added;
-        return (removed - added) as u64;
-    }
-    0
+/// Returns the jobs that a commit stores again, or removes.
+fn jobs_of(commit: &Commit) -> impl Iterator<Item = (&MessageId, &Option<Message>)> {
+    let own = commit.auxiliary.iter().flat_map(|rows| &rows.own);
+    own.filter(|(id, _)| id.is_job())
 }
 
 /// Implements methods by calling them on what `$part` returns for the inner backend.
@@ -155,6 +165,7 @@ impl AuxiliaryTables for Spy {
         messages(lease: LeaseId, reads: &'a [MessageRead], due_by: StoredTime) -> Vec<Vec<Message>>;
         scan_messages(scan: &'a MessageScan) -> Vec<DueMessage>;
         lanes(reads: &'a [LaneRead]) -> Vec<Option<LaneFront>>;
+        ranges(reads: &'a [RangeRead]) -> Vec<Vec<Message>>;
         list_messages(list: &'a MessageList) -> Vec<(Receiver, Message)>;
         settle(rows: &'a [(Key, MessageId)], verdict: Verdict) -> u64;
         backlog(now: StoredTime) -> Vec<Backlog>;

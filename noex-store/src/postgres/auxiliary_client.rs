@@ -15,7 +15,7 @@ use noex_durable::backend::auxiliary_tables::{
     AuxiliaryTables, Backlog, DueMessage, LogPage, LogPosition, LogRead, MessageList, MessageScan,
     PAGE_ROWS, Verdict, ViewList,
 };
-use noex_durable::backend::message_page::{LaneFront, LaneRead, MessageRead};
+use noex_durable::backend::message_page::{LaneFront, LaneRead, MessageRead, RangeRead};
 use noex_durable::backend::{Answer, BackendError, Key, LeaseId, StoredTime};
 use parking_lot::{Mutex, MutexGuard};
 use tokio_postgres::Row;
@@ -163,7 +163,9 @@ impl<S: Session + Send> AuxiliaryTables for AuxiliaryClient<S> {
                     &column(reads, |read| &*read.receiver.key.key.0),
                     &column(reads, |read| read.receiver.slot.to_stored()),
                     &column(reads, |read| &*read.after),
-                    &signed(due_by.as_millis()),
+                    &column(reads, |read| {
+                        signed(due_by.min(read.until.time()).as_millis())
+                    }),
                     &cursors.lows,
                     &cursors.highs,
                     &cursors.lanes,
@@ -248,6 +250,24 @@ impl<S: Session + Send> AuxiliaryTables for AuxiliaryClient<S> {
                 });
             }
             Ok(fronts)
+        })
+    }
+
+    fn ranges<'a>(&'a self, reads: &'a [RangeRead]) -> Answer<'a, Vec<Vec<Message>>> {
+        Box::pin(async move {
+            let parameters: Parameters<'_> = &[
+                &column(reads, |read| kind_of(&read.key.kind)),
+                &column(reads, |read| &*read.key.key.0),
+                &column(reads, |read| &*read.lanes.start),
+                &column(reads, |read| &*read.lanes.end),
+                &column(reads, |read| signed(read.limit as u64)),
+            ];
+            let rows = self.look_up(IfDenied::Fail, reads.len(), &sql::RANGES, parameters);
+            let mut ranges = vec![Vec::new(); reads.len()];
+            for row in rows.await? {
+                ranges[number(&row, 7) as usize].push(message_of(&row));
+            }
+            Ok(ranges)
         })
     }
 

@@ -135,19 +135,19 @@ pub(super) static RECEIPTS: Statement<'_> = Statement {
     types: &[Type::TEXT_ARRAY, Type::BYTEA_ARRAY, Type::BYTEA_ARRAY],
 };
 
-/// Reads a page of each receiver, as `MessageRead` describes it. `$5` is the highest `due`, and
-/// `$10` the lowest. `$6` to `$9` are the cursors.
+/// Reads a page of each receiver, as `MessageRead` describes it. `$5` has the highest `due`,
+/// and `$10` the lowest. `$6` to `$9` are the cursors.
 pub(super) static MESSAGES: Statement<'_> = Statement {
     text: concat!(
         "SELECT lane, number, due, since, failures, error, data, n - 1, {replicated}
-        FROM unnest($1, $2, $3, $4, $6, $7, $10) WITH ORDINALITY
-            wanted (kind, key, slot, after, low, high, earliest, n), LATERAL (",
+        FROM unnest($1, $2, $3, $4, $5, $6, $7, $10) WITH ORDINALITY
+            wanted (kind, key, slot, after, latest_due, low, high, earliest, n), LATERAL (",
         page!(
             "data",
             "SELECT lane, number, due, since, failures, error, data FROM {schema}.noex_message m
             WHERE (slot, kind) = (wanted.slot, wanted.kind)
                 AND key BETWEEN wanted.key AND wanted.key
-                AND due BETWEEN wanted.earliest AND $5 AND ",
+                AND due BETWEEN wanted.earliest AND wanted.latest_due AND ",
             is_ready!(),
             " ORDER BY due, key LIMIT 256"
         ),
@@ -171,7 +171,7 @@ pub(super) static MESSAGES: Statement<'_> = Statement {
         Type::BYTEA_ARRAY,
         Type::INT2_ARRAY,
         Type::BYTEA_ARRAY,
-        Type::INT8,
+        Type::INT8_ARRAY,
         Type::INT4_ARRAY,
         Type::INT4_ARRAY,
         Type::BYTEA_ARRAY,
@@ -334,6 +334,25 @@ pub(super) static LANES: Statement<'_> = Statement {
         Type::BYTEA_ARRAY,
         Type::BYTEA_ARRAY,
         Type::INT8_ARRAY,
+        Type::INT8_ARRAY,
+    ],
+};
+
+/// Returns the first rows in each range of lanes.
+pub(super) static RANGES: Statement<'_> = Statement {
+    text: "
+    SELECT lane, number, due, since, failures, error, data, n - 1
+    FROM unnest($1, $2, $3, $4, $5) WITH ORDINALITY wanted (kind, key, lowest, beyond, size, n),
+    LATERAL (
+        SELECT * FROM {schema}.noex_message
+        WHERE (kind, key) = (wanted.kind, wanted.key) AND lane >= lowest AND lane < beyond
+        ORDER BY lane, number LIMIT size
+    ) found WHERE {guard}",
+    types: &[
+        Type::TEXT_ARRAY,
+        Type::BYTEA_ARRAY,
+        Type::BYTEA_ARRAY,
+        Type::BYTEA_ARRAY,
         Type::INT8_ARRAY,
     ],
 };

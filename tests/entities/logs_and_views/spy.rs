@@ -16,7 +16,7 @@ use noex_durable::backend::auxiliary_tables::{
     AuxiliaryTables, Backlog, DueMessage, LogPage, LogRead, MessageList, MessageScan, Verdict,
     ViewList,
 };
-use noex_durable::backend::message_page::{LaneFront, LaneRead, MessageRead};
+use noex_durable::backend::message_page::{LaneFront, LaneRead, MessageRead, RangeRead};
 use noex_durable::backend::{
     Answer, Backend, BackendError, Beat, Commit, DueRows, Key, LeaseId, Replacement, Scan,
     StartRead, StartRows, StateInfo, StoredRow, StoredTime,
@@ -164,6 +164,7 @@ impl AuxiliaryTables for Spy {
         messages(lease: LeaseId, reads: &'a [MessageRead], due_by: StoredTime) -> Vec<Vec<Message>>;
         scan_messages(scan: &'a MessageScan) -> Vec<DueMessage>;
         lanes(reads: &'a [LaneRead]) -> Vec<Option<LaneFront>>;
+        ranges(reads: &'a [RangeRead]) -> Vec<Vec<Message>>;
         list_messages(list: &'a MessageList) -> Vec<(Receiver, Message)>;
         settle(rows: &'a [(Key, MessageId)], verdict: Verdict) -> u64;
         backlog(now: StoredTime) -> Vec<Backlog>;

@@ -6,8 +6,8 @@ use noex::prelude::*;
 use noex_testkit::PostgresServer;
 
 use super::by_hand::HandQueue;
-use super::graphile;
 use super::owner::{Function, LAST_BEGIN, Owner, OwnerClient};
+use super::peer::Peer;
 use super::site::Site;
 use crate::rounds::{CALLERS, POOL_SIZE, header, line, medians, micros, scaled, time};
 use crate::scratch_store::ScratchStore;
@@ -55,15 +55,14 @@ async fn compare_by_hand(site: &Site, server: &PostgresServer, count: u64) {
 }
 
 async fn compare_graphile(site: &Site, server: &PostgresServer, count: u64) {
-    if !graphile::is_built() {
-        println!("to compare with graphile_worker: {}", graphile::BUILD);
+    let Some(graphile) = Peer::find("graphile") else {
         return;
-    }
+    };
     for (count, batch) in [(count, 1), (5 * count, BATCH)] {
         let rates = medians(ROUNDS, async || {
             [
                 site.rate(Function::Empty, count, batch).await,
-                graphile::rate(server, count, batch).await,
+                graphile.rate(server, [CALLERS, count, batch]).await,
             ]
         });
         let work = format!("jobs/s, against graphile_worker; {batch} in each request");

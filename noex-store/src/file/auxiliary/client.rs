@@ -9,7 +9,7 @@ use noex_durable::backend::auxiliary_tables::{
     AuxiliaryTables, Backlog, DueMessage, LogPage, LogRead, MessageList, MessageScan, PAGE_ROWS,
     Rewind, Verdict, ViewList,
 };
-use noex_durable::backend::message_page::{LaneFront, LaneRead, MessageRead};
+use noex_durable::backend::message_page::{LaneFront, LaneRead, MessageRead, RangeRead};
 use noex_durable::backend::{Answer, BackendError, Key, LeaseId, StoredTime};
 use redb::Error;
 
@@ -114,6 +114,10 @@ impl AuxiliaryTables for Client {
 
     fn lanes<'a>(&'a self, reads: &'a [LaneRead]) -> Answer<'a, Vec<Option<LaneFront>>> {
         self.answer_each(reads, AuxiliaryView::lane)
+    }
+
+    fn ranges<'a>(&'a self, reads: &'a [RangeRead]) -> Answer<'a, Vec<Vec<Message>>> {
+        self.answer_each(reads, AuxiliaryView::lane_range)
     }
 
     fn list_messages<'a>(&'a self, list: &'a MessageList) -> Answer<'a, Vec<(Receiver, Message)>> {

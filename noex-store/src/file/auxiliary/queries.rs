@@ -13,7 +13,7 @@ use noex_durable::backend::auxiliary_tables::{
     Backlog, DueMessage, LogPage, LogPosition, LogRead, MessageList, MessageScan, PAGE_BYTES,
     PAGE_ROWS, ViewList,
 };
-use noex_durable::backend::message_page::{LaneFront, LaneRead, MessageRead, in_turns};
+use noex_durable::backend::message_page::{LaneFront, LaneRead, MessageRead, RangeRead, in_turns};
 use noex_durable::backend::{Key, StoredTime};
 use redb::{Error, ReadOnlyTable, ReadTransaction, TableError};
 
@@ -63,6 +63,7 @@ impl AuxiliaryView {
 
         let timed = Section::Timed.of(key);
         let start = timed.clone().due(read.from);
+        let due_by = due_by.min(read.until.time());
         let rows = self
             .range(&start, &timed.clone().time(due_by).end())?
             .map(|row| {
@@ -139,6 +140,13 @@ impl AuxiliaryView {
             due: first.due,
             length: self.count_between(&start, &end, read.limit)?,
         }))
+    }
+
+    pub(super) fn lane_range(&self, read: &RangeRead) -> Result<Vec<Message>, Error> {
+        let name = |lane: &[u8]| Section::Messages.of(&read.key).text(lane);
+        let rows = self.range(&name(&read.lanes.start), &name(&read.lanes.end))?;
+        let messages = rows.take(read.limit).map(|row| Ok(row?.message().1));
+        messages.collect()
     }
 
     pub(super) fn list(&self, list: &MessageList) -> Result<Vec<(Receiver, Message)>, Error> {

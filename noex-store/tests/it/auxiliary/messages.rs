@@ -6,7 +6,7 @@ use noex_durable::backend::auxiliary::{
 use noex_durable::backend::auxiliary_tables::{
     Backlog, DueMessage, MessageList, PAGE_BYTES, PAGE_ROWS, Verdict,
 };
-use noex_durable::backend::message_page::{LaneRead, MessageRead};
+use noex_durable::backend::message_page::{LaneRead, MessageRead, RangeRead};
 use noex_durable::backend::{BackendError, Key, StoredTime};
 
 use super::writer::{
@@ -28,7 +28,8 @@ pub(super) async fn conform(writer: &Writer<'_>) {
     a_kept_timer_only_gets_new_data_if_it_is_due_no_later_or_parked(writer).await;
     a_job_has_no_number_and_stays_parked_if_its_queue_stores_it_again(writer).await;
     a_job_that_is_given_up_gets_another_stage_and_loses_its_data(writer).await;
-    a_read_can_begin_at_a_time(writer).await;
+    a_read_can_begin_and_end_at_a_time(writer).await;
+    a_range_has_the_first_rows_of_its_lanes(writer).await;
 }
 
 async fn a_job_that_is_given_up_gets_another_stage_and_loses_its_data(writer: &Writer<'_>) {
@@ -52,12 +53,13 @@ async fn a_job_that_is_given_up_gets_another_stage_and_loses_its_data(writer: &W
     }
 }
 
-async fn a_read_can_begin_at_a_time(writer: &Writer<'_>) {
+async fn a_read_can_begin_and_end_at_a_time(writer: &Writer<'_>) {
     let key = key("from", b"a");
     let timers = [timer("a", 5), timer("b", 6), timer("c", 7), timer("d", 8)];
     writer.commit(&key, set(timers)).await;
-    let reads = [6, 9].map(|from| MessageRead {
+    let reads = [(6, 9), (9, 9), (1, 6)].map(|(from, until)| MessageRead {
         from: NextAttempt::from_stored(from),
+        until: NextAttempt::from_stored(until),
         ..to(&key).into()
     });
     let tables = writer.reader().tables;
@@ -65,6 +67,33 @@ async fn a_read_can_begin_at_a_time(writer: &Writer<'_>) {
     let pages = pages.await.unwrap();
     assert_eq!(String::from_iter(pages[0].iter().map(text)), "bc");
     assert_eq!(pages[1], []);
+    assert_eq!(String::from_iter(pages[2].iter().map(text)), "ab");
+}
+
+async fn a_range_has_the_first_rows_of_its_lanes(writer: &Writer<'_>) {
+    let (own, next) = (key("ranges", b"a"), key("ranges", b"b"));
+    let timers = [timer("a", 9), parked(timer("a\0", 8)), timer("b", 7)];
+    writer.commit(&own, set(timers)).await;
+    writer.commit(&next, set([timer("c", 5)])).await;
+
+    let lane = |name| timer(name, 1).id.lane;
+    let ranges = [
+        ("a", "z", 9),
+        ("a", "z", 1),
+        ("a", "a\0", 9),
+        ("a\0", "b", 9),
+        ("b", "a", 9),
+    ];
+    let reads = ranges.map(|(from, before, limit)| RangeRead {
+        key: own.clone(),
+        lanes: lane(from)..lane(before),
+        limit,
+    });
+    let found = writer.reader().tables.ranges(&reads).await.unwrap();
+    let texts = found
+        .iter()
+        .map(|rows| String::from_iter(rows.iter().map(text)));
+    assert_eq!(Vec::from_iter(texts), ["aa\0b", "a", "a", "a\0", ""]);
 }
 
 async fn a_job_has_no_number_and_stays_parked_if_its_queue_stores_it_again(writer: &Writer<'_>) {
@@ -397,9 +426,8 @@ async fn lanes_share_a_page_and_a_read_can_begin_at_any_of_them(writer: &Writer<
     let page = reader.ready(&key, 0).await.concat();
     assert_eq!(page, format!("abc{}", "a".repeat(85)));
     let reads = [MessageRead {
-        from: NextAttempt::EARLIEST,
-        receiver: to(&key),
         after: message("a", "").id.lane,
+        ..to(&key).into()
     }];
     let page = reader
         .tables

@@ -1,0 +1,121 @@
+//! `noex store pause`, `resume`, `set`, `reset` and `settings`: change how the jobs of a function run.
+
+use std::process::ExitCode;
+
+use clap::{Arg, ArgAction, ArgGroup, ArgMatches, Command, value_parser};
+use noex_durable::{Adjustment, JobScope, all_controls, job_settings};
+use serde_json::{Value, json};
+use tokio::runtime::Builder;
+
+use crate::change::open_to_change;
+use crate::output::print_line;
+use crate::states::{Outcome, run};
+use crate::text::harmless;
+
+const CHANGE: &str = "\
+The change counts on all nodes within about a second, and outlasts deployments. Running attempts go on.
+STORE is written as in NOEX_STORE: file:data.redb, or postgres://user@host/database.
+Nodes can use a database meanwhile. While a node has a file open, use its dashboard instead.
+
+Exits with 0, and with 2 if the change is refused or the store can't be changed.";
+const LIST: &str = "\
+STORE is written as in NOEX_STORE: file:data.redb, or postgres://user@host/database.
+Nodes can use it meanwhile. Nothing is changed. Each result is one line of JSON.
+
+Exits with 0, with 1 if nothing is set, and with 2 if the store can't be read.";
+
+pub(crate) fn commands(store: &Arg) -> [Command; 5] {
+    let kind = Arg::new("KIND")
+        .required(true)
+        .help("The kind of a function, such as noex.job:order.checkout");
+    let key = Arg::new("key")
+        .long("key")
+        .allow_hyphen_values(true)
+        .help("Only the jobs with this key of `per`, as JSON; text needs no quotes");
+    let each_key = Arg::new("each-key")
+        .long("each-key")
+        .action(ArgAction::SetTrue)
+        .conflicts_with("key")
+        .help("The limit and the rate of each key that has none of its own");
+    let limit = Arg::new("limit")
+        .long("limit")
+        .value_parser(value_parser!(usize))
+        .help("How many attempts may run at once");
+    let rate = Arg::new("rate")
+        .long("rate")
+        .help("How many attempts may begin, such as 10/s, 600/min or 50/h");
+    let values = ArgGroup::new("values").args(["limit", "rate"]);
+
+    let change = |name: &'static str, about: &'static str| {
+        let command = Command::new(name).about(about).after_help(CHANGE);
+        command.args([store, &kind, &key])
+    };
+    [
+        change("pause", "Lets no further job of a function begin"),
+        change("resume", "Ends the pause of a function"),
+        change("set", "Changes the limit or the rate of a function")
+            .args([&each_key, &limit, &rate])
+            .group(values.required(true).multiple(true)),
+        change("reset", "Gives a function its declared limit and rate").arg(&each_key),
+        Command::new("settings")
+            .about("Prints what is paused, and the changed limits and rates")
+            .arg(store)
+            .after_help(LIST),
+    ]
+}
+
+/// Returns the change that the command `name` asks for.
+pub(crate) fn parse(name: &str, given: &ArgMatches) -> Adjustment {
+    let text = |id| given.try_get_one::<String>(id).ok().flatten().cloned();
+    Adjustment {
+        kind: text("KIND").expect("it is required"),
+        key: text("key"),
+        is_key_exact: false,
+        each_key: matches!(name, "set" | "reset") && given.get_flag("each-key"),
+        reset: name == "reset",
+        paused: matches!(name, "pause" | "resume").then_some(name == "pause"),
+        limit: given.try_get_one("limit").ok().flatten().copied(),
+        rate: text("rate"),
+    }
+}
+
+pub(crate) fn change(store: &str, change: &Adjustment) -> Outcome<ExitCode> {
+    let runtime = Builder::new_current_thread().enable_all().build()?;
+    runtime.block_on(Box::pin(async {
+        // Opening a store to write would create it.
+        let functions = all_controls(&*noex_store::open_to_read(store).await?).await?;
+        let kinds = Vec::from_iter(functions.into_iter().map(|(kind, _)| kind));
+        if !kinds.contains(&change.kind) {
+            let hint = format!("no node has hosted such a function; the store has {kinds:?}");
+            return Err(hint.into());
+        }
+
+        let backend = open_to_change(store).await?;
+        let lease = backend.begin_lease().await?;
+        let outcome = change.apply(&*backend, lease).await;
+        let _expires_anyway = backend.close(lease).await;
+        Outcome::Ok(outcome?)
+    }))?;
+    print_line(&harmless(&change.to_string()))?;
+    Ok(ExitCode::SUCCESS)
+}
+
+pub(crate) fn list(store: &str) -> Outcome<ExitCode> {
+    run(store, "nothing is paused or changed", async |rows, out| {
+        for setting in job_settings(rows).await? {
+            let mut line = json!({
+                "kind": setting.kind, "paused": setting.is_paused, "limit": setting.limit,
+                "rate": setting.rate,
+            });
+            match setting.scope {
+                JobScope::Key(key) => {
+                    line["key"] = serde_json::from_str(&key).unwrap_or(Value::String(key));
+                }
+                JobScope::EachKey => line["each_key"] = true.into(),
+                _function => {}
+            }
+            out.write(&line)?;
+        }
+        Ok(out.has_printed)
+    })
+}

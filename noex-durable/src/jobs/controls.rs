@@ -1,0 +1,121 @@
+//! Pure: `Controls`, what a function declares, and what operators have set for it.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use noex_core::codec::{decode_value, encode_value};
+use noex_gen_server::durable::Rate;
+use serde::{Deserialize, Serialize};
+
+use super::JobFunction;
+use super::job_key::KeyShape;
+use crate::backend::{Key, Row};
+
+/// The key of the row, as MessagePack. Those of the queues are numbers.
+const KEY: &[u8] = b"\xa8controls";
+
+/// Each queue that has jobs reads the row once a second.
+const BYTES_MAX: usize = 256 << 10;
+
+/// The stored controls of a function. This is not part of the public API.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Controls {
+    /// The tools have no other way to know this.
+    pub(crate) declared: Declared,
+    pub(crate) function: Setting,
+    pub(crate) each_key: Setting,
+    /// The keys are JSON.
+    pub(crate) keys: BTreeMap<String, Setting>,
+}
+
+/// What the attribute says in the release that has last run the first queue.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct Declared {
+    pub(crate) function: Setting,
+    pub(crate) per: Option<(Setting, KeyShape)>,
+}
+
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct Setting {
+    #[serde(rename = "paused", skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_paused: bool,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) limit: Option<usize>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) rate: Option<Rate>,
+}
+
+impl Controls {
+    /// Returns the key of the row for the jobs of this `kind`.
+    pub(crate) fn key(kind: &str) -> Key {
+        Key {
+            kind: kind.into(),
+            key: KEY.into(),
+        }
+    }
+
+    /// A damaged row has no settings, and is replaced when the first queue starts.
+    pub(crate) fn decode(row: &Row) -> Self {
+        decode_value(row.data.as_deref().unwrap_or_default()).unwrap_or_default()
+    }
+
+    /// Returns the row that follows the `old` one.
+    pub(crate) fn encode(&self, old: &Row) -> Result<Row, String> {
+        let data = encode_value(self).expect("plain data can be encoded");
+        let had = old.data.as_ref().map_or(0, bytes::Bytes::len);
+        if data.len() > BYTES_MAX && self.keys.len() > Self::decode(old).keys.len() {
+            return Err(format!(
+                "the settings of this function have {had} bytes, and can't have more than \
+                 {BYTES_MAX}; reset those of some keys"
+            ));
+        }
+        Ok(Row {
+            data: Some(data),
+            ..Row::deleted(old.key.clone(), old.version.next())
+        })
+    }
+}
+
+impl Declared {
+    pub(super) fn of(function: &JobFunction) -> Self {
+        let options = function.options;
+        Self {
+            function: Setting::new(options.limit, options.rate),
+            per: options
+                .per
+                .map(|per| (Setting::new(per.limit, per.rate), (function.key.shape)())),
+        }
+    }
+
+    /// See [`JobOptions::has_one_queue`](noex_gen_server::durable::JobOptions::has_one_queue).
+    pub(crate) fn has_one_queue(&self) -> bool {
+        *self != Self::default()
+    }
+}
+
+impl Setting {
+    pub(crate) const fn new(limit: Option<usize>, rate: Option<Rate>) -> Self {
+        Self {
+            is_paused: false,
+            limit,
+            rate,
+        }
+    }
+
+    /// Takes from `base` what this does not set.
+    pub(crate) fn over(self, base: Self) -> Self {
+        Self {
+            is_paused: self.is_paused,
+            limit: self.limit.or(base.limit),
+            rate: self.rate.or(base.rate),
+        }
+    }
+
+    /// Returns the time between two beginnings, which is zero without a rate.
+    pub(super) fn interval(self) -> Duration {
+        self.rate.map_or(Duration::ZERO, Rate::interval)
+    }
+}

@@ -1,0 +1,174 @@
+//! Pure: `JobKey`, which finds the key of a job under `per`. A key is JSON, so that a tool can name
+//! it without its type.
+
+use std::{error, fmt};
+
+use noex_core::id::EncodedKey;
+use noex_core::process::catch;
+use serde::de::value::StrDeserializer;
+use serde::de::{self, DeserializeOwned};
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use super::row::JobRow;
+use crate::backend::Lane;
+use crate::backend::auxiliary::Message;
+
+/// The key of the jobs of one function.
+#[derive(Debug, Clone, Copy)]
+#[expect(clippy::exhaustive_structs, reason = "noex-placement creates it")]
+pub struct JobKey {
+    /// Takes the arguments and the key of the owner. Returns `None` if they can't be decoded.
+    pub text: fn(&[u8], &EncodedKey) -> Option<String>,
+    /// Describes its type.
+    pub shape: fn() -> KeyShape,
+}
+
+/// As much of the type of a key as can be checked without it.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum KeyShape {
+    /// A whole number.
+    Number,
+    /// Any text.
+    Text,
+    /// An enum with these variants.
+    OneOf(Vec<String>),
+    /// Nothing is known.
+    Other,
+}
+
+/// The error that tells the variants of an enum, if any.
+#[derive(Debug)]
+struct Variants(&'static [&'static str]);
+
+impl JobKey {
+    pub(super) fn of_row(self, row: &Message) -> Option<String> {
+        let job = JobRow::decode(row).ok()?;
+        let owner = Lane::key_of_sender(&job.owner);
+        catch(|| (self.text)(&job.data.stored, &owner)).ok()?
+    }
+}
+
+/// Returns `key` as JSON. Equal keys have the same text in each program.
+#[must_use]
+pub fn key_text(key: &impl Serialize) -> Option<String> {
+    match serde_json::to_value(key) {
+        Ok(mut value) => {
+            value.sort_all_objects();
+            Some(value.to_string())
+        }
+        // JSON has no such numbers or maps.
+        Err(_) => Some(format!("{:?}", rmp_serde::to_vec(key).ok()?)),
+    }
+}
+
+impl KeyShape {
+    /// Finds out which values a `K` can be decoded from.
+    #[must_use]
+    pub fn of<K: DeserializeOwned>() -> Self {
+        let takes = |json| catch(|| serde_json::from_str::<K>(json).is_ok()).unwrap_or(false);
+        match ["1", "\"a b\"", "null", "0.5"].map(takes) {
+            [true, false, false, false] => Self::Number,
+            [false, true, false, false] => Self::Text,
+            _ => match catch(|| K::deserialize(StrDeserializer::new("a b")).err()) {
+                Ok(Some(Variants(names @ [_, ..]))) => {
+                    Self::OneOf(names.iter().map(ToString::to_string).collect())
+                }
+                _ => Self::Other,
+            },
+        }
+    }
+
+    /// Returns the key that a person means. Text needs no quotes.
+    pub(crate) fn read(&self, written: &str) -> String {
+        let value = match serde_json::from_str(written) {
+            Ok(value @ Value::String(_)) => value,
+            Ok(value) if *self != Self::Text => value,
+            Ok(_) | Err(_) => written.into(),
+        };
+        key_text(&value).expect("it is JSON")
+    }
+
+    /// Fails with the cause if no job can have this `key`.
+    pub(crate) fn check(&self, key: &str) -> Result<(), String> {
+        let value = serde_json::from_str(key).unwrap_or(Value::Null);
+        let expected = match (self, &value) {
+            (Self::Number, _) if !value.is_i64() && !value.is_u64() => "a whole number".into(),
+            (Self::Text, _) if !value.is_string() => "text".into(),
+            (Self::OneOf(names), Value::String(name)) if names.contains(name) => return Ok(()),
+            (Self::OneOf(names), _) if !value.is_object() => format!("one of {names:?}"),
+            _ => return Ok(()),
+        };
+        Err(format!("its key is {expected}, but {key} is not"))
+    }
+}
+
+impl de::Error for Variants {
+    fn custom<T: fmt::Display>(_cause: T) -> Self {
+        Self(&[])
+    }
+
+    fn unknown_variant(_found: &str, expected: &'static [&'static str]) -> Self {
+        Self(expected)
+    }
+}
+
+impl fmt::Display for Variants {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "expected one of {:?}", self.0)
+    }
+}
+
+impl error::Error for Variants {}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[derive(Serialize, Deserialize)]
+    struct Tenant(u32);
+
+    #[derive(Serialize, Deserialize)]
+    enum Class {
+        Urgent,
+        Bulk(u8),
+    }
+
+    fn read<K: DeserializeOwned>(written: &str) -> Result<String, String> {
+        let shape = KeyShape::of::<K>();
+        let key = shape.read(written);
+        shape.check(&key).map(|()| key)
+    }
+
+    #[test]
+    fn a_written_key_is_that_of_the_jobs() {
+        assert_eq!(read::<Tenant>("17").ok(), key_text(&Tenant(17)));
+        assert_eq!(read::<String>("17").ok(), key_text(&"17"));
+        assert_eq!(read::<String>("\"a\"").ok(), key_text(&"a"));
+        assert_eq!(read::<Class>("Urgent").ok(), key_text(&Class::Urgent));
+        assert_eq!(
+            read::<Class>(r#"{"Bulk": 1}"#).ok(),
+            key_text(&Class::Bulk(1))
+        );
+        assert_eq!(
+            read::<(u8, String)>(r#"[1, "a"]"#).ok(),
+            key_text(&(1, "a"))
+        );
+        assert_eq!(read::<Option<u8>>("null").ok(), key_text(&None::<u8>));
+    }
+
+    #[test]
+    fn a_key_of_the_wrong_type_is_refused() {
+        let number = "its key is a whole number, but \"17\" is not";
+        assert_eq!(read::<Tenant>("\"17\"").unwrap_err(), number);
+        assert!(read::<Class>("urgent").unwrap_err().contains("\"Urgent\""));
+        assert!(KeyShape::Text.check("17").is_err());
+    }
+
+    #[test]
+    fn keys_that_json_can_not_express_stay_apart() {
+        assert_ne!(key_text(&u128::MAX), key_text(&(u128::MAX - 1)));
+    }
+}

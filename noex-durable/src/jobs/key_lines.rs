@@ -1,0 +1,168 @@
+//! Pure: `KeyLines`, the waiting jobs and the running attempts of one key.
+
+use std::collections::BTreeMap;
+use std::mem;
+use std::time::Duration;
+
+use bytes::Bytes;
+
+use super::controls::Setting;
+use super::lines::Kind;
+use super::pace::Pace;
+use super::turn_rows::{Head, KeyHash, Sought, Ticket};
+use crate::backend::auxiliary::Message;
+
+#[derive(Debug)]
+pub(super) struct KeyLines {
+    pub(super) setting: Setting,
+    /// It is also the key's place among those that wait.
+    pub(super) pace: Pace,
+    pub(super) running: usize,
+    /// How many of the running attempts are retries.
+    retries: usize,
+    last_begun: Kind,
+    /// The retries, and the other jobs.
+    lines: [Line; 2],
+    pub(super) stored: Option<Head>,
+    /// Whether the last read has found a ticket without a job. Many may follow it.
+    pub(super) has_void_tickets: bool,
+}
+
+#[derive(Debug, Default)]
+struct Line {
+    /// The jobs that were read for this commit, by the lanes of their tickets.
+    at_hand: BTreeMap<Bytes, Waiting>,
+    /// No stored ticket sorts before this lane, except those at hand. `None` if there is no other.
+    unread: Option<Bytes>,
+}
+
+#[derive(Debug)]
+pub(super) struct Waiting {
+    /// It is stored if the `row` is filed.
+    pub(super) ticket: Ticket,
+    pub(super) row: Message,
+}
+
+impl KeyLines {
+    pub(super) fn new(setting: Setting, stored: Option<Head>, now: Duration) -> Self {
+        let head = stored.clone().unwrap_or_else(|| {
+            let pace = Pace(now.saturating_sub(setting.interval()));
+            Head::new(pace, [None, None])
+        });
+        let mut pace = head.pace();
+        pace.rewind(now);
+
+        Self {
+            setting,
+            pace,
+            running: 0,
+            retries: 0,
+            last_begun: Kind::Other,
+            lines: head.fronts.map(|unread| Line {
+                unread,
+                ..Line::default()
+            }),
+            stored,
+            has_void_tickets: false,
+        }
+    }
+
+    /// Returns since when, or from when on, its rate lets a job begin.
+    pub(super) fn ready_at(&self) -> Duration {
+        self.pace.next(self.setting.interval())
+    }
+
+    pub(super) fn has_jobs(&self) -> bool {
+        self.lines.iter().any(Line::has_jobs)
+    }
+
+    /// Returns how many of its jobs may begin `now`.
+    pub(super) fn room(&self, now: Duration) -> usize {
+        if self.setting.is_paused || !self.has_jobs() {
+            return 0;
+        }
+        let limit = self.setting.limit.unwrap_or(usize::MAX);
+        let allowed = self.pace.allowed(self.setting.interval(), now);
+        limit.saturating_sub(self.running).min(allowed)
+    }
+
+    pub(super) fn add(&mut self, kind: Kind, job: Waiting) {
+        let line = &mut self.lines[kind as usize];
+        line.at_hand.insert(job.ticket.lane.clone(), job);
+    }
+
+    /// Seeks `count` tickets of a line, and the one after them.
+    pub(super) fn seek(&self, key: KeyHash, kind: Kind, count: usize) -> Option<Sought> {
+        let from = self.lines[kind as usize].unread.clone()?;
+        Some((from..key.tickets(kind).end, count + 1))
+    }
+
+    pub(super) fn set_unread(&mut self, kind: Kind, lane: Option<Bytes>) {
+        self.lines[kind as usize].unread = lane;
+    }
+
+    /// Returns the next job, unless that is not at hand. The function has this many `places`.
+    pub(super) fn pop(&mut self, places: usize) -> Option<(Waiting, Kind)> {
+        let places = places.min(self.setting.limit.unwrap_or(places));
+        let waiting = self.lines.each_ref().map(Line::has_jobs);
+        let kind = Kind::next(waiting, self.last_begun, self.retries, places);
+
+        let Line { at_hand, unread } = &mut self.lines[kind as usize];
+        let first = at_hand.first_entry()?;
+        if unread.as_ref().is_some_and(|unread| unread < first.key()) {
+            return None;
+        }
+        Some((first.remove(), kind))
+    }
+
+    pub(super) fn handle_begun(&mut self, kind: Kind, now: Duration) {
+        self.pace.begin(self.setting.interval(), now);
+        self.running += 1;
+        self.retries += usize::from(kind == Kind::Retry);
+        self.last_begun = kind;
+    }
+
+    pub(super) fn handle_ended(&mut self, kind: Kind) {
+        self.running -= 1;
+        self.retries -= usize::from(kind == Kind::Retry);
+    }
+
+    /// Gives the jobs at hand back to the store. Those that are not filed must be.
+    pub(super) fn put_back(&mut self) -> Vec<Waiting> {
+        let mut jobs = Vec::new();
+        for Line { at_hand, unread } in &mut self.lines {
+            if let Some(first) = at_hand.keys().next()
+                && unread.as_ref().is_none_or(|unread| first < unread)
+            {
+                *unread = Some(first.clone());
+            }
+            jobs.extend(mem::take(at_hand).into_values());
+        }
+        jobs
+    }
+
+    pub(super) fn head(&self) -> Head {
+        Head::new(
+            self.pace,
+            self.lines.each_ref().map(|line| line.unread.clone()),
+        )
+    }
+
+    /// Returns `true` if the next queue would miss a ticket.
+    pub(super) fn is_head_outdated(&self) -> bool {
+        Kind::ALL.into_iter().any(|kind| {
+            let Some(unread) = &self.lines[kind as usize].unread else {
+                return false;
+            };
+            let stored = self.stored.as_ref();
+            let front = stored.and_then(|head| head.fronts[kind as usize].as_ref());
+            front.is_none_or(|front| unread < front)
+        })
+    }
+}
+
+impl Line {
+    fn has_jobs(&self) -> bool {
+        self.unread.is_some() || !self.at_hand.is_empty()
+    }
+}

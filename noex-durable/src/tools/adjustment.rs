@@ -1,0 +1,155 @@
+//! `Adjustment`: an operator's change to the settings of a function. This is not part of the public
+//! API.
+
+use std::fmt;
+use std::time::Duration;
+
+use serde::Deserialize;
+use tokio::time::{Instant, sleep};
+
+use crate::backend::{Backend, LeaseId, StoreError};
+use crate::jobs::{CONTROLS_TIME, Controls, Setting, read_controls, write_controls};
+
+/// For how long a change is tried again, because the row is missing or others write it.
+const PATIENCE: Duration = Duration::from_secs(5);
+const RETRY_INTERVAL: Duration = Duration::from_millis(20);
+
+const UNKNOWN: &str = "no node has hosted this function with this store, or only one of noex 0.1.2";
+const NO_KEYS: &str = "it has no keys; add `per(…)` to its `#[job]`";
+const NO_LIMITS: &str = "its jobs run on all nodes, so it can only be paused; add `limit`, `rate` \
+                         or `per(…)` to its `#[job]`";
+
+/// What to change. The fields that are not set stay as they are.
+#[derive(Debug, Clone, Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+#[expect(clippy::exhaustive_structs, reason = "only noex creates it")]
+pub struct Adjustment {
+    /// The kind of the function's jobs.
+    pub kind: String,
+    /// The only key that it is for.
+    pub key: Option<String>,
+    /// Whether `key` is JSON, and not what a person has typed.
+    #[serde(skip)]
+    pub is_key_exact: bool,
+    /// Whether it is for each key without a setting of its own.
+    pub each_key: bool,
+    /// Whether the limit and the rate are first removed.
+    pub reset: bool,
+    /// Whether no attempt may begin.
+    pub paused: Option<bool>,
+    /// The new limit.
+    pub limit: Option<usize>,
+    /// The new rate.
+    pub rate: Option<String>,
+}
+
+impl Adjustment {
+    /// Stores the change. After a pause, waits until each queue knows of it.
+    ///
+    /// # Errors
+    /// [`StoreError::Refused`] with the cause, and those of `backend`.
+    pub async fn apply(&self, backend: &dyn Backend, lease: LeaseId) -> Result<(), StoreError> {
+        let refusal = |cause| StoreError::Refused(format!("{}: {cause}", self.kind.escape_debug()));
+        let deadline = Instant::now() + PATIENCE;
+        loop {
+            let old = read_controls(backend, &self.kind).await?;
+            // The queues of a type start a moment after its host.
+            let is_known = old.data.is_some();
+            if is_known {
+                let mut controls = Controls::decode(&old);
+                self.change(&mut controls).map_err(refusal)?;
+                let new = controls.encode(&old).map_err(refusal)?;
+                if new.data == old.data || write_controls(backend, lease, old, new).await? {
+                    break;
+                }
+            }
+            if Instant::now() >= deadline {
+                let busy = "others keep changing the settings of this function, or lock them";
+                return Err(if is_known {
+                    StoreError::Unavailable(busy.into())
+                } else {
+                    refusal(UNKNOWN.into())
+                });
+            }
+            sleep(RETRY_INTERVAL).await;
+        }
+
+        if self.paused == Some(true) {
+            sleep(CONTROLS_TIME).await;
+        }
+        Ok(())
+    }
+
+    fn change(&self, controls: &mut Controls) -> Result<(), String> {
+        let has_limits = self.limit.is_some() || self.rate.is_some();
+        if self.limit == Some(0) {
+            return Err("a limit can't be zero; pause it instead".into());
+        }
+        if self.each_key && (self.key.is_some() || self.paused.is_some()) {
+            return Err("all keys together can only get a limit or a rate".into());
+        }
+        if has_limits && !controls.declared.has_one_queue() {
+            return Err(NO_LIMITS.into());
+        }
+        if has_limits && self.each_key && controls.declared.per.is_none() {
+            return Err(NO_KEYS.into());
+        }
+
+        let setting = match &self.key {
+            Some(key) => {
+                let only_removes = !has_limits && self.paused != Some(true);
+                let key = self.stored_key(key, only_removes, controls)?;
+                controls.keys.entry(key).or_default()
+            }
+            None if self.each_key => &mut controls.each_key,
+            None => &mut controls.function,
+        };
+        if self.reset {
+            (setting.limit, setting.rate) = (None, None);
+        }
+        setting.is_paused = self.paused.unwrap_or(setting.is_paused);
+        setting.limit = self.limit.or(setting.limit);
+        if let Some(rate) = &self.rate {
+            setting.rate = Some(rate.parse()?);
+        }
+        controls.keys.retain(|_, key| *key != Setting::default());
+        Ok(())
+    }
+
+    fn stored_key(&self, key: &str, only_removes: bool, all: &Controls) -> Result<String, String> {
+        // It may be from a release with another `per`.
+        let mut forms = [key.into(), serde_json::Value::from(key).to_string()].into_iter();
+        if only_removes && let Some(key) = forms.find(|key| all.keys.contains_key(key)) {
+            return Ok(key);
+        }
+        let (_, shape) = all.declared.per.as_ref().ok_or(NO_KEYS)?;
+        let key = if self.is_key_exact {
+            key.into()
+        } else {
+            shape.read(key)
+        };
+        shape.check(&key)?;
+        Ok(key)
+    }
+}
+
+/// Lists what is set, such as `noex.job:chat.think, key "acme": limit 5`.
+impl fmt::Display for Adjustment {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.kind)?;
+        match &self.key {
+            Some(key) => write!(f, ", key {key}")?,
+            None if self.each_key => f.write_str(", each key")?,
+            None => {}
+        }
+        let changes = [
+            self.reset.then(|| "reset".into()),
+            self.paused
+                .map(|is| if is { "paused" } else { "resumed" }.into()),
+            self.limit.map(|limit| format!("limit {limit}")),
+            self.rate.as_ref().map(|rate| format!("rate {rate}")),
+        ];
+        let changes: Vec<String> = changes.into_iter().flatten().collect();
+        write!(f, ": {}", changes.join(", "))
+    }
+}
