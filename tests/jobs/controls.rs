@@ -45,9 +45,9 @@ async fn contract_c83_one_key_can_be_paused_and_get_its_own_limit_and_rate() {
     let net = service(0, Release::Keyed).await;
     let control = control(&net);
     control.set_limit(100).await.unwrap();
-    control.clone().key(2).set_limit(5).await.unwrap();
-    control.clone().key(3).set_rate("1/h").await.unwrap();
-    control.clone().key(1).pause().await.unwrap();
+    control.key(2).set_limit(5).await.unwrap();
+    control.key(3).set_rate("1/h").await.unwrap();
+    control.key(1).pause().await.unwrap();
     for tenant in 1..=4 {
         submit(&net, tenant, 10, LONG).await;
     }
@@ -55,9 +55,9 @@ async fn contract_c83_one_key_can_be_paused_and_get_its_own_limit_and_rate() {
     sleep(secs(5)).await;
     assert_eq!(begun(), [0, 5, 1, KEY_LIMIT]);
 
-    control.clone().each_key().set_limit(3).await.unwrap();
-    control.clone().key(1).resume().await.unwrap();
-    control.clone().key(3).reset().await.unwrap();
+    control.each_key().set_limit(3).await.unwrap();
+    control.key(1).resume().await.unwrap();
+    control.key(3).reset().await.unwrap();
     sleep(secs(3)).await;
     assert_eq!(begun(), [3, 5, 3, 3]);
 

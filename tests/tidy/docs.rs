@@ -76,8 +76,11 @@ fn every_snippet_of_the_guide_is_compiled_and_run() {
     let copies = [
         "noex-store/tests/it/node/sign_up.rs",
         "tests/entities/recipes/approval.rs",
+        "tests/entities/recipes/budget.rs",
+        "tests/entities/recipes/debouncing.rs",
         "tests/entities/recipes/erasure.rs",
         "tests/entities/recipes/top_ten.rs",
+        "tests/entities/recipes/urgent_work.rs",
         "tests/programs/newsletter.rs",
         "tests/programs/own_subscriber.rs",
         "tests/programs/visits.rs",

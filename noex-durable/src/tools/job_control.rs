@@ -99,15 +99,17 @@ impl Store {
 #[expect(clippy::missing_errors_doc, reason = "the type has them")]
 impl JobControl {
     /// Selects the jobs with this `key`, if the function has `per`.
-    pub fn key(mut self, key: impl Serialize) -> Self {
-        self.target.key = Some(key_text(&key).unwrap_or_default());
-        self
+    pub fn key(&self, key: impl Serialize) -> Self {
+        let mut control = self.clone();
+        control.target.key = Some(key_text(&key).unwrap_or_default());
+        control
     }
 
     /// Selects the limit and the rate in `per`, which each key has unless it gets its own.
-    pub const fn each_key(mut self) -> Self {
-        self.target.each_key = true;
-        self
+    pub fn each_key(&self) -> Self {
+        let mut control = self.clone();
+        control.target.each_key = true;
+        control
     }
 
     /// Lets no further attempt begin. Jobs are still stored, and `give_up_after` still ends them.

@@ -1,7 +1,7 @@
 // What a function declares and what operators have set for it, with the forms that change this.
 
 import { post } from '../api.js';
-import { capital, count } from '../format.js';
+import { count } from '../format.js';
 import { html } from '../html.js';
 import { useState } from '../render.js';
 import { Mark } from './common.js';
@@ -29,17 +29,21 @@ export function JobControls({ kind, controls, onChange }) {
   const usual = { ...perKey, ...controls.each_key };
   const keys = Object.entries(controls.keys);
 
+  // Returns whether the change is stored.
   async function send(change) {
     setBusy(true);
     try {
       await post('job-settings', {}, { kind, ...change });
       setProblem(null);
       setKey('');
+      return true;
     } catch (error) {
       setProblem(error.message);
+      return false;
+    } finally {
+      setBusy(false);
+      onChange();
     }
-    setBusy(false);
-    onChange();
   }
   const shared = { send, isBusy, hasLimits };
   const keyField = html`
@@ -69,7 +73,7 @@ export function JobControls({ kind, controls, onChange }) {
         html`<${Setting} ...${shared} isBusy=${isBusy || !key} name="Another key" title=${keyField}
           scope=${{ key }} setting=${{}} usual=${usual} />`
       }
-      ${problem && html`<p class="failure toned" role="alert">${capital(problem)}.</p>`}
+      ${problem && html`<p class="failure toned" role="alert">${problem}</p>`}
     </section>`;
 }
 
@@ -80,8 +84,7 @@ function Setting({ name, title = name, scope, setting, usual, send, isBusy, hasL
   const isChanged = Boolean(setting.limit || setting.rate);
 
   async function change(values) {
-    await send({ ...scope, ...values });
-    setTyped({});
+    if (await send({ ...scope, ...values })) setTyped({});
   }
   function save(event) {
     event.preventDefault();

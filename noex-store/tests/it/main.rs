@@ -42,6 +42,7 @@ mod parked;
 mod parked_tools;
 mod bad_message_tools;
 mod job_tools;
+mod job_settings;
 mod checking;
 mod refreshing;
 mod repairing;

@@ -1,5 +1,8 @@
 //! The code of `docs/guide/recipes.md`.
 
 mod approval;
+mod budget;
+mod debouncing;
 mod erasure;
 mod top_ten;
+mod urgent_work;

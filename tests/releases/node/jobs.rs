@@ -188,6 +188,13 @@ pub(crate) async fn finish_long() -> Outcome {
     Ok(())
 }
 
+/// Runs the job that a release with `per` has left.
+pub(crate) async fn finish_filed() -> Outcome {
+    Order::host(()).await?;
+    let store = Store::current()?;
+    wait_until(async || Ok(order_of(&store, "filed").await?.results.len() == 1)).await
+}
+
 async fn check_stages(store: &Store) -> Outcome {
     assert_eq!(store.count_messages(&jobs()).await?, 4);
     assert_eq!(store.count_messages(&MessageFilter::new(ORDER)).await?, 1);

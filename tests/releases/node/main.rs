@@ -40,6 +40,7 @@ pub(crate) async fn main() -> Result<(), Box<dyn Error>> {
             "long-job-begin" => jobs::begin_long().await?,
             "long-job-parked" => jobs::find_long_parked().await?,
             "long-job-finish" => jobs::finish_long().await?,
+            "filed-job-finish" => jobs::finish_filed().await?,
             "write-diaries" => diaries::write().await?,
             "write-from-outside" => diaries::write_from_outside().await?,
             "use-diaries" => diaries::check().await?,

@@ -23,6 +23,7 @@ mod courier;
 mod crashing;
 mod inbox;
 mod ledger;
+mod metered;
 mod printer;
 mod poisoned;
 mod protocol;
@@ -45,6 +46,7 @@ fn main() -> std::process::ExitCode {
         None if std::env::var_os("TEST_SHOP").is_some() => shop::main(),
         None if std::env::var_os("TEST_POISONED").is_some() => poisoned::main(),
         None if std::env::var_os("TEST_BILLING").is_some() => billing::main(),
+        None if std::env::var_os("TEST_METERED").is_some() => metered::main(),
         None if std::env::var_os("TEST_CHECKOUT").is_some() => checkout::main(),
         None if std::env::var_os("TEST_WORKER").is_some() => worker::main(),
         None if std::env::var_os("TEST_SIGN_UP").is_some() => sign_up::main(),

@@ -8,6 +8,16 @@ pub(crate) const PRODUCTS: u64 = 8;
 /// How many requests the payment provider allows at once.
 pub(crate) const REQUESTS_MAX: usize = 5;
 
+/// How many of them one tenant may have.
+pub(crate) const TENANT_REQUESTS_MAX: usize = 2;
+
+/// The orders up to this number belong to tenant 0. Seven others share the rest.
+pub(crate) const IMPORT: u64 = 300;
+
+pub(crate) const fn tenant_of(order: u64) -> u64 {
+    if order <= IMPORT { 0 } else { 1 + order % 7 }
+}
+
 /// The state of an order.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct Purchase {

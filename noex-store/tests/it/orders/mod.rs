@@ -3,6 +3,7 @@
 
 mod faults;
 mod bad_day;
+mod tenants;
 mod shops;
 mod provider;
 mod audit;

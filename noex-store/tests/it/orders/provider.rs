@@ -10,7 +10,7 @@ use parking_lot::{Mutex, MutexGuard};
 use tokio::io::{AsyncBufReadExt, BufReader};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
 use crate::purchase::REQUESTS_MAX;
 
@@ -33,11 +33,22 @@ pub(super) struct Books {
     pub(super) open_max: usize,
     /// The same, with those.
     pub(super) open_max_of_all: usize,
+    /// How long each request takes at least.
+    pub(super) delay: Duration,
+    pub(super) requests: Vec<Arrival>,
     open: Vec<Arc<Request>>,
     held: Vec<Arc<Request>>,
     /// How many more requests are held.
     to_hold: usize,
     excused: BTreeSet<String>,
+}
+
+pub(super) struct Arrival {
+    pub(super) order: u64,
+    pub(super) node: String,
+    pub(super) time: Instant,
+    /// The orders of the requests that were open then, with this one.
+    pub(super) open: Vec<u64>,
 }
 
 struct Request {
@@ -105,6 +116,12 @@ impl Books {
             .filter(|open| !self.excused.contains(&open.node));
         self.open_max = self.open_max.max(counted.count());
         self.open_max_of_all = self.open_max_of_all.max(self.open.len());
+        self.requests.push(Arrival {
+            order: request.order,
+            node: request.node.clone(),
+            time: Instant::now(),
+            open: self.open.iter().map(|open| open.order).collect(),
+        });
         if self.is_down {
             self.failures += 1;
             return Some(503);
@@ -178,6 +195,8 @@ async fn answer(stream: TcpStream, books: Arc<Mutex<Books>>) {
     let request = Arc::new(request);
     let is_this = |other: &Arc<Request>| Arc::ptr_eq(other, &request);
     let status = books.lock().begin(&request);
+    let delay = books.lock().delay;
+    sleep(delay).await;
     loop {
         sleep(Duration::from_millis(rand::random_range(1..5))).await;
         if !books.lock().held.iter().any(is_this) {

@@ -13,3 +13,4 @@ mod auxiliary;
 mod outside;
 mod patches;
 mod long_jobs;
+mod filed_jobs;
