@@ -8,14 +8,15 @@ use std::ops::Range;
 use std::time::Duration;
 
 use noex::job::JobId;
+use noex::prelude::*;
 use noex::testing::TestCluster;
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 use tokio::time::{Instant, sleep};
 
 use crate::chat::{
-    KEY_LIMIT, LIMIT, OWNERS, Release, Run, Work, control, deploy, finish, results, runs, service,
-    submit_to, until_no_rows,
+    Chat, ChatClient, KEY_LIMIT, LIMIT, OWNERS, Release, Run, Work, control, deploy, finish,
+    results, runs, service, submit_to, until_no_rows,
 };
 use crate::lab::{millis, run_name, run_seed, secs, world};
 use crate::seeds::seeds;
@@ -60,6 +61,7 @@ struct Schedule {
     pauses: Vec<(u32, Range<Instant>)>,
     /// How often the queue may have moved, or has lost the store.
     disturbances: usize,
+    cancelled: usize,
 }
 
 #[test]
@@ -84,13 +86,15 @@ async fn run(seed: u64) {
         calm: Vec::new(),
         pauses: Vec::new(),
         disturbances: 1,
+        cancelled: 0,
     };
     deploy(&schedule.net, "c", release).await;
     for _round in 0..ROUNDS {
         schedule.round().await;
     }
 
-    assert_eq!(finish(&schedule.net).await, schedule.jobs.len());
+    let succeeded = finish(&schedule.net).await;
+    assert!(succeeded >= schedule.jobs.len() - schedule.cancelled);
     let ended = results(&schedule.net).await.into_iter().map(|(id, _)| id);
     let mut ended = Vec::from_iter(ended);
     ended.sort();
@@ -154,6 +158,13 @@ impl Schedule {
 
         let ids = submit_to(&self.net, owner, jobs.collect()).await;
         let stored = Instant::now();
+        // It is probably filed, and leaves its ticket behind.
+        if self.rng.random_bool(0.5) {
+            let chat = Chat::of(owner);
+            let cancel = chat.cancel(ids[4]).once().timeout(secs(120));
+            self.net.run_on("a", cancel).await.unwrap();
+            self.cancelled += 1;
+        }
         for (id, tenant) in ids.into_iter().zip(tenants) {
             let job = Submitted {
                 tenant,

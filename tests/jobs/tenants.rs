@@ -259,3 +259,91 @@ async fn contract_c83_adding_changing_and_removing_per_strands_no_job() {
         until_no_rows(&net).await;
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_filed_retry_whose_time_has_ended_without_a_node_gets_its_last_attempt() {
+    let net = service(0, Release::Hasty).await;
+    // The job of this key keeps the queue from seeing that no ticket is left.
+    control(&net).key(2).pause().await.unwrap();
+    submit(
+        &net,
+        1,
+        1,
+        Work {
+            failures: 1,
+            ..EMPTY
+        },
+    )
+    .await;
+    submit(&net, 3, 1, taking(secs(5))).await;
+    sleep(secs(2)).await;
+    net.stop("b").await;
+    sleep(secs(25)).await;
+
+    deploy(&net, "b", Release::Hasty).await;
+    submit(&net, 2, 1, EMPTY).await;
+    sleep(secs(12)).await;
+    assert_eq!(beginnings(1).len(), 2);
+}
+
+#[tokio::test(start_paused = true)]
+async fn contract_c83_the_discarded_jobs_of_one_key_delay_no_other() {
+    let net = service(0, Release::Turns).await;
+    control(&net).key(1).pause().await.unwrap();
+    submit(&net, 1, 1_500, EMPTY).await;
+    sleep(secs(2)).await;
+    let all = MessageFilter::new(KIND);
+    assert_eq!(store_of(&net).discard_messages(&all).await, Ok(1_500));
+
+    // Each commit removes some of their tickets, and must also begin a job.
+    control(&net).set_limit(1).await.unwrap();
+    control(&net).pause().await.unwrap();
+    control(&net).key(1).resume().await.unwrap();
+    submit(&net, 1, 1, EMPTY).await;
+    submit(&net, 2, 10, EMPTY).await;
+    control(&net).resume().await.unwrap();
+    assert_eq!(finish(&net).await, 11);
+    assert_eq!(runs()[10].tenant, 1);
+    until_no_rows(&net).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn retries_that_are_always_due_leave_beginnings_to_new_jobs() {
+    // The rate is the bottleneck, or else the places that the other keys leave.
+    for release in [Release::Paced, Release::Turns] {
+        let net = service(0, release).await;
+        let (time, others) = match release {
+            Release::Paced => (Duration::ZERO, 0),
+            _ => (secs(2), LIMIT as u32 - 1),
+        };
+        submit_to(
+            &net,
+            0,
+            (0..others)
+                .map(|key| (10 + key, taking(secs(500))))
+                .collect(),
+        )
+        .await;
+        let count = if others == 0 { 50 } else { 5 };
+        submit(&net, 1, count, Work { time, failures: 9 }).await;
+        until(|| beginnings(1).len() > count + 2).await;
+
+        let before = runs().len();
+        let new = submit(&net, 1, 1, EMPTY).await[0];
+        until(|| runs().iter().any(|run| run.job == new)).await;
+        let passed = runs()[before..]
+            .iter()
+            .take_while(|run| run.job != new)
+            .count();
+        assert!(passed <= 2, "{passed} in {release:?}");
+    }
+}
+
+/// A queue that kept asking for places would never let the paused clock advance.
+#[tokio::test(start_paused = true)]
+async fn a_queue_with_a_limit_for_each_node_rests_while_its_keys_can_not_run() {
+    let net = service(0, Release::Wide).await;
+    submit(&net, 1, 6, SECOND).await;
+    assert_eq!(finish(&net).await, 6);
+    assert_eq!(most_at_once(|run| run.company.len()), KEY_LIMIT);
+}

@@ -75,7 +75,8 @@ pub(crate) fn lane_of_sender(sender: &Key) -> Bytes {
 }
 
 /// Returns `true` if `row` is the result of a job.
-pub(crate) fn is_result(row: &Message) -> bool {
+#[must_use]
+pub fn is_result(row: &Message) -> bool {
     match Lane::parse(&row.id.lane) {
         Lane::Sender { kind, .. } => kind.starts_with(JOB_KINDS.as_bytes()),
         Lane::Timer { .. } => false,

@@ -26,6 +26,7 @@ pub use interface::{
     Answer, Backend, BackendError, Beat, Blocker, Commit, DueRows, Insert, Key, NO_LEASE, Outcome,
     Replacement, Row, Scan, StateInfo, StoredRow, encode_key, is_state,
 };
+pub use lane::is_result;
 pub use noex_gen_server::StoreError;
 pub use numbers::{LeaseId, StoredTime, Version};
 pub use origin::Origin;
@@ -34,7 +35,7 @@ pub use start_read::{StartRead, StartRows};
 
 pub(crate) use interface::CLAIMS;
 pub(crate) use job_lane::{JobLane, Stage};
-pub(crate) use lane::{Lane, is_result, lane_of_sender, timer_id};
+pub(crate) use lane::{Lane, lane_of_sender, timer_id};
 pub(crate) use numbers::ceil_millis;
 pub(crate) use replacing::{Replaced, replace_all};
 pub(crate) use row_kind::JobState;

@@ -6,13 +6,13 @@ use noex_gen_server::durable::JobId;
 
 use super::changes::{Effect, Reason};
 use super::controls::{Controls, Setting};
-use super::lines::Kind;
+use super::lines::{Kind, Share};
 use super::queue::Queue;
 use super::row::JobRow;
 use super::running::Running;
 use super::setback::Turn;
 use super::turns::Picked;
-use crate::backend::auxiliary::{Message, NextAttempt};
+use crate::backend::auxiliary::{Message, MessageId, NextAttempt};
 use crate::backend::{JobState, Row, StoredTime};
 
 /// For how long a queue uses the controls that it has read.
@@ -89,7 +89,7 @@ impl Queue {
             && let Some(Picked { row, kind, key }) = self.pop(&mut retries)
         {
             // It was cancelled after it was read.
-            if self.changes.contains_key(&row.id) {
+            if self.is_replaced(&row.id) {
                 continue;
             }
             let Some(job) = self.clear_to_begin(row, now, &mut admit) else {
@@ -151,8 +151,9 @@ impl Queue {
     /// Stores a row with another `due`, unless it changes anyway.
     pub(super) fn put(&mut self, due: NextAttempt, row: Message) {
         self.has_more |= !due.is_filed();
-        let change = self.changes.entry(row.id.clone());
-        change.or_insert(Effect::Put(Message { due, ..row }));
+        if !self.is_replaced(&row.id) {
+            self.change(row.id.clone(), Effect::Put(Message { due, ..row }));
+        }
     }
 
     /// Returns when a rate lets the next job begin.
@@ -188,6 +189,12 @@ impl Queue {
         }
     }
 
+    /// Returns `true` if the next commit gives a row more than another `due`.
+    fn is_replaced(&self, id: &MessageId) -> bool {
+        let change = self.changes.get(id);
+        change.is_some_and(|effect| !matches!(effect, Effect::Put(_)))
+    }
+
     fn may_have_jobs(&self) -> bool {
         match &self.turns {
             Some(turns) => turns.may_have_jobs(),
@@ -208,7 +215,11 @@ impl Queue {
         }
         let attempts = self.running.values().flatten();
         let count = || attempts.filter(|running| running.is_retry).count();
-        let (row, kind) = self.lines.pop(*retries.get_or_insert_with(count), places)?;
+        let (row, kind) = self.lines.pop(Share {
+            taken: *retries.get_or_insert_with(count),
+            places,
+            alternates: self.setting.rate.is_some(),
+        })?;
         let key = None;
         Some(Picked { row, kind, key })
     }
@@ -232,6 +243,9 @@ impl Queue {
                 row.due = NextAttempt::at(row.since);
             }
             self.change(old, Effect::Forward(row, function));
+        } else if self.running.contains_key(&job.id) {
+            // Two rows can have one derived id. A page leaves this one out until the attempt has ended.
+            self.put(row.due, row);
         } else if let Some(setback) = job.obstacle(&self.options, self.started, now) {
             self.set_back(old, setback, Reason::Failure, now);
         } else if is_retried && let Some(time) = self.pace_retried(now) {

@@ -1,7 +1,7 @@
 //! Pure: `JobKey`, which finds the key of a job under `per`. A key is JSON, so that a tool can name
 //! it without its type.
 
-use std::{error, fmt};
+use std::fmt::Display;
 
 use noex_core::id::EncodedKey;
 use noex_core::process::catch;
@@ -39,9 +39,15 @@ pub enum KeyShape {
     Other,
 }
 
-/// The error that tells the variants of an enum, if any.
-#[derive(Debug)]
-struct Variants(&'static [&'static str]);
+/// Why a type can't be decoded from some text.
+#[derive(Debug, thiserror::Error)]
+#[error("the text is refused")]
+enum Refusal {
+    Type,
+    Value,
+    /// It has only these.
+    Variant(&'static [&'static str]),
+}
 
 impl JobKey {
     pub(super) fn of_row(self, row: &Message) -> Option<String> {
@@ -69,15 +75,15 @@ impl KeyShape {
     #[must_use]
     pub fn of<K: DeserializeOwned>() -> Self {
         let takes = |json| catch(|| serde_json::from_str::<K>(json).is_ok()).unwrap_or(false);
-        match ["1", "\"a b\"", "null", "0.5"].map(takes) {
-            [true, false, false, false] => Self::Number,
-            [false, true, false, false] => Self::Text,
-            _ => match catch(|| K::deserialize(StrDeserializer::new("a b")).err()) {
-                Ok(Some(Variants(names @ [_, ..]))) => {
-                    Self::OneOf(names.iter().map(ToString::to_string).collect())
-                }
-                _ => Self::Other,
-            },
+        let text = catch(|| K::deserialize(StrDeserializer::new("a b")).err());
+        match (["1", "\"a b\"", "null", "0.5"].map(takes), text) {
+            ([true, false, false, false], _) => Self::Number,
+            ([false, true, false, false], _)
+            | ([false, false, false, false], Ok(Some(Refusal::Value))) => Self::Text,
+            (_, Ok(Some(Refusal::Variant(names)))) => {
+                Self::OneOf(names.iter().map(ToString::to_string).collect())
+            }
+            _ => Self::Other,
         }
     }
 
@@ -105,23 +111,19 @@ impl KeyShape {
     }
 }
 
-impl de::Error for Variants {
-    fn custom<T: fmt::Display>(_cause: T) -> Self {
-        Self(&[])
+impl de::Error for Refusal {
+    fn custom<T: Display>(_cause: T) -> Self {
+        Self::Value
+    }
+
+    fn invalid_type(_found: de::Unexpected<'_>, _expected: &dyn de::Expected) -> Self {
+        Self::Type
     }
 
     fn unknown_variant(_found: &str, expected: &'static [&'static str]) -> Self {
-        Self(expected)
+        Self::Variant(expected)
     }
 }
-
-impl fmt::Display for Variants {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "expected one of {:?}", self.0)
-    }
-}
-
-impl error::Error for Variants {}
 
 #[cfg(test)]
 mod tests {
@@ -156,6 +158,7 @@ mod tests {
             read::<(u8, String)>(r#"[1, "a"]"#).ok(),
             key_text(&(1, "a"))
         );
+        assert_eq!(read::<char>("7").ok(), key_text(&'7'));
         assert_eq!(read::<Option<u8>>("null").ok(), key_text(&None::<u8>));
     }
 

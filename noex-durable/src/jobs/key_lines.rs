@@ -7,7 +7,7 @@ use std::time::Duration;
 use bytes::Bytes;
 
 use super::controls::Setting;
-use super::lines::Kind;
+use super::lines::{Kind, Share};
 use super::pace::Pace;
 use super::turn_rows::{Head, KeyHash, Sought, Ticket};
 use crate::backend::auxiliary::Message;
@@ -24,8 +24,8 @@ pub(super) struct KeyLines {
     /// The retries, and the other jobs.
     lines: [Line; 2],
     pub(super) stored: Option<Head>,
-    /// Whether the last read has found a ticket without a job. Many may follow it.
-    pub(super) has_void_tickets: bool,
+    /// Whether its first tickets have named no job. Many may follow, so other keys don't wait for it.
+    pub(super) is_clearing: bool,
 }
 
 #[derive(Debug, Default)]
@@ -47,7 +47,7 @@ impl KeyLines {
     pub(super) fn new(setting: Setting, stored: Option<Head>, now: Duration) -> Self {
         let head = stored.clone().unwrap_or_else(|| {
             let pace = Pace(now.saturating_sub(setting.interval()));
-            Head::new(pace, [None, None])
+            Head::new(pace, Kind::Other, [None, None])
         });
         let mut pace = head.pace();
         pace.rewind(now);
@@ -57,13 +57,17 @@ impl KeyLines {
             pace,
             running: 0,
             retries: 0,
-            last_begun: Kind::Other,
+            last_begun: if head.was_retry {
+                Kind::Retry
+            } else {
+                Kind::Other
+            },
             lines: head.fronts.map(|unread| Line {
                 unread,
                 ..Line::default()
             }),
             stored,
-            has_void_tickets: false,
+            is_clearing: false,
         }
     }
 
@@ -101,18 +105,27 @@ impl KeyLines {
         self.lines[kind as usize].unread = lane;
     }
 
-    /// Returns the next job, unless that is not at hand. The function has this many `places`.
-    pub(super) fn pop(&mut self, places: usize) -> Option<(Waiting, Kind)> {
-        let places = places.min(self.setting.limit.unwrap_or(places));
-        let waiting = self.lines.each_ref().map(Line::has_jobs);
-        let kind = Kind::next(waiting, self.last_begun, self.retries, places);
+    /// Records that the last read has found a ticket without a job.
+    pub(super) fn handle_void_ticket(&mut self) {
+        self.is_clearing = self.lines.iter().any(Line::needs_read);
+    }
 
-        let Line { at_hand, unread } = &mut self.lines[kind as usize];
-        let first = at_hand.first_entry()?;
-        if unread.as_ref().is_some_and(|unread| unread < first.key()) {
+    /// Returns the next job, unless that is not at hand.
+    pub(super) fn pop(&mut self) -> Option<(Waiting, Kind)> {
+        // Other keys can leave this one fewer places than its limit.
+        let share = Share {
+            taken: self.retries,
+            places: self.running + 1,
+            alternates: true,
+        };
+        let waiting = self.lines.each_ref().map(Line::has_jobs);
+        let kind = Kind::next(waiting, self.last_begun, share);
+
+        let line = &mut self.lines[kind as usize];
+        if line.needs_read() {
             return None;
         }
-        Some((first.remove(), kind))
+        Some((line.at_hand.pop_first()?.1, kind))
     }
 
     pub(super) fn handle_begun(&mut self, kind: Kind, now: Duration) {
@@ -144,6 +157,7 @@ impl KeyLines {
     pub(super) fn head(&self) -> Head {
         Head::new(
             self.pace,
+            self.last_begun,
             self.lines.each_ref().map(|line| line.unread.clone()),
         )
     }
@@ -164,5 +178,12 @@ impl KeyLines {
 impl Line {
     fn has_jobs(&self) -> bool {
         self.unread.is_some() || !self.at_hand.is_empty()
+    }
+
+    /// Returns `true` if a ticket in the store may come before the jobs at hand.
+    fn needs_read(&self) -> bool {
+        let first = self.at_hand.keys().next();
+        let is_earlier = |unread| first.is_none_or(|first| unread < first);
+        self.unread.as_ref().is_some_and(is_earlier)
     }
 }

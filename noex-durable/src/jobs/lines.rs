@@ -45,6 +45,16 @@ struct Line {
     position: NextAttempt,
 }
 
+/// What decides whether a retry may go before other jobs.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Share {
+    /// How many of the `places` retries have.
+    pub(super) taken: usize,
+    pub(super) places: usize,
+    /// Whether they only get every second beginning. Under a rate, they may never fill their places.
+    pub(super) alternates: bool,
+}
+
 /// The times of a page.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Extent {
@@ -55,18 +65,13 @@ pub(super) struct Extent {
 impl Kind {
     pub(super) const ALL: [Self; 2] = [Self::Retry, Self::Other];
 
-    /// Returns the line that gets a free place, if retries have `taken` this many of all `places`.
-    /// `is_waiting` has an entry for each line.
-    pub(super) fn next(
-        is_waiting: [bool; 2],
-        last_begun: Self,
-        taken: usize,
-        places: usize,
-    ) -> Self {
+    /// Returns the line that gets a free place. `is_waiting` has an entry for each line.
+    pub(super) fn next(is_waiting: [bool; 2], last_begun: Self, share: Share) -> Self {
         let [do_retries_wait, do_others_wait] = is_waiting;
-        let has_share = match places {
-            1 => last_begun == Self::Other,
-            _ => taken < places / 2,
+        let is_their_turn = last_begun == Self::Other;
+        let has_share = match share.places {
+            1 => is_their_turn,
+            places => share.taken < places / 2 && (is_their_turn || !share.alternates),
         };
         if do_retries_wait && (has_share || !do_others_wait) {
             Self::Retry
@@ -178,11 +183,11 @@ impl Lines {
         }
     }
 
-    /// Returns the job for a free place, if retries have `taken` this many of all `places`.
-    pub(super) fn pop(&mut self, taken: usize, places: usize) -> Option<(Message, Kind)> {
+    /// Returns the job for a free place.
+    pub(super) fn pop(&mut self, share: Share) -> Option<(Message, Kind)> {
         let do_others_wait = !self.others.rows.is_empty() || self.others.may_have_rest;
         let is_waiting = [!self.retries.rows.is_empty(), do_others_wait];
-        let kind = Kind::next(is_waiting, self.last_begun, taken, places);
+        let kind = Kind::next(is_waiting, self.last_begun, share);
         Some((self.line(kind).rows.pop_front()?, kind))
     }
 

@@ -21,6 +21,7 @@ mod lines;
 mod controls;
 mod control_rows;
 mod pace;
+mod page_start;
 mod turn_rows;
 mod key_lines;
 mod turns;

@@ -66,6 +66,10 @@ impl Places {
 
     /// Gives back the places that no attempt has got.
     pub(super) fn release(&mut self) {
+        // The request would get one of them at once, and wake the queue again.
+        if !self.taken.is_empty() {
+            self.request = None;
+        }
         self.taken.clear();
     }
 }

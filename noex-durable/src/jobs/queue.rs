@@ -18,6 +18,7 @@ use super::controls::Setting;
 use super::failure::Next;
 use super::lines::{Extent, Kind, Lines};
 use super::pace::Pace;
+use super::page_start::PageStart;
 use super::request::{Cancellation, cancelled_by};
 use super::row::{JobRow, Step, is_discarded};
 use super::running::Running;
@@ -66,6 +67,7 @@ pub(super) struct Queue {
     /// The due jobs of the last pages, unless there are `turns`.
     pub(super) lines: Lines,
     pub(super) turns: Option<Turns>,
+    page_start: PageStart,
     read_at: StoredTime,
     /// When the rows before the filed jobs were read.
     front_read_at: StoredTime,
@@ -124,6 +126,7 @@ impl Queue {
             started: now,
             lines: Lines::new(),
             turns: None,
+            page_start: PageStart::NEW,
             read_at: StoredTime::ZERO,
             front_read_at: StoredTime::ZERO,
             has_more: true,
@@ -222,11 +225,13 @@ impl Queue {
     pub(super) fn handle_read_begun(&mut self, now: StoredTime) -> (Times, Option<Times>) {
         self.has_more = false;
         self.read_at = now;
+        let start = self.page_start.begin(now);
         let Some(turns) = &self.turns else {
-            return (NextAttempt::EARLIEST..=NextAttempt::LATEST, None);
+            return (start..=NextAttempt::LATEST, None);
         };
         let last_filed = *NextAttempt::FILED.end();
-        let page = NextAttempt::from_stored(last_filed.to_stored() + 1)..=NextAttempt::LATEST;
+        let page =
+            start.max(NextAttempt::from_stored(last_filed.to_stored() + 1))..=NextAttempt::LATEST;
         if now.abs_diff(self.front_read_at) < PAGE_TIME {
             return (page, None);
         }
@@ -237,7 +242,7 @@ impl Queue {
         let patience = self.options.give_up_after.unwrap_or(Duration::MAX);
         let since = now.to_duration().saturating_sub(patience);
         let too_old = StoredTime::floor(since.saturating_sub(Duration::from_secs(1)));
-        let end = if turns.may_have_jobs() {
+        let end = if turns.may_have_jobs() || start > last_filed {
             NextAttempt::filed(too_old)
         } else {
             last_filed
@@ -271,6 +276,8 @@ impl Queue {
         }
 
         let extent = extent_of(&timed);
+        let first = timed.iter().map(|row| row.due).min();
+        self.page_start.end(first, self.read_at, now);
         let mut jobs = Vec::new();
         for row in timed {
             if row.id.is_job() {
@@ -481,6 +488,11 @@ impl Queue {
                 self.lines
                     .expect(Kind::of(job.due, job.since, job.failures), job.due);
             }
+            if let Effect::Put(row) = &effect
+                && !row.due.is_filed()
+            {
+                self.page_start.expect(row.due);
+            }
             let steps = self.step_writes.remove(&old).unwrap_or_default();
             let written = steps.iter().map(|(id, _)| id);
             self.purges
@@ -597,6 +609,7 @@ impl Queue {
     }
 
     fn expect(&mut self, due: NextAttempt) {
+        self.page_start.expect(due);
         self.next_due = Some(due.time().min(self.next_due.unwrap_or_else(|| due.time())));
     }
 

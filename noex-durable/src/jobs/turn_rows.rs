@@ -38,6 +38,7 @@ pub(super) struct KeyHash([u8; 16]);
 pub(super) struct Head {
     /// Its pace, in microseconds.
     began: u64,
+    pub(super) was_retry: bool,
     /// For each line that may have tickets, a lane that sorts after none of them.
     pub(super) fronts: [Option<Bytes>; 2],
 }
@@ -79,9 +80,12 @@ impl KeyHash {
 }
 
 impl Head {
-    pub(super) const fn new(pace: Pace, fronts: [Option<Bytes>; 2]) -> Self {
-        let began = micros(pace);
-        Self { began, fronts }
+    pub(super) fn new(pace: Pace, last_begun: Kind, fronts: [Option<Bytes>; 2]) -> Self {
+        Self {
+            began: micros(pace),
+            was_retry: last_begun == Kind::Retry,
+            fronts,
+        }
     }
 
     /// Takes a head or a turn. If it is damaged, both lines are read from their start.
@@ -90,7 +94,7 @@ impl Head {
         let key = KeyHash(bytes_at(lane, lane.len().saturating_sub(16)));
         let head = decode_value(&row.data).unwrap_or_else(|_damaged| {
             let fronts = Kind::ALL.map(|kind| Some(key.tickets(kind).start));
-            Self::new(pace_of_turn(lane), fronts)
+            Self::new(pace_of_turn(lane), Kind::Other, fronts)
         });
         (key, head)
     }

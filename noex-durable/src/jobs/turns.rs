@@ -184,17 +184,23 @@ impl Turns {
         next.sort_unstable();
         next.truncate(count);
 
-        let mut ranges = Vec::new();
+        let mut shares = Vec::new();
         for (_, key) in &next {
-            let lines = self.keys.get_mut(key).expect("it is a candidate");
-            let mut share = count.div_ceil(next.len()).min(lines.room(self.now));
-            if mem::take(&mut lines.has_void_tickets) {
-                share = share.max(VOID_TICKETS);
-            }
+            let room = self.keys[key].room(self.now);
+            shares.push((*key, count.div_ceil(next.len()).min(room)));
+        }
+        let clearing = self.keys.iter_mut().filter(|(_, lines)| lines.is_clearing);
+        for (key, lines) in clearing.take(count) {
+            lines.is_clearing = false;
+            shares.push((*key, VOID_TICKETS));
+        }
+
+        let mut ranges = Vec::new();
+        for (key, share) in shares {
             for kind in Kind::ALL {
-                if let Some(range) = lines.seek(*key, kind, share) {
+                if let Some(range) = self.keys[&key].seek(key, kind, share) {
                     ranges.push(range);
-                    self.sought.push((*key, kind, share));
+                    self.sought.push((key, kind, share));
                 }
             }
         }
@@ -227,7 +233,7 @@ impl Turns {
     /// Takes the job of each ticket. Returns the new rows of those that were filed under another
     /// `per`: they must be read like new jobs.
     pub(super) fn handle_jobs(&mut self, found: Vec<Vec<Message>>) -> Vec<Message> {
-        let mut unfiled = Vec::new();
+        let (mut unfiled, mut void) = (Vec::new(), Vec::new());
         for ((key, kind, ticket), mut rows) in mem::take(&mut self.tickets).into_iter().zip(found) {
             // A job leaves its ticket behind if it is cancelled, parked or too old.
             match rows.pop().filter(|row| row.due.is_filed()) {
@@ -242,7 +248,10 @@ impl Turns {
                 None => {}
             }
             self.writes.push(ticket.removal());
-            self.load(key, None).has_void_tickets = true;
+            void.push(key);
+        }
+        for key in void {
+            self.load(key, None).handle_void_ticket();
         }
         unfiled
     }
@@ -250,7 +259,7 @@ impl Turns {
     /// Returns the next job, unless none can begin or it has not been read.
     pub(super) fn pop(&mut self, places: usize) -> Option<Picked> {
         let (_, key) = self.candidates(places).min()?;
-        let (Waiting { ticket, mut row }, kind) = self.keys.get_mut(&key)?.pop(places)?;
+        let (Waiting { ticket, mut row }, kind) = self.keys.get_mut(&key)?.pop()?;
         if row.due.is_filed() {
             self.writes.push(ticket.removal());
             row.due = ticket.due();
@@ -348,8 +357,8 @@ impl Turns {
         self.keys.iter().filter_map(move |(key, lines)| {
             let running = if is_crowded { lines.running } else { 0 };
             let rank = (running, lines.ready_at());
-            let is_next = stored.is_none_or(|stored| rank <= stored) && lines.room(self.now) > 0;
-            is_next.then_some((rank, *key))
+            let is_next = stored.is_none_or(|stored| rank <= stored) && !lines.is_clearing;
+            (is_next && lines.room(self.now) > 0).then_some((rank, *key))
         })
     }
 
@@ -362,7 +371,7 @@ impl Turns {
     fn ready_at(&self, turn: &[u8]) -> Duration {
         match pace_of_turn(turn) {
             // The clock has gone back.
-            pace if pace.0 > self.now + SKEW => self.now,
+            pace if pace.0 > self.now + SKEW => Duration::ZERO,
             pace => pace.next(self.usual.interval()),
         }
     }

@@ -113,7 +113,8 @@ impl JobControl {
     }
 
     /// Lets no further attempt begin. Jobs are still stored, and `give_up_after` still ends them.
-    /// This takes a second, until all nodes know of it.
+    /// This waits a second for the other nodes. If the store is slow, an attempt that was on its way
+    /// can still begin afterwards.
     pub async fn pause(&self) -> Result<(), StoreError> {
         self.apply(|change| change.paused = Some(true)).await
     }

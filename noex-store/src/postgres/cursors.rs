@@ -11,10 +11,10 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use noex_core::id::EncodedKey;
-use noex_durable::backend::Key;
 use noex_durable::backend::auxiliary::{
     JOB_KINDS, Message, MessageNumber, NextAttempt, OUTSIDE_LANE, Receiver, ReceiverSlot,
 };
+use noex_durable::backend::{Key, is_result};
 
 /// After how many messages a lane is busy. Passing fewer costs about as much as a cursor.
 const BUSY_MESSAGES: usize = 256;
@@ -73,11 +73,12 @@ impl Cursors {
             return;
         }
 
-        // Only these are read from the front of their lane, and in its order.
+        // Only these are read from the front of their lane, and in its order. The result of a job is
+        // alone in its lane.
         let at_once = page
             .iter()
             .filter(|message| message.due == NextAttempt::AT_ONCE)
-            .filter(|message| message.id.lane != OUTSIDE_LANE);
+            .filter(|message| message.id.lane != OUTSIDE_LANE && !is_result(message));
         let mut fronts = BTreeMap::new();
         for message in at_once {
             let number = message.id.number;

@@ -70,23 +70,35 @@ pub(crate) async fn work(store: &Store) {
     sleep(Duration::from_secs(4)).await;
 }
 
-/// An open transaction keeps the rows of all jobs that have ended since it began.
+/// An open transaction keeps the rows of all jobs that have ended since it began, and each version of
+/// a state.
 pub(crate) async fn measure_beside_transaction(scratch: &ScratchStore) {
     let ScratchStore::Postgres(server) = scratch else {
         return;
     };
     let site = Site::start(scratch).await;
     let client = server.client().await;
-    let (count, total) = scaled((10_000, 200_000), (400, 800));
-    for (function, name) in [(Function::Empty, "no keys"), (KEYED, "1,000 keys")] {
-        let rate = async || medians(3, async || [site.rate(function, count, 1).await]).await[0];
-        rate().await;
+    let (count, total) = scaled((10_000, 200_000), (400, 1_200));
+    header(
+        &format!("PostgreSQL: after {total} jobs beside a transaction"),
+        ["then", "before"],
+    );
+    for (work, function, batch) in [
+        ("jobs/s", Function::Empty, BATCH),
+        ("jobs/s with 1,000 keys", KEYED, BATCH),
+        (
+            "jobs/s if each also changes one of 256 states",
+            Function::Empty,
+            1,
+        ),
+    ] {
+        let rate = async || medians(3, async || [site.rate(function, count, batch).await]).await[0];
+        site.rate(function, count, batch).await;
+        let first = rate().await;
         let begin = "BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT 1";
         client.batch_execute(begin).await.unwrap();
-        let first = rate().await;
-        site.rate(function, total - 2 * count, 1).await;
-        let work = format!("jobs/s after {total} beside a transaction, {name}");
-        line(&work, [rate().await, first], "≥ 0.8");
+        site.rate(function, total, batch).await;
+        line(work, [rate().await, first], "≥ 0.8");
         client.batch_execute("COMMIT").await.unwrap();
         client.batch_execute("VACUUM").await.unwrap();
     }
