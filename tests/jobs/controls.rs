@@ -1,6 +1,7 @@
 //! An operator pauses a function or a key, and changes its limits.
 
 use noex::store::{JobScope, StoreError};
+use noex_core::EventKind;
 use noex_registry::Registry;
 use tokio::time::sleep;
 
@@ -8,7 +9,7 @@ use crate::chat::{
     KEY_LIMIT, KIND, Release, Work, beginnings, control, deploy, finish, runs, service, submit,
     taking,
 };
-use crate::lab::{millis, secs, store_of, until};
+use crate::lab::{events, millis, secs, store_of, until};
 
 const LONG: Work = taking(secs(100));
 
@@ -126,4 +127,16 @@ async fn a_queue_whose_process_is_suspended_begins_no_job() {
 
     assert!(node.local().resume(queue));
     until(|| runs().len() == 2).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn after_another_per_the_pause_of_an_old_key_holds_no_job_and_is_reported() {
+    let net = service(0, Release::Keyed).await;
+    control(&net).key(7).pause().await.unwrap();
+    submit(&net, 7, 100, taking(millis(10))).await;
+    sleep(secs(2)).await;
+    net.stop("b").await;
+    deploy(&net, "b", Release::ByOwner).await;
+    assert_eq!(finish(&net).await, 100);
+    assert_eq!(events(&net, "b", EventKind::BadSetting), 1);
 }

@@ -326,7 +326,7 @@ async fn retries_that_are_always_due_leave_beginnings_to_new_jobs() {
         .await;
         let count = if others == 0 { 50 } else { 5 };
         submit(&net, 1, count, Work { time, failures: 9 }).await;
-        until(|| beginnings(1).len() > count + 2).await;
+        until(|| beginnings(1).len() > 2 * count + 2).await;
 
         let before = runs().len();
         let new = submit(&net, 1, 1, EMPTY).await[0];

@@ -52,8 +52,8 @@ impl Queue {
         } else {
             self.setting.is_paused = controls.function.is_paused;
         }
-        if let (Some(turns), Some(per)) = (&mut self.turns, self.options.per) {
-            turns.handle_controls(&controls, Setting::new(per.limit, per.rate));
+        if let Some(turns) = &mut self.turns {
+            turns.handle_controls(&controls);
         }
     }
 

@@ -34,7 +34,14 @@ pub struct Controls {
 #[serde(default)]
 pub(crate) struct Declared {
     pub(crate) function: Setting,
-    pub(crate) per: Option<(Setting, KeyShape)>,
+    pub(crate) per: Option<DeclaredKey>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct DeclaredKey {
+    name: String,
+    pub(crate) shape: KeyShape,
+    setting: Setting,
 }
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -62,6 +69,14 @@ impl Controls {
         decode_value(row.data.as_deref().unwrap_or_default()).unwrap_or_default()
     }
 
+    /// Takes a new declaration. Returns `true` if settings were made for the keys of another `per`.
+    pub(super) fn declare(&mut self, new: Declared) -> bool {
+        let name = |declared: &Declared| declared.per.as_ref().map(|per| per.name.clone());
+        let is_other = name(&self.declared) != name(&new);
+        self.declared = new;
+        is_other && (!self.keys.is_empty() || self.each_key != Setting::default())
+    }
+
     /// Returns the row that follows the `old` one.
     pub(crate) fn encode(&self, old: &Row) -> Result<Row, String> {
         let data = encode_value(self).expect("plain data can be encoded");
@@ -84,9 +99,11 @@ impl Declared {
         let options = function.options;
         Self {
             function: Setting::new(options.limit, options.rate),
-            per: options
-                .per
-                .map(|per| (Setting::new(per.limit, per.rate), (function.key.shape)())),
+            per: options.per.map(|per| DeclaredKey {
+                name: per.name.into(),
+                shape: (function.key.shape)(),
+                setting: Setting::new(per.limit, per.rate),
+            }),
         }
     }
 

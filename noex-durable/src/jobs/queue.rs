@@ -154,8 +154,7 @@ impl Queue {
         match self.options.per {
             _ if self.number != 0 => {}
             Some(per) if self.options.alias_of.is_none() => {
-                let usual = Setting::new(per.limit, per.rate);
-                self.turns = Some(Turns::new(key, usual, has_commits));
+                self.turns = Some(Turns::new(per, key, has_commits));
             }
             Some(_) | None => self.needs_sweep = has_commits,
         }

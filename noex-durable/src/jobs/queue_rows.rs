@@ -15,7 +15,7 @@ use super::changes::{Change, Effect, Reason, rows_of};
 use super::control_rows::{read_controls, write_controls};
 use super::controls::{Controls, Declared};
 use super::queue::Times;
-use super::reporting::report_changes;
+use super::reporting::{report_changes, report_other_keys};
 use super::step_reads::rows_under;
 use super::step_rows::{Write, is_purge, start_of_purges, target_of};
 use super::turn_rows::Sought;
@@ -158,7 +158,9 @@ impl QueueRows {
             let old = read_controls(lease.backend(), &self.key().kind).await?;
             let mut controls = Controls::decode(&old);
             if old.data.is_none() || controls.declared != declared {
-                controls.declared = declared.clone();
+                if controls.declare(declared.clone()) {
+                    report_other_keys(&lease.node, self.key());
+                }
                 let new = controls.encode(&old).expect("it has no more keys");
                 return write_controls(lease.backend(), lease.number, old, new).await;
             }

@@ -38,6 +38,15 @@ pub(super) fn report_blocking(
     );
 }
 
+pub(super) fn report_other_keys(node: &LocalNode, queue: &Key) {
+    let kind = &queue.kind;
+    report!(
+        target: LOG, warn, node, EventKind::BadSetting, %kind,
+        "`per` of a job has changed: the pauses and limits of its old keys don't hold back their \
+         jobs; check `noex store settings`"
+    );
+}
+
 pub(super) fn report_interrupted(queue: &Key, count: usize) {
     tracing::info!(
         target: LOG, kind = %Escaped(&queue.kind), count,

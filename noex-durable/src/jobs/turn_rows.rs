@@ -55,9 +55,10 @@ pub(super) struct Ticket {
 impl KeyHash {
     pub(super) const MIN: Self = Self([0; 16]);
 
-    /// `key` is JSON.
-    pub(super) fn of(key: &str) -> Self {
-        Self(bytes_at(blake3::hash(key.as_bytes()).as_bytes(), 0))
+    /// `key` is JSON. With the name of `per`, no setting holds back the jobs that another one has filed.
+    pub(super) fn of(per: &str, key: &str) -> Self {
+        let hash = blake3::hash(format!("{per}={key}").as_bytes());
+        Self(bytes_at(hash.as_bytes(), 0))
     }
 
     pub(super) fn head(self) -> Sought {

@@ -10,7 +10,7 @@ use std::mem;
 use std::time::Duration;
 
 use bytes::Bytes;
-use noex_gen_server::durable::JobId;
+use noex_gen_server::durable::{JobId, Per};
 
 use super::controls::{Controls, Setting};
 use super::job_key::JobKey;
@@ -37,6 +37,7 @@ const TICK: Duration = Duration::from_micros(1);
 
 #[derive(Debug)]
 pub(super) struct Turns {
+    per: Per,
     key_of: JobKey,
     /// The setting of each key, and the keys that have one of their own. These have to stay in
     /// memory while they wait, because the stored turns are sorted for one rate.
@@ -70,10 +71,11 @@ pub(super) struct Picked {
 type Rank = (usize, Duration);
 
 impl Turns {
-    pub(super) fn new(key_of: JobKey, usual: Setting, may_have_turns: bool) -> Self {
+    pub(super) fn new(per: Per, key_of: JobKey, may_have_turns: bool) -> Self {
         Self {
+            per,
             key_of,
-            usual,
+            usual: Setting::new(per.limit, per.rate),
             unusual: BTreeMap::new(),
             keys: BTreeMap::new(),
             unread: may_have_turns.then(|| KeyHash::MIN.turn(Pace::default())),
@@ -97,12 +99,12 @@ impl Turns {
         self.now = self.now.max(now);
     }
 
-    /// `declared` is what the function says about each key.
-    pub(super) fn handle_controls(&mut self, controls: &Controls, declared: Setting) {
+    pub(super) fn handle_controls(&mut self, controls: &Controls) {
+        let declared = Setting::new(self.per.limit, self.per.rate);
         self.usual = controls.each_key.over(declared);
         let before = mem::take(&mut self.unusual);
         for (key, setting) in &controls.keys {
-            let key = KeyHash::of(key);
+            let key = KeyHash::of(self.per.name, key);
             let setting = setting.over(self.usual);
             self.unusual.insert(key, setting);
             // Its stored turn may be too late for its new rate.
@@ -387,7 +389,8 @@ impl Turns {
 
     /// The jobs that can't be decoded share a key.
     fn key_of_row(&self, row: &Message) -> KeyHash {
-        KeyHash::of(&self.key_of.of_row(row).unwrap_or_default())
+        let key = self.key_of.of_row(row).unwrap_or_default();
+        KeyHash::of(self.per.name, &key)
     }
 }
 

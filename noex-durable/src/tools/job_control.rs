@@ -10,6 +10,9 @@ use crate::backend::{BackendError, Row, StoreError};
 use crate::jobs::{Controls, Setting, job_function_of, job_kind, key_text};
 use crate::store::Store;
 
+/// The log target of the other lines about jobs.
+const LOG: &str = "noex_gen_server::durable::jobs";
+
 /// Changes how the jobs of one function run, on all nodes. [`Store::job_control`] returns it.
 ///
 /// A change counts within about a second. It is stored, so it outlasts deployments until it is
@@ -91,7 +94,10 @@ impl Store {
         let lease = self.leases.lease().ok_or(BackendError::LeaseLost)?;
         change.apply(self.backend(), lease.number).await?;
         let change = Escaped(&change.to_string()).to_string();
-        report!(info, lease.node, EventKind::OperatorAction, %change, "settings of jobs changed");
+        report!(
+            target: LOG, info, lease.node, EventKind::OperatorAction, %change,
+            "settings of jobs changed"
+        );
         Ok(())
     }
 }

@@ -62,6 +62,8 @@ pub struct JobOptions {
 #[derive(Debug, Clone, Copy)]
 #[expect(clippy::exhaustive_structs, reason = "generated code creates it")]
 pub struct Per {
+    /// The name of the parameter, or `job.key()`.
+    pub name: &'static str,
     /// How many attempts may run.
     pub limit: Option<usize>,
     /// How many attempts may begin.

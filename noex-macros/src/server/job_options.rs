@@ -167,7 +167,12 @@ impl Per {
     fn expand(&self) -> TokenStream {
         let limit = optional(self.limit.as_ref());
         let rate = optional(self.rate.as_ref());
-        quote! { __noex::__private::Per { limit: #limit, rate: #rate } }
+        let name = self.parameter.as_ref().map(Ident::to_string);
+        let name = name
+            .as_deref()
+            .unwrap_or("job.key()")
+            .trim_start_matches('_');
+        quote! { __noex::__private::Per { name: #name, limit: #limit, rate: #rate } }
     }
 }
 

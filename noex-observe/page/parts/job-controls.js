@@ -24,7 +24,7 @@ export function JobControls({ kind, controls, onChange }) {
   const [isBusy, setBusy] = useState(false);
   const [key, setKey] = useState('');
   const { declared } = controls;
-  const [perKey] = declared.per ?? [];
+  const perKey = declared.per?.setting;
   const hasLimits = Boolean(perKey) || Object.keys(declared.function).length > 0;
   const usual = { ...perKey, ...controls.each_key };
   const keys = Object.entries(controls.keys);
@@ -56,7 +56,7 @@ export function JobControls({ kind, controls, onChange }) {
         usual=${declared.function} />
       ${
         declared.per &&
-        html`<${Setting} ...${shared} name="Each key" scope=${{ each_key: true }}
+        html`<${Setting} ...${shared} name=${`Each ${declared.per.name}`} scope=${{ each_key: true }}
           setting=${controls.each_key} usual=${perKey} />`
       }
       ${keys.slice(0, KEYS_MAX).map(

@@ -89,7 +89,7 @@ async fn contract_c83_the_program_changes_the_settings_in_a_file_and_a_copy_keep
         200
     );
     until_running(&node, 4).await;
-    drop(node.stop().await);
+    node.stop().await;
 
     let done = change(&url, "pause --key 17").await.unwrap();
     assert_eq!(done, format!("{KIND}, key 17: paused\n"));
@@ -141,15 +141,16 @@ async fn contract_c83_the_dashboard_pauses_a_function_and_changes_the_limit_of_a
     browser.click(".jobs a", "studio.render");
 
     let fill = |field: &str, text: &str| {
-        browser.click(&format!("[aria-label='Another key'] {field}"), "");
+        let field = format!("document.querySelector(\"[aria-label='Another key'] {field}\")");
+        browser.until(&field);
+        browser.run(&format!("{field}.focus(); {field}.select()"));
         browser.write(text);
     };
     fill("[aria-label=Key]", MARKUP);
     fill("[title]", "fast");
     browser.click("[aria-label='Another key'] button:enabled", "Save");
     browser.sees(".controls [role=alert]", "a rate is a whole number");
-    browser.run("document.querySelector(\"[aria-label='Another key'] [title]\").select()");
-    browser.write("9/s");
+    fill("[title]", "9/s");
     fill("[type=number]", "3");
     browser.click("[aria-label='Another key'] button:enabled", "Save");
     browser.sees(".controls b", "Key \"<img src=x>\"");

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use noex::job::{Failure, Job, JobError, JobId};
+use noex::job::{Every, Failure, Job, JobError, JobId};
 use noex::prelude::*;
 
 const TOKENS_A_DAY: u64 = 10_000;
@@ -18,7 +18,7 @@ struct Tenant {
 
 #[noex::server(entity, durable, protocol = "tenant")]
 impl Tenant {
-    const fn init(_name: String) -> Self {
+    fn init(_name: String) -> Self {
         Self {
             used: 0,
             reserved: 0,
@@ -33,8 +33,8 @@ impl Tenant {
         }
         self.reserved += TOKENS_MAX;
         cx.job().answer(prompt);
-        cx.repeat("day", Every::period(Duration::from_hours(24)))
-            .refill();
+        let daily = Every::period(Duration::from_hours(24)).expect("a day is a valid period");
+        cx.repeat("day", daily).refill();
         true
     }
 

@@ -42,13 +42,16 @@ impl Page {
 }
 
 async fn upload(page: u64, text: String) -> std::io::Result<()> {
-    UPLOADS.lock().push(format!("{page} begins {text}"));
+    UPLOADS
+        .lock()
+        .unwrap()
+        .push(format!("{page} begins {text}"));
     tokio::time::sleep(Duration::from_secs(20)).await;
-    UPLOADS.lock().push(format!("{page} ends"));
+    UPLOADS.lock().unwrap().push(format!("{page} ends"));
     Ok(())
 }
 
-static UPLOADS: parking_lot::Mutex<Vec<String>> = parking_lot::Mutex::new(Vec::new());
+static UPLOADS: std::sync::Mutex<Vec<String>> = std::sync::Mutex::new(Vec::new());
 
 #[tokio::test(start_paused = true)]
 async fn a_burst_of_edits_is_one_upload_and_those_of_a_page_do_not_overlap() {
@@ -61,7 +64,7 @@ async fn a_burst_of_edits_is_one_upload_and_those_of_a_page_do_not_overlap() {
         tokio::time::sleep(Duration::from_secs(pause)).await;
     }
     net.run_on("a", noex::testing::delivered()).await;
-    let uploads = UPLOADS.lock().join(", ");
+    let uploads = UPLOADS.lock().unwrap().join(", ");
     assert_eq!(
         uploads,
         "1 begins b, 2 begins d, 1 ends, 1 begins c, 2 ends, 1 ends"

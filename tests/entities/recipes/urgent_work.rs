@@ -32,12 +32,12 @@ impl Mailer {
 }
 
 async fn send(address: String) -> std::io::Result<()> {
-    BEGUN.lock().push(address);
+    BEGUN.lock().unwrap().push(address);
     tokio::time::sleep(Duration::from_secs(20)).await;
     Ok(())
 }
 
-static BEGUN: parking_lot::Mutex<Vec<String>> = parking_lot::Mutex::new(Vec::new());
+static BEGUN: std::sync::Mutex<Vec<String>> = std::sync::Mutex::new(Vec::new());
 
 #[tokio::test(start_paused = true)]
 async fn an_urgent_mail_begins_at_once_beside_a_newsletter() {
@@ -52,5 +52,8 @@ async fn an_urgent_mail_begins_at_once_beside_a_newsletter() {
 
     net.run_on("a", post(Class::Urgent, "buyer")).await.unwrap();
     tokio::time::sleep(Duration::from_millis(100)).await;
-    assert_eq!(*BEGUN.lock(), [&["reader"; 8][..], &["buyer"]].concat());
+    assert_eq!(
+        *BEGUN.lock().unwrap(),
+        [&["reader"; 8][..], &["buyer"]].concat()
+    );
 }

@@ -51,7 +51,7 @@ async fn contract_c83_the_latest_release_runs_a_job_that_this_one_has_filed() {
         let node = Node::start_local().await;
         let store = node.open_store(&url).await.unwrap();
         noex_core::task::within(node.local(), file_a_job(&store)).await;
-        drop(node.stop().await);
+        node.stop().await;
         Release::latest()
             .program()
             .run("filed-job-finish", &url)
