@@ -1,4 +1,5 @@
-//! `noex store pause`, `resume`, `set`, `reset` and `settings`: change how the jobs of a function run.
+//! `noex store pause`, `resume`, `set`, `reset` and `settings`: change how the jobs of a function
+//! run.
 
 use std::process::ExitCode;
 
@@ -13,7 +14,8 @@ use crate::states::{Outcome, run};
 use crate::text::harmless;
 
 const CHANGE: &str = "\
-The change counts on all nodes within about a second, and outlasts deployments. Running attempts go on.
+The change counts on all nodes within about a second, and outlasts deployments.
+Running attempts go on.
 STORE is written as in NOEX_STORE: file:data.redb, or postgres://user@host/database.
 Nodes can use a database meanwhile. While a node has a file open, use its dashboard instead.
 

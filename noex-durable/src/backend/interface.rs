@@ -23,7 +23,7 @@ use serde::de::DeserializeOwned;
 use thiserror::Error;
 use tokio::runtime::Handle;
 
-use super::auxiliary::{AuxiliaryRows, Receiver, ReceiverSlot};
+use super::auxiliary::{AuxiliaryRows, JOB_KINDS, Receiver, ReceiverSlot};
 use super::auxiliary_tables::AuxiliaryTables;
 use super::start_read::{StartRead, StartRows};
 use super::{LeaseId, StoredTime, Version};
@@ -223,6 +223,21 @@ impl Key {
     pub fn epoch_floor() -> Self {
         // This is not UTF-8, so it is not the name of an item.
         Self::claim(b"\xfdepoch")
+    }
+
+    /// Returns the key of the state that has the pauses and limits for the jobs of this `kind`.
+    pub(crate) fn job_controls(kind: &str) -> Self {
+        Self {
+            kind: kind.into(),
+            // This is MessagePack. The keys of the queues are numbers.
+            key: b"\xa8controls"[..].into(),
+        }
+    }
+
+    /// Returns `true` for the key of the state that has the pauses and limits of a function.
+    #[must_use]
+    pub fn is_job_controls(&self) -> bool {
+        self.kind.starts_with(JOB_KINDS) && *self == Self::job_controls(&self.kind)
     }
 
     /// Returns a key of the kind of claims, which are not states.

@@ -244,7 +244,8 @@ impl Queue {
             }
             self.change(old, Effect::Forward(row, function));
         } else if self.running.contains_key(&job.id) {
-            // Two rows can have one derived id. A page leaves this one out until the attempt has ended.
+            // Two rows can have one derived id. A page leaves this one out until the attempt has
+            // ended.
             self.put(row.due, row);
         } else if let Some(setback) = job.obstacle(&self.options, self.started, now) {
             self.set_back(old, setback, Reason::Failure, now);

@@ -1,11 +1,10 @@
-//! The requests that read and change [`Controls`].
+//! The requests that read and change [`Controls`](super::Controls).
 
-use super::controls::Controls;
-use crate::backend::{Backend, BackendError, LeaseId, Replacement, Row, Version};
+use crate::backend::{Backend, BackendError, Key, LeaseId, Replacement, Row, Version};
 
 /// Returns the row of the controls for the jobs of this `kind`. It has no data if none is stored.
 pub(crate) async fn read_controls(backend: &dyn Backend, kind: &str) -> Result<Row, BackendError> {
-    let keys = [Controls::key(kind)];
+    let keys = [Key::job_controls(kind)];
     let stored = backend.read(&keys).await?.pop().flatten();
     let [key] = keys;
     Ok(stored.map_or_else(|| Row::deleted(key, Version::NONE), |stored| stored.row))

@@ -9,10 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use super::JobFunction;
 use super::job_key::KeyShape;
-use crate::backend::{Key, Row};
-
-/// The key of the row, as MessagePack. Those of the queues are numbers.
-const KEY: &[u8] = b"\xa8controls";
+use crate::backend::Row;
 
 /// Each queue that has jobs reads the row once a second.
 const BYTES_MAX: usize = 256 << 10;
@@ -56,14 +53,6 @@ pub(crate) struct Setting {
 }
 
 impl Controls {
-    /// Returns the key of the row for the jobs of this `kind`.
-    pub(crate) fn key(kind: &str) -> Key {
-        Key {
-            kind: kind.into(),
-            key: KEY.into(),
-        }
-    }
-
     /// A damaged row has no settings, and is replaced when the first queue starts.
     pub(crate) fn decode(row: &Row) -> Self {
         decode_value(row.data.as_deref().unwrap_or_default()).unwrap_or_default()

@@ -24,7 +24,8 @@ pub(super) struct KeyLines {
     /// The retries, and the other jobs.
     lines: [Line; 2],
     pub(super) stored: Option<Head>,
-    /// Whether its first tickets have named no job. Many may follow, so other keys don't wait for it.
+    /// Whether its first tickets have named no job. Many may follow, so other keys don't wait for
+    /// it.
     pub(super) is_clearing: bool,
 }
 

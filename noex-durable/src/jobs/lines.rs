@@ -51,7 +51,8 @@ pub(super) struct Share {
     /// How many of the `places` retries have.
     pub(super) taken: usize,
     pub(super) places: usize,
-    /// Whether they only get every second beginning. Under a rate, they may never fill their places.
+    /// Whether they only get every second beginning. Under a rate, they may never fill their
+    /// places.
     pub(super) alternates: bool,
 }
 

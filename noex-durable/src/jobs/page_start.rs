@@ -1,8 +1,9 @@
 //! Pure: `PageStart`, the time from which a queue reads its first page.
 //!
 //! While another client has an old transaction open, PostgreSQL keeps the rows of ended jobs, and a
-//! *whole* read, from the earliest time on, passes them all. If that gets slow, most reads begin where
-//! the last one has found its first job. A row that appears before that waits for a whole read.
+//! *whole* read, from the earliest time on, passes them all. If that gets slow, most reads begin
+//! where the last one has found its first job. A row that appears before that waits for a whole
+//! read.
 
 use std::time::Duration;
 

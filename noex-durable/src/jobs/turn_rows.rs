@@ -55,7 +55,8 @@ pub(super) struct Ticket {
 impl KeyHash {
     pub(super) const MIN: Self = Self([0; 16]);
 
-    /// `key` is JSON. With the name of `per`, no setting holds back the jobs that another one has filed.
+    /// `key` is JSON. With the name of `per`, no setting holds back the jobs that another one has
+    /// filed.
     pub(super) fn of(per: &str, key: &str) -> Self {
         let hash = blake3::hash(format!("{per}={key}").as_bytes());
         Self(bytes_at(hash.as_bytes(), 0))

@@ -67,7 +67,8 @@ pub(super) struct Picked {
     pub(super) key: Option<KeyHash>,
 }
 
-/// The key with the lowest one is next: its running attempts if they count, and since when it waits.
+/// The key with the lowest one is next: its running attempts if they count, and since when it
+/// waits.
 type Rank = (usize, Duration);
 
 impl Turns {

@@ -14,8 +14,8 @@ use crate::jobs::{CONTROLS_TIME, Controls, Setting, read_controls, write_control
 const PATIENCE: Duration = Duration::from_secs(5);
 const RETRY_INTERVAL: Duration = Duration::from_millis(20);
 
-const UNKNOWN: &str = "no node has hosted such a function; check its name, and the protocol name of \
-                       its owner. A node of noex 0.1.2 does not count";
+const UNKNOWN: &str = "no node has hosted such a function; check its name, and the protocol name \
+                       of its owner. A node of noex 0.1.2 does not count";
 const NO_KEYS: &str = "it has no keys; add `per(…)` to its `#[job]`";
 const NO_LIMITS: &str = "its jobs run on all nodes, so it can only be paused; add `limit`, `rate` \
                          or `per(…)` to its `#[job]`";

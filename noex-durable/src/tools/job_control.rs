@@ -6,7 +6,7 @@ use serde::Serialize;
 
 use super::Adjustment;
 use crate::backend::pages::Rows;
-use crate::backend::{BackendError, Row, StoreError};
+use crate::backend::{BackendError, Key, Row, StoreError};
 use crate::jobs::{Controls, Setting, job_function_of, job_kind, key_text};
 use crate::store::Store;
 
@@ -19,8 +19,8 @@ const LOG: &str = "noex_gen_server::durable::jobs";
 /// undone. Attempts that are running go on.
 ///
 /// # Errors
-/// Each change fails with [`StoreError::Refused`] if no node has hosted the function, if it lacks the
-/// option that the change needs, or if the key or the value is not valid. After
+/// Each change fails with [`StoreError::Refused`] if no node has hosted the function, if it lacks
+/// the option that the change needs, or if the key or the value is not valid. After
 /// [`StoreError::Unavailable`], the change may be stored, and it is safe to repeat it.
 ///
 /// # Examples
@@ -69,7 +69,8 @@ pub enum JobScope {
 }
 
 impl Store {
-    /// Returns the controls of one `function` with `#[job]`. `owner` is the protocol name of its type.
+    /// Returns the controls of one `function` with `#[job]`. `owner` is the protocol name of its
+    /// type.
     pub fn job_control(&self, owner: &str, function: &str) -> JobControl {
         let target = Adjustment {
             kind: job_kind(owner, function),
@@ -119,8 +120,8 @@ impl JobControl {
     }
 
     /// Lets no further attempt begin. Jobs are still stored, and `give_up_after` still ends them.
-    /// This waits a second for the other nodes. If the store is slow, an attempt that was on its way
-    /// can still begin afterwards.
+    /// This waits a second for the other nodes. If the store is slow, an attempt that was on its
+    /// way can still begin afterwards.
     pub async fn pause(&self) -> Result<(), StoreError> {
         self.apply(|change| change.paused = Some(true)).await
     }
@@ -135,7 +136,8 @@ impl JobControl {
         self.apply(|change| change.limit = Some(limit)).await
     }
 
-    /// Sets how many attempts may begin, such as `"10/s"`. The function needs `limit`, `rate` or `per`.
+    /// Sets how many attempts may begin, such as `"10/s"`. The function needs `limit`, `rate` or
+    /// `per`.
     pub async fn set_rate(&self, rate: &str) -> Result<(), StoreError> {
         self.apply(|change| change.rate = Some(rate.into())).await
     }
@@ -159,7 +161,7 @@ impl JobControl {
 pub async fn all_controls(rows: &dyn Rows) -> Result<Vec<(String, Controls)>, StoreError> {
     let mut kinds = rows.kinds().await?;
     kinds.retain(|kind| job_function_of(kind).is_some());
-    let keys = Vec::from_iter(kinds.iter().map(|kind| Controls::key(kind)));
+    let keys = Vec::from_iter(kinds.iter().map(|kind| Key::job_controls(kind)));
     let stored = rows.read_existing(&keys).await?;
     let decode = |row: &Row| ((*row.key.kind).into(), Controls::decode(row));
     Ok(stored.iter().map(decode).collect())

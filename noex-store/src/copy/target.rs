@@ -57,13 +57,22 @@ impl Target {
     }
 
     /// Marks the target, or checks the mark of an earlier run. Returns `false`, and changes nothing,
-    /// if the target has states or auxiliary rows, but no mark.
+    /// if the target has auxiliary rows, or other states than the controls of jobs, but no mark.
     pub(super) async fn mark(&self) -> Result<bool, CopyError> {
         let mut states = self.reader().states().await?;
         match self.stored_mark().await? {
-            None if states.next().await?.is_some() => return Ok(false),
             None if self.auxiliary_rows().next().await?.is_some() => return Ok(false),
-            None => self.put(vec![Mark::new(self.source_id).row()]).await?,
+            None => {
+                // A node stores these at its start, so they don't show that the store was used.
+                let mut mark = Mark::new(self.source_id);
+                while let Some(rows) = states.next().await? {
+                    if !rows.iter().all(|row| row.key.is_job_controls()) {
+                        return Ok(false);
+                    }
+                    mark.sum = mark.sum.wrapping_add(sum_of(&rows));
+                }
+                self.put(vec![mark.row()]).await?;
+            }
             Some(mark) if mark.source != self.source_id => return Err(CopyError::OtherSource),
             Some(mark) => {
                 let mut sum = 0_u64;

@@ -73,8 +73,8 @@ impl Cursors {
             return;
         }
 
-        // Only these are read from the front of their lane, and in its order. The result of a job is
-        // alone in its lane.
+        // Only these are read from the front of their lane, and in its order. The result of a job
+        // is alone in its lane.
         let at_once = page
             .iter()
             .filter(|message| message.due == NextAttempt::AT_ONCE)

@@ -100,6 +100,11 @@ async fn contract_c83_the_program_changes_the_settings_in_a_file_and_a_copy_keep
     assert_fails(change(&url, "set").await, "--limit");
     assert_fails(noex(&["store", "pause", &url, "studio.render"]).await, KIND);
 
+    // A store on which the program has only started still counts as empty.
+    let (idle, _) = start(&other, false).await;
+    let control = Store::of(&idle).unwrap().job_control("studio", "render");
+    control.set_limit(1).await.unwrap();
+    idle.stop().await;
     copy(&url, &other).await.unwrap();
     let expected = [
         json!({ "kind": KIND, "each_key": true, "paused": false, "limit": 3, "rate": "50/s" }),

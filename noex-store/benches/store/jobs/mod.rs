@@ -1,5 +1,5 @@
-//! Measures jobs: their rate and their latency, a long backlog of them, a node that has none, orders,
-//! and tenants.
+//! Measures jobs: their rate and their latency, a long backlog of them, a node that has none,
+//! orders, and tenants.
 
 mod owner;
 mod site;

@@ -1,4 +1,5 @@
-//! Starts the programs in `peers` that use another job system. They are not a part of the workspace.
+//! Starts the programs in `peers` that use another job system. They are not a part of the
+//! workspace.
 
 use std::path::PathBuf;
 use std::process::Command;

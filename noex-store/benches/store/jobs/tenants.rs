@@ -70,8 +70,8 @@ pub(crate) async fn work(store: &Store) {
     sleep(Duration::from_secs(4)).await;
 }
 
-/// An open transaction keeps the rows of all jobs that have ended since it began, and each version of
-/// a state.
+/// An open transaction keeps the rows of all jobs that have ended since it began, and each version
+/// of a state.
 pub(crate) async fn measure_beside_transaction(scratch: &ScratchStore) {
     let ScratchStore::Postgres(server) = scratch else {
         return;

@@ -1,5 +1,5 @@
-//! Like `checkout`, with orders that belong to tenants. `TEST_METERED` is the address of the payment
-//! provider.
+//! Like `checkout`, with orders that belong to tenants. `TEST_METERED` is the address of the
+//! payment provider.
 
 use std::env::var;
 use std::error::Error;

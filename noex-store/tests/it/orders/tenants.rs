@@ -1,5 +1,5 @@
-//! One tenant has an import, and others a few orders each, while a node is killed, one stops, and an
-//! operator pauses the import. The provider counts the requests.
+//! One tenant has an import, and others a few orders each, while a node is killed, one stops, and
+//! an operator pauses the import. The provider counts the requests.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -97,8 +97,8 @@ fn check_requests(provider: &Provider) {
     });
     assert_eq!(of_tenant.max(), Some(TENANT_REQUESTS_MAX));
 
-    // A second can also have the requests that were delayed on their way, and those of 100 ms that a
-    // late queue makes up for.
+    // A second can also have the requests that were delayed on their way, and those of 100 ms that
+    // a late queue makes up for.
     let all = Vec::from_iter(books.requests.iter().map(|request| request.time));
     let most = most_in_a_second(&all);
     assert!(most <= 100 + 10 + REQUESTS_MAX, "{most}");

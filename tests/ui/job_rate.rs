@@ -6,21 +6,6 @@ use noex::prelude::*;
 const TIMEOUT: Duration = Duration::from_secs(30);
 
 #[derive(Serialize, Deserialize)]
-struct Chat;
-
-#[noex::server(entity, durable, protocol = "chat")]
-impl Chat {
-    fn init(_key: u64) -> Self {
-        Self
-    }
-
-    #[job(timeout = TIMEOUT, per(tenat, limit = 3))]
-    async fn think(tenant: String, _job: Job<Self>) -> Result<String, Failure> {
-        Ok(tenant)
-    }
-}
-
-#[derive(Serialize, Deserialize)]
 struct Mailer;
 
 #[noex::server(entity, durable, protocol = "mailer")]
