@@ -147,7 +147,7 @@ async fn contract_c83_the_dashboard_pauses_a_function_and_changes_the_limit_of_a
 
     let fill = |field: &str, text: &str| {
         let field = format!("document.querySelector(\"[aria-label='Another key'] {field}\")");
-        browser.until(&field);
+        browser.until(&format!("{field} !== null"));
         browser.run(&format!("{field}.focus(); {field}.select()"));
         browser.write(text);
     };
