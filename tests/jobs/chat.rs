@@ -62,7 +62,7 @@ pub(crate) struct Run {
     pub(crate) ended: Option<Instant>,
     /// The tenant and the owner of each attempt that ran when it began.
     pub(crate) company: Vec<(u32, u64)>,
-    node: String,
+    pub(crate) node: String,
     store: Store,
 }
 

@@ -88,7 +88,6 @@ async fn run(seed: u64) {
         disturbances: 1,
         cancelled: 0,
     };
-    deploy(&schedule.net, "c", release).await;
     for _round in 0..ROUNDS {
         schedule.round().await;
     }
@@ -110,6 +109,7 @@ async fn run(seed: u64) {
 
 impl Schedule {
     async fn round(&mut self) {
+        deploy(&self.net, "c", self.release).await;
         let has_tenants = !matches!(self.release, Release::ByOwner | Release::Limited);
         let paused = Some(self.rng.random_range(0..TENANTS));
         let paused = paused.filter(|_| has_tenants && self.rng.random_bool(0.5));
@@ -123,6 +123,8 @@ impl Schedule {
         sleep(millis(self.rng.random_range(0..2_000))).await;
         let before = self.release;
         self.disturb().await;
+        // With two hosts, a queue may pause its jobs at any time, to move for balance.
+        self.net.stop("c").await;
         sleep(secs(12)).await;
 
         let from = Instant::now();
@@ -278,7 +280,8 @@ impl Schedule {
                     || rests
                     || all.iter().any(|run| slice.contains(&run.began))
                     || runs.iter().any(|run| is_recent(run, INTERVAL));
-                assert!(has_cause, "a place was free for {first:?} in {slice:?}");
+                let story = || story(runs, slice.start);
+                assert!(has_cause, "a place was free for key {key}:\n{}", story());
 
                 if own > 0 || rests {
                     overtaken.clear();
@@ -287,7 +290,7 @@ impl Schedule {
                 for run in all.iter().filter(|run| slice.contains(&run.began)) {
                     let count = overtaken.entry(key_of_run(run)).or_insert(0);
                     *count += 1;
-                    assert!(*count <= 2, "{first:?} starves in {slice:?}");
+                    assert!(*count <= 2, "key {key} starves:\n{}", story());
                 }
             }
         }
@@ -326,4 +329,20 @@ fn is_early(run: &Run, earlier: &[Run]) -> bool {
                 rated().find(|other| other.tenant == run.tenant),
                 KEY_INTERVAL,
             ))
+}
+
+/// Lists the attempts around a `time`, in milliseconds from it.
+fn story(runs: &[Run], time: Instant) -> String {
+    let offset = |other: Instant| (other + secs(600) - time).as_millis() as i64 - 600_000;
+    let mut lines = Vec::new();
+    for run in runs {
+        let (began, ended) = (offset(run.began), run.ended.map_or(i64::MAX, offset));
+        if began < 2_000 && ended > -2_000 {
+            let (tenant, attempt, node) = (run.tenant, run.attempt, &run.node[..1]);
+            lines.push(format!(
+                "tenant {tenant}, attempt {attempt} on {node}: {began} to {ended}"
+            ));
+        }
+    }
+    lines.join("\n")
 }
