@@ -26,7 +26,7 @@ const TENANTS: u32 = 6;
 const ROUNDS: usize = 2;
 const RELEASES: [Release; 7] = {
     use Release::{ByOwner, Keyed, Limited, Rated, Turns};
-    [Rated, Rated, Keyed, Keyed, Turns, ByOwner, Limited]
+    [Rated, Rated, Keyed, Turns, Turns, ByOwner, Limited]
 };
 
 /// The intervals of the rated release.
@@ -66,13 +66,13 @@ struct Schedule {
 
 #[test]
 fn contract_c83_random_tenants_share_the_jobs_through_random_faults() {
-    seeds(0..10).for_each(|seed| run_seed(seed, run));
+    seeds(0..12).for_each(|seed| run_seed(seed, run));
 }
 
 #[test]
 #[ignore = "takes long: many random schedules"]
 fn contract_c83_tenants_share_the_jobs_in_many_more_schedules() {
-    seeds(10..70).for_each(|seed| run_seed(seed, run));
+    seeds(12..70).for_each(|seed| run_seed(seed, run));
 }
 
 async fn run(seed: u64) {
@@ -153,7 +153,7 @@ impl Schedule {
         let mut tenants = vec![busy; rng.random_range(5..25)];
         tenants.extend((0..rng.random_range(0..10)).map(|_| rng.random_range(0..TENANTS)));
         let jobs = tenants.iter().map(|tenant| {
-            let time = millis(rng.random_range(0..[50, 500, 3_000][*tenant as usize % 3]));
+            let time = millis(rng.random_range(0..[50, 1_500, 3_000][*tenant as usize % 3]));
             let failures = u32::from(rng.random_bool(0.15));
             (*tenant, Work { time, failures })
         });
@@ -288,7 +288,14 @@ impl Schedule {
                     continue;
                 }
                 for run in all.iter().filter(|run| slice.contains(&run.began)) {
-                    let count = overtaken.entry(key_of_run(run)).or_insert(0);
+                    // Keys that already run may only go first while most places are free, so they
+                    // share one count.
+                    let other = key_of_run(run);
+                    let is_own = |company: &(u32, u64)| key_of(release, *company) == other;
+                    let is_greedy =
+                        2 * run.company.len() >= LIMIT && run.company.iter().any(is_own);
+                    let counter = if is_greedy { None } else { Some(other) };
+                    let count = overtaken.entry(counter).or_insert(0);
                     *count += 1;
                     assert!(*count <= 2, "key {key} starves:\n{}", story());
                 }
