@@ -1,4 +1,4 @@
-//! An entity whose jobs belong to tenants, in several releases, and a record of their attempts.
+//! Several releases of an entity with jobs for tenants, and a record of the attempts.
 
 use std::cell::RefCell;
 use std::sync::Arc;

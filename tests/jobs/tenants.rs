@@ -154,7 +154,7 @@ async fn contract_c83_more_keys_than_fit_into_memory_take_turns_through_a_crash(
     deploy(&net, "b", Release::Turns).await;
     assert_eq!(finish(&net).await, 1_400);
 
-    // A key whose turn was only in memory can have a second one after the crash.
+    // The crash loses the order of the keys in memory, so these can get a second turn early.
     let first_round = BTreeSet::from_iter(runs()[..1_020].iter().map(|run| run.tenant));
     assert_eq!(first_round.len(), 700);
     until_no_rows(&net).await;

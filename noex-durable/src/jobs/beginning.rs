@@ -38,7 +38,7 @@ impl Queue {
         is_due
     }
 
-    /// Takes their `row`. A queue whose process `is_suspended` counts as paused.
+    /// Applies the stored controls. A suspended queue counts as paused.
     pub(super) fn handle_controls(&mut self, row: &Row, is_suspended: bool) {
         self.is_suspended = is_suspended;
         if self.controls_version.replace(row.version) == Some(row.version) {

@@ -33,7 +33,7 @@ pub(super) struct KeyLines {
 struct Line {
     /// The jobs that were read for this commit, by the lanes of their tickets.
     at_hand: BTreeMap<Bytes, Waiting>,
-    /// No stored ticket sorts before this lane, except those at hand. `None` if there is no other.
+    /// The lane from which the next read of tickets begins. `None` if all tickets were read.
     unread: Option<Bytes>,
 }
 
@@ -111,7 +111,7 @@ impl KeyLines {
         self.is_clearing = self.lines.iter().any(Line::needs_read);
     }
 
-    /// Returns the next job, unless that is not at hand.
+    /// Returns the next job, or `None` if it must be read first.
     pub(super) fn pop(&mut self) -> Option<(Waiting, Kind)> {
         // Other keys can leave this one fewer places than its limit.
         let share = Share {
@@ -141,7 +141,7 @@ impl KeyLines {
         self.retries -= usize::from(kind == Kind::Retry);
     }
 
-    /// Gives the jobs at hand back to the store. Those that are not filed must be.
+    /// Removes and returns the jobs that were read and have not begun. The caller files new ones.
     pub(super) fn put_back(&mut self) -> Vec<Waiting> {
         let mut jobs = Vec::new();
         for Line { at_hand, unread } in &mut self.lines {
@@ -181,7 +181,7 @@ impl Line {
         self.unread.is_some() || !self.at_hand.is_empty()
     }
 
-    /// Returns `true` if a ticket in the store may come before the jobs at hand.
+    /// Returns `true` if an unread ticket may come before the jobs that were read.
     fn needs_read(&self) -> bool {
         let first = self.at_hand.keys().next();
         let is_earlier = |unread| first.is_none_or(|first| unread < first);

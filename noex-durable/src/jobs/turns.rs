@@ -294,7 +294,7 @@ impl Turns {
         }
     }
 
-    /// Ends a round. Returns the jobs that must be filed, except those whose rows are `changed`.
+    /// Ends a round. Returns the jobs to file. It skips rows that the next commit changes anyway.
     pub(super) fn file(&mut self, is_changed: impl Fn(&MessageId) -> bool) -> Vec<Message> {
         let now = StoredTime::floor(self.now);
         let mut unfiled = Vec::new();

@@ -13,7 +13,7 @@ use tokio::time::sleep;
 pub(super) const TIMEOUT: Duration = Duration::from_hours(1);
 pub(super) const LIMIT: usize = 100;
 
-/// The tenant whose jobs never end, and one whose jobs are timed.
+/// The jobs of the first tenant never end. Those of the second one are timed.
 const HANGING: u64 = u64::MAX;
 const NEW: u64 = u64::MAX - 1;
 

@@ -16,7 +16,7 @@ use crate::memory;
 use crate::rounds::{CALLERS, header, line, medians, micros, scaled};
 use crate::scratch_store::ScratchStore;
 
-/// The name of [`work`] in a process whose memory is measured.
+/// Selects [`work`] in the child process that measures memory.
 pub(crate) const WORK: &str = "tenants";
 
 const ROUNDS: usize = 5;
