@@ -44,9 +44,10 @@
 //! ```
 
 pub use noex_durable::{
-    Backlog, CheckReport, FailedState, JobControl, JobInfo, JobScope, JobSetting, MessageFilter,
-    MessageSource, MessageStatus, ParkedMessage, PreparedMessage, RefreshReport, Repair, ServerId,
-    StateInfo, StateKey, Store, StoreStats, WaitingMessage,
+    Backlog, CheckReport, FailedState, JobControl, JobInfo, JobOutcome, JobScope, JobSetting,
+    JobSpan, JobSummary, MessageFilter, MessageSource, MessageStatus, ParkedMessage,
+    PreparedMessage, RefreshReport, Repair, ServerId, StateInfo, StateKey, Store, StoreStats,
+    WaitingMessage,
 };
 pub use noex_gen_server::{
     Alarm, Delivery, Due, Durable, Follow, HasLog, HasView, Log, LogError, Recipient, StoreError,

@@ -79,6 +79,7 @@ impl Session {
         then = finished,
         timeout = Duration::from_mins(10),
         give_up_after = Duration::from_mins(30),
+        keep = Duration::from_hours(72),
         attempts = 3,
         abortable
     )]

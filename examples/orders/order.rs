@@ -79,6 +79,7 @@ impl Order {
         then = checked_out,
         timeout = Duration::from_secs(30),
         give_up_after = Duration::from_hours(6),
+        keep = Duration::from_hours(72),
         limit = 5
     )]
     async fn checkout(basket: Basket, job: Job<Self>) -> Result<Status, Failure> {

@@ -81,6 +81,7 @@ impl Scheduler {
         then = finished,
         timeout = Duration::from_mins(10),
         give_up_after = Duration::from_hours(1),
+        keep = Duration::from_hours(72),
         attempts = 5
     )]
     async fn perform(name: String, run: u64, job: Job<Self>) -> Result<(), Failure> {

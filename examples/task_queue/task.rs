@@ -42,6 +42,7 @@ impl Task {
         then = finished,
         timeout = Duration::from_secs(30),
         give_up_after = Duration::from_hours(24),
+        keep = Duration::from_hours(72),
         limit = 4,
         attempts = 3
     )]

@@ -4,9 +4,10 @@ use std::io::{IsTerminal, Write, stderr, stdin, stdout};
 use std::process::ExitCode;
 use std::sync::Arc;
 
+use noex_core::setting::variable;
+use noex_durable::backend::Backend;
 use noex_durable::backend::auxiliary_tables::Verdict;
-use noex_durable::backend::{Backend, NO_LEASE};
-use noex_durable::{MessageFilter, Selection, StoreError, Tally, job_function_of};
+use noex_durable::{MessageFilter, Operator, Selection, StoreError, Tally, job_function_of};
 use tokio::runtime::Builder;
 
 use crate::messages::{no_match, now, unknown_kind};
@@ -27,6 +28,8 @@ pub(crate) struct Change {
     pub(crate) kind: String,
     pub(crate) filter: MessageFilter,
     pub(crate) verdict: Verdict,
+    /// Whether a retry also ends the delays after failures.
+    pub(crate) is_now: bool,
     /// Whether it discards what filters select, or what is not parked.
     pub(crate) is_drastic: bool,
     pub(crate) is_confirmed: bool,
@@ -60,15 +63,15 @@ pub(crate) fn run(store: &str, change: &Change) -> Outcome<ExitCode> {
             "selected {count} ({} parked): {filter}",
             tally.parked
         )?;
-        confirm(change, "discard them permanently")?;
+        confirm(change.is_confirmed, "discard them permanently")?;
     }
     if change.verdict == Verdict::Retry && tally.safe_until.is_some_and(|time| time < now()) {
         writeln!(stderr(), "noex: {MAY_REPEAT}")?;
-        confirm(change, "retry them anyway")?;
+        confirm(change.is_confirmed, "retry them anyway")?;
     }
 
     let filter = change.filter.clone().up_to(tally.newest);
-    let count = runtime.block_on(Box::pin(open_and_apply(store, &filter, change.verdict)))?;
+    let count = runtime.block_on(Box::pin(open_and_apply(store, &filter, change)))?;
 
     let done = match change.verdict {
         Verdict::Park => "parked",
@@ -76,7 +79,7 @@ pub(crate) fn run(store: &str, change: &Change) -> Outcome<ExitCode> {
         Verdict::Discard | Verdict::GiveUp => "discarded",
     };
     print_line(&format!("{} {done}", change.amount(count)))?;
-    if count < tally.count {
+    if count < tally.count && !change.is_now {
         let hint = "noex: the others were handled or changed in the meantime; `noex store messages` \
                     prints what is left";
         let _the_count_tells = writeln!(stderr(), "{hint}");
@@ -98,13 +101,15 @@ async fn count(store: &str, change: &Change) -> Outcome<Option<Tally>> {
         .unwrap_or_else(|| no_match(&change.filter));
     if change.verdict == Verdict::Discard && !change.is_drastic {
         reason.push_str("\nTo discard messages that are not parked, add `--waiting`.");
+    } else if change.verdict == Verdict::Retry && !change.is_now {
+        reason.push_str("\nTo retry what waits for its next attempt, add `--now`.");
     }
     let _the_exit_code_tells = writeln!(stderr(), "noex: {}", harmless(&reason));
     Ok(None)
 }
 
-fn confirm(change: &Change, action: &str) -> Outcome<()> {
-    if change.is_confirmed {
+pub(crate) fn confirm(is_confirmed: bool, action: &str) -> Outcome<()> {
+    if is_confirmed {
         return Ok(());
     }
     if !stdin().is_terminal() {
@@ -132,10 +137,34 @@ pub(crate) async fn open_to_change(store: &str) -> Outcome<Arc<dyn Backend>> {
     }
 }
 
-async fn open_and_apply(store: &str, filter: &MessageFilter, verdict: Verdict) -> Outcome<u64> {
+pub(crate) fn operator(backend: &dyn Backend) -> Operator<'_> {
+    let user = ["SUDO_USER", "USER"]
+        .into_iter()
+        .find_map(|name| variable(name).ok()?);
+    Operator::with_tool(backend, user, now())
+}
+
+/// A role that may change only the messages can still do that.
+pub(crate) async fn announce(operator: &mut Operator<'_>, change: String) {
+    if let Err(error) = operator.announce(change).await {
+        let error = harmless(&error.to_string());
+        let _the_change_matters_more =
+            writeln!(stderr(), "noex: no node will log this change: {error}");
+    }
+}
+
+async fn open_and_apply(store: &str, filter: &MessageFilter, change: &Change) -> Outcome<u64> {
     let backend = open_to_change(store).await?;
-    let count = apply(&*backend, filter, verdict).await;
-    let _each_change_is_stored = backend.close(NO_LEASE).await;
+    let mut operator = operator(&*backend);
+    let verb = match change.verdict {
+        Verdict::Park => "park",
+        Verdict::Retry if change.is_now => "retry now",
+        Verdict::Retry => "retry",
+        Verdict::Discard | Verdict::GiveUp => "discard",
+    };
+    announce(&mut operator, format!("{verb} {filter}")).await;
+    let count = apply(&*backend, filter, change).await;
+    operator.close().await;
     let hint = "some messages may have been parked or changed; run this command again, or see \
                 `noex store messages`";
     Ok(count.map_err(|error| format!("{error}; {hint}"))?)
@@ -144,14 +173,15 @@ async fn open_and_apply(store: &str, filter: &MessageFilter, verdict: Verdict) -
 async fn apply(
     backend: &dyn Backend,
     filter: &MessageFilter,
-    verdict: Verdict,
+    change: &Change,
 ) -> Result<u64, StoreError> {
     let mut selection = Selection::new(backend.auxiliary(), filter).await?;
     if !backend.is_shared() {
         selection.assume_no_servers();
     }
-    match verdict {
+    match change.verdict {
         Verdict::Park => selection.park().await,
+        Verdict::Retry if change.is_now => selection.retry_now().await,
         Verdict::Retry => selection.retry().await,
         Verdict::Discard | Verdict::GiveUp => selection.discard().await,
     }

@@ -8,7 +8,7 @@ use noex_durable::{Adjustment, JobScope, all_controls, job_settings};
 use serde_json::{Value, json};
 use tokio::runtime::Builder;
 
-use crate::change::open_to_change;
+use crate::change::{announce, open_to_change, operator};
 use crate::output::print_line;
 use crate::states::{Outcome, run};
 use crate::text::harmless;
@@ -93,9 +93,12 @@ pub(crate) fn change(store: &str, change: &Adjustment) -> Outcome<ExitCode> {
         }
 
         let backend = open_to_change(store).await?;
-        let lease = backend.begin_lease().await?;
-        let outcome = change.apply(&*backend, lease).await;
-        let _expires_anyway = backend.close(lease).await;
+        let mut operator = operator(&*backend);
+        let outcome = change.apply(&*backend, operator.lease().await?).await;
+        if outcome.is_ok() {
+            announce(&mut operator, change.to_string()).await;
+        }
+        operator.close().await;
         Outcome::Ok(outcome?)
     }))?;
     print_line(&harmless(&change.to_string()))?;

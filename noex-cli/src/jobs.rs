@@ -1,14 +1,35 @@
-//! `noex store jobs`: prints the jobs in a store, or their number for each function.
+//! `noex store jobs`: prints the jobs in a store, or their number for each function, error or key.
 
+use std::collections::BTreeMap;
 use std::process::ExitCode;
 
 use noex_durable::backend::auxiliary_tables::Backlog;
 use noex_durable::backend::pages::Rows;
-use noex_durable::job_function_of;
+use noex_durable::{JobGroup, JobGroups, Selection, all_controls, job_function_of};
 use serde::Serialize;
+use serde_json::Value;
 
 use crate::messages::{self, Query, now, print_lines};
 use crate::states::{Outcome, run};
+
+/// How many groups of a function are printed.
+const GROUPS_MAX: usize = 100;
+
+#[derive(Serialize)]
+struct Group<'a> {
+    kind: &'a str,
+    #[serde(flatten)]
+    name: Name,
+    #[serde(flatten)]
+    jobs: JobGroup,
+}
+
+#[derive(Serialize)]
+#[serde(rename_all = "snake_case")]
+enum Name {
+    Error(String),
+    Key(Value),
+}
 
 /// The jobs of one function. Each counts in one field.
 #[derive(Serialize)]
@@ -48,6 +69,45 @@ pub(crate) fn list(store: &str, query: &Query) -> Outcome<ExitCode> {
             count += print_lines(rows, out, &(query.filter)(&backlog.kind)).await?;
         }
         Ok(count > 0)
+    })
+}
+
+/// Prints the groups of the jobs that the query selects, for each function.
+pub(crate) fn groups(store: &str, query: &Query, is_by_error: bool) -> Outcome<ExitCode> {
+    run(store, "no job is selected", async |rows, out| {
+        let controls = BTreeMap::from_iter(all_controls(rows).await?);
+        for Backlog { kind, .. } in functions(rows).await? {
+            if query.kind.as_ref().is_some_and(|wanted| *wanted != *kind) {
+                continue;
+            }
+            let (filter, mut groups) = if is_by_error {
+                ((query.filter)(&kind).failed(), JobGroups::by_error())
+            } else {
+                (
+                    (query.filter)(&kind),
+                    JobGroups::by_key(controls.get(&*kind)),
+                )
+            };
+            let selection = Selection::new(rows.auxiliary(), &filter).await?;
+            let mut pages = selection.pages(None);
+            while let Some(page) = pages.next().await? {
+                groups.add(&page);
+            }
+
+            for (name, jobs) in groups.take_largest(GROUPS_MAX) {
+                let name = if is_by_error {
+                    Name::Error(name)
+                } else {
+                    Name::Key(serde_json::from_str(&name).unwrap_or(Value::String(name)))
+                };
+                out.write(&Group {
+                    kind: &kind,
+                    name,
+                    jobs,
+                })?;
+            }
+        }
+        Ok(out.has_printed)
     })
 }
 

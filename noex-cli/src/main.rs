@@ -6,6 +6,7 @@
 //! This crate may know the HTTP API of a node, the commands of `noex-store`, and the rows and tools
 //! of `noex-durable`. It does not know the protocol between nodes, or the types of a user.
 
+mod commands;
 mod arguments;
 mod message_filter;
 mod text;
@@ -24,7 +25,9 @@ mod states;
 mod server;
 mod messages;
 mod jobs;
+mod dossier;
 mod change;
+mod deletion;
 mod job_settings;
 mod json;
 
@@ -53,9 +56,13 @@ fn run() -> Result<ExitCode, Box<dyn Error>> {
     match arguments::parse(&given)? {
         Task::Print(text) => output::print_line(text.trim_end())?,
         Task::Top { address } => top::run(client(address)?)?,
-        Task::Status { address, is_json } => {
+        Task::Status {
+            address,
+            is_json,
+            fails_on_jobs,
+        } => {
             let render = if is_json { status::json } else { status::text };
-            return status::run(&client(address)?, render);
+            return status::run(&client(address)?, render, fails_on_jobs);
         }
         Task::List { store, kind } => return states::list(&store, kind),
         Task::Show { store, kind, key } => {
@@ -64,6 +71,24 @@ fn run() -> Result<ExitCode, Box<dyn Error>> {
                 None => states::show(&store, &kind),
             };
         }
+        Task::Dossier { store, kind, key } => return dossier::show(&store, &kind, &key),
+        Task::Delete {
+            store,
+            kind,
+            key,
+            is_confirmed,
+        } => return deletion::run(&store, &kind, &key, is_confirmed),
+        Task::Timers {
+            store,
+            kind,
+            within,
+        } => return messages::timers(&store, kind.as_deref(), within),
+        Task::Usage { store } => return states::usage(&store),
+        Task::JobGroups {
+            store,
+            query,
+            is_by_error,
+        } => return jobs::groups(&store, &query, is_by_error),
         Task::Log { store, kind, key } => return server::log(&store, &kind, &key),
         Task::Parked { store, kind } => return messages::parked(&store, kind.as_deref()),
         Task::Messages { store, query } => return messages::list(&store, &query),

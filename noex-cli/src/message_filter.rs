@@ -8,7 +8,15 @@ use noex_durable::{JobId, KeyPattern, MessageFilter};
 
 use crate::json;
 
-const VALUES: [&str; 6] = ["receiver", "sender", "sender-key", "timer", "cast", "job"];
+const VALUES: [&str; 7] = [
+    "receiver",
+    "sender",
+    "sender-key",
+    "timer",
+    "cast",
+    "error",
+    "job",
+];
 const FLAGS: [&str; 3] = ["parked", "running", "retried"];
 
 pub(crate) fn arguments() -> Vec<Arg> {
@@ -35,6 +43,12 @@ pub(crate) fn arguments() -> Vec<Arg> {
         value("sender-key", "KEY", "Those from this key or name"),
         value("timer", "NAME", "The timers with this name"),
         value("cast", "METHOD", "Those with this cast, such as send_mail"),
+        value(
+            "error",
+            "TEXT",
+            "Those with this last error, apart from its numbers and ids",
+        )
+        .allow_hyphen_values(true),
         value("job", "ID", "The job with this id").value_parser(JobId::from_str),
         flag("parked").help("Those that are parked"),
         flag("running").help("The jobs that are running"),
@@ -69,6 +83,9 @@ pub(crate) fn parse(kind: &str, given: &ArgMatches) -> MessageFilter {
     if let Some(name) = text("cast") {
         filter = filter.cast(name);
     }
+    if let Some(error) = text("error") {
+        filter = filter.error(error);
+    }
 
     if given.get_flag("parked") {
         filter = filter.parked();
@@ -85,6 +102,6 @@ pub(crate) fn parse(kind: &str, given: &ArgMatches) -> MessageFilter {
     filter
 }
 
-fn print(key: &EncodedKey) -> String {
+pub(crate) fn print(key: &EncodedKey) -> String {
     json::of(&key.0).to_string()
 }

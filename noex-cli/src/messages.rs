@@ -3,12 +3,14 @@
 use std::collections::BTreeSet;
 use std::io::{Write, stderr};
 use std::process::ExitCode;
-use std::time::SystemTime;
+use std::time::{Duration, SystemTime};
 
 use noex_durable::backend::auxiliary::Message;
 use noex_durable::backend::pages::Rows;
 use noex_durable::backend::{Key, StoredTime};
-use noex_durable::{MessageFilter, MessageRef, MessageSource, MessageStatus};
+use noex_durable::{
+    MessageFilter, MessageRef, MessageSource, MessageStatus, Timers, job_function_of,
+};
 use noex_durable::{Selection, Tally, WaitingMessage, steps_of, stored_cast_of, with_first_steps};
 use serde::Serialize;
 use serde_json::{Value, json};
@@ -69,6 +71,30 @@ pub(crate) fn parked(store: &str, kind: Option<&str>) -> Outcome<ExitCode> {
     })
 }
 
+/// Prints the timers of `kind`, or else of all kinds, that ring `within` this time.
+pub(crate) fn timers(
+    store: &str,
+    kind: Option<&str>,
+    within: Option<Duration>,
+) -> Outcome<ExitCode> {
+    let until = within.map_or(StoredTime::MAX, |time| now() + time);
+    run(store, "no such timer is set", async |rows, out| {
+        let mut kinds = rows.kinds_with_states().await?;
+        kinds.retain(|known| {
+            job_function_of(known).is_none() && kind.is_none_or(|wanted| wanted == known)
+        });
+        for kind in kinds {
+            let mut timers = Timers::first();
+            while let Some(page) = timers.next(rows.auxiliary(), &kind, until).await? {
+                for (server, timer) in &page {
+                    out.write(&Line::with_last_run(server, timer))?;
+                }
+            }
+        }
+        Ok(out.has_printed)
+    })
+}
+
 /// Returns the answer for a kind that has neither states nor messages, or else `None`.
 pub(crate) async fn unknown_kind(rows: &dyn Rows, kind: &str) -> Outcome<Option<String>> {
     let known = Vec::from_iter(kinds(rows).await?);
@@ -98,7 +124,7 @@ pub(crate) fn now() -> StoredTime {
 }
 
 /// Returns the kinds that have a state, a message or a job.
-async fn kinds(rows: &dyn Rows) -> Outcome<BTreeSet<String>> {
+pub(crate) async fn kinds(rows: &dyn Rows) -> Outcome<BTreeSet<String>> {
     let mut kinds = BTreeSet::from_iter(rows.kinds_with_states().await?);
     // This leaves out the timers that are not due, but their servers have states.
     for backlog in rows.auxiliary().backlog(now()).await? {
@@ -151,6 +177,8 @@ pub(crate) struct Line<'a> {
     /// The schedule of a recurring timer.
     #[serde(skip_serializing_if = "Option::is_none")]
     every: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    last_run: Option<StoredTime>,
     /// In milliseconds since 1970.
     since: u64,
     parked: bool,
@@ -173,6 +201,15 @@ struct JobFields {
 }
 
 impl<'a> Line<'a> {
+    pub(crate) fn with_last_run(receiver: &'a Key, message: &'a Message) -> Self {
+        let time = WaitingMessage::new(receiver, message).last_run;
+        let time = time.and_then(|time| time.duration_since(SystemTime::UNIX_EPOCH).ok());
+        Self {
+            last_run: time.map(StoredTime::floor),
+            ..Self::new(receiver, message)
+        }
+    }
+
     pub(crate) fn new(receiver: &'a Key, message: &'a Message) -> Self {
         let data = json::of(&stored_cast_of(&message.data));
         let waiting = WaitingMessage::new(receiver, message);
@@ -195,6 +232,7 @@ impl<'a> Line<'a> {
                 _of_a_later_release => json!({}),
             },
             every: waiting.every.map(|every| every.to_string()),
+            last_run: None,
             since: message.since.as_millis(),
             parked: message.due.is_parked(),
             retry_at: if is_retried {

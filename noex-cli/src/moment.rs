@@ -3,7 +3,9 @@
 //! The serialized fields are the output of `noex status --json`, so scripts rely on them.
 //! Timestamps are in milliseconds since the Unix epoch.
 
+use noex_durable::job_function_of;
 use serde::{Deserialize, Serialize};
+use serde_json::Value;
 
 /// A snapshot of the cluster at one point in time.
 #[derive(Debug, Deserialize, Serialize)]
@@ -44,6 +46,8 @@ pub(crate) struct Problem {
     pub(crate) text: String,
     since: u64,
     pub(crate) node: Option<String>,
+    #[serde(default, skip_serializing)]
+    subject: Value,
 }
 
 #[derive(Debug, Deserialize, Serialize)]
@@ -149,6 +153,15 @@ pub(crate) struct Relatives {
     /// The pids and names of the first few of the `total` processes.
     pub(crate) first: Vec<(String, Option<String>)>,
     pub(crate) total: usize,
+}
+
+impl Problem {
+    pub(crate) fn is_of_failing_jobs(&self) -> bool {
+        self.subject["child"]
+            .as_str()
+            .and_then(job_function_of)
+            .is_some()
+    }
 }
 
 impl Process {

@@ -53,6 +53,16 @@ pub(crate) fn show(store: &str, kind: &str) -> Outcome<ExitCode> {
     })
 }
 
+/// Prints how much room each type takes.
+pub(crate) fn usage(store: &str) -> Outcome<ExitCode> {
+    run(store, NO_STATE, async |rows, out| {
+        for line in rows.usage().await?.lines() {
+            out.write(&line)?;
+        }
+        Ok(true)
+    })
+}
+
 /// Runs `print`, which returns `false` if it has not found what the arguments name. The error
 /// message is then `missing`.
 pub(crate) fn run(

@@ -12,15 +12,15 @@ use crate::output::print_line;
 pub(crate) fn run(
     client: &Client,
     render: fn(&Moment) -> String,
+    fails_on_jobs: bool,
 ) -> Result<ExitCode, Box<dyn Error>> {
     let moment = client
         .fetch::<Option<Moment>>("moment")?
         .ok_or("the node is still starting")?;
     print_line(&render(&moment))?;
-    let has_failure = moment
-        .problems
-        .iter()
-        .any(|problem| problem.level == Level::Failure);
+    let has_failure = moment.problems.iter().any(|problem| {
+        problem.level == Level::Failure || fails_on_jobs && problem.is_of_failing_jobs()
+    });
     Ok(u8::from(has_failure).into())
 }
 

@@ -43,6 +43,8 @@ pub enum Eviction {
     WrongStore,
     /// The node is on the side of a partition that yields.
     WorseSide,
+    /// An operator has deleted the state of the server.
+    Deleted,
 }
 
 impl Blame {
@@ -69,7 +71,12 @@ impl Blame {
 }
 
 impl Eviction {
-    const ALL: [Self; 3] = [Self::LeaseLost, Self::WrongStore, Self::WorseSide];
+    const ALL: [Self; 4] = [
+        Self::LeaseLost,
+        Self::WrongStore,
+        Self::WorseSide,
+        Self::Deleted,
+    ];
 }
 
 impl fmt::Display for Eviction {
@@ -79,6 +86,7 @@ impl fmt::Display for Eviction {
             Self::LeaseLost => BackendError::LeaseLost.fmt(f),
             Self::WrongStore => f.write_str("another node runs the same durable servers with another store; compare their NOEX_STORE"),
             Self::WorseSide => f.write_str("another side of a network partition runs this server"),
+            Self::Deleted => f.write_str("an operator has deleted the state of this server"),
         }
     }
 }

@@ -35,13 +35,13 @@ mod store;
 mod tools;
 
 pub use backend::StateInfo;
-pub use jobs::{Failure, JobError, StepId};
+pub use jobs::{Failure, JobError, JobOutcome, StepId};
 pub use leases::StoreStats;
 pub use messages::{MessageSource, ServerId};
 pub use noex_gen_server::StoreError;
 pub use store::{PreparedMessage, StateKey, Store};
 pub use tools::{Backlog, CheckReport, FailedState, ParkedMessage};
-pub use tools::{JobControl, JobScope, JobSetting};
+pub use tools::{JobControl, JobScope, JobSetting, JobSpan, JobSummary};
 pub use tools::{JobInfo, MessageFilter, MessageStatus, WaitingMessage};
 pub use tools::{RefreshReport, Repair};
 
@@ -50,7 +50,7 @@ pub use backend::encode_key;
 pub use blame::{Blame, Eviction, OUTSIDE_CAUSES};
 pub use conflicts::{ClusterName, Conflicts, JoinScope, Joiner, States};
 pub use jobs::{Attempt, JobFunction, JobQueue, Jobs, StepType, StepWitness};
-pub use jobs::{Controls, JobKey, KeyShape, key_text};
+pub use jobs::{Controls, Failing, JobActivity, JobKey, KeyShape, Summary, key_text};
 pub use jobs::{Urgency, VACATE_TIME, Vacate};
 pub use jobs::{
     has_queue, job_function_of, job_host_name, job_kind, job_queue_name, with_first_steps,
@@ -60,8 +60,9 @@ pub use noex_gen_server::durable::JobId;
 pub use noex_gen_server::durable::stored_cast_of;
 pub use records::{DueWork, NewerFormat, WorkStatus};
 pub use scans::{DueScan, DueServer, Scanner, Sought};
-pub use tools::{Adjustment, all_controls, job_settings};
+pub use tools::{Adjustment, Operator, all_controls, job_settings};
 pub use tools::{
     Details, JobsReport, KeyPattern, MessageRef, SelectedPages, Selection, Shown, StateType, Tally,
     steps_of,
 };
+pub use tools::{Dossier, Extent, JobGroup, JobGroups, Timers, json_of, trail_of};

@@ -12,7 +12,9 @@ import { Panel } from './parts/panel.js';
 import { SignIn } from './parts/sign-in.js';
 import { TimeBar } from './parts/timebar.js';
 import { Calls } from './views/calls.js';
+import { Entity } from './views/entity.js';
 import { Events } from './views/events.js';
+import { Jobs } from './views/jobs.js';
 import { Overview } from './views/overview.js';
 import { Placement } from './views/placement.js';
 import { Processes } from './views/processes.js';
@@ -29,6 +31,8 @@ const VIEWS = [
   { id: 'calls', title: 'Calls', View: Calls },
   { id: 'events', title: 'Events', View: Events },
   { id: 'store', title: 'Store', View: Store },
+  { id: 'jobs', title: 'Jobs', View: Jobs },
+  { id: 'entity', title: 'Entity', View: Entity, hasTab: false },
 ];
 
 function App() {
@@ -65,7 +69,7 @@ function Frame({ route, access, signIn, recheck }) {
   const isLoaded = now && parameters?.view === id;
   return html`
     <${Page.Provider} value=${{ route, moment, now, isLost, access, signIn, recheck }}>
-      <${Header} views=${VIEWS} current=${id} />
+      <${Header} views=${VIEWS.filter(({ hasTab = true }) => hasTab)} current=${id} />
       ${isLost && html`<${Lost} error=${live.error} now=${now} />`}
       <main key=${id} aria-busy=${!isLoaded}>
         <h1 class="hidden">${title}</h1>

@@ -13,6 +13,7 @@ const unit = (number, name) => `${number}\u00a0${name}`;
 const twoDigits = (value) => value.toFixed(value < 9.95 && value > 0 ? 1 : 0);
 
 export const time = (at) => new Date(at).toTimeString().slice(0, 8);
+export const day = (at) => new Date(at).toDateString().slice(4, 10);
 export const count = (value) => WHOLE.format(value);
 export const percent = (value) => unit(count(value), '%');
 export const words = (name) => name.replaceAll('_', ' ');
@@ -43,3 +44,12 @@ export function span(duration) {
   if (duration < DAY) return `${part(HOUR, 'h')} ${part(MINUTE, 'min', HOUR)}`;
   return `${part(DAY, 'd')} ${part(HOUR, 'h', DAY)}`;
 }
+
+// Like `span`, and exact enough for a step that takes a few milliseconds.
+export const duration = (value) => (value < 10 * SECOND ? millis(Math.max(1, value)) : span(value));
+
+// The time, after the day if that is not today.
+export const moment = (at, now) =>
+  new Date(at).toDateString() === new Date(now).toDateString()
+    ? time(at)
+    : `${day(at)}, ${time(at)}`;

@@ -4,6 +4,7 @@
 export const KEYS = [
   ['1 2 3', 'Views, in the order of their tabs'],
   ['/', 'Filter'],
+  ['F', 'Find an entity by its key'],
   ['J K', 'Next and previous row'],
   ['Esc', 'Close the panel'],
   ['T', 'Time slider; then the arrow keys move it'],

@@ -38,8 +38,10 @@ export const CLOSED = { pid: null, node: null };
 export const toProcess = (pid) => ({ ...CLOSED, pid: pid.replace(/[<>]/g, '') });
 export const toNode = (node) => ({ ...CLOSED, node });
 
-const UNFILTERED = { filter: null, sort: null, of: null };
+const FILTERS = ['filter', 'sort', 'of', 'kind', 'id', 'find', 'after', 'due', 'error'];
+const UNFILTERED = Object.fromEntries(FILTERS.map((name) => [name, null]));
 export const toView = (view, rest) => ({ ...CLOSED, ...UNFILTERED, view, ...rest });
+export const toEntity = ({ kind, id }) => toView('entity', { kind, id });
 
 // Updates the route, and adds an entry to the browser history.
 export function go(change) {

@@ -31,6 +31,7 @@ pub(crate) async fn render(state: &State) -> String {
     calls(&mut out);
     store(&mut out, &state.node);
     backlog(&mut out, state);
+    job_activity(&mut out, state);
     open_and_lost_messages(&mut out, &state.node);
     registry(&mut out, &state.node).await;
     placement(
@@ -203,6 +204,45 @@ fn jobs(out: &mut Exposition, node: &LocalNode, kinds: &[Backlog]) {
     );
     for (function, backlog) in functions {
         out.sample(&[("function", function)], backlog.oldest.as_secs());
+    }
+}
+
+fn job_activity(out: &mut Exposition, state: &State) {
+    let kinds = state.job_activity();
+    let functions = || {
+        kinds
+            .iter()
+            .filter_map(|(kind, activity)| Some((("function", job_function_of(kind)?), activity)))
+    };
+
+    out.metric(
+        "noex_jobs_ended_total",
+        "Jobs that have ended on this node.",
+    );
+    for (function, activity) in functions() {
+        out.sample(&[function, ("outcome", "done")], activity.done);
+        out.sample(&[function, ("outcome", "gave_up")], activity.gave_up);
+    }
+    out.metric(
+        "noex_job_failures_total",
+        "Attempts of jobs that have failed on this node.",
+    );
+    for (function, activity) in functions() {
+        out.sample(&[function], activity.failed);
+    }
+    out.metric(
+        "noex_jobs_failing",
+        "1 while most jobs of the function fail on this node, with their most common error.",
+    );
+    for (function, activity) in functions() {
+        if let Some(failing) = &activity.failing {
+            let step = ("step", failing.step.as_deref().unwrap_or_default());
+            let error = (
+                "error",
+                failing.error.as_deref().unwrap_or("various errors"),
+            );
+            out.sample(&[function, step, error], 1);
+        }
     }
 }
 

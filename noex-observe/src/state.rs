@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use noex_cluster::{Cluster, SessionStats, Status};
 use noex_core::{LocalNode, NodeId};
-use noex_durable::{Backlog, Joiner, Store};
+use noex_durable::{Backlog, JobActivity, Joiner, Store};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use tokio::sync::{Notify, watch};
@@ -90,6 +90,21 @@ impl State {
         } else {
             None
         }
+    }
+
+    /// Returns what each kind of jobs has done on this node.
+    pub(crate) fn job_activity(&self) -> Vec<(Arc<str>, JobActivity)> {
+        let Ok(store) = Store::of(&self.node) else {
+            return Vec::new();
+        };
+        let backlog = self.backlog.lock().clone().unwrap_or_default();
+        let retried = |kind: &str| {
+            backlog
+                .iter()
+                .find(|known| known.kind == kind)
+                .map_or(0, |known| known.retried)
+        };
+        store.job_activity(retried)
     }
 
     pub(crate) fn sessions(&self) -> Vec<Session> {

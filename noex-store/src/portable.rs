@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use noex_durable::backend::auxiliary::{Message, Receipt, Receiver, View};
-use noex_durable::backend::{Answer, Backend, Key, LeaseId};
+use noex_durable::backend::{Answer, Backend, Key, LeaseId, StoredTime};
 
 /// A backend that can be the source and the target of a copy. No node uses it meanwhile.
 ///
@@ -58,8 +58,8 @@ pub(crate) enum AuxiliaryRow {
     Message(Receiver, Message),
     /// The `first` of a log, or the [remnant](Key::remnant) of a deleted one.
     Trim(Key, u64),
-    /// Ordered by number.
-    Entry(Key, u64, Bytes),
+    /// With the time at which it was stored, if that is known. Ordered by number.
+    Entry(Key, u64, Bytes, Option<StoredTime>),
     View(Key, View),
 }
 
@@ -67,10 +67,10 @@ impl AuxiliaryRow {
     /// Returns the size of the value, which counts for the limits of a page.
     pub(crate) fn size(&self) -> usize {
         match self {
-            Self::Receipt(_, receipt) => receipt.reply.as_ref().map_or(0, Bytes::len),
+            Self::Receipt(_, receipt) => receipt.size(),
             Self::Message(_, message) => message.data.len(),
             Self::Trim(..) => 0,
-            Self::Entry(_, _, data) => data.len(),
+            Self::Entry(_, _, data, _) => data.len(),
             Self::View(_, view) => view.json.len(),
         }
     }

@@ -22,7 +22,7 @@ impl Schema {
     /// The schema to which this release migrates a store.
     pub(crate) const CURRENT: Self = Self {
         version: 1,
-        revision: 3,
+        revision: 4,
     };
 
     /// The version of a database that may have patches.

@@ -45,6 +45,11 @@ impl AuxiliaryTables for Client {
         self.answer_each(NO_LEASE, calls, AuxiliaryData::receipts)
     }
 
+    fn receipts_from<'a>(&'a self, key: &'a Key, from: RequestHash) -> Answer<'a, Vec<Receipt>> {
+        let key = key.clone();
+        self.request(move |database| Ok(database.auxiliary.receipts_from(&key, from)))
+    }
+
     fn messages<'a>(
         &'a self,
         lease: LeaseId,

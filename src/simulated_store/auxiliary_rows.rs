@@ -58,7 +58,8 @@ impl AuxiliaryData {
     /// Writes the rows that go with `state`.
     pub(super) fn write(&mut self, state: &Row, rows: &AuxiliaryRows) {
         let key = &state.key;
-        for receipt in &rows.receipts {
+        let own = rows.receipts.iter().map(|receipt| (key, receipt));
+        for (key, receipt) in own.chain(rows.summaries.iter().map(|(owner, row)| (owner, row))) {
             self.receipts.set(
                 (key.clone(), receipt.id, receipt.part),
                 Some(receipt.clone()),
@@ -180,6 +181,12 @@ impl AuxiliaryData {
             .receipts
             .range((key.clone(), *id, 0)..=(key.clone(), *id, u8::MAX));
         parts.map(|(_, receipt)| receipt.clone()).collect()
+    }
+
+    pub(super) fn receipts_from(&self, key: &Key, from: RequestHash) -> Vec<Receipt> {
+        let last = (key.clone(), [u8::MAX; 16], u8::MAX);
+        let rows = self.receipts.range((key.clone(), from, 0)..=last);
+        page_of(rows.map(|(_, receipt)| receipt.clone()), Receipt::size)
     }
 
     pub(super) fn messages(&self, read: &MessageRead, due_by: StoredTime) -> Vec<Message> {

@@ -25,5 +25,6 @@ mod tenant_schedules;
 mod step_ids;
 mod clocks;
 mod tools;
+mod summaries;
 mod every;
 mod repeat;

@@ -401,12 +401,15 @@ async fn the_page_lists_stored_states_and_alarms_and_shows_a_state_only_with_the
     browser.click(".stored button", "Next page");
     browser.sees(".stored [data-row]", "59");
     browser.click(".choice button", "Next alarms");
-    browser.sees(".stored tbody:only-of-type", "55in 2");
+    browser.sees(".stored tr:only-child", "55in 2");
     browser.click(".stored [data-row]", "55");
-    browser.sees(".stored pre", "55: \"<img");
+    browser.sees(".server pre", "55: \"<img");
+    browser.sees(".story li", "Alarm");
+    browser.run("history.back()");
+    browser.sees(".stored tr", "55");
     browser.press("/");
     browser.write("7");
-    browser.sees(".stored pre", "7: \"<img");
+    browser.sees(".server pre", "7: \"<img");
     crate::ledger::is_shown_and_discarded(&browser);
     a.node
         .logged(&["event=operator_action", "action=Discard"])

@@ -33,7 +33,7 @@ pub(crate) async fn write(url: &str) {
     let entry = |number| encode_value(&format!("{number}{MARKUP}")).unwrap();
     let auxiliary = AuxiliaryRows {
         own: messages.map(|it| (it.id.clone(), Some(it))).collect(),
-        entries: (1..=30).map(|it| (it, entry(it))).collect(),
+        entries: (1..=60).map(|it| (it, entry(it))).collect(),
         view: Some(View {
             digest: 1,
             json: json!({ "owner": MARKUP }).to_string().into(),
@@ -69,22 +69,23 @@ pub(crate) fn is_shown_and_discarded(browser: &Browser) {
     browser.sees(".message b", "ledger 1, from invoice 7");
     browser.sees(".message pre", &format!("panicked: {MARKUP}"));
     browser.click(".message button", "Retry");
-    browser.sees(".stored footer", "message will be tried again");
+    browser.sees(".bulk", "message will be tried again");
 
     browser.click(".choice button", "All states");
-    browser.click(".stored tbody:only-of-type [data-row]", "1");
+    browser.click(".stored tr:only-child [data-row]", "1");
     browser.sees(".view", MARKUP);
-    browser.sees(".log div:first-child", &format!("30{MARKUP}"));
-    browser.click(".server button", "Older");
-    browser.sees(".log div:first-child", &format!("10{MARKUP}"));
-    browser.sees(".server .message b", &format!("timer \"{MARKUP}"));
+    browser.sees(".story li", &format!("Timer \"{MARKUP}"));
+    browser.sees(".story li", &format!("Entry 60 \"60{MARKUP}"));
+    browser.click(".story button", "Older");
+    browser.sees(".story li:first-child", &format!("Entry 10 \"10{MARKUP}"));
 
+    browser.click("nav a", "Store");
     browser.click(".backlog a", "ledger");
-    browser.click(".stored footer button", "Discard all");
+    browser.click(".bulk button", "Discard all");
     browser.sees(".question", "message selected, 1 parked");
-    browser.click(".stored footer button", "Yes, discard 1");
+    browser.click(".bulk button", "Yes, discard 1");
     browser.sees(".stored", "No parked messages");
-    browser.sees(".stored footer", "message discarded");
+    browser.sees(".bulk", "message discarded");
     parks_and_discards_by_a_filter(browser);
     browser.click("[data-key='1']", "");
     browser.until("pick('.verdict', '') && !pick('.problem', 'parked')");
@@ -98,15 +99,15 @@ fn parks_and_discards_by_a_filter(browser: &Browser) {
     };
     browser.click(".choice button", "All messages");
     browser.click(".message button", "Park");
-    browser.sees(".stored footer", "message parked");
+    browser.sees(".bulk", "message parked");
     enter("timer", MARKUP);
     enter("receiver", "1");
     enter("cast", "not");
     browser.sees(".stored", "No message matches all filters");
     browser.write("e");
     browser.sees(".message .soft", "note");
-    browser.click(".stored footer button", "Discard all");
-    browser.click(".stored footer button", "Yes, discard 1");
-    browser.sees(".stored footer", "message discarded");
+    browser.click(".bulk button", "Discard all");
+    browser.click(".bulk button", "Yes, discard 1");
+    browser.sees(".bulk", "message discarded");
     browser.sees(".stored", "No message matches all filters");
 }

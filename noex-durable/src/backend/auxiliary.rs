@@ -11,6 +11,7 @@ use bytes::Bytes;
 
 use super::StoredTime;
 use super::interface::Key;
+use super::last_run::{last_run_in, with_last_run};
 
 pub use noex_gen_server::durable::View;
 
@@ -32,7 +33,8 @@ pub(crate) const ROW_BYTES_MAX: usize = 256 << 10;
 /// It has many writers, so a lower number can be committed after a higher one.
 pub const OUTSIDE_LANE: &[u8] = b"\x01noex.sql\xff\xa7outside";
 
-/// What a commit changes besides the state. All rows except `sent` belong to the state's key.
+/// What a commit changes besides the state. All rows except `sent` and `summaries` belong to the
+/// state's key.
 ///
 /// If the commit deletes the state, the store also removes the key's timers and its view. `own` then
 /// sets no timer, and `view` sets no view.
@@ -40,6 +42,9 @@ pub const OUTSIDE_LANE: &[u8] = b"\x01noex.sql\xff\xa7outside";
 pub struct AuxiliaryRows {
     /// If one of them is already stored, the commit is bad data.
     pub receipts: Vec<Receipt>,
+    /// The [summaries](Receipt::SUMMARY) of jobs, each with the key of its owner. It is no error if one
+    /// is already stored.
+    pub summaries: Vec<(Key, Receipt)>,
     /// New messages and their receivers. The store gives them rising numbers in this order, which are
     /// higher than those of earlier commits. A [job](MessageId::is_job) is stored as it is.
     pub sent: Vec<(Receiver, Message)>,
@@ -109,6 +114,7 @@ impl AuxiliaryRows {
     /// Adds the rows of a `later` commit of the same server.
     pub fn append(&mut self, later: &Self) {
         self.receipts.extend_from_slice(&later.receipts);
+        self.summaries.extend_from_slice(&later.summaries);
         self.sent.extend_from_slice(&later.sent);
         if !later.own.is_empty() {
             for (id, row) in &later.own {
@@ -139,8 +145,9 @@ impl AuxiliaryRows {
     #[must_use]
     pub fn load(&self) -> Load {
         let mut load = Load::default();
-        for receipt in &self.receipts {
-            load.add(receipt.reply.as_ref().map_or(0, Bytes::len));
+        let summaries = self.summaries.iter().map(|(_, summary)| summary);
+        for receipt in self.receipts.iter().chain(summaries) {
+            load.add(receipt.size());
         }
         for (to, message) in &self.sent {
             load.add(to.key.key.0.len() + message.id.lane.len() + message.data.len());
@@ -186,7 +193,7 @@ pub type RequestHash = [u8; 16];
 pub struct Receipt {
     /// Identifies the call among those of its server.
     pub id: RequestHash,
-    /// 0, or 1 for the reply of a handler that has committed before its end.
+    /// 0, 1 for the reply of a handler that has committed before its end, or [`Self::SUMMARY`].
     pub part: u8,
     /// The digest of the method and the arguments.
     pub digest: u64,
@@ -194,6 +201,20 @@ pub struct Receipt {
     pub reply: Option<Bytes>,
     /// From when the receipt may be purged. It counts until it is.
     pub expires: StoredTime,
+}
+
+impl Receipt {
+    /// The `part` of a row that is the summary of a job, and belongs to no call.
+    pub const SUMMARY: u8 = 2;
+
+    /// The lowest id of a summary. So the summaries of a server follow its other receipts.
+    pub const FIRST_SUMMARY: RequestHash = (0xffff_ffff_u128 << 96).to_be_bytes();
+
+    /// Returns the size of the reply.
+    #[must_use]
+    pub fn size(&self) -> usize {
+        self.reply.as_ref().map_or(0, Bytes::len)
+    }
 }
 
 /// The server that a message is for.
@@ -271,9 +292,10 @@ impl Message {
     }
 
     /// Returns the `stored` timer with the data of this one, if it is due no later or is parked.
-    /// Otherwise returns this one.
+    /// Otherwise returns this one. Either has the last run of the stored one.
     #[must_use]
-    pub fn over(self, stored: &Self) -> Self {
+    pub fn over(mut self, stored: &Self) -> Self {
+        self.data = with_last_run(self.data, last_run_in(&stored.data));
         if stored.due <= self.due || stored.due.is_parked() {
             Self {
                 data: self.data,

@@ -16,7 +16,7 @@ use noex_core::id::EncodedKey;
 use super::auxiliary::{
     Message, MessageId, NextAttempt, Receipt, Receiver, ReceiverSlot, RequestHash, View,
 };
-use super::interface::{Answer, Key};
+use super::interface::{Answer, BackendError, Key};
 use super::message_page::{LaneFront, LaneRead, MessageRead, RangeRead};
 use super::{JobLane, JobState, LeaseId, Stage, StoredTime, stored};
 
@@ -26,6 +26,9 @@ pub use noex_gen_server::durable::{LogPage, LogPosition};
 pub const PAGE_ROWS: usize = 256;
 /// See [`PAGE_ROWS`].
 pub const PAGE_BYTES: usize = 1 << 20;
+
+/// How many rows one request [skips](AuxiliaryTables::skip_to_sender) at most.
+pub const SKIPPED_MAX: usize = 32_768;
 
 /// How long a running server needs to notice that one of its messages is parked, unless it or the
 /// store is slow. A tool waits for this long before it removes the message. That spares the server a
@@ -44,6 +47,9 @@ pub trait AuxiliaryTables: Send + Sync {
 
     /// Returns the receipts of each call, ordered by part, including those that have expired.
     fn receipts<'a>(&'a self, calls: &'a [(Key, RequestHash)]) -> Answer<'a, Vec<Vec<Receipt>>>;
+
+    /// Lists the receipts of a server `from` an id on, ordered by id, within the limits of a page.
+    fn receipts_from<'a>(&'a self, key: &'a Key, from: RequestHash) -> Answer<'a, Vec<Receipt>>;
 
     /// Returns a page for each of the `reads`, without the rows that are due after `due_by`.
     fn messages<'a>(
@@ -88,6 +94,45 @@ pub trait AuxiliaryTables: Send + Sync {
     /// more may be left. Several nodes can do this at once.
     fn purge(&self, now: StoredTime) -> Answer<'_, bool>;
 
+    /// Returns the first row of a `list` that is a message or a job of the sender with this `lane`, or
+    /// else a row that comes before it. Returns `None` if the list has no such row.
+    fn skip_to_sender<'a>(
+        &'a self,
+        list: &'a MessageList,
+        _lane: &'a [u8],
+    ) -> Answer<'a, Option<(EncodedKey, MessageId)>> {
+        Box::pin(async {
+            let first = self.list_messages(list).await?.into_iter().next();
+            Ok(first.map(|(to, row)| (to.key.key, row.id)))
+        })
+    }
+
+    /// Lists the first `limit` distinct pairs of a `due` and a key that follow `after`, among the ready
+    /// rows of a kind that wait for a time.
+    fn next_due<'a>(
+        &'a self,
+        _kind: &'a str,
+        _after: &'a (NextAttempt, EncodedKey),
+        _limit: usize,
+    ) -> Answer<'a, Vec<DueMessage>> {
+        only_real_stores()
+    }
+
+    /// Returns when those entries of a log with these `numbers` were stored that have a time.
+    fn entry_times<'a>(
+        &'a self,
+        _key: &'a Key,
+        _numbers: Range<u64>,
+    ) -> Answer<'a, Vec<(u64, StoredTime)>> {
+        Box::pin(async { Ok(Vec::new()) })
+    }
+
+    /// Removes some [summaries](Receipt::SUMMARY) of a server, and returns their number. It is 0 if
+    /// none is left.
+    fn remove_summaries<'a>(&'a self, _key: &'a Key) -> Answer<'a, u64> {
+        only_real_stores()
+    }
+
     /// Returns a time that has passed even if `now` is ahead: when the row was written that has
     /// expired last by `now`. It is at most `now`. Only a store without a
     /// [clock](super::Backend::clock) needs to answer this.
@@ -100,6 +145,14 @@ pub trait AuxiliaryTables: Send + Sync {
     fn rewind(&self, _rewind: Rewind) -> Answer<'_, ()> {
         Box::pin(async { Ok(()) })
     }
+}
+
+fn only_real_stores<T>() -> Answer<'static, T> {
+    Box::pin(async {
+        Err(BackendError::BadData(
+            "this needs a file or PostgreSQL".into(),
+        ))
+    })
 }
 
 /// Selects the rows whose next attempt was set by a clock that was ahead.

@@ -8,6 +8,7 @@
 mod numbers;
 mod interface;
 pub mod auxiliary;
+mod last_run;
 mod lane;
 mod job_lane;
 mod row_kind;
@@ -21,6 +22,7 @@ pub mod auxiliary_tables;
 pub mod message_page;
 pub mod pages;
 mod replacing;
+mod usage;
 
 pub use interface::{
     Answer, Backend, BackendError, Beat, Blocker, Commit, DueRows, Insert, Key, NO_LEASE, Outcome,
@@ -32,10 +34,12 @@ pub use numbers::{LeaseId, StoredTime, Version};
 pub use origin::Origin;
 pub use row_kind::{RowKind, stored};
 pub use start_read::{StartRead, StartRows};
+pub use usage::{Content, Usage};
 
 pub(crate) use interface::CLAIMS;
 pub(crate) use job_lane::{JobLane, Stage};
 pub(crate) use lane::{Lane, lane_of_sender, timer_id};
+pub(crate) use last_run::{last_run_in, with_last_run};
 pub(crate) use numbers::ceil_millis;
 pub(crate) use replacing::{Replaced, replace_all};
 pub(crate) use row_kind::JobState;

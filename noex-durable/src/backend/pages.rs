@@ -5,9 +5,9 @@ use std::collections::VecDeque;
 use std::pin::Pin;
 use std::sync::Arc;
 
-use super::StoreError;
 use super::auxiliary_tables::AuxiliaryTables;
 use super::interface::{Backend, Key, Row, Scan, StateInfo, StoredRow, is_state};
+use super::{StoreError, Usage};
 
 /// A page ends at this number of rows, or when it has reached this size.
 const PAGE_ROWS: usize = 256;
@@ -30,6 +30,11 @@ pub trait Rows: Send + Sync {
     /// See [`Backend::auxiliary`]. Only its reads may be used, with
     /// [`NO_LEASE`](super::NO_LEASE).
     fn auxiliary(&self) -> &dyn AuxiliaryTables;
+
+    /// Measures all rows. Only the reader of a tool does this, because it can take long.
+    fn usage(&self) -> Reading<'_, Usage> {
+        Box::pin(async { Err(StoreError::Invalid("a node can't measure its store".into())) })
+    }
 
     /// Returns the rows of the keys that have data.
     fn read_existing<'a>(&'a self, keys: &'a [Key]) -> Reading<'a, Vec<Row>> {

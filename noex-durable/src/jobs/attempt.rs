@@ -52,6 +52,8 @@ pub(super) enum Event {
         id: JobId,
         attempt: u32,
         step: Step,
+        /// How long its work has taken.
+        time: Duration,
         /// Used after the commit, and otherwise dropped.
         stored: oneshot::Sender<()>,
     },
@@ -196,6 +198,7 @@ impl Attempt {
             },
             Ok(Begun::Open(step)) => {
                 let id = StepId::of(self.id(), &name);
+                let began = Instant::now();
                 let work = async { work(id).await.map_err(Into::<Failure>::into) };
                 let work = ENCLOSING.scope(step.path.clone(), within(step.scope.clone(), work));
                 let result = catch_future(work).await;
@@ -204,7 +207,7 @@ impl Attempt {
                         let encoded = encode_state(&value)
                             .and_then(|data| check_state::<T>(&data).map(|()| data))
                             .map_err(|error| cause_of(&error));
-                        match self.store_step(name, encoded).await {
+                        match self.store_step(name, encoded, began.elapsed()).await {
                             Ok(()) => return Ok(value),
                             Err(failure) => failure,
                         }
@@ -385,7 +388,12 @@ impl Attempt {
         }
     }
 
-    async fn store_step(&self, name: String, value: Result<Bytes, String>) -> Result<(), Failure> {
+    async fn store_step(
+        &self,
+        name: String,
+        value: Result<Bytes, String>,
+        time: Duration,
+    ) -> Result<(), Failure> {
         let value = value
             .and_then(|value| self.0.steps.lock().count(&name, &value).map(|()| value))
             .map_err(|cause| self.fail(Failure::unstorable("its value", &cause).in_step(&name)))?;
@@ -397,6 +405,7 @@ impl Attempt {
             id: self.id(),
             attempt: self.number(),
             step: (name, value),
+            time,
             stored,
         });
         is_stored.await.map_err(|_dropped| self.fail(OVER.into()))

@@ -1,13 +1,16 @@
 //! Pure: `Change`, what the commit of a queue does for one job.
 
+use std::sync::Arc;
+
 use bytes::Bytes;
 use noex_gen_server::durable::JobId;
 
 use super::JobError;
 use super::row::JobRow;
 use super::step_rows::Write;
-use crate::backend::JobLane;
+use super::trail::Trail;
 use crate::backend::auxiliary::{AuxiliaryRows, Message, MessageId, Receiver, ReceiverSlot};
+use crate::backend::{JobLane, StoredTime};
 
 #[derive(Debug)]
 pub(super) struct Change {
@@ -60,6 +63,11 @@ pub(super) struct Abandoned {
     pub(super) owner: Bytes,
     /// Its arguments and its trace. Empty if the queue has not read them.
     pub(super) stored: Bytes,
+    pub(super) since: StoredTime,
+    pub(super) error: Option<Arc<str>>,
+    pub(super) trail: Trail,
+    /// Whether the failure of an attempt has ended it.
+    pub(super) has_just_failed: bool,
 }
 
 impl From<JobRow> for Abandoned {
@@ -68,14 +76,28 @@ impl From<JobRow> for Abandoned {
             id: job.id,
             owner: job.owner,
             stored: job.data.stored,
+            since: job.since,
+            error: job.error,
+            trail: job.data.trail,
+            has_just_failed: false,
         }
     }
 }
 
 impl Abandoned {
-    pub(super) const fn unread(id: JobId, owner: Bytes) -> Self {
-        let stored = Bytes::new();
-        Self { id, owner, stored }
+    /// Takes the row of a job, which may be discarded or damaged.
+    pub(super) fn without_arguments(row: &Message) -> Self {
+        let lane = JobLane::parse(&row.id.lane).expect("it is a job");
+        let job = JobRow::decode(row);
+        Self {
+            id: lane.id,
+            owner: row.id.lane.slice_ref(lane.owner),
+            stored: Bytes::new(),
+            since: row.since,
+            error: row.error.clone(),
+            trail: job.map(|job| job.data.trail).unwrap_or_default(),
+            has_just_failed: false,
+        }
     }
 }
 

@@ -36,7 +36,7 @@ pub(crate) struct Declared {
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct DeclaredKey {
-    name: String,
+    pub(crate) name: String,
     pub(crate) shape: KeyShape,
     setting: Setting,
 }

@@ -25,6 +25,7 @@ use super::running::Running;
 use super::setback::{Setback, is_over};
 use super::step_reads::ReadSteps;
 use super::step_rows::{Write, is_purge, is_step_row, purge_all, write};
+use super::trail::End;
 use super::turn_rows::is_turn_row;
 use super::turns::Turns;
 use super::{Failure, JobError, JobKey};
@@ -178,9 +179,9 @@ impl Queue {
 
         let old = job.row_id();
         let (setback, reason) = if job.data.node.map(Creation::from_bits).is_some_and(is_up) {
-            job.evicted(&self.options)
+            job.evicted(&self.options, now)
         } else {
-            (job.crashed(&self.options), Reason::Crash)
+            (job.crashed(&self.options, now), Reason::Crash)
         };
         self.set_back(old, setback, reason, now);
     }
@@ -330,7 +331,7 @@ impl Queue {
     pub(super) fn handle_found(
         &mut self,
         cancellation: Cancellation,
-        row: Option<MessageId>,
+        row: Option<Message>,
         now: StoredTime,
     ) {
         let Cancellation { request, id, .. } = cancellation;
@@ -342,6 +343,7 @@ impl Queue {
             };
         };
 
+        let (job, row) = (Abandoned::without_arguments(&row), row.id);
         let has_begun = JobLane::parse(&row.lane).is_some_and(|lane| lane.stage != Stage::New);
         if has_begun && !self.options.is_abortable {
             return self.change(request.id, Effect::Refuse(id));
@@ -356,7 +358,6 @@ impl Queue {
         if has_begun {
             self.writes_of(&row).push(purge_all(id, now));
         }
-        let job = Abandoned::unread(id, request.id.lane.clone());
         self.change(row, Effect::Abandon(job, JobError::Cancelled));
         self.change(request.id, Effect::Remove);
     }
@@ -407,7 +408,7 @@ impl Queue {
         id: JobId,
         attempt: u32,
         step: Step,
-        now: StoredTime,
+        (began, now): (StoredTime, StoredTime),
     ) -> bool {
         let Some(Some(running)) = self.running.get_mut(&id) else {
             return false;
@@ -416,6 +417,7 @@ impl Queue {
             return false;
         }
 
+        running.job.data.trail.add_step(&step.0, began, now);
         let row = running.job.row_id();
         let writes = self.step_writes.entry(row.clone()).or_default();
         if running.add_step(step, now, writes) {
@@ -428,7 +430,7 @@ impl Queue {
     }
 
     pub(super) fn handle_ended(&mut self, id: JobId, outcome: Outcome, now: StoredTime) {
-        let Some(running) = self.remove_running(id) else {
+        let Some(mut running) = self.remove_running(id) else {
             return;
         };
         let old = running.job.row_id();
@@ -436,6 +438,7 @@ impl Queue {
 
         match outcome {
             Outcome::Done(cast) => {
+                running.job.end_attempt(End::Done, now);
                 let effect = Effect::Finish(running.finish(now, writes), cast);
                 self.change(old, effect);
             }
@@ -443,9 +446,13 @@ impl Queue {
             Outcome::Failed(failure) if !self.is_stopping || failure.next == Next::End => {
                 let job = running.pause(now, writes);
                 let setback = job.failed(&failure, &self.options, now);
-                self.set_back(old, setback, Reason::Failure, now);
+                self.set_back(old.clone(), setback, Reason::Failure, now);
+                if let Some(Effect::Abandon(job, _)) = self.changes.get_mut(&old) {
+                    job.has_just_failed = true;
+                }
             }
             Outcome::Failed(_) | Outcome::Interrupted => {
+                running.job.end_attempt(End::Interrupted, now);
                 let effect = Effect::put_back(running.pause(now, writes).interrupted());
                 self.change(old, effect);
             }
@@ -546,7 +553,7 @@ impl Queue {
             }
 
             if is_discarded(&row) {
-                let job = Abandoned::unread(lane.id, row.id.lane.slice_ref(lane.owner));
+                let job = Abandoned::without_arguments(&row);
                 self.writes_of(&row.id).push(purge_all(job.id, now));
                 let effect = match self.options.give_up_after {
                     Some(_) => Effect::Abandon(job, JobError::GaveUp(DISCARDED.into())),

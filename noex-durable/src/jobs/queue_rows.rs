@@ -8,8 +8,10 @@ use bytes::Bytes;
 use noex_core::id::EncodedKey;
 use noex_core::{ExitReason, Pid};
 use noex_gen_server::durable::{JobId, WakeUp, encode_if_exists};
+use parking_lot::Mutex;
 use tokio::sync::{Notify, mpsc};
 
+use super::activity::Activity;
 use super::address::{QueueAddress, job_kind};
 use super::changes::{Change, Effect, Reason, rows_of};
 use super::control_rows::{read_controls, write_controls};
@@ -18,6 +20,7 @@ use super::queue::Times;
 use super::reporting::{report_changes, report_other_keys};
 use super::step_reads::rows_under;
 use super::step_rows::{Write, is_purge, start_of_purges, target_of};
+use super::summary::Summary;
 use super::turn_rows::Sought;
 use super::{JobError, JobFunction};
 use crate::backend::auxiliary::{Message, MessageId, NextAttempt, Receiver, ReceiverSlot};
@@ -36,7 +39,11 @@ const STATE: &[u8] = &[0xc0];
 /// How often a queue tries to store its declaration while others write the row.
 const DECLARATIONS_MAX: usize = 5;
 
+/// The activity of each kind of jobs on a node.
+pub(crate) type Activities = Arc<Mutex<BTreeMap<Arc<str>, Activity>>>;
+
 pub(super) struct QueueRows {
+    activities: Activities,
     function: JobFunction,
     receiver: Receiver,
     /// The version of the last commit, or 0.
@@ -63,6 +70,7 @@ impl QueueRows {
     /// Waits until the process `pid` is the only one for the queue `number`.
     pub(super) async fn open(
         conflicts: &Conflicts,
+        activities: Activities,
         pid: Pid,
         function: JobFunction,
         number: u8,
@@ -76,7 +84,12 @@ impl QueueRows {
             .await?;
 
         let (outcomes_tx, outcomes) = mpsc::channel(1);
+        activities
+            .lock()
+            .entry(Arc::clone(&receiver.key.kind))
+            .or_default();
         let rows = Self {
+            activities,
             function,
             receiver,
             version: stored.row.map_or(Version::NONE, |row| row.version),
@@ -223,7 +236,7 @@ impl QueueRows {
     }
 
     /// Returns those of the rows that are stored, each with its `due`.
-    pub(super) async fn look_up(
+    async fn look_up(
         &self,
         rows: Vec<MessageId>,
     ) -> Result<BTreeMap<MessageId, NextAttempt>, BackendError> {
@@ -274,7 +287,17 @@ impl QueueRows {
             }
         }
         report_changes(&self.lease().node, self.key(), &changes);
+        self.count(&changes);
         Ok((changes, dropped))
+    }
+
+    fn count(&self, changes: &[Change]) {
+        let now = self.now();
+        if let Some(activity) = self.activities.lock().get_mut(&self.key().kind) {
+            for change in changes {
+                activity.handle(&change.effect, now);
+            }
+        }
     }
 
     /// Parks the failed jobs that an operator has parked during their attempts. The store does not,
@@ -319,6 +342,13 @@ impl QueueRows {
         };
         let mut rows = rows_of(changes, sent, self.receiver.slot);
         rows.own.extend(turn_writes.iter().cloned());
+        let now = self.now();
+        for Change { effect, .. } in changes {
+            if let Some((owner, row)) = Summary::row_for(effect, &self.function.options, now) {
+                let (kind, key) = ((self.function.owner)().into(), Lane::key_of_sender(owner));
+                rows.summaries.push((Key { kind, key }, row));
+            }
+        }
         let auxiliary = Some(Arc::new(rows));
         let lease = Arc::clone(self.lease());
         let handle = Arc::clone(&self.handle);

@@ -19,15 +19,15 @@ use super::attempt::{Attempt, Event};
 use super::changes::Effect;
 use super::places::Places;
 use super::queue::Queue;
-use super::queue_rows::QueueRows;
+use super::queue_rows::{Activities, QueueRows};
 use super::reporting::report_interrupted;
 use super::row::JobRow;
 use super::setback::Turn;
-use super::turn_rows::all_turn_rows;
+use super::turn_rows::{all_turn_rows, only};
 use super::vacating::{Vacate, Vacating};
-use crate::backend::BackendError;
 use crate::backend::auxiliary::NextAttempt;
 use crate::backend::auxiliary_tables::PAGE_ROWS;
+use crate::backend::{BackendError, StoredTime};
 use crate::conflicts::Conflicts;
 use crate::messages::{Company, Permit, Quarantine};
 
@@ -46,6 +46,7 @@ const EXTRA_PAGES_MAX: usize = 8;
 pub struct Jobs {
     pub(crate) conflicts: Conflicts,
     pub(crate) quarantine: Arc<Quarantine>,
+    pub(crate) activities: Activities,
 }
 
 /// A running queue. If it is dropped, its attempts end, and count as crashed.
@@ -109,6 +110,7 @@ impl JobQueue {
         let run = async move {
             let open = QueueRows::open(
                 &jobs.conflicts,
+                jobs.activities,
                 pid,
                 function,
                 number,
@@ -331,14 +333,12 @@ impl Shell {
 
         // This comes last, because a cancelled job can be in any of the pages.
         let cancellations = errands.cancellations;
-        let places = cancellations.iter().flat_map(|one| one.places.clone());
-        let found = self.rows.look_up(places.collect()).await?;
+        let places = cancellations.iter().flat_map(|one| &one.places);
+        let found = self.rows.ranges(places.map(|id| only(&id.lane)).collect());
+        let mut found = found.await?.into_iter();
         for cancellation in cancellations {
-            let row = cancellation
-                .places
-                .iter()
-                .find(|id| found.contains_key(id))
-                .cloned();
+            let rows = found.by_ref().take(cancellation.places.len());
+            let row = Vec::from_iter(rows.flatten()).into_iter().next();
             self.queue.handle_found(cancellation, row, self.rows.now());
         }
         Ok(())
@@ -485,10 +485,12 @@ impl Shell {
                 id,
                 attempt,
                 step,
+                time,
                 stored,
             } => {
                 let size = step.1.len() + self.queue.size_of(id);
-                if self.queue.handle_step(id, attempt, step, now) {
+                let began = StoredTime::floor(now.to_duration().saturating_sub(time));
+                if self.queue.handle_step(id, attempt, step, (began, now)) {
                     self.storing.push((id, stored));
                 }
                 size

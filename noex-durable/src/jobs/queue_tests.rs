@@ -21,7 +21,7 @@ fn read(queue: &mut Queue, rows: &[Message]) -> Vec<JobId> {
         let row = rows
             .iter()
             .find(|row| cancellation.places.contains(&row.id));
-        queue.handle_found(cancellation, row.map(|row| row.id.clone()), NOW);
+        queue.handle_found(cancellation, row.cloned(), NOW);
     }
     begin(queue);
     errands.aborted
@@ -122,7 +122,12 @@ fn a_queue_that_stops_begins_no_job_and_counts_no_failure() {
 fn only_the_running_attempt_stores_steps() {
     let mut queue = running(OPTIONS);
     let mut step = |number, attempt| {
-        queue.handle_step(job(number).id, attempt, ("a".into(), Bytes::new()), NOW)
+        queue.handle_step(
+            job(number).id,
+            attempt,
+            ("a".into(), Bytes::new()),
+            (NOW, NOW),
+        )
     };
     assert_eq!([step(1, 0), step(2, 1), step(1, 1)], [false, false, true]);
     assert_eq!(commit(&mut queue), "advance 1");
@@ -220,7 +225,7 @@ fn the_bytes_for_a_step_depend_neither_on_the_earlier_steps_nor_on_the_arguments
     let mut sizes = Vec::new();
     for number in 0..2_000 {
         let step = (format!("{number:05}"), Bytes::from_static(&[0; 16]));
-        assert!(queue.handle_step(job(1).id, 1, step, NOW));
+        assert!(queue.handle_step(job(1).id, 1, step, (NOW, NOW)));
         let rows = rows_of(&queue.take_changes(), Vec::new(), ReceiverSlot::NAMED);
         sizes.push(rows.load().bytes);
     }

@@ -10,6 +10,7 @@ use noex_gen_server::durable::{JobId, JobOptions};
 use noex_gen_server::moving::cause_of;
 use serde::{Deserialize, Serialize};
 
+use super::trail::{End, Trail};
 use crate::backend::auxiliary::{Message, MessageId, NextAttempt};
 use crate::backend::auxiliary_tables::Verdict;
 use crate::backend::{JobLane, JobState, Key, Stage, StoredTime, lane_of_sender};
@@ -67,6 +68,8 @@ pub(crate) struct JobData {
     /// Whether its function has `give_up_after`. The tools have no other way to know that.
     #[serde(default, skip_serializing_if = "is_default")]
     gives_up: bool,
+    #[serde(default, skip_serializing_if = "Trail::is_plain")]
+    pub(crate) trail: Trail,
 }
 
 /// Where the steps of a job are.
@@ -166,7 +169,14 @@ impl JobRow {
         self.data.delay = None;
         self.data.node = Some(node.bits());
         self.data.gives_up = options.give_up_after.is_some();
+        self.data.trail.is_kept = options.keep.is_some();
+        self.data.trail.began = Some(now);
         self
+    }
+
+    pub(super) fn end_attempt(&mut self, end: End<'_>, now: StoredTime) {
+        let last_sign = self.data.advanced.unwrap_or(now);
+        self.data.trail.end_attempt(end, last_sign, now);
     }
 
     /// Records that the running attempt has a new step.

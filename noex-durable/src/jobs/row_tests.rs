@@ -16,6 +16,7 @@ pub(in super::super) const OPTIONS: JobOptions = JobOptions {
     limit_per_node: None,
     give_up_after: None,
     attempts: None,
+    keep: None,
     is_abortable: false,
 };
 
@@ -53,7 +54,7 @@ impl JobRow {
     }
 
     pub(in super::super) fn after_crash(self) -> Self {
-        kept(self.crashed(&OPTIONS))
+        kept(self.crashed(&OPTIONS, StoredTime::ZERO))
     }
 }
 
@@ -189,7 +190,7 @@ fn with_a_deadline_nothing_parks_a_job() {
     assert!(matches!(setback, Setback::GaveUp(_)));
 
     let suspect = (0..4).fold(job(1), |job, _| job.begun_at(200).after_crash());
-    let setback = suspect.begun_at(200).crashed(&PATIENT);
+    let setback = suspect.begun_at(200).crashed(&PATIENT, StoredTime::ZERO);
     assert!(matches!(setback, Setback::GaveUp(_)));
 }
 
@@ -223,7 +224,7 @@ fn a_back_off_leaves_time_for_a_last_attempt() {
 
 #[test]
 fn a_job_that_keeps_costing_its_node_the_lease_is_parked_in_the_end() {
-    let evict = |job: JobRow, _| kept(job.begun_at(200).evicted(&OPTIONS).0);
+    let evict = |job: JobRow, _| kept(job.begun_at(200).evicted(&OPTIONS, StoredTime::ZERO).0);
     assert_eq!((0..5).fold(job(1), evict).failures, 0);
 
     let job = (0..10).fold(job(1), evict);

@@ -8,6 +8,7 @@ use noex_gen_server::durable::JobOptions;
 use super::changes::Reason;
 use super::failure::{Failure, Next};
 use super::row::{JobRow, StoredSteps};
+use super::trail::End;
 use crate::backend::auxiliary::NextAttempt;
 use crate::backend::{Stage, StoredTime, ceil_millis};
 use crate::messages::{BACKOFF_MAX, FAILURES_MAX, backoff, stored_cause};
@@ -150,17 +151,19 @@ impl JobRow {
     }
 
     /// Handles an attempt that a lost lease has interrupted. Its node is still up.
-    pub(super) fn evicted(mut self, options: &JobOptions) -> (Setback, Reason) {
+    pub(super) fn evicted(mut self, options: &JobOptions, now: StoredTime) -> (Setback, Reason) {
         if self.data.evictions >= EVICTIONS_MAX {
-            return (self.crashed(options), Reason::Crash);
+            return (self.crashed(options, now), Reason::Crash);
         }
+        self.end_attempt(End::Interrupted, now);
         self.data.evictions += 1;
         (Setback::Kept(self.interrupted()), Reason::None)
     }
 
     /// Handles an attempt that a crash has interrupted. This does not count as a failure, because
     /// another job may have caused the crash.
-    pub(super) fn crashed(mut self, options: &JobOptions) -> Setback {
+    pub(super) fn crashed(mut self, options: &JobOptions, now: StoredTime) -> Setback {
+        self.end_attempt(End::Crashed, now);
         self.data.crashes += 1;
         if self.data.crashes >= CRASHES_MAX {
             let cause = match self.data.evictions {
@@ -185,7 +188,9 @@ impl JobRow {
         options: &JobOptions,
         now: StoredTime,
     ) -> Setback {
-        self.error = Some(stored_cause(&failure.cause));
+        let cause = stored_cause(&failure.cause);
+        self.end_attempt(End::Failed(&cause), now);
+        self.error = Some(cause);
         let chosen_delay = match failure.next {
             Next::End => return self.stuck(&failure.cause, options),
             Next::AwaitRelease => return Setback::Kept(self.undecoded(now)),

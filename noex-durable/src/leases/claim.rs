@@ -28,6 +28,7 @@ use crate::blame::Eviction;
 
 /// The first bytes of the keys of other rows of the kind of claims. No name of an item starts with them,
 /// because they are not valid UTF-8.
+pub(crate) const NOTICE: u8 = 0xfa;
 pub(crate) const OUTBOX: u8 = 0xfb;
 pub(crate) const KEY_CLAIM: u8 = 0xfc;
 pub(crate) const PROBE: u8 = 0xfe;

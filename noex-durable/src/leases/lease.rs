@@ -343,6 +343,11 @@ impl Lease {
         self.with(|state| state.locked.remove(key));
     }
 
+    /// Returns the server that uses `key`.
+    pub(crate) fn server_of(&self, key: &Key) -> Option<Pid> {
+        self.with(|state| Some(state.locked.get(key)?.pid))?
+    }
+
     /// Returns the servers that use the selected keys.
     pub(crate) fn servers(&self, is_selected: impl Fn(&Key) -> bool) -> Vec<Pid> {
         let pids = self.with(|state| {

@@ -24,7 +24,9 @@ pub use claim::Claim;
 pub use connection::StoreStats;
 pub use succession::Leases;
 
-pub(crate) use claim::{OUTBOX, OpenKey, ROSTER, Rivalry, StoredState, Taken, Until, reserved_key};
+pub(crate) use claim::{
+    NOTICE, OUTBOX, OpenKey, ROSTER, Rivalry, StoredState, Taken, Until, reserved_key,
+};
 pub(crate) use connection::Connection;
 pub(crate) use lease::{Lease, Writer};
 pub(crate) use stored_time::RecentReadings;

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 
-use crate::backend::Version;
 use crate::backend::auxiliary::Message;
+use crate::backend::{Version, last_run_in, with_last_run};
 
 /// The data that the rows of a page may lack, by lane and by the version that has written it.
 #[derive(Debug)]
@@ -36,7 +36,7 @@ impl NewData {
         if let Some(versions) = self.0.get(&row.id.lane)
             && let Some((_, data)) = versions.range(..=version).next_back()
         {
-            row.data = data.clone();
+            row.data = with_last_run(data.clone(), last_run_in(&row.data));
         }
         row
     }

@@ -2,8 +2,8 @@
 
 use noex_gen_server::durable::schedule_of;
 
-use crate::backend::StoredTime;
 use crate::backend::auxiliary::{Message, NextAttempt};
+use crate::backend::{StoredTime, with_last_run};
 
 /// Returns the row that follows a recurring timer if it rings `now`, and `None` for any other row.
 /// Fails with the cause if this program can't use the schedule.
@@ -16,5 +16,6 @@ pub(crate) fn next_run(row: &Message, now: StoredTime) -> Result<Option<Message>
     };
     let next = every.next_run(row.since.as_millis(), now.as_millis())?;
     let due = NextAttempt::at(StoredTime::from_millis(next));
-    Ok(Some(Message::timer(row.id.clone(), due, row.data.clone())))
+    let data = with_last_run(row.data.clone(), Some(now));
+    Ok(Some(Message::timer(row.id.clone(), due, data)))
 }

@@ -16,6 +16,7 @@ use super::opening::open;
 use super::{DueWork, Record, WorkStatus, names};
 use crate::backend::{Key, Origin};
 use crate::conflicts::Conflicts;
+use crate::jobs::Activities;
 use crate::leases::Leases;
 use crate::log::{Followers, StoredLog};
 use crate::messages::Quarantine;
@@ -29,6 +30,7 @@ pub(crate) struct Records {
     pub(crate) scanner: Arc<Scanner>,
     pub(crate) followers: Arc<Followers>,
     pub(crate) quarantine: Arc<Quarantine>,
+    pub(crate) activities: Activities,
     /// How many jobs the servers of this node have started.
     pub(super) job_count: AtomicU64,
 }
@@ -45,6 +47,7 @@ impl Records {
             conflicts,
             followers: Arc::new(Followers::new()),
             quarantine: Arc::default(),
+            activities: Arc::default(),
             job_count: AtomicU64::new(0),
         }
     }

@@ -15,6 +15,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::StateKey;
+use super::notices::watch_notices;
 use super::patrol::patrol;
 use super::purge::purge;
 use crate::backend::pages::BackendRows;
@@ -22,7 +23,7 @@ use crate::backend::{
     Backend, BackendError, CLAIMS, Key, Origin, Scan, StateInfo, StoreError, StoredTime,
 };
 use crate::conflicts::{Conflicts, HOLDER_CHECK, Joiner, StoreServer};
-use crate::jobs::Jobs;
+use crate::jobs::{JobActivity, Jobs};
 use crate::leases::{Claim, Connection, Lease, Leases, StoreStats, Until};
 use crate::messages::Outbox;
 use crate::records::{DueWork, Records, WorkStatus};
@@ -242,7 +243,22 @@ impl Store {
         Jobs {
             conflicts: self.conflicts().clone(),
             quarantine: Arc::clone(&self.records.quarantine),
+            activities: Arc::clone(&self.records.activities),
         }
+    }
+
+    /// Returns what each kind of jobs has done on this node. `retried` counts the stored jobs of a kind
+    /// that wait for another attempt. A kind only counts as failing if this is called every few seconds.
+    pub fn job_activity(&self, retried: impl Fn(&str) -> u64) -> Vec<(Arc<str>, JobActivity)> {
+        let Some(lease) = self.leases.lease() else {
+            return Vec::new();
+        };
+        let mut activities = self.records.activities.lock();
+        let now = StoredTime::floor(lease.now());
+        let reports = activities
+            .iter_mut()
+            .map(|(kind, activity)| (Arc::clone(kind), activity.report(retried(kind), now)));
+        reports.collect()
     }
 
     /// Waits until this node has the claim on `item`, which is a slot of entities or the name of
@@ -367,6 +383,7 @@ impl Store {
             biased;
             never = Box::pin(purge(&lease)) => never,
             never = Box::pin(patrol(&lease)) => never,
+            never = Box::pin(watch_notices(&lease, self.scanner())) => never,
             never = Box::pin(self.conflicts().keep(&lease)) => never,
         }
     }

@@ -4,6 +4,7 @@ mod handle;
 mod state_key;
 mod views;
 mod outside;
+mod notices;
 mod patrol;
 mod rewinding;
 mod purge;
@@ -12,4 +13,5 @@ pub use handle::Store;
 pub use outside::PreparedMessage;
 pub use state_key::StateKey;
 
+pub(crate) use notices::{Notice, end_deleted};
 pub(crate) use views::contained;

@@ -1,6 +1,7 @@
 //! `Details`: what the store has for one server besides its state, as the dashboard and
 //! `noex store` show it. This is not part of the public API.
 
+use std::collections::BTreeMap;
 use std::ops::Bound;
 use std::sync::Arc;
 
@@ -9,7 +10,7 @@ use crate::backend::auxiliary::{Message, View};
 use crate::backend::auxiliary_tables::{
     AuxiliaryTables, LogPage, LogPosition, LogRead, MessageList, ViewList,
 };
-use crate::backend::{BackendError, Key, NO_LEASE};
+use crate::backend::{BackendError, Key, NO_LEASE, StoredTime};
 
 /// The number of entries of the log.
 const ENTRIES_MAX: usize = 20;
@@ -22,6 +23,8 @@ pub struct Details {
     pub view: Option<View>,
     /// The highest number is first.
     pub log: LogPage,
+    /// When those entries were stored that have a time.
+    pub entry_times: BTreeMap<u64, StoredTime>,
     /// The first page of its timers and messages.
     pub waiting: Vec<Message>,
     /// Whether there are more of them.
@@ -38,6 +41,16 @@ impl Details {
         key: &Key,
         before: Option<u64>,
     ) -> Result<Self, BackendError> {
+        Self::read_with(tables, key, before, ENTRIES_MAX).await
+    }
+
+    /// Like [`read`](Self::read), with up to `limit` entries.
+    pub(super) async fn read_with(
+        tables: &dyn AuxiliaryTables,
+        key: &Key,
+        before: Option<u64>,
+        limit: usize,
+    ) -> Result<Self, BackendError> {
         let views = ViewList {
             kind: Arc::clone(&key.kind),
             from: Bound::Included(key.key.clone()),
@@ -52,9 +65,14 @@ impl Details {
         let log = [LogRead {
             key: key.clone(),
             from: LogPosition::Before(before.unwrap_or(end).min(end)),
-            limit: ENTRIES_MAX,
+            limit,
         }];
         let log = tables.entries(NO_LEASE, &log).await?.pop();
+        let log = log.ok_or_else(|| BackendError::Unavailable("no page of the log".into()))?;
+        let mut entry_times = BTreeMap::new();
+        if let (Some((newest, _)), Some((oldest, _))) = (log.entries.first(), log.entries.last()) {
+            entry_times.extend(tables.entry_times(key, *oldest..newest + 1).await?);
+        }
 
         let waiting = messages(tables, key, MessageRef::before(key.key.clone())).await?;
         let mut has_more_waiting = false;
@@ -65,7 +83,8 @@ impl Details {
 
         Ok(Self {
             view,
-            log: log.ok_or_else(|| BackendError::Unavailable("no page of the log".into()))?,
+            log,
+            entry_times,
             waiting,
             has_more_waiting,
         })

@@ -51,6 +51,19 @@ impl JobInfo {
     }
 }
 
+/// Returns the times of the attempts and steps of a job that has not ended, as in its summary.
+#[must_use]
+pub fn trail_of(row: &Message) -> serde_json::Value {
+    let Ok(job) = JobRow::decode(row) else {
+        return serde_json::Value::Null;
+    };
+    let trail = job.data.trail;
+    serde_json::json!({
+        "began": trail.began, "failures": trail.failures, "attempts": trail.attempts,
+        "steps": trail.steps, "first_error": trail.first_error,
+    })
+}
+
 /// Returns the name and the encoded value of each step, if the row is a job that is not damaged.
 #[must_use]
 pub fn steps_of(row: &Message) -> Vec<(String, Bytes)> {

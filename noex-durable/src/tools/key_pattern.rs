@@ -2,9 +2,12 @@
 
 use std::fmt;
 
+use bytes::Bytes;
 use noex_core::id::EncodedKey;
 use noex_core::key::KeyCodec;
 use serde_json::Value;
+
+use super::message_ref::bytes_of;
 
 /// A key as a program or a person has given it. This is not part of the public API.
 #[derive(Debug, Clone)]
@@ -17,7 +20,7 @@ pub struct KeyPattern {
 }
 
 impl KeyPattern {
-    /// Matches the key that `text` is as JSON, the text itself, and the keys that `print` turns
+    /// Matches the key that `text` is as JSON, the text itself, the bytes of a UUID, and the keys that `print` turns
     /// into it.
     #[must_use]
     pub fn written(text: &str, print: fn(&EncodedKey) -> String) -> Self {
@@ -27,11 +30,18 @@ impl KeyPattern {
         let readings = values
             .iter()
             .flat_map(|value| KeyCodec::UNTYPED.encode(value));
+        let bytes = bytes_in(text).and_then(|bytes| KeyCodec::UNTYPED.encode(&bytes).ok());
         Self {
-            readings: readings.collect(),
+            readings: readings.chain(bytes).collect(),
             text: text.into(),
             print: Some(print),
         }
+    }
+
+    /// Returns the stored keys that it can stand for.
+    #[must_use]
+    pub fn readings(&self) -> &[EncodedKey] {
+        &self.readings
     }
 
     pub(super) fn exact(key: EncodedKey) -> Self {
@@ -55,4 +65,15 @@ impl fmt::Display for KeyPattern {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.text)
     }
+}
+
+/// Reads a UUID, or bytes that are written like `0x01ff`.
+fn bytes_in(text: &str) -> Option<Bytes> {
+    let groups = Vec::from_iter(text.split('-').map(str::len));
+    let hex = match text.strip_prefix("0x") {
+        Some(hex) => hex.to_owned(),
+        None if groups == [8, 4, 4, 4, 12] => text.replace('-', ""),
+        None => return None,
+    };
+    bytes_of(&hex).map(Into::into)
 }

@@ -3,16 +3,18 @@
 use std::fmt;
 use std::sync::Arc;
 
+use bytes::Bytes;
 use noex_core::id::EncodedKey;
 use noex_core::key::KeyCodec;
 use noex_gen_server::durable::JobId;
 
 use super::key_pattern::KeyPattern;
 use super::message_ref::MessageRef;
+use super::parked::failures_of;
 use super::waiting::{MessageStatus, WaitingMessage};
 use crate::backend::auxiliary::Message;
-use crate::backend::{JobLane, Lane, Stage, StoreError};
-use crate::jobs::job_kind;
+use crate::backend::{JobLane, Key, Lane, Stage, StoreError, lane_of_sender};
+use crate::jobs::{error_group, job_kind};
 use crate::messages::has_cast;
 use crate::store::StateKey;
 
@@ -43,6 +45,9 @@ pub struct MessageFilter {
     sender_key: Option<KeyPattern>,
     timer: Option<String>,
     cast: Option<String>,
+    /// The group of the last error.
+    error_group: Option<String>,
+    is_failed_only: bool,
     pub(super) is_parked_only: bool,
     is_running_only: bool,
     pub(super) is_retried_only: bool,
@@ -65,6 +70,8 @@ impl MessageFilter {
             sender_key: None,
             timer: None,
             cast: None,
+            error_group: None,
+            is_failed_only: false,
             is_parked_only: false,
             is_running_only: false,
             is_retried_only: false,
@@ -136,6 +143,13 @@ impl MessageFilter {
         self
     }
 
+    /// Keeps those that have last failed with this `error`, or with one that differs from it only in
+    /// quoted text, numbers and ids. A code such as in `status 503` must be the same.
+    pub fn error(mut self, error: &str) -> Self {
+        self.error_group = Some(error_group(error));
+        self.failed()
+    }
+
     /// Keeps those that are parked.
     pub const fn parked(mut self) -> Self {
         self.is_parked_only = true;
@@ -163,7 +177,16 @@ impl MessageFilter {
     /// Returns `true` if no later row of the receiver of `row` can match.
     pub(super) fn ends_at(&self, row: &Message) -> bool {
         let is_new = JobLane::parse(&row.id.lane).is_some_and(|lane| lane.stage == Stage::New);
-        is_new && self.excludes_parked()
+        is_new && (self.excludes_parked() || self.is_failed_only && !self.is_parked_only)
+    }
+
+    /// Returns the lane of the only sender that can have selected rows, if it is known.
+    pub(super) fn lane(&self) -> Option<Bytes> {
+        let pattern = self.sender_key.as_ref().filter(|key| key.is_exact())?;
+        Some(lane_of_sender(&Key {
+            kind: self.sender_kind.as_deref()?.into(),
+            key: pattern.readings.first()?.clone(),
+        }))
     }
 
     pub(super) const fn excludes_parked(&self) -> bool {
@@ -188,6 +211,16 @@ impl MessageFilter {
             return false;
         }
         if !self.matches_source(&message.id.lane) {
+            return false;
+        }
+        let error = message
+            .error
+            .as_deref()
+            .filter(|_| failures_of(message) > 0);
+        if self.is_failed_only && error.is_none() {
+            return false;
+        }
+        if self.error_group.is_some() && self.error_group != error.map(error_group) {
             return false;
         }
         // This comes last, because it decodes the message.
@@ -245,6 +278,21 @@ impl MessageFilter {
         self
     }
 
+    /// Keeps those that have failed, whatever their status is now.
+    pub const fn failed(mut self) -> Self {
+        self.is_failed_only = true;
+        self
+    }
+
+    pub(super) fn to(server: &Key) -> Self {
+        Self::new(&server.kind).written_receiver(KeyPattern::exact(server.key.clone()))
+    }
+
+    pub(super) fn sent_by(mut self, server: &Key) -> Self {
+        self.sender_key = Some(KeyPattern::exact(server.key.clone()));
+        self.sender_kind(&server.kind)
+    }
+
     pub fn written_receiver(mut self, key: KeyPattern) -> Self {
         self.receiver = Some(key);
         self
@@ -286,6 +334,9 @@ impl fmt::Display for MessageFilter {
         }
         if let Some(name) = &self.cast {
             write!(f, ", cast {name:?}")?;
+        }
+        if let Some(group) = &self.error_group {
+            write!(f, ", error {group:?}")?;
         }
 
         if self.is_parked_only {

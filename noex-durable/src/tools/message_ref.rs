@@ -70,7 +70,7 @@ impl fmt::Display for MessageRef {
     }
 }
 
-fn bytes_of(hex: &str) -> Option<Vec<u8>> {
+pub(super) fn bytes_of(hex: &str) -> Option<Vec<u8>> {
     let mut bytes = Vec::new();
     for pair in hex.as_bytes().chunks(2) {
         let &[high, low] = pair else {

@@ -15,6 +15,7 @@ use super::key_pattern::KeyPattern;
 use super::message_filter::{MessageFilter, order_of};
 use super::message_ref::MessageRef;
 use super::picked::{Identity, Picked};
+use super::waiting::MessageStatus;
 use crate::backend::auxiliary::Message;
 use crate::backend::auxiliary_tables::{AuxiliaryTables, MessageList, PARK_DELAY, Verdict};
 use crate::backend::{Key, Stage, StoreError, StoredTime};
@@ -46,6 +47,8 @@ pub struct Selection<'a> {
     picked: Picked,
     /// Whether it has left jobs to their queues. A later round must not remove these.
     has_given_up: bool,
+    /// Whether the owner of the jobs is being deleted, and so needs no result.
+    pub(super) is_owner_deleted: bool,
 }
 
 /// A position in a [`Selection`]. It only advances, so no message is returned twice.
@@ -67,8 +70,8 @@ pub struct Tally {
     pub parked: u64,
     /// The highest number that one of them has, or the time at which the last job was started.
     pub newest: u64,
-    /// The lowest [`safe_until`](crate::JobInfo::safe_until) of the parked jobs, in milliseconds since
-    /// 1970.
+    /// The lowest [`safe_until`](crate::JobInfo::safe_until) of the jobs that a retry can change, in
+    /// milliseconds since 1970.
     pub safe_until: Option<StoredTime>,
 }
 
@@ -79,8 +82,10 @@ impl Tally {
             self.count += 1;
             self.parked += u64::from(message.due.is_parked());
             self.newest = self.newest.max(order_of(message));
-            if message.due.is_parked()
-                && let Ok(job) = JobRow::decode(message)
+            if matches!(
+                MessageStatus::of(message),
+                MessageStatus::Parked | MessageStatus::RetryAt(_)
+            ) && let Ok(job) = JobRow::decode(message)
                 && let Some(time) = job.safe_until()
             {
                 self.safe_until = Some(self.safe_until.unwrap_or(time).min(time));
@@ -122,6 +127,7 @@ impl<'a> Selection<'a> {
             park_delay: PARK_DELAY,
             picked: Picked::default(),
             has_given_up: false,
+            is_owner_deleted: false,
         })
     }
 
@@ -152,6 +158,40 @@ impl<'a> Selection<'a> {
     pub async fn retry(mut self) -> Result<u64, StoreError> {
         self.filter.is_parked_only = true;
         Ok(self.apply(Verdict::Retry).await?.changed)
+    }
+
+    /// Like [`retry`](Self::retry), and also ends the delays of those that wait for another attempt.
+    ///
+    /// # Errors
+    /// Those of the tables. Some of the messages may have been retried, and others parked.
+    pub async fn retry_now(self) -> Result<u64, StoreError> {
+        let mut count = 0;
+        let mut pages = self.pages(None);
+        while let Some(page) = pages.next().await? {
+            let mut rows = Vec::new();
+            for (receiver, row) in page {
+                let is_delayed = matches!(MessageStatus::of(&row), MessageStatus::RetryAt(_));
+                if row.due.is_parked() || is_delayed && !row.due.is_filed() {
+                    rows.push((receiver, row.id));
+                }
+            }
+            if rows.is_empty() {
+                continue;
+            }
+
+            self.tables.settle(&rows, Verdict::Park).await?;
+            let mut retried = 0;
+            // A retry leaves out a row that a commit has locked, and that row would stay parked.
+            for _round in 0..ROUNDS_MAX {
+                retried += self.tables.settle(&rows, Verdict::Retry).await?;
+                if retried == rows.len() as u64 {
+                    break;
+                }
+                sleep(PASS_PAUSE).await;
+            }
+            count += retried;
+        }
+        Ok(count)
     }
 
     /// Removes the messages, and returns how many it has removed.
@@ -269,13 +309,15 @@ impl<'a> Selection<'a> {
                 if is_discarded(&message) && (has_given_up || self.has_given_up) {
                     continue;
                 }
-                if is_discarded(&message) && verdict == Verdict::Discard {
+                let is_removed = verdict == Verdict::Discard;
+                let needs_queue = is_removed && verdict_to_discard(&message) == Verdict::GiveUp;
+                if is_removed && is_discarded(&message) || needs_queue && self.is_owner_deleted {
                     remove_series(self.tables, &receiver, &message.id).await?;
                 }
                 if self.filter.excludes_parked() {
                     picked.push(Identity::of(&receiver, &message.id));
                 }
-                if verdict == Verdict::Discard && verdict_to_discard(&message) == Verdict::GiveUp {
+                if needs_queue && !self.is_owner_deleted {
                     given_up.push((receiver, message.id));
                 } else if verdict != Verdict::Park || !message.due.is_parked() {
                     pass.has_found_jobs |= message.id.is_job();
@@ -349,11 +391,22 @@ impl SelectedPages<'_> {
             return Ok(Some(Vec::from_iter(found)));
         }
 
-        let list = MessageList {
+        let mut list = MessageList {
             kind: Arc::clone(&filter.kind),
             is_parked_only: filter.is_parked_only,
             after: self.after.clone().map(Into::into),
         };
+        if let Some(lane) = filter.lane()
+            && self.selection.receiver.is_none()
+            && !filter.is_parked_only
+        {
+            let Some((key, id)) = tables.skip_to_sender(&list, &lane).await? else {
+                self.is_finished = true;
+                return Ok(Some(Vec::new()));
+            };
+            let start = MessageRef(key, id).shortly_before();
+            list.after = self.after.clone().max(Some(start)).map(Into::into);
+        }
         let stored = tables.list_messages(&list).await?;
         self.is_finished = stored.is_empty();
 

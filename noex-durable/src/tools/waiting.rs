@@ -10,7 +10,7 @@ use super::message_ref::MessageRef;
 use super::parked::{ParkedMessage, failures_of};
 use super::selection::Selection;
 use crate::backend::auxiliary::{Message, MessageId};
-use crate::backend::{JobState, Key, StoreError, StoredTime};
+use crate::backend::{JobState, Key, StoreError, StoredTime, last_run_in};
 use crate::jobs::with_first_steps;
 use crate::messages::{MessageSource, ServerId, cast_name};
 use crate::store::Store;
@@ -34,6 +34,8 @@ pub struct WaitingMessage {
     pub cast: String,
     /// The schedule, if it is a recurring timer.
     pub every: Option<Every>,
+    /// When a recurring timer has last rung.
+    pub last_run: Option<SystemTime>,
     /// How often its handling has failed.
     pub failures: u32,
     /// The cause of the last failure.
@@ -170,6 +172,16 @@ impl Store {
         self.select(filter).await?.retry().await
     }
 
+    /// Like [`retry_messages`](Self::retry_messages), and also ends the delays of those that have
+    /// failed and wait for another attempt. Each then counts as having failed once.
+    ///
+    /// # Errors
+    /// As for [`messages`](Self::messages). Some of the messages may have been retried, and others
+    /// parked. Call it again.
+    pub async fn retry_messages_now(&self, filter: &MessageFilter) -> Result<u64, StoreError> {
+        self.select(filter).await?.retry_now().await
+    }
+
     /// Removes the messages and timers that `filter` selects, and ends the handlers that are running
     /// for them. Their senders are not told, but the owner of a job with `give_up_after` gets
     /// `GaveUp`. Those that are not parked are [parked](Self::park_messages) first, which takes a
@@ -209,6 +221,7 @@ impl WaitingMessage {
             method: cast_name(&message.data),
             cast: described.cast,
             every: described.every,
+            last_run: last_run_in(&message.data).and_then(StoredTime::to_system_time),
             failures: described.failures,
             error: message.error.as_deref().map(Into::into),
             job: JobInfo::of(message),

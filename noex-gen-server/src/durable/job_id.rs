@@ -54,6 +54,8 @@ pub struct JobOptions {
     pub give_up_after: Option<Duration>,
     /// After how many failures without a new step a job gives up.
     pub attempts: Option<u32>,
+    /// For how long each job leaves a summary.
+    pub keep: Option<Duration>,
     /// Whether a job that has begun can be cancelled.
     pub is_abortable: bool,
 }

@@ -11,7 +11,8 @@ use super::handler::Input;
 
 pub(super) const OPTIONS: &str = "unknown option; write `timeout = Duration::from_secs(30)`, \
     `then = finished`, `give_up_after = Duration::from_hours(6)`, `attempts = 3`, `limit = 5`, \
-    `rate = \"10/s\"`, `per(tenant, limit = 3)`, `limit_per_node = 4` or `abortable`";
+    `rate = \"10/s\"`, `per(tenant, limit = 3)`, `limit_per_node = 4`, \
+    `keep = Duration::from_hours(72)` or `abortable`";
 
 pub(super) const NO_TIMEOUT: &str = "a job needs a time limit for an attempt that stores no step: \
     write `#[job(timeout = Duration::from_secs(30))]`";
@@ -32,6 +33,7 @@ pub(super) struct Options {
     limit_per_node: Option<Expr>,
     attempts: Option<Expr>,
     give_up_after: Option<Expr>,
+    keep: Option<Expr>,
     is_abortable: bool,
 }
 
@@ -60,6 +62,7 @@ impl Options {
                         options.limit_per_node = Some(option.value()?.parse()?);
                     }
                     Some("give_up_after") => options.give_up_after = Some(option.value()?.parse()?),
+                    Some("keep") => options.keep = Some(option.value()?.parse()?),
                     Some("abortable") => options.is_abortable = true,
                     _ => return Err(option.error(OPTIONS)),
                 }
@@ -83,8 +86,9 @@ impl Options {
             &self.limit_per_node,
             &self.attempts,
             &self.give_up_after,
+            &self.keep,
         ];
-        let [limit, limit_per_node, attempts, give_up_after] =
+        let [limit, limit_per_node, attempts, give_up_after, keep] =
             values.map(|value| optional(value.as_ref()));
         let rate = optional(self.rate.as_ref());
         let per = optional(self.per.as_ref().map(Per::expand));
@@ -99,6 +103,7 @@ impl Options {
                 limit_per_node: #limit_per_node,
                 give_up_after: #give_up_after,
                 attempts: #attempts,
+                keep: #keep,
                 is_abortable: #is_abortable,
             }
         }

@@ -4,7 +4,7 @@ import { nodeName, usePage } from '../data.js';
 import { count } from '../format.js';
 import { html } from '../html.js';
 import { useEffect, useRef, useState } from '../render.js';
-import { adjust, go, href, toNode } from '../route.js';
+import { adjust, go, href, toEntity, toNode } from '../route.js';
 
 // Each severity level has its own shape, so that no meaning depends on colour alone.
 const SHAPES = {
@@ -45,6 +45,19 @@ export function Link({ to, children, ...rest }) {
 
 export const NodeLink = ({ id }) => html`
   <${Link} class="link" to=${toNode(id)}>${nodeName(usePage().moment, id)}<//>`;
+
+export const EntityLink = ({ server, ...rest }) => html`
+  <${Link} class="link" to=${toEntity(server)} ...${rest}>${server.kind} ${server.key}<//>`;
+
+// Lets a list show the processes of noex itself.
+export function OwnChoice() {
+  const { own } = usePage().route;
+  return html`
+    <label class="check">
+      <input type="checkbox" checked=${Boolean(own)} onChange=${() => go({ own: !own })} />
+      Show noex's own
+    </label>`;
+}
 
 export const Empty = ({ title, children }) => html`
   <div class="empty"><h2>${title}</h2><p>${children}</p></div>`;

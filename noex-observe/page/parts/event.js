@@ -27,7 +27,7 @@ const TITLES = {
   child_failed: (it) => `${it.child} failed`,
   child_moved: (it) => `Moved ${items(it)}`,
   children_claimed: (it) => `Claimed ${items(it)}`,
-  operator_action: (it) => `Operator: ${it.action} ${server(it)}`,
+  operator_action: (it) => `Operator: ${it.change ?? `${it.action} ${server(it) ?? it.messages}`}`,
 };
 
 // Adds a title to each event. Consecutive events with the same title and reason within 2 seconds

@@ -5,8 +5,8 @@ import { nodeName, usePage } from '../data.js';
 import { html } from '../html.js';
 import { KEYS } from '../keyboard.js';
 import { toLabel, useEffect, useRef } from '../render.js';
-import { toView } from '../route.js';
-import { IconButton, Link } from './common.js';
+import { go, toView } from '../route.js';
+import { Icon, IconButton, Link } from './common.js';
 
 export function Header({ views, current }) {
   const { moment, access, signIn, recheck } = usePage();
@@ -19,7 +19,8 @@ export function Header({ views, current }) {
     setToken('');
     recheck();
   };
-  const badge = html`<span class="badge ${problems[0]?.level}">${problems.length}</span>`;
+  const total = problems.length + (moment?.more_problems ?? 0);
+  const badge = html`<span class="badge ${problems[0]?.level}">${total}</span>`;
   return html`
     <header class="top">
       <strong class="brand"><img src="icon.svg" alt="" />noex</strong>
@@ -33,6 +34,7 @@ export function Header({ views, current }) {
       </nav>
       <p class="hidden" role="status">${problems.map(({ title }) => title).join('. ')}</p>
       <div class="tools">
+        <${Find} />
         ${
           moment &&
           html`
@@ -49,6 +51,23 @@ export function Header({ views, current }) {
       </div>
       <${Help} dialog=${help} />
     </header>`;
+}
+
+function Find() {
+  const find = (event) => {
+    event.preventDefault();
+    const field = event.target.elements.key;
+    if (field.value.trim()) go(toView('entity', { find: field.value.trim() }));
+    field.value = '';
+    field.blur();
+  };
+  return html`
+    <form class="filter find" role="search" onSubmit=${find}>
+      <${Icon} name="search" />
+      <input type="search" name="key" data-key="f" placeholder="Find a key" spellcheck=${false}
+        aria-label="Find an entity by its key" autocomplete="off" />
+      <kbd>F</kbd>
+    </form>`;
 }
 
 const Help = ({ dialog }) => html`

@@ -1,10 +1,10 @@
-// The jobs in the store: the counts of each function, and one job.
+// A job in the store.
 
 import { usePage } from '../data.js';
 import { count, plural, span } from '../format.js';
 import { html } from '../html.js';
-import { Link, Mark } from './common.js';
-import { summaryOf } from './job-controls.js';
+import { EntityLink, Link } from './common.js';
+import { JobBars } from './job-bars.js';
 
 // The kinds of jobs begin with this, and so do the names of the supervisors of their queues.
 const PREFIX = 'noex.job:';
@@ -18,50 +18,27 @@ export const MAY_REPEAT =
 
 export const mayRepeat = (safeUntil, now) => Boolean(safeUntil) && safeUntil < now;
 
-// `kinds` also has the functions that have no jobs now, and so no row in the `backlog`.
-export const Functions = ({ kinds, backlog, controls }) => html`
-  <div class="card list backlog jobs">
-    <table>
-      <thead><tr>
-        <th>Jobs of</th><th class="number">Waiting</th><th class="number">Running</th>
-        <th class="number">Retried</th><th class="number">Parked</th>
-        <th class="number medium">Oldest</th>
-      </tr></thead>
-      <tbody>
-        ${kinds.map(
-          (kind) => html`
-          <${Counts} key=${kind} kind=${kind} note=${summaryOf(controls[kind])}
-            ...${backlog.find((it) => it.kind === kind) ?? {}} />`,
-        )}
-      </tbody>
-    </table>
-  </div>`;
+export function statusOf({ job, is_parked, retry_at, failures }, now) {
+  if (is_parked) return failures > 0 ? 'parked' : 'parked by an operator';
+  if (retry_at) return retry_at > now ? `next attempt in ${span(retry_at - now)}` : 'retry due';
+  return job.is_running ? 'running' : 'waiting';
+}
 
-const Counts = ({ kind, note, waiting = 0, running = 0, retried = 0, parked = 0, oldest }) => html`
-  <tr class=${parked > 0 ? 'failure' : ''}>
-    <td class="wrap">
-      <${Link} data-row
-        to=${{ kind, sort: parked > 0 ? 'parked' : 'messages', filter: null, after: null }}>
-        ${functionOf(kind)}
-      <//>
-      ${note && html` <span class="pill">${note}</span>`}
-    </td>
-    <td class="number">${count(waiting - running - retried)}</td>
-    <td class="number">${count(running)}</td>
-    <td class="number">${count(retried)}</td>
-    <td class="number toned">${parked > 0 && html`<${Mark} level="failure" /> `}${count(parked)}</td>
-    <td class="number medium">${waiting > 0 ? span(oldest) : '–'}</td>
-  </tr>`;
+// The names and the values of stored steps.
+export const Steps = ({ steps }) =>
+  steps.length > 0 &&
+  html`
+  <dl class="steps">
+    ${steps.map(([name, value]) => html`<dt>${name}</dt><dd><pre>${value}</pre></dd>`).flat()}
+  </dl>`;
 
-// Only a job that was selected by its id has `steps`.
-export function Job({ job, source, since, is_parked, retry_at, failures, error, cast, children }) {
+// Only a job that was selected by its id has `steps` and `times`.
+export function Job(props) {
+  const { job, sender, since, is_parked, error, cast, children } = props;
   const { now } = usePage();
-  const { id, is_running, attempt, step_count, steps = [], safe_until } = job;
-  let status = is_running ? 'running' : 'waiting';
-  if (retry_at) status = retry_at > now ? `next attempt in ${span(retry_at - now)}` : 'retry due';
-  if (is_parked) status = failures > 0 ? 'parked' : 'parked by an operator';
+  const { id, attempt, step_count, steps = [], times, safe_until } = job;
   const facts = [
-    status,
+    statusOf(props, now),
     attempt > 0 && `attempt ${count(attempt)}`,
     step_count > 0 && plural(step_count, 'stored step'),
     `${span(Math.max(0, now - since))} old`,
@@ -69,16 +46,12 @@ export function Job({ job, source, since, is_parked, retry_at, failures, error, 
   return html`
     <article class="message ${is_parked && 'failure'}">
       <div>
-        <b>${source}</b> <${Link} class="link" to=${{ filter: id }}>${id}<//>${' '}
+        <b><${EntityLink} server=${sender} /></b>${' '}
+        <${Link} class="link" to=${{ filter: id }}>${id}<//>${' '}
         <span class="soft">${facts.filter(Boolean).join(' · ')}</span>
         <pre>${cast}</pre>
-        ${
-          steps.length > 0 &&
-          html`
-          <dl class="steps">
-            ${steps.map(([name, value]) => html`<dt>${name}</dt><dd><pre>${value}</pre></dd>`).flat()}
-          </dl>`
-        }
+        ${times && html`<${JobBars} ...${times} started=${since} ended=${now} isRunning=${job.is_running} />`}
+        <${Steps} steps=${steps} />
         ${error && html`<pre class="toned">Last error: ${error}</pre>`}
         ${is_parked && mayRepeat(safe_until, now) && html`<p class="toned">It ${MAY_REPEAT}</p>`}
       </div>

@@ -1,7 +1,7 @@
 // The durable messages in the store: the backlog of each kind, and one message.
 
 import { usePage } from '../data.js';
-import { count, plural, span } from '../format.js';
+import { count, moment, plural, span } from '../format.js';
 import { html } from '../html.js';
 import { Link, Mark } from './common.js';
 
@@ -31,21 +31,26 @@ const Kind = ({ kind, waiting, oldest, parked }) => html`
     </td>
   </tr>`;
 
-export function Message(props) {
-  const { title, since, is_parked, retry_at, failures, error, method, cast, children } = props;
-  const { now } = usePage();
+export function factsOf({ since, is_parked, retry_at, failures, method, every, last_run }, now) {
   const facts = [
     method,
-    props.every,
+    every,
+    last_run && `last run ${moment(last_run, now)}`,
     since > now ? `due in ${span(since - now)}` : `waits for ${span(now - since)}`,
     failures > 0 && plural(failures, 'failure'),
     retry_at && (retry_at > now ? `next attempt in ${span(retry_at - now)}` : 'next attempt due'),
     is_parked && (failures > 0 ? 'parked' : 'parked by an operator'),
   ];
+  return facts.filter(Boolean).join(' · ');
+}
+
+export function Message(props) {
+  const { title, is_parked, error, cast, children } = props;
+  const { now } = usePage();
   return html`
     <article class="message ${is_parked && 'failure'}">
       <div>
-        <b>${title}</b> <span class="soft">${facts.filter(Boolean).join(' · ')}</span>
+        <b>${title}</b> <span class="soft">${factsOf(props, now)}</span>
         <pre>${cast}</pre>
         ${error && html`<pre class="toned">${error}</pre>`}
       </div>

@@ -5,7 +5,7 @@ import { usePage, useQuery } from '../data.js';
 import { SECOND, capital, count, plural } from '../format.js';
 import { html } from '../html.js';
 import { useEffect, useRef, useState } from '../render.js';
-import { Empty } from './common.js';
+import { Empty, EntityLink } from './common.js';
 import { Job, MAY_REPEAT, isOfJobs, mayRepeat } from './jobs.js';
 import { Message } from './messages.js';
 
@@ -27,7 +27,18 @@ const JOB_FIELDS = [['sender_key', 'Owner key']];
 
 const nounOf = (kind) => (isOfJobs(kind) ? 'job' : 'message');
 
-const DONE = { park: 'parked', retry: 'will be tried again', discard: 'discarded' };
+const ALL = {
+  park: 'Park all',
+  retry: 'Retry parked',
+  retry_now: 'Retry failed now',
+  discard: 'Discard all',
+};
+const DONE = {
+  park: 'parked',
+  retry: 'will be tried again',
+  retry_now: 'will be tried again now',
+  discard: 'discarded',
+};
 
 // `selection` has the conditions that the view has chosen, such as `parked`.
 export function Waiting({ kind, selection }) {
@@ -65,12 +76,16 @@ export function Waiting({ kind, selection }) {
           onInput=${({ target }) => edit(name, target.value)} />`,
       )}
     </div>
+    <div class="bulk">
+      <${DecideAll} key=${JSON.stringify(filter)} filter=${filter} act=${act} />
+      <span role="status">${note}</span>
+    </div>
     ${error && html`<p>${describe(error)}</p>`}
     ${problem && html`<p>${capital(problem)}.</p>`}
     ${rows.map(
       (row) => html`
       <${row.job ? Job : Message} key=${row.job?.id ?? row.id}
-        title="${kind} ${row.key}, from ${row.source}" ...${row}>
+        title=${html`<${EntityLink} server=${row.receiver} />, from ${row.source}`} ...${row}>
         <${Decide} isParked=${row.is_parked}
           isRisky=${row.is_parked && mayRepeat(row.job?.safe_until, now)}
           act=${(action) => act({ kind, id: row.id, parked: row.is_parked }, action)} />
@@ -83,15 +98,18 @@ export function Waiting({ kind, selection }) {
     <footer>
       ${after && html`<button class="button" onClick=${() => setAfter(null)}>First page</button>`}
       ${next && html`<button class="button" onClick=${() => setAfter(next)}>Next page</button>`}
-      <${DecideAll} key=${JSON.stringify(filter)} filter=${filter} act=${act} />
-      <span role="status">${note}</span>
     </footer>`;
 }
 
 function Nothing({ noun, selection, isFiltered, after, next }) {
   if (next || after) return html`<${Empty} title="None on this page" />`;
   if (selection.job) return html`<${Empty} title="No such job">It may have ended.<//>`;
-  const title = ['No', ...Object.keys(selection), `${noun}s`].join(' ');
+  const title = [
+    'No',
+    ...Object.keys(selection).filter((name) => name !== 'error'),
+    `${noun}s`,
+  ].join(' ');
+  if (selection.error) return html`<${Empty} title="${title} with this error" />`;
   if (!isFiltered) return html`<${Empty} title=${title} />`;
   return html`
     <${Empty} title="No ${noun} matches all filters">
@@ -138,7 +156,7 @@ function DecideAll({ filter, act }) {
     const next = await countAll(filter, signal).then(
       (total) => {
         let text = `${plural(total.count, noun)} selected, ${count(total.parked)} parked.`;
-        if (action === 'retry' && mayRepeat(total.safe_until, now)) {
+        if (action?.startsWith('retry') && mayRepeat(total.safe_until, now)) {
           text += ` At least one ${MAY_REPEAT}`;
         }
         return { text, action, total };
@@ -154,11 +172,11 @@ function DecideAll({ filter, act }) {
     // A text, because a request leaves out the number 0.
     act({ ...filter, up_to: `${total.up_to}` }, action);
   };
-  const actions = filter.parked ? ['retry', 'discard'] : ['park', 'retry', 'discard'];
+  const actions = filter.parked ? ['retry', 'discard'] : ['park', 'retry', 'retry_now', 'discard'];
   return html`
     <button class="button" onClick=${() => ask(null)}>Count</button>
     ${actions.map(
-      (it) => html`<button class="button" onClick=${() => ask(it)}>${capital(it)} all</button>`,
+      (it) => html`<button class="button" onClick=${() => ask(it)}>${ALL[it]}</button>`,
     )}
     <span class="decide question">
       <span role="status">${text}</span>
@@ -166,7 +184,8 @@ function DecideAll({ filter, act }) {
         affected > 0 &&
         html`
         <button class="button primary failure" onClick=${confirm}>
-          Yes, ${action} ${plural(affected, noun)}${action === 'discard' && ' for good'}
+          Yes, ${action === 'retry_now' ? 'retry up to' : action} ${plural(affected, noun)}
+          ${action === 'discard' && ' for good'}
         </button>
         <button class="button" onClick=${cancel}>Cancel</button>`
       }
@@ -174,7 +193,7 @@ function DecideAll({ filter, act }) {
 }
 
 // Each request counts a part of the messages.
-async function countAll(filter, signal) {
+export async function countAll(filter, signal) {
   const total = { count: 0, parked: 0, up_to: 0, safe_until: Infinity };
   let after = null;
   do {
@@ -190,8 +209,8 @@ async function countAll(filter, signal) {
 }
 
 // Starts an action, waits for its end, and returns the number of messages that it has changed.
-async function change(selected, action) {
-  let answer = await (await post('messages', selected, action)).json();
+export async function change(selected, action, route = 'messages') {
+  let answer = await (await post(route, selected, action)).json();
   let misses = 0;
   while (answer.ticket) {
     try {
@@ -207,5 +226,5 @@ async function change(selected, action) {
   return answer.count;
 }
 
-const describe = ({ cause, message }) =>
+export const describe = ({ cause, message }) =>
   cause === 404 ? 'A node of an earlier release has answered.' : `${capital(message)}.`;

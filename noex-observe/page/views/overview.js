@@ -9,6 +9,7 @@ import { Line } from '../parts/chart.js';
 import { Cluster, Versions } from '../parts/cluster.js';
 import { Link, Mark } from '../parts/common.js';
 import { groupEvents, subjectOf } from '../parts/event.js';
+import { isOfJobs } from '../parts/jobs.js';
 
 const CHART_TIME = 15 * MINUTE;
 const LINES_MAX = 8;
@@ -24,18 +25,19 @@ const FIGURES = [
   { name: 'memory_bytes', label: 'Memory', format: bytes },
 ];
 
-const PARKED = { message_parked: 'messages', job_parked: 'jobs' };
+const PARKED = { message_parked: 'store', job_parked: 'jobs' };
 
 // For each kind of problem subject, a function that returns the route to open.
 const SUBJECTS = {
   node: toNode,
   process: toProcess,
-  child: (filter) => toView('tree', { filter, only: null }),
+  child: (name) =>
+    isOfJobs(name) ? toView('jobs', { kind: name }) : toView('tree', { filter: name, only: null }),
   calls: (filter) => toView('calls', { filter }),
   placement: (of) => toView('placement', { of }),
   events: (filter) =>
     PARKED[filter]
-      ? toView('store', { sort: 'parked', of: PARKED[filter], kind: null, after: null })
+      ? toView(PARKED[filter], { sort: 'parked' })
       : toView('events', { filter, only: null }),
 };
 

@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 use noex_core::NodeId;
 use serde::{Deserialize, Serialize};
 
+use super::job_history::JobRates;
 use super::problems::Problem;
 use super::versions::Versions;
 
@@ -31,6 +32,8 @@ pub(crate) struct Brief {
     pub(super) more_problems: usize,
     /// `None` if the node, or one that has forwarded the brief, runs a release without this field.
     pub(super) versions: Option<Versions>,
+    /// The rates of the functions whose jobs have ended or failed just now, by kind.
+    pub(super) jobs: BTreeMap<String, JobRates>,
     /// The number of nodes that have forwarded this brief.
     pub(super) hops: u8,
 }

@@ -1,4 +1,4 @@
-//! `Changes`: the latest changes of messages that clients have started on this node.
+//! `Changes`: the latest changes of the store that clients have started on this node.
 //!
 //! A change can take longer than a connection lasts. So it runs in a task of its own, and the client
 //! asks for its outcome until there is one.
@@ -8,13 +8,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use noex_core::task;
-use noex_durable::MessageFilter;
 use noex_gen_server::StoreError;
 use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::time::timeout;
 
-use super::waiting::{self, Change};
 use crate::state::State;
 
 /// The number of changes whose outcomes are kept.
@@ -49,12 +47,15 @@ impl Changes {
     }
 
     /// Starts a change, and returns its ticket.
-    pub(super) fn start(&self, filter: MessageFilter, change: Change) -> String {
+    pub(super) fn start(
+        &self,
+        change: impl Future<Output = Result<u64, StoreError>> + Send + 'static,
+    ) -> String {
         let (tx, rx) = watch::channel(None);
         let state = Arc::clone(&self.state);
         // The task ends by itself, or with the node.
         drop(task::spawn(&self.state.node, async move {
-            let count = waiting::change(&state.node, &filter, change).await;
+            let count = change.await;
             state.backlog_changed.notify_one();
             tx.send_replace(Some(count));
         }));

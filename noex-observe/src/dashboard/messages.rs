@@ -6,22 +6,25 @@ use axum::http::StatusCode;
 use noex_core::{EventKind, LocalNode, report};
 use noex_durable::backend::Key;
 use noex_durable::backend::auxiliary::Message;
-use noex_durable::{Backlog, MessageFilter, MessageRef, MessageStatus, with_first_steps};
+use noex_durable::{
+    Backlog, MessageFilter, MessageRef, MessageSource, MessageStatus, trail_of, with_first_steps,
+};
 use noex_durable::{Selection, Store, WaitingMessage};
 use noex_gen_server::StoreError;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::report::millis;
+use super::stored::address;
 
 pub(super) const PAGE_SIZE: usize = 50;
 
-/// Selects a page of the parked messages of one kind.
+/// Selects a page of the parked messages or of the timers of one kind.
 #[derive(Deserialize)]
 pub(super) struct Listing {
-    kind: String,
-    /// The id of the previous page's last row.
-    after: Option<String>,
+    pub(super) kind: String,
+    /// Where the previous page has ended.
+    pub(super) after: Option<String>,
 }
 
 /// Selects one parked message, or all of a kind.
@@ -144,8 +147,17 @@ pub(super) fn row(receiver: &Key, message: &Message) -> Value {
         "key": format!("{:?}", receiver.key), "source": shown.source.to_string(),
         "since": message.since, "is_parked": message.due.is_parked(), "retry_at": retry_at,
         "failures": shown.failures, "error": shown.error.unwrap_or_default(),
-        "method": shown.method, "cast": shown.cast,
+        "method": shown.method, "cast": shown.cast, "receiver": address(&receiver.kind, &receiver.key),
     });
+    if let MessageSource::Sender(sender) = &shown.source {
+        row["sender"] = address(&sender.kind, &sender.key);
+    }
+    if let Some(time) = shown
+        .last_run
+        .and_then(|time| time.duration_since(UNIX_EPOCH).ok())
+    {
+        row["last_run"] = millis(time).into();
+    }
 
     if let Some(every) = shown.every {
         row["every"] = every.to_string().into();
@@ -167,6 +179,7 @@ pub(super) fn row_with_steps(receiver: &Key, message: &Message) -> Value {
     let mut row = row(receiver, message);
     if let Some(job) = WaitingMessage::new(receiver, message).job {
         row["job"]["steps"] = json!(job.steps);
+        row["job"]["times"] = trail_of(message);
     }
     row
 }

@@ -23,6 +23,7 @@ mod versions;
 mod briefs;
 mod history;
 mod timeline;
+mod job_history;
 mod recording;
 mod recorder;
 
@@ -32,6 +33,7 @@ mod action;
 mod stored;
 mod messages;
 mod waiting;
+mod entity;
 mod changes;
 mod server;
 

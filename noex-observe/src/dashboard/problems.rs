@@ -2,10 +2,11 @@
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::time::Duration;
 
 use noex_core::{EventKind, NodeId};
-use noex_durable::{Backlog, job_function_of};
+use noex_durable::{Backlog, JobActivity, job_function_of};
 use serde::{Deserialize, Serialize};
 
 use super::calls::CallRow;
@@ -71,6 +72,7 @@ pub(super) struct Problem {
 pub(super) enum Subject {
     Node(NodeId),
     Process(String),
+    /// The id of a child, or the kind of a function with jobs.
     Child(String),
     Calls(String),
     Placement(String),
@@ -118,6 +120,7 @@ pub(super) fn of_node(
     runtime_delay: Duration,
     lacks_store: bool,
     backlog: &[Backlog],
+    activity: &[(Arc<str>, JobActivity)],
     before: &[Problem],
 ) -> Vec<Problem> {
     let recent = report
@@ -135,6 +138,11 @@ pub(super) fn of_node(
     let (jobs, messages): (Vec<_>, Vec<_>) = backlog.iter().partition(is_job);
     found.extend(of_backlog(&messages));
     found.extend(of_jobs(&jobs));
+    found.extend(
+        activity
+            .iter()
+            .filter_map(|(kind, activity)| of_function(kind, activity)),
+    );
     found.extend(report.processes.iter().filter_map(of_process));
     found.extend(report.calls.iter().filter_map(of_calls));
     found.extend(report.placement.iter().filter_map(of_placement));
@@ -365,6 +373,24 @@ fn of_jobs(functions: &[&Backlog]) -> Option<Problem> {
     );
     let subject = Subject::Events(EventKind::JobParked);
     Some(Problem::new(Level::Failure, subject, title, text))
+}
+
+/// It is a warning, because a failure changes the exit code of `noex status`. Its subject is one that
+/// all releases can decode.
+fn of_function(kind: &str, activity: &JobActivity) -> Option<Problem> {
+    let failing = activity.failing.as_ref()?;
+    let title = format!("Jobs of {} fail", job_function_of(kind)?);
+    let text = match (&failing.step, &failing.error) {
+        (Some(step), Some(error)) => format!("Most often, the step “{step}” fails with “{error}”."),
+        (None, Some(error)) => format!("Most often, they fail with “{error}”."),
+        (_, None) => "They have various errors.".into(),
+    };
+    Some(Problem::new(
+        Level::Warning,
+        Subject::Child(kind.into()),
+        title,
+        text,
+    ))
 }
 
 fn of_event(event: &EventRow) -> Option<Problem> {

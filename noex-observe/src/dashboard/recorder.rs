@@ -7,7 +7,7 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use noex_cluster::ClusterEvent;
 use noex_core::EventKind;
-use noex_durable::Store;
+use noex_durable::{JobActivity, Store};
 use noex_gen_server::call_stats;
 use tokio::time::{Instant, sleep, sleep_until};
 
@@ -15,6 +15,7 @@ use super::briefs::{self, Figures};
 use super::calls::{CallRow, CallWindow};
 use super::history::Entry;
 use super::inventory::Inventory;
+use super::job_history::{JobPoint, JobRates};
 use super::members::{Member, Members};
 use super::moment::summarize_known;
 use super::problems::{self, Level, Subject};
@@ -71,6 +72,7 @@ async fn make_reports(recording: &Recording) {
             () = sleep_until(due) => {
                 let report = recorder.report(recording);
                 recorder.archive(recording, &report);
+                recorder.archive_jobs(recording, &report);
                 recording.latest.send_replace(Arc::new(report));
                 due = Instant::now() + REPORT_INTERVAL;
             }
@@ -149,6 +151,8 @@ struct Recorder {
     problems: BTreeSet<(Subject, Level)>,
     /// The uptime at which the next report is added to the history.
     history_due: Duration,
+    /// The same for the figures of jobs.
+    jobs_due: Duration,
 }
 
 impl Recorder {
@@ -183,6 +187,28 @@ impl Recorder {
         report.brief.figures = self.figures(recording, &report.calls);
         report.brief.versions = Some(Versions::of(node));
 
+        let activity = state.job_activity();
+        for (
+            kind,
+            JobActivity {
+                end_rate,
+                failure_rate,
+                ..
+            },
+        ) in &activity
+        {
+            if end_rate + failure_rate > 0.0 {
+                let (end_rate, failure_rate) = (*end_rate, *failure_rate);
+                report.brief.jobs.insert(
+                    kind.to_string(),
+                    JobRates {
+                        end_rate,
+                        failure_rate,
+                    },
+                );
+            }
+        }
+
         let delay = *state.runtime_delay.lock();
         let before = recording.latest.borrow();
         let lacks_store = Store::of(node).is_ok_and(|store| !store.stats().is_available);
@@ -192,6 +218,7 @@ impl Recorder {
             delay,
             lacks_store,
             state.backlog.lock().as_deref().unwrap_or_default(),
+            &activity,
             &before.brief.problems,
         );
         let more_troubled = state.census.borrow().more_troubled;
@@ -252,6 +279,22 @@ impl Recorder {
         };
         let elapsed = now.saturating_sub(then).max(CHANGE_DELAY);
         used.saturating_sub(used_then).div_duration_f32(elapsed)
+    }
+
+    fn archive_jobs(&mut self, recording: &Recording, report: &Report) {
+        let uptime = recording.node().uptime();
+        let backlog = recording.state.backlog.lock();
+        let Some(backlog) = backlog.as_deref().filter(|_| uptime >= self.jobs_due) else {
+            return;
+        };
+        self.jobs_due = uptime + BRIEF_INTERVAL;
+        let value = JobPoint::new(backlog, report.briefs.values().chain([&report.brief]));
+        recording.job_points.lock().push(Entry {
+            time: report.time,
+            is_change: false,
+            size: value.size(),
+            value,
+        });
     }
 
     fn archive(&mut self, recording: &Recording, report: &Report) {

@@ -14,6 +14,7 @@ use super::briefs::Briefs;
 use super::events::EventLog;
 use super::history::{Entry, History};
 use super::inventory::Inventory;
+use super::job_history::JobPoint;
 use super::report::{Millis, Report, millis};
 use super::timeline::Point;
 use crate::state::State;
@@ -34,6 +35,7 @@ pub(crate) struct Recording {
     pub(super) events: Mutex<EventLog>,
     pub(super) briefs: Mutex<Arc<Briefs>>,
     pub(super) points: Mutex<History<Point>>,
+    pub(super) job_points: Mutex<History<JobPoint>>,
     /// Allows only one request at a time to scan all processes.
     pub(super) scans: Arc<Semaphore>,
     reports: Mutex<History<Arc<[u8]>>>,
@@ -50,6 +52,7 @@ impl Recording {
             events: Mutex::default(),
             briefs: Mutex::default(),
             points: Mutex::new(History::new()),
+            job_points: Mutex::new(History::new()),
             scans: Arc::new(Semaphore::new(1)),
             reports: Mutex::new(History::new()),
             watched_until: Mutex::default(),

@@ -24,15 +24,16 @@ use tokio::time::sleep;
 
 use super::access::{Access, Right, TOKEN_HEADER};
 use super::action::Action;
-use super::assets;
 use super::changes::{Changes, Outcome};
 use super::gather::{self, Selection};
+use super::job_history::JobPlots;
 use super::messages::{self, Choice, Decision};
 use super::recording::Recording;
 use super::report::Millis;
 use super::stored::{self, Listing, Lookup};
 use super::timeline::Timeline;
-use super::waiting::{self, Change, Conditions};
+use super::waiting::{self, Change, Conditions, Grouping};
+use super::{assets, entity};
 use crate::http::CONNECTION_TIMEOUT;
 
 /// The maximum number of live streams. It is well below the connection limit, so that connections
@@ -52,13 +53,14 @@ const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; i
 
 /// The routes that show nothing of the store but counts. All others always require the token,
 /// because a key, a state, a log, a view or a message can contain secrets.
-const READ_ROUTES: [&str; 6] = [
+const READ_ROUTES: [&str; 7] = [
     "/api/live",
     "/api/moment",
     "/api/timeline",
     "/api/search",
     "/api/process",
     "/api/backlog",
+    "/api/job-plots",
 ];
 
 struct Port {
@@ -97,6 +99,12 @@ pub(crate) fn router(recording: Arc<Recording>, access: Access) -> Router {
         .route("/api/messages/count", get(count_messages))
         .route("/api/messages/outcome", get(change_outcome))
         .route("/api/job-settings", get(job_settings).post(adjust))
+        .route("/api/job-plots", get(job_plots))
+        .route("/api/job-groups", get(job_groups))
+        .route("/api/timers", get(timers))
+        .route("/api/entities", get(find_entities))
+        .route("/api/entity", get(read_entity))
+        .route("/api/entity/delete", post(delete_entity))
         .route("/api/act", post(act))
         .route_layer(from_fn_with_state(Arc::clone(&port), authorize))
         // The routes after this line are public.
@@ -290,7 +298,10 @@ async fn change_messages(
     Json(change): Json<Change>,
 ) -> Response {
     match query.filter_to_change() {
-        Ok(filter) => outcome_of(&port, &port.changes.start(filter, change)).await,
+        Ok(filter) => {
+            let change = waiting::change(port.recording.node().clone(), filter, change);
+            outcome_of(&port, &port.changes.start(change)).await
+        }
         Err(error) => (StatusCode::BAD_REQUEST, format!("{error}\n")).into_response(),
     }
 }
@@ -332,6 +343,52 @@ async fn adjust(port: State<Arc<Port>>, Json(change): Json<Adjustment>) -> impl 
         StoreError::Refused(_) => (StatusCode::BAD_REQUEST, format!("{error}\n")),
         _ => (StatusCode::CONFLICT, format!("{error}\n")),
     })
+}
+
+async fn job_plots(port: State<Arc<Port>>, period: Query<Period>) -> Response {
+    let history = port.recording.job_points.lock();
+    Json(JobPlots::of(&history, period.from, period.to)).into_response()
+}
+
+async fn job_groups(port: State<Arc<Port>>, Query(grouping): Query<Grouping>) -> Json<Value> {
+    with_store(&port, |store| waiting::groups(store, grouping)).await
+}
+
+async fn timers(port: State<Arc<Port>>, Query(listing): Query<messages::Listing>) -> Json<Value> {
+    with_store(&port, |store| waiting::timers(store, listing)).await
+}
+
+async fn find_entities(
+    port: State<Arc<Port>>,
+    Query(search): Query<entity::Search>,
+) -> Json<Value> {
+    with_store(&port, |store| {
+        entity::find(store, waiting_kinds(&port), search)
+    })
+    .await
+}
+
+async fn read_entity(port: State<Arc<Port>>, Query(lookup): Query<Lookup>) -> Json<Value> {
+    with_store(&port, |store| {
+        entity::read(store, waiting_kinds(&port), lookup)
+    })
+    .await
+}
+
+async fn delete_entity(port: State<Arc<Port>>, Query(lookup): Query<Lookup>) -> Response {
+    match entity::key_of(&lookup) {
+        Ok(key) => {
+            let deletion = entity::delete(port.recording.node().clone(), key);
+            outcome_of(&port, &port.changes.start(deletion)).await
+        }
+        Err(error) => (StatusCode::BAD_REQUEST, format!("{error}\n")).into_response(),
+    }
+}
+
+/// A kind can have messages and no state.
+fn waiting_kinds(port: &Port) -> Vec<String> {
+    let backlog = port.recording.state.backlog.lock();
+    Vec::from_iter(backlog.iter().flatten().map(|backlog| backlog.kind.clone()))
 }
 
 async fn with_store<F>(port: &Port, ask: impl FnOnce(Store) -> F) -> Json<Value>

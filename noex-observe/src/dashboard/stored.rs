@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use noex_core::id::EncodedKey;
 use noex_durable::backend::{Key, StoredTime};
-use noex_durable::{Details, Shown, all_controls, encode_key, job_function_of};
+use noex_durable::{Details, KeyPattern, Shown, all_controls, encode_key, job_function_of};
 use noex_durable::{StateInfo, Store};
 use noex_gen_server::StoreError;
 use serde::Deserialize;
@@ -12,11 +12,12 @@ use serde::de::IgnoredAny;
 use serde_json::{Value, json};
 
 use super::messages;
+use super::waiting::print;
 
 const PAGE_SIZE: usize = 50;
 
 /// The maximum size of a formatted state in bytes. Longer text is truncated.
-const TEXT_SIZE_MAX: usize = 64 << 10;
+pub(super) const TEXT_SIZE_MAX: usize = 64 << 10;
 
 /// The same for an entry of a log.
 const ENTRY_SIZE_MAX: usize = 8 << 10;
@@ -37,18 +38,27 @@ pub(super) struct Listing {
 /// Selects a state, either by the `id` of a listed row or by a `key` that the user has entered.
 #[derive(Deserialize)]
 pub(super) struct Lookup {
-    kind: String,
-    id: Option<String>,
+    pub(super) kind: String,
+    pub(super) id: Option<String>,
     #[serde(default)]
     key: String,
     /// The number before which the page of the log ends. Defaults to the end of the log.
-    before: Option<u64>,
+    pub(super) before: Option<u64>,
 }
 
 impl Lookup {
+    pub(super) fn written(kind: &str, key: &str) -> Self {
+        Self {
+            kind: kind.into(),
+            id: None,
+            key: key.into(),
+            before: None,
+        }
+    }
+
     /// Returns the keys to try: an entered key as a string, and then as JSON, for keys such as
     /// numbers and tuples.
-    fn keys(&self) -> Vec<EncodedKey> {
+    pub(super) fn keys(&self) -> Vec<EncodedKey> {
         if let Some(id) = &self.id {
             return vec![key_of(id)];
         }
@@ -56,7 +66,13 @@ impl Lookup {
         if let Ok(parsed) = serde_json::from_str(&self.key) {
             readings.push(parsed);
         }
-        readings.iter().flat_map(encode_key).collect()
+        let mut keys = Vec::from_iter(readings.iter().flat_map(encode_key));
+        for key in KeyPattern::written(&self.key, print).readings() {
+            if !keys.contains(key) {
+                keys.push(key.clone());
+            }
+        }
+        keys
     }
 }
 
@@ -119,13 +135,14 @@ pub(super) async fn details(store: Store, lookup: Lookup) -> Result<Value, Store
     Ok(json!({}))
 }
 
-fn shown(key: &Key, details: &Details) -> Value {
+pub(super) fn shown(key: &Key, details: &Details) -> Value {
     let Details {
         view, log, waiting, ..
     } = details;
-    let entries = log.entries.iter().map(
-        |(number, data)| json!({ "number": number, "text": Shown::of(data).line(ENTRY_SIZE_MAX) }),
-    );
+    let entries = log.entries.iter().map(|(number, data)| {
+        let text = Shown::of(data).line(ENTRY_SIZE_MAX);
+        json!({ "number": number, "text": text, "time": details.entry_times.get(number) })
+    });
     let log = if details.has_log() {
         json!({ "first": log.first, "next": log.next, "entries": Vec::from_iter(entries) })
     } else {
@@ -151,11 +168,19 @@ fn row(
         due,
     }: &StateInfo,
 ) -> Value {
-    let id: Vec<String> = key.0.iter().map(u8::to_string).collect();
     json!({
-        "id": id.join("-"), "key": format!("{key:?}"),
+        "id": id_of(key), "key": format!("{key:?}"),
         "version": version, "format": format, "size": size, "due": due,
     })
+}
+
+/// Returns what a link to the page of a server needs.
+pub(super) fn address(kind: &str, key: &EncodedKey) -> Value {
+    json!({ "kind": kind, "id": id_of(key), "key": print(key) })
+}
+
+fn id_of(key: &EncodedKey) -> String {
+    Vec::from_iter(key.0.iter().map(u8::to_string)).join("-")
 }
 
 /// Converts the id of a row to its key. An id is the bytes of the encoded key, in decimal and

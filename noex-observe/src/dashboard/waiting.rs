@@ -3,22 +3,28 @@
 //! A kind can have more messages than one request can read. So a list and a count end after
 //! [`SCAN_TIME`], and return the position from which the client goes on.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use noex_core::id::EncodedKey;
 use noex_core::{EventKind, LocalNode, report};
+use noex_durable::backend::StoredTime;
 use noex_durable::{
-    KeyPattern, MessageFilter, MessageRef, Selection, Store, Tally, with_first_steps,
+    JobGroups, KeyPattern, MessageFilter, MessageRef, Selection, Store, Tally, Timers,
+    all_controls, with_first_steps,
 };
 use noex_gen_server::StoreError;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
-use super::messages::{PAGE_SIZE, position, row, row_with_steps};
+use super::messages::{Listing, PAGE_SIZE, position, row, row_with_steps};
 
 /// The time after which a request reads no further page of the store.
 const SCAN_TIME: Duration = Duration::from_secs(1);
+
+/// How many groups one answer has. The client adds up those of all answers.
+const GROUPS_MAX: usize = 2_000;
 
 /// The parameters that select messages. A mistyped one is refused, because the filter would select
 /// more without it.
@@ -32,6 +38,7 @@ pub(super) struct Conditions {
     sender_key: Option<String>,
     timer: Option<String>,
     cast: Option<String>,
+    error: Option<String>,
     job: Option<String>,
     #[serde(default)]
     parked: bool,
@@ -45,11 +52,27 @@ pub(super) struct Conditions {
     after: Option<String>,
 }
 
+/// Selects the jobs of one function that follow a position, and how they are grouped.
+#[derive(Deserialize)]
+pub(super) struct Grouping {
+    kind: String,
+    by: Criterion,
+    after: Option<String>,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "snake_case")]
+enum Criterion {
+    Error,
+    Key,
+}
+
 #[derive(Debug, Clone, Copy, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(super) enum Change {
     Park,
     Retry,
+    RetryNow,
     Discard,
 }
 
@@ -88,6 +111,9 @@ impl Conditions {
         }
         if let Some(name) = &self.cast {
             filter = filter.cast(name);
+        }
+        if let Some(error) = &self.error {
+            filter = filter.error(error);
         }
 
         if self.parked {
@@ -152,12 +178,59 @@ pub(super) async fn count(store: Store, conditions: Conditions) -> Result<Value,
     Ok(answer)
 }
 
+/// Returns the largest groups among the next jobs.
+pub(super) async fn groups(store: Store, grouping: Grouping) -> Result<Value, StoreError> {
+    let deadline = Instant::now() + SCAN_TIME;
+    let mut filter = MessageFilter::new(&grouping.kind);
+    let mut groups = JobGroups::by_error();
+    match grouping.by {
+        Criterion::Error => filter = filter.failed(),
+        Criterion::Key => {
+            let controls = BTreeMap::from_iter(all_controls(&store.rows()).await?);
+            groups = JobGroups::by_key(controls.get(&grouping.kind));
+        }
+    }
+
+    let selection = Selection::new(store.backend().auxiliary(), &filter).await?;
+    let mut pages = selection.pages(position(grouping.after.as_deref())?);
+    while let Some(page) = pages.next().await? {
+        groups.add(&page);
+        if Instant::now() >= deadline {
+            break;
+        }
+    }
+    let next = pages.rest().map(|position| position.to_string());
+    Ok(json!({ "groups": groups.take_largest(GROUPS_MAX), "next": next }))
+}
+
+/// Returns the next timers of a kind, in the order in which they ring.
+pub(super) async fn timers(store: Store, listing: Listing) -> Result<Value, StoreError> {
+    let invalid = || StoreError::Codec("`after` is not a position in the timers".into());
+    let mut timers = match &listing.after {
+        Some(after) => Timers::parse(after).ok_or_else(invalid)?,
+        None => Timers::first(),
+    };
+    let tables = store.backend().auxiliary();
+    let page = timers
+        .next(tables, &listing.kind, StoredTime::MAX)
+        .await?
+        .unwrap_or_default();
+    let next = timers.to_string();
+    let has_more = timers
+        .next(tables, &listing.kind, StoredTime::MAX)
+        .await?
+        .is_some();
+    let rows = Vec::from_iter(page.iter().map(|(server, timer)| row(server, timer)));
+    Ok(json!({ "rows": rows, "next": has_more.then_some(next) }))
+}
+
 /// Returns the number of messages that were changed.
 pub(super) async fn change(
-    node: &LocalNode,
-    filter: &MessageFilter,
+    node: LocalNode,
+    filter: MessageFilter,
     action: Change,
 ) -> Result<u64, StoreError> {
+    let (node, filter) = (&node, &filter);
     let store = Store::of(node)?;
     // A key is shown as it was entered.
     let messages = filter.to_string().replace(char::is_control, "?");
@@ -168,10 +241,11 @@ pub(super) async fn change(
     match action {
         Change::Park => store.park_messages(filter).await,
         Change::Retry => store.retry_messages(filter).await,
+        Change::RetryNow => store.retry_messages_now(filter).await,
         Change::Discard => store.discard_messages(filter).await,
     }
 }
 
-fn print(key: &EncodedKey) -> String {
+pub(super) fn print(key: &EncodedKey) -> String {
     format!("{key:?}")
 }

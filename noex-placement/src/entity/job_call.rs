@@ -90,6 +90,10 @@ pub const fn job_function<C: JobCall>(options: JobOptions) -> JobFunction {
         "the `give_up_after` of a job can't be zero"
     );
     assert!(
+        !matches!(options.keep, Some(time) if time.is_zero()),
+        "the `keep` of a job can't be zero"
+    );
+    assert!(
         !matches!(options.attempts, Some(0)),
         "a job needs at least one attempt"
     );

@@ -71,6 +71,10 @@ pub(super) fn is_copy(copy: &AuxiliaryRow, original: &AuxiliaryRow) -> bool {
         (AuxiliaryRow::View(key, view), AuxiliaryRow::View(other_key, other)) => {
             (key, view.digest) == (other_key, other.digest)
         }
+        // A database that is not migrated has no column for the time.
+        (AuxiliaryRow::Entry(key, number, data, None), AuxiliaryRow::Entry(.., time)) => {
+            AuxiliaryRow::Entry(key.clone(), *number, data.clone(), *time) == *original
+        }
         _ => copy == original,
     }
 }

@@ -9,7 +9,7 @@ use std::{io, thread};
 
 use noex_durable::backend::auxiliary_tables::AuxiliaryTables;
 use noex_durable::backend::pages::{Reading, Rows};
-use noex_durable::backend::{Key, Scan, StateInfo, StoreError, StoredRow};
+use noex_durable::backend::{Key, Scan, StateInfo, StoreError, StoredRow, Usage};
 use redb::{ConcurrencyMode, Database, DatabaseError, Error, ReadableDatabase};
 
 use super::access;
@@ -131,6 +131,10 @@ impl Rows for Snapshot {
 
     fn kinds(&self) -> Reading<'_, Vec<String>> {
         Box::pin(async { self.with_view(View::kinds) })
+    }
+
+    fn usage(&self) -> Reading<'_, Usage> {
+        Box::pin(async { self.with_view(View::usage) })
     }
 
     fn auxiliary(&self) -> &dyn AuxiliaryTables {

@@ -3,7 +3,9 @@
 use std::ops::Bound::{Excluded, Included};
 
 use bytes::Bytes;
-use noex_durable::backend::{Key, LeaseId, Row, Scan, StateInfo, StoredRow, StoredTime, Version};
+use noex_durable::backend::{
+    Content, Key, LeaseId, Row, Scan, StateInfo, StoredRow, StoredTime, Usage, Version,
+};
 use redb::{Error, ReadTransaction, ReadableTable, TableError};
 
 use super::auxiliary::AuxiliaryView;
@@ -132,6 +134,23 @@ impl View {
             }
         }
         Ok(page)
+    }
+
+    pub(super) fn usage(&self) -> Result<Usage, Error> {
+        let mut usage = Usage::default();
+        for entry in self.transaction.open_table(STATES)?.iter()? {
+            let (name, state) = entry?;
+            let (kind, key) = name.value();
+            let size = kind.len() + key.len() + info(key, state.value()).size;
+            usage.add(
+                &String::from_utf8_lossy(kind),
+                Content::States,
+                1,
+                size as u64,
+            );
+        }
+        self.auxiliary()?.add_usage(&mut usage)?;
+        Ok(usage)
     }
 
     pub(crate) fn kinds(&self) -> Result<Vec<String>, Error> {

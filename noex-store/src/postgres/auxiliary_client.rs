@@ -1,6 +1,6 @@
 //! `AuxiliaryClient`: translates the requests of the `AuxiliaryTables` trait into SQL statements.
 
-use std::ops::Bound;
+use std::ops::{Bound, Range};
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
@@ -13,7 +13,7 @@ use noex_durable::backend::auxiliary::{
 };
 use noex_durable::backend::auxiliary_tables::{
     AuxiliaryTables, Backlog, DueMessage, LogPage, LogPosition, LogRead, MessageList, MessageScan,
-    PAGE_ROWS, Verdict, ViewList,
+    PAGE_ROWS, SKIPPED_MAX, Verdict, ViewList,
 };
 use noex_durable::backend::message_page::{LaneFront, LaneRead, MessageRead, RangeRead};
 use noex_durable::backend::{Answer, BackendError, Key, LeaseId, StoredTime};
@@ -26,6 +26,7 @@ use super::connection::Parameters;
 use super::cursors::Cursors;
 use super::errors::lacks_character;
 use super::reads::{Session, column, kind_of, number, optional_number, unavailable};
+use super::search_sql;
 use super::sql::Statement;
 
 pub(super) const EMPTY_LOG: LogPage = LogPage {
@@ -221,11 +222,7 @@ impl<S: Session + Send> AuxiliaryTables for AuxiliaryClient<S> {
 
                 let rows = self.scan(IfDenied::Empty, &sql::SCAN, parameters).await?;
                 if era == self.era() {
-                    return Ok(column(&rows, |row| DueMessage {
-                        slot: ReceiverSlot::from_stored(row.get(0)),
-                        due: NextAttempt::from_stored(number(row, 1)),
-                        key: row.get::<_, &[u8]>(2).into(),
-                    }));
+                    return Ok(column(&rows, due_message_of));
                 }
             }
         })
@@ -273,10 +270,7 @@ impl<S: Session + Send> AuxiliaryTables for AuxiliaryClient<S> {
 
     fn list_messages<'a>(&'a self, list: &'a MessageList) -> Answer<'a, Vec<(Receiver, Message)>> {
         Box::pin(async move {
-            let (key, lane, after) = match &list.after {
-                Some((key, id)) => (&*key.0, &*id.lane, signed(id.number.to_stored())),
-                None => (&[][..], &[][..], -1),
-            };
+            let (key, lane, after) = start_of(list);
             let statement = if list.is_parked_only {
                 &sql::LIST_PARKED
             } else {
@@ -398,6 +392,104 @@ impl<S: Session + Send> AuxiliaryTables for AuxiliaryClient<S> {
             }
             Ok(has_more)
         })
+    }
+
+    fn receipts_from<'a>(&'a self, key: &'a Key, from: RequestHash) -> Answer<'a, Vec<Receipt>> {
+        Box::pin(async move {
+            let parameters: Parameters<'_> = &[&kind_of(&key.kind), &&*key.key.0, &&from[..]];
+            let rows = self.scan(IfDenied::Fail, &search_sql::RECEIPTS_FROM, parameters);
+            rows.await?.iter().map(listed_receipt).collect()
+        })
+    }
+
+    fn skip_to_sender<'a>(
+        &'a self,
+        list: &'a MessageList,
+        sender: &'a [u8],
+    ) -> Answer<'a, Option<(EncodedKey, MessageId)>> {
+        Box::pin(async move {
+            let (key, lane, after) = start_of(list);
+            let (kind, limit) = (kind_of(&list.kind), SKIPPED_MAX as i64);
+            let parameters: Parameters<'_> = &[&kind, &key, &lane, &after, &sender, &limit];
+            let rows = self.scan(IfDenied::Fail, &search_sql::SKIP_TO_SENDER, parameters);
+            Ok(rows.await?.first().map(|row| {
+                let id = MessageId {
+                    lane: bytes_of(row, 1),
+                    number: MessageNumber::from_stored(number(row, 2)),
+                };
+                (row.get::<_, &[u8]>(0).into(), id)
+            }))
+        })
+    }
+
+    fn next_due<'a>(
+        &'a self,
+        kind: &'a str,
+        (due, key): &'a (NextAttempt, EncodedKey),
+        limit: usize,
+    ) -> Answer<'a, Vec<DueMessage>> {
+        Box::pin(async move {
+            let parameters: Parameters<'_> = &[
+                &kind_of(kind),
+                &Vec::from_iter(ReceiverSlot::all().map(ReceiverSlot::to_stored)),
+                &signed(due.to_stored()),
+                &&*key.0,
+                &signed(limit as u64),
+            ];
+            let rows = self.scan(IfDenied::Fail, &search_sql::NEXT_DUE, parameters);
+            Ok(column(&rows.await?, due_message_of))
+        })
+    }
+
+    fn entry_times<'a>(
+        &'a self,
+        key: &'a Key,
+        numbers: Range<u64>,
+    ) -> Answer<'a, Vec<(u64, StoredTime)>> {
+        Box::pin(async move {
+            let (first, end) = (signed(numbers.start), signed(numbers.end));
+            let parameters: Parameters<'_> = &[&kind_of(&key.kind), &&*key.key.0, &first, &end];
+            let rows = self.scan(IfDenied::Fail, &search_sql::ENTRY_TIMES, parameters);
+            let time_of = |row: &Row| {
+                let time = optional_number(row, 1)?;
+                Some((number(row, 0), StoredTime::from_millis(time)))
+            };
+            Ok(rows.await?.iter().filter_map(time_of).collect())
+        })
+    }
+
+    fn remove_summaries<'a>(&'a self, key: &'a Key) -> Answer<'a, u64> {
+        Box::pin(async move {
+            let (from, part) = (&Receipt::FIRST_SUMMARY[..], i16::from(Receipt::SUMMARY));
+            let parameters: Parameters<'_> = &[&kind_of(&key.kind), &&*key.key.0, &from, &part];
+            let rows = self.scan(IfDenied::Fail, &search_sql::REMOVE_SUMMARIES, parameters);
+            Ok(rows.await?.len() as u64)
+        })
+    }
+}
+
+/// Returns the key, the lane and the number after which a `list` begins.
+fn start_of(list: &MessageList) -> (&[u8], &[u8], i64) {
+    match &list.after {
+        Some((key, id)) => (&key.0, &id.lane, signed(id.number.to_stored())),
+        None => (&[], &[], -1),
+    }
+}
+
+/// Reads the first three columns.
+fn due_message_of(row: &Row) -> DueMessage {
+    DueMessage {
+        slot: ReceiverSlot::from_stored(row.get(0)),
+        due: NextAttempt::from_stored(number(row, 1)),
+        key: row.get::<_, &[u8]>(2).into(),
+    }
+}
+
+/// Reads the first four columns, and `id`.
+pub(super) fn listed_receipt(row: &Row) -> Result<Receipt, BackendError> {
+    match row.get::<_, &[u8]>("id").try_into() {
+        Ok(id) => Ok(receipt_of(row, id)),
+        Err(_length) => Err(BackendError::BadData("a receipt is damaged".into())),
     }
 }
 

@@ -3,15 +3,15 @@
 use std::sync::Arc;
 
 use noex_durable::backend::auxiliary::{Receiver, ReceiverSlot};
-use noex_durable::backend::{Answer, BackendError, Key, LeaseId};
+use noex_durable::backend::{Answer, BackendError, Key, LeaseId, StoredTime};
 use tokio_postgres::Row;
 
-use super::auxiliary_client::{IfDenied, bytes_of, message_of, receipt_of, view_of};
+use super::auxiliary_client::{IfDenied, bytes_of, listed_receipt, message_of, view_of};
 use super::auxiliary_sql as sql;
 use super::auxiliary_writes::{AuxiliaryWrites, MessageRow};
 use super::connection::Parameters;
 use super::postgres_store::PostgresStore;
-use super::reads::number;
+use super::reads::{number, optional_number};
 use crate::portable::{AuxiliaryRow, AuxiliaryTable, Portable};
 
 /// The position of a row: its kind and key, and what else orders the rows of its table.
@@ -79,7 +79,10 @@ impl Portable for PostgresStore {
                         all.remnants.push(1, key, (key.key.clone(), *first));
                     }
                     AuxiliaryRow::Trim(key, first) => all.trims.push(1, key, *first),
-                    AuxiliaryRow::Entry(key, number, data) => {
+                    AuxiliaryRow::Entry(key, number, data, time) if self.is_migrated => {
+                        all.copied_entries.push(1, key, (*number, data, *time));
+                    }
+                    AuxiliaryRow::Entry(key, number, data, _) => {
                         all.entries.push(1, key, (*number, data));
                     }
                     AuxiliaryRow::View(key, view) => all.views.push(1, key, view),
@@ -121,7 +124,7 @@ fn position_of(row: &AuxiliaryRow) -> Position<'_> {
         AuxiliaryRow::Message(to, message) => {
             (&to.key, &message.id.lane, message.id.number.to_stored())
         }
-        AuxiliaryRow::Entry(key, number, _) => (key, &[], *number),
+        AuxiliaryRow::Entry(key, number, ..) => (key, &[], *number),
         AuxiliaryRow::Trim(key, _) | AuxiliaryRow::View(key, _) => (key, &[], 0),
     };
     Position {
@@ -138,19 +141,16 @@ fn row_of(table: AuxiliaryTable, row: &Row) -> Result<AuxiliaryRow, BackendError
         key: row.get::<_, &[u8]>("key").into(),
     };
     Ok(match table {
-        AuxiliaryTable::Receipts => {
-            let id = row
-                .get::<_, &[u8]>("id")
-                .try_into()
-                .map_err(|_length| BackendError::BadData("a receipt is damaged".into()))?;
-            AuxiliaryRow::Receipt(key, receipt_of(row, id))
-        }
+        AuxiliaryTable::Receipts => AuxiliaryRow::Receipt(key, listed_receipt(row)?),
         AuxiliaryTable::Messages => {
             let slot = ReceiverSlot::from_stored(row.get("slot"));
             AuxiliaryRow::Message(Receiver { key, slot }, message_of(row))
         }
         AuxiliaryTable::Trims => AuxiliaryRow::Trim(key, number(row, 0)),
-        AuxiliaryTable::Entries => AuxiliaryRow::Entry(key, number(row, 0), bytes_of(row, 1)),
+        AuxiliaryTable::Entries => {
+            let time = optional_number(row, 4).map(StoredTime::from_millis);
+            AuxiliaryRow::Entry(key, number(row, 0), bytes_of(row, 1), time)
+        }
         AuxiliaryTable::Views => AuxiliaryRow::View(key, view_of(row)),
     })
 }

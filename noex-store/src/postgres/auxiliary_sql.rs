@@ -88,6 +88,8 @@ macro_rules! page {
     };
 }
 
+pub(super) use page;
+
 /// Returns whether all tables exist, whether this user has all of the rights `$1` on them, and
 /// whether one of them has ever had a row. Then come their quoted names, that of the user, and the names
 /// of those whose row security can hide rows from it.
@@ -728,7 +730,9 @@ pub(super) static EXPORT_TRIMS: Statement<'_> = export!(
 
 pub(super) static EXPORT_ENTRIES: Statement<'_> = export!(
     "data",
-    "SELECT number, data, kind, key FROM {schema}.noex_log e
+    "SELECT number, data, kind, key,
+        (SELECT (SELECT appended FROM (SELECT e.*) stored) FROM (SELECT NULL::bigint appended) absent)
+    FROM {schema}.noex_log e
     WHERE (kind, key, number) > ($1, $2, $4) AND number >= coalesce((
         SELECT first FROM {schema}.noex_trim
         WHERE kind = e.kind AND key BETWEEN e.key AND e.key ORDER BY key

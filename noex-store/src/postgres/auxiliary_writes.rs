@@ -7,7 +7,7 @@ use noex_core::id::EncodedKey;
 use noex_durable::backend::auxiliary::{
     AuxiliaryRows, DISCARDED, Message, MessageId, Receipt, ReceiverSlot, View,
 };
-use noex_durable::backend::{Key, Row, is_state, stored};
+use noex_durable::backend::{Key, Row, StoredTime, is_state, stored};
 use tokio_postgres::types::{ToSql, Type};
 
 use super::sql::Frame;
@@ -18,6 +18,11 @@ type Part = &'static str;
 const RECEIPTS: Part = "receipts AS (
     INSERT INTO {schema}.noex_receipt (kind, key, id, part, digest, expires, reply)
     SELECT kind, key, id, part, digest, expires, reply FROM {rows}
+)";
+
+const SUMMARIES: Part = "summaries AS (
+    INSERT INTO {schema}.noex_receipt (kind, key, id, part, digest, expires, reply)
+    SELECT kind, key, id, part, digest, expires, reply FROM {rows} ON CONFLICT DO NOTHING
 )";
 
 const SENT: Part = "sent AS (
@@ -51,14 +56,20 @@ const REMOVED: Part = concat!(
     ), not_removed AS (SELECT count(place) - (SELECT count(*) FROM removed) FROM to_remove)"
 );
 
-/// This is [`Message::over`]. The highest `due` is that of a parked row.
+/// This is [`Message::over`]. The highest `due` is that of a parked row. The first 15 bytes of the data
+/// can have the last run.
 const KEPT: Part = concat!(
     "kept AS (
     INSERT INTO {schema}.noex_message AS stored
         (kind, key, lane, number, due, since, failures, slot, error, data)
     SELECT kind, key, lane, number, due, since, failures, slot, error, data FROM {rows}
     ON CONFLICT (kind, key, lane, number) DO UPDATE
-    SET slot = excluded.slot, data = excluded.data, (due, since, failures, error) = (
+    SET slot = excluded.slot, data = CASE
+        WHEN substr(stored.data, 1, 7) = decode('83a472616e67cf', 'hex')
+            AND substr(excluded.data, 1, 1) = decode('82', 'hex')
+            AND octet_length(excluded.data) + 14 <= 262144
+        THEN substr(stored.data, 1, 15) || substr(excluded.data, 2) ELSE excluded.data
+    END, (due, since, failures, error) = (
         SELECT due, since, failures, error FROM (VALUES
             (true, stored.due, stored.since, stored.failures, stored.error),
             (false, excluded.due, excluded.since, excluded.failures, excluded.error)
@@ -115,6 +126,11 @@ const ENTRIES: Part = "entries AS (
     SELECT kind, key, number, data FROM {rows}
 )";
 
+const COPIED_ENTRIES: Part = "copied AS (
+    INSERT INTO {schema}.noex_log (kind, key, number, data, appended)
+    SELECT kind, key, number, data, appended FROM {rows}
+)";
+
 const TRIMS: Part = "trims AS (
     INSERT INTO {schema}.noex_trim (kind, key, first, purge) SELECT kind, key, first, 0 FROM {rows}
     ON CONFLICT (kind, key) DO UPDATE SET first = excluded.first, purge = 0
@@ -155,6 +171,7 @@ pub(super) struct MessageRow<'a> {
 #[derive(Default)]
 pub(super) struct AuxiliaryWrites<'a> {
     pub(super) receipts: Rows<'a, &'a Receipt>,
+    summaries: Rows<'a, &'a Receipt>,
     /// New messages.
     sent: Rows<'a, MessageRow<'a>>,
     /// Messages that have a number.
@@ -168,6 +185,8 @@ pub(super) struct AuxiliaryWrites<'a> {
     /// The deleted states. Their timers and views go with them.
     deleted: Rows<'a, ()>,
     pub(super) entries: Rows<'a, (u64, &'a [u8])>,
+    /// Entries that keep their time, or stay without one.
+    pub(super) copied_entries: Rows<'a, (u64, &'a [u8], Option<StoredTime>)>,
     pub(super) trims: Rows<'a, u64>,
     /// The key of each remnant, and its number.
     pub(super) remnants: Rows<'a, (EncodedKey, u64)>,
@@ -217,8 +236,9 @@ impl<'a> AuxiliaryWrites<'a> {
         let expected = self.replaced.len() + self.taken.len();
         let own = self.put.len() + self.kept.len() + self.removed.len() + expected;
         let messages = self.sent.len() + own;
-        let log = self.entries.len() + self.trims.len() + self.remnants.len();
-        self.receipts.len() + messages + log + self.views.len() > 0
+        let entries = self.entries.len() + self.copied_entries.len();
+        let log = entries + self.trims.len() + self.remnants.len();
+        self.receipts.len() + self.summaries.len() + messages + log + self.views.len() > 0
     }
 
     pub(super) const fn has_deletions(&self) -> bool {
@@ -232,15 +252,8 @@ impl<'a> AuxiliaryWrites<'a> {
             values: Vec::new(),
         };
 
-        draft.add(RECEIPTS, &self.receipts, |rows| {
-            vec![
-                column("id", rows, |receipt| &receipt.id[..]),
-                column("part", rows, |receipt| i16::from(receipt.part)),
-                column("digest", rows, |receipt| receipt.digest.cast_signed()),
-                column("expires", rows, |receipt| receipt.expires.cast_signed()),
-                column("reply", rows, |receipt| receipt.reply.as_deref()),
-            ]
-        });
+        draft.add(RECEIPTS, &self.receipts, receipt_columns);
+        draft.add(SUMMARIES, &self.summaries, receipt_columns);
 
         draft.add(SENT, &self.sent, message_columns);
         draft.add(PUT, &self.put, message_columns);
@@ -254,6 +267,15 @@ impl<'a> AuxiliaryWrites<'a> {
             vec![
                 column("number", rows, |(number, _)| number.cast_signed()),
                 column("data", rows, |(_, data)| data),
+            ]
+        });
+        draft.add(COPIED_ENTRIES, &self.copied_entries, |rows| {
+            vec![
+                column("number", rows, |(number, ..)| number.cast_signed()),
+                column("data", rows, |(_, data, _)| data),
+                column("appended", rows, |(.., time)| {
+                    time.map(StoredTime::cast_signed)
+                }),
             ]
         });
         draft.add(TRIMS, &self.trims, |rows| {
@@ -303,6 +325,9 @@ impl<'a> AuxiliaryWrites<'a> {
         let key = &state.key;
         for receipt in &auxiliary.receipts {
             self.receipts.push(n, key, receipt);
+        }
+        for (owner, summary) in &auxiliary.summaries {
+            self.summaries.push(n, owner, summary);
         }
 
         for (to, message) in &auxiliary.sent {
@@ -434,6 +459,16 @@ fn column<'a, T: Copy, V: Element + 'a>(
     value: impl Fn(T) -> V,
 ) -> Column<'a> {
     Column::new(name, rows.values().copied().map(value))
+}
+
+fn receipt_columns<'a>(rows: &Rows<'a, &'a Receipt>) -> Vec<Column<'a>> {
+    vec![
+        column("id", rows, |receipt| &receipt.id[..]),
+        column("part", rows, |receipt| i16::from(receipt.part)),
+        column("digest", rows, |receipt| receipt.digest.cast_signed()),
+        column("expires", rows, |receipt| receipt.expires.cast_signed()),
+        column("reply", rows, |receipt| receipt.reply.as_deref()),
+    ]
 }
 
 fn id_columns<'a>(rows: &Rows<'a, &'a MessageId>) -> Vec<Column<'a>> {

@@ -41,6 +41,10 @@ const MIGRATIONS: [&str; Schema::CURRENT.revision as usize] = [
         include_str!("row_security.sql"),
         "UPDATE noex_store SET revision = 3 WHERE revision < 3;"
     ),
+    // The default gives a time to the entries of each release, and none to the stored ones.
+    "ALTER TABLE IF EXISTS noex_log ADD IF NOT EXISTS appended bigint; \
+     ALTER TABLE IF EXISTS noex_log ALTER appended SET DEFAULT floor(date_part('epoch', now()) * 1000); \
+     UPDATE noex_store SET revision = 4 WHERE revision < 4;",
 ];
 
 /// For each migration, a statement that locks the tables that it alters against a vacuum. Reads and
@@ -49,6 +53,8 @@ const STOP_VACUUM: [&str; Schema::CURRENT.revision as usize] = [
     "LOCK noex_store IN SHARE UPDATE EXCLUSIVE MODE;",
     vacuum_earlier!(),
     "",
+    "DO $$ BEGIN IF to_regclass('noex_log') IS NOT NULL THEN \
+     LOCK noex_log IN SHARE UPDATE EXCLUSIVE MODE; END IF; END $$;",
 ];
 
 /// An autovacuum yields to a statement that has waited for `deadlock_timeout`.
@@ -238,11 +244,15 @@ async fn migrate(
         && to.needs_migration()
     {
         let sql = format!("BEGIN; {} COMMIT;", script_after(to, namespace));
+        let lacking = if to.revision > WITHOUT_AUXILIARY.revision {
+            "the times of new entries"
+        } else {
+            "request ids, durable messages, logs and views"
+        };
         report!(
-            warn, EventKind::StoreNotMigrated, %error,
-            "store not migrated: this node works without that, except for request ids, durable \
-             messages, logs and views, and tries again later; if its user may not \
-             change the tables, have their owner run `sql`";
+            warn, EventKind::StoreNotMigrated, %error, lacking,
+            "store not migrated: this node works without that, except for what is `lacking`, and \
+             tries again later; if its user may not change the tables, have their owner run `sql`";
             %sql
         );
     }

@@ -21,6 +21,7 @@ mod cursors;
 mod auxiliary_access;
 mod auxiliary_copy;
 mod auxiliary_sql;
+mod search_sql;
 mod outside_insert;
 mod numbers;
 mod row_security;

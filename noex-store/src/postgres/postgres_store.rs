@@ -55,6 +55,8 @@ const PURGE_INTERVAL: Duration = Duration::from_mins(10);
 #[derive(Debug)]
 pub(crate) struct PostgresStore {
     id: i64,
+    /// Whether it had the current schema when it was opened.
+    pub(super) is_migrated: bool,
     narrow_encoding: Option<String>,
     leases: Channel,
     writes: Arc<Channel>,
@@ -133,6 +135,7 @@ impl PostgresStore {
         let maintenance = maintain(Arc::clone(&writes), Arc::clone(&history), migrate);
         Ok(Ok(Self {
             id,
+            is_migrated: !schema.needs_migration(),
             narrow_encoding,
             leases: channel(Some(leases), Role::Leases, RENEWAL_TIMEOUT),
             auxiliary: AuxiliaryClient::new(access, Arc::clone(&reads), scans),

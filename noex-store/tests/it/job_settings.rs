@@ -137,13 +137,14 @@ async fn contract_c83_the_dashboard_pauses_a_function_and_changes_the_limit_of_a
     let folder = TempDir::new().unwrap();
     let (node, address) = start(&file_url(&folder, "data"), true).await;
     let browser = Browser::start();
-    browser.open(&format!("http://localhost:{}/#/store", address.port()));
+    browser.open(&format!(
+        "http://localhost:{}/#/store?kind={KIND}",
+        address.port()
+    ));
     browser.click(".stored button", "Sign in");
     browser.sees("dialog[open]", "Sign in");
     browser.write(TOKEN);
     browser.press("Enter");
-    browser.sees(".stored [data-row]", "1");
-    browser.click(".jobs a", "studio.render");
 
     let fill = |field: &str, text: &str| {
         let field = format!("document.querySelector(\"[aria-label='Another key'] {field}\")");

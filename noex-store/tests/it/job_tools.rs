@@ -116,16 +116,12 @@ async fn contract_c77_the_dashboard_shows_jobs_and_their_steps_as_text_and_chang
     let folder = TempDir::new().unwrap();
     let depot = Depot::start(&file_url(&folder, "data")).await;
     let browser = Browser::start();
-    browser.open(&format!(
-        "http://localhost:{}/#/store",
-        depot.address.port()
-    ));
+    browser.open(&format!("http://localhost:{}/#/jobs", depot.address.port()));
     browser.sees(".jobs tr", "courier.ship2110");
     browser.click(".stored button", "Sign in");
     browser.sees("dialog[open]", "Sign in");
     browser.write(TOKEN);
     browser.press("Enter");
-    browser.sees(".stored [data-row]", "7");
     browser.click(".jobs a", "courier.ship");
     browser.sees(".message", "running");
     browser.click(".choice button", "Retried");
@@ -136,16 +132,16 @@ async fn contract_c77_the_dashboard_shows_jobs_and_their_steps_as_text_and_chang
     browser.until("!document.querySelector('.stored img')");
 
     browser.click(".message button", "Park");
-    browser.sees(".stored footer", "job parked");
+    browser.sees(".bulk", "job parked");
     browser.press("1");
     browser.click(".problem h3", "A job is parked");
     browser.click(".message button", "Retry");
-    browser.sees(".stored footer", "job will be tried again");
+    browser.sees(".bulk", "job will be tried again");
     browser.click(".choice button", "Running");
     browser.sees(".message", "Oslo");
     browser.click(".message button", "Discard");
     browser.click(".message button", "Yes, discard");
-    browser.sees(".stored footer", "job discarded");
+    browser.sees(".bulk", "job discarded");
     browser.press("3");
     browser.sees(".tree tr", "noex.job:courier");
     browser.until("!pick('.tree tr', 'ship/0')");

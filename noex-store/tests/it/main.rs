@@ -43,6 +43,7 @@ mod parked_tools;
 mod bad_message_tools;
 mod job_tools;
 mod job_settings;
+mod on_call;
 mod checking;
 mod refreshing;
 mod repairing;

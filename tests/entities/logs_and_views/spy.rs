@@ -165,6 +165,7 @@ impl AuxiliaryTables for Spy {
         scan_messages(scan: &'a MessageScan) -> Vec<DueMessage>;
         lanes(reads: &'a [LaneRead]) -> Vec<Option<LaneFront>>;
         ranges(reads: &'a [RangeRead]) -> Vec<Vec<Message>>;
+        receipts_from(key: &'a Key, from: RequestHash) -> Vec<Receipt>;
         list_messages(list: &'a MessageList) -> Vec<(Receiver, Message)>;
         settle(rows: &'a [(Key, MessageId)], verdict: Verdict) -> u64;
         backlog(now: StoredTime) -> Vec<Backlog>;

@@ -1,10 +1,13 @@
 //! `Client`: the `AuxiliaryTables` of a file.
 
 use std::future::ready;
+use std::ops::Range;
 use std::sync::Arc;
 
 use noex_core::id::EncodedKey;
-use noex_durable::backend::auxiliary::{Message, MessageId, Receipt, Receiver, RequestHash, View};
+use noex_durable::backend::auxiliary::{
+    Message, MessageId, NextAttempt, Receipt, Receiver, RequestHash, View,
+};
 use noex_durable::backend::auxiliary_tables::{
     AuxiliaryTables, Backlog, DueMessage, LogPage, LogRead, MessageList, MessageScan, PAGE_ROWS,
     Rewind, Verdict, ViewList,
@@ -149,6 +152,44 @@ impl AuxiliaryTables for Client {
 
     fn purge(&self, now: StoredTime) -> Answer<'_, bool> {
         self.edit(move |editor| editor.purge(now))
+    }
+
+    fn receipts_from<'a>(&'a self, key: &'a Key, from: RequestHash) -> Answer<'a, Vec<Receipt>> {
+        let key = key.clone();
+        self.list(move |view| view.receipts_from(&key, from))
+    }
+
+    fn skip_to_sender<'a>(
+        &'a self,
+        list: &'a MessageList,
+        lane: &'a [u8],
+    ) -> Answer<'a, Option<(EncodedKey, MessageId)>> {
+        let (list, lane) = (list.clone(), lane.to_vec());
+        self.list(move |view| view.skip_to_sender(&list, &lane))
+    }
+
+    fn next_due<'a>(
+        &'a self,
+        kind: &'a str,
+        after: &'a (NextAttempt, EncodedKey),
+        limit: usize,
+    ) -> Answer<'a, Vec<DueMessage>> {
+        let (kind, after) = (kind.to_owned(), after.clone());
+        self.list(move |view| view.next_due(&kind, &after, limit))
+    }
+
+    fn entry_times<'a>(
+        &'a self,
+        key: &'a Key,
+        numbers: Range<u64>,
+    ) -> Answer<'a, Vec<(u64, StoredTime)>> {
+        let key = key.clone();
+        self.list(move |view| view.entry_times(&key, &numbers))
+    }
+
+    fn remove_summaries<'a>(&'a self, key: &'a Key) -> Answer<'a, u64> {
+        let key = key.clone();
+        self.edit(move |editor| editor.remove_summaries(&key))
     }
 
     fn passed_time(&self, now: StoredTime) -> Answer<'_, Option<StoredTime>> {

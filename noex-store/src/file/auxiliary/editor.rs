@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::time::{Duration, SystemTime};
 
 use noex_durable::backend::auxiliary::{AuxiliaryRows, DISCARDED, Receipt, Receiver};
-use noex_durable::backend::{Key, LeaseId, Row, StoredTime};
+use noex_durable::backend::{Key, LeaseId, NO_LEASE, Row, StoredTime};
 use redb::{Error, ReadableTable, Table, WriteTransaction};
 
 use super::layout::{Fields, Section, VerifiedRow, receipt_name, receipt_value, view_value};
@@ -69,6 +69,11 @@ impl<'a> Editor<'a> {
         for receipt in &rows.receipts {
             self.add_receipt(key, receipt)?;
         }
+        for (owner, summary) in &rows.summaries {
+            if self.rows.get(receipt_name(owner, summary))?.is_none() {
+                self.add_receipt(owner, summary)?;
+            }
+        }
         for (to, message) in &rows.sent {
             self.send(to, message)?;
         }
@@ -91,7 +96,7 @@ impl<'a> Editor<'a> {
         }
 
         for (number, data) in &rows.entries {
-            self.add_entry(key, *number, data)?;
+            self.add_entry(key, *number, data, Some(StoredTime::floor(wall_clock())))?;
         }
         if let Some(first) = rows.first {
             self.trim(key, first)?;
@@ -113,8 +118,9 @@ impl<'a> Editor<'a> {
     ///
     /// In a file without auxiliary rows, a retry can't write any of them twice, and requests never
     /// overtake each other. Such a file keeps nothing, so that earlier releases can still use it.
+    /// But after a tool has deleted the state, its server must not write it again.
     pub(crate) fn keep_version(&mut self, state: &Row, lease: LeaseId) -> Result<(), Error> {
-        if self.rows.0.is_none() {
+        if self.rows.0.is_none() && lease != NO_LEASE {
             return Ok(());
         }
         let expires = StoredTime::ceil(wall_clock() + DELETED_TIME);
@@ -152,11 +158,27 @@ impl<'a> Editor<'a> {
             }
             AuxiliaryRow::Trim(key, first) if key.is_remnant() => self.raise_remnant(key, *first),
             AuxiliaryRow::Trim(key, first) => self.trim(key, *first),
-            AuxiliaryRow::Entry(key, number, data) => self.add_entry(key, *number, data),
+            AuxiliaryRow::Entry(key, number, data, time) => {
+                self.add_entry(key, *number, data, *time)
+            }
             AuxiliaryRow::View(key, view) => {
                 self.put(Section::Views.of(key), view_value(view)).map(drop)
             }
         }
+    }
+
+    pub(super) fn remove_summaries(&mut self, key: &Key) -> Result<u64, Error> {
+        let mut count = 0;
+        for receipt in self.rows.receipts_from(key, Receipt::FIRST_SUMMARY)? {
+            if receipt.part == Receipt::SUMMARY {
+                let name = receipt_name(key, &receipt);
+                self.remove(expiry(receipt.expires, &name))?;
+                self.remove(name)?;
+                self.traces.has_deleted_auxiliary = true;
+                count += 1;
+            }
+        }
+        Ok(count)
     }
 
     /// Removes some rows of any section. Returns `true` if more may be left.
@@ -216,9 +238,20 @@ impl<'a> Editor<'a> {
         self.put(expiry(expires, name), written).map(drop)
     }
 
-    fn add_entry(&mut self, key: &Key, number: u64, data: &[u8]) -> Result<(), Error> {
-        let name = Section::Entries.of(key).number(number);
-        if self.put(name, Fields(data.into()))?.is_some() {
+    fn add_entry(
+        &mut self,
+        key: &Key,
+        number: u64,
+        data: &[u8],
+        time: Option<StoredTime>,
+    ) -> Result<(), Error> {
+        let mut name = Section::Entries.of(key).number(number);
+        let is_taken = self.rows.count(&name, 1)? > 0;
+        if let Some(time) = time {
+            name = name.time(time).number(number);
+        }
+        self.put(name, Fields(data.into()))?;
+        if is_taken {
             self.bad_data = Some("the log already has an entry with this number");
         }
         Ok(())

@@ -33,7 +33,7 @@ impl AuxiliaryView {
             while let Some(stored) = self.first(&start, &end)? {
                 start = stored.name.clone().end();
                 let row = row_of(table, stored);
-                if let AuxiliaryRow::Entry(key, number, _) = &row
+                if let AuxiliaryRow::Entry(key, number, ..) = &row
                     && let first = self.trim(key)?
                     && *number < first
                 {
@@ -54,7 +54,7 @@ fn name_of(row: &AuxiliaryRow) -> Fields {
         AuxiliaryRow::Receipt(key, receipt) => receipt_name(key, receipt),
         AuxiliaryRow::Message(to, message) => Section::Messages.of_message(&to.key, &message.id),
         AuxiliaryRow::Trim(key, _) => Section::Trims.of(key),
-        AuxiliaryRow::Entry(key, number, _) => Section::Entries.of(key).number(*number),
+        AuxiliaryRow::Entry(key, number, ..) => Section::Entries.of(key).number(*number),
         AuxiliaryRow::View(key, _) => Section::Views.of(key),
     }
 }
@@ -69,8 +69,9 @@ fn row_of(table: AuxiliaryTable, stored: VerifiedRow) -> AuxiliaryRow {
         }
         AuxiliaryTable::Trims => AuxiliaryRow::Trim(key, stored.fields().number()),
         AuxiliaryTable::Entries => {
+            let time = stored.entry_time();
             let (number, data) = stored.entry();
-            AuxiliaryRow::Entry(key, number, data)
+            AuxiliaryRow::Entry(key, number, data, time)
         }
         AuxiliaryTable::Views => AuxiliaryRow::View(key, stored.view()),
     }

@@ -9,6 +9,7 @@ use bytes::{Buf, Bytes};
 use noex_durable::backend::auxiliary::{
     Message, MessageId, MessageNumber, NextAttempt, Receipt, Receiver, ReceiverSlot, View,
 };
+use noex_durable::backend::auxiliary_tables::MessageList;
 use noex_durable::backend::{Key, StoredTime};
 use redb::Error;
 
@@ -33,7 +34,8 @@ pub(super) enum Section {
     Trims = 6,
     /// An index of the logs that may have trimmed entries. Server → none.
     Trimmed = 7,
-    /// Server, number → data.
+    /// Server, number, and perhaps a time and the number again → data. Release 0.1.2 writes no time,
+    /// and reads the number at the end.
     Entries = 8,
     /// Server → digest, JSON.
     Views = 9,
@@ -64,6 +66,19 @@ impl Section {
 
     pub(super) fn of_message(self, server: &Key, id: &MessageId) -> Fields {
         self.of(server).text(&id.lane).message_number(id.number)
+    }
+
+    /// Returns where the names of the messages in a `list` begin and end.
+    pub(super) fn names_of(self, list: &MessageList) -> (Fields, Fields) {
+        let kind = self.of_kind(&list.kind);
+        let start = match &list.after {
+            Some((key, id)) => {
+                let lane = kind.clone().text(&key.0).text(&id.lane);
+                lane.message_number(id.number).end()
+            }
+            None => kind.clone(),
+        };
+        (start, kind.end())
     }
 }
 
@@ -265,6 +280,13 @@ impl VerifiedRow {
     pub(super) fn entry(self) -> (u64, Bytes) {
         let name = &self.name.0;
         (Parser(&name[name.len() - 8..]).number(), self.value)
+    }
+
+    /// Returns when an entry was stored, if its name has that.
+    pub(super) fn entry_time(&self) -> Option<StoredTime> {
+        let mut name = self.name.parse();
+        let (_server, _number) = (name.server(), name.number());
+        (!name.0.is_empty()).then(|| name.time())
     }
 
     pub(super) fn view(&self) -> View {

@@ -6,6 +6,7 @@
 mod layout;
 mod sections;
 mod queries;
+mod searches;
 mod editor;
 mod queues;
 mod reindexing;

@@ -152,15 +152,8 @@ impl AuxiliaryView {
     pub(super) fn list(&self, list: &MessageList) -> Result<Vec<(Receiver, Message)>, Error> {
         let size = |(_, message): &(Receiver, Message)| message.data.len();
         let rows = |section: Section| {
-            let kind = section.of_kind(&list.kind);
-            let after = list.after.as_ref().map(|(key, id)| {
-                kind.clone()
-                    .text(&key.0)
-                    .text(&id.lane)
-                    .message_number(id.number)
-                    .end()
-            });
-            self.range(after.as_ref().unwrap_or(&kind), &kind.clone().end())
+            let (start, end) = section.names_of(list);
+            self.range(&start, &end)
         };
 
         if !list.is_parked_only {

@@ -1,0 +1,144 @@
+//! `Notice`: a row with which a tool tells the nodes what an operator has done. One of them logs it,
+//! and each ends the server of a state that is deleted.
+
+use std::collections::BTreeMap;
+use std::convert::Infallible;
+use std::future::pending;
+use std::time::Duration;
+
+use bytes::Bytes;
+use noex_core::codec::{decode_value, encode_value};
+use noex_core::id::EncodedKey;
+use noex_core::{EventKind, report};
+use serde::{Deserialize, Serialize};
+use tokio::time::Instant;
+
+use crate::backend::{BackendError, CLAIMS, Key, LeaseId, Replacement, Row, StoredTime, Version};
+use crate::blame::Eviction;
+use crate::leases::{Lease, NOTICE};
+use crate::scans::{Scanner, Sought};
+
+/// The log target, beside the released ones.
+const LOG: &str = "noex_gen_server::store::notices";
+
+/// For how long the notice of a deletion stays. A node that has not read the store for this long has
+/// lost its lease, or can't start or change a server either.
+const DELETION_TIME: Duration = Duration::from_mins(1);
+
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct Notice {
+    /// What is to be logged. It is `None` once a node has done that.
+    pub(crate) change: Option<String>,
+    /// The login name of the operator.
+    pub(crate) user: Option<String>,
+    /// The kind and the key of a state that is being deleted.
+    pub(crate) deleted: Option<(String, Bytes)>,
+}
+
+/// What a node remembers of the notice of a deletion.
+struct Seen {
+    since: Instant,
+    /// Whether this node has found the state deleted.
+    is_handled: bool,
+}
+
+impl Notice {
+    /// Returns its row. That has an alarm which is always due, so the scan of each node finds it.
+    pub(crate) fn row(&self, lease: LeaseId, now: StoredTime) -> Row {
+        let data = self.encode();
+        let hash = blake3::hash(&data);
+        let [now, lease] = [now.as_millis(), lease.get()].map(u64::to_be_bytes);
+        let key = Key::claim(&[&[NOTICE][..], &now, &lease, &hash.as_bytes()[..8]].concat());
+        Row {
+            due: Some(StoredTime::from_millis(1)),
+            data: Some(data),
+            ..Row::deleted(key, Version::FIRST)
+        }
+    }
+
+    fn encode(&self) -> Bytes {
+        encode_value(self).expect("plain data can be encoded")
+    }
+}
+
+pub(super) async fn watch_notices(lease: &Lease, scanner: &Scanner) -> Infallible {
+    let has_other_clients = lease.backend().lock_timeouts().is_some();
+    let mut seen = BTreeMap::new();
+    // A tool can only write a file while no node has it, so one pass finds all its notices.
+    while has_other_clients || !lease.is_shared() {
+        let mut pass = scanner.next_pass(&lease.node, CLAIMS, Sought::Alarms).await;
+        while let Some(page) = pass.next_page().await {
+            let keys = Vec::from_iter(page.iter().map(|notice| Key::claim(&notice.key.0)));
+            let _the_next_pass_finds_them = handle_all(lease, &keys, &mut seen).await;
+        }
+        seen.retain(|_, notice: &mut Seen| notice.since.elapsed() < 2 * DELETION_TIME);
+        if !has_other_clients {
+            break;
+        }
+    }
+    pending().await
+}
+
+/// Ends the server of `key` on this node, if a tool has deleted its state. Returns `false` if the store
+/// has no such deletion.
+pub(crate) async fn end_deleted(lease: &Lease, key: &Key) -> Result<bool, BackendError> {
+    // A server that starts after this finds no state.
+    let server = lease.server_of(key);
+    let stored = lease.read(key.clone()).await?;
+    let is_deleted =
+        stored.is_some_and(|stored| stored.row.data.is_none() && stored.lease.is_none());
+    if let Some(pid) = server.filter(|_| is_deleted) {
+        lease.node.end_process(pid, Eviction::Deleted.into());
+    }
+    Ok(is_deleted)
+}
+
+async fn handle_all(
+    lease: &Lease,
+    keys: &[Key],
+    seen: &mut BTreeMap<EncodedKey, Seen>,
+) -> Result<(), BackendError> {
+    let mut replacements = Vec::new();
+    for old in lease.backend().read(keys).await?.into_iter().flatten() {
+        let old = old.row;
+        let Some(data) = &old.data else { continue };
+        let mut notice: Notice = decode_value(data).unwrap_or_default();
+
+        // It is logged before it is changed. So two nodes can log it, but no crash loses the line.
+        let change = notice.change.take();
+        if let Some(change) = &change {
+            let user = notice.user.as_deref();
+            report!(
+                target: LOG, info, lease.node, EventKind::OperatorAction, change, user,
+                "action requested through `noex store`"
+            );
+        }
+
+        let mut is_needed = false;
+        if let Some((kind, key)) = &notice.deleted {
+            let known = seen.entry(old.key.key.clone()).or_insert_with(|| Seen {
+                since: Instant::now(),
+                is_handled: false,
+            });
+            let (kind, key) = (kind.as_str().into(), key[..].into());
+            known.is_handled = known.is_handled || end_deleted(lease, &Key { kind, key }).await?;
+            is_needed = known.since.elapsed() < DELETION_TIME;
+        }
+
+        let mut new = Row::deleted(old.key.clone(), old.version.next());
+        if is_needed {
+            (new.due, new.data) = (old.due, Some(notice.encode()));
+        }
+        if change.is_some() || !is_needed {
+            replacements.push(Replacement::with_view(old, new, None));
+        }
+    }
+    if !replacements.is_empty() {
+        lease
+            .backend()
+            .replace(lease.number, replacements.into())
+            .await?;
+    }
+    Ok(())
+}

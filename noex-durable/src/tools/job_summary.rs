@@ -1,0 +1,130 @@
+//! `JobSummary`: what has happened to a job that has ended.
+
+use std::time::SystemTime;
+
+use noex_gen_server::GenServer;
+use noex_gen_server::durable::JobId;
+
+use crate::backend::auxiliary::{Receipt, RequestHash};
+use crate::backend::auxiliary_tables::AuxiliaryTables;
+use crate::backend::{BackendError, Key, StoreError, StoredTime};
+use crate::jobs::{JobOutcome, Span, Summary};
+use crate::store::{StateKey, Store};
+
+/// What stays of a job after its end. A job that has failed or crashed leaves one for a day. If its
+/// function has `keep`, each job does, for that long. It never has the arguments or the values of steps.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct JobSummary {
+    /// The id that its owner has got.
+    pub id: JobId,
+    /// The name of its function.
+    pub function: String,
+    /// How it has ended.
+    pub outcome: JobOutcome,
+    /// When its owner has started it.
+    pub started: SystemTime,
+    /// When it has ended.
+    pub ended: SystemTime,
+    /// How many of its attempts have failed or crashed.
+    pub failures: u32,
+    /// Its first 10 and its last 22 attempts. Their names are `done`, `failed`, `crashed` or
+    /// `interrupted`.
+    pub attempts: Vec<JobSpan>,
+    /// With `keep`, its last 100 stored steps.
+    pub steps: Vec<JobSpan>,
+    /// With `keep`, the cause of its first failure.
+    pub first_error: Option<String>,
+    /// With `keep`, the cause of its last failure, or why it has given up.
+    pub last_error: Option<String>,
+    row: RequestHash,
+}
+
+/// An attempt or a step in a [`JobSummary`].
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct JobSpan {
+    /// The name of the step, or how the attempt has ended.
+    pub name: String,
+    /// When it has begun.
+    pub began: SystemTime,
+    /// When it has ended. For a crash, this is when another node has noticed it.
+    pub ended: SystemTime,
+}
+
+impl Store {
+    /// Lists up to 256 summaries of the jobs that the entity with this `key` has started, the latest end
+    /// first. To get the next ones, pass the last entry as `after`. An empty list is the end.
+    ///
+    /// # Errors
+    /// [`StoreError::Unavailable`] if the store does not answer; [`StoreError::Codec`] if the key can't
+    /// be encoded.
+    ///
+    /// # Examples
+    /// ```
+    /// use noex::store::{Store, StoreError};
+    /// # #[derive(serde::Serialize, serde::Deserialize)]
+    /// # struct Order;
+    /// # #[noex::server(entity, durable, protocol = "order")]
+    /// # impl Order {
+    /// #     fn init(_number: u64) -> Self { Self }
+    /// # }
+    ///
+    /// async fn explain(store: &Store, order: u64) -> Result<(), StoreError> {
+    ///     for job in store.job_summaries::<Order>(order, None).await? {
+    ///         println!("{}: {:?} after {} failures", job.function, job.outcome, job.failures);
+    ///     }
+    ///     Ok(())
+    /// }
+    /// ```
+    pub async fn job_summaries<S: GenServer>(
+        &self,
+        key: impl StateKey,
+        after: Option<&JobSummary>,
+    ) -> Result<Vec<JobSummary>, StoreError> {
+        let key = Key {
+            kind: S::protocol().into(),
+            key: key.encoded(S::KEY_CODEC)?,
+        };
+        let after = after.map(|last| last.row);
+        let rows = summaries_of(self.backend().auxiliary(), &key, after).await?;
+        Ok(rows.into_iter().map(JobSummary::new).collect())
+    }
+}
+
+impl JobSummary {
+    fn new((row, summary): (Receipt, Summary)) -> Self {
+        let time = |time: StoredTime| time.to_system_time().unwrap_or(SystemTime::UNIX_EPOCH);
+        let span = |Span(name, began, ended)| JobSpan {
+            name,
+            began: time(began),
+            ended: time(ended),
+        };
+        Self {
+            id: summary.job,
+            function: summary.function,
+            outcome: summary.outcome,
+            started: time(summary.started),
+            ended: time(summary.ended),
+            failures: summary.failures,
+            attempts: summary.attempts.into_iter().map(span).collect(),
+            steps: summary.steps.into_iter().map(span).collect(),
+            first_error: summary.first_error,
+            last_error: summary.last_error,
+            row: row.id,
+        }
+    }
+}
+
+/// Returns a page of the summaries of an `owner`, each with its row.
+pub(super) async fn summaries_of(
+    tables: &dyn AuxiliaryTables,
+    owner: &Key,
+    after: Option<RequestHash>,
+) -> Result<Vec<(Receipt, Summary)>, BackendError> {
+    let next = |id| u128::from_be_bytes(id).saturating_add(1).to_be_bytes();
+    let from = after.map_or(Receipt::FIRST_SUMMARY, next);
+    let rows = tables.receipts_from(owner, from).await?.into_iter();
+    let decoded = rows.filter_map(|row| Summary::decode(&row).map(|summary| (row, summary)));
+    Ok(decoded.collect())
+}

@@ -1,0 +1,291 @@
+//! `Operator`: leaves notices, and deletes all that is stored for a key. This is not part of the public
+//! API. `docs/design/store-tools.md` has the rules.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use noex_core::{EventKind, report};
+use tokio::time::{Instant, sleep};
+
+use super::dossier::is_function_of;
+use super::message_filter::MessageFilter;
+use super::selection::Selection;
+use crate::backend::auxiliary::AuxiliaryRows;
+use crate::backend::auxiliary_tables::{LogRead, PARK_DELAY};
+use crate::backend::{
+    Backend, BackendError, Commit, Key, LeaseId, NO_LEASE, Replacement, Row, StoreError,
+    StoredTime, Version, is_state,
+};
+use crate::jobs::job_function_of;
+use crate::leases::Lease;
+use crate::log::first_after_deletion;
+use crate::store::{Notice, Store, end_deleted};
+
+/// The log target of the other changes to states.
+const LOG: &str = "noex_gen_server::store::repair";
+
+/// For how long a deletion is tried while the state keeps changing.
+const BUSY_TIME: Duration = Duration::from_secs(20);
+const BUSY: &str =
+    "the state keeps changing, so it was not deleted; stop its callers, and try again";
+
+/// How many steps of the purge a deletion makes. The nodes do the rest.
+const PURGES_MAX: usize = 100;
+
+/// Someone who changes a store, through a node or beside the nodes.
+#[expect(missing_debug_implementations, reason = "a lease has none")]
+pub struct Operator<'a> {
+    backend: &'a dyn Backend,
+    means: Means,
+    now: StoredTime,
+}
+
+enum Means {
+    Node(Arc<Lease>),
+    Tool {
+        user: Option<String>,
+        lease: LeaseId,
+    },
+}
+
+impl<'a> Operator<'a> {
+    /// Returns one who runs `noex store` at the time `now`, with the login name `user`.
+    #[must_use]
+    pub const fn with_tool(
+        backend: &'a dyn Backend,
+        user: Option<String>,
+        now: StoredTime,
+    ) -> Self {
+        let means = Means::Tool {
+            user,
+            lease: NO_LEASE,
+        };
+        Self {
+            backend,
+            means,
+            now,
+        }
+    }
+
+    /// Returns one who uses the dashboard of the node with this `store`.
+    ///
+    /// # Errors
+    /// If the node has no lease.
+    pub fn on_node(store: &'a Store) -> Result<Self, StoreError> {
+        let lease = store.leases.lease().ok_or(BackendError::LeaseLost)?;
+        Ok(Self {
+            backend: store.backend(),
+            now: StoredTime::floor(lease.now()),
+            means: Means::Node(lease),
+        })
+    }
+
+    /// Returns a lease for the next write. Nodes remove that of a tool after a few seconds.
+    ///
+    /// # Errors
+    /// Those of the store.
+    pub async fn lease(&mut self) -> Result<LeaseId, StoreError> {
+        let lease = match &mut self.means {
+            Means::Node(lease) => return Ok(lease.number),
+            Means::Tool { lease, .. } => lease,
+        };
+        let is_shared = self.backend.is_shared();
+        if *lease == NO_LEASE || is_shared && self.backend.renew(*lease, &[]).await.is_err() {
+            *lease = self.backend.begin_lease().await?;
+        }
+        Ok(*lease)
+    }
+
+    /// Closes the store of a tool.
+    pub async fn close(self) {
+        if let Means::Tool { lease, .. } = self.means {
+            let _each_change_is_stored = self.backend.close(lease).await;
+        }
+    }
+
+    /// Lets a node log a `change` as `operator_action`.
+    ///
+    /// # Errors
+    /// Those of the store.
+    pub async fn announce(&mut self, change: String) -> Result<(), StoreError> {
+        self.leave_notice(Some(change), None).await
+    }
+
+    /// Removes the state of `key`, its view, its log, its jobs and their summaries, and the timers and
+    /// messages that wait for it. Ends its server.
+    ///
+    /// # Errors
+    /// Those of the store; [`StoreError::Refused`] for a kind of noex itself. A part may be removed,
+    /// and it is safe to call this again.
+    pub async fn delete(&mut self, key: &Key) -> Result<(), StoreError> {
+        if !is_state(&key.kind) || job_function_of(&key.kind).is_some() {
+            return Err(StoreError::Refused(
+                "this kind belongs to noex itself".into(),
+            ));
+        }
+        self.announce(format!("delete {} {:?}", key.kind, key.key))
+            .await?;
+
+        // These go first, because a message or the call of a job would create the state again.
+        self.discard_jobs(key).await?;
+        self.discard(MessageFilter::to(key)).await?;
+
+        let is_shared = self.backend.is_shared();
+        if is_shared {
+            self.leave_notice(None, Some(key)).await?;
+        }
+        let has_deleted = self.delete_state(key).await?;
+        let deleted_at = Instant::now();
+        if let Means::Node(lease) = &self.means {
+            end_deleted(lease, key).await?;
+        }
+
+        // The server may have started a job since the first search.
+        self.discard_jobs(key).await?;
+        let tables = self.backend.auxiliary();
+        while tables.remove_summaries(key).await? > 0 {}
+        // No receipt has expired by this time, so the clock of a tool does not count.
+        for _step in 0..PURGES_MAX {
+            if !tables.purge(StoredTime::ZERO).await? {
+                break;
+            }
+        }
+        if is_shared && has_deleted {
+            sleep(PARK_DELAY.saturating_sub(deleted_at.elapsed())).await;
+        }
+        Ok(())
+    }
+
+    async fn leave_notice(
+        &mut self,
+        mut change: Option<String>,
+        deleted: Option<&Key>,
+    ) -> Result<(), StoreError> {
+        let user = match &self.means {
+            Means::Tool { user, .. } => user.clone(),
+            Means::Node(lease) => {
+                if let Some(change) = change.take() {
+                    report!(
+                        target: LOG, info, lease.node, EventKind::OperatorAction, change,
+                        "action requested through the dashboard"
+                    );
+                }
+                None
+            }
+        };
+        if change.is_none() && deleted.is_none() {
+            return Ok(());
+        }
+
+        let deleted = deleted.map(|key| (key.kind.to_string(), Bytes::copy_from_slice(&key.key.0)));
+        let notice = Notice {
+            change,
+            user,
+            deleted,
+        };
+        let lease = self.lease().await?;
+        self.backend
+            .write(lease, [notice.row(lease, self.now).into()].into())
+            .await?;
+        Ok(())
+    }
+
+    async fn discard_jobs(&self, owner: &Key) -> Result<(), StoreError> {
+        for kind in self.backend.kinds().await? {
+            if is_function_of(&kind, owner) {
+                self.discard(MessageFilter::new(&kind).sent_by(owner))
+                    .await?;
+            }
+        }
+        Ok(())
+    }
+
+    async fn discard(&self, filter: MessageFilter) -> Result<(), StoreError> {
+        let tables = self.backend.auxiliary();
+        let tally = Selection::new(tables, &filter).await?.count().await?;
+        if tally.count == 0 {
+            return Ok(());
+        }
+        let mut selection = Selection::new(tables, &filter).await?;
+        selection.is_owner_deleted = true;
+        if !self.backend.is_shared() && matches!(self.means, Means::Tool { .. }) {
+            selection.assume_no_servers();
+        }
+        selection.discard().await.map(drop)
+    }
+
+    /// Returns `false` if there was no state. The rows that go with one are removed all the same.
+    async fn delete_state(&mut self, key: &Key) -> Result<bool, StoreError> {
+        let began = Instant::now();
+        let (keys, logs) = ([key.clone()], [LogRead::bounds(key.clone())]);
+        while began.elapsed() < BUSY_TIME {
+            let lease = self.lease().await?;
+            // The state is read first. So if its server has appended since, the deletion is refused.
+            let old = self
+                .backend
+                .read(&keys)
+                .await?
+                .pop()
+                .flatten()
+                .map(|stored| stored.row);
+            let log = self
+                .backend
+                .auxiliary()
+                .entries(NO_LEASE, &logs)
+                .await?
+                .pop();
+            let log = log.filter(|log| {
+                log.first < log.next || old.as_ref().is_some_and(|row| row.data.is_some())
+            });
+            let rows = AuxiliaryRows {
+                first: log.and_then(|log| first_after_deletion(log.next)),
+                ..AuxiliaryRows::default()
+            };
+
+            let version = old.as_ref().map_or(Version::NONE, |row| row.version);
+            let new = Row::deleted(key.clone(), version.next());
+            let auxiliary = Some(Arc::new(rows));
+            let old = old.filter(|row| row.data.is_some());
+            let had_state = old.is_some();
+            let refused = match old {
+                Some(old) => {
+                    self.backend
+                        .replace(
+                            lease,
+                            [Replacement {
+                                old,
+                                new,
+                                auxiliary,
+                            }]
+                            .into(),
+                        )
+                        .await?
+                }
+                None if self.has_history(key).await? => {
+                    self.backend
+                        .write(
+                            lease,
+                            [Commit {
+                                row: new,
+                                auxiliary,
+                            }]
+                            .into(),
+                        )
+                        .await?
+                }
+                None => Vec::new(),
+            };
+            if refused.is_empty() {
+                return Ok(had_state);
+            }
+        }
+        Err(StoreError::Unavailable(BUSY.into()))
+    }
+
+    /// Release 0.1.0 leaves the log and the view of a state that it deletes.
+    async fn has_history(&self, key: &Key) -> Result<bool, StoreError> {
+        let details = super::Details::read(self.backend.auxiliary(), key, None).await?;
+        Ok(details.view.is_some() || !details.log.entries.is_empty())
+    }
+}

@@ -1,0 +1,91 @@
+//! `Timers`: lists the timers of a kind in the order in which they ring. This is not part of the public
+//! API.
+
+use std::fmt;
+use std::sync::Arc;
+
+use noex_core::id::EncodedKey;
+
+use super::message_ref::MessageRef;
+use crate::backend::auxiliary::{Message, MessageId, MessageNumber, NextAttempt, Receiver};
+use crate::backend::auxiliary_tables::AuxiliaryTables;
+use crate::backend::message_page::MessageRead;
+use crate::backend::{BackendError, Key, NO_LEASE, StoredTime};
+
+/// The number of servers and times on a page.
+const PAGE_SIZE: usize = 50;
+
+/// A position in the timers: the time and the server of the last one.
+#[derive(Debug, Clone)]
+pub struct Timers((NextAttempt, EncodedKey));
+
+impl Timers {
+    /// Returns the position before the first timer.
+    #[must_use]
+    pub fn first() -> Self {
+        Self((NextAttempt::EARLIEST, EncodedKey::default()))
+    }
+
+    /// Returns the position that was displayed as `text`.
+    #[must_use]
+    pub fn parse(text: &str) -> Option<Self> {
+        let MessageRef(key, id) = MessageRef::parse(text)?;
+        let due = NextAttempt::from_stored(id.number.to_stored());
+        Some(Self((due, key))).filter(|_| !due.is_at_once())
+    }
+
+    /// Returns the next timers with their servers, or `None` after the last one that rings by `until`. A
+    /// page can be empty. It has at most 256 timers of one server for the same millisecond.
+    ///
+    /// # Errors
+    /// Those of `tables`.
+    pub async fn next(
+        &mut self,
+        tables: &dyn AuxiliaryTables,
+        kind: &str,
+        until: StoredTime,
+    ) -> Result<Option<Vec<(Key, Message)>>, BackendError> {
+        let mut found = tables.next_due(kind, &self.0, PAGE_SIZE).await?;
+        found.retain(|found| found.due.is_due_by(until) && !found.due.is_parked());
+        let Some(last) = found.last() else {
+            return Ok(None);
+        };
+        self.0 = (last.due, last.key.clone());
+
+        let kind: Arc<str> = kind.into();
+        let reads = Vec::from_iter(found.into_iter().map(|found| {
+            let key = Key {
+                kind: Arc::clone(&kind),
+                key: found.key,
+            };
+            MessageRead {
+                receiver: Receiver {
+                    key,
+                    slot: found.slot,
+                },
+                from: found.due,
+                until: found.due,
+                // No sender has a later lane.
+                after: vec![0xfe].into(),
+            }
+        }));
+        let pages = tables.messages(NO_LEASE, &reads, StoredTime::MAX).await?;
+        let mut timers = Vec::new();
+        for (read, page) in reads.iter().zip(pages) {
+            let own = page.into_iter().filter(|row| row.id.is_timer());
+            timers.extend(own.map(|row| (read.receiver.key.clone(), row)));
+        }
+        Ok(Some(timers))
+    }
+}
+
+impl fmt::Display for Timers {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self((due, key)) = self;
+        let id = MessageId {
+            number: MessageNumber::from_stored(due.to_stored()),
+            ..MessageId::MIN
+        };
+        MessageRef(key.clone(), id).fmt(f)
+    }
+}

@@ -1,0 +1,109 @@
+// All that the store has for one key: its state, its view, and what has happened to it.
+
+import { usePage, useQuery } from '../data.js';
+import { SECOND, bytes, capital, plural } from '../format.js';
+import { html } from '../html.js';
+import { useRef, useState } from '../render.js';
+import { Empty, EntityLink, SignInTo } from '../parts/common.js';
+import { Story } from '../parts/story.js';
+import { change, describe } from '../parts/waiting.js';
+
+// The pause between two reads is about this many times as long as a read, and at least `PAUSE_MIN`.
+const PAUSE_FACTOR = 20;
+const PAUSE_MIN = 4 * SECOND;
+
+export function Entity() {
+  const { route, access } = usePage();
+  const { kind, id, find } = route;
+  if (access.right !== 'act') {
+    return html`<div class="card list stored"><${SignInTo}>Sign in to read the store<//></div>`;
+  }
+  if (find) return html`<${Found} text=${find} />`;
+  if (kind && id) return html`<${Server} key=${kind + id} kind=${kind} id=${id} />`;
+  return html`<${Empty} title="Find a key">Press F, and type the key of an entity.<//>`;
+}
+
+// Shows the server with a key, or a choice if several types have that key.
+export function Found({ text }) {
+  const { data, error, parameters } = useQuery('entities', { text });
+  if (error) return html`<${Empty} title="The search has failed">${describe(error)}<//>`;
+  if (!data || parameters.text !== text) return html`<p role="status">Searching…</p>`;
+  const { found, problem, is_cut } = data;
+  if (problem) return html`<${Empty} title="No stored states">${capital(problem)}.<//>`;
+  if (found.length === 1) return html`<${Server} key=${text} ...${found[0]} />`;
+  if (found.length === 0) {
+    return html`
+      <${Empty} title="Nothing ${is_cut ? 'was found' : 'is stored'} for this key">
+        ${is_cut && 'The store has too many jobs to search them all here. '}
+        Write the whole key, such as 1234 or ann. A struct or a tuple is written as JSON.
+      <//>`;
+  }
+  return html`
+    <header class="title"><h2>${plural(found.length, 'type')} have this key</h2></header>
+    <div class="card list">
+      <table><tbody>
+        ${found.map((server) => html`<tr><td><${EntityLink} data-row server=${server} /></td></tr>`)}
+      </tbody></table>
+    </div>`;
+}
+
+function Server({ kind, id }) {
+  const { now } = usePage();
+  const [before, setBefore] = useState(null);
+  const [deletions, setDeletions] = useState(0);
+  const pause = useRef(PAUSE_MIN);
+  const version = [Math.floor(now / pause.current), deletions];
+  const { data, error } = useQuery('entity', { kind, id, before }, version);
+  if (!data) return error && html`<${Empty} title="It can't be read">${describe(error)}<//>`;
+  if (data.problem) return html`<${Empty} title="It can't be read">${capital(data.problem)}.<//>`;
+  // A power of two, so that small differences don't change the version.
+  pause.current = 2 ** Math.ceil(Math.log2(Math.max(PAUSE_MIN, PAUSE_FACTOR * data.took)));
+
+  const { server, state, details, replies, cut } = data;
+  const facts = [
+    state ? `${bytes(state.size)}, written ${plural(state.version, 'time')}` : 'no state',
+    replies > 0 &&
+      `${cut.includes('replies') ? 'at least ' : ''}${plural(replies, 'stored reply', 'stored replies')}`,
+  ];
+  return html`
+    <div class="server">
+      <header class="title">
+        <h2>${server.kind} ${server.key}</h2>
+        <p>${facts.filter(Boolean).join(' · ')}</p>
+        <${Delete} ...${data} onDone=${() => setDeletions((count) => count + 1)} />
+      </header>
+      <${Story} ...${data} before=${before} setBefore=${setBefore} />
+      <aside>
+        <h3>State</h3>
+        <pre class="card" tabindex="0">${state?.text ?? 'The store has no state with this key.'}</pre>
+        ${details.view && html`<h3>View</h3><pre class="card view" tabindex="0">${details.view}</pre>`}
+      </aside>
+    </div>`;
+}
+
+// Asks first, and shows what would be removed and what would stay.
+function Delete({ server, removable, lasting, onDone }) {
+  const dialog = useRef();
+  const [note, setNote] = useState('');
+  const confirm = async () => {
+    dialog.current.close();
+    setNote('Deleting…');
+    const { kind, id } = server;
+    setNote(await change({ kind, id }, null, 'entity/delete').then(() => 'Deleted.', describe));
+    onDone();
+  };
+  const list = (items) => html`<ul>${items.map((item) => html`<li>${capital(item)}</li>`)}</ul>`;
+  return html`
+    <span role="status">${note}</span>
+    <button class="button" disabled=${removable.length === 0 || note === 'Deleting…'}
+      onClick=${() => dialog.current.showModal()}>Delete…</button>
+    <dialog ref=${dialog} class="card" aria-label="Delete">
+      <h2>Delete ${server.kind} ${server.key}?</h2>
+      <div><b>Removed for good</b>${list(removable)}</div>
+      <div><b>What stays</b>${list(lasting)}</div>
+      <div class="buttons">
+        <button class="button" onClick=${() => dialog.current.close()}>Cancel</button>
+        <button class="button primary failure" onClick=${confirm}>Yes, delete for good</button>
+      </div>
+    </dialog>`;
+}

@@ -1,0 +1,6 @@
+//! The daily tasks of an engineer on call, with `noex` and in a browser.
+
+mod shop;
+mod terminal;
+mod page;
+mod rows;
