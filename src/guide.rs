@@ -83,6 +83,9 @@ mod operating_postgresql {}
 #[doc = include_str!("../docs/guide/postgresql-addresses.md")]
 mod postgresql_addresses {}
 
+#[doc = include_str!("../docs/guide/on-call.md")]
+mod on_call {}
+
 #[doc = include_str!("../docs/guide/reading-a-store.md")]
 mod reading_a_store {}
 

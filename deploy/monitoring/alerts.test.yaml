@@ -77,6 +77,23 @@ tests:
       - { eval_time: 27m, expr: 'count(ALERTS{alertname="NoexJobsNotRun",alertstate="firing"})', exp_samples: [{ value: 1 }] }
       - { eval_time: 27m, expr: 'count(ALERTS)', exp_samples: [{ value: 2 }] }
 
+  # The provider is down from minute 10 to 15. Before that, single jobs fail.
+  - interval: 1m
+    input_series:
+      - { series: 'noex_job_failures_total{job="shop",instance="a",function="order.pay"}', values: 0+1x9 100+100x9 }
+      - { series: 'noex_jobs_failing{job="shop",instance="a",function="order.pay",step="charge",error="status 503"}', values: _x10 1x4 stale }
+      - { series: 'noex_jobs_failing{job="shop",instance="b",function="order.pay",step="charge",error="status 503"}', values: _x10 1x4 stale }
+    alert_rule_test:
+      - { eval_time: 9m, alertname: NoexJobsFail, exp_alerts: [] }
+      - eval_time: 10m
+        alertname: NoexJobsFail
+        exp_alerts:
+          - exp_labels: { job: shop, function: order.pay, step: charge, error: status 503, severity: critical }
+            exp_annotations:
+              summary: 'Jobs of order.pay fail in the step charge: status 503'
+              runbook: docs/guide/troubleshooting.md#a-job-fails
+      - { eval_time: 16m, alertname: NoexJobsFail, exp_alerts: [] }
+
   # In minute 10, the only node with a function crashes. Its jobs stay stored as running.
   - interval: 1m
     input_series:

@@ -281,6 +281,14 @@ groups:
           summary: 'Durable messages for {{ $labels.kind }} wait for more than 5 minutes'
           runbook: docs/guide/troubleshooting.md#the-backlog-is-old
 
+      # A node only has this metric while most jobs of a function have been failing for 15 s.
+      - alert: NoexJobsFail
+        expr: max by (job, function, step, error) (noex_jobs_failing) > 0
+        labels: { severity: critical }
+        annotations:
+          summary: 'Jobs of {{ $labels.function }} fail{{ with $labels.step }} in the step {{ . }}{{ end }}: {{ $labels.error }}'
+          runbook: docs/guide/troubleshooting.md#a-job-fails
+
       - alert: NoexJobsParked
         expr: max by (job, function) (noex_store_jobs{status="parked"}) > 0
         labels: { severity: critical }

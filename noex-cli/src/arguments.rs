@@ -273,6 +273,7 @@ fn task(matches: &ArgMatches) -> Result<Task, String> {
                 "park" | "retry" | "discard" => {
                     let verdict = match name {
                         "park" => Verdict::Park,
+                        "retry" if given.get_flag("now") => Verdict::Hasten,
                         "retry" => Verdict::Retry,
                         _discard => Verdict::Discard,
                     };
@@ -327,11 +328,9 @@ fn change(kind: String, verdict: Verdict, given: &ArgMatches) -> Result<Change, 
         filter = filter.id(MessageRef::parse(id).ok_or(invalid)?);
     }
 
-    let is_now = verdict == Verdict::Retry && given.get_flag("now");
     let mut is_drastic = false;
     match verdict {
-        Verdict::Retry if is_now => {}
-        Verdict::Park => {}
+        Verdict::Park | Verdict::Hasten => {}
         Verdict::Discard if has_filters || given.get_flag("waiting") => is_drastic = true,
         Verdict::Retry | Verdict::Discard | Verdict::GiveUp => filter = filter.parked(),
     }
@@ -340,7 +339,6 @@ fn change(kind: String, verdict: Verdict, given: &ArgMatches) -> Result<Change, 
         kind,
         filter,
         verdict,
-        is_now,
         is_drastic,
         is_confirmed: verdict != Verdict::Park && given.get_flag("yes"),
     })

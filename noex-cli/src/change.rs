@@ -28,8 +28,6 @@ pub(crate) struct Change {
     pub(crate) kind: String,
     pub(crate) filter: MessageFilter,
     pub(crate) verdict: Verdict,
-    /// Whether a retry also ends the delays after failures.
-    pub(crate) is_now: bool,
     /// Whether it discards what filters select, or what is not parked.
     pub(crate) is_drastic: bool,
     pub(crate) is_confirmed: bool,
@@ -65,7 +63,8 @@ pub(crate) fn run(store: &str, change: &Change) -> Outcome<ExitCode> {
         )?;
         confirm(change.is_confirmed, "discard them permanently")?;
     }
-    if change.verdict == Verdict::Retry && tally.safe_until.is_some_and(|time| time < now()) {
+    let is_retry = matches!(change.verdict, Verdict::Retry | Verdict::Hasten);
+    if is_retry && tally.safe_until.is_some_and(|time| time < now()) {
         writeln!(stderr(), "noex: {MAY_REPEAT}")?;
         confirm(change.is_confirmed, "retry them anyway")?;
     }
@@ -75,11 +74,11 @@ pub(crate) fn run(store: &str, change: &Change) -> Outcome<ExitCode> {
 
     let done = match change.verdict {
         Verdict::Park => "parked",
-        Verdict::Retry => "will be tried again",
+        Verdict::Retry | Verdict::Hasten => "will be tried again",
         Verdict::Discard | Verdict::GiveUp => "discarded",
     };
     print_line(&format!("{} {done}", change.amount(count)))?;
-    if count < tally.count && !change.is_now {
+    if count < tally.count && change.verdict != Verdict::Hasten {
         let hint = "noex: the others were handled or changed in the meantime; `noex store messages` \
                     prints what is left";
         let _the_count_tells = writeln!(stderr(), "{hint}");
@@ -101,7 +100,7 @@ async fn count(store: &str, change: &Change) -> Outcome<Option<Tally>> {
         .unwrap_or_else(|| no_match(&change.filter));
     if change.verdict == Verdict::Discard && !change.is_drastic {
         reason.push_str("\nTo discard messages that are not parked, add `--waiting`.");
-    } else if change.verdict == Verdict::Retry && !change.is_now {
+    } else if change.verdict == Verdict::Retry {
         reason.push_str("\nTo retry what waits for its next attempt, add `--now`.");
     }
     let _the_exit_code_tells = writeln!(stderr(), "noex: {}", harmless(&reason));
@@ -158,7 +157,7 @@ async fn open_and_apply(store: &str, filter: &MessageFilter, change: &Change) ->
     let mut operator = operator(&*backend);
     let verb = match change.verdict {
         Verdict::Park => "park",
-        Verdict::Retry if change.is_now => "retry now",
+        Verdict::Hasten => "retry now",
         Verdict::Retry => "retry",
         Verdict::Discard | Verdict::GiveUp => "discard",
     };
@@ -181,7 +180,7 @@ async fn apply(
     }
     match change.verdict {
         Verdict::Park => selection.park().await,
-        Verdict::Retry if change.is_now => selection.retry_now().await,
+        Verdict::Hasten => selection.retry_now().await,
         Verdict::Retry => selection.retry().await,
         Verdict::Discard | Verdict::GiveUp => selection.discard().await,
     }

@@ -50,7 +50,7 @@ async fn delete(store: &str, key: Key) -> Outcome<Dossier> {
     let rows = BackendRows(open_to_change(store).await?);
     let mut operator = operator(&*rows.0);
     let after = match operator.delete(&key).await {
-        Ok(()) => dossier::read(&rows, key).await,
+        Ok(_is_gone) => dossier::read(&rows, key).await,
         Err(error) => {
             Err(format!("{error}; a part may be removed, so run this command again").into())
         }

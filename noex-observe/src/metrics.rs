@@ -236,12 +236,12 @@ fn job_activity(out: &mut Exposition, state: &State) {
     );
     for (function, activity) in functions() {
         if let Some(failing) = &activity.failing {
-            let step = ("step", failing.step.as_deref().unwrap_or_default());
-            let error = (
-                "error",
-                failing.error.as_deref().unwrap_or("various errors"),
-            );
-            out.sample(&[function, step, error], 1);
+            // Metrics need no token.
+            let (step, error) = match &failing.step {
+                _ if !failing.is_shared => ("", "the dashboard has the errors"),
+                step => (step.as_deref().unwrap_or_default(), &*failing.error),
+            };
+            out.sample(&[function, ("step", step), ("error", error)], 1);
         }
     }
 }

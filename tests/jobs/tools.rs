@@ -6,7 +6,7 @@ use tokio::time::sleep;
 
 use crate::lab::Function::{Limited, Plain};
 use crate::lab::{Act, LIMIT, all_of, attempts, done, final_results, laboratory, millis, secs};
-use crate::lab::{slow_step, step, store_of, submit, submit_all, world};
+use crate::lab::{slow_step, step, store_of, submit, submit_all, until, world};
 
 async fn listed(store: &Store, filter: MessageFilter) -> Vec<WaitingMessage> {
     store.messages(&filter, None).await.unwrap()
@@ -149,4 +149,30 @@ async fn no_job_that_keeps_failing_escapes_being_parked() {
         sleep(secs(10)).await;
         assert_eq!(world(|world| world.attempts.len()), 0);
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn contract_c84_a_retry_now_ends_the_delays_of_one_group_and_keeps_the_failures() {
+    let net = laboratory(0, &["b"]).await;
+    let store = store_of(&net);
+    let failing = submit_all(&net, Plain, vec![vec![Act::FailUntil("1".into(), 99)]; 2]).await;
+    let other = submit(&net, Plain, vec![Act::FailAfter(secs(3_600))]).await;
+    until(|| failing.iter().all(|id| attempts(*id).len() == 6)).await;
+    sleep(secs(1)).await;
+    let error = listed(&store, all_of("plain").job(failing[0]))
+        .await
+        .remove(0)
+        .error;
+    let group = all_of("plain").error(&error.unwrap());
+
+    assert_eq!(store.retry_messages_now(&group).await, Ok(2));
+    sleep(secs(5)).await;
+    assert!(failing.iter().all(|id| attempts(*id).len() == 7));
+    assert!(
+        listed(&store, group)
+            .await
+            .iter()
+            .all(|job| job.failures == 7)
+    );
+    assert_eq!(attempts(other).len(), 1);
 }

@@ -217,6 +217,8 @@ pub enum Verdict {
     /// If it is parked, it is due again, with one failure. If it has no error, it has never failed,
     /// and becomes what it was before it was parked.
     Retry,
+    /// If it has failed, and waits for the time of another attempt, it is due now.
+    Hasten,
     /// If it is parked, it is removed.
     Discard,
     /// If the job is parked, it is replaced by a row without data, which its queue removes. The new
@@ -230,6 +232,7 @@ impl Verdict {
     pub const fn applies_to(self, message: &Message) -> bool {
         match self {
             Self::Park => !message.due.is_parked(),
+            Self::Hasten => message.failures > 0 && message.due.is_delay(),
             Self::Retry | Self::Discard | Self::GiveUp => message.due.is_parked(),
         }
     }
@@ -242,6 +245,7 @@ impl Verdict {
             Self::Retry if message.error.is_some() => (NextAttempt::RETRIED, 1),
             Self::Retry if !message.id.has_number() => (NextAttempt::at(message.since), 0),
             Self::Retry => (NextAttempt::AT_ONCE, 0),
+            Self::Hasten => (NextAttempt::HASTENED, message.failures),
             Self::Discard => return None,
             Self::GiveUp => return given_up(&message),
         };

@@ -21,7 +21,10 @@ impl NextAttempt {
     pub const LATEST: Self = Self(stored!(due_latest));
 
     /// An operator has retried the row after it had failed.
-    pub(super) const RETRIED: Self = Self(stored!(due_retried));
+    pub(crate) const RETRIED: Self = Self(stored!(due_retried));
+
+    /// An operator has ended the delay after a failure. The failures still count.
+    pub(super) const HASTENED: Self = Self(stored!(due_hastened));
 
     /// An attempt of the job is running, so no scan finds it.
     pub(crate) const RUNNING: Self = Self(stored!(due_running));
@@ -31,12 +34,17 @@ impl NextAttempt {
 
     /// The values of *filed* jobs, which wait for the turn of their key. These are 99 days of 1987,
     /// so a queue without keys runs such a job, and a queue with keys can read around it.
-    pub(crate) const FILED: RangeInclusive<Self> = Self(1 << 39)..=Self((1 << 39) + (1 << 33));
+    pub(crate) const FILED: RangeInclusive<Self> = Self(1 << 39)..=Self(stored!(last_filed));
 
     /// Returns the value of a filed job that is stored `since` this time. Older jobs sort first.
     pub(crate) fn filed(since: StoredTime) -> Self {
         let seconds = since.to_duration().as_secs();
         Self(Self::FILED.start().0 + seconds).min(*Self::FILED.end())
+    }
+
+    /// Returns `true` for a time that a delay can end at.
+    pub(super) const fn is_delay(self) -> bool {
+        self.0 > stored!(last_filed) && self.0 < Self::LATEST.0
     }
 
     pub(crate) fn is_filed(self) -> bool {

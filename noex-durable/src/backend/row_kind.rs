@@ -23,6 +23,12 @@ macro_rules! __stored {
     (due_retried) => {
         stored!(due_earliest)
     };
+    (due_hastened) => {
+        2
+    };
+    (last_filed) => {
+        558_345_748_480_u64
+    };
     (due_running) => {
         stored!(due_latest)
     };
@@ -68,7 +74,7 @@ pub(crate) enum JobState {
     Waiting,
     /// An attempt has begun, and has not ended.
     Running,
-    /// It has failed and was parked, and an operator has retried it.
+    /// It has failed, and an operator has retried it, or has ended its delay.
     Retried,
     Parked,
 }
@@ -115,7 +121,7 @@ impl JobState {
         // An operator changes only `due`, so that counts before the stage.
         Some(match (due, JobLane::parse(&id.lane)?.stage) {
             (NextAttempt::PARKED, _) => Self::Parked,
-            (NextAttempt::RETRIED, _) => Self::Retried,
+            (NextAttempt::RETRIED | NextAttempt::HASTENED, _) => Self::Retried,
             (NextAttempt::RUNNING, Stage::Running) => Self::Running,
             (_, Stage::New) => Self::New,
             (_, Stage::Running | Stage::Again) => Self::Waiting,

@@ -6,81 +6,64 @@ const BYTES_MAX: usize = 200;
 /// A short number after one of these words tells the cause, and not the case.
 const BEFORE_CODES: [&str; 5] = ["status", "code", "error", "errno", "http"];
 
-/// Returns `error` with `#` in the place of what differs between cases: quoted text, and words with a
-/// digit or an `@`. The name of a step only loses its digits. A group is in its own group.
-pub(crate) fn error_group(mut error: &str) -> String {
+/// Returns `error` with `#` in the place of what differs between cases: words with a digit or an `@`. A
+/// group is in its own group.
+pub(crate) fn error_group(error: &str) -> String {
+    let (step, cause) = split_step(error);
     let mut group = String::new();
-    let mut previous = "";
-    while let Some(first) = error.chars().next()
-        && group.len() < BYTES_MAX
-    {
-        let size = match first {
-            '"' => size_of_quote(error),
-            _ if is_in_word(first) => error
-                .find(|other| !is_in_word(other))
-                .unwrap_or(error.len()),
-            _ => first.len_utf8(),
-        };
-        let (part, rest) = error.split_at(size);
-        error = rest;
-
-        let is_code = || {
-            let follows = |word: &&str| previous.eq_ignore_ascii_case(word);
-            let digits = part.trim_end_matches('.');
-            digits.len() <= 5 && digits.parse::<u32>().is_ok() && BEFORE_CODES.iter().any(follows)
-        };
-        if first == '"' && previous == "step" {
-            push_without_digits(&mut group, part);
-        } else if first == '"' {
-            group.push_str("\"#\"");
-        } else if part.contains(|letter: char| letter.is_ascii_digit() || letter == '@')
-            && !is_code()
-        {
-            group.push('#');
-        } else {
-            group.push(if first.is_control() { ' ' } else { first });
-            group.push_str(&part[first.len_utf8()..]);
-        }
-        if first == '"' || is_in_word(first) {
-            previous = part;
-        }
+    if let Some(step) = step {
+        group = format!("step \"{}\": ", masked(step, true));
     }
-    group.truncate(group.floor_char_boundary(2 * BYTES_MAX));
-    group
+    group.push_str(&masked(cause, false));
+    if group.trim().is_empty() {
+        "(no text)".into()
+    } else {
+        group
+    }
 }
 
-/// Splits a group into the name of its step, if it has one, and the rest.
-pub(super) fn split_step(group: &str) -> (Option<&str>, &str) {
-    let parts = group
+/// Splits an error into the name of its step, if it has one, and the rest.
+pub(super) fn split_step(error: &str) -> (Option<&str>, &str) {
+    let parts = error
         .strip_prefix("step \"")
         .and_then(|rest| rest.split_once("\": "));
-    parts.map_or((None, group), |(step, cause)| (Some(step), cause))
+    parts.map_or((None, error), |(step, cause)| (Some(step), cause))
 }
 
-fn is_in_word(letter: char) -> bool {
-    letter.is_alphanumeric() || "-_.@".contains(letter)
-}
-
-/// Returns the size of the quoted text at the beginning, with its quotes.
-fn size_of_quote(text: &str) -> usize {
-    let mut is_escaped = false;
-    for (at, letter) in text.char_indices().skip(1) {
-        if letter == '"' && !is_escaped {
-            return at + 1;
+/// If the text `is_name` of a step, a word with one number only loses that number.
+fn masked(mut text: &str, is_name: bool) -> String {
+    let is_in_word = |letter: char| letter.is_alphanumeric() || "-_.@".contains(letter);
+    let mut masked = String::new();
+    let mut previous = "";
+    while let Some(first) = text.chars().next()
+        && masked.len() < BYTES_MAX
+    {
+        if !is_in_word(first) {
+            masked.push(if first.is_control() { ' ' } else { first });
+            text = &text[first.len_utf8()..];
+            continue;
         }
-        is_escaped = letter == '\\' && !is_escaped;
+        let (word, rest) =
+            text.split_at(text.find(|other| !is_in_word(other)).unwrap_or(text.len()));
+        let mut numbers = word
+            .split(|letter: char| !letter.is_ascii_digit())
+            .filter(|digits| !digits.is_empty());
+        match (numbers.next(), numbers.next()) {
+            _ if word.contains('@') => masked.push('#'),
+            (None, _) => masked.push_str(word),
+            (Some(number), None) if is_name => masked.push_str(&word.replacen(number, "#", 1)),
+            (Some(number), None) if is_code(previous, word, number) => masked.push_str(word),
+            (Some(_), _) => masked.push('#'),
+        }
+        (previous, text) = (word, rest);
     }
-    text.len()
+    masked.truncate(masked.floor_char_boundary(2 * BYTES_MAX));
+    masked
 }
 
-fn push_without_digits(group: &mut String, text: &str) {
-    for letter in text.chars() {
-        if !letter.is_ascii_digit() {
-            group.push(letter);
-        } else if !group.ends_with('#') {
-            group.push('#');
-        }
-    }
+fn is_code(previous: &str, word: &str, number: &str) -> bool {
+    let follows = |known: &&str| previous.eq_ignore_ascii_case(known);
+    word.trim_end_matches('.') == number && number.len() <= 5 && BEFORE_CODES.iter().any(follows)
 }
 
 #[cfg(test)]
@@ -92,20 +75,18 @@ mod tests {
         let long = "é ".repeat(900);
         for (error, group) in [
             (
-                "step \"page 17\": status 503.",
-                "step \"page #\": status 503.",
+                "step \"page-17\": status 503.",
+                "step \"page-#\": status 503.",
             ),
+            ("step \"mail a@b.c 9b2d-11ef\": no", "step \"mail # #\": no"),
             ("no order 1234 for ann@example.com", "no order # for #"),
             ("refused (os error 111)", "refused (os error 111)"),
             ("error 9b2d-11ef at 10.0.0.1:80", "error # at #:#"),
-            (
-                "unknown name \"A \\\" n\" and \"open",
-                "unknown name \"#\" and \"#\"",
-            ),
+            ("Custom(\"timeout\")", "Custom(\"timeout\")"),
             ("two\nlines", "two lines"),
             (&long, &long[..200]),
             (&"x".repeat(900), &"x".repeat(400)),
-            ("", ""),
+            ("", "(no text)"),
         ] {
             assert_eq!(error_group(error), group);
             assert_eq!(error_group(group), group);

@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 use super::trail::{End, Trail};
 use crate::backend::auxiliary::{Message, MessageId, NextAttempt};
 use crate::backend::auxiliary_tables::Verdict;
-use crate::backend::{JobLane, JobState, Key, Stage, StoredTime, lane_of_sender};
+use crate::backend::{JobLane, Key, Stage, StoredTime, lane_of_sender};
 
 /// The limit for a step, for the result, and for the arguments and the steps in the row of a job.
 pub(super) const BYTES_MAX: usize = 256 << 10;
@@ -110,7 +110,7 @@ impl JobRow {
         let lane = JobLane::parse(&row.id.lane).ok_or("it is not a job")?;
         let mut data: JobData = decode_value(&row.data)
             .map_err(|error| format!("it is damaged: {}", cause_of(&error)))?;
-        if row.job_state() == Some(JobState::Retried) {
+        if row.due == NextAttempt::RETRIED {
             data.forget_failures();
             data.advanced = None;
         }

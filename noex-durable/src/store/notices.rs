@@ -11,7 +11,7 @@ use noex_core::codec::{decode_value, encode_value};
 use noex_core::id::EncodedKey;
 use noex_core::{EventKind, report};
 use serde::{Deserialize, Serialize};
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep, timeout};
 
 use crate::backend::{BackendError, CLAIMS, Key, LeaseId, Replacement, Row, StoredTime, Version};
 use crate::blame::Eviction;
@@ -25,6 +25,13 @@ const LOG: &str = "noex_gen_server::store::notices";
 /// lost its lease, or can't start or change a server either.
 const DELETION_TIME: Duration = Duration::from_mins(1);
 
+/// For how long a busy server is kept from starting, and how often its node tries to end it.
+const HOLD_TIME: Duration = Duration::from_secs(2);
+const HOLD_INTERVAL: Duration = Duration::from_millis(20);
+
+/// Keeps the servers of a key from starting on this node, for as long as it exists.
+pub(crate) struct Hold<'a>(&'a Lease, &'a Key);
+
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct Notice {
@@ -34,12 +41,14 @@ pub(crate) struct Notice {
     pub(crate) user: Option<String>,
     /// The kind and the key of a state that is being deleted.
     pub(crate) deleted: Option<(String, Bytes)>,
+    /// Whether its server commits too often for that, and must be kept from starting.
+    pub(crate) is_busy: bool,
 }
 
 /// What a node remembers of the notice of a deletion.
 struct Seen {
     since: Instant,
-    /// Whether this node has found the state deleted.
+    /// Whether this node has found the state deleted, or has held its busy server back.
     is_handled: bool,
 }
 
@@ -59,6 +68,30 @@ impl Notice {
 
     fn encode(&self) -> Bytes {
         encode_value(self).expect("plain data can be encoded")
+    }
+}
+
+impl<'a> Hold<'a> {
+    /// Ends the server of `key`, and waits until its writes have an outcome. Returns `None` if it does not
+    /// run here, or that takes long.
+    pub(crate) async fn take(lease: &'a Lease, key: &'a Key) -> Option<Self> {
+        let mut pid = lease.server_of(key)?;
+        let began = Instant::now();
+        while began.elapsed() < HOLD_TIME {
+            lease.node.end_process(pid, Eviction::Deleted.into());
+            // The next server can be faster.
+            match timeout(HOLD_INTERVAL, lease.lock_key(key, pid)).await {
+                Ok(locked) => return locked.ok().map(|()| Self(lease, key)),
+                Err(_elapsed) => pid = lease.server_of(key).unwrap_or(pid),
+            }
+        }
+        None
+    }
+}
+
+impl Drop for Hold<'_> {
+    fn drop(&mut self) {
+        self.0.unlock_key(self.1);
     }
 }
 
@@ -83,12 +116,11 @@ pub(super) async fn watch_notices(lease: &Lease, scanner: &Scanner) -> Infallibl
 /// Ends the server of `key` on this node, if a tool has deleted its state. Returns `false` if the store
 /// has no such deletion.
 pub(crate) async fn end_deleted(lease: &Lease, key: &Key) -> Result<bool, BackendError> {
-    // A server that starts after this finds no state.
-    let server = lease.server_of(key);
     let stored = lease.read(key.clone()).await?;
     let is_deleted =
         stored.is_some_and(|stored| stored.row.data.is_none() && stored.lease.is_none());
-    if let Some(pid) = server.filter(|_| is_deleted) {
+    // A server may have loaded the state during the read. If it has found none, its end does no harm.
+    if is_deleted && let Some(pid) = lease.server_of(key) {
         lease.node.end_process(pid, Eviction::Deleted.into());
     }
     Ok(is_deleted)
@@ -122,7 +154,14 @@ async fn handle_all(
                 is_handled: false,
             });
             let (kind, key) = (kind.as_str().into(), key[..].into());
-            known.is_handled = known.is_handled || end_deleted(lease, &Key { kind, key }).await?;
+            let key = Key { kind, key };
+            if notice.is_busy && !known.is_handled {
+                known.is_handled = true;
+                if let Some(_hold) = Hold::take(lease, &key).await {
+                    sleep(HOLD_TIME).await;
+                }
+            }
+            known.is_handled = known.is_handled || end_deleted(lease, &key).await?;
             is_needed = known.since.elapsed() < DELETION_TIME;
         }
 

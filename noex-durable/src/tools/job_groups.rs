@@ -2,16 +2,16 @@
 //! API.
 
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use noex_gen_server::durable::stored_cast_of;
+use noex_gen_server::durable::{JobId, stored_cast_of};
 use serde::Serialize;
 use serde_json::Value;
 
 use super::json::json_of;
 use super::waiting::MessageStatus;
 use crate::backend::auxiliary::Message;
-use crate::backend::{Key, Lane, StoredTime};
+use crate::backend::{JobLane, Key, Lane, StoredTime};
 use crate::jobs::{Controls, error_group};
 
 /// With more groups than this, the smaller half is forgotten.
@@ -22,6 +22,8 @@ const GROUPS_MAX: usize = 100_000;
 pub struct JobGroups {
     criterion: Criterion,
     groups: BTreeMap<String, JobGroup>,
+    /// The jobs that were counted as running. A later page can have them again, after a failure.
+    running: BTreeSet<JobId>,
 }
 
 #[derive(Debug)]
@@ -65,14 +67,22 @@ impl JobGroups {
 
     /// Counts the jobs of a page.
     pub fn add(&mut self, page: &[(Key, Message)]) {
-        for (_, row) in page.iter().filter(|(_, row)| row.id.is_job()) {
-            let Some(name) = self.criterion.of(row) else {
+        for (_, row) in page {
+            let Some((job, name)) = JobLane::parse(&row.id.lane).zip(self.criterion.of(row)) else {
                 continue;
             };
+            let status = MessageStatus::of(row);
+            if self.running.contains(&job.id) {
+                continue;
+            }
+            if status == MessageStatus::Running {
+                self.running.insert(job.id);
+            }
+
             let group = self.groups.entry(name).or_default();
             group.count += 1;
             group.since = Some(group.since.unwrap_or(row.since).min(row.since));
-            *match MessageStatus::of(row) {
+            *match status {
                 MessageStatus::Waiting => &mut group.waiting,
                 MessageStatus::Running => &mut group.running,
                 MessageStatus::RetryAt(_) => &mut group.retried,
@@ -93,8 +103,11 @@ impl JobGroups {
     }
 
     const fn new(criterion: Criterion) -> Self {
-        let groups = BTreeMap::new();
-        Self { criterion, groups }
+        Self {
+            criterion,
+            groups: BTreeMap::new(),
+            running: BTreeSet::new(),
+        }
     }
 }
 

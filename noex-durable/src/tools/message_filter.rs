@@ -144,7 +144,7 @@ impl MessageFilter {
     }
 
     /// Keeps those that have last failed with this `error`, or with one that differs from it only in
-    /// quoted text, numbers and ids. A code such as in `status 503` must be the same.
+    /// numbers, ids and mail addresses. A code such as in `status 503` must be the same.
     pub fn error(mut self, error: &str) -> Self {
         self.error_group = Some(error_group(error));
         self.failed()

@@ -1,6 +1,7 @@
 //! `Operator`: leaves notices, and deletes all that is stored for a key. This is not part of the public
 //! API. `docs/design/store-tools.md` has the rules.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -20,15 +21,21 @@ use crate::backend::{
 use crate::jobs::job_function_of;
 use crate::leases::Lease;
 use crate::log::first_after_deletion;
-use crate::store::{Notice, Store, end_deleted};
+use crate::store::{Hold, Notice, Store, end_deleted};
 
 /// The log target of the other changes to states.
 const LOG: &str = "noex_gen_server::store::repair";
 
 /// For how long a deletion is tried while the state keeps changing.
 const BUSY_TIME: Duration = Duration::from_secs(20);
-const BUSY: &str =
-    "the state keeps changing, so it was not deleted; stop its callers, and try again";
+const BUSY_PAUSE: Duration = Duration::from_millis(50);
+const BUSY: &str = "the state keeps changing, so only its jobs, timers and messages are removed";
+
+/// After this many, the node of the server is asked to hold it back.
+const ATTEMPTS_BEFORE_HOLD: usize = 5;
+
+/// How far the clock of a tool may be behind.
+const CLOCK_MARGIN: Duration = Duration::from_mins(10);
 
 /// How many steps of the purge a deletion makes. The nodes do the rest.
 const PURGES_MAX: usize = 100;
@@ -109,16 +116,31 @@ impl<'a> Operator<'a> {
     /// # Errors
     /// Those of the store.
     pub async fn announce(&mut self, change: String) -> Result<(), StoreError> {
-        self.leave_notice(Some(change), None).await
+        match &self.means {
+            Means::Node(lease) => report!(
+                target: LOG, info, lease.node, EventKind::OperatorAction, change,
+                "action requested through the dashboard"
+            ),
+            Means::Tool { user, .. } => {
+                let (change, user) = (Some(change), user.clone());
+                self.leave_notice(Notice {
+                    change,
+                    user,
+                    ..Notice::default()
+                })
+                .await?;
+            }
+        }
+        Ok(())
     }
 
     /// Removes the state of `key`, its view, its log, its jobs and their summaries, and the timers and
-    /// messages that wait for it. Ends its server.
+    /// messages that wait for it. Ends its server. Returns `false` if the state exists again afterwards.
     ///
     /// # Errors
     /// Those of the store; [`StoreError::Refused`] for a kind of noex itself. A part may be removed,
     /// and it is safe to call this again.
-    pub async fn delete(&mut self, key: &Key) -> Result<(), StoreError> {
+    pub async fn delete(&mut self, key: &Key) -> Result<bool, StoreError> {
         if !is_state(&key.kind) || job_function_of(&key.kind).is_some() {
             return Err(StoreError::Refused(
                 "this kind belongs to noex itself".into(),
@@ -127,22 +149,48 @@ impl<'a> Operator<'a> {
         self.announce(format!("delete {} {:?}", key.kind, key.key))
             .await?;
 
+        // The queue of a function may never have written a state.
+        let mut functions = BTreeSet::from_iter(self.backend.kinds().await?);
+        let waiting = self
+            .backend
+            .auxiliary()
+            .backlog(self.now + CLOCK_MARGIN)
+            .await?;
+        functions.extend(waiting.iter().map(|backlog| backlog.kind.to_string()));
+        functions.retain(|kind| is_function_of(kind, key));
+        let jobs = functions
+            .iter()
+            .map(|kind| MessageFilter::new(kind).sent_by(key));
+        let filters = Vec::from_iter(jobs.chain([MessageFilter::to(key)]));
+
         // These go first, because a message or the call of a job would create the state again.
-        self.discard_jobs(key).await?;
-        self.discard(MessageFilter::to(key)).await?;
+        for filter in &filters {
+            self.discard(filter).await?;
+        }
 
         let is_shared = self.backend.is_shared();
         if is_shared {
-            self.leave_notice(None, Some(key)).await?;
+            self.leave_notice(notice_of_deletion(key, false)).await?;
         }
+        let node = match &self.means {
+            Means::Node(lease) => Some(Arc::clone(lease)),
+            Means::Tool { .. } => None,
+        };
+        let hold = match &node {
+            Some(lease) => Hold::take(lease, key).await,
+            None => None,
+        };
         let has_deleted = self.delete_state(key).await?;
         let deleted_at = Instant::now();
-        if let Means::Node(lease) = &self.means {
+        if let (Some(lease), None) = (&node, &hold) {
             end_deleted(lease, key).await?;
         }
+        drop(hold);
 
-        // The server may have started a job since the first search.
-        self.discard_jobs(key).await?;
+        // The last commits of the server may have added some.
+        for filter in &filters {
+            self.discard(filter).await?;
+        }
         let tables = self.backend.auxiliary();
         while tables.remove_summaries(key).await? > 0 {}
         // No receipt has expired by this time, so the clock of a tool does not count.
@@ -154,36 +202,16 @@ impl<'a> Operator<'a> {
         if is_shared && has_deleted {
             sleep(PARK_DELAY.saturating_sub(deleted_at.elapsed())).await;
         }
-        Ok(())
+        let stored = self
+            .backend
+            .read(std::slice::from_ref(key))
+            .await?
+            .pop()
+            .flatten();
+        Ok(stored.is_none_or(|stored| stored.row.data.is_none()))
     }
 
-    async fn leave_notice(
-        &mut self,
-        mut change: Option<String>,
-        deleted: Option<&Key>,
-    ) -> Result<(), StoreError> {
-        let user = match &self.means {
-            Means::Tool { user, .. } => user.clone(),
-            Means::Node(lease) => {
-                if let Some(change) = change.take() {
-                    report!(
-                        target: LOG, info, lease.node, EventKind::OperatorAction, change,
-                        "action requested through the dashboard"
-                    );
-                }
-                None
-            }
-        };
-        if change.is_none() && deleted.is_none() {
-            return Ok(());
-        }
-
-        let deleted = deleted.map(|key| (key.kind.to_string(), Bytes::copy_from_slice(&key.key.0)));
-        let notice = Notice {
-            change,
-            user,
-            deleted,
-        };
+    async fn leave_notice(&mut self, notice: Notice) -> Result<(), StoreError> {
         let lease = self.lease().await?;
         self.backend
             .write(lease, [notice.row(lease, self.now).into()].into())
@@ -191,23 +219,13 @@ impl<'a> Operator<'a> {
         Ok(())
     }
 
-    async fn discard_jobs(&self, owner: &Key) -> Result<(), StoreError> {
-        for kind in self.backend.kinds().await? {
-            if is_function_of(&kind, owner) {
-                self.discard(MessageFilter::new(&kind).sent_by(owner))
-                    .await?;
-            }
-        }
-        Ok(())
-    }
-
-    async fn discard(&self, filter: MessageFilter) -> Result<(), StoreError> {
+    async fn discard(&self, filter: &MessageFilter) -> Result<(), StoreError> {
         let tables = self.backend.auxiliary();
-        let tally = Selection::new(tables, &filter).await?.count().await?;
+        let tally = Selection::new(tables, filter).await?.count().await?;
         if tally.count == 0 {
             return Ok(());
         }
-        let mut selection = Selection::new(tables, &filter).await?;
+        let mut selection = Selection::new(tables, filter).await?;
         selection.is_owner_deleted = true;
         if !self.backend.is_shared() && matches!(self.means, Means::Tool { .. }) {
             selection.assume_no_servers();
@@ -219,6 +237,7 @@ impl<'a> Operator<'a> {
     async fn delete_state(&mut self, key: &Key) -> Result<bool, StoreError> {
         let began = Instant::now();
         let (keys, logs) = ([key.clone()], [LogRead::bounds(key.clone())]);
+        let mut attempts = 0;
         while began.elapsed() < BUSY_TIME {
             let lease = self.lease().await?;
             // The state is read first. So if its server has appended since, the deletion is refused.
@@ -279,6 +298,14 @@ impl<'a> Operator<'a> {
             if refused.is_empty() {
                 return Ok(had_state);
             }
+
+            attempts += 1;
+            if attempts == ATTEMPTS_BEFORE_HOLD && self.backend.is_shared() {
+                self.leave_notice(notice_of_deletion(key, true)).await?;
+            }
+            if attempts >= ATTEMPTS_BEFORE_HOLD {
+                sleep(BUSY_PAUSE).await;
+            }
         }
         Err(StoreError::Unavailable(BUSY.into()))
     }
@@ -287,5 +314,13 @@ impl<'a> Operator<'a> {
     async fn has_history(&self, key: &Key) -> Result<bool, StoreError> {
         let details = super::Details::read(self.backend.auxiliary(), key, None).await?;
         Ok(details.view.is_some() || !details.log.entries.is_empty())
+    }
+}
+
+fn notice_of_deletion(key: &Key, is_busy: bool) -> Notice {
+    Notice {
+        deleted: Some((key.kind.to_string(), Bytes::copy_from_slice(&key.key.0))),
+        is_busy,
+        ..Notice::default()
     }
 }

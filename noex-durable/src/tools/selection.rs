@@ -15,7 +15,6 @@ use super::key_pattern::KeyPattern;
 use super::message_filter::{MessageFilter, order_of};
 use super::message_ref::MessageRef;
 use super::picked::{Identity, Picked};
-use super::waiting::MessageStatus;
 use crate::backend::auxiliary::Message;
 use crate::backend::auxiliary_tables::{AuxiliaryTables, MessageList, PARK_DELAY, Verdict};
 use crate::backend::{Key, Stage, StoreError, StoredTime};
@@ -70,8 +69,8 @@ pub struct Tally {
     pub parked: u64,
     /// The highest number that one of them has, or the time at which the last job was started.
     pub newest: u64,
-    /// The lowest [`safe_until`](crate::JobInfo::safe_until) of the jobs that a retry can change, in
-    /// milliseconds since 1970.
+    /// The lowest [`safe_until`](crate::JobInfo::safe_until) of the parked jobs, in milliseconds since
+    /// 1970.
     pub safe_until: Option<StoredTime>,
 }
 
@@ -82,10 +81,8 @@ impl Tally {
             self.count += 1;
             self.parked += u64::from(message.due.is_parked());
             self.newest = self.newest.max(order_of(message));
-            if matches!(
-                MessageStatus::of(message),
-                MessageStatus::Parked | MessageStatus::RetryAt(_)
-            ) && let Ok(job) = JobRow::decode(message)
+            if message.due.is_parked()
+                && let Ok(job) = JobRow::decode(message)
                 && let Some(time) = job.safe_until()
             {
                 self.safe_until = Some(self.safe_until.unwrap_or(time).min(time));
@@ -163,33 +160,18 @@ impl<'a> Selection<'a> {
     /// Like [`retry`](Self::retry), and also ends the delays of those that wait for another attempt.
     ///
     /// # Errors
-    /// Those of the tables. Some of the messages may have been retried, and others parked.
+    /// Those of the tables. Some of the messages may have been retried.
     pub async fn retry_now(self) -> Result<u64, StoreError> {
         let mut count = 0;
         let mut pages = self.pages(None);
         while let Some(page) = pages.next().await? {
-            let mut rows = Vec::new();
-            for (receiver, row) in page {
-                let is_delayed = matches!(MessageStatus::of(&row), MessageStatus::RetryAt(_));
-                if row.due.is_parked() || is_delayed && !row.due.is_filed() {
-                    rows.push((receiver, row.id));
+            for verdict in [Verdict::Retry, Verdict::Hasten] {
+                let rows = page.iter().filter(|(_, row)| verdict.applies_to(row));
+                let rows = Vec::from_iter(rows.map(|(to, row)| (to.clone(), row.id.clone())));
+                if !rows.is_empty() {
+                    count += self.tables.settle(&rows, verdict).await?;
                 }
             }
-            if rows.is_empty() {
-                continue;
-            }
-
-            self.tables.settle(&rows, Verdict::Park).await?;
-            let mut retried = 0;
-            // A retry leaves out a row that a commit has locked, and that row would stay parked.
-            for _round in 0..ROUNDS_MAX {
-                retried += self.tables.settle(&rows, Verdict::Retry).await?;
-                if retried == rows.len() as u64 {
-                    break;
-                }
-                sleep(PASS_PAUSE).await;
-            }
-            count += retried;
         }
         Ok(count)
     }

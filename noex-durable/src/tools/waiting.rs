@@ -173,11 +173,10 @@ impl Store {
     }
 
     /// Like [`retry_messages`](Self::retry_messages), and also ends the delays of those that have
-    /// failed and wait for another attempt. Each then counts as having failed once.
+    /// failed and wait for another attempt. Their failures still count.
     ///
     /// # Errors
-    /// As for [`messages`](Self::messages). Some of the messages may have been retried, and others
-    /// parked. Call it again.
+    /// As for [`messages`](Self::messages). Some of the messages may have been retried.
     pub async fn retry_messages_now(&self, filter: &MessageFilter) -> Result<u64, StoreError> {
         self.select(filter).await?.retry_now().await
     }

@@ -10,7 +10,9 @@ import { Link } from './common.js';
 import { MAY_REPEAT, functionOf, mayRepeat } from './jobs.js';
 import { change, countAll, describe } from './waiting.js';
 
-const GROUPS_MAX = 8;
+// How many groups are shown at first, and on request.
+const GROUPS_FIRST = 4;
+const GROUPS_MAX = 50;
 const COUNTS = ['count', 'waiting', 'running', 'retried', 'parked'];
 
 // The pause between two counts is this many times as long as a count, and at least `PAUSE_MIN`.
@@ -94,21 +96,28 @@ const factsOf = (group, now) =>
     .concat(`oldest ${span(now - group.since)}`)
     .join(' · ');
 
-const Groups = ({ title, none, row, groups, counted, isPartial, problem, children }) => html`
-  <section class="card groups" aria-label=${title}>
-    <h3>${title} ${isPartial && html`<small>counting, ${count(counted)} jobs so far</small>`}</h3>
-    ${children}
-    ${problem && html`<p>${problem}</p>`}
-    ${groups?.length === 0 && !isPartial && html`<p>${none}</p>`}
-    ${groups?.map(
-      ([name, group]) => html`
-      <div key=${name} class="group">
-        <b class="number">${count(group.count)}</b>
-        ${row(name, group)}
-        <${Bar} share=${group.count / groups[0][1].count} />
-      </div>`,
-    )}
-  </section>`;
+function Groups({ title, none, row, groups, counted, isPartial, problem, children }) {
+  const [limit, setLimit] = useState(GROUPS_FIRST);
+  return html`
+    <section class="card groups" aria-label=${title}>
+      <h3>${title} ${isPartial && html`<small>counting, ${count(counted)} jobs so far</small>`}</h3>
+      ${children}
+      ${problem && html`<p>${problem}</p>`}
+      ${groups?.length === 0 && !isPartial && html`<p>${none}</p>`}
+      ${groups?.slice(0, limit).map(
+        ([name, group]) => html`
+        <div key=${name} class="group">
+          <b class="number">${count(group.count)}</b>
+          ${row(name, group)}
+          <${Bar} share=${group.count / groups[0][1].count} />
+        </div>`,
+      )}
+      ${
+        groups?.length > limit &&
+        html`<button class="link" onClick=${() => setLimit(GROUPS_MAX)}>Show more</button>`
+      }
+    </section>`;
+}
 
 // Counts all jobs of a function again and again, a part with each request. The first count shows
 // its progress.

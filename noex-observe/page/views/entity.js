@@ -12,6 +12,8 @@ import { change, describe } from '../parts/waiting.js';
 const PAUSE_FACTOR = 20;
 const PAUSE_MIN = 4 * SECOND;
 
+const AGAIN = 'Deleted, but a call or a message has created it again.';
+
 export function Entity() {
   const { route, access } = usePage();
   const { kind, id, find } = route;
@@ -89,7 +91,12 @@ function Delete({ server, removable, lasting, onDone }) {
     dialog.current.close();
     setNote('Deleting…');
     const { kind, id } = server;
-    setNote(await change({ kind, id }, null, 'entity/delete').then(() => 'Deleted.', describe));
+    setNote(
+      await change({ kind, id }, null, 'entity/delete').then(
+        (it) => (it ? 'Deleted.' : AGAIN),
+        describe,
+      ),
+    );
     onDone();
   };
   const list = (items) => html`<ul>${items.map((item) => html`<li>${capital(item)}</li>`)}</ul>`;

@@ -49,7 +49,7 @@ export function Jobs() {
     kind,
     ...backlog?.find((it) => it.kind === kind),
     isFailing: moment.problems.some(({ subject }) => subject.child === kind),
-    figures: functions[kind],
+    figures: route.at ? functions[kind] : withLatest(functions[kind], backlog, kind),
     note: summaryOf(controls[kind]),
   }));
   const worst = rows.find((it) => it.parked > 0) ?? rows.find((it) => it.isFailing);
@@ -76,6 +76,14 @@ export function Jobs() {
     }`;
 }
 
+// Lets the plots end with the counts of the table, which can be a few seconds newer.
+function withLatest(figures, backlog, kind) {
+  const counts = backlog?.find((it) => it.kind === kind) ?? {};
+  const { waiting = 0, running = 0, retried = 0, oldest = 0 } = counts;
+  const latest = { waiting: waiting - running - retried, running, retried, oldest };
+  return figures?.with(-1, { ...figures.at(-1), ...latest });
+}
+
 function Details({ controls, ...shared }) {
   const { sort, filter, error, at } = usePage().route;
   const [status] = STATUSES.find(([name]) => name === sort) ?? STATUSES[0];
@@ -83,10 +91,10 @@ function Details({ controls, ...shared }) {
   let selection = { ...(status !== 'all' && { [status]: true }), ...(error && { error }) };
   if (filter) selection = { job: filter };
   return html`
+    ${controls && html`<${JobControls} controls=${controls} ...${shared} />`}
     <div class="columns">
       <${Errors} ...${shared} /><${Keys} controls=${controls} ...${shared} />
     </div>
-    ${controls && html`<${JobControls} controls=${controls} ...${shared} />`}
     <div class="toolbar">
       <${Filter} label="Job id" />
       <${Choice} label="Show" options=${STATUSES} value=${status}

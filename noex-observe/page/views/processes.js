@@ -7,8 +7,7 @@ import { html } from '../html.js';
 import { useRef } from '../render.js';
 import { go, toProcess } from '../route.js';
 import { Bar } from '../parts/chart.js';
-import { Choice, Coverage, Empty, Filter, Link, NodeChoice } from '../parts/common.js';
-import { isOfJobs } from '../parts/jobs.js';
+import { Choice, Coverage, Empty, Filter, Link, NodeChoice, OwnChoice } from '../parts/common.js';
 
 // The maximum number of rows shown. Each node sends this many processes for each sort order.
 const ROWS_MAX = 50;
@@ -36,6 +35,7 @@ export function Processes() {
       <${Filter} label="Name, key, type or pid" /><${NodeChoice} />
       <${Choice} label="Sort by" value=${sort} onChange=${(sort) => go({ sort })}
         options=${COLUMNS.map(({ name, title }) => [name, title])} />
+      <${OwnChoice} />
       <p>${shown.length} of ${count(Math.max(total, shown.length))}</p>
       <${Coverage} />
     </div>
@@ -67,7 +67,7 @@ export function Processes() {
 // their processes. For a past time, only the recorded processes are filtered.
 function useRows() {
   const page = usePage();
-  const { at, filter, only } = page.route;
+  const { at, filter, only, own } = page.route;
   const nodes = listedNodes(page);
   const size = (node) => node.figures?.processes ?? node.processes;
   const pause = Math.max(2 * SECOND, ...nodes.map((node) => size(node) * SEARCH_PAUSE));
@@ -77,8 +77,7 @@ function useRows() {
   const search = useQuery('search', !at && filter && { text: filter, node: only }, version);
   const found = !at && filter && search.parameters?.text === filter ? search.data : {};
   const lists = nodes.map((node) => {
-    // Each function with jobs has eight queues, which are mostly idle.
-    const isListed = (it) => filter || it.trouble || it.mailbox > 0 || !isOfJobs(it.name);
+    const isListed = (it) => filter || own || it.trouble || !it.name?.startsWith('noex.');
     const known = node.lists.processes.filter(
       (it) => isListed(it) && matches(page.route, it.name, it.server, it.pid),
     );

@@ -6,7 +6,15 @@ import { html } from '../html.js';
 import { useState } from '../render.js';
 import { toNode, toProcess } from '../route.js';
 import { useAction } from '../parts/actions.js';
-import { Coverage, Empty, Filter, IconButton, Link, NodeChoice } from '../parts/common.js';
+import {
+  Coverage,
+  Empty,
+  Filter,
+  IconButton,
+  Link,
+  NodeChoice,
+  OwnChoice,
+} from '../parts/common.js';
 import { isOfJobs } from '../parts/jobs.js';
 
 // The number of nodes whose trees are initially expanded.
@@ -21,7 +29,7 @@ export function Tree() {
   const toggle = ({ key, isOpen }) => setOpened({ ...opened, [key]: !isOpen });
   return html`
     <div class="toolbar">
-      <${Filter} label="Name or type" /><${NodeChoice} />
+      <${Filter} label="Name or type" /><${NodeChoice} /><${OwnChoice} />
       <p>${rows.length > ROWS_MAX && `The first ${count(ROWS_MAX)} rows`}</p>
       <${Coverage} />
     </div>
@@ -68,8 +76,17 @@ function nest({ id, name, lists }, index) {
   return root;
 }
 
+// Whether a row is a supervisor of noex that has neither a server of the program nor trouble.
+function isOwn({ name, depth, size, process, below, child_restarts }) {
+  const isEmptyType = name.startsWith('entity:') && size === 0;
+  const hasTrouble =
+    child_restarts?.count > 0 || [{ process }, ...below].some((it) => it.process?.trouble);
+  return depth === 1 && (isOfJobs(name) || isEmptyType) && !hasTrouble;
+}
+
 // The visible rows. With a filter, these are the matches and the paths to them.
 function flatten(item, opened, route) {
+  if (isOwn(item) && !route.own && !route.filter) return [];
   const isPartial = item.size > item.below.length;
   const isFolded = isPartial || isOfJobs(item.name);
   const isOpen = Boolean(route.filter) || (opened[item.key] ?? item.isOpen ?? !isFolded);

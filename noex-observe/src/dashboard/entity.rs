@@ -125,10 +125,10 @@ pub(super) fn key_of(lookup: &Lookup) -> Result<Key, StoreError> {
     }
 }
 
+/// Returns 1, or 0 if the state exists again afterwards.
 pub(super) async fn delete(node: LocalNode, key: Key) -> Result<u64, StoreError> {
     let store = Store::of(&node)?;
-    Operator::on_node(&store)?.delete(&key).await?;
-    Ok(1)
+    Ok(Operator::on_node(&store)?.delete(&key).await?.into())
 }
 
 async fn kinds(store: &Store, waiting: Vec<String>) -> Result<Vec<String>, StoreError> {

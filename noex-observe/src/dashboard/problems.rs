@@ -380,10 +380,10 @@ fn of_jobs(functions: &[&Backlog]) -> Option<Problem> {
 fn of_function(kind: &str, activity: &JobActivity) -> Option<Problem> {
     let failing = activity.failing.as_ref()?;
     let title = format!("Jobs of {} fail", job_function_of(kind)?);
-    let text = match (&failing.step, &failing.error) {
-        (Some(step), Some(error)) => format!("Most often, the step “{step}” fails with “{error}”."),
-        (None, Some(error)) => format!("Most often, they fail with “{error}”."),
-        (_, None) => "They have various errors.".into(),
+    let error = &failing.error;
+    let text = match &failing.step {
+        Some(step) => format!("Most often, the step “{step}” fails with “{error}”."),
+        None => format!("Most often, they fail with “{error}”."),
     };
     Some(Problem::new(
         Level::Warning,

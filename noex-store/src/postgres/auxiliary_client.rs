@@ -294,6 +294,7 @@ impl<S: Session + Send> AuxiliaryTables for AuxiliaryClient<S> {
             let statement = match verdict {
                 Verdict::Park => &sql::PARK,
                 Verdict::Retry => &sql::RETRY,
+                Verdict::Hasten => &sql::HASTEN,
                 Verdict::Discard => &sql::DISCARD,
                 Verdict::GiveUp => &sql::GIVE_UP,
             };

@@ -386,7 +386,7 @@ pub(super) static LIST_PARKED: Statement<'_> =
 /// Changes the messages with the kinds, keys, lanes and numbers `$1` to `$4`, if their `due` has this
 /// `$relation` to that of a parked one. It waits for no commit, so it can't deadlock with one.
 macro_rules! settle {
-    ($change:expr, $relation:literal) => {
+    ($change:expr, $relation:expr) => {
         Statement {
             text: concat!(
                 $change,
@@ -434,6 +434,19 @@ pub(super) static RETRY: Statement<'_> = settle!(
         " END"
     ),
     "="
+);
+pub(super) static HASTEN: Statement<'_> = settle!(
+    concat!(
+        "UPDATE {schema}.noex_message SET due = ",
+        stored!(due_hastened)
+    ),
+    concat!(
+        "> ",
+        stored!(last_filed),
+        " AND failures > 0 AND due <> ",
+        stored!(due_running),
+        " AND due <"
+    )
 );
 pub(super) static DISCARD: Statement<'_> = settle!("DELETE FROM {schema}.noex_message", "=");
 pub(super) static GIVE_UP: Statement<'_> = settle!(

@@ -143,6 +143,8 @@ async fn contract_c77_the_dashboard_shows_jobs_and_their_steps_as_text_and_chang
     browser.click(".message button", "Yes, discard");
     browser.sees(".bulk", "job discarded");
     browser.press("3");
+    browser.until("pick('.tree tr', 'courier/7') && !pick('.tree tr', 'noex.job')");
+    browser.click(".check", "own");
     browser.sees(".tree tr", "noex.job:courier");
     browser.until("!pick('.tree tr', 'ship/0')");
     assert_eq!(browser.console.take(), [""; 0]);

@@ -41,7 +41,7 @@ pub(super) enum Card {
 
 #[noex::server(entity, durable, protocol = "sale", log = String)]
 impl Sale {
-    const fn init(_number: u64, _is_mended: Arc<AtomicBool>) -> Self {
+    fn init(_number: u64, _is_mended: Arc<AtomicBool>) -> Self {
         Self {
             address: String::new(),
         }
@@ -69,13 +69,19 @@ impl Sale {
     }
 
     #[call]
+    fn move_to(&mut self, number: u64, cx: &mut Context<Self>) {
+        self.address = format!("{ADDRESS} {number}");
+        cx.append(self.address.clone());
+    }
+
+    #[call]
     fn address(&self) -> String {
         self.address.clone()
     }
 
     #[call]
     fn plan(&self, name: String, period: Duration, cx: &mut Context<Self>) {
-        cx.repeat(&name, Every::period(period)).ring();
+        cx.repeat(&name, Every::period(period).unwrap()).ring();
     }
 
     #[cast]
@@ -149,13 +155,20 @@ pub(super) struct Shop {
 
 impl Shop {
     pub(super) async fn start(url: &str) -> Self {
+        Self::start_with(url, false).await
+    }
+
+    pub(super) async fn start_with(url: &str, is_mended: bool) -> Self {
         let node = Node::start_local().await;
         node.local().keep_events();
         node.open_store(url).await.unwrap();
-        let is_mended = Arc::new(AtomicBool::new(false));
-        within(node.local(), Sale::host(Arc::clone(&is_mended)))
-            .await
-            .unwrap();
+        let is_mended = Arc::new(AtomicBool::new(is_mended));
+        within(
+            node.local(),
+            Sale::host(Arc::clone(&is_mended)).into_future(),
+        )
+        .await
+        .unwrap();
         let observer = node.observer().await;
         let address =
             observer.listen_with_token(([127, 0, 0, 1], 0).into(), TOKEN.parse().unwrap());

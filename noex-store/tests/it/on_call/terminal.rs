@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use noex::prelude::*;
 use noex::store::MessageFilter;
 use noex_core::task::within;
 use noex_testkit::PostgresServer;
@@ -175,10 +176,7 @@ async fn contract_c84_the_program_does_each_task_with_a_file() {
     erases_one_person(&url);
     copy(&url, &other).await.unwrap();
     assert_eq!(explains_the_slow_sale(&other).await, story);
-    let shop = Shop::start(&url).await;
-    shop.mend();
-    let group = MessageFilter::new(CHECKOUT).error(NO_PRICE);
-    shop.store.retry_messages_now(&group).await.unwrap();
+    let shop = Shop::start_with(&url, true).await;
     has_retried_and_erased(&shop).await;
 }
 
@@ -233,4 +231,37 @@ async fn contract_c84_the_program_does_each_task_while_a_node_uses_the_database(
     copy(&url, &file).await.unwrap();
     copy(&file, &second.url()).await.unwrap();
     assert_eq!(explains_the_slow_sale(&second.url()).await, story);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs PostgreSQL"]
+async fn contract_c84_an_entity_that_never_stops_committing_is_deleted_and_stays_so() {
+    let server = PostgresServer::new().await;
+    let url = server.url();
+    let shop = Shop::start(&url).await;
+    let call = async { Sale::of(ERASED).move_to(0).await };
+    within(shop.node.local(), call).await.unwrap();
+    // Each commit then keeps the row locked for long enough that the next one is already waiting.
+    server
+        .execute(
+            "CREATE FUNCTION slow() RETURNS trigger AS 'BEGIN PERFORM pg_sleep(0.05); RETURN NULL; END'
+                LANGUAGE plpgsql;
+            CREATE TRIGGER slow AFTER INSERT ON noex_log FOR EACH STATEMENT EXECUTE FUNCTION slow()",
+        )
+        .await;
+    let callers = Vec::from_iter((0..8).map(|_| {
+        noex_core::task::spawn(shop.node.local(), async {
+            let mut number = 0;
+            while Sale::of(ERASED).move_to(number).if_exists().await != Ok(None) {
+                number += 1;
+            }
+        })
+    }));
+
+    let (code, text) = run(&["store", "delete", &url, "sale", "77", "--yes"]);
+    assert_eq!(code, 0, "{text}");
+    for caller in callers {
+        caller.await.unwrap();
+    }
+    assert_eq!(run(&["store", "show", &url, "sale", "77", "--all"]).0, 1);
 }
