@@ -23,13 +23,13 @@ const RATE_PERIODS: u64 = 2;
 
 /// How many failed jobs are remembered, and of how many the errors are compared.
 const FAILED_MAX: usize = 2_000;
-const SAMPLE_MAX: usize = 200;
+const SAMPLE_MAX: usize = 50;
 const SAMPLE_TIME: Duration = Duration::from_mins(10);
 
 /// A function fails if this many jobs do, for this long.
-const FAILING_MIN: usize = 3;
-/// This many suffice even if they have been failing since before the last success.
-const STILL_FAILING_MIN: usize = 10;
+const FAILING_MIN: u64 = 3;
+/// It takes this many if they have been failing for longer.
+const STILL_FAILING_MIN: u64 = 10;
 const FAILING_TIME: Duration = Duration::from_secs(15);
 
 #[derive(Debug, Default)]
@@ -40,9 +40,8 @@ pub(crate) struct Activity {
     failed: BTreeMap<JobId, Failed>,
     /// Counts the jobs that are done, and the failed ones that have stored a step.
     successes: u64,
-    /// How many jobs have failed since the last success, and how many of them for the first time.
-    streak: usize,
-    new_streak: usize,
+    /// The jobs that have failed since the last success.
+    streak: FailedJobs,
     failed_at: StoredTime,
     /// When the last of the failed jobs is tried again.
     retried_by: StoredTime,
@@ -65,8 +64,15 @@ struct Counts {
     gave_up: u64,
     failed_attempts: u64,
     /// A job counts once in a window, however often it fails.
-    failed_jobs: u64,
+    failed_jobs: FailedJobs,
     successes: u64,
+}
+
+#[derive(Debug, Clone, Copy, Default)]
+struct FailedJobs {
+    all: u64,
+    /// Those that have failed for the first time.
+    new: u64,
 }
 
 /// What the jobs of one function have done on this node. This is not part of the public API.
@@ -161,14 +167,13 @@ impl Activity {
             now < self.failed_at + WINDOW || retried > 0 && now < self.retried_by + WINDOW;
         if !is_current {
             self.failed.clear();
-            (self.streak, self.new_streak) = (0, 0);
+            self.streak = FailedJobs::default();
         }
         // The other failing jobs may be on other nodes.
-        let needed = FAILING_MIN - usize::from(retried >= FAILING_MIN as u64);
+        let needed = FAILING_MIN - u64::from(retried >= FAILING_MIN);
         let fails_mostly =
-            window.failed_jobs > window.successes && window.failed_jobs >= FAILING_MIN as u64;
-        let fails_only = self.new_streak >= needed || self.streak >= STILL_FAILING_MIN;
-        if (fails_mostly || fails_only) && self.failed.len() >= needed {
+            window.failed_jobs.all > window.successes && window.failed_jobs.are_many(FAILING_MIN);
+        if (fails_mostly || self.streak.are_many(needed)) && self.failed.len() as u64 >= needed {
             self.failing_since.get_or_insert(now);
         } else {
             self.failing_since = None;
@@ -191,7 +196,7 @@ impl Activity {
     fn handle_success(&mut self, id: JobId) -> Counts {
         self.failed.remove(&id);
         self.successes += 1;
-        (self.streak, self.new_streak) = (0, 0);
+        self.streak = FailedJobs::default();
         Counts {
             successes: 1,
             ..Counts::default()
@@ -218,20 +223,23 @@ impl Activity {
         });
         job.error = error;
 
+        // After a start in an outage, no job fails for the first time.
+        let one = FailedJobs {
+            all: 1,
+            new: u64::from(is_first || self.successes == 0),
+        };
         if job.successes.replace(self.successes) != Some(self.successes) {
-            self.streak += 1;
-            // After a start in an outage, no job fails for the first time.
-            self.new_streak += usize::from(is_first || self.successes == 0);
+            self.streak.add(one);
         }
-        let is_counted = job.counted_at.is_some_and(|time| now < time + WINDOW);
-        if !is_counted {
-            job.counted_at = Some(now);
-        }
-        Counts {
+        let mut counts = Counts {
             failed_attempts: 1,
-            failed_jobs: u64::from(!is_counted),
             ..Counts::default()
+        };
+        if job.counted_at.is_none_or(|time| now >= time + WINDOW) {
+            job.counted_at = Some(now);
+            counts.failed_jobs = one;
         }
+        counts
     }
 
     /// Also forgets the periods from before the clock was set back.
@@ -273,12 +281,23 @@ impl Activity {
     }
 }
 
+impl FailedJobs {
+    const fn add(&mut self, other: Self) {
+        self.all += other.all;
+        self.new += other.new;
+    }
+
+    const fn are_many(self, new_min: u64) -> bool {
+        self.new >= new_min || self.all >= STILL_FAILING_MIN
+    }
+}
+
 impl Counts {
     const fn add(&mut self, other: Self) {
         self.done += other.done;
         self.gave_up += other.gave_up;
         self.failed_attempts += other.failed_attempts;
-        self.failed_jobs += other.failed_jobs;
+        self.failed_jobs.add(other.failed_jobs);
         self.successes += other.successes;
     }
 }

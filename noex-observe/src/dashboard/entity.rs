@@ -51,15 +51,16 @@ pub(super) async fn find(
         }
     }
 
+    keys.sort();
+    keys.dedup();
+
     // Jobs can outlast their owner, but the search for them takes longer.
     let mut found = Vec::new();
     let mut is_cut = false;
     for kinds in [&[][..], &functions] {
         for key in &keys {
-            if found
-                .iter()
-                .any(|known: &Key| known.kind == key.kind && !kinds.is_empty())
-            {
+            let is_same_type = |known: &Key| known.kind == key.kind;
+            if !kinds.is_empty() && found.iter().any(is_same_type) {
                 continue;
             }
             let extent = Extent {

@@ -117,7 +117,7 @@ async fn contract_c77_the_dashboard_shows_jobs_and_their_steps_as_text_and_chang
     let depot = Depot::start(&file_url(&folder, "data")).await;
     let browser = Browser::start();
     browser.open(&format!("http://localhost:{}/#/jobs", depot.address.port()));
-    browser.sees(".jobs tr", "courier.ship2110");
+    browser.until("/courier.ship\\s*2\\s*1\\s*1\\s*0/.test(pick('.jobs', '')?.innerText)");
     browser.click(".stored button", "Sign in");
     browser.sees("dialog[open]", "Sign in");
     browser.write(TOKEN);

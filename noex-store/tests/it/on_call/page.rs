@@ -22,7 +22,8 @@ fn find(browser: &Browser, key: &str) {
 fn check_layout(browser: &Browser) {
     let size = json!({ "width": 390, "height": 800, "deviceScaleFactor": 1, "mobile": false });
     browser.send("Emulation.setDeviceMetricsOverride", &size);
-    browser.until("pick('main', '').scrollWidth === 390 && !pick('main img', '')");
+    browser.until("innerWidth === 390 && !pick('main img', '')");
+    browser.until("pick('main', '').scrollWidth <= pick('main', '').clientWidth");
     browser.send("Emulation.clearDeviceMetricsOverride", &json!({}));
 }
 
