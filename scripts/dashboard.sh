@@ -2,7 +2,8 @@
 # Runs the dashboard with a small shop under load. Needs Linux and curl.
 #
 #   demo           three nodes; prints the address, and causes an incident after a minute
-#   screenshots    the same, and writes the pictures in docs/images/; needs chromium
+#   screenshots    the same, and writes its pictures in docs/images/; needs chromium and node
+#   outage         the example `orders`, whose provider is down twice; writes two more pictures
 #   cost           the CPU time of the observer of the serving node, without and with a client
 #   cost-million   the same on one node with a million entities
 #
@@ -61,14 +62,7 @@ incident() {
 
 # shoot NAME WIDTH,HEIGHT light|dark ROUTE
 shoot() {
-    local flags=()
-    ((EUID != 0)) || flags+=(--no-sandbox)
-    [[ $3 == light ]] || flags+=(--blink-settings=preferredColorScheme=0)
-    chromium "${flags[@]}" --headless --disable-gpu --disable-background-networking \
-        --disable-component-update --no-first-run --user-data-dir="$work/browser" \
-        --hide-scrollbars --force-device-scale-factor=1.5 --window-size="$2" \
-        --virtual-time-budget=60000 --timeout=4000 \
-        --screenshot="docs/images/$1.png" "$page/#/$4" 2>/dev/null
+    NOEX_HTTP_TOKEN=$token node scripts/screenshot.cjs "docs/images/$1.png" "$2" "$3" "$page/#/$4"
 }
 
 screenshots() {
@@ -79,6 +73,38 @@ screenshots() {
     # Only now, so that the map of the overview shows the carts.
     cause 1 invoices
     shoot store 1440,600 light store
+}
+
+# Places an order each second, in the background.
+place_orders() {
+    local number=1200
+    while sleep 1; do
+        number=$((number + 1))
+        curl -sS -o /dev/null -X PUT "$HTTP_ADDR/orders/$number" -H 'content-type: application/json' \
+            -d '{"product": "tea-'$((number / 50))'", "count": 1, "card": "good", "email": "ann@example.com"}'
+    done
+}
+
+# provide SECONDS
+provide() {
+    timeout "$1" target/debug/examples/orders_provider >/dev/null || true
+}
+
+outage() {
+    cargo build --workspace --example orders --example orders_provider
+    export HTTP_ADDR=127.0.0.1:$((port + 1)) PROVIDER_ADDR=127.0.0.1:$((port + 2))
+    NOEX_STORE=file:$work/orders.redb NOEX_NAME=shop NOEX_PORT=$((port + 3)) NOEX_HTTP=$port \
+        NOEX_HTTP_TOKEN=$token RUST_LOG=error target/debug/examples/orders >/dev/null &
+    pids+=($!)
+    place_orders &
+    pids+=($!)
+    disown -a
+    provide 30
+    sleep 80
+    provide 150
+    shoot entity 1440,760 dark 'entity?find=1234'
+    sleep 50
+    shoot jobs 1440,1000 light jobs
 }
 
 # Prints the nanoseconds that the first node has run: the threads of its observer, and all.
@@ -120,6 +146,9 @@ screenshots)
     incident
     screenshots
     ;;
+outage)
+    outage
+    ;;
 cost)
     start 3
     sleep 10
@@ -135,7 +164,7 @@ cost-million)
     measure 41 processes
     ;;
 *)
-    echo "usage: $0 demo | screenshots | cost | cost-million" >&2
+    echo "usage: $0 demo | screenshots | outage | cost | cost-million" >&2
     exit 2
     ;;
 esac
