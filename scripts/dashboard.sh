@@ -102,7 +102,7 @@ outage() {
     provide 30
     sleep 80
     provide 150
-    shoot entity 1440,760 dark 'entity?find=1234'
+    shoot entity 1440,500 dark 'entity?find=1234'
     sleep 50
     shoot jobs 1440,1000 light jobs
 }

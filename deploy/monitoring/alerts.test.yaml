@@ -72,7 +72,8 @@ tests:
       - { series: 'noex_store_parked_messages{job="shop",instance="b",kind="noex.job:order.pay"}', values: 0x20 1x9 }
     promql_expr_test:
       - { eval_time: 20m, expr: 'count(ALERTS{alertname="NoexJobsParked"})', exp_samples: [] }
-      - { eval_time: 21m, expr: 'count(ALERTS{alertname="NoexJobsParked",alertstate="firing"})', exp_samples: [{ value: 1 }] }
+      - { eval_time: 21m, expr: 'count(ALERTS{alertname="NoexJobsParked",alertstate="firing"})', exp_samples: [] }
+      - { eval_time: 22m, expr: 'count(ALERTS{alertname="NoexJobsParked",alertstate="firing"})', exp_samples: [{ value: 1 }] }
       - { eval_time: 20m, expr: 'count(ALERTS{alertname="NoexJobsNotRun"})', exp_samples: [] }
       - { eval_time: 27m, expr: 'count(ALERTS{alertname="NoexJobsNotRun",alertstate="firing"})', exp_samples: [{ value: 1 }] }
       - { eval_time: 27m, expr: 'count(ALERTS)', exp_samples: [{ value: 2 }] }
@@ -83,8 +84,10 @@ tests:
       - { series: 'noex_job_failures_total{job="shop",instance="a",function="order.pay"}', values: 0+1x9 100+100x9 }
       - { series: 'noex_jobs_failing{job="shop",instance="a",function="order.pay",step="charge",error="status 503"}', values: _x10 1x4 stale }
       - { series: 'noex_jobs_failing{job="shop",instance="b",function="order.pay",step="charge",error="status 503"}', values: _x10 1x4 stale }
+    promql_expr_test:
+      - { eval_time: 9m, expr: 'count(ALERTS{alertname="NoexJobsFail"})', exp_samples: [] }
+      - { eval_time: 10m, expr: 'count(ALERTS{alertname="NoexJobsFail",alertstate="firing"})', exp_samples: [{ value: 1 }] }
     alert_rule_test:
-      - { eval_time: 9m, alertname: NoexJobsFail, exp_alerts: [] }
       - eval_time: 10m
         alertname: NoexJobsFail
         exp_alerts:

@@ -266,8 +266,10 @@ groups:
 
       # Each node reports the messages of the whole store, so these rules take the maximum, not the sum.
       # A node of a release without jobs reports jobs as messages.
+      # `noex store delete` and `discard` park what they remove, for some seconds.
       - alert: NoexMessagesParked
         expr: max by (job, kind) (noex_store_parked_messages{kind!~"noex.job:.*"}) > 0
+        for: 1m
         labels: { severity: critical }
         annotations:
           summary: 'Parked messages for {{ $labels.kind }}: {{ $value }}; retry or discard them'
@@ -291,6 +293,7 @@ groups:
 
       - alert: NoexJobsParked
         expr: max by (job, function) (noex_store_jobs{status="parked"}) > 0
+        for: 1m
         labels: { severity: critical }
         annotations:
           summary: 'Parked jobs of {{ $labels.function }}: {{ $value }}; retry or discard them'

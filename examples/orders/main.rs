@@ -21,7 +21,7 @@
 //! ```
 //!
 //! Users need PostgreSQL; with a file, sign-up and erasure answer 501. For a cluster, start more
-//! nodes in the same way, each with an `HTTP_ADDR` of its own.
+//! nodes in the same way, each with an `HTTP_ADDR` of its own. `PROVIDER_ADDR` moves the provider.
 //!
 //! ```sh
 //! NOEX_STORE=postgres://user@localhost/shop cargo run --example orders --features postgres

@@ -133,6 +133,12 @@ pub(crate) fn parse(arguments: &[OsString]) -> Result<Task, String> {
         (ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand, _) => {
             Err(format!("expected one of these commands\n\n{error}"))
         }
+        (ErrorKind::MissingRequiredArgument, Some(usage)) if lacks_store(arguments) => {
+            Err(format!(
+                "{}\nThe first argument is no STORE, and `NOEX_STORE` is not set.\n\n{usage}\n\n`--help` has the details.",
+                describe(&error)
+            ))
+        }
         (_, Some(usage)) => Err(format!(
             "{}\n\n{usage}\n\n`--help` has the details.",
             describe(&error)

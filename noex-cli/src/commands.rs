@@ -78,7 +78,7 @@ pub(crate) fn command() -> Command {
         .args([address, json.clone().help("Prints JSON")])
         .arg(flag(
             "fail-on-jobs",
-            "Also exits with 1 while most jobs of a function fail",
+            "Also exits with 1 while the jobs of a function mostly fail, or are paused",
         ))
         .after_help(format!("{TOKEN}\n\n{STATUS}"));
     Command::new("noex")
@@ -141,6 +141,7 @@ fn store_command() -> Command {
         .arg(
             Arg::new("by")
                 .long("by")
+                .value_name("error|key")
                 .value_parser(["error", "key"])
                 .help("Counts the jobs with each error or each key, the largest group first"),
         )

@@ -3,9 +3,9 @@
 use std::io::{Write, stderr};
 use std::process::ExitCode;
 
-use noex_durable::Dossier;
-use noex_durable::backend::Key;
 use noex_durable::backend::pages::BackendRows;
+use noex_durable::backend::{Key, is_state};
+use noex_durable::{Dossier, job_function_of};
 use tokio::runtime::Builder;
 
 use crate::change::{confirm, open_to_change, operator};
@@ -17,7 +17,13 @@ use crate::text::harmless;
 const STORED_AGAIN: &str = "noex: a call or a message has created it again; end what sends these, \
                             or add `.if_exists()` to it, and run this command again";
 
+const NO_SERVER: &str = "this kind belongs to noex itself, so nothing was changed; `noex store discard` \
+                         removes jobs";
+
 pub(crate) fn run(store: &str, kind: &str, key: &str, is_confirmed: bool) -> Outcome<ExitCode> {
+    if !is_state(kind) || job_function_of(kind).is_some() {
+        return Err(NO_SERVER.into());
+    }
     let runtime = Builder::new_current_thread().enable_all().build()?;
     let before = runtime.block_on(Box::pin(async {
         dossier::find(&*noex_store::open_to_read(store).await?, kind, key).await
@@ -35,6 +41,7 @@ pub(crate) fn run(store: &str, kind: &str, key: &str, is_confirmed: bool) -> Out
     }
     confirm(is_confirmed, "delete it permanently")?;
 
+    writeln!(stderr(), "noex: deleting; this can take some seconds")?;
     let after = runtime.block_on(Box::pin(delete(store, before.key)))?;
     print_line(&format!("{name} is deleted"))?;
     if after.removable().is_empty() {

@@ -1,6 +1,5 @@
 //! `noex store show --all`: prints all that the store has for one key, ordered by time.
 
-use std::io::{Write, stderr};
 use std::process::ExitCode;
 
 use noex_durable::backend::auxiliary_tables::PAGE_ROWS;
@@ -10,9 +9,8 @@ use noex_durable::{Dossier, Extent, KeyPattern, trail_of, with_first_steps};
 use serde::Serialize;
 use serde_json::{Value, json};
 
-use crate::messages::{self, Line, unknown_kind};
+use crate::messages::{self, Line, warn_of_unknown_kind};
 use crate::states::{self, Outcome, run};
-use crate::text::harmless;
 use crate::{json, message_filter};
 
 pub(crate) const NOTHING: &str = "nothing is stored for this key";
@@ -67,9 +65,7 @@ pub(crate) async fn find(rows: &dyn Rows, kind: &str, text: &str) -> Outcome<Opt
     if let Some(row) = states::find(rows, kind, text).await? {
         return Ok(Some(read(rows, row.key).await?));
     }
-    if let Some(hint) = unknown_kind(rows, kind).await? {
-        let _the_exit_code_tells = writeln!(stderr(), "noex: {}", harmless(&hint));
-    }
+    warn_of_unknown_kind(rows, Some(kind)).await?;
     Ok(None)
 }
 

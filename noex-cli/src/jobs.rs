@@ -9,7 +9,7 @@ use noex_durable::{JobGroup, JobGroups, Selection, all_controls, job_function_of
 use serde::Serialize;
 use serde_json::Value;
 
-use crate::messages::{self, Query, now, print_lines};
+use crate::messages::{self, Query, now, print_lines, warn_of_unknown_kind};
 use crate::states::{Outcome, run};
 
 /// How many groups of a function are printed.
@@ -75,6 +75,7 @@ pub(crate) fn list(store: &str, query: &Query) -> Outcome<ExitCode> {
 /// Prints the groups of the jobs that the query selects, for each function.
 pub(crate) fn groups(store: &str, query: &Query, is_by_error: bool) -> Outcome<ExitCode> {
     run(store, "no job is selected", async |rows, out| {
+        warn_of_unknown_kind(rows, query.kind.as_deref()).await?;
         let controls = BTreeMap::from_iter(all_controls(rows).await?);
         for Backlog { kind, .. } in functions(rows).await? {
             if query.kind.as_ref().is_some_and(|wanted| *wanted != *kind) {

@@ -2,7 +2,7 @@
 
 use std::io::{self, Write};
 
-pub(crate) use noex_durable::json_of as of;
+pub(crate) use noex_durable::backend::json_of as of;
 use serde::Serialize;
 use serde_json::Serializer;
 use serde_json::ser::Formatter;

@@ -79,6 +79,7 @@ pub(crate) fn timers(
 ) -> Outcome<ExitCode> {
     let until = within.map_or(StoredTime::MAX, |time| now() + time);
     run(store, "no such timer is set", async |rows, out| {
+        warn_of_unknown_kind(rows, kind).await?;
         let mut kinds = rows.kinds_with_states().await?;
         kinds.retain(|known| {
             job_function_of(known).is_none() && kind.is_none_or(|wanted| wanted == known)
@@ -106,11 +107,24 @@ pub(crate) async fn unknown_kind(rows: &dyn Rows, kind: &str) -> Outcome<Option<
     )))
 }
 
+/// Prints that answer, so that a misspelt kind is not taken for one that has nothing to show.
+pub(crate) async fn warn_of_unknown_kind(rows: &dyn Rows, kind: Option<&str>) -> Outcome<()> {
+    if let Some(kind) = kind
+        && let Some(hint) = unknown_kind(rows, kind).await?
+    {
+        let _the_exit_code_tells = writeln!(stderr(), "noex: {}", harmless(&hint));
+    }
+    Ok(())
+}
+
 pub(crate) fn no_match(filter: &MessageFilter) -> String {
-    format!(
-        "no message has all of these: {filter}\n\
-         `noex store messages STORE KIND` prints the keys, senders and casts of those that wait."
-    )
+    let hint = if filter.has_error() {
+        "`noex store jobs STORE --by error` prints the errors. Give a whole one, without the \
+         backslashes of JSON."
+    } else {
+        "`noex store messages STORE KIND` prints the keys, senders and casts of those that wait."
+    };
+    format!("no message has all of these: {filter}\n{hint}")
 }
 
 /// Returns the time of this machine.

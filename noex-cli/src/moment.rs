@@ -156,7 +156,7 @@ pub(crate) struct Relatives {
 }
 
 impl Problem {
-    pub(crate) fn is_of_failing_jobs(&self) -> bool {
+    pub(crate) fn is_of_jobs(&self) -> bool {
         self.subject["child"]
             .as_str()
             .and_then(job_function_of)

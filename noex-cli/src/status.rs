@@ -18,9 +18,10 @@ pub(crate) fn run(
         .fetch::<Option<Moment>>("moment")?
         .ok_or("the node is still starting")?;
     print_line(&render(&moment))?;
-    let has_failure = moment.problems.iter().any(|problem| {
-        problem.level == Level::Failure || fails_on_jobs && problem.is_of_failing_jobs()
-    });
+    let has_failure = moment
+        .problems
+        .iter()
+        .any(|problem| problem.level == Level::Failure || fails_on_jobs && problem.is_of_jobs());
     Ok(u8::from(has_failure).into())
 }
 

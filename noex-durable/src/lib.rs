@@ -65,4 +65,4 @@ pub use tools::{
     Details, JobsReport, KeyPattern, MessageRef, SelectedPages, Selection, Shown, StateType, Tally,
     steps_of,
 };
-pub use tools::{Dossier, Extent, JobGroup, JobGroups, Timers, json_of, trail_of};
+pub use tools::{Dossier, Extent, JobGroup, JobGroups, Timers, trail_of};

@@ -23,11 +23,13 @@ pub mod message_page;
 pub mod pages;
 mod replacing;
 mod usage;
+mod json;
 
 pub use interface::{
     Answer, Backend, BackendError, Beat, Blocker, Commit, DueRows, Insert, Key, NO_LEASE, Outcome,
     Replacement, Row, Scan, StateInfo, StoredRow, encode_key, is_state,
 };
+pub use json::json_of;
 pub use lane::is_result;
 pub use noex_gen_server::StoreError;
 pub use numbers::{LeaseId, StoredTime, Version};

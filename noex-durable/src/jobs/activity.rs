@@ -32,8 +32,15 @@ const FAILING_MIN: u64 = 3;
 const STILL_FAILING_MIN: u64 = 10;
 const FAILING_TIME: Duration = Duration::from_secs(15);
 
+/// For how long the reading of a pause counts. A queue with jobs that are due reads it each second.
+const PAUSED_TIME: Duration = Duration::from_secs(10);
+
 #[derive(Debug, Default)]
 pub(crate) struct Activity {
+    /// How many queues on this node can run its jobs.
+    pub(super) queues: usize,
+    /// When a queue has read that the function is paused, unless one has read otherwise since.
+    pub(super) paused_at: Option<StoredTime>,
     totals: Counts,
     periods: VecDeque<(u64, Counts)>,
     /// The jobs that have failed, and have had no success since.
@@ -91,6 +98,8 @@ pub struct JobActivity {
     pub failure_rate: f32,
     /// Set while most jobs fail.
     pub failing: Option<Failing>,
+    /// Whether an operator has paused the function. Then it does not count as failing.
+    pub is_paused: bool,
 }
 
 /// The most common error of a function that fails.
@@ -162,9 +171,10 @@ impl Activity {
             }
         }
 
-        // In a long outage, minutes can pass between two attempts.
-        let is_current =
-            now < self.failed_at + WINDOW || retried > 0 && now < self.retried_by + WINDOW;
+        // In a long outage, minutes can pass between two attempts. If the queues have moved, this
+        // node does not learn how those end.
+        let awaits_retries = self.queues > 0 && retried > 0 && now < self.retried_by + WINDOW;
+        let is_current = now < self.failed_at + WINDOW || awaits_retries;
         if !is_current {
             self.failed.clear();
             self.streak = FailedJobs::default();
@@ -179,6 +189,7 @@ impl Activity {
             self.failing_since = None;
         }
 
+        let is_paused = self.paused_at.is_some_and(|time| now < time + PAUSED_TIME);
         let is_failing = self
             .failing_since
             .is_some_and(|since| now >= since + FAILING_TIME);
@@ -189,7 +200,8 @@ impl Activity {
             failed: self.totals.failed_attempts,
             end_rate: rate(latest.done + latest.gave_up),
             failure_rate: rate(latest.failed_attempts),
-            failing: is_failing.then(|| self.most_common_error()),
+            failing: (is_failing && !is_paused).then(|| self.most_common_error()),
+            is_paused,
         }
     }
 
@@ -315,7 +327,10 @@ mod tests {
     /// of a job and the second. Returns the seconds in which the function counts as failing.
     fn failing_seconds(interval: u64, fails: impl Fn(u64, u64) -> bool) -> Vec<u64> {
         let at = |second: u64| StoredTime::from_millis(second * 1_000);
-        let mut activity = Activity::default();
+        let mut activity = Activity {
+            queues: 1,
+            ..Activity::default()
+        };
         let mut waiting = BTreeSet::new();
         let mut failing = Vec::new();
         for second in 0..3_600 {
@@ -375,5 +390,27 @@ mod tests {
             failing_seconds(1, |_, second| (600..610).contains(&second)),
             [0; 0]
         );
+    }
+
+    #[test]
+    fn a_node_whose_queue_has_moved_forgets_the_failures_after_a_minute() {
+        let at = |second: u64| StoredTime::from_millis(second * 1_000);
+        let mut activity = Activity {
+            queues: 1,
+            ..Activity::default()
+        };
+        for number in 0..5_u128 {
+            let job = JobRow {
+                id: JobId::from_bytes(number.to_be_bytes()),
+                due: NextAttempt::at(at(300)),
+                ..job(0)
+            };
+            let reason = Reason::Failure;
+            activity.handle(&Effect::Keep { job, reason }, at(0));
+        }
+        activity.report(5, at(0));
+        assert!(activity.report(5, at(70)).failing.is_some());
+        activity.queues = 0;
+        assert!(activity.report(5, at(71)).failing.is_none());
     }
 }

@@ -44,6 +44,8 @@ pub(crate) type Activities = Arc<Mutex<BTreeMap<Arc<str>, Activity>>>;
 
 pub(super) struct QueueRows {
     activities: Activities,
+    /// It is `false` if the queue only passes its jobs on to the first one.
+    runs_jobs: bool,
     function: JobFunction,
     receiver: Receiver,
     /// The version of the last commit, or 0.
@@ -84,12 +86,9 @@ impl QueueRows {
             .await?;
 
         let (outcomes_tx, outcomes) = mpsc::channel(1);
-        activities
-            .lock()
-            .entry(Arc::clone(&receiver.key.kind))
-            .or_default();
         let rows = Self {
             activities,
+            runs_jobs: number == 0 || !function.options.has_one_queue(),
             function,
             receiver,
             version: stored.row.map_or(Version::NONE, |row| row.version),
@@ -100,6 +99,7 @@ impl QueueRows {
             }),
             outcomes,
         };
+        rows.with_activity(|activity| activity.queues += usize::from(rows.runs_jobs));
         rows.lease()
             .set_writer(rows.key(), Arc::downgrade(&rows.handle));
         Ok(rows)
@@ -293,11 +293,16 @@ impl QueueRows {
 
     fn count(&self, changes: &[Change]) {
         let now = self.now();
-        if let Some(activity) = self.activities.lock().get_mut(&self.key().kind) {
+        self.with_activity(|activity| {
             for change in changes {
                 activity.handle(&change.effect, now);
             }
-        }
+        });
+    }
+
+    pub(super) fn with_activity(&self, change: impl FnOnce(&mut Activity)) {
+        let kind = Arc::clone(&self.key().kind);
+        change(self.activities.lock().entry(kind).or_default());
     }
 
     /// Parks the failed jobs that an operator has parked during their attempts. The store does not,
@@ -418,6 +423,12 @@ impl QueueRows {
             row: Message::new(lane_of_sender(&job), cast, self.now()),
             wake_up: WakeUp::Entity(slot),
         }
+    }
+}
+
+impl Drop for QueueRows {
+    fn drop(&mut self) {
+        self.with_activity(|activity| activity.queues -= usize::from(self.runs_jobs));
     }
 }
 

@@ -309,6 +309,9 @@ impl Shell {
             let process = self.rows.lease().node.process_summary(self.pid);
             let is_suspended = process.is_some_and(|process| process.status == Status::Suspended);
             self.queue.handle_controls(&controls, is_suspended);
+            let time = self.queue.setting.is_paused.then_some(now);
+            self.rows
+                .with_activity(|activity| activity.paused_at = time);
         }
 
         let Some((page, front)) = pages else {

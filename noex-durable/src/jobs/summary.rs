@@ -5,12 +5,13 @@ use std::time::Duration;
 
 use noex_gen_server::durable::{JobId, JobOptions};
 use serde::{Deserialize, Serialize};
+use serde_json::Value;
 
 use super::JobError;
 use super::changes::Effect;
 use super::trail::Span;
-use crate::backend::StoredTime;
 use crate::backend::auxiliary::Receipt;
+use crate::backend::{Lane, StoredTime, json_of};
 
 /// For how long a job that has failed leaves a summary, if its function has no `keep`.
 const FAILED_TIME: Duration = Duration::from_hours(24);
@@ -18,6 +19,9 @@ const FAILED_TIME: Duration = Duration::from_hours(24);
 /// It is JSON, so that SQL can read it. This is not part of the public API.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct Summary {
+    /// The key of its owner, for queries. A key can be nested too deeply to be read again.
+    #[serde(skip_deserializing, skip_serializing_if = "Value::is_null")]
+    key: Value,
     pub(crate) job: JobId,
     pub(crate) function: String,
     pub(crate) outcome: JobOutcome,
@@ -82,6 +86,7 @@ impl Summary {
         }
 
         let mut summary = Self {
+            key: json_of(&Lane::key_of_sender(owner).0),
             job: id,
             function: options.alias_of.unwrap_or(options.name).into(),
             outcome,

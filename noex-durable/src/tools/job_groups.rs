@@ -8,10 +8,9 @@ use noex_gen_server::durable::{JobId, stored_cast_of};
 use serde::Serialize;
 use serde_json::Value;
 
-use super::json::json_of;
 use super::waiting::MessageStatus;
 use crate::backend::auxiliary::Message;
-use crate::backend::{JobLane, Key, Lane, StoredTime};
+use crate::backend::{JobLane, Key, Lane, StoredTime, json_of};
 use crate::jobs::{Controls, error_group};
 
 /// With more groups than this, the smaller half is forgotten.

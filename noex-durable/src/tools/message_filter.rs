@@ -284,6 +284,11 @@ impl MessageFilter {
         self
     }
 
+    #[must_use]
+    pub const fn has_error(&self) -> bool {
+        self.error_group.is_some()
+    }
+
     pub(super) fn to(server: &Key) -> Self {
         Self::new(&server.kind).written_receiver(KeyPattern::exact(server.key.clone()))
     }

@@ -7,7 +7,6 @@ mod check_jobs;
 mod refresh;
 mod repair;
 mod shown;
-mod json;
 mod backlog;
 mod parked;
 mod message_ref;
@@ -37,7 +36,6 @@ pub use job_control::{JobControl, JobScope, JobSetting, all_controls, job_settin
 pub use job_groups::{JobGroup, JobGroups};
 pub use job_info::{JobInfo, steps_of, trail_of};
 pub use job_summary::{JobSpan, JobSummary};
-pub use json::json_of;
 pub use key_pattern::KeyPattern;
 pub use message_filter::MessageFilter;
 pub use message_ref::MessageRef;

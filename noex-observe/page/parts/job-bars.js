@@ -28,7 +28,7 @@ export function JobBars({ started, ended, failures, attempts, steps = [], began,
     <div class="bars">
       <span>${plural(total, 'attempt')}</span>
       <span class="lane attempts">${all.map((it) => bar(it, TONES[it[0]]))}</span>
-      <small>${total === all.length && duration(busy)}</small>
+      <small>${total === all.length && `ran ${duration(busy)}`}</small>
       ${steps.map(
         (step) => html`
         <span title=${step[0]}>${step[0]}</span>

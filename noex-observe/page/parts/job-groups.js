@@ -82,9 +82,11 @@ export function Keys({ kind, controls, version, onChange }) {
         </button>`
       }`;
   };
+  const isEven = !per && found.groups?.[0]?.[1].count === 1;
   return html`
     <${Groups} title=${isOwner ? 'Owners with the most jobs' : `Largest keys of ${per}`}
-      none="No job waits." row=${row} ...${found}>
+      none=${isEven ? 'No owner has more than one.' : 'No job waits.'} row=${row} ...${found}
+      groups=${isEven ? [] : found.groups}>
       ${problem && html`<p class="failure toned" role="alert">${problem}</p>`}
     <//>`;
 }

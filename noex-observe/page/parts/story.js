@@ -9,7 +9,7 @@ import { JobBars } from './job-bars.js';
 import { Steps, functionOf, statusOf } from './jobs.js';
 import { factsOf } from './messages.js';
 
-const OUTCOMES = { done: 'took', gave_up: 'gave up after', cancelled: 'was cancelled after' };
+const OUTCOMES = { done: 'done after', gave_up: 'gave up after', cancelled: 'was cancelled after' };
 const CUT = {
   messages: 'timers and messages',
   jobs: 'jobs',

@@ -45,12 +45,13 @@ export function Jobs() {
     Object.keys(functions),
     (backlog ?? []).map((it) => it.kind),
   ];
+  const problemOf = (kind) => moment.problems.find(({ subject }) => subject.child === kind);
   const rows = [...new Set(names.flat())].sort().map((kind) => ({
     kind,
     ...backlog?.find((it) => it.kind === kind),
-    isFailing: moment.problems.some(({ subject }) => subject.child === kind),
+    isFailing: problemOf(kind)?.title.endsWith('fail'),
     figures: route.at ? functions[kind] : withLatest(functions[kind], backlog, kind),
-    note: summaryOf(controls[kind]),
+    note: summaryOf(controls[kind]) || (problemOf(kind)?.title.endsWith('paused') && 'paused'),
   }));
   const worst = rows.find((it) => it.parked > 0) ?? rows.find((it) => it.isFailing);
   const kind = route.kind ?? (backlog && (worst ?? rows.find((it) => it.waiting) ?? rows[0])?.kind);
@@ -61,6 +62,11 @@ export function Jobs() {
 
   if (!backlog || !plots) return null;
   if (!kind) return html`<${Empty} title="No jobs">No function with jobs has run lately.<//>`;
+  if (!rows.some((it) => it.kind === kind)) {
+    return html`
+      <${Functions} rows=${rows} times=${times} />
+      <${Empty} title="No jobs of ${functionOf(kind)}">No such function has run lately.<//>`;
+  }
   const shared = { kind, version: changes, onChange: () => setChanges((before) => before + 1) };
   return html`
     <${Functions} rows=${rows} times=${times} chosen=${kind} />

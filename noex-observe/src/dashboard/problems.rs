@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use noex_core::{EventKind, NodeId};
-use noex_durable::{Backlog, JobActivity, job_function_of};
+use noex_durable::{Backlog, Failing, JobActivity, job_function_of};
 use serde::{Deserialize, Serialize};
 
 use super::calls::CallRow;
@@ -141,7 +141,7 @@ pub(super) fn of_node(
     found.extend(
         activity
             .iter()
-            .filter_map(|(kind, activity)| of_function(kind, activity)),
+            .filter_map(|(kind, activity)| of_function(kind, activity, backlog)),
     );
     found.extend(report.processes.iter().filter_map(of_process));
     found.extend(report.calls.iter().filter_map(of_calls));
@@ -377,14 +377,26 @@ fn of_jobs(functions: &[&Backlog]) -> Option<Problem> {
 
 /// It is a warning, because a failure changes the exit code of `noex status`. Its subject is one that
 /// all releases can decode.
-fn of_function(kind: &str, activity: &JobActivity) -> Option<Problem> {
-    let failing = activity.failing.as_ref()?;
-    let title = format!("Jobs of {} fail", job_function_of(kind)?);
-    let error = &failing.error;
-    let text = match &failing.step {
-        Some(step) => format!("Most often, the step “{step}” fails with “{error}”."),
-        None => format!("Most often, they fail with “{error}”."),
+fn of_function(kind: &str, activity: &JobActivity, backlog: &[Backlog]) -> Option<Problem> {
+    let function = job_function_of(kind)?;
+    let has_jobs = |known: &Backlog| known.kind == kind && known.waiting > 0;
+    let (state, text) = match &activity.failing {
+        Some(Failing {
+            step: Some(step),
+            error,
+            ..
+        }) => (
+            "fail",
+            format!("Most often, the step “{step}” fails with “{error}”."),
+        ),
+        Some(Failing { error, .. }) => ("fail", format!("Most often, they fail with “{error}”.")),
+        None if activity.is_paused && backlog.iter().any(has_jobs) => (
+            "are paused",
+            "They wait until an operator resumes the function.".into(),
+        ),
+        None => return None,
     };
+    let title = format!("Jobs of {function} {state}");
     Some(Problem::new(
         Level::Warning,
         Subject::Child(kind.into()),

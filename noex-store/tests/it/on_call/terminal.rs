@@ -26,7 +26,7 @@ fn field(lines: &[Value], name: &str) -> Value {
     lines.iter().map(|line| line[name].clone()).collect()
 }
 
-async fn sees_that_the_provider_is_down(shop: &Shop) {
+async fn sees_that_the_provider_is_down(shop: &Shop, url: &str) {
     let address = shop.address.to_string();
     let problem = "Jobs of sale.mail fail";
     eventually(problem, async || {
@@ -46,6 +46,14 @@ async fn sees_that_the_provider_is_down(shop: &Shop) {
     ] {
         assert!(metrics.contains(sample), "{sample}\n{metrics}");
     }
+
+    assert_eq!(run(&["store", "pause", url, "noex.job:sale.mail"]).0, 0);
+    let problem = "Jobs of sale.mail are paused";
+    eventually(problem, async || {
+        run(&["status", &address]).1.contains(problem)
+    })
+    .await;
+    assert_eq!(run(&["status", &address]).0, 0);
 }
 
 async fn explains_the_slow_sale(url: &str) -> Vec<Value> {
@@ -92,6 +100,12 @@ async fn lists_timers_keys_and_room(url: &str) {
         "12h",
     );
 
+    assert!(
+        run(&["store", "timers", url, "sales"])
+            .1
+            .contains("its kinds are")
+    );
+
     let keys = store(&["jobs", url, "noex.job:sale.export", "--by", "key"]).await;
     assert_eq!(field(&keys, "key"), json!([MARKUP, "medium", "small"]));
     assert_eq!(field(&keys, "count"), json!([30, 9, 2]));
@@ -131,6 +145,8 @@ async fn retries_one_group(url: &str) {
 }
 
 fn erases_one_person(url: &str) {
+    let (code, text) = run(&["store", "delete", url, CHECKOUT, "0", "--yes"]);
+    assert!(code == 2 && !text.contains("to remove"), "{text}");
     let show = || run(&["store", "show", url, "sale", "77", "--all"]).1;
     assert_eq!(show().matches("\"what\":\"job\"").count(), 39);
     let (code, asked) = run(&["store", "delete", url, "sale", "77"]);
@@ -199,16 +215,16 @@ async fn contract_c84_the_program_does_each_task_while_a_node_uses_the_database(
     ] {
         assert_eq!(server.count(rows).await, 0, "{rows}");
     }
-    sees_that_the_provider_is_down(&shop).await;
+    sees_that_the_provider_is_down(&shop, &url).await;
     shop.mend();
     retries_one_group(&url).await;
     has_retried_and_erased(&shop).await;
 
     // The query of the guide.
-    let slow =
-        "noex_receipt, jsonb_to_record(convert_from(reply, 'UTF8')::jsonb) AS job (failures int)";
-    let slow =
-        format!("(SELECT * FROM noex_receipt WHERE part = 2 OFFSET 0) {slow} WHERE failures = 8");
+    let slow = "noex_receipt, jsonb_to_record(convert_from(reply, 'UTF8')::jsonb) AS job (key int, failures int)";
+    let slow = format!(
+        "(SELECT * FROM noex_receipt WHERE part = 2 OFFSET 0) {slow} WHERE key = 1234 AND failures = 8"
+    );
     assert_eq!(server.count(&slow).await, 1);
 
     // Setting a timer again keeps its last run.

@@ -11,7 +11,7 @@ use super::program::{Program, Release};
 use crate::conformance::{row, write_all};
 use crate::support::eventually;
 
-const IS_MIGRATED: &str = "noex_store s WHERE to_jsonb(s) @> '{\"version\": 1, \"revision\": 3}'";
+const IS_MIGRATED: &str = "noex_store s WHERE to_jsonb(s) @> '{\"version\": 1, \"revision\": 4}'";
 
 async fn assert_is_refused_as_newer(url: &str) {
     let error = noex_store::open(url).await.unwrap_err();
@@ -43,7 +43,7 @@ async fn contract_c80_a_file_is_migrated_and_a_newer_version_is_refused_unchange
     };
 
     Program::current().run("start", &url).unwrap();
-    assert_eq!(stored(), (1, 3));
+    assert_eq!(stored(), (1, 4));
 
     store((1, 9));
     Program::current().run("read", &url).unwrap();
