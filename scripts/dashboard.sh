@@ -85,9 +85,13 @@ place_orders() {
     done
 }
 
-# provide SECONDS
+# provide ORDER: runs the provider until this order is paid.
 provide() {
-    timeout "$1" target/debug/examples/orders_provider >/dev/null || true
+    target/debug/examples/orders_provider >/dev/null &
+    pids+=($!)
+    disown
+    until [[ $(curl -s "$HTTP_ADDR/orders/$1") == '"paid"' ]]; do sleep 1; done
+    kill "${pids[-1]}"
 }
 
 outage() {
@@ -99,11 +103,11 @@ outage() {
     place_orders &
     pids+=($!)
     disown -a
-    provide 30
+    provide 1225
     sleep 80
-    provide 150
+    provide 1234
     shoot entity 1440,500 dark 'entity?find=1234'
-    sleep 50
+    sleep 40
     shoot jobs 1440,1000 light jobs
 }
 

@@ -15,6 +15,7 @@ use crate::commands::command;
 use crate::messages::Query;
 use crate::{job_settings, message_filter};
 
+const NO_STORE: &str = "The first argument is no STORE, and `NOEX_STORE` is not set.";
 const WITHIN: &str = "`--within` takes a time such as 90s, 30min, 12h or 7d";
 
 pub(crate) enum Task {
@@ -135,7 +136,7 @@ pub(crate) fn parse(arguments: &[OsString]) -> Result<Task, String> {
         }
         (ErrorKind::MissingRequiredArgument, Some(usage)) if lacks_store(arguments) => {
             Err(format!(
-                "{}\nThe first argument is no STORE, and `NOEX_STORE` is not set.\n\n{usage}\n\n`--help` has the details.",
+                "{}\n{NO_STORE}\n\n{usage}\n\n`--help` has the details.",
                 describe(&error)
             ))
         }

@@ -17,8 +17,8 @@ use crate::text::harmless;
 const STORED_AGAIN: &str = "noex: a call or a message has created it again; end what sends these, \
                             or add `.if_exists()` to it, and run this command again";
 
-const NO_SERVER: &str = "this kind belongs to noex itself, so nothing was changed; `noex store discard` \
-                         removes jobs";
+const NO_SERVER: &str = "this kind belongs to noex itself, so nothing was changed; `noex store \
+                         discard` removes jobs";
 
 pub(crate) fn run(store: &str, kind: &str, key: &str, is_confirmed: bool) -> Outcome<ExitCode> {
     if !is_state(kind) || job_function_of(kind).is_some() {

@@ -42,8 +42,8 @@ pub const OUTSIDE_LANE: &[u8] = b"\x01noex.sql\xff\xa7outside";
 pub struct AuxiliaryRows {
     /// If one of them is already stored, the commit is bad data.
     pub receipts: Vec<Receipt>,
-    /// The [summaries](Receipt::SUMMARY) of jobs, each with the key of its owner. It is no error if one
-    /// is already stored.
+    /// The [summaries](Receipt::SUMMARY) of jobs, each with the key of its owner. It is no error if
+    /// one is already stored.
     pub summaries: Vec<(Key, Receipt)>,
     /// New messages and their receivers. The store gives them rising numbers in this order, which are
     /// higher than those of earlier commits. A [job](MessageId::is_job) is stored as it is.

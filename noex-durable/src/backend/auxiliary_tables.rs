@@ -94,8 +94,8 @@ pub trait AuxiliaryTables: Send + Sync {
     /// more may be left. Several nodes can do this at once.
     fn purge(&self, now: StoredTime) -> Answer<'_, bool>;
 
-    /// Returns the first row of a `list` that is a message or a job of the sender with this `lane`, or
-    /// else a row that comes before it. Returns `None` if the list has no such row.
+    /// Returns the first row of a `list` that is a message or a job of the sender with this `lane`,
+    /// or else a row that comes before it. Returns `None` if the list has no such row.
     fn skip_to_sender<'a>(
         &'a self,
         list: &'a MessageList,
@@ -107,8 +107,8 @@ pub trait AuxiliaryTables: Send + Sync {
         })
     }
 
-    /// Lists the first `limit` distinct pairs of a `due` and a key that follow `after`, among the ready
-    /// rows of a kind that wait for a time.
+    /// Lists the first `limit` distinct pairs of a `due` and a key that follow `after`, among the
+    /// ready rows of a kind that wait for a time.
     fn next_due<'a>(
         &'a self,
         _kind: &'a str,

@@ -1,5 +1,5 @@
-//! Pure: `Activity`, how the attempts of one function have ended on this node, and whether that is a
-//! problem.
+//! Pure: `Activity`, how the attempts of one function have ended on this node, and whether that is
+//! a problem.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, VecDeque};
@@ -323,8 +323,8 @@ mod tests {
     use crate::jobs::row::JobRow;
     use crate::jobs::row::tests::job;
 
-    /// Runs a function for an hour, with a new job every `interval` seconds. `fails` gets the number
-    /// of a job and the second. Returns the seconds in which the function counts as failing.
+    /// Runs a function for an hour, with a new job every `interval` seconds. `fails` gets the
+    /// number of a job and the second. Returns the seconds in which the function counts as failing.
     fn failing_seconds(interval: u64, fails: impl Fn(u64, u64) -> bool) -> Vec<u64> {
         let at = |second: u64| StoredTime::from_millis(second * 1_000);
         let mut activity = Activity {

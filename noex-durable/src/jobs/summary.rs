@@ -1,5 +1,5 @@
-//! Pure: `Summary`, what stays of a job that has ended. It is stored as a receipt of its owner, so it
-//! expires like one, in each release.
+//! Pure: `Summary`, what stays of a job that has ended. It is stored as a receipt of its owner, so
+//! it expires like one, in each release.
 
 use std::time::Duration;
 

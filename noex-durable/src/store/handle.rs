@@ -247,8 +247,9 @@ impl Store {
         }
     }
 
-    /// Returns what each kind of jobs has done on this node. `retried` counts the stored jobs of a kind
-    /// that wait for another attempt. A kind only counts as failing if this is called every few seconds.
+    /// Returns what each kind of jobs has done on this node. `retried` counts the stored jobs of a
+    /// kind that wait for another attempt. A kind only counts as failing if this is called every
+    /// few seconds.
     pub fn job_activity(&self, retried: impl Fn(&str) -> u64) -> Vec<(Arc<str>, JobActivity)> {
         let Some(lease) = self.leases.lease() else {
             return Vec::new();

@@ -1,5 +1,5 @@
-//! `Notice`: a row with which a tool tells the nodes what an operator has done. One of them logs it,
-//! and each ends the server of a state that is deleted.
+//! `Notice`: a row with which a tool tells the nodes what an operator has done. One of them logs
+//! it, and each ends the server of a state that is deleted.
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
@@ -21,8 +21,8 @@ use crate::scans::{Scanner, Sought};
 /// The log target, beside the released ones.
 const LOG: &str = "noex_gen_server::store::notices";
 
-/// For how long the notice of a deletion stays. A node that has not read the store for this long has
-/// lost its lease, or can't start or change a server either.
+/// For how long the notice of a deletion stays. A node that has not read the store for this long
+/// has lost its lease, or can't start or change a server either.
 const DELETION_TIME: Duration = Duration::from_mins(1);
 
 /// For how long a busy server is kept from starting, and how often its node tries to end it.
@@ -72,8 +72,8 @@ impl Notice {
 }
 
 impl<'a> Hold<'a> {
-    /// Ends the server of `key`, and waits until its writes have an outcome. Returns `None` if it does not
-    /// run here, or that takes long.
+    /// Ends the server of `key`, and waits until its writes have an outcome. Returns `None` if it
+    /// does not run here, or that takes long.
     pub(crate) async fn take(lease: &'a Lease, key: &'a Key) -> Option<Self> {
         let mut pid = lease.server_of(key)?;
         let began = Instant::now();
@@ -113,13 +113,14 @@ pub(super) async fn watch_notices(lease: &Lease, scanner: &Scanner) -> Infallibl
     pending().await
 }
 
-/// Ends the server of `key` on this node, if a tool has deleted its state. Returns `false` if the store
-/// has no such deletion.
+/// Ends the server of `key` on this node, if a tool has deleted its state. Returns `false` if the
+/// store has no such deletion.
 pub(crate) async fn end_deleted(lease: &Lease, key: &Key) -> Result<bool, BackendError> {
     let stored = lease.read(key.clone()).await?;
     let is_deleted =
         stored.is_some_and(|stored| stored.row.data.is_none() && stored.lease.is_none());
-    // A server may have loaded the state during the read. If it has found none, its end does no harm.
+    // A server may have loaded the state during the read. If it has found none, its end does no
+    // harm.
     if is_deleted && let Some(pid) = lease.server_of(key) {
         lease.node.end_process(pid, Eviction::Deleted.into());
     }

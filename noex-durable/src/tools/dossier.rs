@@ -194,7 +194,8 @@ pub(super) fn is_function_of(kind: &str, owner: &Key) -> bool {
     names.is_some_and(|(name, _)| name == &*owner.kind)
 }
 
-/// Returns the rows from `sender` to other servers of these `kinds`, and `true` if there may be more.
+/// Returns the rows from `sender` to other servers of these `kinds`, and `true` if there may be
+/// more.
 async fn sent_by(
     tables: &dyn AuxiliaryTables,
     sender: &Key,

@@ -1,5 +1,5 @@
-//! Pure: `JobGroups`, the number of jobs with each error or each key. This is not part of the public
-//! API.
+//! Pure: `JobGroups`, the number of jobs with each error or each key. This is not part of the
+//! public API.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -47,7 +47,8 @@ pub struct JobGroup {
 }
 
 impl JobGroups {
-    /// Groups jobs by their last errors, as [`MessageFilter::error`](crate::MessageFilter::error) does.
+    /// Groups jobs by their last errors, as [`MessageFilter::error`](crate::MessageFilter::error)
+    /// does.
     #[must_use]
     pub const fn by_error() -> Self {
         Self::new(Criterion::Error)

@@ -12,7 +12,8 @@ use crate::jobs::{JobOutcome, Span, Summary};
 use crate::store::{StateKey, Store};
 
 /// What stays of a job after its end. A job that has failed or crashed leaves one for a day. If its
-/// function has `keep`, each job does, for that long. It never has the arguments or the values of steps.
+/// function has `keep`, each job does, for that long. It never has the arguments or the values of
+/// steps.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct JobSummary {
@@ -53,12 +54,13 @@ pub struct JobSpan {
 }
 
 impl Store {
-    /// Lists up to 256 summaries of the jobs that the entity with this `key` has started, the latest end
-    /// first. To get the next ones, pass the last entry as `after`. An empty list is the end.
+    /// Lists up to 256 summaries of the jobs that the entity with this `key` has started, the
+    /// latest end first. To get the next ones, pass the last entry as `after`. An empty list is the
+    /// end.
     ///
     /// # Errors
-    /// [`StoreError::Unavailable`] if the store does not answer; [`StoreError::Codec`] if the key can't
-    /// be encoded.
+    /// [`StoreError::Unavailable`] if the store does not answer; [`StoreError::Codec`] if the key
+    /// can't be encoded.
     ///
     /// # Examples
     /// ```

@@ -20,8 +20,8 @@ pub struct KeyPattern {
 }
 
 impl KeyPattern {
-    /// Matches the key that `text` is as JSON, the text itself, the bytes of a UUID, and the keys that `print` turns
-    /// into it.
+    /// Matches the key that `text` is as JSON, the text itself, the bytes of a UUID, and the keys
+    /// that `print` turns into it.
     #[must_use]
     pub fn written(text: &str, print: fn(&EncodedKey) -> String) -> Self {
         let mut values = Vec::from_iter(serde_json::from_str::<Value>(text));

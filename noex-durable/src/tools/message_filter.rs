@@ -143,8 +143,8 @@ impl MessageFilter {
         self
     }
 
-    /// Keeps those that have last failed with this `error`, or with one that differs from it only in
-    /// numbers, ids and mail addresses. A code such as in `status 503` must be the same.
+    /// Keeps those that have last failed with this `error`, or with one that differs from it only
+    /// in numbers, ids and mail addresses. A code such as in `status 503` must be the same.
     pub fn error(mut self, error: &str) -> Self {
         self.error_group = Some(error_group(error));
         self.failed()

@@ -1,5 +1,5 @@
-//! `Operator`: leaves notices, and deletes all that is stored for a key. This is not part of the public
-//! API. `docs/design/store-tools.md` has the rules.
+//! `Operator`: leaves notices, and deletes all that is stored for a key. This is not part of the
+//! public API. `docs/design/store-tools.md` has the rules.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -134,12 +134,13 @@ impl<'a> Operator<'a> {
         Ok(())
     }
 
-    /// Removes the state of `key`, its view, its log, its jobs and their summaries, and the timers and
-    /// messages that wait for it. Ends its server. Returns `false` if the state exists again afterwards.
+    /// Removes the state of `key`, its view, its log, its jobs and their summaries, and the timers
+    /// and messages that wait for it. Ends its server. Returns `false` if the state exists again
+    /// afterwards.
     ///
     /// # Errors
-    /// Those of the store; [`StoreError::Refused`] for a kind of noex itself. A part may be removed,
-    /// and it is safe to call this again.
+    /// Those of the store; [`StoreError::Refused`] for a kind of noex itself. A part may be
+    /// removed, and it is safe to call this again.
     pub async fn delete(&mut self, key: &Key) -> Result<bool, StoreError> {
         if !is_state(&key.kind) || job_function_of(&key.kind).is_some() {
             return Err(StoreError::Refused(
@@ -240,7 +241,8 @@ impl<'a> Operator<'a> {
         let mut attempts = 0;
         while began.elapsed() < BUSY_TIME {
             let lease = self.lease().await?;
-            // The state is read first. So if its server has appended since, the deletion is refused.
+            // The state is read first. So if its server has appended since, the deletion is
+            // refused.
             let old = self
                 .backend
                 .read(&keys)

@@ -157,7 +157,8 @@ impl<'a> Selection<'a> {
         Ok(self.apply(Verdict::Retry).await?.changed)
     }
 
-    /// Like [`retry`](Self::retry), and also ends the delays of those that wait for another attempt.
+    /// Like [`retry`](Self::retry), and also ends the delays of those that wait for another
+    /// attempt.
     ///
     /// # Errors
     /// Those of the tables. Some of the messages may have been retried.

@@ -1,5 +1,5 @@
-//! `Timers`: lists the timers of a kind in the order in which they ring. This is not part of the public
-//! API.
+//! `Timers`: lists the timers of a kind in the order in which they ring. This is not part of the
+//! public API.
 
 use std::fmt;
 use std::sync::Arc;
@@ -34,8 +34,9 @@ impl Timers {
         Some(Self((due, key))).filter(|_| !due.is_at_once())
     }
 
-    /// Returns the next timers with their servers, or `None` after the last one that rings by `until`. A
-    /// page can be empty. It has at most 256 timers of one server for the same millisecond.
+    /// Returns the next timers with their servers, or `None` after the last one that rings by
+    /// `until`. A page can be empty. It has at most 256 timers of one server for the same
+    /// millisecond.
     ///
     /// # Errors
     /// Those of `tables`.

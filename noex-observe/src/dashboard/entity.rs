@@ -15,7 +15,8 @@ use super::messages::{PAGE_SIZE, row, row_with_steps};
 use super::report::millis;
 use super::stored::{Lookup, TEXT_SIZE_MAX, address, shown};
 
-/// The time after which a request stops searching for jobs and messages. Its connection ends soon after.
+/// The time after which a request stops searching for jobs and messages. Its connection ends soon
+/// after.
 const SEARCH_TIME: Duration = Duration::from_secs(6);
 
 /// A key, perhaps after the name of its type.
@@ -57,10 +58,10 @@ pub(super) async fn find(
     // Jobs can outlast their owner, but the search for them takes longer.
     let mut found = Vec::new();
     let mut is_cut = false;
-    for kinds in [&[][..], &functions] {
+    for (kinds, is_second) in [(&[][..], false), (&functions, true)] {
         for key in &keys {
             let is_same_type = |known: &Key| known.kind == key.kind;
-            if !kinds.is_empty() && found.iter().any(is_same_type) {
+            if is_second && found.iter().any(is_same_type) {
                 continue;
             }
             let extent = Extent {
@@ -103,13 +104,21 @@ pub(super) async fn read(
     }
     let state = dossier.state.as_ref().map(|state| {
         let text = Shown::of(state.data.as_deref().unwrap_or_default()).lines(TEXT_SIZE_MAX);
-        json!({ "text": text, "version": state.version.get(), "size": state.info().size, "alarm": state.due })
+        let (version, size) = (state.version.get(), state.info().size);
+        json!({ "text": text, "version": version, "size": size, "alarm": state.due })
     });
     Ok(json!({
-        "server": address(&key.kind, &key.key), "state": state, "details": shown(key, details), "jobs": jobs,
+        "server": address(&key.kind, &key.key),
+        "state": state,
+        "details": shown(key, details),
+        "jobs": jobs,
         "sent": Vec::from_iter(dossier.sent.iter().map(|(to, message)| row(to, message))),
-        "summaries": dossier.summaries, "replies": dossier.replies, "cut": dossier.cut,
-        "removable": dossier.removable(), "lasting": dossier.lasting(), "took": millis(began.elapsed()),
+        "summaries": dossier.summaries,
+        "replies": dossier.replies,
+        "cut": dossier.cut,
+        "removable": dossier.removable(),
+        "lasting": dossier.lasting(),
+        "took": millis(began.elapsed()),
     }))
 }
 

@@ -1,4 +1,5 @@
-//! Pure: `JobPoint`, the figures of all functions with jobs at one time, for the plots of the tab Jobs.
+//! Pure: `JobPoint`, the figures of all functions with jobs at one time, for the plots of the tab
+//! Jobs.
 
 use std::collections::BTreeMap;
 

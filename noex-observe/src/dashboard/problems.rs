@@ -375,8 +375,8 @@ fn of_jobs(functions: &[&Backlog]) -> Option<Problem> {
     Some(Problem::new(Level::Failure, subject, title, text))
 }
 
-/// It is a warning, because a failure changes the exit code of `noex status`. Its subject is one that
-/// all releases can decode.
+/// It is a warning, because a failure changes the exit code of `noex status`. Its subject is one
+/// that all releases can decode.
 fn of_function(kind: &str, activity: &JobActivity, backlog: &[Backlog]) -> Option<Problem> {
     let function = job_function_of(kind)?;
     let has_jobs = |known: &Backlog| known.kind == kind && known.waiting > 0;

@@ -56,8 +56,8 @@ const REMOVED: Part = concat!(
     ), not_removed AS (SELECT count(place) - (SELECT count(*) FROM removed) FROM to_remove)"
 );
 
-/// This is [`Message::over`]. The highest `due` is that of a parked row. The first 15 bytes of the data
-/// can have the last run.
+/// This is [`Message::over`]. The highest `due` is that of a parked row. The first 15 bytes of the
+/// data can have the last run.
 const KEPT: Part = concat!(
     "kept AS (
     INSERT INTO {schema}.noex_message AS stored

@@ -28,8 +28,8 @@ pub(super) static REMOVE_SUMMARIES: Statement<'_> = Statement {
     types: &[Type::TEXT, Type::BYTEA, Type::BYTEA, Type::INT2],
 };
 
-/// Returns the first row after `$2` to `$4` that has the lane `$5`, or is a job of that sender, or is
-/// the `$6`th one. The lane of a job has 18 bytes before that of its owner.
+/// Returns the first row after `$2` to `$4` that has the lane `$5`, or is a job of that sender, or
+/// is the `$6`th one. The lane of a job has 18 bytes before that of its owner.
 pub(super) static SKIP_TO_SENDER: Statement<'_> = Statement {
     text: "
     SELECT key, lane, number FROM (

@@ -34,8 +34,8 @@ pub(super) enum Section {
     Trims = 6,
     /// An index of the logs that may have trimmed entries. Server → none.
     Trimmed = 7,
-    /// Server, number, and perhaps a time and the number again → data. Release 0.1.2 writes no time,
-    /// and reads the number at the end.
+    /// Server, number, and perhaps a time and the number again → data. Release 0.1.2 writes no
+    /// time, and reads the number at the end.
     Entries = 8,
     /// Server → digest, JSON.
     Views = 9,

@@ -29,8 +29,10 @@ fn field(lines: &[Value], name: &str) -> Value {
 async fn sees_that_the_provider_is_down(shop: &Shop, url: &str) {
     let address = shop.address.to_string();
     let problem = "Jobs of sale.mail fail";
+    // The node may have counted the timer that the deletion had parked.
     eventually(problem, async || {
-        run(&["status", &address]).1.contains(problem)
+        let text = run(&["status", &address]).1;
+        text.contains(problem) && !text.contains("parked")
     })
     .await;
     let (code, text) = run(&["status", &address]);
