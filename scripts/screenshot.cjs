@@ -59,10 +59,12 @@ async function main() {
   ];
   const stdio = ['ignore', 'ignore', 'ignore', 'pipe', 'pipe'];
   const browser = spawn('chromium', flags, { stdio });
+  const send = connect(browser);
   try {
-    await shoot(connect(browser), process.argv.slice(2));
+    await shoot(send, process.argv.slice(2));
   } finally {
-    browser.kill();
+    // After a signal, its other processes would still write to the profile.
+    send('Browser.close');
     await once(browser, 'exit');
     rmSync(profile, { recursive: true, maxRetries: 10 });
   }

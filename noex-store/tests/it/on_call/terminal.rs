@@ -49,7 +49,9 @@ async fn sees_that_the_provider_is_down(shop: &Shop, url: &str) {
         assert!(metrics.contains(sample), "{sample}\n{metrics}");
     }
 
-    assert_eq!(run(&["store", "pause", url, "noex.job:sale.mail"]).0, 0);
+    let mail = "noex.job:sale.mail";
+    assert_eq!(run(&["store", "pause", url, mail]).0, 0);
+    assert_eq!(run(&["store", "retry", url, mail, "--all", "--now"]).0, 0);
     let problem = "Jobs of sale.mail are paused";
     eventually(problem, async || {
         run(&["status", &address]).1.contains(problem)
@@ -222,11 +224,11 @@ async fn contract_c84_the_program_does_each_task_while_a_node_uses_the_database(
     retries_one_group(&url).await;
     has_retried_and_erased(&shop).await;
 
-    // The query of the guide.
-    let slow = "noex_receipt, jsonb_to_record(convert_from(reply, 'UTF8')::jsonb) AS job (key int, failures int)";
-    let slow = format!(
-        "(SELECT * FROM noex_receipt WHERE part = 2 OFFSET 0) {slow} WHERE key = 1234 AND failures = 8"
-    );
+    let guide = include_str!("../../../../docs/guide/on-call.md");
+    let query = guide.split_once("```sql").unwrap().1;
+    let query = query.split_once(" > 60000;").unwrap().0;
+    let query = query.replace("'order'", "'sale'");
+    let slow = format!("({query} > 0) slow WHERE key = '1234' AND failures = '8'");
     assert_eq!(server.count(&slow).await, 1);
 
     // Setting a timer again keeps its last run.
