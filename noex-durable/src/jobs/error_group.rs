@@ -6,8 +6,8 @@ const BYTES_MAX: usize = 200;
 /// A short number after one of these words tells the cause, and not the case.
 const BEFORE_CODES: [&str; 5] = ["status", "code", "error", "errno", "http"];
 
-/// Returns `error` with `#` in the place of what differs between cases: words with a digit or an
-/// `@`. A group is in its own group.
+/// Replaces the words of `error` that have a digit or an `@` with `#`, except for status codes.
+/// Applying it to its own result changes nothing.
 pub(crate) fn error_group(error: &str) -> String {
     let (step, cause) = split_step(error);
     let mut group = String::new();

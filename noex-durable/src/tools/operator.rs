@@ -40,7 +40,7 @@ const CLOCK_MARGIN: Duration = Duration::from_mins(10);
 /// How many steps of the purge a deletion makes. The nodes do the rest.
 const PURGES_MAX: usize = 100;
 
-/// Someone who changes a store, through a node or beside the nodes.
+/// Makes the changes of an operator, from a node or from the command line.
 #[expect(missing_debug_implementations, reason = "a lease has none")]
 pub struct Operator<'a> {
     backend: &'a dyn Backend,
@@ -57,7 +57,7 @@ enum Means {
 }
 
 impl<'a> Operator<'a> {
-    /// Returns one who runs `noex store` at the time `now`, with the login name `user`.
+    /// Creates an operator for `noex store`. `user` is the login name for the log.
     #[must_use]
     pub const fn with_tool(
         backend: &'a dyn Backend,
@@ -75,7 +75,7 @@ impl<'a> Operator<'a> {
         }
     }
 
-    /// Returns one who uses the dashboard of the node with this `store`.
+    /// Creates an operator for the dashboard of the node with this `store`.
     ///
     /// # Errors
     /// If the node has no lease.

@@ -32,7 +32,7 @@ pub(crate) struct Brief {
     pub(super) more_problems: usize,
     /// `None` if the node, or one that has forwarded the brief, runs a release without this field.
     pub(super) versions: Option<Versions>,
-    /// The rates of the functions whose jobs have ended or failed just now, by kind.
+    /// The rates of each kind of jobs that has had a recent end or failure.
     pub(super) jobs: BTreeMap<String, JobRates>,
     /// The number of nodes that have forwarded this brief.
     pub(super) hops: u8,

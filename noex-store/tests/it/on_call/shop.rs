@@ -20,7 +20,7 @@ pub(super) const CHECKOUT: &str = "noex.job:sale.checkout";
 pub(super) const MARKUP: &str = "<img src=x>";
 pub(super) const NO_PRICE: &str = "step \"price\": no price for product #";
 
-/// The sale that has taken long, and the one whose buyer wants to be erased.
+/// The keys of the slow sale, and of the sale that the tests delete.
 pub(super) const SLOW: u64 = 1_234;
 pub(super) const ERASED: u64 = 77;
 pub(super) const ADDRESS: &str = "Elm Street";
