@@ -41,6 +41,8 @@ pub mod codec;
 pub mod effects;
 pub mod event;
 pub mod exit;
+#[doc(hidden)]
+pub mod explorer;
 pub mod flow;
 pub mod id;
 pub mod inspect;

@@ -133,6 +133,7 @@ impl<S: GenServer, O: ExitHook<S>> ServerLoop<S, O> {
     }
 
     fn end(&mut self, cause: Cause, reason: Option<&ExitReason>, state: Option<State>) {
+        self.cx.announce_end();
         if const { is_durable::<S>() }
             && let Some(keeper) = self.cx.pending_work().keeper.get()
         {
@@ -283,6 +284,7 @@ pub(crate) fn run_loop<S: GenServer, O: ExitHook<S>>(
             // message in this future for as long as the handler runs.
             let handler = if continues && let Some(value) = server.cx.next_continuation() {
                 let cx = &mut server.cx;
+                cx.announce_callback("continue");
                 match value.downcast::<Traced<S>>() {
                     Ok(traced) => HandlerFuture::traced(traced.run(&mut state, cx)),
                     Err(value) => HandlerFuture::of_continue(state.handle_continue(value, cx)),
@@ -292,28 +294,34 @@ pub(crate) fn run_loop<S: GenServer, O: ExitHook<S>>(
                 match next {
                     Some(Incoming::Message(Request::Cast(cast))) => {
                         server.cx.process().note_kind(MessageKind::Cast);
+                        server.cx.announce(&cast);
                         HandlerFuture::of_cast(state.handle_cast(cast, &mut server.cx))
                     }
                     Some(Incoming::Message(Request::Call(call, guard)))
                         if admit(guard, &mut server.cx) =>
                     {
+                        server.cx.announce(&call);
                         HandlerFuture::of_call(state.handle_call(call, &mut server.cx))
                     }
                     Some(Incoming::Message(Request::Call(..))) | None => HandlerFuture::NOTHING,
                     Some(other) => match into_action(other, &mut server.cx) {
                         Action::Call(call) => {
+                            server.cx.announce(&call);
                             HandlerFuture::of_call(state.handle_call(call, &mut server.cx))
                         }
                         Action::Cast(cast) => {
+                            server.cx.announce(&cast);
                             HandlerFuture::of_cast(state.handle_cast(cast, &mut server.cx))
                         }
                         Action::Traced(traced) => {
+                            traced.announce(&server.cx);
                             HandlerFuture::traced(traced.run(&mut state, &mut server.cx))
                         }
                         Action::Info(Info::Idle) if O::IDLE_TIMEOUT.is_some() => {
                             HandlerFuture::done(Flow::Stop(ExitReason::Normal))
                         }
                         Action::Info(info) => {
+                            server.cx.announce_info(&info);
                             HandlerFuture::of_info(state.handle_info(info, &mut server.cx))
                         }
                         Action::Describe(reply) => {

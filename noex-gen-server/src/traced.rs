@@ -49,6 +49,15 @@ impl<S: GenServer> Traced<S> {
         traced
     }
 
+    pub(crate) fn announce(&self, cx: &Context<S>) {
+        match &self.work {
+            Work::Call(call) => cx.announce(call),
+            Work::Cast(cast) => cx.announce(cast),
+            Work::Info(info) => cx.announce_info(info),
+            Work::Continue(_) => {}
+        }
+    }
+
     /// Runs the handler. The future is boxed, so that it makes no server larger.
     #[inline(never)]
     pub(crate) fn run(

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use noex_core::id::EncodedKey;
+use noex_core::testing::WallClock;
 use noex_durable::backend::auxiliary::{
     AuxiliaryRows, DISCARDED, Message, MessageId, MessageNumber, Receipt, Receiver, ReceiverSlot,
     RequestHash, View,
@@ -20,18 +21,36 @@ use noex_durable::backend::{BackendError, Key, Row, StoredTime};
 
 use super::table::Table;
 
-#[derive(Default)]
 pub(super) struct AuxiliaryData {
+    clock: WallClock,
     receipts: Table<(Key, RequestHash, u8), Receipt>,
     /// Each message with the slot of its receiver.
     messages: Table<(Key, MessageId), (ReceiverSlot, Message)>,
+    /// The times until which delayed messages and timers are hidden from their receivers.
+    hidden: BTreeMap<(Key, MessageId), StoredTime>,
     last_number: u64,
     entries: Table<(Key, u64), Bytes>,
     trims: Table<Key, u64>,
     pub(super) views: Table<Key, View>,
 }
 
+/// Chooses the [delay](super::Interceptor::delay) of a row.
+pub(super) type Delay<'a> = &'a mut dyn FnMut(&Key, &Message) -> Option<Duration>;
+
 impl AuxiliaryData {
+    pub(super) fn new(clock: WallClock) -> Self {
+        Self {
+            clock,
+            receipts: Table::default(),
+            messages: Table::default(),
+            hidden: BTreeMap::new(),
+            last_number: 0,
+            entries: Table::default(),
+            trims: Table::default(),
+            views: Table::default(),
+        }
+    }
+
     /// Fails if PostgreSQL would refuse these rows.
     pub(super) fn check(&self, key: &Key, rows: &AuxiliaryRows) -> Result<(), BackendError> {
         let refuse = |cause: &str| Err(BackendError::BadData(cause.into()));
@@ -56,7 +75,7 @@ impl AuxiliaryData {
     }
 
     /// Writes the rows that go with `state`.
-    pub(super) fn write(&mut self, state: &Row, rows: &AuxiliaryRows) {
+    pub(super) fn write(&mut self, state: &Row, rows: &AuxiliaryRows, delay: Delay<'_>) {
         let key = &state.key;
         let own = rows.receipts.iter().map(|receipt| (key, receipt));
         for (key, receipt) in own.chain(rows.summaries.iter().map(|(owner, row)| (owner, row))) {
@@ -69,13 +88,9 @@ impl AuxiliaryData {
         for (to, message) in &rows.sent {
             let mut message = message.clone();
             if !message.id.is_job() {
-                self.last_number += 1;
-                message.id.number = MessageNumber::from_stored(self.last_number);
+                message.id.number = self.next_number();
             }
-            self.messages.set(
-                (to.key.clone(), message.id.clone()),
-                Some((to.slot, message)),
-            );
+            self.insert(to, message, delay);
         }
 
         for (id, message) in &rows.own {
@@ -86,8 +101,14 @@ impl AuxiliaryData {
             {
                 message = message.map(|new| rows.merge(new, stored));
             }
-            let row = message.map(|message| (rows.slot, message));
-            self.messages.set(name, row);
+            let own = Receiver {
+                key: key.clone(),
+                slot: rows.slot,
+            };
+            match message {
+                Some(message) => self.insert(&own, message, delay),
+                None => self.messages.set(name, None),
+            }
         }
 
         for (number, data) in &rows.entries {
@@ -113,6 +134,45 @@ impl AuxiliaryData {
                 .collect();
             self.messages.remove_all(timers);
         }
+    }
+
+    pub(super) const fn next_number(&mut self) -> MessageNumber {
+        self.last_number += 1;
+        MessageNumber::from_stored(self.last_number)
+    }
+
+    /// Stores a message, a timer or a job under its id.
+    pub(super) fn insert(&mut self, to: &Receiver, row: Message, delay: Delay<'_>) {
+        let name = (to.key.clone(), row.id.clone());
+        match delay(&to.key, &row) {
+            Some(delay) => {
+                let due = row.due.time().max(self.now());
+                self.hidden.insert(name.clone(), due + delay)
+            }
+            None => self.hidden.remove(&name),
+        };
+        self.messages.set(name, Some((to.slot, row)));
+    }
+
+    /// Ends the delays of all rows.
+    pub(super) fn reveal(&mut self) {
+        self.hidden.clear();
+    }
+
+    pub(super) fn now(&self) -> StoredTime {
+        StoredTime::floor(self.clock.now())
+    }
+
+    /// Returns all messages, timers and jobs, with their receivers.
+    pub(super) fn rows(&self) -> impl Iterator<Item = (&Key, &Message)> {
+        self.messages.iter().map(|((key, _), (_, row))| (key, row))
+    }
+
+    /// Returns `true` if a receiver does not find this row, because it is delayed.
+    pub(super) fn is_hidden(&self, to: &Key, row: &Message) -> bool {
+        !self.hidden.is_empty()
+            && (self.hidden.get(&(to.clone(), row.id.clone())))
+                .is_some_and(|until| self.now() < *until)
     }
 
     pub(super) fn undo(&mut self, lag: Duration) {
@@ -173,7 +233,9 @@ impl AuxiliaryData {
         let ready = receivers.into_iter().flat_map(|key| self.ready(key));
         let attempts = ready.map(|message| message.due.time());
         let expiries = self.receipts.values().map(|receipt| receipt.expires);
-        attempts.chain(expiries).min()
+        let now = self.now();
+        let delays = self.hidden.values().copied().filter(|until| now < *until);
+        attempts.chain(expiries).chain(delays).min()
     }
 
     pub(super) fn receipts(&self, (key, id): &(Key, RequestHash)) -> Vec<Receipt> {
@@ -360,8 +422,9 @@ impl AuxiliaryData {
     fn ready<'a>(&'a self, key: &'a Key) -> impl Iterator<Item = &'a Message> {
         let mut blocked = None;
         self.messages_of(key).filter(move |message| {
-            let is_ready = blocked != Some(&message.id.lane);
-            if message.failures > 0 {
+            let is_hidden = self.is_hidden(key, message);
+            let is_ready = blocked != Some(&message.id.lane) && !is_hidden;
+            if message.failures > 0 || is_hidden {
                 blocked = Some(&message.id.lane);
             }
             is_ready

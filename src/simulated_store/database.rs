@@ -7,10 +7,10 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
 use std::time::Duration;
 
 use noex_core::testing::{Rest, Rng, WallClock};
-use noex_durable::backend::auxiliary::AuxiliaryRows;
+use noex_durable::backend::auxiliary::{AuxiliaryRows, Message, Receiver};
 use noex_durable::backend::auxiliary_tables::{AuxiliaryTables, LogPosition, LogRead, MessageScan};
 use noex_durable::backend::{
-    Answer, Backend, BackendError, Beat, Commit, DueRows, Key, LeaseId, NO_LEASE, Outcome,
+    Answer, Backend, BackendError, Beat, Commit, DueRows, Insert, Key, LeaseId, NO_LEASE, Outcome,
     Replacement, Row, Scan, StartRead, StartRows, StateInfo, StoredRow, StoredTime,
 };
 use tokio::sync::oneshot;
@@ -18,6 +18,7 @@ use tokio::time::{Instant, sleep};
 
 use super::auxiliary_rows::AuxiliaryData;
 use super::interceptor::{Fate, Interceptor};
+use super::outside::insert_of;
 use super::table::Table;
 
 /// The range of the one-way delay of a request or an answer.
@@ -48,7 +49,7 @@ pub(crate) struct Database {
     pub(crate) failure_rate: f64,
     pub(crate) interceptor: Option<Box<dyn Interceptor>>,
     /// The stored rows, each with the lease under which it was written.
-    rows: Table<Key, (Row, LeaseId)>,
+    pub(super) rows: Table<Key, (Row, LeaseId)>,
     pub(super) auxiliary: AuxiliaryData,
     beats: BTreeMap<LeaseId, u64>,
     last_lease: u64,
@@ -58,13 +59,13 @@ pub(crate) struct Database {
 }
 
 impl SimulatedStore {
-    pub(crate) fn new(seed: u64, rest: Rest) -> Self {
+    pub(crate) fn new(seed: u64, rest: Rest, clock: WallClock) -> Self {
         let database = Database {
             cut_off: BTreeSet::new(),
             failure_rate: 0.0,
             interceptor: None,
             rows: Table::default(),
-            auxiliary: AuxiliaryData::default(),
+            auxiliary: AuxiliaryData::new(clock),
             beats: BTreeMap::new(),
             last_lease: 0,
             in_flight: BTreeMap::new(),
@@ -201,7 +202,8 @@ impl Database {
     fn put(&mut self, row: &Row, auxiliary: Option<&AuxiliaryRows>, lease: LeaseId) {
         self.rows.set(row.key.clone(), Some((row.clone(), lease)));
         if let Some(auxiliary) = auxiliary {
-            self.auxiliary.write(row, auxiliary);
+            let mut delay = |to: &Key, row: &Message| self.interceptor.as_mut()?.delay(to, row);
+            self.auxiliary.write(row, auxiliary, &mut delay);
         }
     }
 
@@ -440,5 +442,9 @@ impl Backend for Client {
 
     fn auxiliary(&self) -> &dyn AuxiliaryTables {
         self
+    }
+
+    fn insert_of(&self, to: &Receiver, data: &[u8]) -> Option<Insert> {
+        Some(insert_of(to, data))
     }
 }

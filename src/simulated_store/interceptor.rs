@@ -3,7 +3,8 @@
 
 use std::time::Duration;
 
-use noex_durable::backend::Commit;
+use noex_durable::backend::auxiliary::Message;
+use noex_durable::backend::{Commit, Key};
 
 /// Sees each batch of commits. Its methods run while the store is locked.
 pub trait Interceptor: Send + 'static {
@@ -18,6 +19,12 @@ pub trait Interceptor: Send + 'static {
 
     /// Sees a commit just before it is written, and may change it.
     fn written(&mut self, _commit: &mut Commit) {}
+
+    /// Sees a message or a timer that is written for the server `to`. Returns for how long after it
+    /// is due the receiver does not find it, nor the later messages of its sender.
+    fn delay(&mut self, _to: &Key, _row: &Message) -> Option<Duration> {
+        None
+    }
 }
 
 /// What happens to a request on its way to the store and back.

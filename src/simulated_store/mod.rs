@@ -5,6 +5,10 @@ mod interceptor;
 mod table;
 mod auxiliary_rows;
 mod auxiliary_client;
+mod outside;
+mod work;
 
 pub(crate) use database::SimulatedStore;
 pub use interceptor::{Fate, Interceptor};
+pub(crate) use outside::Inserted;
+pub(crate) use work::Work;

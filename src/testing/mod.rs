@@ -6,8 +6,8 @@
 //! connections, and freeze or kill nodes. With tokio's [paused clock], a test that simulates
 //! minutes takes milliseconds.
 //!
-//! [`crash_at_each_commit`] checks that a program with durable servers survives a crash at any
-//! moment.
+//! [`explore`] searches for the crashes, delays and failures under which a program with durable
+//! servers goes wrong. [`crash_at_each_commit`] only crashes, but at every commit.
 //!
 //! This module needs the feature `testing`, which belongs in the `[dev-dependencies]`:
 //!
@@ -108,9 +108,11 @@ mod rest_guard;
 mod delivered;
 mod crash_test;
 mod crash_point;
+mod explore;
 
 pub use crash_test::crash_at_each_commit;
 pub use delivered::delivered;
+pub use explore::{Explore, Explored, Transaction, explore, quiet, request};
 pub use test_cluster::{TestCluster, cluster, cluster_with_seed};
 
 #[doc(hidden)]

@@ -26,7 +26,7 @@ const SKEW_MAX: Duration = Duration::from_secs(1);
 const FOREVER: Duration = Duration::from_hours(24 * 365 * 100);
 
 /// Marks a node whose store is that of its cluster.
-pub(super) struct OwnStore;
+pub(super) struct OwnStore(pub(super) SimulatedStore);
 
 #[derive(Debug)]
 pub(super) struct RestGuard {

@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use noex_cluster::testing::Network;
-use noex_core::testing::{Rest, run_on, set_rest};
+use noex_core::testing::{Rest, WallClock, run_on, set_rest};
 use noex_core::{LocalNode, NodeId, Pid};
 use noex_durable::ClusterName;
 use tokio::time::{Instant, sleep};
@@ -20,6 +20,9 @@ use crate::store::{Store, StoreError};
 
 /// The seed of [`cluster`].
 const SEED_DEFAULT: u64 = 1;
+
+/// No node has this name, so its clock has no offset.
+const NO_NODE: &str = "";
 
 /// How long [`TestCluster::settle`] waits at most, how often it checks the nodes, and how long they
 /// must stay unchanged.
@@ -42,7 +45,7 @@ pub async fn cluster(size: usize) -> TestCluster {
 pub async fn cluster_with_seed(size: usize, seed: u64) -> TestCluster {
     let rest = Rest::default();
     let network = Arc::new(Network::new(seed));
-    let store = SimulatedStore::new(seed, rest.clone());
+    let store = SimulatedStore::new(seed, rest.clone(), network.clock(NO_NODE));
     let net = TestCluster {
         _rest_guard: RestGuard::start(rest.clone(), &network, store.clone()),
         network,
@@ -77,8 +80,8 @@ pub async fn cluster_with_seed(size: usize, seed: u64) -> TestCluster {
 pub struct TestCluster {
     network: Arc<Network>,
     nodes: Mutex<BTreeMap<String, Node>>,
-    store: SimulatedStore,
-    rest: Rest,
+    pub(super) store: SimulatedStore,
+    pub(super) rest: Rest,
     _rest_guard: RestGuard,
 }
 
@@ -202,7 +205,7 @@ impl TestCluster {
         }
         let backend = self.store.connect(name, self.network.clock(name));
         let store = Store::open(node.local(), backend).await?;
-        node.local().extend(Arc::new(OwnStore));
+        node.local().extend(Arc::new(OwnStore(self.store.clone())));
         Ok(store)
     }
 
@@ -296,6 +299,11 @@ impl TestCluster {
     pub fn set_store_clock(&self, name: &str) {
         let was_set = self.store().clock.set(self.network.clock(name)).is_err();
         assert!(!was_set, "the store already has a clock");
+    }
+
+    /// Returns the wall clock that has no offset.
+    pub(super) fn clock(&self) -> WallClock {
+        self.network.clock(NO_NODE)
     }
 
     pub(super) fn kill_all(&self) {

@@ -33,6 +33,7 @@ mod preserve;
 mod collection;
 mod digest;
 mod canonical;
+mod text;
 
 pub use canonical::canonical;
 pub use digest::digest;
@@ -43,6 +44,8 @@ pub use payload::{Wire, decode_value, encode, encode_into, encode_value};
 pub use preserve::{Preserved, preserve};
 pub use shared_bytes::Bytes;
 pub use state::{check_state, decode_state, encode_state};
+#[doc(hidden)]
+pub use text::text_of;
 pub use tree::{Tree, with_field};
 pub use untyped::{FromPart, Part, read_untyped};
 

@@ -74,7 +74,8 @@ impl Rest {
     }
 
     /// Returns the total time that the cluster has been at rest.
-    pub(super) fn total(&self) -> Duration {
+    #[must_use]
+    pub fn total(&self) -> Duration {
         let state = self.0.state.lock();
         state.earlier + Instant::now().saturating_duration_since(state.begins)
     }

@@ -8,13 +8,14 @@ use std::task::Poll;
 use std::time::Duration;
 
 use bytes::Bytes;
-use noex_core::codec::{check_state, encode_state};
+use noex_core::codec::{check_state, encode_state, text_of};
 use noex_core::exit::Panic;
+use noex_core::explorer::{self, BegunAttempt, StepFault};
 use noex_core::id::EncodedKey;
 use noex_core::process::{Contained, catch_future};
 use noex_core::trace::{self, Handler, Scope, within};
 use noex_core::{ExitReason, LocalNode, TraceContext, Wire};
-use noex_gen_server::durable::{JobId, trace_of};
+use noex_gen_server::durable::{JobId, JobOptions, trace_of};
 use noex_gen_server::moving::cause_of;
 use parking_lot::Mutex;
 use tokio::sync::{Notify, mpsc, oneshot, watch};
@@ -37,6 +38,9 @@ use crate::leases::Lease;
 const RENEWAL_CHECK_INTERVAL: Duration = Duration::from_millis(50);
 
 const OVER: &str = "this attempt of the job is over";
+
+/// The failure of a step that a test has disturbed.
+const NO_ANSWER: &str = "no answer";
 
 tokio::task_local! {
     /// The stack of nested steps that this task is polling. The outermost step is first.
@@ -199,7 +203,23 @@ impl Attempt {
             Ok(Begun::Open(step)) => {
                 let id = StepId::of(self.id(), &name);
                 let began = Instant::now();
-                let work = async { work(id).await.map_err(Into::<Failure>::into) };
+                let work = async {
+                    let fault = explorer::with(|explorer| explorer.step_begins(&name));
+                    match fault {
+                        Some(StepFault::Delay(delay)) => self.pause(delay).await,
+                        Some(StepFault::Refused) => return Err(Failure::from(NO_ANSWER)),
+                        Some(StepFault::ReplyLost) | None => {}
+                    }
+                    let result = work(id).await.map_err(Into::<Failure>::into);
+                    explorer::with(|explorer| {
+                        let outcome = result.as_ref().map(text_of).map_err(Failure::to_string);
+                        explorer.step_ends(&name, outcome);
+                    });
+                    if fault == Some(StepFault::ReplyLost) {
+                        return Err(Failure::from(NO_ANSWER));
+                    }
+                    result
+                };
                 let work = ENCLOSING.scope(step.path.clone(), within(step.scope.clone(), work));
                 let result = catch_future(work).await;
                 match result {
@@ -239,6 +259,10 @@ impl Attempt {
         let work = within(scope.clone(), async {
             self.until_lease_is_valid().await?;
             self.load_series().await?;
+            let begun = || self.describe(&function.options);
+            if let Some(delay) = explorer::with(|explorer| explorer.attempt_begins(begun())) {
+                self.pause(delay).await;
+            }
             (function.run)(self.clone()).await
         });
         let mut work = Contained::new(Box::pin(catch_future(work)));
@@ -257,7 +281,16 @@ impl Attempt {
         drop(work);
         drop(place);
 
-        let outcome = self.end(result);
+        let mut outcome = self.end(result);
+        explorer::with(|explorer| match &mut outcome {
+            Outcome::Done(_) => _ = explorer.attempt_ends(Some(Ok(()))),
+            Outcome::Interrupted => _ = explorer.attempt_ends(None),
+            Outcome::Failed(failure) => {
+                if let Some(delay) = explorer.attempt_ends(Some(Err(failure.to_string()))) {
+                    *failure = Failure::after(delay, failure.clone());
+                }
+            }
+        });
         if let (Some(scope), Outcome::Failed(failure)) = (scope, &outcome) {
             scope.fail(failure);
         }
@@ -425,6 +458,26 @@ impl Attempt {
                 return;
             }
             changed.await;
+        }
+    }
+
+    /// Waits for a delay that a test has chosen. The time limit pauses, as in a node that is slow.
+    fn pause(&self, delay: Duration) -> Pin<Box<impl Future<Output = ()>>> {
+        Box::pin(async move {
+            let _storing = Storing::begin(&self.0.clock);
+            sleep(delay).await;
+        })
+    }
+
+    fn describe(&self, options: &JobOptions) -> BegunAttempt {
+        BegunAttempt {
+            job: self.id().to_string(),
+            kind: Arc::clone(&self.0.queue.kind),
+            function: self.0.function,
+            owner: format!("{} {:?}", self.0.owner_kind, self.0.owner),
+            number: self.number(),
+            attempts: options.attempts,
+            give_up_after: options.give_up_after,
         }
     }
 

@@ -13,6 +13,7 @@ mod record;
 mod calls;
 mod post;
 mod own_jobs;
+mod explored;
 mod shared;
 mod names;
 mod opening;

@@ -11,7 +11,7 @@ use std::time::{Duration, SystemTime};
 use bytes::Bytes;
 use noex_core::call::{Inbound, ReplyAddress};
 use noex_core::effects::{self, Effects};
-use noex_core::{EventKind, ExitReason, LocalNode, Pid, TimerRef, report, task};
+use noex_core::{EventKind, ExitReason, LocalNode, Pid, TimerRef, explorer, report, task};
 use noex_gen_server::Flow;
 use noex_gen_server::durable::{
     BoxFuture, CastDigest, Change, Destination, Home, JobId, JobOptions, Keeper, LogSource,
@@ -24,6 +24,7 @@ use parking_lot::Mutex;
 use super::Records;
 use super::calls::Calls;
 use super::collected::Collected;
+use super::explored::effect_of;
 use super::last_row::LastRow;
 use super::own_jobs::{add_job, cancel_job};
 use super::post::{Aftermath, Post, PostShell, Prompt};
@@ -305,6 +306,10 @@ impl Record {
 }
 
 impl Keeper for Record {
+    fn name(&self) -> String {
+        format!("{} {:?}", self.key().kind, self.key().key)
+    }
+
     fn effects(&self) -> &Arc<Effects> {
         &self.effects
     }
@@ -373,6 +378,11 @@ impl Keeper for Record {
     }
 
     fn change(&self, change: Change<'_>) {
+        explorer::with(|explorer| {
+            if let Some(effect) = effect_of(&change) {
+                explorer.did(effect);
+            }
+        });
         match change {
             Change::ReadOnly => self.set_read_only(),
             Change::Alarm(time) => {
@@ -416,6 +426,7 @@ impl Keeper for Record {
         arguments: Result<Bytes, String>,
         digest: CastDigest,
     ) -> JobId {
+        explorer::did(|| format!("starts {}", function.name));
         add_job(self, function, arguments, &digest)
     }
 
@@ -579,6 +590,6 @@ impl Drop for Record {
 
 impl fmt::Display for Record {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "the state of {} {:?}", self.key().kind, self.key().key)
+        write!(f, "the state of {}", self.name())
     }
 }

@@ -4,7 +4,7 @@ use std::future::poll_fn;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
-use noex_core::ExitReason;
+use noex_core::{ExitReason, explorer};
 
 use super::{Change, Keeper, has_casts, is_durable, store_time};
 use crate::{Context, Flow, GenServer};
@@ -61,6 +61,7 @@ impl<S: GenServer> Context<S> {
     #[expect(clippy::panic, reason = "the handler must not continue")]
     pub fn commit(&self, state: &S) -> impl Future<Output = ()> + Send + use<'_, S> {
         let keeper = self.checked_keeper();
+        explorer::did(|| "commits before its end".into());
         if let Err(reason) = keeper.commit(state) {
             panic!("{reason}");
         }
@@ -134,6 +135,7 @@ impl<S: GenServer> Context<S> {
 
     /// Queues the state for writing after a callback. Returns what the server does next.
     pub(crate) fn save(&self, state: &S, flow: Flow) -> Result<Flow, ExitReason> {
+        self.announce_end();
         let continues = || self.pending_work().has_continuation();
         let flow_of_keeper = self.keeper().end_handler(state, &continues)?;
         Ok(match flow {

@@ -4,7 +4,8 @@ use std::sync::Arc;
 
 use noex_core::mailbox::Mailbox;
 use noex_core::trace::carrying;
-use noex_core::{CallError, EventKind, LocalNode, Target, TraceContext, effects, report};
+use noex_core::{CallError, EventKind, LocalNode, Target, TraceContext};
+use noex_core::{effects, explorer, report};
 use tokio::time::Instant;
 
 use super::durability::Installed;
@@ -27,6 +28,7 @@ pub(crate) fn hold_cast<S: GenServer>(
         Err(error) => return Err(CastError::of(message, error)),
     };
 
+    explorer::did(|| format!("sends a plain cast to {}", S::protocol()));
     let held = Instant::now();
     let mut unsent = None;
     if let Some(node) = LocalNode::current()

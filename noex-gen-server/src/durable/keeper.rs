@@ -22,6 +22,9 @@ use crate::wrapped::RequestId;
 /// Keeps the state of one running server. The methods are in the order in which the server calls
 /// them.
 pub trait Keeper: Send + Sync {
+    /// Returns the protocol name and the key of the server, such as `order 1`.
+    fn name(&self) -> String;
+
     /// Returns the replies and casts that wait for a commit.
     fn effects(&self) -> &Arc<Effects>;
 

@@ -17,6 +17,7 @@ mod start;
 mod stand_in;
 mod turns;
 mod context;
+mod explored;
 mod held_cast;
 mod plain_casts;
 mod delivery;

@@ -144,6 +144,7 @@ pub(crate) async fn start<S: GenServer, O: ExitHook<S>>(
                 server.resume(*state.downcast().expect("this server has loaded it"))
             }
             Ok(Opened::NoState) => {
+                server.cx.announce_callback("init");
                 let init = async { S::init(args.into_inner(), &mut server.cx).await };
                 let state = watch(&process, &server.hook, Phase::Init, init_timeout, init).await?;
                 server.cx.keeper().initialized(&state);

@@ -2,7 +2,7 @@
 
 use noex_core::process::SpawnOptions;
 use noex_core::trace::in_task;
-use noex_core::{ExitReason, LocalNode, Pid, effects};
+use noex_core::{ExitReason, LocalNode, Pid, effects, explorer};
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
@@ -79,6 +79,7 @@ impl<S: GenServer> Context<S> {
             let _ended: Result<(), ()> = go.send(());
         };
         if effects::are_held() {
+            explorer::did(|| "spawns a task".into());
             effects::hold(Box::new(begin));
         } else {
             begin();

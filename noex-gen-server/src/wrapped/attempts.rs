@@ -8,7 +8,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use noex_core::call::{CallEdge, deadline_after};
 use noex_core::codec::Payload;
-use noex_core::{CallError, Encoded, LocalNode, ReplyTo, Wire, codec, effects};
+use noex_core::{CallError, Encoded, LocalNode, ReplyTo, Wire, codec, effects, explorer};
 use serde::Serialize;
 use tokio::time::{Instant, Sleep, sleep, sleep_until};
 
@@ -155,10 +155,14 @@ where
         } else {
             Reach::Holder
         };
+        let step = match explorer::with(|explorer| explorer.call_begins(S::protocol())) {
+            Some(delay) => Step::Paused(Box::pin(sleep(delay)), None),
+            None => Step::Due,
+        };
         Ok(Progress {
             deadline: deadline_after(Instant::now(), options.timeout()),
             repeats: Repeats::new(reach, has_id),
-            step: Step::Due,
+            step,
             node: None,
             request: None,
         })

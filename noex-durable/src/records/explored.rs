@@ -1,0 +1,21 @@
+//! Pure: what the story of a test says about the changes of a handler.
+
+use noex_gen_server::durable::Change;
+
+use crate::messages::cast_name;
+
+pub(super) fn effect_of(change: &Change<'_>) -> Option<String> {
+    Some(match change {
+        Change::Alarm(Some(_)) => "sets its alarm".into(),
+        Change::Alarm(None) => "removes its alarm".into(),
+        Change::Message(to, cast, _) => {
+            let name = cast_name(cast).unwrap_or_else(|| "a cast".into());
+            format!("delivers {name} to {} {:?}", to.protocol, to.key)
+        }
+        Change::Timer { name, .. } | Change::Series { name, .. } => format!("sets timer {name:?}"),
+        Change::CancelTimer(name) => format!("removes timer {name:?}"),
+        Change::CancelJob(function, _) => format!("cancels {}", function.name),
+        Change::Delete { .. } => "deletes its state".into(),
+        Change::ReadOnly | Change::TrimLog(_) | Change::Invalid(_) => return None,
+    })
+}

@@ -1,0 +1,175 @@
+//! `request` and `Transaction`: how a mock lets the search disturb it.
+
+use std::io;
+use std::time::Duration;
+
+use noex_core::{LocalNode, task};
+use tokio::time::sleep;
+
+use super::director::Director;
+use super::plan::{Failing, Harm};
+use super::site::Place;
+use super::story::Weight;
+use crate::simulated_store::{Inserted, SimulatedStore};
+use crate::store::PreparedMessage;
+use crate::testing::rest_guard::OwnStore;
+
+/// Runs `work` as a request to another service. Use it in each method of a mock.
+///
+/// In [`explore`](super::explore), the request can be slow, fail without its work, or fail after
+/// it. It can also fail at once, and do its work much later. The work runs on the node of the
+/// scenario, so it goes on if the caller's node crashes. Elsewhere, this only awaits `work`.
+///
+/// # Errors
+/// An error of the kind `TimedOut`, if a fault strikes. `work` may have run, or may still run.
+///
+/// # Examples
+/// ```
+/// use std::collections::BTreeSet;
+/// use std::sync::{Arc, Mutex};
+///
+/// /// Charges once for each idempotency key.
+/// #[derive(Clone, Default)]
+/// struct Bank(Arc<Mutex<BTreeSet<String>>>);
+///
+/// impl Bank {
+///     async fn charge(&self, key: String) -> std::io::Result<()> {
+///         let charges = self.0.clone();
+///         let work = async move { _ = charges.lock().unwrap().insert(key) };
+///         noex::testing::request("charge", work).await
+///     }
+/// }
+/// ```
+pub async fn request<T>(name: &str, work: impl Future<Output = T> + Send + 'static) -> io::Result<T>
+where
+    T: Send + 'static,
+{
+    disturbed(format!("request {name:?}"), work).await
+}
+
+/// A transaction in the database of a test cluster's store, for the messages of
+/// [`Store::prepare`](crate::store::Store::prepare). Use it in the mock of your database.
+///
+/// If it is dropped, it rolls back. In [`explore`](super::explore), its commit is a [`request`].
+///
+/// # Examples
+/// ```
+/// use std::sync::{Arc, Mutex};
+///
+/// use noex::store::PreparedMessage;
+/// use noex::testing::Transaction;
+///
+/// #[derive(Clone, Default)]
+/// struct Users(Arc<Mutex<Vec<i64>>>);
+///
+/// impl Users {
+///     async fn sign_up(&self, user: i64, bonus: &PreparedMessage) -> std::io::Result<()> {
+///         let mut tx = Transaction::begin();
+///         tx.execute(bonus);
+///         let users = self.0.clone();
+///         tx.commit(move || users.lock().unwrap().push(user)).await
+///     }
+/// }
+/// ```
+#[derive(Debug)]
+#[must_use = "a transaction rolls back unless it is committed"]
+pub struct Transaction {
+    store: SimulatedStore,
+    messages: Vec<Inserted>,
+}
+
+impl Transaction {
+    /// Begins a transaction in the store of the current node.
+    ///
+    /// # Panics
+    /// Panics unless the current node has the store of a test cluster.
+    pub fn begin() -> Self {
+        let own = LocalNode::current().and_then(|node| node.extension::<OwnStore>());
+        let own = own.expect("a transaction begins on a node with the store of a test cluster");
+        Self {
+            store: own.0.clone(),
+            messages: Vec::new(),
+        }
+    }
+
+    /// Runs the statement of `message`. Its receiver gets it after the commit.
+    ///
+    /// # Panics
+    /// Panics if the message was prepared for PostgreSQL.
+    pub fn execute(&mut self, message: &PreparedMessage) {
+        let inserted = self.store.insert(message.bytes());
+        (self.messages).push(inserted.expect("the message is for the store of a test cluster"));
+    }
+
+    /// Stores the messages, and runs `change` in the same moment. It changes the mock's own tables.
+    ///
+    /// # Errors
+    /// As for [`request`]: the transaction has rolled back, has committed, or will commit later.
+    pub async fn commit<T>(self, change: impl FnOnce() -> T + Send + 'static) -> io::Result<T>
+    where
+        T: Send + 'static,
+    {
+        let work = async move {
+            self.store.commit(self.messages);
+            change()
+        };
+        disturbed("the commit of a transaction".into(), work).await
+    }
+}
+
+async fn disturbed<T>(what: String, work: impl Future<Output = T> + Send + 'static) -> io::Result<T>
+where
+    T: Send + 'static,
+{
+    let director = Director::current();
+    let begun = director
+        .as_ref()
+        .and_then(|director| begin(director, &what));
+    let (Some(director), Some((client, actor, harm))) = (director, begun) else {
+        return Ok(work.await);
+    };
+    let no_answer = || io::Error::new(io::ErrorKind::TimedOut, "no answer");
+    let failing = match harm {
+        Some(Harm::Fail(Failing::Refused, _)) => return Err(no_answer()),
+        Some(Harm::Fail(failing, _)) => Some(failing),
+        Some(_) | None => None,
+    };
+
+    director.state().requests += 1;
+    let running = task::spawn(&client, async move {
+        let delay = harm.map_or(Duration::ZERO, Harm::time);
+        if !delay.is_zero() {
+            sleep(delay).await;
+        }
+        let (text, weight) = match failing {
+            None => (what.clone(), Weight::Usual),
+            Some(Failing::Late(_)) => (format!("{what} takes effect now"), Weight::Usual),
+            Some(_) => (what.clone(), Weight::Minor),
+        };
+        director.during_run(|state| state.tell(&actor, &what, text, weight));
+        let value = work.await;
+        director.during_run(|state| {
+            state.requests -= 1;
+            state.changed_at = state.now();
+        });
+        value
+    });
+
+    if let Some(Failing::Late(_)) = failing {
+        return Err(no_answer());
+    }
+    match (running.await, failing) {
+        (Ok(value), None) => Ok(value),
+        (Ok(_), Some(_)) | (Err(_), _) => Err(no_answer()),
+    }
+}
+
+/// Returns the node of the scenario, the name of the caller, and the harm to its request.
+fn begin(director: &Director, what: &str) -> Option<(LocalNode, String, Option<Harm>)> {
+    director.during_run(|state| {
+        let actor = state.actor();
+        let harm = state.disturb(&actor, what, Place::Request(actor.give_up_time()));
+        let (_, client) = state.start.clone()?;
+        Some((client, actor.name, harm))
+    })
+}

@@ -1,0 +1,148 @@
+//! Pure: `Script`, which numbers the sites of a run, and decides which fault strikes at each.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use super::plan::{Burst, Failing, Fault, Harm, Point};
+use super::site::{Place, Site};
+
+/// Names a site in the user's words.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Name<'a> {
+    /// A server or a job, such as `order 1`.
+    pub(super) actor: &'a str,
+    /// What it does, without arguments, such as `step "charge"`.
+    pub(super) action: &'a str,
+    /// The id of the job, if it is one.
+    pub(super) job: Option<&'a str>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Verdict {
+    Unharmed,
+    Struck(Harm),
+    /// It fails without an effect, as a part of an earlier fault.
+    InBurst,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Script {
+    planned: Vec<Fault>,
+    pub(super) struck: Vec<Fault>,
+    /// The sites after the last fault that has struck.
+    pub(super) sites: Vec<Site>,
+    counts: BTreeMap<u32, u32>,
+    bursts: Vec<OpenBurst>,
+    has_ended: bool,
+}
+
+#[derive(Debug)]
+struct OpenBurst {
+    label: u32,
+    job: Option<String>,
+    /// `None` if it lasts until the job gives up.
+    left: Option<u32>,
+}
+
+impl Script {
+    pub(super) fn new(planned: Vec<Fault>) -> Self {
+        Self {
+            planned,
+            ..Self::default()
+        }
+    }
+
+    /// Handles a site. A fault of a node only strikes if the node `is_ready` for one.
+    pub(super) fn meet(
+        &mut self,
+        name: Name<'_>,
+        place: Place,
+        at: Duration,
+        is_ready: bool,
+    ) -> Verdict {
+        if self.has_ended {
+            return Verdict::Unharmed;
+        }
+        let label = hash_of(name.actor, name.action, place);
+        if self.continues_burst(label, name.job) {
+            return Verdict::InBurst;
+        }
+
+        let count = self.counts.entry(label).or_default();
+        *count += 1;
+        let point = Point { label, nth: *count };
+        let strikes =
+            |fault: &&Fault| fault.point == point && (is_ready || !fault.harm.hits_node());
+        let Some(&fault) = self.planned.iter().find(strikes) else {
+            let kind = name.actor.split(' ').next().unwrap_or_default();
+            let class = hash_of(kind, name.action, place);
+            self.sites.push(Site {
+                point,
+                class,
+                place,
+                at,
+            });
+            return Verdict::Unharmed;
+        };
+
+        self.struck.push(fault);
+        self.sites.clear();
+        let left = match fault.harm {
+            Harm::Fail(_, Burst::Thrice) => Some(2),
+            Harm::Fail(_, Burst::UntilGivenUp) => None,
+            _ => return Verdict::Struck(fault.harm),
+        };
+        let job = name.job.map(str::to_owned);
+        self.bursts.push(OpenBurst { label, job, left });
+        Verdict::Struck(fault.harm)
+    }
+
+    /// Lets no further fault strike.
+    pub(super) const fn end(&mut self) {
+        self.has_ended = true;
+    }
+
+    /// Returns `true` if this job fails until it gives up.
+    pub(super) fn is_doomed(&self, job: &str) -> bool {
+        let dooms = |burst: &OpenBurst| burst.left.is_none() && burst.job.as_deref() == Some(job);
+        self.bursts.iter().any(dooms)
+    }
+
+    fn continues_burst(&mut self, label: u32, job: Option<&str>) -> bool {
+        for burst in &mut self.bursts {
+            if burst.label == label && burst.job.as_deref() == job && burst.left != Some(0) {
+                burst.left = burst.left.map(|left| left - 1);
+                return true;
+            }
+        }
+        false
+    }
+}
+
+impl Verdict {
+    pub(super) const fn harm(self) -> Option<Harm> {
+        match self {
+            Self::Unharmed => None,
+            Self::Struck(harm) => Some(harm),
+            Self::InBurst => Some(Harm::Fail(Failing::Refused, Burst::Once)),
+        }
+    }
+}
+
+/// FNV-1a. A printed plan must mean the same in the next build.
+fn hash_of(actor: &str, action: &str, place: Place) -> u32 {
+    let place = match place {
+        Place::Commit => 0,
+        Place::Handler => 1,
+        Place::Row => 2,
+        Place::Attempt => 3,
+        Place::Step(_) => 4,
+        Place::Request(_) => 5,
+        Place::Call => 6,
+    };
+    let mut hash = 0x811c_9dc5_u32;
+    for byte in actor.bytes().chain([place]).chain(action.bytes()) {
+        hash = (hash ^ u32::from(byte)).wrapping_mul(0x0100_0193);
+    }
+    hash
+}

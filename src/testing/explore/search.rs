@@ -1,0 +1,220 @@
+//! Pure: `Search`, which chooses the faults of the next run from what earlier runs have met.
+//!
+//! Each run that passes offers *candidates*: its own faults, and one more at a later site. They are
+//! sorted into classes, such as "lose the reply of the step `charge`", and the class that was tried
+//! least is next. So a rare site gets as many runs as one that a loop meets a thousand times.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use noex_core::testing::Rng;
+
+use super::plan::{Burst, Fault, Harm, Plan, Point};
+use super::site::{Setting, Site};
+
+const FAULTS_MAX: usize = 3;
+
+/// Each can keep a call waiting for ten seconds, and a call with an id waits for 30.
+const NODE_FAULTS_MAX: usize = 2;
+
+/// How many candidates with several faults a class keeps.
+const CANDIDATES_MAX: usize = 16;
+
+pub(super) struct Search {
+    rng: Rng,
+    delay_max: Duration,
+    has_many_hosts: bool,
+    /// Longer faults are left out, because a run with one has taken too much work.
+    length_max: Duration,
+    classes: BTreeMap<Class, Candidates>,
+    /// The points of the run without faults.
+    usual: BTreeSet<Point>,
+    /// How many plans were chosen.
+    count: usize,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Class {
+    group: Group,
+    site: u32,
+    /// The position among the choices of the site.
+    choice: usize,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Group {
+    Single,
+    /// The last fault strikes at a point that only the earlier ones have caused, such as a retry.
+    Recovery,
+    Combined,
+}
+
+#[derive(Default)]
+struct Candidates {
+    /// Each with the length of its longest fault.
+    plans: Vec<(Plan, Duration)>,
+    offered: u64,
+    tried: usize,
+}
+
+impl Search {
+    pub(super) const fn new(seed: u64, delay_max: Duration, has_many_hosts: bool) -> Self {
+        Self {
+            rng: Rng::new(seed),
+            delay_max,
+            has_many_hosts,
+            length_max: Duration::MAX,
+            classes: BTreeMap::new(),
+            usual: BTreeSet::new(),
+            count: 0,
+        }
+    }
+
+    /// Returns the plan of the next run. It has no faults if there is no candidate, as at first.
+    pub(super) fn next(&mut self) -> Plan {
+        use Group::{Combined, Recovery, Single};
+        // Most mistakes need one fault, so those go first. But a long scenario has too many.
+        let groups = match self.count % 8 {
+            3 => [Recovery, Combined, Single],
+            7 => [Combined, Recovery, Single],
+            0 | 4 => [Single, Combined, Recovery],
+            _ => [Single, Recovery, Combined],
+        };
+        self.count += 1;
+
+        let seed = self.rng.next_u64() % 1_000_000;
+        match groups.into_iter().find_map(|group| self.take(group)) {
+            // Further faults need the order of events in which their sites were met.
+            Some(plan) if plan.faults.len() > 1 => plan,
+            Some(Plan { faults, .. }) => Plan { seed, faults },
+            None => Plan {
+                seed,
+                faults: Vec::new(),
+            },
+        }
+    }
+
+    /// Takes the candidates of a run that has passed with the faults of `plan`. `sites` are those
+    /// after its last fault.
+    pub(super) fn handle_passed(&mut self, plan: &Plan, sites: &[Site], moments: &[Duration]) {
+        let is_first = self.count == 1;
+        if is_first {
+            self.usual = sites.iter().map(|site| site.point).collect();
+        } else if plan.faults.is_empty() || plan.faults.len() >= FAULTS_MAX {
+            return;
+        }
+
+        let harms = || plan.faults.iter().map(|fault| fault.harm);
+        let has_room_for_node = harms().filter(|harm| harm.hits_node()).count() < NODE_FAULTS_MAX;
+        let setting = Setting {
+            moments,
+            delay_max: self.delay_max.saturating_sub(harms().map(delay_of).sum()),
+            has_many_hosts: self.has_many_hosts,
+        };
+
+        for site in sites {
+            let group = if is_first {
+                Group::Single
+            } else if self.usual.contains(&site.point) {
+                Group::Combined
+            } else {
+                Group::Recovery
+            };
+            let choices = site.choices(&setting, &mut self.rng).into_iter();
+            for (index, choice) in choices.enumerate() {
+                if choice.length > self.length_max || choice.harm.hits_node() && !has_room_for_node
+                {
+                    continue;
+                }
+                let mut plan = plan.clone();
+                plan.faults.push(Fault {
+                    point: site.point,
+                    harm: choice.harm,
+                });
+                let class = Class {
+                    group,
+                    site: site.class,
+                    choice: index,
+                };
+                self.offer(class, plan, choice.length);
+            }
+        }
+    }
+
+    /// Handles a run that was given up when a fault had lasted for this `time`.
+    pub(super) fn handle_too_long(&mut self, time: Duration) {
+        self.length_max = self.length_max.min(time / 4);
+        for candidates in self.classes.values_mut() {
+            (candidates.plans).retain(|(_, length)| *length <= self.length_max);
+        }
+    }
+
+    /// Returns how many single faults were tried, and how many there are.
+    pub(super) fn single_faults(&self) -> (usize, usize) {
+        let mut counts = (0, 0);
+        for (class, candidates) in &self.classes {
+            if class.group == Group::Single {
+                counts.0 += candidates.tried;
+                counts.1 += candidates.offered as usize;
+            }
+        }
+        counts
+    }
+
+    /// A full class keeps a random sample of all that it was offered.
+    fn offer(&mut self, class: Class, plan: Plan, length: Duration) {
+        let candidates = self.classes.entry(class).or_default();
+        candidates.offered += 1;
+        if class.group == Group::Single || candidates.plans.len() < CANDIDATES_MAX {
+            return candidates.plans.push((plan, length));
+        }
+        let index = self.rng.next_u64() % candidates.offered;
+        if let Some(replaced) = candidates.plans.get_mut(index as usize) {
+            *replaced = (plan, length);
+        }
+    }
+
+    fn take(&mut self, group: Group) -> Option<Plan> {
+        let is_open = |(class, candidates): &(&Class, &mut Candidates)| {
+            class.group == group && !candidates.plans.is_empty()
+        };
+        let open = self.classes.iter_mut().filter(is_open);
+        let (_, least) = open.min_by_key(|(_, open)| (open.tried, self.rng.next_u64()))?;
+        least.tried += 1;
+        let index = self.rng.next_u64() % least.plans.len() as u64;
+        Some(least.plans.swap_remove(index as usize).0)
+    }
+}
+
+/// Returns what a harm uses up of the delays of its run. An outage is as long as its job says.
+const fn delay_of(harm: Harm) -> Duration {
+    match harm {
+        Harm::Fail(_, Burst::UntilGivenUp) => Duration::ZERO,
+        _ => harm.time(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::site::Place;
+    use super::*;
+
+    #[test]
+    fn a_rare_site_is_tried_as_soon_as_a_frequent_one() {
+        let site = |label, nth| Site {
+            point: Point { label, nth },
+            class: label,
+            place: Place::Commit,
+            at: Duration::ZERO,
+        };
+        let mut sites = Vec::from_iter((1..1_000).map(|nth| site(1, nth)));
+        sites.push(site(2, 1));
+
+        let mut search = Search::new(1, Duration::MAX, false);
+        let first = search.next();
+        search.handle_passed(&first, &sites, &[]);
+        let faults = (0..6).flat_map(|_| search.next().faults);
+        assert_eq!(faults.filter(|fault| fault.point.label == 2).count(), 3);
+        assert_eq!(search.single_faults(), (6, 3_000));
+    }
+}

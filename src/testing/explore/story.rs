@@ -1,0 +1,252 @@
+//! Pure: `Story`, what has happened in a run, and the part of it that a failure shows.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+use std::fmt::Write;
+use std::time::Duration;
+
+use noex_core::log::Escaped;
+
+use super::words::clock_time;
+
+/// How many lines a failure shows at most, and how many of those that are missing.
+const LINES_MAX: usize = 24;
+const MISSING_MAX: usize = 3;
+
+/// How many effects a line lists.
+const EFFECTS_MAX: usize = 4;
+
+/// The column of the actors is no wider.
+const ACTOR_WIDTH_MAX: usize = 28;
+
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(super) struct Story {
+    lines: Vec<Line>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct Line {
+    pub(super) at: Duration,
+    /// A server or a job, such as `order 1` or `checkout of order 1`.
+    pub(super) actor: String,
+    /// The text without arguments and results. It is compared between runs.
+    pub(super) action: String,
+    pub(super) text: String,
+    pub(super) effects: Vec<String>,
+    pub(super) weight: Weight,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Weight {
+    /// It is only shown if it has effects.
+    Minor,
+    Usual,
+    Fault,
+}
+
+/// A line, and how often it has happened in a row.
+struct Told<'a> {
+    line: &'a Line,
+    count: usize,
+    /// Whether the run without faults has it less often.
+    is_unusual: bool,
+}
+
+impl Story {
+    /// Returns the number of the line.
+    pub(super) fn add(&mut self, line: Line) -> usize {
+        self.lines.push(line);
+        self.lines.len() - 1
+    }
+
+    pub(super) fn line(&mut self, number: usize) -> &mut Line {
+        &mut self.lines[number]
+    }
+
+    pub(super) const fn len(&self) -> usize {
+        self.lines.len()
+    }
+
+    /// Returns the lines that lead to the failure. `usual` is the story of the run without faults.
+    pub(super) fn tell(&self, usual: &Self) -> String {
+        let mut left = usual.counts();
+        let mut all: Vec<Told<'_>> = Vec::new();
+        for line in self.visible() {
+            let is_unusual = !take_one(&mut left, line);
+            match all.last_mut() {
+                Some(last) if last.line.is_repeated_by(line) => last.count += 1,
+                Some(_) | None => all.push(Told {
+                    line,
+                    count: 1,
+                    is_unusual,
+                }),
+            }
+        }
+
+        let shown = select(&all);
+        let widths = shown
+            .iter()
+            .map(|&index| all[index].line.actor.chars().count());
+        let width = widths.max().unwrap_or(0).min(ACTOR_WIDTH_MAX);
+        let fault_count = self.visible().filter(|line| line.is_fault()).count();
+
+        let mut text = String::new();
+        let mut next = 0;
+        for index in shown {
+            if index > next {
+                let _infallible = writeln!(text, "{:>10}  ({} more)", "…", index - next);
+            }
+            next = index + 1;
+            all[index].write(&mut text, width, fault_count);
+        }
+        text
+    }
+
+    /// Returns what the run without faults does, and this one does not do at all.
+    pub(super) fn missing(&self, usual: &Self) -> Vec<String> {
+        let own = self.counts();
+        let mut missing = Vec::new();
+        for line in usual.visible() {
+            let text = Escaped(format_args!("{}: {}", line.actor, line.action)).to_string();
+            if !own.contains_key(&line.name()) && !missing.contains(&text) {
+                missing.push(text);
+            }
+            if missing.len() == MISSING_MAX {
+                break;
+            }
+        }
+        missing
+    }
+
+    fn visible(&self) -> impl Iterator<Item = &Line> {
+        let lines = self.lines.iter();
+        lines.filter(|line| line.weight != Weight::Minor || !line.effects.is_empty())
+    }
+
+    fn counts(&self) -> BTreeMap<(&str, &str), usize> {
+        let mut counts = BTreeMap::new();
+        for line in self.visible() {
+            *counts.entry(line.name()).or_default() += 1;
+        }
+        counts
+    }
+}
+
+impl Line {
+    fn name(&self) -> (&str, &str) {
+        (&self.actor, &self.action)
+    }
+
+    fn is_fault(&self) -> bool {
+        self.weight == Weight::Fault
+    }
+
+    fn is_repeated_by(&self, next: &Self) -> bool {
+        (&self.actor, &self.text, &self.effects) == (&next.actor, &next.text, &next.effects)
+            && !next.is_fault()
+    }
+
+    /// Returns the server that the line is about. That of a job is its owner.
+    fn server(&self) -> &str {
+        let owner = self.actor.split_once(" of ");
+        owner.map_or(&self.actor, |(_, owner)| owner)
+    }
+}
+
+impl Told<'_> {
+    fn write(&self, out: &mut String, width: usize, fault_count: usize) {
+        let line = self.line;
+        let mut text = line.text.clone();
+        for effect in line.effects.iter().take(EFFECTS_MAX) {
+            let _infallible = write!(text, "; {effect}");
+        }
+        if line.effects.len() > EFFECTS_MAX {
+            let _infallible = write!(text, "; and {} more", line.effects.len() - EFFECTS_MAX);
+        }
+        if self.count > 1 {
+            let _infallible = write!(text, " ({} times)", self.count);
+        }
+
+        let mark = match (line.is_fault(), fault_count) {
+            (false, _) => "",
+            (true, 1) => "   <- the fault",
+            (true, _) => "   <- a fault",
+        };
+        let at = clock_time(line.at);
+        let actor = Escaped(&line.actor).to_string();
+        let _infallible = writeln!(out, "{at:>10}  {actor:width$}  {}{mark}", Escaped(text));
+    }
+}
+
+fn take_one<'a>(counts: &mut BTreeMap<(&'a str, &'a str), usize>, line: &'a Line) -> bool {
+    match counts.get_mut(&line.name()) {
+        Some(count @ 1..) => {
+            *count -= 1;
+            true
+        }
+        Some(_) | None => false,
+    }
+}
+
+/// Returns the positions of the lines to show: the faults and the end, then what only this run does,
+/// then the lines of the same servers. Of equal ones, those near a fault or the end win.
+fn select(all: &[Told<'_>]) -> Vec<usize> {
+    let is_anchor = |index: &usize| all[*index].line.is_fault() || index + 1 == all.len();
+    let anchors = Vec::from_iter((0..all.len()).filter(is_anchor));
+
+    let rank = |index: &usize| {
+        let Told {
+            line, is_unusual, ..
+        } = all[*index];
+        let distances = anchors.iter().map(|anchor| anchor.abs_diff(*index));
+        let distance = distances.min().unwrap_or(0);
+        let is_related = |anchor: &usize| all[*anchor].line.server() == line.server();
+        let is_related = anchors.iter().any(is_related);
+        let score = 2 * u8::from(is_related) + u8::from(is_unusual) + 4 * u8::from(distance < 2);
+        (Reverse(score), distance)
+    };
+    let mut shown = Vec::from_iter(0..all.len());
+    shown.sort_by_cached_key(rank);
+    shown.truncate(LINES_MAX);
+    shown.sort_unstable();
+    shown
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn line(actor: &str, text: &str, weight: Weight) -> Line {
+        Line {
+            at: Duration::ZERO,
+            actor: actor.into(),
+            action: text.into(),
+            text: text.into(),
+            effects: Vec::new(),
+            weight,
+        }
+    }
+
+    #[test]
+    fn a_long_story_keeps_the_fault_the_end_and_the_lines_of_the_same_server() {
+        let mut story = Story::default();
+        story.add(line("order 1", "place", Weight::Usual));
+        for number in 2..500 {
+            story.add(line(&format!("order {number}"), "place", Weight::Usual));
+            if number == 250 {
+                story.add(line("pay of order 1", "fails\nnow", Weight::Fault));
+            }
+        }
+
+        let text = story.tell(&story);
+        assert!(text.lines().count() <= LINES_MAX + 3, "{text}");
+        for wanted in [
+            "order 1   ",
+            "fails\\nnow   <- the fault",
+            "order 499",
+            "more)",
+        ] {
+            assert!(text.contains(wanted), "{wanted}:\n{text}");
+        }
+    }
+}

@@ -1,0 +1,243 @@
+//! `quiet`, and `Watch`, which decides when all work is done, and when it never will be.
+
+use std::collections::BTreeMap;
+use std::convert::Infallible;
+use std::time::Duration;
+
+use noex_durable::MessageSource;
+use noex_durable::backend::Key;
+use noex_durable::backend::auxiliary::{Message, MessageId};
+use tokio::sync::oneshot;
+use tokio::time::{sleep, timeout};
+
+use super::director::{Director, State};
+use super::plan::TIME_MAX;
+use super::report::{Cost, End};
+use super::words::{function_of, row_of, span};
+use crate::simulated_store::Work;
+use crate::testing::{TestCluster, delivered};
+
+/// The run is quiet when nothing has happened for this long. By then, casts have arrived.
+const SILENCE: Duration = Duration::from_millis(60);
+
+/// The limits for the time between two looks at the store.
+const INTERVAL_MIN: Duration = Duration::from_millis(30);
+const INTERVAL_MAX: Duration = Duration::from_hours(24);
+
+/// A handler, or a row that is due, is stuck after this time.
+const STUCK_TIME: Duration = Duration::from_mins(30);
+
+/// The limit of events in the run without faults, and how many more another run may have than five
+/// times those of that run.
+const EVENTS_MAX: usize = 100_000;
+const EXTRA_EVENTS: usize = 2_000;
+
+/// How much longer than twice the run without faults another one may take after its faults. A job
+/// can fail for a day.
+const EXTRA_TIME: Duration = Duration::from_hours(72);
+
+/// The same for the time without rest during faults. It is what costs processor time.
+const EXTRA_AWAKE_TIME: Duration = Duration::from_mins(15);
+
+/// Waits until all work is done: messages, timers that are due, jobs with their results, handlers,
+/// and the [requests](super::request) of mocks. Call it before the assertions of a scenario.
+///
+/// In [`explore`](super::explore), faults go on while it waits, and it outlasts their delays. After
+/// the scenario's last `quiet`, there are no more faults. Elsewhere, it is [`delivered`].
+///
+/// It does not wait for later timers, plain timers, or tasks: sleep for those.
+///
+/// # Panics
+/// Outside of `explore`, as `delivered` does. In `explore`, the run fails instead if a message or a
+/// job is parked, or if the work does not end.
+pub async fn quiet() {
+    let Some(director) = Director::current() else {
+        return delivered().await;
+    };
+    let (tx, rx) = oneshot::channel();
+    director.during_run(|state| {
+        state.moments.insert(state.now());
+        state.changed_at = state.now();
+        state.quiet_waiters.push(tx);
+    });
+    // Before the scenario has begun, there is nothing to wait for.
+    let _is_early = rx.await;
+}
+
+pub(super) struct Watch<'a> {
+    director: &'a Director,
+    net: &'a TestCluster,
+    /// The cost of the run without faults, unless this is that run.
+    usual: Option<Cost>,
+    /// The first message or timer of each server, with its failures, and since when it is that.
+    fronts: BTreeMap<Key, (Option<(MessageId, u32)>, Duration)>,
+    /// The events during faults, which count towards no limit.
+    excused: usize,
+    events: usize,
+}
+
+impl<'a> Watch<'a> {
+    pub(super) const fn new(
+        director: &'a Director,
+        net: &'a TestCluster,
+        usual: Option<Cost>,
+    ) -> Self {
+        Self {
+            director,
+            net,
+            usual,
+            fronts: BTreeMap::new(),
+            excused: 0,
+            events: 0,
+        }
+    }
+
+    pub(super) async fn run(mut self) -> Infallible {
+        loop {
+            // The store calls the director under its own lock, so that one is taken first.
+            let work = self.net.store.work();
+            let (idle, is_quiet) = {
+                let state = &mut *self.director.state();
+                self.check_limits(state, &work);
+                self.check_stuck(state, &work);
+                let is_quiet = self.check_quiet(state, &work);
+                (state.now() - state.changed_at, is_quiet)
+            };
+            if is_quiet {
+                self.net.store.end_delays();
+            }
+
+            sleep(INTERVAL_MIN).await;
+            let pause = (idle / 4).min(INTERVAL_MAX);
+            let _either = timeout(pause, self.director.changed.notified()).await;
+        }
+    }
+
+    /// Ends the waits of `quiet` if all work is done. Returns `true` if the faults have ended.
+    fn check_quiet(&self, state: &mut State, work: &[Work]) -> bool {
+        let now = state.now();
+        if state.quiet_waiters.is_empty() {
+            return false;
+        }
+        for Work { server, row, .. } in work {
+            if let Some(row) = row.as_ref().filter(|row| row.due.is_parked()) {
+                let error = row.error.as_deref().unwrap_or("an operator has parked it");
+                let what = describe(server, Some(row));
+                (self.director).fail("parked", format!("{what} is parked: {error}"));
+            }
+        }
+
+        let is_busy = !work.is_empty() || !state.handlers.is_empty() || state.requests > 0;
+        let is_recovering = state.node_fault.is_some() || now < state.recovered_at;
+        if is_busy || is_recovering || now < state.changed_at + SILENCE {
+            return false;
+        }
+
+        state.quiets += state.quiet_waiters.len();
+        state.sites_before_quiet = Some(state.script.sites.len());
+        for waiter in state.quiet_waiters.drain(..) {
+            let _was_dropped = waiter.send(());
+        }
+        let last = self.usual.map_or(0, |usual| usual.quiets);
+        let is_last = last > 0 && state.quiets >= last;
+        if is_last {
+            state.script.end();
+        }
+        is_last
+    }
+
+    fn check_stuck(&mut self, state: &mut State, work: &[Work]) {
+        let now = state.now();
+        for (since, line) in state.handlers.values() {
+            if now > *since + STUCK_TIME {
+                let line = state.story.line(*line);
+                let text = format!("`{}` of {} does not return", line.action, line.actor);
+                self.director.fail("handler", text);
+            }
+        }
+
+        let mut fronts = BTreeMap::new();
+        let mut delayed_lane = None;
+        for work in work {
+            let row = work.row.as_ref();
+            let lane = row.map(|row| (&work.server, &row.id.lane));
+            if work.is_delayed || row.is_some_and(|row| row.due.is_parked()) {
+                delayed_lane = lane;
+            }
+            let is_excused = lane.is_some() && lane == delayed_lane;
+            if is_excused || row.is_some_and(|row| row.id.is_job()) {
+                continue;
+            }
+
+            let front = row.map(|row| (row.id.clone(), row.failures));
+            let since = match self.fronts.get(&work.server) {
+                Some((known, since)) if *known == front => *since,
+                Some(_) | None => now,
+            };
+            if now > since + STUCK_TIME {
+                let what = describe(&work.server, row);
+                let text = format!("{what} is never handled; does a node host its receiver?");
+                self.director.fail("stuck", text);
+            }
+            fronts.entry(work.server.clone()).or_insert((front, since));
+        }
+        self.fronts = fronts;
+    }
+
+    fn check_limits(&mut self, state: &State, work: &[Work]) {
+        let cost = cost_of(state, self.net);
+        let (began, ends) = state.fault_time;
+        if cost.time < ends {
+            self.excused += cost.events - self.events;
+        }
+        self.events = cost.events;
+
+        let (events_max, time_max) = match self.usual {
+            None => (EVENTS_MAX, TIME_MAX),
+            Some(usual) if cost.time < ends && cost.awake > 2 * usual.awake + EXTRA_AWAKE_TIME => {
+                self.director.end(End::TooLong(cost.time - began));
+                return;
+            }
+            Some(usual) => (
+                5 * usual.events + EXTRA_EVENTS,
+                2 * usual.time + ends + EXTRA_TIME,
+            ),
+        };
+
+        if cost.events - self.excused > events_max || cost.time > time_max {
+            let time = span(cost.time);
+            let text = match work.first() {
+                Some(work) => {
+                    let what = describe(&work.server, work.row.as_ref());
+                    format!("the work has not ended after {time}: {what} is left")
+                }
+                None if state.quiet_waiters.is_empty() => {
+                    format!("the scenario still waits after {time}, and no work is left")
+                }
+                None => format!("the work has not ended after {time}"),
+            };
+            self.director.fail("endless", text);
+        }
+    }
+}
+
+pub(super) fn cost_of(state: &State, net: &TestCluster) -> Cost {
+    let time = state.now();
+    Cost {
+        time,
+        awake: time.saturating_sub(net.rest.total()),
+        events: state.story.len() + state.scenario_polls,
+        quiets: state.quiets,
+    }
+}
+
+fn describe(server: &Key, row: Option<&Message>) -> String {
+    let name = format!("{} {:?}", server.kind, server.key);
+    match (row, function_of(&server.kind)) {
+        (Some(row), Some(function)) => {
+            format!("{function} of {}", MessageSource::of_lane(&row.id.lane))
+        }
+        (Some(row), None) => format!("{} to {name}", row_of(&row.id.lane)),
+        (None, _) => format!("the alarm of {name}"),
+    }
+}

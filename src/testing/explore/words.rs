@@ -1,0 +1,143 @@
+//! Pure: the words of a story for times, messages and faults.
+
+use std::time::Duration;
+
+use noex_durable::{MessageSource, job_function_of};
+
+use super::plan::{Burst, Failing, Harm, NodeFault};
+
+/// Returns a time since the start of the scenario.
+pub(super) fn clock_time(time: Duration) -> String {
+    let seconds = time.as_secs();
+    if seconds < 60 {
+        return format!("{:.2} s", time.as_secs_f64());
+    }
+    let (hours, minutes) = (seconds / 3_600, seconds / 60 % 60);
+    format!("{hours}:{minutes:02}:{:02}", seconds % 60)
+}
+
+/// Returns a rounded duration.
+pub(super) fn span(time: Duration) -> String {
+    match time.as_secs() {
+        0 => format!("{} ms", time.as_millis()),
+        seconds @ 1..120 => format!("{seconds} s"),
+        seconds @ 120..7_200 => format!("{} min", seconds / 60),
+        seconds @ 7_200..172_800 => format!("{} h", seconds / 3_600),
+        seconds => format!("{} days", seconds / 86_400),
+    }
+}
+
+/// Converts `SendMail { to: "ann" }` to its method `send_mail`, and the arguments `(to: "ann")`.
+pub(super) fn method_of(message: &str) -> (String, String) {
+    let is_name = |letter: char| letter.is_alphanumeric() || letter == '_';
+    let size = message.find(|letter| !is_name(letter));
+    let (variant, rest) = message.split_at(size.unwrap_or(message.len()));
+    if !variant.starts_with(|letter: char| letter.is_alphabetic() || letter == '_') {
+        return ("a message".into(), format!(" {message}"));
+    }
+
+    let mut method = String::new();
+    for letter in variant.chars() {
+        if letter.is_uppercase() && !method.is_empty() {
+            method.push('_');
+        }
+        method.extend(letter.to_lowercase());
+    }
+
+    let arguments = match rest.strip_prefix(" { ") {
+        Some(" }") => String::new(),
+        Some(fields) => {
+            let fields = fields.strip_suffix(" }").unwrap_or(fields);
+            format!("({})", without_job_id(fields))
+        }
+        None if rest == "()" => String::new(),
+        None => rest.into(),
+    };
+    (method, arguments)
+}
+
+/// Removes a first field that is a job's id, which tells a reader nothing.
+fn without_job_id(fields: &str) -> &str {
+    if let Some((first, rest)) = fields.split_once("\", ")
+        && let Some((_name, id)) = first.split_once(": \"")
+        && id.len() == 32
+        && id.bytes().all(|byte| byte.is_ascii_hexdigit())
+    {
+        return rest;
+    }
+    fields
+}
+
+/// Returns the function of the jobs with this `kind`.
+pub(super) fn function_of(kind: &str) -> Option<&str> {
+    job_function_of(kind)?.rsplit('.').next()
+}
+
+/// Returns what the stored row in this `lane` is, such as `the message from order 1`.
+pub(super) fn row_of(lane: &[u8]) -> String {
+    match MessageSource::of_lane(lane) {
+        MessageSource::Sender(sender) => match function_of(&sender.kind) {
+            Some(function) => format!("the result of {function}"),
+            None if sender.kind == "noex.sql" => "the message from outside".into(),
+            None => format!("the message from {sender}"),
+        },
+        timer => timer.to_string(),
+    }
+}
+
+/// Returns what happens to `what`, which is a step, a request, a call or a row.
+pub(super) fn harm_to(what: &str, harm: Harm) -> String {
+    let Harm::Fail(failing, burst) = harm else {
+        return format!("{what} is delayed by {}", span(harm.time()));
+    };
+    let first = match failing {
+        Failing::Refused => "fails without an effect",
+        Failing::ReplyLost => "is done, but its reply is lost",
+        Failing::Late(_) => "fails, but is still on its way",
+    };
+    let retries = match burst {
+        Burst::Once => "",
+        Burst::Thrice => "; two retries will fail",
+        Burst::UntilGivenUp => "; all retries will fail, until the job gives up",
+    };
+    format!("{what} {first}{retries}")
+}
+
+/// Returns what happens to the commit of `what`.
+pub(super) fn harm_to_commit(what: &str, harm: Harm) -> String {
+    match harm {
+        Harm::CrashBefore => format!("the node crashes before {what} is stored"),
+        Harm::CrashAfter => format!("the node crashes right after {what} is stored"),
+        _ => format!("the store is slow with {what}"),
+    }
+}
+
+pub(super) const fn harm_to_node(fault: NodeFault) -> &'static str {
+    match fault {
+        NodeFault::Crash => "crashes, and starts again",
+        NodeFault::Deploy => "stops for a deployment, and starts again",
+        NodeFault::Split => "loses its network for some seconds",
+        NodeFault::Freeze => "is frozen for some seconds",
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_message_is_shown_as_the_call_of_its_method() {
+        let result = format!("Paid {{ id: \"{}\", result: Ok(true) }}", "a1".repeat(16));
+        for (message, shown) in [
+            ("SendMail { to: \"ann\" }", "send_mail(to: \"ann\")"),
+            ("Stock {  }", "stock"),
+            ("Add(1, 2)", "add(1, 2)"),
+            ("Cut { all: [1, …", "cut(all: [1, …)"),
+            (&result, "paid(result: Ok(true))"),
+            ("7", "a message 7"),
+        ] {
+            let (method, arguments) = method_of(message);
+            assert_eq!(method + &arguments, shown);
+        }
+    }
+}
