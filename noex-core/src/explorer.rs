@@ -15,6 +15,11 @@ use std::time::Duration;
 
 use crate::id::Pid;
 
+/// The effects of a handler on which the explorer acts.
+pub const COMMITS: &str = "commits before its end";
+pub const CONTINUES: &str = "leaves work to `#[continue_]`";
+pub const DELETES: &str = "deletes its state";
+
 const IS_BUILT: bool = cfg!(feature = "testing");
 
 thread_local! {
@@ -93,6 +98,13 @@ pub fn with<T: Default>(tell: impl FnOnce(&dyn Explorer) -> T) -> T {
         return tell(&*explorer);
     }
     T::default()
+}
+
+/// Returns `true` in a thread of a run.
+#[inline]
+#[must_use]
+pub fn is_installed() -> bool {
+    with(|_| true)
 }
 
 /// Reports an effect of the running handler.

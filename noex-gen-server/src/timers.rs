@@ -156,7 +156,7 @@ impl<S: GenServer> Context<S> {
     /// Passes `value` to [`handle_continue`](GenServer::handle_continue) before the next message is
     /// handled. Several values are handled in the order in which they were passed.
     pub fn continue_with(&self, value: impl Any + Send) {
-        explorer::did(|| "leaves work to `#[continue_]`".into());
+        explorer::did(|| explorer::CONTINUES.into());
         self.pending_work().continue_with::<S>(Box::new(value));
     }
 

@@ -1,5 +1,6 @@
 //! Pure: what the story of a test says about the changes of a handler.
 
+use noex_core::explorer::DELETES;
 use noex_gen_server::durable::Change;
 
 use crate::messages::cast_name;
@@ -15,7 +16,7 @@ pub(super) fn effect_of(change: &Change<'_>) -> Option<String> {
         Change::Timer { name, .. } | Change::Series { name, .. } => format!("sets timer {name:?}"),
         Change::CancelTimer(name) => format!("removes timer {name:?}"),
         Change::CancelJob(function, _) => format!("cancels {}", function.name),
-        Change::Delete { .. } => "deletes its state".into(),
+        Change::Delete { .. } => DELETES.into(),
         Change::ReadOnly | Change::TrimLog(_) | Change::Invalid(_) => return None,
     })
 }

@@ -114,7 +114,13 @@ impl<E: Entity> EntityRef<E> {
     }
 
     fn id(&self) -> Result<&KeyedId, CallError> {
-        self.id.as_ref().map_err(Clone::clone)
+        let id = self.id.as_ref().map_err(Clone::clone)?;
+        // Checked in a debug build only, so that benchmarks with the feature `testing` don't pay.
+        debug_assert!(
+            id.slot < key::slots_in_use(),
+            "this address was made outside of `explore`: call `of` within its closures"
+        );
+        Ok(id)
     }
 }
 

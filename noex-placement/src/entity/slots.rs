@@ -21,6 +21,7 @@ use tokio::time::{sleep, timeout};
 
 use super::Entity;
 use super::entities::Entities;
+use super::key;
 use super::moving::{REST_INTERVAL, Residents};
 use super::names::{slot_name, slot_of};
 use super::phase::Input;
@@ -189,7 +190,7 @@ impl Servers for Slots {
     fn items(&self) -> Vec<ItemId> {
         let host_name = &self.table.entities().common.host_name;
         let placed = self.table.node.extension::<PlacedSlots>();
-        (0..SLOTS)
+        (0..key::slots_in_use())
             .filter(|slot| placed.as_ref().is_none_or(|placed| placed.0.contains(slot)))
             .map(|slot| slot_name(host_name, slot))
             .collect()

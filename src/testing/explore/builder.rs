@@ -166,7 +166,7 @@ impl Explore<'_> {
     fn search(&self, stage: &mut Stage<'_>) -> Explored {
         let runs = setting(RUNS, "a number above 0", |text| text.parse().ok());
         let runs = runs.map_or(self.runs, std::num::NonZeroUsize::get);
-        let mut search = Search::new(self.seed, self.delay_max, self.hosts > 1);
+        let mut search = Search::new(self.seed, runs, self.delay_max, self.hosts > 1);
         let mut explored = Explored::default();
         let mut usual = Story::default();
 
@@ -197,7 +197,7 @@ impl Explore<'_> {
 
     fn repeat(&self, stage: &mut Stage<'_>, plan: &Plan) -> Explored {
         // The limits and the end of the faults depend on this run. Its log lines would mislead.
-        let without_faults = Search::new(self.seed, self.delay_max, self.hosts > 1).next();
+        let without_faults = Search::new(self.seed, 1, self.delay_max, self.hosts > 1).next();
         let no_log = tracing::subscriber::NoSubscriber::new();
         let first = tracing::subscriber::with_default(no_log, || stage.perform(&without_faults));
         if first.end == End::Passed {

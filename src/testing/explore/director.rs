@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
-use noex_core::explorer::BegunAttempt;
+use noex_core::explorer::{self, BegunAttempt};
 use noex_core::{LocalNode, Pid};
 use tokio::sync::{Notify, oneshot};
 use tokio::task;
@@ -57,6 +57,8 @@ pub(super) struct State {
     pub(super) deleted: BTreeSet<String>,
     /// The ids of the jobs, with the steps whose work has begun.
     pub(super) begun_steps: BTreeSet<(String, String)>,
+    /// The running steps that will lose their replies, by their actors and actions.
+    pub(super) lost_steps: BTreeMap<(String, String), Harm>,
     /// How many requests of mocks are on their way.
     pub(super) requests: usize,
 
@@ -114,6 +116,7 @@ impl Director {
     /// Makes this the director of the current thread.
     pub(super) fn enter(self: &Arc<Self>) {
         DIRECTOR.with(|own| drop(own.set(Arc::clone(self))));
+        explorer::install(Arc::<Self>::clone(self));
     }
 
     /// A panic under the lock has already ended the run.

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use noex_core::Pid;
-use noex_core::explorer::{BegunAttempt, Explorer, StepFault};
+use noex_core::explorer::{BegunAttempt, COMMITS, CONTINUES, DELETES, Explorer, StepFault};
 use noex_core::testing::WallClock;
 use noex_durable::backend::auxiliary::Message;
 use noex_durable::backend::{Commit, Key, is_state};
@@ -14,7 +14,7 @@ use super::director::{Actor, CLIENT, Director, State, current_node};
 use super::plan::{Failing, Harm};
 use super::script::{Name, Verdict};
 use super::site::Place;
-use super::story::Weight;
+use super::story::{Line, Weight};
 use super::words::{function_of, harm_to, harm_to_commit, method_of, row_of};
 use crate::simulated_store::{Fate, Interceptor};
 
@@ -62,16 +62,14 @@ impl Explorer for Director {
             }
             state.set_actor(actor);
             state.handlers.insert(pid, (state.now(), line));
-            if message != "continue" || !state.unstored.contains_key(&server) {
-                state.unstored.insert(server.clone(), (server, method));
-            }
         });
     }
 
     fn handler_ends(&self, pid: Pid) {
         self.during_run(|state| {
-            if state.handlers.remove(&pid).is_some() {
+            if let Some((_, line)) = state.handlers.remove(&pid) {
                 state.changed_at = state.now();
+                state.will_store(line);
             }
         });
     }
@@ -79,12 +77,16 @@ impl Explorer for Director {
     fn did(&self, effect: String) {
         self.during_run(|state| {
             let actor = state.actor();
-            if effect == "deletes its state" {
-                state.deleted.insert(actor.name);
+            let Some(number) = actor.line else {
+                return;
+            };
+            match &*effect {
+                DELETES => _ = state.deleted.insert(actor.name),
+                COMMITS => state.will_store(number),
+                CONTINUES if state.story.line(number).action == "init" => return,
+                _ => {}
             }
-            if let Some(line) = actor.line {
-                state.story.line(line).effects.push(effect);
-            }
+            state.story.line(number).effects.push(effect);
         });
     }
 
@@ -124,10 +126,14 @@ impl Explorer for Director {
         self.during_run(|state| {
             let actor = state.actor();
             let place = Place::Step(actor.give_up_time());
-            match state.disturb(&actor, &format!("step {name:?}"), place)? {
+            let step = format!("step {name:?}");
+            match state.disturb(&actor, &step, place)? {
                 Harm::Delay(delay) => Some(StepFault::Delay(delay)),
                 Harm::Fail(Failing::Refused, _) => Some(StepFault::Refused),
-                Harm::Fail(..) => Some(StepFault::ReplyLost),
+                harm @ Harm::Fail(..) => {
+                    state.lost_steps.insert((actor.name, step), harm);
+                    Some(StepFault::ReplyLost)
+                }
                 Harm::CrashBefore | Harm::CrashAfter | Harm::Node(..) => None,
             }
         })
@@ -147,7 +153,10 @@ impl Explorer for Director {
                 Ok(value) => format!("{step}{has_run} returns {value}"),
                 Err(error) => format!("{step}{has_run} fails: {error}"),
             };
-            state.tell(&actor.name, &step, text, Weight::Usual);
+            match state.lost_steps.remove(&(actor.name.clone(), step.clone())) {
+                Some(harm) => state.tell(&actor.name, &step, harm_to(&step, harm), Weight::Fault),
+                None => state.tell(&actor.name, &step, text, Weight::Usual),
+            };
             (state.unstored).insert(attempt.kind.to_string(), (actor.name, step));
         });
     }
@@ -175,11 +184,11 @@ impl Explorer for Director {
             state.tell(&actor.name, end, text, weight);
             (state.unstored).insert(attempt.kind.to_string(), (actor.name.clone(), end.into()));
 
-            // The attempts of an outage of hours would only repeat this one.
-            let is_doomed = matches!(outcome, Some(Err(_))) && state.script.is_doomed(&attempt.job);
-            if !is_doomed {
-                return None;
+            outcome?.err()?;
+            if !state.script.is_doomed(&attempt.job) {
+                return state.script.late_retries.remove(&attempt.job);
             }
+            // The attempts of an outage of hours would only repeat this one.
             state.extend_faults(state.now() + actor.give_up_time()?);
             attempt.give_up_after.filter(|_| attempt.attempts.is_none())
         })
@@ -238,11 +247,15 @@ impl State {
     pub(super) fn disturb(&mut self, actor: &Actor, action: &str, place: Place) -> Option<Harm> {
         let verdict = self.meet_as(actor, action, place);
         let harm = verdict.harm()?;
-        if verdict == Verdict::InBurst {
-            self.tell(&actor.name, "", format!("{action} fails"), Weight::Usual);
-        } else if !harm.hits_node() {
-            self.tell(&actor.name, "", harm_to(action, harm), Weight::Fault);
-        }
+        let (action, text, weight) = match (harm, place) {
+            _ if verdict == Verdict::InBurst => (action, format!("{action} fails"), Weight::Usual),
+            // The end of the step tells of it.
+            (Harm::Fail(Failing::ReplyLost, _), Place::Step(_)) => return Some(harm),
+            (Harm::Fail(..), _) => (action, harm_to(action, harm), Weight::Fault),
+            (Harm::Delay(_), _) => ("", harm_to(action, harm), Weight::Fault),
+            (Harm::CrashBefore | Harm::CrashAfter | Harm::Node(..), _) => return Some(harm),
+        };
+        self.tell(&actor.name, action, text, weight);
         Some(harm)
     }
 
@@ -255,6 +268,12 @@ impl State {
         self.meet(name, place, self.now())
     }
 
+    /// Records that the next commit of a server has the handler with this `line`.
+    fn will_store(&mut self, line: usize) {
+        let Line { actor, action, .. } = self.story.line(line).clone();
+        self.unstored.insert(actor.clone(), (actor, action));
+    }
+
     fn disturb_commit(&mut self, key: &Key) -> Option<Harm> {
         let function = function_of(&key.kind);
         let writer = match function {
@@ -264,7 +283,7 @@ impl State {
         let (actor, action) = match (self.unstored.remove(&writer), function) {
             (Some(unstored), _) => unstored,
             (None, Some(function)) => (function.into(), "the start of an attempt".into()),
-            (None, None) => (writer, "a change".into()),
+            (None, None) => (writer.clone(), "a change".into()),
         };
 
         let name = Name {
@@ -276,6 +295,10 @@ impl State {
         let harm = self.meet(name, Place::Commit, self.now()).harm()?;
         self.recovered_at = self.recovered_at.max(self.now() + COMMIT_RETRY_TIME);
         self.tell(&actor, "", harm_to_commit(&action, harm), Weight::Fault);
+        if !harm.hits_node() {
+            // The node sends the commit again.
+            self.unstored.insert(writer, (actor, action));
+        }
         Some(harm)
     }
 }

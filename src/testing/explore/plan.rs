@@ -65,6 +65,8 @@ pub(super) enum Burst {
     Once,
     Thrice,
     UntilGivenUp,
+    /// It fails once, and its job is tried again after this time.
+    RetryAfter(Duration),
 }
 
 impl Plan {
@@ -123,13 +125,16 @@ impl Harm {
     /// Returns the time that this harm has, or else zero.
     pub(super) const fn time(self) -> Duration {
         match self {
-            Self::Node(_, time) | Self::Delay(time) | Self::Fail(Failing::Late(time), _) => time,
+            Self::Node(_, time)
+            | Self::Delay(time)
+            | Self::Fail(Failing::Late(time), _)
+            | Self::Fail(_, Burst::RetryAfter(time)) => time,
             Self::CrashBefore | Self::CrashAfter | Self::Fail(..) => Duration::ZERO,
         }
     }
 
     /// Returns the name without the time.
-    pub(super) fn name(self) -> String {
+    fn name(self) -> String {
         let (name, burst) = match self {
             Self::CrashBefore => ("before", Burst::Once),
             Self::CrashAfter => ("after", Burst::Once),
@@ -146,6 +151,7 @@ impl Harm {
             Burst::Once => name.into(),
             Burst::Thrice => format!("{name}3"),
             Burst::UntilGivenUp => format!("{name}_all"),
+            Burst::RetryAfter(_) => format!("{name}_wait"),
         }
     }
 
@@ -156,6 +162,9 @@ impl Harm {
         for failing in [Failing::Refused, Failing::ReplyLost, Failing::Late(time)] {
             let bursts = [Burst::Once, Burst::Thrice, Burst::UntilGivenUp];
             all.extend(bursts.map(|burst| Self::Fail(failing, burst)));
+        }
+        for failing in [Failing::Refused, Failing::ReplyLost] {
+            all.push(Self::Fail(failing, Burst::RetryAfter(time)));
         }
         all
     }

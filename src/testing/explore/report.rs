@@ -143,9 +143,10 @@ impl fmt::Display for Explored {
             single_faults: (tried, all),
             too_long,
         } = self;
+        let plural = if *runs == 1 { "" } else { "s" };
         write!(
             f,
-            "{runs} runs found no mistake, with {node_faults} faults of nodes, {delays} delays and \
+            "{runs} run{plural} found no mistake, with {node_faults} faults of nodes, {delays} delays and \
              {failures} failed requests. They tried {tried} of {all} single faults, and \
              {runs_with_several} combinations."
         )?;

@@ -11,8 +11,8 @@ use std::sync::Arc;
 use std::thread;
 use std::time::Duration;
 
+use noex_core::ExitReason;
 use noex_core::process::catch_future;
-use noex_core::{ExitReason, explorer};
 use tokio::runtime;
 use tokio::time::{Instant, sleep};
 
@@ -65,7 +65,6 @@ impl Stage<'_> {
     fn in_thread(&self, plan: &Plan) -> Run {
         let director = Director::new(plan, self.is_loud);
         director.enter();
-        explorer::install(Arc::<Director>::clone(&director));
 
         let for_blocking = Arc::clone(&director);
         let runtime = runtime::Builder::new_current_thread()

@@ -33,6 +33,8 @@ pub(super) struct Script {
     pub(super) sites: Vec<Site>,
     counts: BTreeMap<u32, u32>,
     bursts: Vec<OpenBurst>,
+    /// The jobs whose next attempt waits for this time.
+    pub(super) late_retries: BTreeMap<String, Duration>,
     has_ended: bool,
 }
 
@@ -90,6 +92,11 @@ impl Script {
         let left = match fault.harm {
             Harm::Fail(_, Burst::Thrice) => Some(2),
             Harm::Fail(_, Burst::UntilGivenUp) => None,
+            Harm::Fail(_, Burst::RetryAfter(time)) => {
+                self.late_retries
+                    .extend(name.job.map(|job| (job.into(), time)));
+                return Verdict::Struck(fault.harm);
+            }
             _ => return Verdict::Struck(fault.harm),
         };
         let job = name.job.map(str::to_owned);

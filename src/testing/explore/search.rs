@@ -22,6 +22,7 @@ const CANDIDATES_MAX: usize = 16;
 
 pub(super) struct Search {
     rng: Rng,
+    runs: usize,
     delay_max: Duration,
     has_many_hosts: bool,
     /// Longer faults are left out, because a run with one has taken too much work.
@@ -58,9 +59,15 @@ struct Candidates {
 }
 
 impl Search {
-    pub(super) const fn new(seed: u64, delay_max: Duration, has_many_hosts: bool) -> Self {
+    pub(super) const fn new(
+        seed: u64,
+        runs: usize,
+        delay_max: Duration,
+        has_many_hosts: bool,
+    ) -> Self {
         Self {
             rng: Rng::new(seed),
+            runs,
             delay_max,
             has_many_hosts,
             length_max: Duration::MAX,
@@ -74,12 +81,13 @@ impl Search {
     pub(super) fn next(&mut self) -> Plan {
         use Group::{Combined, Recovery, Single};
         // Most mistakes need one fault, so those go first. But a long scenario has too many.
-        let groups = match self.count % 8 {
-            3 => [Recovery, Combined, Single],
-            7 => [Combined, Recovery, Single],
-            0 | 4 => [Single, Combined, Recovery],
+        let mut groups = match self.count % 3 {
+            0 => [Single, Combined, Recovery],
             _ => [Single, Recovery, Combined],
         };
+        if self.count >= self.runs - self.runs / 4 {
+            groups.rotate_left(1);
+        }
         self.count += 1;
 
         let seed = self.rng.next_u64() % 1_000_000;
@@ -210,7 +218,7 @@ mod tests {
         let mut sites = Vec::from_iter((1..1_000).map(|nth| site(1, nth)));
         sites.push(site(2, 1));
 
-        let mut search = Search::new(1, Duration::MAX, false);
+        let mut search = Search::new(1, 200, Duration::MAX, false);
         let first = search.next();
         search.handle_passed(&first, &sites, &[]);
         let faults = (0..6).flat_map(|_| search.next().faults);

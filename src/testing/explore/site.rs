@@ -82,7 +82,10 @@ impl Site {
             Place::Step(time) => {
                 give_up_time = time;
                 harms.extend(failures(time));
-                harms.extend(delays(JOB_DELAY_MAX).into_iter().map(Harm::Delay));
+                for delay in delays(JOB_DELAY_MAX) {
+                    harms.push(Harm::Delay(delay));
+                    harms.push(Harm::Fail(Failing::ReplyLost, Burst::RetryAfter(delay)));
+                }
             }
             Place::Request(time) => {
                 give_up_time = time;

@@ -96,9 +96,10 @@ pub(super) fn harm_to(what: &str, harm: Harm) -> String {
         Failing::Late(_) => "fails, but is still on its way",
     };
     let retries = match burst {
-        Burst::Once => "",
-        Burst::Thrice => "; two retries will fail",
-        Burst::UntilGivenUp => "; all retries will fail, until the job gives up",
+        Burst::Once => String::new(),
+        Burst::Thrice => "; two retries will fail".into(),
+        Burst::UntilGivenUp => "; all retries will fail, until the job gives up".into(),
+        Burst::RetryAfter(time) => format!("; the retry is {} later", span(time)),
     };
     format!("{what} {first}{retries}")
 }
