@@ -47,6 +47,9 @@ mod guarantees {}
 #[doc = include_str!("../docs/guide/exactly-once-in-depth.md")]
 mod exactly_once_in_depth {}
 
+#[doc = include_str!("../docs/guide/testing-in-depth.md")]
+mod testing_in_depth {}
+
 #[doc = include_str!("../docs/guide/limits-and-rates.md")]
 mod limits_and_rates {}
 

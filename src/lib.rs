@@ -582,8 +582,8 @@ pub mod gen_server {
     pub use noex_gen_server::{
         Accepted, Accepts, Address, At, Call, CallError, CallFailure, CallIfExists, CallMany,
         CallManyOutcome, CallOnce, CastError, CastWait, Context, Dest, Detailed, Flow, GenServer,
-        Inspect, Migration, Name, Protocol, ProtocolCall, ProtocolRef, ReplyTo, Retry, ServerRef,
-        Start, StartError, StateCodec, Stop, Whereis,
+        HasKey, Inspect, Migration, Name, Protocol, ProtocolCall, ProtocolRef, ReplyTo, Retry,
+        ServerRef, Start, StartError, StateCodec, Stop, Until, Whereis,
     };
 }
 
@@ -662,10 +662,10 @@ pub mod prelude {
 pub mod __private {
     pub use crate::init_error::{BoxedError, InitError, TextError, exit_reason};
     pub use crate::private::{
-        ForThen, JobFunctions, Module, NoMessage, NoStepType, OtherType, Pair, Probe, ReplyOf,
-        SameAs, SameReply, any_info_as, convert_back, debug_text, durable_codec, for_then, info_as,
-        is_message, name_program, own_info_as, refuse_decode, refuse_encode, require_send, same,
-        same_reply, state_codec, unhandled, unhandled_continue,
+        ForThen, IsCast, JobFunctions, Module, NoMessage, NoStepType, OtherType, Pair, Probe,
+        ReplyOf, SameAs, SameReply, any_info_as, convert_back, debug_text, durable_codec, for_then,
+        info_as, is_message, name_program, own_info_as, refuse_decode, refuse_encode, require_send,
+        same, same_reply, state_codec, unhandled, unhandled_continue,
     };
     pub use crate::run::{run, run_with_logging};
     pub use crate::store_check::{DurableType, JobsOfType};

@@ -277,6 +277,15 @@ pub fn for_then<P: ForThen<T>, T>(given: P) -> T {
     given.convert()
 }
 
+/// Never implemented. It is the bound of the methods that stand for calls in a durable message.
+#[diagnostic::on_unimplemented(
+    message = "only a cast can be a durable message or a timer, and this is a call",
+    label = "this handler is marked `#[call]`",
+    note = "a durable message has no reply: mark the handler `#[cast]`, add a cast that calls it, or \
+            make the call in a step of a job"
+)]
+pub trait IsCast {}
+
 /// Fails to serialize a message that must stay on its node.
 ///
 /// # Errors

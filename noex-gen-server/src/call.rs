@@ -129,6 +129,22 @@ impl<S: GenServer, R: Send + 'static, D, F> Call<S, R, D, F> {
     pub(crate) fn into_attempts(self) -> Attempts<S, R, D, F> {
         Attempts::new(self.to, self.make, self.exchange.options)
     }
+
+    /// Returns the address, what builds the request unless it was sent, and the options.
+    pub(crate) fn into_parts(self) -> (D, Option<F>, CallOptions) {
+        (self.to, self.make, self.exchange.options)
+    }
+
+    pub(crate) const fn from_parts(to: D, make: Option<F>, options: CallOptions) -> Self {
+        let mut exchange = Exchange::new();
+        exchange.options = options;
+        Self {
+            to,
+            make,
+            exchange,
+            handover: None,
+        }
+    }
 }
 
 impl<S, R, D, F> Call<S, R, D, F>

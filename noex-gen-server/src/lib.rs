@@ -48,6 +48,7 @@ mod error;
 mod http_status;
 mod exchange;
 mod inspect;
+mod key;
 #[doc(hidden)]
 pub mod mail;
 #[doc(hidden)]
@@ -91,6 +92,7 @@ pub use durable::{
 pub use error::{CastError, StartError};
 pub use http_status::HttpStatus;
 pub use inspect::Inspect;
+pub use key::HasKey;
 pub use noex_core::{CallError, ReplyTo, Retry, TimerRef};
 pub use protocols::{Accepted, Accepts, Protocol, ProtocolCall, ProtocolRef};
 pub use request::{Request, TracedRequest};
@@ -101,4 +103,4 @@ pub use start::{Name, Start};
 pub use stop::Stop;
 #[doc(inline)]
 pub use versions::{Migration, StateCodec};
-pub use wrapped::{CallIfExists, CallOnce};
+pub use wrapped::{CallIfExists, CallOnce, Until};

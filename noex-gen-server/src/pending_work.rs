@@ -262,6 +262,13 @@ impl PendingWork {
         }
     }
 
+    /// Lets the current event restart the idle time-out, as a message does.
+    pub(crate) fn restart_idle_timer(&self) {
+        if let Some(idle) = &mut self.state.lock().idle {
+            idle.is_message = true;
+        }
+    }
+
     /// Returns the message of an expired timer. Returns `None` if there is nothing to handle,
     /// because the timer was cancelled or restarted.
     pub(crate) fn due(&self, node: &LocalNode, owner: Pid, timer: TimerRef) -> Option<Due> {

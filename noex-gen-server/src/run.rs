@@ -16,7 +16,7 @@ use tokio::task::coop::consume_budget;
 use tokio::time::Instant;
 
 use crate::context::Deadline;
-use crate::durable::{Alarm, Change, Turn, WokenUp, is_durable, is_wake_up, take_turn};
+use crate::durable::{Alarm, Change, Keeper, Turn, WokenUp, is_durable, is_wake_up, take_turn};
 use crate::ending::{Cause, Ending, ExitHook, Seat};
 use crate::entity::{AnyEntity, answer_locate};
 use crate::moving::{State, StopRequest};
@@ -26,7 +26,7 @@ use crate::request::{Plain, protocol_of};
 use crate::start::FailedStart;
 use crate::starting::NotStarted;
 use crate::traced::{Traced, Work};
-use crate::wrapped::{self, Envelope};
+use crate::wrapped::{self, COMMIT_WAIT, Envelope, READING};
 use crate::{Accepted, Context, Flow, GenServer, Name, Request, StartError};
 
 /// The arguments of [`serve`].
@@ -318,7 +318,7 @@ pub(crate) fn run_loop<S: GenServer, O: ExitHook<S>>(
                             HandlerFuture::traced(traced.run(&mut state, &mut server.cx))
                         }
                         Action::Info(Info::Idle) if O::IDLE_TIMEOUT.is_some() => {
-                            HandlerFuture::done(Flow::Stop(ExitReason::Normal))
+                            HandlerFuture::done(flow_when_idle(&server.cx))
                         }
                         Action::Info(info) => {
                             server.cx.announce_info(&info);
@@ -357,6 +357,15 @@ pub(crate) fn run_loop<S: GenServer, O: ExitHook<S>>(
             Err(panic) => server.fail(state, ExitReason::Panic(panic)),
         }
     }
+}
+
+/// An idle entity stops, unless a caller waits for its next commit.
+fn flow_when_idle<S: GenServer>(cx: &Context<S>) -> Flow {
+    if const { is_durable::<S>() } && cx.keeper().is_awaited() {
+        cx.pending_work().restart_idle_timer();
+        return Flow::Continue;
+    }
+    Flow::Stop(ExitReason::Normal)
 }
 
 /// Registers the server under its names, or reports the error to the starter.
@@ -547,10 +556,13 @@ fn skip<S: GenServer>(call: Inbound, why: SkipReason, cx: &Context<S>) -> Action
     Action::Nothing
 }
 
-/// Decodes a call with an id or `if_exists`, unless its receipt answers it.
+/// Decodes a call with an id, `if_exists` or `until`, unless its receipt answers it.
 fn decode_wrapped<S: GenServer>(inbound: Inbound, cx: &mut Context<S>) -> Action<S> {
-    let is_own = |envelope: &Envelope| {
-        envelope.protocol == protocol_of::<S>() && (is_durable::<S>() || envelope.id.is_none())
+    let own = protocol_of::<S>();
+    let is_own = |envelope: &Envelope| match envelope.id {
+        Some(_) => is_durable::<S>() && envelope.protocol == own,
+        None if is_durable::<S>() => [own, own ^ READING, COMMIT_WAIT].contains(&envelope.protocol),
+        None => envelope.protocol == own,
     };
     let (envelope, reply) = match (Envelope::of(&inbound), inbound.own_call()) {
         (Some(envelope), Some(reply)) if is_own(&envelope) => (envelope, reply),
@@ -560,7 +572,14 @@ fn decode_wrapped<S: GenServer>(inbound: Inbound, cx: &mut Context<S>) -> Action
         }
     };
 
-    let unwrap = |call: Inbound| call.unwrapped(envelope.protocol, envelope.size());
+    let unwrap = |call: Inbound| call.unwrapped(own, envelope.size());
+    if const { is_durable::<S>() } && envelope.protocol == COMMIT_WAIT {
+        wait_for_commit(unwrap(inbound), &**cx.keeper());
+        return Action::Nothing;
+    }
+    if const { is_durable::<S>() } && envelope.protocol != own {
+        cx.keeper().change(Change::MustOnlyRead);
+    }
     let id = match envelope.id {
         Some(id) if is_durable::<S>() => id,
         Some(_) | None => return decode(unwrap(inbound), cx),
@@ -581,6 +600,14 @@ fn decode_wrapped<S: GenServer>(inbound: Inbound, cx: &mut Context<S>) -> Action
         _ => cx.keeper().begin_call(id, reply),
     }
     action
+}
+
+fn wait_for_commit(call: Inbound, keeper: &dyn Keeper) {
+    keeper.change(Change::ReadOnly);
+    // If decoding fails, the caller receives the error.
+    if let Ok((seen, reply)) = call.decode() {
+        keeper.wait_for_commit(seen, reply);
+    }
 }
 
 /// Handles a message whose protocol is not one of the server's: answers a `Locate`, and rejects

@@ -104,6 +104,10 @@ pub trait GenServer: Sized + Send + 'static {
     #[doc(hidden)]
     const HAS_CASTS: bool = true;
 
+    /// The [names](Self::call_name) of the calls whose handlers are known to take `&mut self`.
+    #[doc(hidden)]
+    const MUTATING_CALLS: &'static [&'static str] = &[];
+
     /// Whether the server has a `#[terminate]` method.
     #[doc(hidden)]
     const HAS_TERMINATE: bool = false;

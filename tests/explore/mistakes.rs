@@ -76,7 +76,9 @@ fn find_each_mistake(gap: Duration) {
             let first_words = report.split(':').next().unwrap();
             println!("{name}, seed {seed}: {first_words}");
             let is_told = report.contains(clue) && report.contains("To repeat only this run");
-            if !is_told || !report.contains("One fault is enough") || report.lines().count() > 40 {
+            // A handler and its continuation only get a commit each after another fault.
+            let is_least = report.contains("One fault is") || *name == "work_left_to_continue";
+            if !is_told || !is_least || report.lines().count() > 40 {
                 missed.push(format!("{name}, seed {seed}: {report}"));
             }
         }

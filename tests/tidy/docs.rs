@@ -68,8 +68,14 @@ fn snippets(page: &str) -> impl Iterator<Item = (&str, &str)> {
     blocks.filter_map(|rest| rest.split("```").next()?.split_once('\n'))
 }
 
-/// A snippet that can't run as a doc test is a copy of tested code, or the program of a chapter of
-/// the tutorial, which `scripts/tutorial.sh` runs.
+/// Returns `true` if `program` has these lines in a row, at any indentation.
+fn is_part_of(code: &str, program: &str) -> bool {
+    let unindented = |text: &str| Vec::from_iter(text.lines().map(str::trim)).join("\n");
+    unindented(program).contains(&unindented(code))
+}
+
+/// A snippet that can't run as a doc test is a copy of tested code, or a part of the program of a
+/// chapter of the tutorial, which `scripts/tutorial.sh` runs.
 #[test]
 fn every_snippet_of_the_guide_is_compiled_and_run() {
     let files = Files::read();
@@ -93,12 +99,12 @@ fn every_snippet_of_the_guide_is_compiled_and_run() {
     {
         let is_included = files.0["src/guide.rs"].contains(&format!("(\"../{path}\")"));
         let is_chapter = script.contains(&path.replace("docs/guide/", "\nbegin "));
-        if is_chapter && is_included && snippets(page).count() == 1 {
-            continue;
-        }
+        let programs = snippets(page).filter(|(attributes, _)| *attributes == ",no_run");
+        let program = programs.last().filter(|_| is_chapter && is_included);
         for (attributes, code) in snippets(page) {
             let is_doc_test = is_included && attributes.is_empty();
-            let is_copy = copies.iter().any(|text| text.contains(code));
+            let is_copy = copies.iter().any(|text| text.contains(code))
+                || program.is_some_and(|(_, program)| is_part_of(code, program));
             assert!(is_doc_test || is_copy, "{path}: no test runs\n{code}");
         }
     }

@@ -64,7 +64,9 @@ impl<R: Send + 'static> ReplyTo<R> {
     }
 
     /// Whether the caller may still be waiting.
-    pub(crate) fn is_wanted(&self) -> bool {
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_wanted(&self) -> bool {
         self.0.is_wanted()
     }
 

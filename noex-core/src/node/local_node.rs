@@ -95,6 +95,7 @@ pub(super) struct Inner {
     pub(super) dropped_casts: Mutex<DroppedCasts>,
     /// Whether new calls from other nodes are refused.
     pub(super) draining: AtomicBool,
+    pub(super) began_draining: tokio::sync::Notify,
     pub(super) lease: Lease,
     event_log: EventLog,
     skipped: SkipCounters,
@@ -160,6 +161,7 @@ impl LocalNode {
             dead_letters: AtomicU64::new(0),
             dropped_casts: Mutex::default(),
             draining: AtomicBool::new(false),
+            began_draining: tokio::sync::Notify::new(),
             lease: Lease::new(),
             event_log: EventLog::default(),
             skipped: SkipCounters::default(),

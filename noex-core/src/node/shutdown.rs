@@ -25,6 +25,16 @@ impl LocalNode {
     #[doc(hidden)]
     pub fn drain(&self) {
         self.inner().draining.store(true, Ordering::Relaxed);
+        self.inner().began_draining.notify_waiters();
+    }
+
+    /// Waits until [`drain`](Self::drain) has been called.
+    #[doc(hidden)]
+    pub async fn until_draining(&self) {
+        let began = self.inner().began_draining.notified();
+        if !self.is_draining() {
+            began.await;
+        }
     }
 
     /// Returns `true` after [`drain`](Self::drain).

@@ -54,6 +54,13 @@ pub struct Process<M> {
 }
 
 impl<M> Process<M> {
+    /// Returns the key of the process, if it is that of an entity.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn encoded_key(&self) -> Option<&EncodedKey> {
+        self.key.as_deref()
+    }
+
     /// Returns the pid of the process.
     #[must_use]
     pub fn pid(&self) -> Pid {

@@ -17,6 +17,8 @@ pub(super) fn effect_of(change: &Change<'_>) -> Option<String> {
         Change::CancelTimer(name) => format!("removes timer {name:?}"),
         Change::CancelJob(function, _) => format!("cancels {}", function.name),
         Change::Delete { .. } => DELETES.into(),
-        Change::ReadOnly | Change::TrimLog(_) | Change::Invalid(_) => return None,
+        Change::ReadOnly | Change::MustOnlyRead | Change::TrimLog(_) | Change::Invalid(_) => {
+            return None;
+        }
     })
 }

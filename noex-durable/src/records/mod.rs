@@ -14,6 +14,7 @@ mod calls;
 mod post;
 mod own_jobs;
 mod explored;
+mod waiters;
 mod shared;
 mod names;
 mod opening;

@@ -4,18 +4,18 @@ use std::any::Any;
 use std::fmt;
 use std::hash::{BuildHasher, RandomState};
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Weak};
+use std::sync::{Arc, OnceLock, Weak};
 use std::task::{Context, Poll, ready};
 use std::time::{Duration, SystemTime};
 
 use bytes::Bytes;
 use noex_core::call::{Inbound, ReplyAddress};
 use noex_core::effects::{self, Effects};
-use noex_core::{EventKind, ExitReason, LocalNode, Pid, TimerRef, explorer, report, task};
+use noex_core::{EventKind, ExitReason, LocalNode, Pid, ReplyTo, TimerRef, explorer, report, task};
 use noex_gen_server::Flow;
 use noex_gen_server::durable::{
-    BoxFuture, CastDigest, Change, Destination, Home, JobId, JobOptions, Keeper, LogSource,
-    Prompted, RequestId,
+    BoxFuture, CastDigest, Change, CommitMark, Destination, Home, JobId, JobOptions, Keeper,
+    LogSource, NOT_READ_ONLY, Prompted, RequestId,
 };
 use noex_gen_server::moving::cause_of;
 use noex_gen_server::versions::{EncodedState, Loaded, Storable, check_size};
@@ -30,6 +30,7 @@ use super::own_jobs::{add_job, cancel_job};
 use super::post::{Aftermath, Post, PostShell, Prompt};
 use super::progress::{DueWork, WorkStatus};
 use super::state::{RecordState, Snapshot, Wait};
+use super::waiters::Waiters;
 use crate::backend::{Key, Row, StoreError, StoredTime, Version};
 use crate::blame::blame_message;
 use crate::conflicts::StoreServer;
@@ -57,7 +58,10 @@ pub(crate) struct Record {
     /// Repeats a fact of the state, for the task that writes for all servers. A slow view holds the
     /// lock of the state, and must not delay that task.
     is_refused: AtomicBool,
+    /// Whether the running handler is that of a call with `until`.
+    must_only_read: AtomicBool,
     calls: Calls,
+    waiters: OnceLock<Arc<Waiters>>,
     open: Arc<OpenKey>,
     pub(crate) home: Home,
     /// The time limit for the handler of a message or a timer.
@@ -83,7 +87,9 @@ impl Record {
             state: Mutex::new(RecordState::new(version)),
             alarm_timer: Mutex::new(None),
             is_refused: AtomicBool::new(false),
+            must_only_read: AtomicBool::new(false),
             calls: Calls::default(),
+            waiters: OnceLock::new(),
             open: Arc::new(open),
             home,
             message_timeout,
@@ -231,7 +237,29 @@ impl Record {
             .write(commit, writer)
             .map_err(ExitReason::error)?;
         state.handle_queued(version, drafted);
+        self.wake_waiters();
         Ok(())
+    }
+
+    fn wake_waiters(&self) {
+        if let Some(waiters) = self.waiters.get() {
+            waiters.wake();
+        }
+    }
+
+    /// Fails if the handler of a call with `until` has done more than reply.
+    #[cold]
+    fn check_only_read(&self, value: &dyn Storable, continues: bool) -> Result<(), ExitReason> {
+        self.must_only_read.store(false, Ordering::Relaxed);
+        let is_read_only = self.state.lock().is_read_only();
+        let is_same = is_read_only
+            || (self.snapshot(value)).is_ok_and(|snapshot| self.state.lock().is_stored(&snapshot));
+
+        let mut state = self.state.lock();
+        if is_same && !state.has_other_changes() && self.effects.held() <= 1 && !continues {
+            return Ok(());
+        }
+        Err(self.reject(&mut state, NOT_READ_ONLY))
     }
 
     /// Sends the effects held so far as soon as the last queued state is stored.
@@ -377,6 +405,15 @@ impl Keeper for Record {
         self.calls.begin(self, id, reply);
     }
 
+    fn wait_for_commit(&self, seen: Option<CommitMark>, reply: ReplyTo<CommitMark>) {
+        let waiters = self.waiters.get_or_init(|| Waiters::new(self.pid()));
+        waiters.add(self.node(), seen, reply);
+    }
+
+    fn is_awaited(&self) -> bool {
+        self.waiters.get().is_some_and(|all| all.has_callers())
+    }
+
     fn change(&self, change: Change<'_>) {
         explorer::with(|explorer| {
             if let Some(effect) = effect_of(&change) {
@@ -385,6 +422,7 @@ impl Keeper for Record {
         });
         match change {
             Change::ReadOnly => self.set_read_only(),
+            Change::MustOnlyRead => self.must_only_read.store(true, Ordering::Relaxed),
             Change::Alarm(time) => {
                 let due = time.map(StoredTime::ceil);
                 self.state.lock().set_alarm(due);
@@ -454,6 +492,9 @@ impl Keeper for Record {
     }
 
     fn commit(&self, state: &dyn Storable) -> Result<(), ExitReason> {
+        if self.must_only_read.load(Ordering::Relaxed) {
+            return Err(self.reject(&mut self.state.lock(), NOT_READ_ONLY));
+        }
         self.calls.add_receipt(self);
         self.save(state)?;
         if self.has_post() {
@@ -493,6 +534,9 @@ impl Keeper for Record {
         state: &dyn Storable,
         continues: &dyn Fn() -> bool,
     ) -> Result<Flow, ExitReason> {
+        if self.must_only_read.load(Ordering::Relaxed) {
+            self.check_only_read(state, continues())?;
+        }
         self.calls
             .with_receipt(self, continues, || self.save_at_end(state))?;
         if self.is_deleted() {
@@ -514,6 +558,7 @@ impl Keeper for Record {
 
     fn refuse_kept_call(&self) {
         self.calls.refuse_kept();
+        self.wake_waiters();
     }
 
     fn ended(&self, reason: ExitReason) -> ExitReason {

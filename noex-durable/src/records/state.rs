@@ -306,13 +306,27 @@ impl RecordState {
     /// Returns `true` if this state, or its deletion, differs from the last row.
     pub(super) fn needs_commit(&self, snapshot: Option<&Snapshot<'_>>) -> bool {
         let is_changed = match snapshot {
-            Some(snapshot) => {
-                Some(snapshot.hash) != self.last_row.hash()
-                    || self.alarm.to_store() != self.last_alarm
-            }
+            Some(snapshot) => !self.is_stored(snapshot) || self.alarm.to_store() != self.last_alarm,
             None => self.last_row != LastRow::NoState,
         };
         is_changed || self.is_outdated()
+    }
+
+    /// Returns `true` if the last row has this state.
+    pub(super) fn is_stored(&self, snapshot: &Snapshot<'_>) -> bool {
+        Some(snapshot.hash) == self.last_row.hash()
+    }
+
+    /// Returns `true` if the running handler has changed more than the value of the state.
+    pub(super) fn has_other_changes(&self) -> bool {
+        let has_rows = self
+            .existing_collected()
+            .is_some_and(Collected::has_changes);
+        has_rows || self.is_deleted() || self.alarm.to_store() != self.last_alarm
+    }
+
+    pub(super) const fn is_read_only(&self) -> bool {
+        matches!(self.access, Access::Read)
     }
 
     pub(super) fn wait(&self) -> Wait {

@@ -10,14 +10,21 @@ use std::task::{Context, Poll};
 use std::time::{Duration, SystemTime};
 
 use bytes::Bytes;
-use noex_core::ExitReason;
 use noex_core::call::{Inbound, ReplyAddress};
 use noex_core::effects::Effects;
+use noex_core::{ExitReason, Pid, ReplyTo};
 
 use super::{CastDigest, Destination, JobId, JobOptions, LogSource, StoreError};
 use crate::Flow;
 use crate::versions::Storable;
 use crate::wrapped::RequestId;
+
+/// Why the call of `until` fails if its handler does more than read.
+pub const NOT_READ_ONLY: &str = "`until` repeats its call, so the handler must take `&self`, and \
+                                 must not send, schedule, append or start anything";
+
+/// The process of a server, and a number that each of its commits changes.
+pub type CommitMark = (Pid, u64);
 
 /// Keeps the state of one running server. The methods are in the order in which the server calls
 /// them.
@@ -58,6 +65,12 @@ pub trait Keeper: Send + Sync {
 
     /// Records that the handler of an admitted call is about to run.
     fn begin_call(&self, id: RequestId, reply: ReplyAddress);
+
+    /// Answers as soon as the server's mark is not the one that the caller has `seen`.
+    fn wait_for_commit(&self, seen: Option<CommitMark>, reply: ReplyTo<CommitMark>);
+
+    /// Returns `true` if a caller waits for the next commit.
+    fn is_awaited(&self) -> bool;
 
     /// Adds a change to the next commit.
     fn change(&self, change: Change<'_>);
@@ -122,7 +135,8 @@ pub trait Keeper: Send + Sync {
     /// Records that the state has been dropped. The casts of its destructor follow the last commit.
     fn dropped_state(&self);
 
-    /// Fails the call that [`admit`](Self::admit) has kept, if any, because the server ends.
+    /// Fails the call that [`admit`](Self::admit) has kept, if any, and answers those that wait for
+    /// a commit, because the server ends.
     fn refuse_kept_call(&self);
 
     /// Records why the server has ended. Returns the exit reason of its process.
@@ -134,6 +148,8 @@ pub trait Keeper: Send + Sync {
 pub enum Change<'a> {
     /// The handler does not change the state, so it need not be encoded.
     ReadOnly,
+    /// The server fails instead of committing if the handler does more than reply.
+    MustOnlyRead,
     /// Sets or removes the alarm.
     Alarm(Option<Duration>),
     /// Sends an encoded cast.

@@ -40,7 +40,7 @@ pub use durability::{BoxFuture, Durability, Opened, Registration, StartingServer
 pub use durability::{has_held_casts, install, store_time};
 pub use every::{Every, EveryError};
 pub use job_id::{JOB_QUEUES, JobId, JobOptions, Per};
-pub use keeper::{Change, Keeper, Prompted};
+pub use keeper::{Change, CommitMark, Keeper, NOT_READ_ONLY, Prompted};
 pub use location::{Destination, EntitySlot, Home, StateLocation, WakeUp};
 pub use log::{Follow, HasLog, Log, LogError, LogFeed, LogPage, LogPosition, LogSource};
 pub use new_job::{HasJobs, NewJob};

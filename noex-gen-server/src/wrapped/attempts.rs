@@ -5,10 +5,9 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
-use bytes::Bytes;
 use noex_core::call::{CallEdge, deadline_after};
 use noex_core::codec::Payload;
-use noex_core::{CallError, Encoded, LocalNode, ReplyTo, Wire, codec, effects, explorer};
+use noex_core::{CallError, Encoded, LocalNode, ReplyTo, Target, Wire, codec, effects, explorer};
 use serde::Serialize;
 use tokio::time::{Instant, Sleep, sleep, sleep_until};
 
@@ -19,10 +18,10 @@ use crate::detailed::{CallFailure, Explain};
 use crate::durable::{is_durable, store_time};
 use crate::exchange::{CallOptions, Exchange, Unqueued};
 use crate::request::protocol_of;
-use crate::{Address, Dest, GenServer};
+use crate::{Address, Call, Dest, GenServer};
 
 /// The time-out of a call with an id that does not set one. It outlasts the move after a crash.
-const TIMEOUT_DEFAULT: Duration = Duration::from_secs(30);
+pub(super) const TIMEOUT_DEFAULT: Duration = Duration::from_secs(30);
 
 /// A call with an id is not repeated for longer than this, so that its receipt outlives it.
 const TIMEOUT_MAX: Duration = Duration::from_hours(12);
@@ -83,6 +82,13 @@ impl<S: GenServer, R, D, F> Attempts<S, R, D, F> {
             if_exists: false,
             progress: None,
         }
+    }
+
+    pub(super) fn into_call(self) -> Call<S, R, D, F>
+    where
+        R: Send + 'static,
+    {
+        Call::from_parts(self.to, self.make, self.exchange.options)
     }
 
     pub(super) fn id(self, id: &(impl Serialize + ?Sized)) -> Self {
@@ -207,16 +213,7 @@ where
 
     /// Makes an attempt. The reply will wake the task of `cx`.
     fn send(&mut self, progress: &mut Progress, cx: &Context<'_>) -> Result<(), CallError> {
-        let (edge, node, target) = match self.to.route_encoded()? {
-            Address::Local(process) => (
-                CallEdge::to(&*process),
-                process.node().clone(),
-                process.pid().into(),
-            ),
-            Address::Remote { node, target } => (CallEdge::remote(), node, target),
-            Address::Unplaced(entity) => (CallEdge::remote(), entity.node.clone(), entity.target()),
-        };
-
+        let (edge, node, target) = route_of(&self.to)?;
         let mut message = Encoded::empty(PROTOCOL, Some(self.exchange.options.timeout()));
         if let Some(make) = self.make.take() {
             let exchange = &mut self.exchange;
@@ -317,10 +314,7 @@ impl Progress {
             }
             id
         });
-        match call.parts() {
-            (small, []) => Payload::copy_from_slice(&envelope.around(small)),
-            _ => Bytes::from(envelope.around(&call.clone().into_bytes())).into(),
-        }
+        envelope.wrap(call)
     }
 
     fn time_left(&self) -> Duration {
@@ -328,8 +322,23 @@ impl Progress {
     }
 }
 
+/// Returns where an encoded call goes, and the node that sends it.
+pub(super) fn route_of<S: GenServer>(
+    to: &(impl Dest<S> + ?Sized),
+) -> Result<(CallEdge, LocalNode, Target), CallError> {
+    Ok(match to.route_encoded()? {
+        Address::Local(process) => (
+            CallEdge::to(&*process),
+            process.node().clone(),
+            process.pid().into(),
+        ),
+        Address::Remote { node, target } => (CallEdge::remote(), node, target),
+        Address::Unplaced(entity) => (CallEdge::remote(), entity.node.clone(), entity.target()),
+    })
+}
+
 /// Another handle would fail with the first attempt, and could not be told from the call's own.
-fn require_own_handle(message: &Encoded) -> Result<(), CallError> {
+pub(super) fn require_own_handle(message: &Encoded) -> Result<(), CallError> {
     let cause = "a call with an id or `if_exists` must contain its own reply handle, and no other";
     match message.own_call() {
         Some(_) => Ok(()),

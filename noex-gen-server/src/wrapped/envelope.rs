@@ -1,7 +1,8 @@
 //! Pure: `Envelope`, the bytes in front of a wrapped call. `docs/protocol.md` specifies them.
 
-use bytes::{Buf, BufMut};
+use bytes::{Buf, BufMut, Bytes};
 use noex_core::call::Inbound;
+use noex_core::codec::Payload;
 use noex_core::{CallError, codec};
 use serde::Serialize;
 
@@ -9,6 +10,13 @@ use crate::request::protocol_id;
 
 /// The protocol of wrapped calls. A release that does not know it answers `WrongServer`.
 pub(crate) const PROTOCOL: u64 = protocol_id("noex.wrapped");
+
+/// The protocol in the envelope of a call that waits for the next commit.
+pub(crate) const COMMIT_WAIT: u64 = protocol_id("noex.commit");
+
+/// A call whose handler may only read has the server's protocol XOR this. With a new flag instead,
+/// an earlier release would overlook `if_exists`.
+pub(crate) const READING: u64 = protocol_id("noex.reading");
 
 const IF_EXISTS: u8 = 1;
 const GIVEN: u8 = 2;
@@ -73,7 +81,14 @@ impl Envelope {
     }
 
     /// Returns the envelope, followed by `call`.
-    pub(super) fn around(&self, call: &[u8]) -> Vec<u8> {
+    pub(super) fn wrap(&self, call: &Payload) -> Payload {
+        match call.parts() {
+            (small, []) => Payload::copy_from_slice(&self.around(small)),
+            _ => Bytes::from(self.around(&call.clone().into_bytes())).into(),
+        }
+    }
+
+    fn around(&self, call: &[u8]) -> Vec<u8> {
         let mut out = Vec::with_capacity(self.size() + call.len());
         out.put_u8(u8::from(self.if_exists) * IF_EXISTS);
         out.put_u64(self.protocol);

@@ -1,5 +1,5 @@
-//! Calls with a request id, and calls that don't create their entity. Such a call is always encoded,
-//! and is wrapped in an envelope.
+//! Calls with a request id, calls that don't create their entity, and calls that wait for a state.
+//! Such a call is always encoded, and is wrapped in an envelope.
 //!
 //! ```text
 //!   CallOnce, CallIfExists                               the server
@@ -12,6 +12,7 @@
 
 mod call_once;
 mod call_if_exists;
+mod until;
 mod attempts;
 mod repeats;
 mod envelope;
@@ -24,9 +25,10 @@ pub use call_if_exists::CallIfExists;
 pub use call_once::CallOnce;
 pub use envelope::{Origin, RequestId};
 pub use repeats::OutsideCauses;
+pub use until::Until;
 
 pub(crate) use absent::{answer_absent, answer_first};
 pub(crate) use attempts::Attempts;
-pub(crate) use envelope::{Envelope, PROTOCOL};
+pub(crate) use envelope::{COMMIT_WAIT, Envelope, PROTOCOL, READING};
 pub(crate) use given_id::is_empty_id;
 pub(crate) use queued_ids::queued_ids;

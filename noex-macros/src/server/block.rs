@@ -210,7 +210,7 @@ const fn as_function(item: &ImplItem) -> Option<&ImplItemFn> {
 }
 
 /// Returns the name of the server, or an error if the block can't belong to a server.
-fn name_of(block: &ItemImpl) -> syn::Result<Ident> {
+pub(super) fn name_of(block: &ItemImpl) -> syn::Result<Ident> {
     if let Some((path, _)) = &block.trait_ {
         let hint = "#[noex::server] can't be used on a trait impl, because it generates \
                     `impl GenServer` itself: put the handlers into `impl Counter { … }`, and list \

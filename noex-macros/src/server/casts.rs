@@ -17,6 +17,7 @@ pub(crate) fn expand(server: &Server) -> TokenStream {
     let methods = server
         .handlers(Kind::Cast)
         .map(|handler| method(server, handler));
+    let calls = server.handlers(Kind::Call).filter_map(refusal);
     let if_exists = if_exists(server);
     let delivery = Ident::new("delivery", Span::mixed_site());
     quote! {
@@ -29,6 +30,7 @@ pub(crate) fn expand(server: &Server) -> TokenStream {
             impl __Casts<'_> {
                 #if_exists
                 #(#methods)*
+                #(#calls)*
             }
 
             #[automatically_derived]
@@ -85,4 +87,18 @@ fn method(server: &Server, handler: &Handler) -> TokenStream {
             self.0.cast(#message);
         }
     }
+}
+
+/// Generates a method for a call, whose use is an error that says why.
+fn refusal(call: &Handler) -> Option<TokenStream> {
+    let name = &call.name;
+    if name == "if_exists" {
+        return None;
+    }
+    let types = call.caller_inputs().map(|input| &input.ty);
+    // Without the lifetime, the bound would be an error here.
+    Some(quote! {
+        #[doc(hidden)]
+        pub fn #name(self, #(_: #types),*) where for<'__b> &'__b (): __noex::__private::IsCast {}
+    })
 }

@@ -2,13 +2,12 @@
 
 use proc_macro2::{Span, TokenStream};
 use quote::{format_ident, quote, quote_spanned};
+use syn::Ident;
 use syn::spanned::Spanned;
-use syn::{Ident, ItemImpl};
 
-use super::block::{Server, functions};
+use super::block::Server;
 use super::flow::split;
 use super::handler::{Handler, Kind};
-use super::init::Init;
 use super::messages::{Shape, checks};
 use super::outcome::Outcome;
 
@@ -32,6 +31,7 @@ pub(crate) fn expand(server: &Server) -> TokenStream {
         protocol(server).unwrap_or_default(),
         protocols(server),
         call_name(server),
+        mutating_calls(server),
         super::entity::key_codec(server),
         super::casts::has_casts(server),
         super::casts::message_timeout(server),
@@ -48,43 +48,6 @@ pub(crate) fn expand(server: &Server) -> TokenStream {
             type Cast = #casts #types;
             const IS_LOCAL: ::core::primitive::bool = #is_local;
             #(#parts)*
-        }
-    }
-}
-
-/// Generates `impl GenServer` with functions that do nothing, for a server with errors. Without
-/// this, code that uses the server would cause more errors.
-pub(crate) fn stub(block: &ItemImpl) -> TokenStream {
-    let ty = &block.self_ty;
-    let (parameters, _, clause) = block.generics.split_for_impl();
-    let init = functions(block)
-        .find(|function| function.sig.ident == "init")
-        .and_then(|function| Init::read(function, ty).ok());
-    let arguments = match init {
-        Some(init) => init.arguments(),
-        None => quote! { () },
-    };
-
-    let allow_attribute = Server::allow_attribute();
-    quote! {
-        #allow_attribute
-        impl #parameters __noex::GenServer for #ty #clause {
-            type Args = #arguments;
-            type Call = ();
-            type Cast = ();
-            async fn init(
-                _: Self::Args,
-                _: &mut __noex::Context<Self>,
-            ) -> ::core::result::Result<Self, __noex::ExitReason> {
-                ::core::unreachable!()
-            }
-            async fn handle_call(
-                &mut self,
-                _: Self::Call,
-                _: &mut __noex::Context<Self>,
-            ) -> __noex::Flow {
-                ::core::unreachable!()
-            }
         }
     }
 }
@@ -216,6 +179,13 @@ fn call_name(server: &Server) -> TokenStream {
             match *#call { #(#arms)* #never }
         }
     }
+}
+
+/// Generates `MUTATING_CALLS`, so that `until` can refuse such a call before it is sent.
+fn mutating_calls(server: &Server) -> TokenStream {
+    let calls = server.handlers(Kind::Call).filter(|call| call.is_mut);
+    let names = calls.map(|call| call.name.to_string());
+    quote! { const MUTATING_CALLS: &'static [&'static ::core::primitive::str] = &[#(#names),*]; }
 }
 
 fn arm(server: &Server, handler: &Handler) -> TokenStream {

@@ -61,6 +61,11 @@ pub(crate) fn expand(server: &Server) -> syn::Result<TokenStream> {
         }
         #[automatically_derived]
         #allow_attribute
+        impl #parameters __noex::gen_server::HasKey for #ty #clause {
+            type Key = #key;
+        }
+        #[automatically_derived]
+        #allow_attribute
         impl #parameters #client #types for __noex::entity::EntityRef<#ty> #clause {}
     })
 }
@@ -69,7 +74,7 @@ pub(crate) fn expand(server: &Server) -> syn::Result<TokenStream> {
 pub(crate) fn key_codec(server: &Server) -> TokenStream {
     let codec = quote! { __noex::__private::KeyCodec };
     let key = quote! { <Self as __noex::entity::Entity>::Key };
-    if server.entity.is_some() && expand(server).is_ok() {
+    if server.entity.is_some() {
         quote! { const KEY_CODEC: #codec = #codec::of::<#key>(); }
     } else {
         TokenStream::new()

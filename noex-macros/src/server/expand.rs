@@ -8,7 +8,7 @@ use super::arguments::Arguments;
 use super::block::Server;
 use super::handler::Kind;
 use super::{
-    casts, client, dispatch, entity, flow, history, jobs, messages, migration, registration,
+    casts, client, dispatch, entity, flow, history, jobs, messages, migration, registration, stub,
 };
 
 /// Returns the expansion, or the errors and a stub of the server.
@@ -22,14 +22,14 @@ pub(crate) fn expand(arguments: &TokenStream, item: &TokenStream) -> TokenStream
     };
 
     let server = parse2::<Arguments>(arguments.clone())
-        .and_then(|arguments| Server::read(arguments, &block));
+        .and_then(|arguments| Server::read(arguments, &block))
+        .and_then(|server| Ok((entity::expand(&server)?, server)));
     let generated = match server {
-        Ok(server) => {
+        Ok((entity, server)) => {
             let messages = messages::expand(&server);
             let client = client::expand(&server);
             let dispatch = dispatch::expand(&server);
             let casts = casts::expand(&server);
-            let entity = entity::expand(&server).unwrap_or_else(Error::into_compile_error);
             // Each protocol has a macro of the same name, which generates `impl Accepts` for this
             // server.
             let carriers = server
@@ -46,15 +46,7 @@ pub(crate) fn expand(arguments: &TokenStream, item: &TokenStream) -> TokenStream
                 #(#carriers)*
             }
         }
-        Err(error) => {
-            let error = error.to_compile_error();
-            let stub = if can_be_server(&block) {
-                dispatch::stub(&block)
-            } else {
-                TokenStream::new()
-            };
-            quote! { #error #stub }
-        }
+        Err(errors) => stub::expand(errors, arguments, &block),
     };
 
     let block = without_markers(block);
@@ -72,11 +64,6 @@ pub(crate) fn imports() -> TokenStream {
     }
 }
 
-/// Returns `true` if the type can be a server once its errors are fixed.
-fn can_be_server(block: &ItemImpl) -> bool {
-    block.trait_.is_none() && block.generics.lifetimes().next().is_none()
-}
-
 fn impl_block(item: TokenStream) -> syn::Result<ItemImpl> {
     match parse2(item)? {
         Item::Impl(block) => Ok(block),
@@ -91,6 +78,7 @@ fn impl_block(item: TokenStream) -> syn::Result<ItemImpl> {
 /// Returns the original block without the markers. Handlers are exempt from lints about their
 /// signature, because the macro determines it.
 fn without_markers(mut block: ItemImpl) -> ItemImpl {
+    let original = block.clone();
     for item in &mut block.items {
         let ImplItem::Fn(function) = item else {
             continue;
@@ -101,7 +89,7 @@ fn without_markers(mut block: ItemImpl) -> ItemImpl {
             Kind::of(attr).is_some()
                 || migration::is_marker(attr)
                 || history::is_marker(attr)
-                || jobs::is_marker(attr, &signature)
+                || jobs::is_marker(attr, &signature, &original)
         };
         let marked = function.attrs.iter().any(is_marker);
         function.attrs.retain(|attr| !is_marker(attr));

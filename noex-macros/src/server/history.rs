@@ -7,7 +7,6 @@ use syn::{Attribute, Error, FnArg, ImplItemFn, ItemImpl, Meta, ReturnType, Type}
 
 use super::arguments::Arguments;
 use super::block::{Server, functions};
-use super::entity;
 use super::handler::Kind;
 use super::migration::{self, is_owned, takes_shared};
 
@@ -85,7 +84,7 @@ pub(super) fn expand(server: &Server) -> TokenStream {
         }
     });
 
-    let key = if server.entity.is_some() && entity::expand(server).is_ok() {
+    let key = if server.entity.is_some() {
         quote! { <Self as __noex::entity::Entity>::Key }
     } else {
         quote! { ::std::string::String }

@@ -2,7 +2,7 @@
 //! each function.
 
 use proc_macro2::{Ident, Span, TokenStream};
-use quote::{format_ident, quote, quote_spanned};
+use quote::{ToTokens, format_ident, quote, quote_spanned};
 use syn::ext::IdentExt;
 use syn::spanned::Spanned;
 use syn::{
@@ -15,11 +15,14 @@ use super::block::{Server, functions};
 use super::handler::{Handler, Kind};
 use super::job_names::StoredNames;
 use super::job_options::{Options, Per};
-use super::owned_type::{last_segment, replace_self_type};
+use super::owned_type::{is_context, last_segment, replace_self_type};
 use super::{job_steps, messages};
 
 const SIGNATURE: &str = "a job runs outside of its entity, so it has no `self` and no context: write \
     `async fn work(argument: String, job: Job<Self>) -> Result<T, Failure>`";
+
+const NO_JOB: &str = "the last parameter of a job must be `job: Job<Self>`, written in this way: add \
+    it, also if the function does not use it, and import `noex::job::Job`";
 
 const THEN: &str = "`then` must name a cast of this block: write \
     `#[cast] fn finished(&mut self, id: JobId, result: Result<T, JobError>)`";
@@ -34,10 +37,37 @@ pub(crate) struct JobFunction {
     step_types: Option<TokenStream>,
 }
 
-/// Returns `true` for `#[job]` on a function with a parameter `Job<Self>`. On other functions, it is an
-/// attribute of another crate.
-pub(crate) fn is_marker(attr: &Attribute, signature: &Signature) -> bool {
-    attr.path().is_ident("job") && signature.inputs.iter().any(is_job)
+/// Returns `true` for `#[job]` on a function with a parameter `Job<Self>`, or on one that the `block`
+/// uses as a job. On other functions, it is an attribute of another crate.
+pub(crate) fn is_marker(attr: &Attribute, signature: &Signature, block: &ItemImpl) -> bool {
+    attr.path().is_ident("job")
+        && (signature.inputs.iter().any(is_job)
+            || is_started(&signature.ident, block)
+            || has_own_then(attr, block))
+}
+
+/// Returns `true` if a handler calls `.job().name` on its context.
+fn is_started(name: &Ident, block: &ItemImpl) -> bool {
+    let compact = |tokens: TokenStream| tokens.to_string().replace(char::is_whitespace, "");
+    functions(block).any(|function| {
+        let Some(FnArg::Typed(cx)) = function.sig.inputs.last() else {
+            return false;
+        };
+        let start = format!("{}.job().{name}(", compact(cx.pat.to_token_stream()));
+        is_context(&cx.ty) && compact(function.block.to_token_stream()).contains(&start)
+    })
+}
+
+/// Returns `true` if the attribute has noex's options, and its `then` names a cast of the block.
+fn has_own_then(attr: &Attribute, block: &ItemImpl) -> bool {
+    let Ok(Options {
+        then: Some(then), ..
+    }) = Options::read(attr)
+    else {
+        return false;
+    };
+    let is_cast = |attr| Kind::of(attr) == Some(Kind::Cast);
+    functions(block).any(|cast| cast.sig.ident == then && cast.attrs.iter().any(is_cast))
 }
 
 /// Parses the jobs of a block, and adds their mistakes to `errors`.
@@ -51,7 +81,7 @@ pub(super) fn read_all(
         let Some(marker) = function
             .attrs
             .iter()
-            .find(|attr| is_marker(attr, &function.sig))
+            .find(|attr| is_marker(attr, &function.sig, block))
         else {
             continue;
         };
@@ -86,6 +116,9 @@ impl JobFunction {
         let server = &block.self_ty;
         let options = Options::read(marker)?;
         let mut signature = function.sig.clone();
+        if !signature.inputs.iter().any(is_job) {
+            return Err(Error::new(signature.ident.span(), NO_JOB));
+        }
         let is_last = signature.inputs.last().is_some_and(is_job);
         let is_plain = is_last
             && signature.receiver().is_none()

@@ -32,5 +32,6 @@ mod job_names;
 mod job_options;
 mod job_steps;
 mod registration;
+mod stub;
 
 pub(crate) use expand::{expand, imports};

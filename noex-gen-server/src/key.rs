@@ -1,0 +1,58 @@
+//! `HasKey`: how an entity asks for its own key.
+
+use noex_core::Wire;
+
+use crate::{Context, GenServer};
+
+/// An entity, which has a key. `#[noex::server(entity)]` implements it.
+#[diagnostic::on_unimplemented(
+    message = "`{Self}` is not an entity, so it has no key",
+    note = "add `entity` to its #[noex::server(…)]"
+)]
+pub trait HasKey: GenServer {
+    /// The first parameter of `init`.
+    type Key: Wire;
+}
+
+impl<S: GenServer> Context<S> {
+    /// Returns the key of this entity, as `init` has got it. So the state needs no copy of the key.
+    ///
+    /// # Panics
+    /// Panics if the server was started with `start`, and not by its key.
+    ///
+    /// # Examples
+    /// ```
+    /// use noex::prelude::*;
+    ///
+    /// struct Room;
+    ///
+    /// #[noex::server(entity)]
+    /// impl Room {
+    ///     fn init(_name: String) -> Self {
+    ///         Self
+    ///     }
+    ///
+    ///     #[call]
+    ///     fn greet(&self, cx: &mut Context<Self>) -> String {
+    ///         format!("Welcome to the {}", cx.key())
+    ///     }
+    /// }
+    ///
+    /// # #[tokio::main(flavor = "current_thread")]
+    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    /// # let _node = Node::start_local().await;
+    /// Room::host(()).await?;
+    /// assert_eq!(Room::of("lobby").greet().await?, "Welcome to the lobby");
+    /// # Ok(())
+    /// # }
+    /// ```
+    #[must_use]
+    pub fn key(&self) -> S::Key
+    where
+        S: HasKey,
+    {
+        let key = self.process().encoded_key();
+        let key = key.expect("an entity is started by its key").decode();
+        key.expect("the entity has started with this key")
+    }
+}

@@ -1,0 +1,118 @@
+//! Generates what stands for a server whose block has errors, so that the code that uses the server
+//! causes no further ones.
+//!
+//! The first error is emitted where a type belongs. The compiler says nothing more about such a
+//! type, so the stub uses it for all arguments, replies and keys.
+
+use proc_macro2::{Ident, Span, TokenStream, TokenTree};
+use quote::{format_ident, quote};
+use syn::{Error, FnArg, ImplItemFn, ItemImpl};
+
+use super::block::{Server, functions, name_of};
+use super::handler::Kind;
+use super::owned_type::{is_context, reply_to_argument};
+
+pub(super) fn expand(errors: Error, arguments: &TokenStream, block: &ItemImpl) -> TokenStream {
+    let Ok(name) = name_of(block) else {
+        return errors.into_compile_error();
+    };
+    let mut errors = errors.into_iter().map(Error::into_compile_error);
+    let first = errors.next();
+    let span = name.span().resolved_at(Span::call_site());
+    let [unknown, client, call, cast, continuation] =
+        ["__Error", "Client", "Call", "Cast", "Continue"]
+            .map(|suffix| format_ident!("{name}{suffix}", span = span));
+
+    let ty = &block.self_ty;
+    let (parameters, _, clause) = block.generics.split_for_impl();
+    let allow_attribute = Server::allow_attribute();
+    let head = quote! { #allow_attribute impl #parameters };
+    let methods = functions(block).filter_map(|function| method(function, &unknown));
+
+    let mut entity = TokenStream::new();
+    if has_word(arguments, "entity") {
+        entity = quote! {
+            #head __noex::entity::Entity for #ty #clause {
+                type Key = #unknown;
+                type Shared = #unknown;
+                fn init_args(_: #unknown, _: #unknown) -> #unknown { loop {} }
+            }
+            #head #client for __noex::entity::EntityRef<#ty> #clause {}
+        };
+    }
+    let generics = Vec::from_iter(&block.generics.params);
+
+    quote! {
+        #allow_attribute
+        #[allow(non_camel_case_types)]
+        type #unknown = #first;
+        #(#errors)*
+        #allow_attribute #[allow(missing_docs)] pub type #call = #unknown;
+        #allow_attribute #[allow(missing_docs)] pub type #cast = #unknown;
+        #allow_attribute #[allow(missing_docs)] pub type #continuation = #unknown;
+
+        #allow_attribute
+        #[allow(missing_docs)]
+        pub trait #client { #(#methods)* }
+        #head #client for __noex::ServerRef<#ty> #clause {}
+        #allow_attribute
+        impl<#(#generics,)* __To> #client for __noex::gen_server::At<#ty, __To> #clause {}
+        #allow_attribute
+        impl<__Name> #client for __noex::Global<__Name> {}
+        #entity
+
+        #head __noex::GenServer for #ty #clause {
+            type Args = #unknown;
+            type Call = #unknown;
+            type Cast = #unknown;
+            async fn init(
+                _: #unknown,
+                _: &mut __noex::Context<Self>,
+            ) -> ::core::result::Result<Self, __noex::ExitReason> { loop {} }
+            async fn handle_call(
+                &mut self,
+                _: #unknown,
+                _: &mut __noex::Context<Self>,
+            ) -> __noex::Flow { loop {} }
+        }
+        #head __noex::store::Durable for #ty #clause {
+            type Casts<'__a> = #unknown;
+            fn casts(_: __noex::store::Delivery<'_, Self>) -> #unknown { loop {} }
+        }
+        #head __noex::job::HasJobs for #ty #clause {
+            type Jobs<'__a> = #unknown;
+            const JOB_OPTIONS: &'static [__noex::__private::JobOptions] = &[];
+            fn jobs(_: __noex::__private::NewJob<'_>) -> #unknown { loop {} }
+        }
+        #head __noex::store::HasLog for #ty #clause { type Entry = #unknown; }
+        #head __noex::store::HasView for #ty #clause {
+            type Key = #unknown;
+            type View = #unknown;
+            fn view(&self) -> #unknown { loop {} }
+        }
+        #head __noex::gen_server::HasKey for #ty #clause { type Key = #unknown; }
+    }
+}
+
+/// Generates the method of a call or a cast, with as many parameters as its callers pass.
+fn method(function: &ImplItemFn, unknown: &Ident) -> Option<TokenStream> {
+    let mut kinds = function.attrs.iter().filter_map(Kind::of);
+    kinds.find(|kind| matches!(kind, Kind::Call | Kind::Cast))?;
+
+    let mut parameters = Vec::new();
+    for input in &function.sig.inputs {
+        if let FnArg::Typed(input) = input
+            && !is_context(&input.ty)
+            && reply_to_argument(&input.ty).is_none()
+        {
+            parameters.push(quote! { _: #unknown });
+        }
+    }
+    let name = &function.sig.ident;
+    Some(quote! { fn #name(&self, #(#parameters),*) -> #unknown { loop {} } })
+}
+
+fn has_word(tokens: &TokenStream, word: &str) -> bool {
+    let mut tokens = tokens.clone().into_iter();
+    tokens.any(|token| matches!(token, TokenTree::Ident(ident) if ident == word))
+}
