@@ -157,6 +157,18 @@ fn relative_links_lead_to_files_and_headings_that_exist() {
     assert_eq!(broken, [""; 0]);
 }
 
+/// The design pages are for maintainers, and the API documentation does not include them.
+#[test]
+fn no_page_of_the_guide_links_to_a_design_page() {
+    let files = Files::read();
+    let paths: Vec<_> = files
+        .pages()
+        .filter(|(path, page)| path.starts_with("docs/guide/") && page.contains("../design"))
+        .map(|(path, _)| path)
+        .collect();
+    assert!(paths.is_empty(), "{paths:?} link to docs/design");
+}
+
 /// Returns the variables that the library and the CLI read by their full names.
 fn variables(files: &Files) -> BTreeSet<String> {
     let sources = files.rust().filter(|(path, _)| {
