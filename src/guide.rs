@@ -41,6 +41,9 @@ mod names {}
 #[doc = include_str!("../docs/guide/supervision.md")]
 mod supervision {}
 
+#[doc = include_str!("../docs/guide/across-nodes.md")]
+mod across_nodes {}
+
 #[doc = include_str!("../docs/guide/guarantees.md")]
 mod guarantees {}
 
@@ -109,6 +112,18 @@ mod troubleshooting {}
 
 #[doc = include_str!("../docs/guide/configuration.md")]
 mod configuration {}
+
+#[doc = include_str!("../docs/guide/values-and-keys.md")]
+mod values_and_keys {}
+
+#[doc = include_str!("../docs/guide/migrations-in-detail.md")]
+mod migrations_in_detail {}
+
+#[doc = include_str!("../docs/guide/stores-in-detail.md")]
+mod stores_in_detail {}
+
+#[doc = include_str!("../docs/guide/cluster-in-detail.md")]
+mod cluster_in_detail {}
 
 #[doc = include_str!("../docs/guide/coming-from-elixir.md")]
 mod coming_from_elixir {}
