@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Follows README.md as a new user does: runs its first command, checks the pages of the cluster, and
-# builds its smallest program. The commands are read from README.md. They run in a copy of the
+# runs its first program. The commands are read from README.md. They run in a copy of the
 # repository, with an empty build folder, and with only Rust and a C compiler in PATH.
 #
 # usage: scripts/first_run.sh [FOLDER]
@@ -90,12 +90,19 @@ cd "$work"
 "${as_user[@]}" cargo new --quiet hello
 cd hello
 block toml | grep -v '^\[dependencies\]' >>Cargo.toml
-block rust >src/main.rs
+block rust,no_run >src/main.rs
 # It shares many dependencies with the first command, which has built them without debug information.
-output=$("${as_user[@]}" "CARGO_TARGET_DIR=$work/noex/target" CARGO_PROFILE_DEV_DEBUG=false \
-    cargo run --quiet)
+"${as_user[@]}" "CARGO_TARGET_DIR=$work/noex/target" CARGO_PROFILE_DEV_DEBUG=false cargo build --quiet
+hello=$work/noex/target/debug/hello
+NOEX_PORT=0 "$hello" 2>counter.log &
+counter=$!
+eventually grep -qs '@127.0.0.1:[1-9]' counter.log
+seed=$(grep -om 1 '127.0.0.1:[1-9][0-9]*' counter.log | head -n 1)
+output=$(NOEX_SEEDS=$seed timeout 60 "$hello" 2)
 printf '%4ss  %s\n' "$SECONDS" "$output"
-[[ $output == 42 ]] || fail 'the smallest program must print 42'
+[[ $output == 42 ]] || fail 'the first program must print 42'
+kill "$counter"
+wait "$counter" || fail 'the first program has failed'
 
 if [[ -n $keep ]]; then
     [[ ! -e $keep/CACHEDIR.TAG ]] || rm -r "$keep"

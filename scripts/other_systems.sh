@@ -2,7 +2,7 @@
 # Type-checks noex for macOS and Windows, on Linux. Nothing is linked or run.
 #
 #   macOS      the whole workspace, with its tests, examples and benchmarks
-#   Windows    the library with all features, and the smallest program of README.md, which uses the
+#   Windows    the library with all features, and the first program of README.md, which uses the
 #              default features
 #
 # The script needs the standard libraries of both systems. If `rustup target add` has not installed
@@ -60,14 +60,14 @@ echo "macOS: the workspace"
 echo "Windows: the library with all features"
 "${check[@]}" --target "$windows" --package noex --all-features
 
-echo "Windows: the smallest program of README.md"
+echo "Windows: the first program of README.md"
 # Prints the first code block of README.md in this language.
 # shellcheck disable=SC2016 # The backquotes are Markdown.
 block() {
     sed -n '/^```'"$1"'$/,/^```$/{/^```$/q;/^```/!p}' README.md
 }
 mkdir -p "$place/hello/src"
-block rust >"$place/hello/src/main.rs"
+block rust,no_run >"$place/hello/src/main.rs"
 {
     printf '[workspace]\n[package]\nname = "hello"\nedition = "2024"\n'
     block toml | sed 's|"../noex"|"../../.."|'

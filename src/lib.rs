@@ -1,50 +1,71 @@
-//! Durable actors for Rust.
-//!
-//! You write a [server](macro@server) for each order, account or room: a struct that handles one
-//! message at a time, so that its state needs no lock. noex keeps that state in a file or in
-//! PostgreSQL, and loses no change that it has answered, even through `kill -9`. Calls with an id,
-//! messages between servers and timers can take effect exactly once, and [jobs](job) retry outside
-//! work, such as a payment, until it is done.
+//! An actor runtime with distribution built in.
 //!
 //! noex is a library on tokio. The copies of your program, its [nodes](Node), form a cluster
-//! without a broker or a coordinator. Calling a server is the same line of code on one machine and
-//! on many, and servers move to another machine when you deploy.
+//! without a broker or a coordinator.
 //!
-//! # The smallest program
+//! - **[`GenServer`]s, [pids](Pid) and [supervision](Supervisor), as in Erlang.** A
+//!   [server](macro@server) is a struct that handles one message at a time, so its state needs no
+//!   lock. Calling it is the same line of code on one machine and on many.
+//! - **Durable [entities](entity).** An entity is a server for each order, account or room. noex
+//!   keeps its state in a file or in PostgreSQL, and loses no change that it has answered, even
+//!   through `kill -9`. Calls, messages and timers can take effect exactly once.
+//! - **[Jobs](job), without a separate queue.** A job retries outside work, such as a payment, and
+//!   is stored in the same commit as its entity's state.
+//! - **[Tests](testing) that search for faults.** `testing::explore` finds the crash, the delay or
+//!   the lost reply that breaks your program.
+//!
+//! # A supervised server, called from another node
+//!
+//! Without an argument, this program supervises a counter, under a name for the whole cluster. With
+//! a number, it looks up the counter's pid, and calls it.
 //!
 //! ```no_run
 //! use noex::prelude::*;
 //!
-//! struct Counter(u64);
+//! struct Counter(u8);
 //!
-//! #[noex::server]
+//! #[noex::server] // implements the trait `GenServer`
 //! impl Counter {
-//!     fn init(start: u64) -> Self {
+//!     fn init(start: u8) -> Self {
 //!         Self(start)
 //!     }
 //!
 //!     #[call]
-//!     fn add(&mut self, by: u64) -> u64 {
-//!         self.0 += by;
+//!     fn add(&mut self, by: u8) -> u8 {
+//!         self.0 = self.0.checked_add(by).expect("overflow");
 //!         self.0
 //!     }
 //! }
 //!
 //! #[noex::main]
 //! async fn main() -> Result<(), Box<dyn std::error::Error>> {
-//!     let counter = Counter::start(40).await?;
-//!     println!("{}", counter.add(2).await?);
+//!     if let Some(by) = std::env::args().nth(1) {
+//!         let pid = Global("counter").wait_for_holder().await?;
+//!         println!("{}", Counter::at(pid).add(by.parse()?).await?);
+//!     } else {
+//!         let start = || Counter::start(40).name(Global("counter"));
+//!         run_application(Supervisor::builder().child(ChildSpec::new("counter", start))).await?;
+//!     }
 //!     Ok(())
 //! }
 //! ```
 //!
+//! ```sh
+//! NOEX_PORT=4370 cargo run                    # the node with the counter
+//!
+//! # other nodes, in a second terminal
+//! NOEX_SEEDS=127.0.0.1:4370 cargo run -- 2    # prints 42
+//! NOEX_SEEDS=127.0.0.1:4370 cargo run -- 255  # fails: the counter panics, and is restarted
+//! NOEX_SEEDS=127.0.0.1:4370 cargo run -- 1    # prints 41
+//! ```
+//!
 //! # A durable entity with a job
 //!
-//! An [entity] is a server that you call by a key, and that starts on first use. This order keeps
-//! its state in a [store]. Its job uses the same idempotency key in each attempt, so a crash never
-//! charges the card twice.
+//! You call an entity by its key, and it starts on first use. This order's job gives the payment
+//! provider the same idempotency key in each attempt, so a crash never charges the card twice. The
+//! program needs a [store]: the feature `store`, and `NOEX_STORE=file:shop.redb`.
 //!
-//! ```
+//! ```no_run
 //! use std::time::Duration;
 //!
 //! use noex::job::{Failure, Job, JobError, JobId, StepId};
@@ -52,35 +73,50 @@
 //!
 //! #[derive(Serialize, Deserialize)]
 //! struct Order {
-//!     payment: Option<Result<bool, JobError>>,
+//!     is_paid: bool,
 //! }
 //!
 //! #[noex::server(entity, durable, protocol = "order")]
 //! impl Order {
 //!     fn init(_number: u64) -> Self {
-//!         Self { payment: None }
+//!         Self { is_paid: false }
 //!     }
 //!
-//!     /// On any node: `Order::of(17).place(4_900).id(&request_id).await?`
 //!     #[call]
-//!     fn place(&mut self, cents: u64, cx: &mut Context<Self>) {
-//!         cx.job().pay(cents); // stored with the state, before the reply is sent
+//!     fn place(&self, cents: u64, cx: &mut Context<Self>) {
+//!         cx.job().pay(cents); // stored before the reply is sent
 //!     }
 //!
-//!     /// Is tried again for up to six hours, through errors, crashes and deployments.
-//!     #[job(then = paid, timeout = Duration::from_secs(30), give_up_after = Duration::from_hours(6))]
-//!     async fn pay(cents: u64, job: Job<Self>) -> Result<bool, Failure> {
+//!     /// Is tried again after errors, crashes and deployments.
+//!     #[job(then = paid, timeout = Duration::from_secs(30))]
+//!     async fn pay(cents: u64, job: Job<Self>) -> Result<(), Failure> {
 //!         job.step("charge", |id| charge(id, cents)).await
 //!     }
 //!
 //!     #[cast]
-//!     fn paid(&mut self, _id: JobId, result: Result<bool, JobError>) {
-//!         self.payment = Some(result);
+//!     fn paid(&mut self, _id: JobId, result: Result<(), JobError>) {
+//!         self.is_paid = result.is_ok();
+//!     }
+//!
+//!     #[call]
+//!     fn is_paid(&self) -> bool {
+//!         self.is_paid
 //!     }
 //! }
 //!
-//! async fn charge(idempotency_key: StepId, cents: u64) -> std::io::Result<bool> {
-//!     todo!("ask your payment provider")
+//! async fn charge(_idempotency_key: StepId, cents: u64) -> std::io::Result<()> {
+//!     println!("charging {cents} cents");
+//!     Ok(())
+//! }
+//!
+//! #[noex::main]
+//! async fn main() -> Result<(), Box<dyn std::error::Error>> {
+//!     Order::host(()).await?; // this node may run orders
+//!     let order = Order::of(17);
+//!     order.place(4_900).id("request 1").await?;
+//!     order.is_paid().until(|is_paid| *is_paid).await?;
+//!     println!("paid");
+//!     Ok(())
 //! }
 //! ```
 //!
@@ -92,7 +128,7 @@
 //! | topic | start with |
 //! |---|---|
 //! | servers, calls, replies | [`server`](macro@server), [`ServerRef`], [`ReplyTo`] |
-//! | servers without the macro | [`GenServer`] |
+//! | servers without the macro | [`GenServer`], [`guide::across_nodes`] |
 //! | order, loss and repeats of messages | [`guide::guarantees`] |
 //! | plain timers, links, monitors | [`Context`] |
 //! | errors, and when a retry is safe | [`CallError`], [`StartError`], [`ExitReason`] |

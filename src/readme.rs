@@ -1,2 +1,3 @@
-//! Includes README.md, so that its snippets are compiled and run as doc tests.
+//! Includes README.md, so that its programs are compiled as doc tests. `scripts/tutorial.sh` runs
+//! them.
 #![doc = include_str!("../README.md")]

@@ -85,6 +85,7 @@ fn every_snippet_of_the_guide_is_compiled_and_run() {
         "tests/entities/recipes/budget.rs",
         "tests/entities/recipes/debouncing.rs",
         "tests/entities/recipes/erasure.rs",
+        "tests/entities/recipes/many_items.rs",
         "tests/entities/recipes/top_ten.rs",
         "tests/entities/recipes/urgent_work.rs",
         "tests/programs/newsletter.rs",
@@ -107,6 +108,19 @@ fn every_snippet_of_the_guide_is_compiled_and_run() {
                 || program.is_some_and(|(_, program)| is_part_of(code, program));
             assert!(is_doc_test || is_copy, "{path}: no test runs\n{code}");
         }
+    }
+}
+
+/// `scripts/tutorial.sh` runs the programs of README.md, and so those of the crate's documentation.
+#[test]
+fn the_documentation_of_the_crate_has_the_programs_of_the_readme() {
+    let files = Files::read();
+    let documentation = files.0["src/lib.rs"].replace("//!", "");
+    for (_, program) in snippets(&files.0["README.md"]) {
+        assert!(
+            is_part_of(program, &documentation),
+            "src/lib.rs lacks\n{program}"
+        );
     }
 }
 
