@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # Follows the tutorial as a new user does: builds the program of each chapter in a new project, with
 # the dependencies that the tutorial names, runs it, and compares its output with the chapter.
+# The two programs of README.md run in the same project.
 #
 # usage: scripts/tutorial.sh
 #
@@ -27,20 +28,25 @@ fail() {
     exit 1
 }
 
-# `block LANGUAGE` prints the last code block of the chapter in this language.
+# `block LANGUAGE [N]` prints the Nth code block of the chapter in this language, or the last one.
 block() {
-    awk -v start='```'"$1" '
+    awk -v start='```'"$1" -v wanted="${2-0}" '
         $0 == "```" { inside = 0 }
         inside { text = text $0 "\n" }
-        $0 == start { inside = 1; text = "" }
+        $0 == start && (!wanted || ++seen == wanted) { inside = 1; text = "" }
         END { printf "%s", text }' "$guide/$chapter"
+}
+
+build() {
+    printf '%4ss  %s\n' "$SECONDS" "$chapter"
+    rm -f ./*.out ./*.log
+    cargo build --quiet 2>build.log || fail 'the program does not build'
+    [[ ! -s build.log ]] || fail 'the build has warnings'
 }
 
 # `begin CHAPTER [FILE]` changes the project as the chapter says, and builds it.
 begin() {
     chapter=$1
-    printf '%4ss  %s\n' "$SECONDS" "$chapter"
-    rm -f ./*.out ./*.log
     local toml
     toml=$(block toml | sed "s|\"../noex\"|\"$repository\"|")
     case $toml in
@@ -48,8 +54,7 @@ begin() {
         '[dev-dependencies]'*) printf '%s\n' "$toml" >>Cargo.toml ;;
     esac
     block rust,no_run >"${2-src/main.rs}"
-    cargo build --quiet 2>build.log || fail 'the program does not build'
-    [[ ! -s build.log ]] || fail 'the build has warnings'
+    build
 }
 
 prints_its_output() {
@@ -67,6 +72,12 @@ eventually() {
 
 has() { grep -qs -- "$2" "$1"; }
 answers() { [[ $(curl --silent "$addr$1") == "$2" ]]; }
+status() { curl --silent --max-time 10 --output /dev/null --write-out '%{http_code}' "$addr$1" "${@:2}"; }
+
+refuses_unknown_keys() {
+    [[ $(status /orders/9 -X PUT --json '{"product": "taa", "count": 1}') == 404 &&
+        $(status /stock/taa) == 404 && $(status /orders/9) == 404 ]] || fail 'an unknown key is accepted'
+}
 
 # Starts a web server, and sets `server` and `addr`.
 serve() {
@@ -95,6 +106,32 @@ start_postgres() {
 begin first-server.md
 prints_its_output
 
+# README.md has the dependencies of the first chapter, so noex is not built again for it.
+chapter=../../README.md
+while read -r dependency; do
+    grep -qF -- "$dependency" "$guide/$chapter" || fail "it lacks $dependency"
+done < <(chapter=first-server.md block toml)
+
+block rust,no_run 1 >src/main.rs
+build
+NOEX_PORT=0 "$shop" 2>counter.log &
+server=$!
+eventually has counter.log '@127.0.0.1:[1-9]'
+seed=$(grep -om 1 '127.0.0.1:[1-9][0-9]*' counter.log | head -n 1)
+add() { NOEX_SEEDS=$seed timeout 60 "$shop" "$1" 2>>caller.log; }
+[[ $(add 2) == 42 ]] || fail 'the first call must print 42'
+! add 255 || fail 'the second call must fail'
+[[ $(add 1) == 41 ]] || fail 'the counter must restart'
+kill "$server"
+wait "$server" || fail 'the program has failed'
+
+block rust,no_run 2 >src/main.rs
+build
+for output in $'charging 4900 cents\npaid' paid; do
+    NOEX_STORE=file:shop.redb timeout 60 "$shop" >shop.out 2>shop.log || fail 'the program has failed'
+    [[ $(<shop.out) == "$output" ]] || fail 'the output differs'
+done
+
 begin entities.md
 prints_its_output
 
@@ -103,11 +140,11 @@ NOEX_STORE=file:stock.redb "$shop" >shop.out 2>shop.log || fail 'the first run h
 NOEX_STORE=file:stock.redb prints_its_output
 
 begin exactly-once.md
-NOEX_STORE=file:supplier.redb "$shop" >killed.out 2>killed.log &
+NOEX_STORE=file:stock.redb "$shop" >killed.out 2>killed.log &
 eventually has killed.out Some
 kill -9 $!
 wait $! 2>/dev/null || true
-NOEX_STORE=file:supplier.redb prints_its_output
+NOEX_STORE=file:stock.redb prints_its_output
 
 begin jobs.md
 NOEX_STORE=file:orders.redb prints_its_output
@@ -122,6 +159,7 @@ for _ in 1 2; do
 done
 eventually answers /orders/1 "$(block text)"
 eventually has viewer.out 'data: 8'
+refuses_unknown_keys
 kill "$server"
 wait "$server" || fail 'the program has failed'
 ! has viewer.out 'data: 6' || fail 'a repeated order reserves again'
@@ -160,8 +198,12 @@ sed -i 's/\.id(&id)//' tests/shop.rs
 begin in-production.md
 NOEX_STORE=file:web.redb serve
 eventually answers /readyz running
-eventually answers /stock/tea 8
+paid=$(chapter=in-a-web-server.md block text)
+answers /orders/1 "$paid" || fail 'the order of the earlier chapter is lost'
+[[ $(status /orders/2 -X PUT --json '{"product": "tea", "count": 1}') == 202 ]] || fail 'the order is refused'
+eventually answers /orders/2 "$paid"
+refuses_unknown_keys
 kill "$server"
 eventually answers /readyz stopping
-answers /stock/tea 8 || fail 'a node that stops must still answer'
+answers /orders/1 "$paid" || fail 'a node that stops must still answer'
 wait "$server" || fail 'the program has failed'
