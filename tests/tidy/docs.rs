@@ -37,6 +37,7 @@ fn the_readme_has_every_example_and_the_commands_that_ci_runs() {
 
 /// Returns the items that a program of the guide imports from the crate. Those of `noex::job` don't
 /// count: in the prelude, names such as `Job` and `Failure` would clash with those of users.
+/// Nor does the module `testing`, which is only for tests.
 fn imports(program: &str) -> Vec<&str> {
     let imports = program.split("use noex::").skip(1);
     let imports = imports.filter(|import| !import.starts_with("job::"));
@@ -44,7 +45,7 @@ fn imports(program: &str) -> Vec<&str> {
     let items = imports.flat_map(|import| import.trim_matches(['{', '}']).split(','));
     items
         .map(str::trim)
-        .filter(|item| !item.is_empty() && *item != "prelude::*")
+        .filter(|item| !["", "prelude::*", "testing"].contains(item))
         .collect()
 }
 
