@@ -4,5 +4,6 @@ mod approval;
 mod budget;
 mod debouncing;
 mod erasure;
+mod many_items;
 mod top_ten;
 mod urgent_work;
