@@ -12,9 +12,13 @@ mod agents;
 mod auction;
 #[cfg(feature = "store")]
 mod bank;
+#[cfg(feature = "postgres")]
+mod billing;
 mod chat;
 #[cfg(feature = "postgres")]
 mod cluster;
+#[cfg(feature = "postgres")]
+mod import;
 mod load;
 #[cfg(all(feature = "cron", feature = "store"))]
 mod orders;
