@@ -22,7 +22,10 @@
 //! node that the pages name during an answer. Without `NOEX_STORE`, the second node only serves
 //! requests after the first one has ended, because a file belongs to one node.
 //!
-//! There is no login: check the user in each route.
+//! Tenants take turns, and each has a limit and a rate. Open `/?session=8&tenant=acme`, or add
+//! `?tenant=acme` to the route for prompts. Without it, the tenant is the empty text.
+//!
+//! There is no login: check the user in each route, and take the tenant from the user.
 
 mod model;
 mod session;
@@ -35,21 +38,23 @@ use axum::response::sse::{Event, KeepAlive, Sse};
 use axum::response::{Html, IntoResponse};
 use axum::routing::{get, post};
 use axum::{BoxError, Json, Router};
-use futures_util::{StreamExt, stream};
+use futures_util::StreamExt;
 use noex::HttpStatus;
 use noex::prelude::*;
-use noex::store::{LogError, Store, StoreError};
+use noex::store::{Store, StoreError};
 use tokio::net::TcpListener;
-use tokio::sync::Semaphore;
 
 use crate::session::{Session, SessionClient};
 
-const SESSIONS_MAX: usize = 1_000;
-const STREAMS_MAX: usize = 1_000;
 const PROMPT_BYTES_MAX: usize = 4_096;
-const RETRY_DELAY: Duration = Duration::from_millis(500);
 
 type Failure = (StatusCode, String);
+
+#[derive(Deserialize)]
+struct Caller {
+    #[serde(default)]
+    tenant: String,
+}
 
 #[derive(Deserialize)]
 struct Start {
@@ -59,7 +64,7 @@ struct Start {
 #[noex::main]
 async fn main() -> Result<(), BoxError> {
     let store = open_store(&Node::current().ok_or("no node")?).await?;
-    Session::host(()).limit(SESSIONS_MAX).await?;
+    Session::host(()).await?;
 
     let routes = Router::new()
         .route("/", get(Html(include_str!("page.html"))))
@@ -93,8 +98,14 @@ async fn open_store(node: &Node) -> Result<Store, StoreError> {
 }
 
 /// With `once`, a crash of the session's node neither loses the prompt nor doubles it.
-async fn ask(Path(id): Path<u64>, Json(prompt): Json<String>) -> Result<(), Failure> {
-    Session::of(id).ask(prompt).once().await.map_err(failure)
+async fn ask(
+    Path(id): Path<u64>,
+    Query(caller): Query<Caller>,
+    Json(prompt): Json<String>,
+) -> Result<(), Failure> {
+    let session = Session::of(id);
+    let ask = session.ask(prompt, caller.tenant);
+    ask.once().await.map_err(failure)
 }
 
 async fn cancel(Path(id): Path<u64>) -> Result<(), Failure> {
@@ -111,24 +122,14 @@ async fn events(
     Path(id): Path<u64>,
     Query(start): Query<Start>,
     headers: HeaderMap,
-) -> Result<impl IntoResponse, Failure> {
-    static STREAMS: Semaphore = Semaphore::const_new(STREAMS_MAX);
-    let Ok(permit) = STREAMS.try_acquire() else {
-        return Err((StatusCode::SERVICE_UNAVAILABLE, "too many streams".into()));
-    };
+) -> impl IntoResponse {
     let after = last_event_id(&headers).or(start.after).unwrap_or(0);
-    let events = store.log::<Session>(id).follow(after).map(move |entry| {
-        let _held_by_the_stream = &permit;
-        match entry {
-            Ok((number, entry)) => Event::default().id(number.to_string()).json_data(entry),
-            // The browser has an id from another store, and gets this log from its start.
-            Err(LogError::Trimmed { .. }) => Ok(Event::default().event("reset").id("0").data("-")),
-            Err(error) => Err(axum::Error::new(error)),
-        }
+    let events = store.log::<Session>(id).follow(after).map(|entry| {
+        let (number, entry) = entry.map_err(axum::Error::new)?;
+        Event::default().id(number.to_string()).json_data(entry)
     });
-    let events = stream::iter([Ok(Event::default().retry(RETRY_DELAY))]).chain(events);
     // An open stream would delay the shutdown.
-    Ok(Sse::new(events.take_until(shutdown_signal())).keep_alive(KeepAlive::new()))
+    Sse::new(events.take_until(shutdown_signal())).keep_alive(KeepAlive::new())
 }
 
 fn last_event_id(headers: &HeaderMap) -> Option<u64> {

@@ -118,6 +118,43 @@ async fn contract_c69_a_follower_on_another_node_sees_an_answer_through_a_move_a
     assert_counts(&client.answer);
 }
 
+#[cfg(feature = "postgres")]
+#[tokio::test]
+#[ignore = "needs PostgreSQL"]
+async fn a_tenant_is_answered_beside_a_busy_one_and_through_a_kill() {
+    let postgres = noex_testkit::PostgresServer::new().await;
+    let start = |name, seeds: &[Example]| {
+        Example::serve(node_command("agents", name, seeds).env("NOEX_STORE", postgres.url()))
+    };
+    let mut nodes = Vec::new();
+    for name in ["a", "b", "c"] {
+        nodes.push(start(name, &nodes));
+    }
+    for session in 1..=5 {
+        let request = format!("POST /sessions/{session}/prompts?tenant=busy");
+        assert_eq!(nodes[0].ask(&request, r#""count to 2000""#).0, 200);
+    }
+    let busy_answers = |nodes: &[Example]| {
+        let lines = nodes.iter().flat_map(|node| node.logged("answering"));
+        lines.filter(|line| line["tenant"] == "busy").count()
+    };
+    poll(|| (busy_answers(&nodes) >= 3).then_some(()));
+
+    let mut client = Client::connect(&nodes[0]);
+    ask(&nodes[0], "count to 60");
+    let name = client.wait_for(|entry| entry["node"].is_string())["node"].take();
+    client.wait_for(|entry| entry["token"] == "20 ");
+    assert_eq!(busy_answers(&nodes), 3);
+    let index = ["a", "b", "c"].iter().position(|other| name == *other);
+    nodes.remove(index.unwrap()).signal(Signal::KILL);
+
+    client.reconnect(&nodes[0]);
+    client.wait_for(|entry| entry["node"].is_string());
+    assert_eq!(client.wait_for_end(), "done");
+    assert_counts(&client.answer);
+    assert!(client.answer.ends_with(" 60 "));
+}
+
 #[test]
 fn a_session_survives_a_panic_of_the_model_and_a_long_prompt() {
     let folder = tempfile::tempdir().unwrap();
