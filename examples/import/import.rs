@@ -75,7 +75,7 @@ impl Import {
         self.progress
     }
 
-    fn refill(&mut self, cx: &mut Context<Self>) {
+    fn refill(&mut self, cx: &Context<Self>) {
         let next = self.progress.done + self.running.len() as u64 + 1;
         for item in (next..=self.progress.items).take(RUNNING_MAX - self.running.len()) {
             self.running.insert(cx.job().put(item), item);

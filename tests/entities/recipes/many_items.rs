@@ -24,7 +24,7 @@ impl Upload {
         self.refill(cx);
     }
 
-    fn refill(&mut self, cx: &mut Context<Self>) {
+    fn refill(&mut self, cx: &Context<Self>) {
         for row in self.waiting.by_ref().take(50 - self.running.len()) {
             self.running.insert(cx.job().copy(row), row);
         }
