@@ -49,6 +49,7 @@ mod commits;
 mod key_claims;
 mod recipes;
 mod request_ids;
+mod until;
 mod alarms;
 mod messages;
 mod tasks;

@@ -8,7 +8,7 @@ use noex::job::{Every, Failure, Job};
 use noex::prelude::*;
 use noex::testing::{explore, quiet};
 
-use crate::programs::{races, steps};
+use crate::programs::{handlers, races, steps};
 use crate::world::{World, failure_of};
 
 #[derive(Serialize, Deserialize)]
@@ -37,8 +37,15 @@ impl Worker {
                 cx.repeat("tick", second).obey("rest".into());
             }
             "work" => _ = cx.job().work(),
+            "insist" => _ = cx.job().insist(),
             _ => {}
         }
+    }
+
+    #[job(timeout = Duration::from_secs(3), give_up_after = Duration::MAX)]
+    async fn insist(job: Job<Self>) -> Result<(), Failure> {
+        while job.shared().post("charge", job.id()).await.is_err() {}
+        Ok(())
     }
 
     #[job(timeout = Duration::from_secs(30), give_up_after = Duration::from_hours(6))]
@@ -216,4 +223,25 @@ async fn long_faults_are_left_out_for_a_program_that_is_never_idle() {
     };
     let explored = explore(World::default, host, scenario).runs(60).await;
     assert_has(&explored.to_string(), &["the program is never idle"]);
+}
+
+#[tokio::test]
+async fn a_loop_that_retries_a_request_ends_with_the_time_out_of_its_attempt() {
+    let scenario = async |_| {
+        send("insist").await;
+        quiet().await;
+    };
+    let explored = explore(World::default, host, scenario).runs(45).await;
+    assert_has(&explored.to_string(), &["45 runs found no mistake"]);
+}
+
+#[test]
+fn a_story_names_the_work_that_is_missing_and_not_the_checks_that_were_left_out() {
+    use handlers::plain_cast::{host, scenario};
+    let world = || World::new(true, Duration::ZERO);
+    let report = failure_of(explore(world, host, scenario)).unwrap();
+    assert_has(
+        &report,
+        &["Without faults, this happens too: counter 2: add.\n"],
+    );
 }

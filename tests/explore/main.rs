@@ -14,3 +14,7 @@ mod mistakes;
 mod failures;
 mod repeating;
 mod transactions;
+mod examples;
+
+// The files of the examples name each other by these paths.
+use examples::{bids as auction, http, mail, order, product, sales};

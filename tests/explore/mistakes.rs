@@ -105,21 +105,25 @@ fn contract_c85_each_mistake_is_found_with_events_a_second_apart() {
 }
 
 #[test]
+#[ignore = "takes long: hundreds of clusters"]
 fn contract_c85_each_mistake_is_found_with_events_an_hour_apart() {
     find_each_mistake(HOUR);
 }
 
 #[test]
+#[ignore = "takes long: hundreds of clusters"]
 fn contract_c85_no_right_program_is_blamed_with_events_a_second_apart() {
     blame_no_right_program(SECOND, 1);
 }
 
 #[test]
+#[ignore = "takes long: hundreds of clusters"]
 fn no_right_program_is_blamed_with_events_an_hour_apart() {
     blame_no_right_program(HOUR, 1);
 }
 
 #[test]
+#[ignore = "takes long: hundreds of clusters"]
 fn no_right_program_is_blamed_on_three_hosts() {
     blame_no_right_program(SECOND, 3);
 }

@@ -64,10 +64,19 @@ impl<R: Send + 'static> ReplyTo<R> {
     }
 
     /// Whether the caller may still be waiting.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn is_wanted(&self) -> bool {
+    pub(crate) fn is_wanted(&self) -> bool {
         self.0.is_wanted()
+    }
+
+    /// Returns `false` if the caller has gone away, also if its call was encoded.
+    #[doc(hidden)]
+    pub fn has_caller(&mut self) -> bool {
+        let Some(remote) = self.take_remote() else {
+            return self.is_wanted();
+        };
+        let is_wanted = remote.is_wanted();
+        self.0 = Handle::remote(remote);
+        is_wanted
     }
 
     fn take_remote(&mut self) -> Option<RemoteReplier> {

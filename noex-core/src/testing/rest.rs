@@ -16,6 +16,10 @@ use tokio::time::Instant;
 /// acts on an event: the longest is 45 s, for the report of a backlog.
 const AWAKE_TIME: Duration = Duration::from_mins(1);
 
+/// The same in `noex::testing::explore`, which checks no reports, and spends most of its time awake.
+/// It is longer than the interval at which a test cluster looks for rows that are due.
+const EXPLORED_AWAKE_TIME: Duration = Duration::from_secs(7);
+
 /// Whether the nodes of one simulated cluster are at rest. Clones are the same value.
 #[derive(Debug, Clone)]
 pub struct Rest(Arc<Shared>);
@@ -37,7 +41,7 @@ struct State {
 impl Default for Rest {
     fn default() -> Self {
         let state = State {
-            begins: Instant::now() + AWAKE_TIME,
+            begins: Instant::now() + awake_time(),
             earlier: Duration::ZERO,
         };
         Self(Arc::new(Shared {
@@ -50,7 +54,7 @@ impl Default for Rest {
 impl Rest {
     /// Ends the current rest, and puts off the next one.
     pub fn interrupt(&self) {
-        self.interrupt_for(AWAKE_TIME);
+        self.interrupt_for(awake_time());
     }
 
     /// Ends the current rest. The next one begins after `time` at the earliest.
@@ -78,5 +82,13 @@ impl Rest {
     pub fn total(&self) -> Duration {
         let state = self.0.state.lock();
         state.earlier + Instant::now().saturating_duration_since(state.begins)
+    }
+}
+
+fn awake_time() -> Duration {
+    if crate::explorer::is_installed() {
+        EXPLORED_AWAKE_TIME
+    } else {
+        AWAKE_TIME
     }
 }

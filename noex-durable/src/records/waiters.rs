@@ -68,7 +68,7 @@ impl Waiters {
     /// Forgets the callers that have gone away, and returns `true` if others are left.
     pub(super) fn has_callers(&self) -> bool {
         let replies = &mut self.state.lock().replies;
-        replies.retain(ReplyTo::is_wanted);
+        replies.retain_mut(ReplyTo::has_caller);
         replies.shrink_to_fit();
         !replies.is_empty()
     }

@@ -40,14 +40,16 @@ const READ_BURST: Duration = Duration::from_millis(200);
 ///
 /// # Delivery
 /// The handler runs any number of times. The caller can miss a state that lasts only briefly, but
-/// not the last one. The wait goes on through moves, crashes and lost connections.
+/// not the last one. The wait goes on through moves, crashes and lost connections. It does not create
+/// an entity again that is deleted meanwhile.
 ///
 /// # Errors
 /// [`CallError::Timeout`] if no reply was the wanted one within 30 s, or the chosen
 /// [`timeout`](Self::timeout). Otherwise those of a [`CallOnce`](crate::CallOnce).
 ///
 /// If the handler takes `&mut self`, or changes anything, as by starting a job, the error is
-/// [`CallError::Exited`] with that cause, and nothing is stored.
+/// [`CallError::Exited`] with that cause, and nothing is stored. A handler that has run ends its
+/// server, as a panic does.
 ///
 /// # Cancel safety
 /// Dropping the future ends the wait, also on the server's node.
@@ -200,7 +202,7 @@ struct Draft<'a>(&'a mut Encoded, &'a LocalNode, Creation);
 
 impl<S: GenServer> Asker<'_, S> {
     async fn until<R: Wire>(
-        &self,
+        mut self,
         mut request: Request<'_, S, R>,
         mut is_wanted: Box<dyn FnMut(&R) -> bool + Send + '_>,
     ) -> Result<R, CallError> {
@@ -214,6 +216,9 @@ impl<S: GenServer> Asker<'_, S> {
                 Err(error) if Absent::is_error(&error) => false,
                 Err(error) => return Err(error),
             };
+
+            // A wait must not undo a deletion.
+            self.if_exists = true;
 
             // If the wait fails, the next read shows whether the cause lasts.
             mark = if has_state {

@@ -105,7 +105,10 @@ impl Server {
             }
         }
         reject_duplicates(&handlers, &mut errors);
-        jobs::check_then(&jobs, &handlers, &mut errors);
+        // The cast may be among the handlers that have errors.
+        if errors.is_empty() {
+            jobs::check_then(&jobs, &handlers, &mut errors);
+        }
 
         match (init, combine(errors)) {
             (Some(init), None) => Ok(Self {

@@ -21,8 +21,8 @@ use super::{job_steps, messages};
 const SIGNATURE: &str = "a job runs outside of its entity, so it has no `self` and no context: write \
     `async fn work(argument: String, job: Job<Self>) -> Result<T, Failure>`";
 
-const NO_JOB: &str = "the last parameter of a job must be `job: Job<Self>`, written in this way: add \
-    it, also if the function does not use it, and import `noex::job::Job`";
+const NO_JOB: &str = "a job takes `job: Job<Self>` as its last parameter, also if it does not use it: \
+    write it exactly so, and import `noex::job::Job`";
 
 const THEN: &str = "`then` must name a cast of this block: write \
     `#[cast] fn finished(&mut self, id: JobId, result: Result<T, JobError>)`";

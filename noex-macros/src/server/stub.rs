@@ -1,8 +1,9 @@
 //! Generates what stands for a server whose block has errors, so that the code that uses the server
 //! causes no further ones.
 //!
-//! The first error is emitted where a type belongs. The compiler says nothing more about such a
-//! type, so the stub uses it for all arguments, replies and keys.
+//! The errors are emitted in a module of their own. The compiler does not report a name that such a
+//! module lacks, and says nothing more about a type with that name. So the stub uses this type for
+//! all arguments, replies and keys.
 
 use proc_macro2::{Ident, Span, TokenStream, TokenTree};
 use quote::{format_ident, quote};
@@ -10,14 +11,15 @@ use syn::{Error, FnArg, ImplItemFn, ItemImpl};
 
 use super::block::{Server, functions, name_of};
 use super::handler::Kind;
+use super::jobs;
 use super::owned_type::{is_context, reply_to_argument};
 
 pub(super) fn expand(errors: Error, arguments: &TokenStream, block: &ItemImpl) -> TokenStream {
     let Ok(name) = name_of(block) else {
         return errors.into_compile_error();
     };
-    let mut errors = errors.into_iter().map(Error::into_compile_error);
-    let first = errors.next();
+    let errors = errors.into_compile_error();
+    let module = format_ident!("__errors_of_{name}");
     let span = name.span().resolved_at(Span::call_site());
     let [unknown, client, call, cast, continuation] =
         ["__Error", "Client", "Call", "Cast", "Continue"]
@@ -30,7 +32,11 @@ pub(super) fn expand(errors: Error, arguments: &TokenStream, block: &ItemImpl) -
     let methods = functions(block).filter_map(|function| method(function, &unknown));
 
     let mut entity = TokenStream::new();
-    if has_word(arguments, "entity") {
+    let is_job = |function: &ImplItemFn| {
+        let mut attrs = function.attrs.iter();
+        attrs.any(|attr| jobs::is_marker(attr, &function.sig, block))
+    };
+    if has_word(arguments, "entity") || functions(block).any(is_job) {
         entity = quote! {
             #head __noex::entity::Entity for #ty #clause {
                 type Key = #unknown;
@@ -43,10 +49,9 @@ pub(super) fn expand(errors: Error, arguments: &TokenStream, block: &ItemImpl) -
     let generics = Vec::from_iter(&block.generics.params);
 
     quote! {
-        #allow_attribute
-        #[allow(non_camel_case_types)]
-        type #unknown = #first;
-        #(#errors)*
+        #[allow(non_snake_case)]
+        mod #module { #errors }
+        #allow_attribute #[allow(non_camel_case_types)] type #unknown = #module::Unknown;
         #allow_attribute #[allow(missing_docs)] pub type #call = #unknown;
         #allow_attribute #[allow(missing_docs)] pub type #cast = #unknown;
         #allow_attribute #[allow(missing_docs)] pub type #continuation = #unknown;
@@ -58,7 +63,7 @@ pub(super) fn expand(errors: Error, arguments: &TokenStream, block: &ItemImpl) -
         #allow_attribute
         impl<#(#generics,)* __To> #client for __noex::gen_server::At<#ty, __To> #clause {}
         #allow_attribute
-        impl<__Name> #client for __noex::Global<__Name> {}
+        impl<__Name: ::core::convert::AsRef<str>> #client for __noex::Global<__Name> {}
         #entity
 
         #head __noex::GenServer for #ty #clause {

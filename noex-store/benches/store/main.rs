@@ -22,6 +22,7 @@
 //! | `steady`, `steady=SECONDS` | the size of the store under a steady load; from 720 s, with receipts |
 //! | `log` | a log of a million entries against one of ten |
 //! | `followers` | 10,000 followers of 1,000 logs against 1,000 |
+//! | `until` | a wait for a state against a durable call; what 10,000 waiting callers cost |
 //! | `broadcast`, `broadcast=COUNT` | one message to each of a million entities |
 //! | `outages` | how long a cluster on PostgreSQL gives no answers after a fault |
 //! | `tiny` | sizes that only show whether the benchmark works |
@@ -44,6 +45,7 @@ mod jobs;
 mod steady;
 mod long_log;
 mod followers;
+mod waiting;
 mod broadcast;
 mod outages;
 mod memory;
@@ -75,7 +77,7 @@ use tokio::runtime::Runtime;
 use crate::scratch_store::ScratchStore;
 
 const STORES: [&str; 2] = ["file", "postgres"];
-const PARTS: [&str; 16] = [
+const PARTS: [&str; 17] = [
     "plain",
     "calls",
     "distant",
@@ -91,6 +93,7 @@ const PARTS: [&str; 16] = [
     "steady",
     "log",
     "followers",
+    "until",
     "broadcast",
 ];
 
@@ -169,6 +172,7 @@ async fn measure(store: &str, part: &str, steady_time: Duration, receivers: u64)
         }
         "jobs=transaction" => jobs::tenants::measure_beside_transaction(scratch).await,
         "steady" => steady::measure(scratch, steady_time).await,
+        "until" => waiting::measure(scratch).await,
         "log" => long_log::measure(scratch).await,
         "broadcast" => broadcast::measure(scratch, receivers).await,
         _ => followers::measure(scratch).await,

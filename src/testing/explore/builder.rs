@@ -192,6 +192,7 @@ impl Explore<'_> {
             }
         }
         explored.single_faults = search.single_faults();
+        explored.too_long = search.too_long();
         explored
     }
 

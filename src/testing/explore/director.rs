@@ -64,7 +64,7 @@ pub(super) struct State {
 
     /// There is at most one, until its node runs again.
     pub(super) node_fault: Option<PendingNodeFault>,
-    /// `quiet` waits until this time for the nodes to recover.
+    /// `quiet` waits until this time for the end of a fault.
     pub(super) recovered_at: Duration,
     /// When the faults that last have begun, and when the last of them ends.
     pub(super) fault_time: (Duration, Duration),
@@ -223,6 +223,11 @@ impl State {
             is_told,
         });
         verdict
+    }
+
+    /// Lets `quiet` wait for at least this `time` from now.
+    pub(super) fn recover_after(&mut self, time: Duration) {
+        self.recovered_at = self.recovered_at.max(self.now() + time);
     }
 
     /// Records that a fault lasts `until` this time.

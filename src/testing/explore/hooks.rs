@@ -27,6 +27,9 @@ const COMMIT_RETRY_TIME: Duration = Duration::from_secs(1);
 /// The longest back-off of a job.
 const BACKOFF_MAX: Duration = Duration::from_mins(5);
 
+/// A job gives up after this long without a new step, whatever its options say.
+const OUTAGE_MAX: Duration = Duration::from_hours(24);
+
 /// Shows the commits of the store to a director.
 pub(super) struct StoreHooks(pub(super) Arc<Director>, pub(super) WallClock);
 
@@ -293,7 +296,7 @@ impl State {
         };
         self.changed_at = self.now();
         let harm = self.meet(name, Place::Commit, self.now()).harm()?;
-        self.recovered_at = self.recovered_at.max(self.now() + COMMIT_RETRY_TIME);
+        self.recover_after(COMMIT_RETRY_TIME);
         self.tell(&actor, "", harm_to_commit(&action, harm), Weight::Fault);
         if !harm.hits_node() {
             // The node sends the commit again.
@@ -311,6 +314,7 @@ impl Actor {
             let doubling = Duration::from_secs(1 << attempts.min(31));
             doubling.min(BACKOFF_MAX * attempts)
         });
-        backoffs.into_iter().chain(attempt.give_up_after).min()
+        let time = backoffs.into_iter().chain(attempt.give_up_after).min()?;
+        Some(time.min(OUTAGE_MAX))
     }
 }

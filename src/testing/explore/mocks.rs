@@ -14,6 +14,10 @@ use crate::simulated_store::{Inserted, SimulatedStore};
 use crate::store::PreparedMessage;
 use crate::testing::rest_guard::OwnStore;
 
+/// A refusal takes this long. Otherwise a loop that tries a request until it succeeds would block the
+/// thread during an outage.
+const REFUSAL_TIME: Duration = Duration::from_millis(100);
+
 /// Runs `work` as a request to another service. Use it in each method of a mock.
 ///
 /// In [`explore`](super::explore), the request can be slow, fail without its work, or fail after
@@ -130,7 +134,11 @@ where
     };
     let no_answer = || io::Error::new(io::ErrorKind::TimedOut, "no answer");
     let failing = match harm {
-        Some(Harm::Fail(Failing::Refused, _)) => return Err(no_answer()),
+        Some(Harm::Fail(Failing::Refused, _)) => {
+            director.during_run(|state| state.recover_after(2 * REFUSAL_TIME));
+            sleep(REFUSAL_TIME).await;
+            return Err(no_answer());
+        }
         Some(Harm::Fail(failing, _)) => Some(failing),
         Some(_) | None => None,
     };

@@ -65,8 +65,8 @@ pub struct Explored {
     runs_with_several: usize,
     /// How many were tried, and how many there are.
     pub(super) single_faults: (usize, usize),
-    /// The length of the shortest fault for which a run was given up.
-    too_long: Option<Duration>,
+    /// The length from which faults were left out.
+    pub(super) too_long: Option<Duration>,
 }
 
 impl Run {
@@ -98,6 +98,10 @@ impl Run {
         if hits_node && CALL_ERRORS.iter().any(|error| cause.contains(error)) {
             text += "A crash can fail any call. With `.once()` or `.id(…)`, noex repeats it.\n";
         }
+        if cause.contains("Timeout") {
+            text += "Work can be late by hours. Await `quiet` instead of `until`, or give `until` a \
+                     long `timeout`.\n";
+        }
 
         if repeats {
             let _infallible = write!(text, "To repeat only this run, set {REPEAT}={}", self.plan);
@@ -117,8 +121,7 @@ impl Run {
 impl Explored {
     pub(super) fn add(&mut self, run: &Run) {
         self.runs += 1;
-        if let End::TooLong(time) = run.end {
-            self.too_long = Some(self.too_long.map_or(time, |known| known.min(time)));
+        if run.end != End::Passed {
             return;
         }
         self.runs_with_several += usize::from(run.plan.faults.len() > 1);
@@ -146,16 +149,21 @@ impl fmt::Display for Explored {
         let plural = if *runs == 1 { "" } else { "s" };
         write!(
             f,
-            "{runs} run{plural} found no mistake, with {node_faults} faults of nodes, {delays} delays and \
-             {failures} failed requests. They tried {tried} of {all} single faults, and \
-             {runs_with_several} combinations."
+            "{runs} run{plural} found no mistake, with {node_faults} faults of nodes, {delays} delays \
+             and {failures} failures."
         )?;
+        if *all > 0 {
+            write!(
+                f,
+                " They tried {tried} of {all} single faults, and {runs_with_several} combinations."
+            )?;
+        }
         if let Some(time) = too_long {
             write!(
                 f,
                 " Faults of {} or more were left out: the program is never idle, so they take too \
                  long.",
-                span(*time / 4)
+                span(*time)
             )?;
         }
         Ok(())

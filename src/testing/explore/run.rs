@@ -189,7 +189,7 @@ impl Stage<'_> {
 
             director.during_run(|state| {
                 state.node_fault = None;
-                state.recovered_at = state.now() + RECOVERY_TIME;
+                state.recover_after(RECOVERY_TIME);
             });
         }
     }

@@ -17,6 +17,9 @@ const FAULTS_MAX: usize = 3;
 /// Each can keep a call waiting for ten seconds, and a call with an id waits for 30.
 const NODE_FAULTS_MAX: usize = 2;
 
+/// Faults of this length are never left out.
+const LENGTH_MIN: Duration = Duration::from_mins(1);
+
 /// How many candidates with several faults a class keeps.
 const CANDIDATES_MAX: usize = 16;
 
@@ -32,6 +35,9 @@ pub(super) struct Search {
     usual: BTreeSet<Point>,
     /// How many plans were chosen.
     count: usize,
+    /// Whether the last plan has one fault.
+    is_single: bool,
+    passed_singles: usize,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -74,6 +80,8 @@ impl Search {
             classes: BTreeMap::new(),
             usual: BTreeSet::new(),
             count: 0,
+            is_single: false,
+            passed_singles: 0,
         }
     }
 
@@ -91,7 +99,9 @@ impl Search {
         self.count += 1;
 
         let seed = self.rng.next_u64() % 1_000_000;
-        match groups.into_iter().find_map(|group| self.take(group)) {
+        let plan = groups.into_iter().find_map(|group| self.take(group));
+        self.is_single = plan.as_ref().is_some_and(|plan| plan.faults.len() == 1);
+        match plan {
             // Further faults need the order of events in which their sites were met.
             Some(plan) if plan.faults.len() > 1 => plan,
             Some(Plan { faults, .. }) => Plan { seed, faults },
@@ -105,6 +115,7 @@ impl Search {
     /// Takes the candidates of a run that has passed with the faults of `plan`. `sites` are those
     /// after its last fault.
     pub(super) fn handle_passed(&mut self, plan: &Plan, sites: &[Site], moments: &[Duration]) {
+        self.passed_singles += usize::from(self.is_single && !plan.faults.is_empty());
         let is_first = self.count == 1;
         if is_first {
             self.usual = sites.iter().map(|site| site.point).collect();
@@ -151,22 +162,23 @@ impl Search {
 
     /// Handles a run that was given up when a fault had lasted for this `time`.
     pub(super) fn handle_too_long(&mut self, time: Duration) {
-        self.length_max = self.length_max.min(time / 4);
+        self.length_max = self.length_max.min(LENGTH_MIN.max(time / 4));
         for candidates in self.classes.values_mut() {
             (candidates.plans).retain(|(_, length)| *length <= self.length_max);
         }
     }
 
-    /// Returns how many single faults were tried, and how many there are.
+    /// Returns how many single faults have struck in a run that has passed, and how many there are.
     pub(super) fn single_faults(&self) -> (usize, usize) {
-        let mut counts = (0, 0);
-        for (class, candidates) in &self.classes {
-            if class.group == Group::Single {
-                counts.0 += candidates.tried;
-                counts.1 += candidates.offered as usize;
-            }
-        }
-        counts
+        let classes = self.classes.iter();
+        let single = classes.filter(|(class, _)| class.group == Group::Single);
+        let offered = single.map(|(_, candidates)| candidates.offered as usize);
+        (self.passed_singles, offered.sum())
+    }
+
+    /// Returns the length from which faults are left out, if there is one.
+    pub(super) fn too_long(&self) -> Option<Duration> {
+        Some(self.length_max).filter(|length| *length < Duration::MAX)
     }
 
     /// A full class keeps a random sample of all that it was offered.
@@ -223,6 +235,6 @@ mod tests {
         search.handle_passed(&first, &sites, &[]);
         let faults = (0..6).flat_map(|_| search.next().faults);
         assert_eq!(faults.filter(|fault| fault.point.label == 2).count(), 3);
-        assert_eq!(search.single_faults(), (6, 3_000));
+        assert_eq!(search.single_faults(), (0, 3_000));
     }
 }

@@ -22,6 +22,8 @@ const ACTOR_WIDTH_MAX: usize = 28;
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct Story {
     lines: Vec<Line>,
+    /// How many lines there were at the end of each `quiet`.
+    quiets: Vec<usize>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -57,6 +59,10 @@ impl Story {
     pub(super) fn add(&mut self, line: Line) -> usize {
         self.lines.push(line);
         self.lines.len() - 1
+    }
+
+    pub(super) fn add_quiet(&mut self) {
+        self.quiets.push(self.lines.len());
     }
 
     pub(super) fn line(&mut self, number: usize) -> &mut Line {
@@ -102,11 +108,14 @@ impl Story {
         text
     }
 
-    /// Returns what the run without faults does, and this one does not do at all.
+    /// Returns what the run without faults has done until the `quiet` that this one has reached, and
+    /// this one has not done at all.
     pub(super) fn missing(&self, usual: &Self) -> Vec<String> {
         let own = self.counts();
+        let reached = usual.quiets.iter().take(self.quiets.len()).next_back();
+        let compared = &usual.lines[..reached.copied().unwrap_or(0)];
         let mut missing = Vec::new();
-        for line in usual.visible() {
+        for line in compared.iter().filter(|line| line.is_visible()) {
             let text = Escaped(format_args!("{}: {}", line.actor, line.action)).to_string();
             if !own.contains_key(&line.name()) && !missing.contains(&text) {
                 missing.push(text);
@@ -119,8 +128,7 @@ impl Story {
     }
 
     fn visible(&self) -> impl Iterator<Item = &Line> {
-        let lines = self.lines.iter();
-        lines.filter(|line| line.weight != Weight::Minor || !line.effects.is_empty())
+        self.lines.iter().filter(|line| line.is_visible())
     }
 
     fn counts(&self) -> BTreeMap<(&str, &str), usize> {
@@ -135,6 +143,10 @@ impl Story {
 impl Line {
     fn name(&self) -> (&str, &str) {
         (&self.actor, &self.action)
+    }
+
+    fn is_visible(&self) -> bool {
+        self.weight != Weight::Minor || !self.effects.is_empty()
     }
 
     fn is_fault(&self) -> bool {

@@ -24,8 +24,8 @@ const SILENCE: Duration = Duration::from_millis(60);
 const INTERVAL_MIN: Duration = Duration::from_millis(30);
 const INTERVAL_MAX: Duration = Duration::from_hours(24);
 
-/// A handler, or a row that is due, is stuck after this time.
-const STUCK_TIME: Duration = Duration::from_mins(30);
+/// A handler, or a row that is due, is stuck after this time. A back-off is half as long.
+const STUCK_TIME: Duration = Duration::from_mins(10);
 
 /// The limit of events in the run without faults, and how many more another run may have than five
 /// times those of that run.
@@ -134,6 +134,7 @@ impl<'a> Watch<'a> {
         }
 
         state.quiets += state.quiet_waiters.len();
+        state.story.add_quiet();
         state.sites_before_quiet = Some(state.script.sites.len());
         for waiter in state.quiet_waiters.drain(..) {
             let _was_dropped = waiter.send(());

@@ -1,0 +1,16 @@
+//! The durable examples pass a search. `NOEX_EXPLORE_RUNS` makes it longer.
+
+mod agents;
+mod auction;
+mod bank;
+mod billing;
+mod import;
+mod orders;
+mod scheduler;
+mod task_queue;
+
+pub(crate) use auction::bids;
+pub(crate) use orders::{http, mail, order, product, sales};
+
+/// A test suite has no time for the default number of runs.
+const RUNS: usize = 40;
