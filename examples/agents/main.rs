@@ -25,7 +25,8 @@
 //! Tenants take turns, and each has a limit and a rate. Open `/?session=8&tenant=acme`, or add
 //! `?tenant=acme` to the route for prompts. Without it, the tenant is the empty text.
 //!
-//! There is no login: check the user in each route, and take the tenant from the user.
+//! There is no login: check the user in each route, and take the tenant from the user. Let your
+//! proxy limit the open streams, and your provider the length of an answer.
 
 mod model;
 mod session;
@@ -46,6 +47,7 @@ use tokio::net::TcpListener;
 
 use crate::session::{Session, SessionClient};
 
+const SESSIONS_MAX: usize = 1_000;
 const PROMPT_BYTES_MAX: usize = 4_096;
 
 type Failure = (StatusCode, String);
@@ -64,7 +66,7 @@ struct Start {
 #[noex::main]
 async fn main() -> Result<(), BoxError> {
     let store = open_store(&Node::current().ok_or("no node")?).await?;
-    Session::host(()).await?;
+    Session::host(()).limit(SESSIONS_MAX).await?;
 
     let routes = Router::new()
         .route("/", get(Html(include_str!("page.html"))))

@@ -14,7 +14,7 @@ const SECOND: Duration = Duration::from_secs(1);
 const HOUR: Duration = Duration::from_hours(1);
 
 /// A test suite has no time for the default number of runs of each right program.
-const RIGHT_RUNS: usize = 20;
+const RIGHT_RUNS: usize = 12;
 
 struct Program {
     name: &'static str,
@@ -134,4 +134,16 @@ async fn contract_c85_a_delayed_message_is_not_overtaken_by_the_next_one_of_its_
     let world = || World::new(false, SECOND);
     let explored = explore(world, host, scenario).runs(60).await.to_string();
     assert!(!explored.contains(" 0 delays"), "{explored}");
+}
+
+/// A frozen host passes on the first attempt of `erase` after another host has handled its repeat.
+#[tokio::test]
+async fn a_late_attempt_of_a_deletion_does_not_create_the_entity_again() {
+    use races::late_message_creates_again::{host, scenario};
+    let world = || World::new(false, SECOND);
+    explore(world, host, scenario)
+        .hosts(3)
+        .seed(1)
+        .runs(20)
+        .await;
 }

@@ -67,11 +67,12 @@ impl Absent {
             Incoming::Encoded(inbound) => Envelope::of(inbound),
         };
         Some(match envelope {
+            // Even a first attempt is looked up: its repeat may have deleted the state.
             Some(Envelope {
                 id: Some(id),
                 if_exists,
                 ..
-            }) if may_have_receipts && id.needs_lookup() => Self::Lookup { id, if_exists },
+            }) if may_have_receipts => Self::Lookup { id, if_exists },
             Some(Envelope {
                 if_exists: true, ..
             }) => Self::Asked,
