@@ -43,27 +43,32 @@ pub(super) fn expand(errors: Error, arguments: &TokenStream, block: &ItemImpl) -
                 type Shared = #unknown;
                 fn init_args(_: #unknown, _: #unknown) -> #unknown { loop {} }
             }
-            #head #client for __noex::entity::EntityRef<#ty> #clause {}
+            #head #module::#client for __noex::entity::EntityRef<#ty> #clause {}
         };
     }
     let generics = Vec::from_iter(&block.generics.params);
 
     quote! {
-        #[allow(non_snake_case)]
-        mod #module { #errors }
-        #allow_attribute #[allow(non_camel_case_types)] type #unknown = #module::Unknown;
-        #allow_attribute #[allow(missing_docs)] pub type #call = #unknown;
-        #allow_attribute #[allow(missing_docs)] pub type #cast = #unknown;
-        #allow_attribute #[allow(missing_docs)] pub type #continuation = #unknown;
+        #allow_attribute
+        #[allow(non_snake_case, non_camel_case_types, missing_docs)]
+        mod #module {
+            #errors
+            pub type #unknown = self::Unknown;
+            pub type #call = #unknown;
+            pub type #cast = #unknown;
+            pub type #continuation = #unknown;
+            pub trait #client { #(#methods)* }
+        }
+        // The names of another block for the same type hide these, and don't collide with them.
+        #[allow(unused_imports)]
+        pub use #module::*;
 
+        #head #module::#client for __noex::ServerRef<#ty> #clause {}
         #allow_attribute
-        #[allow(missing_docs)]
-        pub trait #client { #(#methods)* }
-        #head #client for __noex::ServerRef<#ty> #clause {}
+        impl<#(#generics,)* __To> #module::#client
+            for __noex::gen_server::At<#ty, __To> #clause {}
         #allow_attribute
-        impl<#(#generics,)* __To> #client for __noex::gen_server::At<#ty, __To> #clause {}
-        #allow_attribute
-        impl<__Name: ::core::convert::AsRef<str>> #client for __noex::Global<__Name> {}
+        impl<__Name: ::core::convert::AsRef<str>> #module::#client for __noex::Global<__Name> {}
         #entity
 
         #head __noex::GenServer for #ty #clause {

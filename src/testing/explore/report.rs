@@ -109,7 +109,7 @@ impl Run {
             let _infallible = write!(
                 text,
                 "This run does not repeat, so its faults may not be the fewest. Look for the \
-                 order of a `HashMap`, random numbers, the wall clock, a `select!` without \
+                 order of a hash map, random numbers, the wall clock, a `select!` without \
                  `biased`, or a `static` that outlives a run. It was {REPEAT}={}",
                 self.plan
             );
