@@ -1,6 +1,7 @@
 //! The search finds each mistake with its defaults, and blames no right program.
 //!
-//! `NOEX_TEST_SEEDS=0..20` chooses the first seeds, and `NOEX_EXPLORE_RUNS=10000` the number of runs.
+//! `NOEX_TEST_SEEDS=0..20` chooses the first seeds, and `NOEX_EXPLORE_RUNS=10000` the number of
+//! runs.
 
 use std::time::Duration;
 

@@ -16,8 +16,8 @@ use tokio::time::Instant;
 /// acts on an event: the longest is 45 s, for the report of a backlog.
 const AWAKE_TIME: Duration = Duration::from_mins(1);
 
-/// The same in `noex::testing::explore`, which checks no reports, and spends most of its time awake.
-/// It is longer than the interval at which a test cluster looks for rows that are due.
+/// The same in `noex::testing::explore`, which checks no reports, and spends most of its time
+/// awake. It is longer than the interval at which a test cluster looks for rows that are due.
 const EXPLORED_AWAKE_TIME: Duration = Duration::from_secs(7);
 
 /// Whether the nodes of one simulated cluster are at rest. Clones are the same value.

@@ -40,8 +40,8 @@ const READ_BURST: Duration = Duration::from_millis(200);
 ///
 /// # Delivery
 /// The handler runs any number of times. The caller can miss a state that lasts only briefly, but
-/// not the last one. The wait goes on through moves, crashes and lost connections. It does not create
-/// an entity again that is deleted meanwhile.
+/// not the last one. The wait goes on through moves, crashes and lost connections. It does not
+/// create an entity again that is deleted meanwhile.
 ///
 /// # Errors
 /// [`CallError::Timeout`] if no reply was the wanted one within 30 s, or the chosen

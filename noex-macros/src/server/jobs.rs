@@ -37,8 +37,8 @@ pub(crate) struct JobFunction {
     step_types: Option<TokenStream>,
 }
 
-/// Returns `true` for `#[job]` on a function with a parameter `Job<Self>`, or on one that the `block`
-/// uses as a job. On other functions, it is an attribute of another crate.
+/// Returns `true` for `#[job]` on a function with a parameter `Job<Self>`, or on one that the
+/// `block` uses as a job. On other functions, it is an attribute of another crate.
 pub(crate) fn is_marker(attr: &Attribute, signature: &Signature, block: &ItemImpl) -> bool {
     attr.path().is_ident("job")
         && (signature.inputs.iter().any(is_job)

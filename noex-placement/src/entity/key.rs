@@ -146,8 +146,8 @@ fn settle<K: Wire + Eq>(key: &K, compact: Compact) -> Result<(EncodedKey, u16), 
     Ok((bytes, slot))
 }
 
-/// Returns how many slots have keys. `noex::testing::explore` starts hundreds of clusters, and would
-/// spend most of its time on claims of empty slots.
+/// Returns how many slots have keys. `noex::testing::explore` starts hundreds of clusters, and
+/// would spend most of its time on claims of empty slots.
 #[inline]
 pub(super) fn slots_in_use() -> u16 {
     if explorer::is_installed() {

@@ -81,8 +81,8 @@ async fn wait_for(key: u64, wanted: u64) -> Instant {
     Instant::now()
 }
 
-/// Returns the requests to the store, and the processor time of a second. It measures for longer than
-/// a server takes to look for callers that have gone away.
+/// Returns the requests to the store, and the processor time of a second. It measures for longer
+/// than a server takes to look for callers that have gone away.
 async fn idle_cost(spy: &Spy) -> [f64; 2] {
     let seconds = scaled(20, 1);
     spy.take_requests();

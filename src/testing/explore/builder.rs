@@ -22,10 +22,10 @@ const DELAY_MAX_DEFAULT: Duration = Duration::from_hours(12);
 
 /// Searches for faults under which `scenario` fails, and tells the story of the simplest such run.
 ///
-/// Each run has a new cluster, an empty store, and a new mock from `new_mock`. `host` runs on the node
-/// with the durable servers, and again whenever this node has crashed. `scenario` runs on another
-/// node, which has no faults. It makes calls, awaits [`quiet`](super::quiet), and checks what must
-/// hold on a bad day too. Give each call before `quiet` an id, or add `.once()`.
+/// Each run has a new cluster, an empty store, and a new mock from `new_mock`. `host` runs on the
+/// node with the durable servers, and again whenever this node has crashed. `scenario` runs on
+/// another node, which has no faults. It makes calls, awaits [`quiet`](super::quiet), and checks
+/// what must hold on a bad day too. Give each call before `quiet` an id, or add `.once()`.
 ///
 /// The first run has no fault. Each later one has up to three of these:
 ///
@@ -48,9 +48,9 @@ const DELAY_MAX_DEFAULT: Duration = Duration::from_hours(12);
 /// | `NOEX_EXPLORE=…` | repeats the run that a failure has printed, and prints its panics |
 ///
 /// # Panics
-/// Panics with a story if a run fails. That is if any code panics, such as an assertion in a handler
-/// or a mock; if a message or a job is parked; or if the work or the scenario does not end. Also
-/// panics if the scenario has nothing to disturb, or a variable is invalid.
+/// Panics with a story if a run fails. That is if any code panics, such as an assertion in a
+/// handler or a mock; if a message or a job is parked; or if the work or the scenario does not end.
+/// Also panics if the scenario has nothing to disturb, or a variable is invalid.
 ///
 /// # Examples
 /// ```
@@ -127,7 +127,8 @@ trait Closures: Sync {
 }
 
 impl Explore<'_> {
-    /// Sets the number of runs. Default: 200. A pass prints how many single faults these have tried.
+    /// Sets the number of runs. Default: 200. A pass prints how many single faults these have
+    /// tried.
     ///
     /// # Panics
     /// Panics if `count` is 0.
@@ -143,8 +144,8 @@ impl Explore<'_> {
         self
     }
 
-    /// Runs `host` on this many nodes. Default: 1. With more, a host can also stop for a deployment,
-    /// freeze, or lose its network. That finds few more mistakes, and takes longer.
+    /// Runs `host` on this many nodes. Default: 1. With more, a host can also stop for a
+    /// deployment, freeze, or lose its network. That finds few more mistakes, and takes longer.
     ///
     /// # Panics
     /// Panics if `count` is 0.
@@ -154,8 +155,8 @@ impl Explore<'_> {
         self
     }
 
-    /// Limits the sum of the delays in a run. Default: 12 hours. Raise it to let a message overtake a
-    /// later timer, or lower it if the scenario assumes that work is done in time.
+    /// Limits the sum of the delays in a run. Default: 12 hours. Raise it to let a message overtake
+    /// a later timer, or lower it if the scenario assumes that work is done in time.
     ///
     /// A step is delayed by at most six hours. A job can still fail for all of its `give_up_after`.
     pub fn delays_up_to(mut self, total: Duration) -> Self {
@@ -250,8 +251,8 @@ impl fmt::Debug for Explore<'_> {
     }
 }
 
-/// Replaces a `run` that has failed with the simplest one that fails in the same way. Returns `false`
-/// if it does not repeat.
+/// Replaces a `run` that has failed with the simplest one that fails in the same way. Returns
+/// `false` if it does not repeat.
 fn shrink(stage: &Stage<'_>, run: &mut Run) -> bool {
     let again = stage.perform(&run.plan);
     if again.end != run.end || again.story != run.story {

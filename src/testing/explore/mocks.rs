@@ -14,8 +14,8 @@ use crate::simulated_store::{Inserted, SimulatedStore};
 use crate::store::PreparedMessage;
 use crate::testing::rest_guard::OwnStore;
 
-/// A refusal takes this long. Otherwise a loop that tries a request until it succeeds would block the
-/// thread during an outage.
+/// A refusal takes this long. Otherwise a loop that tries a request until it succeeds would block
+/// the thread during an outage.
 const REFUSAL_TIME: Duration = Duration::from_millis(100);
 
 /// Runs `work` as a request to another service. Use it in each method of a mock.

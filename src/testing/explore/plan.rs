@@ -19,8 +19,8 @@ pub(super) struct Fault {
     pub(super) harm: Harm,
 }
 
-/// A moment in the user's terms, such as the second time that order 1 runs the step "charge". Unlike
-/// a time, it stays the same if another fault is left out.
+/// A moment in the user's terms, such as the second time that order 1 runs the step "charge".
+/// Unlike a time, it stays the same if another fault is left out.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Point {
     /// The hash of what happens, and to which server.

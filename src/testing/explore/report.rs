@@ -77,8 +77,8 @@ impl Run {
         }
     }
 
-    /// Returns the text of the failure. `title` says which run it is, and `usual` is the story of the
-    /// run without faults.
+    /// Returns the text of the failure. `title` says which run it is, and `usual` is the story of
+    /// the run without faults.
     pub(super) fn report(&self, title: &str, usual: &Story, repeats: bool) -> String {
         let cause = self.cause().map_or("", |cause| cause.text.trim_end());
         let needs = match self.plan.faults.len() {

@@ -108,8 +108,8 @@ impl Story {
         text
     }
 
-    /// Returns what the run without faults has done until the `quiet` that this one has reached, and
-    /// this one has not done at all.
+    /// Returns what the run without faults has done until the `quiet` that this one has reached,
+    /// and this one has not done at all.
     pub(super) fn missing(&self, usual: &Self) -> Vec<String> {
         let own = self.counts();
         let reached = usual.quiets.iter().take(self.quiets.len()).next_back();
@@ -200,8 +200,8 @@ fn take_one<'a>(counts: &mut BTreeMap<(&'a str, &'a str), usize>, line: &'a Line
     }
 }
 
-/// Returns the positions of the lines to show: the faults and the end, then what only this run does,
-/// then the lines of the same servers. Of equal ones, those near a fault or the end win.
+/// Returns the positions of the lines to show: the faults and the end, then what only this run
+/// does, then the lines of the same servers. Of equal ones, those near a fault or the end win.
 fn select(all: &[Told<'_>]) -> Vec<usize> {
     let is_anchor = |index: &usize| all[*index].line.is_fault() || index + 1 == all.len();
     let anchors = Vec::from_iter((0..all.len()).filter(is_anchor));

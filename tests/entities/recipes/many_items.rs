@@ -50,6 +50,7 @@ impl Upload {
     }
 }
 
+#[expect(clippy::unused_async, reason = "stands for a request")]
 async fn copy_row(row: u64) -> std::io::Result<()> {
     if row == 7 {
         return Err(std::io::Error::other("the row is locked"));
