@@ -39,7 +39,7 @@ macro_rules! programs {
 }
 
 programs! {
-    steps::step_without_id: "step \"reserve\" has run again",
+    steps::step_without_id: "returns 6",
     steps::new_key_in_each_attempt: "attempt 2 begins",
     steps::two_requests_under_one_id: "request \"refund\"",
     steps::branch_outside_of_a_step: "step \"invoice\"",
