@@ -11,7 +11,7 @@
 //!   through `kill -9`. Calls, messages and timers can take effect exactly once.
 //! - **[Jobs](job), without a separate queue.** A job retries outside work, such as a payment, and
 //!   is stored in the same commit as its entity's state.
-//! - **[Tests](testing) that search for faults.** `testing::explore` finds the crash, the delay or
+//! - **Tests that search for faults.** In [`testing`], `explore` finds the crash, the delay or
 //!   the lost reply that breaks your program.
 //!
 //! # A supervised server, called from another node
