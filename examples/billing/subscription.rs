@@ -1,5 +1,5 @@
-//! `Subscription`: a durable entity whose timer starts a charge. Only the result of this charge
-//! sets the timer again, so two charges never overlap.
+//! `Subscription`: a durable entity. Its timer starts a charge, and is set again only when the
+//! charge has ended. So two charges never overlap.
 
 use std::num::NonZeroU32;
 use std::time::{Duration, SystemTime};

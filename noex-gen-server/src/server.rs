@@ -104,7 +104,7 @@ pub trait GenServer: Sized + Send + 'static {
     #[doc(hidden)]
     const HAS_CASTS: bool = true;
 
-    /// The [names](Self::call_name) of the calls whose handlers are known to take `&mut self`.
+    /// The [names](Self::call_name) of the `&mut self` calls. Empty if the macro is not used.
     #[doc(hidden)]
     const MUTATING_CALLS: &'static [&'static str] = &[];
 

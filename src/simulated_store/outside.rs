@@ -1,4 +1,4 @@
-//! The messages that `Store::prepare` makes for the simulated store, and how they are stored.
+//! Implements `Store::prepare` for the simulated store: encodes its messages, and stores them.
 
 use bytes::Bytes;
 use noex_core::codec::{decode_value, encode_value};

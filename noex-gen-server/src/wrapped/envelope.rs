@@ -14,8 +14,8 @@ pub(crate) const PROTOCOL: u64 = protocol_id("noex.wrapped");
 /// The protocol in the envelope of a call that waits for the next commit.
 pub(crate) const COMMIT_WAIT: u64 = protocol_id("noex.commit");
 
-/// A call whose handler may only read has the server's protocol XOR this. With a new flag instead,
-/// an earlier release would overlook `if_exists`.
+/// Marks a call as read-only: its envelope has the server's protocol id XOR this value. A new flag
+/// would not do, because an earlier release would then overlook `if_exists`.
 pub(crate) const READING: u64 = protocol_id("noex.reading");
 
 const IF_EXISTS: u8 = 1;

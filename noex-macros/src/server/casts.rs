@@ -89,7 +89,7 @@ fn method(server: &Server, handler: &Handler) -> TokenStream {
     }
 }
 
-/// Generates a method for a call, whose use is an error that says why.
+/// Generates a method with the name of a call. Using it gives the error that only casts are stored.
 fn refusal(call: &Handler) -> Option<TokenStream> {
     let name = &call.name;
     if name == "if_exists" {

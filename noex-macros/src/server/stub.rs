@@ -1,5 +1,5 @@
-//! Generates what stands for a server whose block has errors, so that the code that uses the server
-//! causes no further ones.
+//! Generates a stub of the server if its block has errors. Code that uses the server then causes no
+//! further errors.
 //!
 //! The errors are emitted in a module of their own. The compiler does not report a name that such a
 //! module lacks, and says nothing more about a type with that name. So the stub uses this type for

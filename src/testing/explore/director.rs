@@ -55,7 +55,7 @@ pub(super) struct State {
     /// The actor and the action that the next commit of a server or a function stores.
     pub(super) unstored: BTreeMap<String, (String, String)>,
     pub(super) deleted: BTreeSet<String>,
-    /// The ids of the jobs, with the steps whose work has begun.
+    /// Each step that has begun its work, as the id of its job and its own name.
     pub(super) begun_steps: BTreeSet<(String, String)>,
     /// The running steps that will lose their replies, by their actors and actions.
     pub(super) lost_steps: BTreeMap<(String, String), Harm>,

@@ -246,13 +246,13 @@ impl Interceptor for StoreHooks {
 }
 
 impl State {
-    /// Handles a site of `actor`, and tells of a delay or a failure there.
+    /// Returns the fault that strikes `actor` here, if any, and adds it to the story.
     pub(super) fn disturb(&mut self, actor: &Actor, action: &str, place: Place) -> Option<Harm> {
         let verdict = self.meet_as(actor, action, place);
         let harm = verdict.harm()?;
         let (action, text, weight) = match (harm, place) {
             _ if verdict == Verdict::InBurst => (action, format!("{action} fails"), Weight::Usual),
-            // The end of the step tells of it.
+            // This fault is added to the story when the step ends.
             (Harm::Fail(Failing::ReplyLost, _), Place::Step(_)) => return Some(harm),
             (Harm::Fail(..), _) => (action, harm_to(action, harm), Weight::Fault),
             (Harm::Delay(_), _) => ("", harm_to(action, harm), Weight::Fault),

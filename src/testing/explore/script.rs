@@ -33,7 +33,7 @@ pub(super) struct Script {
     pub(super) sites: Vec<Site>,
     counts: BTreeMap<u32, u32>,
     bursts: Vec<OpenBurst>,
-    /// The jobs whose next attempt waits for this time.
+    /// The delay of the next attempt, for each job that has one.
     pub(super) late_retries: BTreeMap<String, Duration>,
     has_ended: bool,
 }

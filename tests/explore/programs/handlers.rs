@@ -158,7 +158,7 @@ pub(crate) mod request_in_a_handler {
     }
 }
 
-/// Declares a program whose wrong version counts visits with this call, which stores nothing.
+/// Declares a program. Its wrong version counts visits with the call `$wrong`, and stores nothing.
 macro_rules! forgetting {
     ($module:ident, $wrong:ident) => {
         pub(crate) mod $module {

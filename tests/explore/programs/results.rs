@@ -77,7 +77,7 @@ pub(crate) mod webhook_before_the_result {
     }
 }
 
-/// Declares a program whose job can give up with this option.
+/// Declares a program with a job. `$option` makes the job give up.
 macro_rules! giving_up {
     ($module:ident, $option:ident = $value:expr) => {
         pub(crate) mod $module {

@@ -10,7 +10,7 @@ use crate::world::World;
 
 const TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Declares the entity `Order`, whose call `place` starts the job `checkout` with this body.
+/// Declares the entity `Order`. Its call `place` starts the job `checkout`, which runs `$body`.
 macro_rules! order {
     (|$job:ident, $world:ident| $body:block) => {
         #[derive(Serialize, Deserialize)]
