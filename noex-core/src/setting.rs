@@ -2,6 +2,16 @@
 //!
 //! Editors, shells and env files add characters that are invisible or unintended: blanks, `\r`, a
 //! byte order mark, and quotes that `docker run --env-file` does not remove.
+//!
+//! Such characters can be a part of a value that is in use, so two kinds are not simply cleaned:
+//!
+//! - A secret or a token has a key for each spelling, because all nodes of a cluster may have the
+//!   same padded one. A node accepts both, and dials with the written one first. That costs a
+//!   failed handshake with each node that lacks the padding.
+//! - A path or the URL of a store can name the only copy of the data. If both files exist, the node
+//!   logs both names, because a refusal would stop a node that has always used one of them.
+//!
+//! Secrets are not rated with zxcvbn: its dictionaries would be in every program, for one warning.
 
 use std::env::{self, VarError};
 use std::net::Ipv4Addr;

@@ -1,4 +1,10 @@
 //! Pure: the rules that hold in every run.
+//!
+//! - At the end, each child has one copy, all nodes know it, and each node has its share.
+//! - A running child is only replaced by a node that could not reach it.
+//! - After a partition, the copy on the larger side stays. Between equal sides, the older one
+//!   stays.
+//! - After the last fault, a child has no copy for at most 8.5 s, and two for at most 3 s.
 
 use std::time::Duration;
 

@@ -1,4 +1,8 @@
 //! Reads a `ClusterConfig` from environment variables, and from the file that one of them names.
+//!
+//! A variable that starts with `NOEX_` counts as a typo if it differs from a known one by one
+//! letter, or by a few if the name is long. Any other one belongs to something else, such as a
+//! service of Kubernetes.
 
 use std::collections::BTreeMap;
 use std::env::{self, VarError};

@@ -1,4 +1,7 @@
 //! Reads a `ClusterConfig` from a TOML file.
+//!
+//! The file is parsed into a tree with positions, and not by serde, whose errors show a line that
+//! can contain the secret.
 
 use std::fs::File;
 use std::io::{self, Read};

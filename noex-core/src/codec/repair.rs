@@ -3,6 +3,9 @@
 //!
 //! The bytes don't say whether a buffered byte string was a `Vec<u8>` or a UUID, or whether four
 //! numbers were an address. So this file tries out readings, beginning with the likeliest one.
+//!
+//! The search is limited. It takes the reading that, encoded again, is closest to the stored bytes,
+//! and gives back each value that it has read differently.
 
 use std::cell::RefCell;
 use std::cmp::Reverse;

@@ -4,7 +4,7 @@
 //! outside of that lock. `push.rs` is the senders' side. `take.rs` is the receiver's side, which
 //! takes all queued messages at once. `control.rs` contains the requests that bypass the queue.
 //! Messages for handlers keep their order, but a request to end the process overtakes them.
-//! `docs/design/calls.md` shows how to run the loom models.
+//! `call/cell/models/mod.rs` shows how to run the loom models.
 
 mod batch;
 mod incoming;

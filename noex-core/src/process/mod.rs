@@ -3,7 +3,7 @@
 //! `run.rs` is the future of the task: it polls the process within a `Scope` (the current node and
 //! process), catches panics, obeys exit requests, and performs the final steps in a fixed order. A
 //! process has two phases: its initialisation, which `spawn.rs` polls once in the code that starts
-//! the process (`docs/design/starting-in-place.md`), and its loop.
+//! the process, and its loop.
 
 mod handle;
 mod panic;

@@ -1,4 +1,19 @@
 //! Starts processes.
+//!
+//! `start().await` waits for `init`, as in OTP. Most `init` functions never wait, and a switch to
+//! the new task and back would be most of the cost of their start. So `init` is polled once in the
+//! code that starts the process, within the scope of the new process. If it has to wait, it
+//! continues in its task; if it fails, no task is created. The message loop only runs in the task,
+//! because it needs the waker of the task, and must not use the time of another process.
+//!
+//! - A future can't move after it was polled, so it is boxed. That costs an allocation, but an idle
+//!   server still needs less memory: its task has 128 bytes, and what only `init` needs is
+//!   released.
+//! - Until it first waits, `init` has the stack, the task id, the task-locals and the span of its
+//!   starter. So at most 8 starts are nested on one thread, and each uses one unit of tokio's
+//!   budget.
+//! - `init` runs in the task from the beginning if its starter is not on the node's runtime. A
+//!   process from `LocalNode::spawn` has no `init`.
 
 use std::cell::Cell;
 use std::future::{Future, Pending};

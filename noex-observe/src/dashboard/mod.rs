@@ -8,6 +8,16 @@
 //! ```
 //!
 //! `docs/design/dashboard.md` explains the design.
+//!
+//! # Adding a view
+//!
+//! 1. Write `page/views/NAME.js`, and format it with Prettier. List it in `VIEWS` in `app.js`, and
+//!    in `assets.rs`.
+//! 2. If its data belongs in the history, add a list to `Report` and a variant to `View`. Fill the
+//!    list in `recorder.rs`, and combine those of several nodes in `moment.rs`. The view reads
+//!    `usePage().moment`.
+//! 3. Otherwise add a route to `routes.rs`, before the layer `authorize`, and call `useQuery`. To
+//!    reach other nodes, add a variant to `Request` in `server.rs`, and a function to `gather.rs`.
 
 // What a node records.
 mod report;
