@@ -1,6 +1,6 @@
 //! Nodes with different stores in one cluster, and different clusters in one store.
 
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 
 use noex::gen_server::Whereis;
 use noex::prelude::*;
@@ -55,6 +55,8 @@ impl Plain {
 struct Database {
     id: u64,
     store: Store,
+    /// The store that the next renewal closes, as another thread can at any moment.
+    to_close: Mutex<Option<Store>>,
     _owner: TestCluster,
 }
 
@@ -65,6 +67,7 @@ impl Database {
         Arc::new(Self {
             id,
             store,
+            to_close: Mutex::default(),
             _owner: owner,
         })
     }
@@ -89,6 +92,10 @@ impl Backend for Database {
     }
 
     fn renew<'a>(&'a self, lease: LeaseId, expired: &'a [Beat]) -> Answer<'a, Vec<Beat>> {
+        let to_close = self.to_close.lock().unwrap().take();
+        if let Some(store) = to_close {
+            store.abort();
+        }
         self.store.backend().renew(lease, expired)
     }
 
@@ -414,4 +421,18 @@ async fn a_node_calls_a_host_whose_node_names_no_store() {
     node.local().end_process(comparer, ExitReason::Killed);
     net.open_store("a").await.unwrap();
     assert_eq!(net.run_on("a", Purse::of(1).coins()).await, Ok(100));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_store_that_is_closed_while_its_lease_runs_reports_no_lost_lease() {
+    let database = Database::new(1).await;
+    let net = cluster(1).await;
+    database.open(&net, "a").await;
+    let store = Store::of(net.node("a").local()).unwrap();
+    *database.to_close.lock().unwrap() = Some(store.clone());
+
+    sleep(secs(1)).await;
+
+    assert!(!store.stats().is_available);
+    assert_eq!(events(&net, "a", EventKind::LeaseLost), 0);
 }

@@ -183,6 +183,10 @@ impl Leases {
                     never = under_each(Arc::clone(&lease)) => match never {},
                 }
 
+                // `abort` can end the lease from another thread, after `closed` was polled below.
+                if self.is_closed() {
+                    return;
+                }
                 if !self.is_cut_off() {
                     self.set_status(Status::Lost(lease.number));
                 }
