@@ -1,7 +1,7 @@
 //! Reads a `ClusterConfig` from a TOML file.
 //!
-//! The file is parsed into a tree with positions, and not by serde, whose errors show a line that
-//! can contain the secret.
+//! The errors of serde quote the wrong line, and that line can contain the secret. So this module
+//! parses the file into a tree with positions, and writes its own errors.
 
 use std::fs::File;
 use std::io::{self, Read};

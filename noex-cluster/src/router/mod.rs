@@ -5,10 +5,12 @@
 //! it keeps the order, and no sender waits. Signals are not relayed by third nodes: their order,
 //! and the effects of a loss, would depend on two sessions.
 //!
-//! A route is unused, waiting, in use, closing because it is idle, or lost. It accepts no signals
-//! while the effects of a lost session are applied, so no call fails whose request is sent over the
-//! next one. All that waits for another node has a session, and fails with it. For a reply handle
-//! that was passed on to a third node, the caller's node connects to that node, or fails the call.
+//! A route is unused, waiting, in use, closing because it is idle, or lost. When a session is lost,
+//! its open calls fail. Until that is done, the route accepts no signals. Otherwise a new call
+//! could fail with the old ones, although the next session sends its request.
+//!
+//! Each call, monitor and link to another node has a session, and fails if that is lost. If a reply
+//! handle is passed on to a third node, the caller's node connects to that node, or fails the call.
 //!
 //! Idle sessions are closed, because a seed would otherwise keep two sockets for each node that has
 //! joined through it. The two nodes don't agree on that first, for which lanes would have to pause.
