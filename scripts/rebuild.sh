@@ -25,7 +25,7 @@ noex = { path = "../..", features = ["postgres"] }
 serde = { version = "1", features = ["derive"] }
 END
     for number in {0..9}; do
-        sed "s/NUMBER/$number/" "$scripts/rebuild/account.rs" >"src/account$number.rs"
+        sed "s/NUMBER/$number/" "$scripts/rebuild/durable.rs" >"src/account$number.rs"
     done
     {
         printf 'mod account%s;\n' {0..9}

@@ -1,4 +1,4 @@
-//! One of the ten types of `scripts/rebuild.sh`, which puts a number into the protocol name.
+//! A durable type with five handlers. The scripts put a number into its protocol name.
 
 use noex::prelude::*;
 
