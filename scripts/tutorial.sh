@@ -3,9 +3,10 @@
 # the dependencies that the tutorial names, runs it, and compares its output with the chapter.
 # The two programs of README.md run in the same project.
 #
-# usage: scripts/tutorial.sh
+# usage: scripts/tutorial.sh [--dependencies]
 #
 # It needs curl and the programs of PostgreSQL. CARGO_TARGET_DIR keeps the build for the next run.
+# With `--dependencies`, the script only builds noex and the other dependencies for that run.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 guide=$PWD/docs/guide
@@ -44,15 +45,19 @@ build() {
     [[ ! -s build.log ]] || fail 'the build has warnings'
 }
 
-# `begin CHAPTER [FILE]` changes the project as the chapter says, and builds it.
-begin() {
-    chapter=$1
+change_dependencies() {
     local toml
     toml=$(block toml | sed "s|\"../noex\"|\"$repository\"|")
     case $toml in
         '[dependencies]'*) printf '%s\n%s\n' "$package" "$toml" >Cargo.toml ;;
         '[dev-dependencies]'*) printf '%s\n' "$toml" >>Cargo.toml ;;
     esac
+}
+
+# `begin CHAPTER [FILE]` changes the project as the chapter says, and builds it.
+begin() {
+    chapter=$1
+    change_dependencies
     block rust,no_run >"${2-src/main.rs}"
     build
 }
@@ -102,6 +107,14 @@ start_postgres() {
     "${as_user[@]}" postgres -D data -h '' -k "$work/postgres" >>postgres.log 2>&1 &
     eventually "${as_user[@]}" pg_isready --quiet --host "$work/postgres" --username shop
 }
+
+if [[ ${1-} == --dependencies ]]; then
+    for chapter in first-server.md in-a-web-server.md testing.md; do
+        change_dependencies
+        cargo test --quiet --no-run
+    done
+    exit
+fi
 
 begin first-server.md
 prints_its_output
