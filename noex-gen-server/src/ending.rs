@@ -7,25 +7,29 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use noex_core::mailbox::{Incoming, Info};
-use noex_core::process::{Inbox, Process, drop_contained};
-use noex_core::{CallError, ExitReason, Pid};
+use noex_core::process::{Inbox, drop_contained};
+use noex_core::{CallError, ExitReason, LocalNode, Pid};
 use parking_lot::{Mutex, MutexGuard};
 
 use crate::durable::is_durable;
-use crate::mail::Mail;
+use crate::mail::{Item, Mail, Unencoded};
 use crate::moving::{State, StopRequest};
+use crate::server_process::ServerProcess;
 use crate::wrapped::Envelope;
 use crate::{Context, GenServer, Request};
 
 /// A hook that is called within the process of a server.
-pub trait ExitHook<S: GenServer>: Send + Sync + 'static {
+pub trait ExitHook: Interrupt + Send + 'static {
     /// The server stops when it has handled no message for this long.
     const IDLE_TIMEOUT: Option<Duration>;
 
     /// Called when the server ends, however it does. It is called again when it is dropped, with
     /// [`Cause::Killed`].
-    fn ended(&mut self, ending: &mut Ending<'_, S>);
+    fn ended(&mut self, ending: &mut Ending<'_>);
+}
 
+/// Decides whether a server continues with its start.
+pub trait Interrupt: Sync {
     /// Returns `true` if the server must give up this phase of its start. Called whenever the
     /// process is woken during the phase.
     fn interrupts(&self, phase: Phase) -> bool;
@@ -63,35 +67,54 @@ pub enum Cause {
 }
 
 /// A server that ends.
-pub struct Ending<'a, S: GenServer> {
+pub struct Ending<'a> {
     /// Why the server ends.
     pub cause: Cause,
     /// The exit reason, if it is known.
     pub reason: Option<&'a ExitReason>,
     /// The state of a movable server that was asked to stop.
     pub state: Option<State>,
-    pub(crate) cx: &'a Context<S>,
-    pub(crate) inbox: &'a mut Inbox<Request<S>>,
+    node: &'a LocalNode,
+    server: &'a mut dyn AnyServer,
     /// The items that were taken out of the mailbox. Those that stay here are dropped.
-    pub(crate) items: Vec<Incoming<Request<S>>>,
+    items: Vec<Item>,
 }
 
-impl<'a, S: GenServer> Ending<'a, S> {
-    /// Returns the process that ends.
+impl<'a> Ending<'a> {
+    pub(crate) fn new(
+        cause: Cause,
+        reason: Option<&'a ExitReason>,
+        state: Option<State>,
+        node: &'a LocalNode,
+        server: &'a mut dyn AnyServer,
+    ) -> Self {
+        Self {
+            cause,
+            reason,
+            state,
+            node,
+            server,
+            items: Vec::new(),
+        }
+    }
+
+    /// Returns the node of the server.
     #[must_use]
-    pub fn process(&self) -> &'a Process<Request<S>> {
-        self.cx.process()
+    pub const fn node(&self) -> &'a LocalNode {
+        self.node
+    }
+
+    /// Returns `true` if the server has taken a message out of its mailbox.
+    #[must_use]
+    pub fn has_progressed(&self) -> bool {
+        self.server.has_progressed()
     }
 
     /// Seals the mailbox, so that it refuses new messages, and takes all items out of it. Returns
     /// the number of calls and casts among them.
     pub fn take(&mut self) -> usize {
-        self.items = self.inbox.take_all(self.cx.process());
-        let mut count = 0;
-        for item in &self.items {
-            count += usize::from(is_message(item));
-        }
-        count
+        self.server.take_all(&mut self.items);
+        self.items.iter().filter(|item| is_message(item)).count()
     }
 
     /// Returns `true` if a request to stop was queued after a message.
@@ -108,18 +131,10 @@ impl<'a, S: GenServer> Ending<'a, S> {
     }
 
     /// Moves the messages and the requests to stop to the mailbox of `next`.
-    pub fn pass_to(&mut self, next: &Process<Request<S>>) {
-        for item in &self.items {
-            match item {
-                Incoming::Message(request) if let Some(guard) = request.guard() => {
-                    guard.note_receiver(next);
-                }
-                Incoming::Encoded(inbound) => inbound.note_receiver(next),
-                Incoming::Message(_) | Incoming::Info(_) => {}
-            }
+    pub fn pass_to(&mut self, next: &dyn ServerProcess) {
+        for item in self.remove(|item| is_message(item) || is_stop_request(item)) {
+            next.inherit(item);
         }
-        let passed = self.remove(|item| is_message(item) || is_stop_request(item));
-        next.mailbox().force_extend(passed.into_iter());
     }
 
     /// Returns the calls and casts.
@@ -130,7 +145,7 @@ impl<'a, S: GenServer> Ending<'a, S> {
     /// Returns the casts. The calls fail with the exit reason.
     pub fn casts(&mut self) -> Vec<Mail> {
         self.extract(|item| match item {
-            Incoming::Message(request) => !request.is_call(),
+            Incoming::Message(request) => request.guard().is_none(),
             Incoming::Encoded(inbound) => !inbound.is_call(),
             Incoming::Info(_) => false,
         })
@@ -148,18 +163,15 @@ impl<'a, S: GenServer> Ending<'a, S> {
         }
     }
 
-    fn extract(&mut self, is_wanted: fn(&Incoming<Request<S>>) -> bool) -> Vec<Mail> {
+    fn extract(&mut self, is_wanted: fn(&Item) -> bool) -> Vec<Mail> {
         let mut mail = Vec::new();
         for item in self.remove(is_wanted) {
-            mail.extend(Mail::of_item(item, self.cx.node()));
+            mail.extend(Mail::of_item(item, self.node()));
         }
         mail
     }
 
-    fn remove(
-        &mut self,
-        is_wanted: fn(&Incoming<Request<S>>) -> bool,
-    ) -> Vec<Incoming<Request<S>>> {
+    fn remove(&mut self, is_wanted: fn(&Item) -> bool) -> Vec<Item> {
         let mut removed = Vec::new();
         for item in std::mem::take(&mut self.items) {
             if is_wanted(&item) {
@@ -172,7 +184,7 @@ impl<'a, S: GenServer> Ending<'a, S> {
     }
 }
 
-impl<S: GenServer> Drop for Ending<'_, S> {
+impl Drop for Ending<'_> {
     fn drop(&mut self) {
         for item in std::mem::take(&mut self.items) {
             drop_contained(item);
@@ -180,17 +192,56 @@ impl<S: GenServer> Drop for Ending<'_, S> {
     }
 }
 
-impl<S: GenServer> fmt::Debug for Ending<'_, S> {
+impl fmt::Debug for Ending<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_tuple("Ending").field(&self.cause).finish()
     }
 }
 
-const fn is_message<M>(item: &Incoming<M>) -> bool {
+/// What an [`Ending`] needs of its server, independent of its type.
+pub(crate) trait AnyServer {
+    fn is_durable(&self) -> bool;
+    fn has_progressed(&self) -> bool;
+    fn take_seat(&self) -> Option<Seat>;
+    /// Seals the mailbox, and moves all of its items to `items`.
+    fn take_all(&mut self, items: &mut Vec<Item>);
+}
+
+/// The parts of a server that are left when its state is gone.
+pub(crate) struct Stateless<'a, S: GenServer> {
+    pub(crate) cx: &'a Context<S>,
+    pub(crate) inbox: &'a mut Inbox<Request<S>>,
+}
+
+impl<S: GenServer> AnyServer for Stateless<'_, S> {
+    fn is_durable(&self) -> bool {
+        const { is_durable::<S>() }
+    }
+
+    fn has_progressed(&self) -> bool {
+        self.cx.process().mailbox().handled() > 0
+    }
+
+    fn take_seat(&self) -> Option<Seat> {
+        self.cx.take_seat()
+    }
+
+    fn take_all(&mut self, items: &mut Vec<Item>) {
+        for item in self.inbox.take_all(self.cx.process()) {
+            items.push(match item {
+                Incoming::Message(request) => Incoming::Message(Unencoded::new(request)),
+                Incoming::Encoded(inbound) => Incoming::Encoded(inbound),
+                Incoming::Info(info) => Incoming::Info(info),
+            });
+        }
+    }
+}
+
+const fn is_message(item: &Item) -> bool {
     !matches!(item, Incoming::Info(_))
 }
 
-fn is_stop_request<M>(item: &Incoming<M>) -> bool {
+fn is_stop_request(item: &Item) -> bool {
     let Incoming::Info(info) = item else {
         return false;
     };
@@ -223,43 +274,46 @@ impl Seat {
 
     /// Gives the seat to a new process, before that has a name.
     pub(crate) fn occupy<S: GenServer>(self, cx: &Context<S>) {
+        self.pass_mail_to(cx.node(), cx.pid());
+        cx.pending_work().set_seat(self);
+    }
+
+    fn pass_mail_to(&self, node: &LocalNode, pid: Pid) {
         let mail = {
             let mut remains = self.lock();
-            remains.pid = Some(cx.pid());
+            remains.pid = Some(pid);
             std::mem::take(&mut remains.mail)
         };
         for mail in mail {
-            if let Err((mail, error)) = mail.deliver(cx.node(), cx.pid()) {
-                mail.fail(cx.node(), &error);
+            if let Err((mail, error)) = mail.deliver(node, pid) {
+                mail.fail(node, &error);
             }
         }
-        cx.pending_work().set_seat(self);
     }
 }
 
 /// The hook of the servers that are not entities.
-impl<S: GenServer> ExitHook<S> for () {
+impl ExitHook for () {
     const IDLE_TIMEOUT: Option<Duration> = None;
 
-    #[inline]
-    fn ended(&mut self, ending: &mut Ending<'_, S>) {
+    fn ended(&mut self, ending: &mut Ending<'_>) {
         // Without an owner of the seat, the calls fail with the exit reason.
-        if let Some(seat) = ending
-            .cx
-            .take_seat()
-            .filter(|seat| Arc::strong_count(&seat.0) > 1)
+        if let Some(seat) = ending.server.take_seat()
+            && Arc::strong_count(&seat.0) > 1
         {
-            let has_progressed = ending.process().mailbox().handled() > 0;
+            let has_progressed = ending.has_progressed();
             ending.take();
             let mut remains = seat.lock();
             remains.has_progressed = has_progressed;
             remains.mail.extend(ending.mail());
             remains.state = remains.state.take().or_else(|| ending.state.take());
-        } else if const { is_durable::<S>() } {
+        } else if ending.server.is_durable() {
             ending.refuse_wrapped_calls();
         }
     }
+}
 
+impl Interrupt for () {
     fn interrupts(&self, _phase: Phase) -> bool {
         false
     }

@@ -1,6 +1,7 @@
 //! What noex-placement needs to run a server as an entity. This is not part of the public API.
 
 use std::future::ready;
+use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -11,12 +12,13 @@ use noex_core::{CallError, ExitReason, LocalNode, Pid, ReplyTo, Target};
 use serde::{Deserialize, Serialize};
 use tokio::time::sleep;
 
-use crate::durable::{self, BoxFuture, StateLocation};
+use crate::durable::{self, StateLocation, erase_args};
 use crate::ending::{ExitHook, Phase};
 use crate::inspect::process_type;
 use crate::moving::State;
 pub use crate::request::{protocol_id, protocol_of};
 use crate::run::{ServerLoop, run_loop};
+pub use crate::server_process::{Queued, ServerProcess};
 use crate::starting::{NotStarted, watch};
 use crate::wrapped::answer_absent;
 use crate::{Accepted, Address, Context, Dest, Flow, GenServer, HolderChange, Request};
@@ -42,7 +44,7 @@ pub fn create<S: GenServer>(node: &LocalNode, host: Pid, key: EncodedKey) -> Uns
 
 /// Runs a server in `process`. Messages wait in the mailbox until the server has its state. Without
 /// a `state`, `init` runs with the result of `args`, for at most `limit`.
-pub fn start<S: GenServer, O: ExitHook<S>>(
+pub fn start<S: GenServer, O: ExitHook>(
     process: Unstarted<Request<S>>,
     state: Option<State>,
     args: impl FnOnce() -> Result<S::Args, ExitReason> + Send + 'static,
@@ -60,12 +62,21 @@ pub fn start<S: GenServer, O: ExitHook<S>>(
 
             let state = match state.and_then(|state| state.into_value(&server.cx)) {
                 Some(state) => Ok(server.resume(state)),
-                None if answer_absent(server.cx.process()) => Err(NotStarted::NOT_NEEDED),
+                None if answer_absent(&**server.cx.process()) => Err(NotStarted::NOT_NEEDED),
                 None => {
                     let process = Arc::clone(server.cx.process());
-                    let cx = &mut server.cx;
-                    let init = async { S::init(args()?, cx).await };
-                    watch(&process, &server.hook, Phase::Init, Some(limit), init).await
+                    let mut state = None;
+                    let outcome = {
+                        let init: Init<'_> = pin!(async {
+                            state = Some(S::init(args()?, &mut server.cx).await?);
+                            Ok(())
+                        });
+                        watch(&*process, &server.hook, Phase::Init, Some(limit), init).await
+                    };
+                    match outcome {
+                        Ok(()) => Ok(state.expect("`init` has returned it")),
+                        Err(not_started) => Err(not_started),
+                    }
                 }
             };
 
@@ -77,8 +88,11 @@ pub fn start<S: GenServer, O: ExitHook<S>>(
     });
 }
 
+/// A future that runs `init` and keeps its result, independent of the type of the server.
+type Init<'a> = Pin<&'a mut (dyn Future<Output = Result<(), ExitReason>> + Send + 'a)>;
+
 /// Like [`start`], for a durable server. `init` only runs if the store has no state.
-pub fn start_durable<S: GenServer, O: ExitHook<S>>(
+pub fn start_durable<S: GenServer, O: ExitHook>(
     process: Unstarted<Request<S>>,
     location: StateLocation,
     args: impl FnOnce() -> Result<S::Args, ExitReason> + Send + 'static,
@@ -86,25 +100,27 @@ pub fn start_durable<S: GenServer, O: ExitHook<S>>(
     hook: O,
 ) {
     Accepted::<S>::register_all();
+    let args = Box::new(move || args().map(erase_args));
     process.start(|receiver| {
-        let server = ServerLoop::new(receiver, hook);
-        // With this type, the tasks of all durable entities share their code.
-        let starting: BoxFuture<'static, _> = Box::pin(async move {
-            server.cx.set_idle_timeout(O::IDLE_TIMEOUT);
-            durable::start(server, location, args(), Some(limit)).await
-        });
-        starting
+        let server = Box::new(ServerLoop::new(receiver, hook));
+        durable::start_entity(server, location, args, O::IDLE_TIMEOUT, limit)
     });
 }
 
-/// Returns an address that sends encoded messages for the entity `id` to the entity table of
+/// Returns the target that sends encoded messages for the entity `id` to the entity table of
 /// `node`, which routes them.
 #[must_use]
-pub fn table_address<S: GenServer>(node: LocalNode, id: &KeyedId) -> Address<S> {
-    let target = Target::Keyed {
+#[inline]
+pub fn table_target(node: &LocalNode, id: &KeyedId) -> Target {
+    Target::Keyed {
         node: node.creation(),
         id: Arc::new(id.clone()),
-    };
+    }
+}
+
+/// Returns the address of the [`table_target`].
+pub(crate) fn table_address<S: GenServer>(node: LocalNode, id: &KeyedId) -> Address<S> {
+    let target = table_target(&node, id);
     Address::Remote { node, target }
 }
 

@@ -61,6 +61,7 @@ mod protocols;
 mod request;
 mod run;
 mod server;
+mod server_process;
 mod server_ref;
 mod start;
 mod stop;

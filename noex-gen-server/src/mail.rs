@@ -32,57 +32,127 @@ pub struct Mail {
     since: Instant,
 }
 
+/// An item that was taken out of a mailbox, independent of the type of its server.
+pub type Item = Incoming<Box<Unencoded>>;
+
 /// A request with its type erased.
-struct Unencoded<R: ?Sized = dyn AnyRequest> {
+pub struct Unencoded<R: ?Sized = dyn AnyRequest> {
+    /// The number of bytes that the request counts for in a queue.
     size: usize,
     encoded: Option<EncodedLater>,
     request: R,
 }
 
-trait AnyRequest: Send {
-    fn encode(&self, node: &LocalNode, message: &mut Encoded) -> Result<(), CallError>;
-    fn guard(&self) -> Option<CallGuard>;
-    /// Moves the request to the mailbox of `pid`.
-    fn push(&mut self, node: &LocalNode, pid: Pid) -> Result<(), CallError>;
-    fn as_any(&mut self) -> &mut dyn Any;
+impl Unencoded {
+    pub(crate) fn new<S: GenServer>(request: Request<S>) -> Box<Self> {
+        Box::new(Unencoded {
+            size: size_of::<Request<S>>(),
+            encoded: None,
+            request: Some(Contained::new(request)),
+        })
+    }
+
+    /// Takes the request out. Returns `None` if it is for another type of server.
+    pub(crate) fn take<S: GenServer>(&mut self) -> Option<Request<S>> {
+        let request: &mut dyn Any = &mut self.request;
+        match request.downcast_mut() {
+            Some(request) => Some(take_request(request)),
+            None => None,
+        }
+    }
+
+    /// Returns the guard of a call, or `None` for a cast.
+    pub(crate) fn guard(&self) -> Option<CallGuard> {
+        self.request.guard()
+    }
 }
 
-impl<S: GenServer> AnyRequest for Option<Contained<Request<S>>> {
+impl fmt::Debug for Unencoded {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Unencoded")
+    }
+}
+
+/// What depends on the type of a request.
+pub trait AnyRequest: Any + Send {
+    /// Returns the id of the protocol of its server.
+    fn protocol(&self) -> u64;
+
+    /// Returns the trace that it belongs to.
+    fn trace(&self) -> Option<&TraceContext>;
+
+    /// Returns the guard of a call, or `None` for a cast.
+    fn guard(&self) -> Option<CallGuard>;
+
+    /// Encodes the request into `message`.
+    ///
+    /// # Errors
+    /// [`CallError`] if it can't be encoded.
+    fn encode(&self, node: &LocalNode, message: &mut Encoded) -> Result<(), CallError>;
+
+    /// Moves the request to the mailbox of `pid`.
+    ///
+    /// # Errors
+    /// [`FindError::NoProcess`] also if the process takes no more messages.
+    fn push(&mut self, node: &LocalNode, pid: Pid) -> Result<(), FindError>;
+}
+
+/// A request, or `None` after it was delivered.
+type Undelivered<S> = Option<Contained<Request<S>>>;
+
+impl<S: GenServer> AnyRequest for Undelivered<S> {
+    fn protocol(&self) -> u64 {
+        protocol_of::<S>()
+    }
+
+    fn trace(&self) -> Option<&TraceContext> {
+        match request_in(self) {
+            Request::Traced(traced) => Some(&traced.trace),
+            Request::Call(..) | Request::Cast(_) => None,
+        }
+    }
+
+    fn guard(&self) -> Option<CallGuard> {
+        match self {
+            Some(request) => request.guard(),
+            None => None,
+        }
+    }
+
     fn encode(&self, node: &LocalNode, message: &mut Encoded) -> Result<(), CallError> {
         // The reply handles are redirected when the message is sent.
         let me = node.creation();
-        let request = self.as_deref().expect("the request was not delivered");
-        match request.as_plain() {
+        match request_in(self).as_plain() {
             Plain::Call(call, _) => codec::encode_into(message, node, me, call),
             Plain::Cast(cast) => codec::encode_into(message, node, me, cast),
         }
     }
 
-    fn guard(&self) -> Option<CallGuard> {
-        self.as_deref()?.guard()
-    }
-
-    fn push(&mut self, node: &LocalNode, pid: Pid) -> Result<(), CallError> {
-        let process = node.find::<Request<S>>(pid).map_err(|error| match error {
-            FindError::OtherMessages => CallError::WrongServer,
-            _no_process => CallError::NoProcess,
-        })?;
-        let request = self.take().expect("the request was not delivered");
-        if let Some(guard) = request.guard() {
+    fn push(&mut self, node: &LocalNode, pid: Pid) -> Result<(), FindError> {
+        let process = node.find::<Request<S>>(pid)?;
+        if let Some(guard) = self.guard() {
             guard.note_receiver(&process);
         }
-        match process.mailbox().push_accepted(request.into_inner()) {
+        match process.mailbox().push_accepted(take_request(self)) {
             Ok(()) => Ok(()),
             Err(PushError::Full(request) | PushError::Closed(request)) => {
                 *self = Some(Contained::new(request));
-                Err(CallError::NoProcess)
+                Err(FindError::NoProcess)
             }
         }
     }
+}
 
-    fn as_any(&mut self) -> &mut dyn Any {
-        self
+fn request_in<S: GenServer>(place: &Undelivered<S>) -> &Request<S> {
+    match place {
+        Some(request) => request,
+        None => unreachable!("the request was not delivered"),
     }
+}
+
+fn take_request<S: GenServer>(place: &mut Undelivered<S>) -> Request<S> {
+    let request = place.take().expect("the request was not delivered");
+    request.into_inner()
 }
 
 impl Mail {
@@ -103,33 +173,32 @@ impl Mail {
         timeout: Option<Duration>,
         encoded: Option<EncodedLater>,
     ) -> Self {
-        let mut message = Encoded::empty(protocol_of::<S>(), timeout);
+        let mut unencoded = Unencoded::new(request);
+        unencoded.size = size;
+        unencoded.encoded = encoded;
+        Self::of_unencoded(unencoded, timeout)
+    }
+
+    fn of_unencoded(unencoded: Box<Unencoded>, timeout: Option<Duration>) -> Self {
+        let mut message = Encoded::empty(unencoded.request.protocol(), timeout);
         message.flow.order = Order::ToMovable;
-        if let Request::Traced(traced) = &request {
-            message.trace = Some(traced.trace.clone());
+        if let Some(trace) = unencoded.request.trace() {
+            message.trace = Some(trace.clone());
         }
-        let request = Some(Contained::new(request));
         Self {
             message,
-            request: Some(Box::new(Unencoded {
-                size,
-                encoded,
-                request,
-            })),
+            request: Some(unencoded),
             since: Instant::now(),
         }
     }
 
     /// Wraps a call or a cast that was taken out of a mailbox. Returns `None` for other items.
-    pub(crate) fn of_item<S: GenServer>(
-        item: Incoming<Request<S>>,
-        node: &LocalNode,
-    ) -> Option<Self> {
+    pub(crate) fn of_item(item: Item, node: &LocalNode) -> Option<Self> {
         let mut mail = match item {
             Incoming::Info(_) => return None,
             Incoming::Encoded(inbound) => Self::new(inbound.into_encoded(), Instant::now()),
             Incoming::Message(request) => {
-                let mut mail = Self::of_request(request, size_of::<Request<S>>(), None, None);
+                let mut mail = Self::of_unencoded(request, None);
                 let remaining = |guard: CallGuard| match guard.deadline(node) {
                     Some(at) => at.saturating_duration_since(mail.since),
                     None => Duration::ZERO,
@@ -145,9 +214,7 @@ impl Mail {
 
     /// Returns the request of a message that was never encoded.
     pub(crate) fn into_request<S: GenServer>(self) -> Option<Request<S>> {
-        let mut unencoded = self.request?;
-        let request: &mut Option<Contained<_>> = unencoded.request.as_any().downcast_mut()?;
-        request.take().map(Contained::into_inner)
+        self.request?.take()
     }
 
     /// Records that the sender was told that the message is queued.
@@ -192,10 +259,11 @@ impl Mail {
     #[expect(clippy::result_large_err, reason = "the error contains the message")]
     pub fn deliver(mut self, node: &LocalNode, pid: Pid) -> Result<(), (Self, CallError)> {
         if let Some(unencoded) = &mut self.request {
-            return unencoded
-                .request
-                .push(node, pid)
-                .map_err(|error| (self, error));
+            return match unencoded.request.push(node, pid) {
+                Ok(()) => Ok(()),
+                Err(FindError::OtherMessages) => Err((self, CallError::WrongServer)),
+                Err(_no_process) => Err((self, CallError::NoProcess)),
+            };
         }
         let refused = |message: Box<Encoded>, error| (Self::new(*message, Instant::now()), error);
         node.try_deliver(pid, self.into_message())
@@ -301,7 +369,7 @@ impl Mail {
     }
 
     fn guard(&self) -> Option<CallGuard> {
-        self.request.as_ref()?.request.guard()
+        self.request.as_ref()?.guard()
     }
 }
 

@@ -6,7 +6,7 @@ use std::fmt;
 use bytes::Bytes;
 use noex_core::mailbox::Info;
 use noex_core::process::Contained;
-use noex_core::{CallError, EventKind, ExitReason, report};
+use noex_core::{CallError, EventKind, ExitReason, LocalNode, Pid, report};
 
 use crate::versions::{self, EncodedState, decode_known};
 use crate::{Context, GenServer};
@@ -17,11 +17,27 @@ const FORMAT_HEADER: &[u8] = &[0xc1, 0xdb, 0xff, 0xff, 0xff, 0xff];
 
 /// Decodes the state of a server that has moved.
 fn decode_state<S: GenServer>(bytes: &[u8]) -> Result<Box<S>, CallError> {
+    let (format, data) = split_format(bytes);
+    decode_known(format, data)
+}
+
+/// Returns the format number of a moving state, and its data.
+fn split_format(bytes: &[u8]) -> (u32, &[u8]) {
     let numbered = bytes.strip_prefix(FORMAT_HEADER);
     match numbered.and_then(<[u8]>::split_first_chunk) {
-        Some((format, data)) => decode_known(u32::from_be_bytes(*format), data),
-        None => decode_known(0, bytes),
+        Some((format, data)) => (u32::from_be_bytes(*format), data),
+        None => (0, bytes),
     }
+}
+
+/// The reverse of [`split_format`].
+fn with_format(EncodedState { format, data }: EncodedState) -> Bytes {
+    if format == 0 {
+        return data;
+    }
+    [FORMAT_HEADER, &format.to_be_bytes(), &data]
+        .concat()
+        .into()
 }
 
 /// Returns the text of an error of the state codec, which is not about a message.
@@ -43,13 +59,7 @@ trait AnyState: Any + Send {
 
 impl<S: GenServer> AnyState for Contained<S> {
     fn encode(&self) -> Result<Bytes, CallError> {
-        let EncodedState { format, data } = versions::encode::<S>(self)?;
-        if format == 0 {
-            return Ok(data);
-        }
-        Ok([FORMAT_HEADER, &format.to_be_bytes(), &data]
-            .concat()
-            .into())
+        versions::encode::<S>(self).map(with_format)
     }
 }
 
@@ -76,7 +86,10 @@ impl State {
     /// [`CallError::Codec`] if the bytes are not an `S`, if they have a newer format, or if an `S`
     /// can't move.
     pub fn decode<S: GenServer>(bytes: &[u8]) -> Result<Self, CallError> {
-        decode_state::<S>(bytes).map(|state| Self::new(Contained::new(*state)))
+        match decode_state::<S>(bytes) {
+            Ok(state) => Ok(Self::new(Contained::new(*state))),
+            Err(error) => Err(error),
+        }
     }
 
     /// Encodes the state for another node.
@@ -99,16 +112,18 @@ impl State {
         match decode_state(&bytes) {
             Ok(state) => Some(*state),
             Err(error) => {
-                let server = S::protocol();
-                let pid = cx.pid();
-                report!(
-                    error, cx.node(), EventKind::StateLost, server, %pid, %error,
-                    "state can't be decoded: the server starts again without it"
-                );
+                report_lost(cx.node(), S::protocol(), cx.pid(), &error);
                 None
             }
         }
     }
+}
+
+fn report_lost(node: &LocalNode, server: &'static str, pid: Pid, error: &CallError) {
+    report!(
+        error, node, EventKind::StateLost, server, %pid, %error,
+        "state can't be decoded: the server starts again without it"
+    );
 }
 
 impl fmt::Debug for State {

@@ -17,7 +17,7 @@ use tokio::time::Instant;
 
 use crate::context::Deadline;
 use crate::durable::{Alarm, Change, Keeper, Turn, WokenUp, is_durable, is_wake_up, take_turn};
-use crate::ending::{Cause, Ending, ExitHook, Seat};
+use crate::ending::{Cause, Ending, ExitHook, Seat, Stateless};
 use crate::entity::{AnyEntity, answer_locate};
 use crate::moving::{State, StopRequest};
 use crate::pending_work::{Due, Message};
@@ -87,14 +87,14 @@ pub(crate) fn serve<S: GenServer>(
 }
 
 /// Everything that the message loop needs, except for the server's state.
-pub(crate) struct ServerLoop<S: GenServer, O: ExitHook<S> = ()> {
+pub(crate) struct ServerLoop<S: GenServer, O: ExitHook = ()> {
     pub(crate) cx: Context<S>,
     inbox: Inbox<Request<S>>,
     pub(crate) hook: O,
 }
 
 /// Tells the hook of a server that is killed, or that panics outside of a handler.
-impl<S: GenServer, O: ExitHook<S>> Drop for ServerLoop<S, O> {
+impl<S: GenServer, O: ExitHook> Drop for ServerLoop<S, O> {
     fn drop(&mut self) {
         let cause = if thread::panicking() {
             Cause::Itself
@@ -105,7 +105,7 @@ impl<S: GenServer, O: ExitHook<S>> Drop for ServerLoop<S, O> {
     }
 }
 
-impl<S: GenServer, O: ExitHook<S>> ServerLoop<S, O> {
+impl<S: GenServer, O: ExitHook> ServerLoop<S, O> {
     pub(crate) fn new(receiver: Receiver<Request<S>>, hook: O) -> Self {
         let (process, inbox) = receiver.into_parts();
         let cx = Context::new(process);
@@ -140,14 +140,12 @@ impl<S: GenServer, O: ExitHook<S>> ServerLoop<S, O> {
             keeper.refuse_kept_call();
         }
         self.cx.end_tasks();
-        self.hook.ended(&mut Ending {
-            cause,
-            reason,
-            state,
+        let mut server = Stateless {
             cx: &self.cx,
             inbox: &mut self.inbox,
-            items: Vec::new(),
-        });
+        };
+        let mut ending = Ending::new(cause, reason, state, self.cx.node(), &mut server);
+        self.hook.ended(&mut ending);
     }
 
     /// Waits for the next message, for a process that runs no server.
@@ -230,7 +228,7 @@ impl<S: GenServer, O: ExitHook<S>> ServerLoop<S, O> {
     fn poll_next(&mut self, waker: &mut task::Context<'_>) -> Poll<Option<Incoming<Request<S>>>> {
         task::ready!(self.poll_room(waker));
         if const { is_durable::<S>() } {
-            let queued_ids = || wrapped::queued_ids(self.cx.process(), Some(&self.inbox));
+            let queued_ids = || wrapped::queued_ids(self.cx.process(), &self.inbox);
             if let Some(call) = task::ready!(self.cx.keeper().poll_kept_call(&queued_ids, waker)) {
                 return Poll::Ready(Some(Incoming::Encoded(call)));
             }
@@ -265,7 +263,7 @@ fn is_cast<S: GenServer>(item: &Incoming<Request<S>>) -> bool {
 
 /// Returns the future that runs a server after `init`: it handles one message after the other, then
 /// runs `terminate`. This is not an async function, which would store its arguments twice.
-pub(crate) fn run_loop<S: GenServer, O: ExitHook<S>>(
+pub(crate) fn run_loop<S: GenServer, O: ExitHook>(
     mut server: ServerLoop<S, O>,
     state: S,
 ) -> impl Future<Output = ExitReason> + Send {

@@ -12,7 +12,7 @@ use noex_core::call::ReplyFuture;
 use noex_core::mailbox::Overflow;
 use noex_core::node::Ended;
 use noex_core::process::{Process, SpawnOptions, current_pid};
-use noex_core::{CallError, ExitReason, LocalNode, NameError, NodeLocal, Pid};
+use noex_core::{CallError, ExitReason, LocalNode, NameError, NodeLocal, Pid, ReplyTo};
 use tokio::task::coop::poll_proceed;
 
 use crate::durable::{is_durable, serve_named};
@@ -92,8 +92,16 @@ impl Name for &'static str {
 /// Dropping the future before it is ready kills the server.
 #[must_use = "nothing is started unless this is awaited"]
 pub struct Start<S: GenServer> {
-    options: Option<StartOptions<S>>,
-    starting: Option<Starting<S>>,
+    /// `None` after the process was spawned.
+    args: Option<S::Args>,
+    process: Option<Arc<Process<Request<S>>>>,
+    starter: Starter,
+}
+
+/// The part of a [`Start`] that does not depend on the type of the server.
+struct Starter {
+    options: Option<StartOptions>,
+    starting: Option<Starting>,
     failed: Option<(StartError, Ended)>,
     refused_name: Option<(LocalNode, Box<dyn Name>)>,
 }
@@ -102,8 +110,7 @@ pub struct Start<S: GenServer> {
 /// that the reply of a successful start is small enough to need no allocation.
 pub(crate) type FailedStart = NodeLocal<Box<(StartError, Option<Box<dyn Name>>)>>;
 
-struct StartOptions<S: GenServer> {
-    args: S::Args,
+struct StartOptions {
     seat: Option<Seat>,
     node: Option<LocalNode>,
     names: Vec<Box<dyn Name>>,
@@ -112,8 +119,10 @@ struct StartOptions<S: GenServer> {
     timeout: Duration,
 }
 
-struct Starting<S: GenServer> {
-    process: Arc<Process<Request<S>>>,
+/// A process whose `init` has not returned.
+struct Starting {
+    node: LocalNode,
+    pid: Pid,
     parent: Option<Pid>,
     ready: ReplyFuture<Result<(), FailedStart>>,
 }
@@ -123,14 +132,176 @@ impl<S: GenServer> Unpin for Start<S> {}
 
 impl<S: GenServer> Start<S> {
     pub(crate) fn new(args: S::Args) -> Self {
-        let spawn_options = SpawnOptions::default();
-        let names = Vec::new();
-        let options = StartOptions {
+        Self {
+            args: Some(args),
+            process: None,
+            starter: Starter::new(),
+        }
+    }
+
+    /// Registers the server under `name` before its `init` runs. Can be called more than once.
+    pub fn name(mut self, name: impl Name) -> Self {
+        if let Some(options) = &mut self.starter.options {
+            options.names.push(Box::new(name));
+        }
+        self
+    }
+
+    /// Like [`name`](Self::name), but registers this name before all others.
+    #[doc(hidden)]
+    pub fn first_name(mut self, name: impl Name) -> Self {
+        if let Some(options) = &mut self.starter.options {
+            options.names.insert(0, Box::new(name));
+        }
+        self
+    }
+
+    /// Starts the server with the messages and the state in `seat`, and leaves its own there.
+    #[doc(hidden)]
+    pub fn seat(mut self, seat: Seat) -> Self {
+        if let Some(options) = &mut self.starter.options {
+            options.seat = Some(seat);
+        }
+        self
+    }
+
+    /// Starts the server on `node` instead of the current node.
+    pub fn on(mut self, node: &impl AsRef<LocalNode>) -> Self {
+        if let Some(options) = &mut self.starter.options {
+            options.node = Some(node.as_ref().clone());
+        }
+        self
+    }
+
+    /// Links the server to the calling process.
+    pub fn link(mut self) -> Self {
+        if let Some(options) = &mut self.starter.options {
+            options.linked = true;
+        }
+        self
+    }
+
+    /// Links the server to `parent`, which can be on another node.
+    pub fn link_with(mut self, parent: Pid) -> Self {
+        if let Some(options) = &mut self.starter.options {
+            options.spawn_options.link = Some(parent);
+        }
+        self
+    }
+
+    /// Limits the mailbox to `messages`. `NonZeroUsize::MAX` removes the limit: if the server is too
+    /// slow, the mailbox can then use up all memory.
+    pub fn mailbox_capacity(mut self, messages: NonZeroUsize) -> Self {
+        if let Some(options) = &mut self.starter.options {
+            options.spawn_options.capacity = messages;
+        }
+        self
+    }
+
+    /// Sets what happens to a message from this node when the mailbox is full.
+    pub fn mailbox_overflow(mut self, overflow: Overflow) -> Self {
+        if let Some(options) = &mut self.starter.options {
+            options.spawn_options.overflow = overflow;
+        }
+        self
+    }
+
+    /// Kills the server if its `init` takes longer than `timeout`. There is no limit by default.
+    pub fn timeout(mut self, timeout: Duration) -> Self {
+        if let Some(options) = &mut self.starter.options {
+            options.timeout = timeout;
+        }
+        self
+    }
+
+    /// If the start failed because a name could not be registered, returns that name and the node
+    /// that refused it.
+    #[doc(hidden)]
+    pub fn take_refused_name(&mut self) -> Option<(LocalNode, Box<dyn Name>)> {
+        self.starter.refused_name.take()
+    }
+
+    /// Spawns the process, which reports the result of `init` to the starter.
+    fn spawn(&mut self, args: S::Args) -> Result<(), StartError> {
+        let mut spawn = match self.starter.prepare() {
+            Ok(spawn) => spawn,
+            Err(error) => return Err(error),
+        };
+        spawn.options.process_type = process_type::<S>();
+        let args = StartArgs {
             args,
+            seat: spawn.seat,
+            names: spawn.names,
+            ready: spawn.reply_to,
+        };
+        let node = spawn.node;
+        let process = if const { is_durable::<S>() } {
+            node.spawn_with_init(spawn.options, |receiver| serve_named(receiver, args))
+        } else {
+            node.spawn_with_init(spawn.options, |receiver| serve::<S>(receiver, args))
+        };
+
+        self.starter.starting = Some(Starting {
+            node,
+            pid: process.pid(),
+            parent: spawn.options.link,
+            ready: spawn.ready,
+        });
+        self.process = Some(process);
+        Ok(())
+    }
+}
+
+impl<S: GenServer> Future for Start<S> {
+    type Output = Result<ServerRef<S>, StartError>;
+
+    fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
+        let this = self.get_mut();
+        ready!(this.starter.poll_turn(cx));
+        if let Some(args) = this.args.take()
+            && let Err(error) = this.spawn(args)
+        {
+            return Poll::Ready(Err(error));
+        }
+
+        let process = &this.process;
+        let ended = || process.as_ref().expect("it was spawned").ended();
+        match ready!(this.starter.poll_started(&ended, cx)) {
+            Ok(()) => {
+                let process = this.process.take().expect("it was spawned");
+                Poll::Ready(Ok(ServerRef::local(process)))
+            }
+            Err(error) => Poll::Ready(Err(error)),
+        }
+    }
+}
+
+impl<S: GenServer> fmt::Debug for Start<S> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Start")
+            .field("started", &self.starter.starting.is_some())
+            .finish()
+    }
+}
+
+/// What the process of a server is spawned with.
+struct Spawn {
+    node: LocalNode,
+    options: SpawnOptions,
+    seat: Option<Seat>,
+    names: Vec<Box<dyn Name>>,
+    reply_to: ReplyTo<Result<(), FailedStart>>,
+    ready: ReplyFuture<Result<(), FailedStart>>,
+}
+
+impl Starter {
+    #[inline]
+    fn new() -> Self {
+        let options = StartOptions {
             seat: None,
             node: None,
-            names,
-            spawn_options,
+            names: Vec::new(),
+            spawn_options: SpawnOptions::default(),
             linked: false,
             timeout: Duration::MAX,
         };
@@ -142,115 +313,87 @@ impl<S: GenServer> Start<S> {
         }
     }
 
-    /// Registers the server under `name` before its `init` runs. Can be called more than once.
-    pub fn name(self, name: impl Name) -> Self {
-        self.with(|options| options.names.push(Box::new(name)))
-    }
-
-    /// Like [`name`](Self::name), but registers this name before all others.
-    #[doc(hidden)]
-    pub fn first_name(self, name: impl Name) -> Self {
-        self.with(|options| options.names.insert(0, Box::new(name)))
-    }
-
-    /// Starts the server with the messages and the state in `seat`, and leaves its own there.
-    #[doc(hidden)]
-    pub fn seat(self, seat: Seat) -> Self {
-        self.with(|options| options.seat = Some(seat))
-    }
-
-    /// Starts the server on `node` instead of the current node.
-    pub fn on(self, node: &impl AsRef<LocalNode>) -> Self {
-        self.with(|options| options.node = Some(node.as_ref().clone()))
-    }
-
-    /// Links the server to the calling process.
-    pub fn link(self) -> Self {
-        self.with(|options| options.linked = true)
-    }
-
-    /// Links the server to `parent`, which can be on another node.
-    pub fn link_with(self, parent: Pid) -> Self {
-        self.with(|options| options.spawn_options.link = Some(parent))
-    }
-
-    /// Limits the mailbox to `messages`. `NonZeroUsize::MAX` removes the limit: if the server is too
-    /// slow, the mailbox can then use up all memory.
-    pub fn mailbox_capacity(self, messages: NonZeroUsize) -> Self {
-        self.with(|options| options.spawn_options.capacity = messages)
-    }
-
-    /// Sets what happens to a message from this node when the mailbox is full.
-    pub fn mailbox_overflow(self, overflow: Overflow) -> Self {
-        self.with(|options| options.spawn_options.overflow = overflow)
-    }
-
-    /// Kills the server if its `init` takes longer than `timeout`. There is no limit by default.
-    pub fn timeout(self, timeout: Duration) -> Self {
-        self.with(|options| options.timeout = timeout)
-    }
-
-    /// If the start failed because a name could not be registered, returns that name and the node
-    /// that refused it.
-    #[doc(hidden)]
-    pub fn take_refused_name(&mut self) -> Option<(LocalNode, Box<dyn Name>)> {
-        self.refused_name.take()
-    }
-
-    fn with(mut self, change: impl FnOnce(&mut StartOptions<S>)) -> Self {
-        if let Some(options) = &mut self.options {
-            change(options);
+    /// If `init` does not wait, starting a server never yields. This yields before the process is
+    /// spawned, so that a task that starts many servers does not block other tasks.
+    #[inline]
+    fn poll_turn(&self, cx: &mut Context<'_>) -> Poll<()> {
+        if self.options.is_some() {
+            ready!(poll_proceed(cx)).made_progress();
         }
-        self
+        Poll::Ready(())
     }
-}
 
-impl<S: GenServer> StartOptions<S> {
-    fn spawn(self) -> Result<Starting<S>, StartError> {
-        let Self {
-            args,
+    #[inline]
+    fn prepare(&mut self) -> Result<Spawn, StartError> {
+        let StartOptions {
             seat,
             node,
             names,
-            mut spawn_options,
+            spawn_options: mut options,
             linked,
             timeout,
-        } = self;
+        } = self.options.take().expect("a server is spawned once");
         let node = node.or_else(LocalNode::current).ok_or(StartError::NoNode)?;
         if linked {
-            spawn_options.link = spawn_options.link.or_else(current_pid);
+            options.link = options.link.or_else(current_pid);
         }
 
         // The starter polls `ready` next. If an `init` that does not wait woke the running starter,
         // tokio would also wake another thread.
         let (ready, reply_to, _guard) = ReplyFuture::new(&node, timeout, Waker::noop());
-        let parent = spawn_options.link;
-        let start_args = StartArgs {
-            args,
+        Ok(Spawn {
+            node,
+            options,
             seat,
             names,
-            ready: reply_to,
-        };
-
-        spawn_options.process_type = process_type::<S>();
-        let process = if const { is_durable::<S>() } {
-            node.spawn_with_init(spawn_options, |receiver| serve_named(receiver, start_args))
-        } else {
-            node.spawn_with_init(spawn_options, |receiver| serve::<S>(receiver, start_args))
-        };
-        Ok(Starting {
-            process,
-            parent,
+            reply_to,
             ready,
         })
     }
+
+    /// Waits for the result of `init`. After a failure, also waits until the process has `ended`.
+    #[inline]
+    fn poll_started(
+        &mut self,
+        ended: &dyn Fn() -> Ended,
+        cx: &mut Context<'_>,
+    ) -> Poll<Result<(), StartError>> {
+        if let Some(starting) = &mut self.starting {
+            if let Err(NodeLocal(failed)) = ready!(starting.poll_ready(cx)) {
+                let (error, refused_name) = *failed;
+                self.failed = Some((error, ended()));
+                self.refused_name = refused_name.map(|name| (starting.node.clone(), name));
+            }
+            self.starting = None;
+            if self.failed.is_none() {
+                return Poll::Ready(Ok(()));
+            }
+        }
+
+        // Wait until the process and its names are gone, because the starter may try again
+        // immediately.
+        if let Some((_, ended)) = &mut self.failed {
+            let _reason = ready!(Pin::new(ended).poll(cx));
+        }
+        let error = self.failed.take().map(|(error, _)| error);
+        Poll::Ready(Err(error.unwrap_or(StartError::NoNode)))
+    }
 }
 
-impl<S: GenServer> Starting<S> {
+impl Drop for Starter {
+    #[inline]
+    fn drop(&mut self) {
+        if let Some(starting) = self.starting.take() {
+            starting.kill();
+        }
+    }
+}
+
+impl Starting {
     /// Kills the process. Removes the link first, so that the starter does not end too.
     fn kill(&self) {
-        let node = self.process.node();
-        let pid = self.process.pid();
+        let node = &self.node;
+        let pid = self.pid;
         if let Some(parent) = self.parent {
             node.unlink(pid, parent);
         }
@@ -260,6 +403,7 @@ impl<S: GenServer> Starting<S> {
     }
 
     /// Waits for the result of `init`.
+    #[inline]
     fn poll_ready(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), FailedStart>> {
         let error = match ready!(Pin::new(&mut self.ready).poll(cx)) {
             Ok(done) => return Poll::Ready(done),
@@ -269,59 +413,5 @@ impl<S: GenServer> Starting<S> {
         };
         self.kill();
         Poll::Ready(Err(NodeLocal(Box::new((error, None)))))
-    }
-}
-
-impl<S: GenServer> Future for Start<S> {
-    type Output = Result<ServerRef<S>, StartError>;
-
-    fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
-        let this = self.get_mut();
-        if this.options.is_some() {
-            // If `init` does not wait, starting a server never yields. Yield here, so that a task
-            // that starts many servers does not block other tasks.
-            ready!(poll_proceed(cx)).made_progress();
-        }
-        if let Some(options) = this.options.take() {
-            this.starting = Some(options.spawn()?);
-        }
-
-        if let Some(starting) = &mut this.starting {
-            let outcome = ready!(starting.poll_ready(cx));
-            let process = Arc::clone(&starting.process);
-            this.starting = None;
-            match outcome {
-                Ok(()) => return Poll::Ready(Ok(ServerRef::local(process))),
-                Err(NodeLocal(failed)) => {
-                    let (error, refused_name) = *failed;
-                    this.failed = Some((error, process.ended()));
-                    this.refused_name = refused_name.map(|name| (process.node().clone(), name));
-                }
-            }
-        }
-
-        // Wait until the process and its names are gone, because the starter may try again
-        // immediately.
-        if let Some((_, ended)) = &mut this.failed {
-            let _reason = ready!(Pin::new(ended).poll(cx));
-        }
-        let error = this.failed.take().map(|(error, _)| error);
-        Poll::Ready(Err(error.unwrap_or(StartError::NoNode)))
-    }
-}
-
-impl<S: GenServer> Drop for Start<S> {
-    fn drop(&mut self) {
-        if let Some(starting) = self.starting.take() {
-            starting.kill();
-        }
-    }
-}
-
-impl<S: GenServer> fmt::Debug for Start<S> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Start")
-            .field("started", &self.starting.is_some())
-            .finish()
     }
 }

@@ -6,17 +6,16 @@ use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use noex_core::call::Inbound;
-use noex_core::mailbox::Incoming;
-use noex_core::process::{Process, catch_future};
+use noex_core::process::catch_future;
 use noex_core::{ExitReason, LocalNode, codec, effects};
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 use tokio::time::{Instant, Sleep, sleep};
 
-use crate::ending::{Cause, ExitHook, Phase};
+use crate::ending::{Cause, Interrupt, Phase};
 use crate::entity::{AnyEntity, answer_locate};
 use crate::request::protocol_of;
-use crate::{GenServer, Request};
+use crate::server_process::{Queued, ServerProcess};
 
 /// How often a slow `init` looks for a request to stop.
 const CHECK_INTERVAL: Duration = Duration::from_millis(200);
@@ -44,9 +43,11 @@ impl From<ExitReason> for NotStarted {
 
 /// Waits for a phase of a start. Gives up if `hook` says so. If there is a `limit`, also gives up
 /// after this time, and for a request to stop.
-pub(crate) async fn watch<S: GenServer, T>(
-    process: &Process<Request<S>>,
-    hook: &impl ExitHook<S>,
+///
+/// `work` should be a trait object, so that this is not compiled for each type of server.
+pub(crate) async fn watch<T>(
+    process: &dyn ServerProcess,
+    hook: &dyn Interrupt,
     phase: Phase,
     limit: Option<Duration>,
     work: impl Future<Output = Result<T, ExitReason>>,
@@ -88,9 +89,9 @@ impl Patience {
     }
 
     /// Waits until the limit is reached, or `process` is asked to stop.
-    fn poll_ended<S: GenServer>(
+    fn poll_ended(
         &mut self,
-        process: &Process<Request<S>>,
+        process: &dyn ServerProcess,
         cx: &mut Context<'_>,
     ) -> Poll<NotStarted> {
         let limit = self.limit;
@@ -121,14 +122,14 @@ struct Locate {
 
 /// Answers a request to stop the entity, and returns the exit reason. A request behind other
 /// messages only overtakes them when it would otherwise time out. They then go to the next process.
-fn take_stop<S: GenServer>(process: &Process<Request<S>>) -> Option<ExitReason> {
+fn take_stop(process: &dyn ServerProcess) -> Option<ExitReason> {
     let now = Instant::now();
     let mut is_behind_message = false;
-    let taken = process.mailbox().take_first(|item| {
+    let request = process.take_first(&mut |item| {
         if !is_wanted(item, process.node(), now) {
             return false;
         }
-        if let Incoming::Encoded(inbound) = item
+        if let Queued::Encoded(inbound) = item
             && is_stop(inbound)
         {
             let times_out_soon = inbound.skip_reason(now + 2 * CHECK_INTERVAL).is_some();
@@ -136,23 +137,18 @@ fn take_stop<S: GenServer>(process: &Process<Request<S>>) -> Option<ExitReason> 
         }
         is_behind_message = true;
         false
-    });
-    let Some(Incoming::Encoded(request)) = taken else {
-        return None;
-    };
+    })?;
     // A durable server would hold the reply until it has a state to store.
     effects::immediately(|| answer_locate(*request, process.pid()))
 }
 
 /// Returns `true` for a cast, and for a call that its caller still waits for.
-fn is_wanted<S: GenServer>(item: &Incoming<Request<S>>, node: &LocalNode, now: Instant) -> bool {
+fn is_wanted(item: Queued<'_>, node: &LocalNode, now: Instant) -> bool {
     match item {
-        Incoming::Info(_) => false,
-        Incoming::Message(request) => match request.guard() {
-            Some(guard) => guard.skip_reason(node).is_none(),
-            None => true,
-        },
-        Incoming::Encoded(inbound) => inbound.skip_reason(now).is_none(),
+        Queued::Info => false,
+        Queued::Request(Some(guard)) => guard.skip_reason(node).is_none(),
+        Queued::Request(None) => true,
+        Queued::Encoded(inbound) => inbound.skip_reason(now).is_none(),
     }
 }
 

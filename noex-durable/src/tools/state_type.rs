@@ -2,12 +2,14 @@
 
 use std::any::type_name;
 
-use noex_gen_server::durable::{check_cast, entry_check, has_view, is_durable};
+use noex_core::CallError;
+use noex_core::key::KeyCodec;
+use noex_gen_server::GenServer;
+use noex_gen_server::durable::{check_cast, entry_check, has_view, is_durable, load_state};
 use noex_gen_server::moving::cause_of;
 use noex_gen_server::versions::{
-    CheckEntry, EncodedState, Storable, check_size, describe_formats, own_format,
+    CheckEntry, EncodedState, Loaded, Storable, check_size, describe_formats, own_format,
 };
-use noex_gen_server::{GenServer, versions};
 
 use crate::backend::Row;
 use crate::backend::auxiliary::View;
@@ -21,7 +23,8 @@ pub struct StateType {
     pub(super) format: u32,
     /// Returns the part of an error message that names a stored format, and that of the program.
     pub(super) describe_formats: fn(u32) -> String,
-    load: fn(&Row, &Keeps<'_>) -> Result<Examined, String>,
+    key_codec: KeyCodec,
+    load_state: fn(&EncodedState) -> Result<Loaded<dyn Storable>, CallError>,
     pub(super) check_entry: Option<CheckEntry>,
     pub(super) has_view: bool,
     /// Fails if the data of a message or a timer is not a cast of the server.
@@ -58,7 +61,8 @@ impl StateType {
             name: type_name::<S>,
             format: own_format::<S>(),
             describe_formats: describe_formats::<S>,
-            load: load::<S>,
+            key_codec: S::KEY_CODEC,
+            load_state: load_state::<S>,
         }
     }
 
@@ -76,7 +80,35 @@ impl StateType {
 
     /// Loads a row that has data. Fails if its server could not start, or if no call could reach it.
     pub(super) fn examine(&self, row: &Row, keeps: &Keeps<'_>) -> Result<Examined, String> {
-        contained(|| (self.load)(row, keeps))
+        contained(|| self.load(row, keeps))
+    }
+
+    fn load(&self, row: &Row, keeps: &Keeps<'_>) -> Result<Examined, String> {
+        let key = self.key_codec.check(&row.key.key);
+        // An entity type can also run as a named server or as a child. Its name is the key of its row.
+        let is_named = key.is_err() && row.info().key::<String>().is_ok();
+        if !is_named {
+            key.map_err(|error| cause_of(&error))?;
+        }
+
+        let stored = EncodedState {
+            format: row.format,
+            data: row.data.clone().unwrap_or_default(),
+        };
+        let loaded = (self.load_state)(&stored).map_err(|error| cause_of(&error))?;
+        check_size(&loaded.own)?;
+
+        let written = if loaded.is_exact || keeps(&loaded.dropped) {
+            loaded.row
+        } else {
+            storable(&*loaded.state)?
+        };
+        Ok(Examined {
+            written,
+            dropped: loaded.dropped,
+            is_named,
+            view: loaded.state.stored_view(),
+        })
     }
 }
 
@@ -93,32 +125,4 @@ pub(super) fn storable(state: &dyn Storable) -> Result<EncodedState, String> {
         .encode()
         .and_then(|own| state.to_store(own))
         .map_err(|error| cause_of(&error))
-}
-
-fn load<S: GenServer>(row: &Row, keeps: &Keeps<'_>) -> Result<Examined, String> {
-    let key = S::KEY_CODEC.check(&row.key.key);
-    // An entity type can also run as a named server or as a child. Its name is the key of its row.
-    let is_named = key.is_err() && row.info().key::<String>().is_ok();
-    if !is_named {
-        key.map_err(|error| cause_of(&error))?;
-    }
-
-    let stored = EncodedState {
-        format: row.format,
-        data: row.data.clone().unwrap_or_default(),
-    };
-    let loaded = versions::load::<S>(&stored).map_err(|error| cause_of(&error))?;
-    check_size(&loaded.own)?;
-
-    let written = if loaded.is_exact || keeps(&loaded.dropped) {
-        loaded.row
-    } else {
-        storable(&*loaded.state)?
-    };
-    Ok(Examined {
-        written,
-        dropped: loaded.dropped,
-        is_named,
-        view: Storable::stored_view(&*loaded.state),
-    })
 }

@@ -4,9 +4,11 @@ use std::future::poll_fn;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
-use noex_core::{ExitReason, explorer};
+use noex_core::{ExitReason, Pid, explorer};
 
 use super::{Change, Keeper, has_casts, is_durable, store_time};
+use crate::pending_work::PendingWork;
+use crate::versions::Storable;
 use crate::{Context, Flow, GenServer};
 
 /// The message that a durable server receives when its [alarm](Context::alarm_at) is due. Handle it
@@ -135,20 +137,11 @@ impl<S: GenServer> Context<S> {
 
     /// Queues the state for writing after a callback. Returns what the server does next.
     pub(crate) fn save(&self, state: &S, flow: Flow) -> Result<Flow, ExitReason> {
-        self.announce_end();
-        let continues = || self.pending_work().has_continuation();
-        let flow_of_keeper = self.keeper().end_handler(state, &continues)?;
-        Ok(match flow {
-            Flow::Continue => flow_of_keeper,
-            Flow::Stop(reason) => Flow::Stop(reason),
-        })
+        self.pending_work().save(self.pid(), state, flow)
     }
 
     pub(crate) fn keeper(&self) -> &Arc<dyn Keeper> {
-        self.pending_work()
-            .keeper
-            .get()
-            .expect("a durable server has a keeper")
+        self.pending_work().keeper()
     }
 
     pub(super) fn checked_keeper(&self) -> &Arc<dyn Keeper> {
@@ -159,5 +152,33 @@ impl<S: GenServer> Context<S> {
             );
         }
         self.keeper()
+    }
+}
+
+impl PendingWork {
+    pub(super) fn attach(&self, keeper: Arc<dyn Keeper>) {
+        let _attached_before = self.keeper.set(keeper);
+    }
+
+    #[inline]
+    pub(super) fn keeper(&self) -> &Arc<dyn Keeper> {
+        self.keeper.get().expect("a durable server has a keeper")
+    }
+
+    /// See [`Context::save`].
+    #[inline]
+    pub(super) fn save(
+        &self,
+        pid: Pid,
+        state: &dyn Storable,
+        flow: Flow,
+    ) -> Result<Flow, ExitReason> {
+        explorer::with(|explorer| explorer.handler_ends(pid));
+        let continues = || self.has_continuation();
+        let flow_of_keeper = self.keeper().end_handler(state, &continues)?;
+        Ok(match flow {
+            Flow::Continue => flow_of_keeper,
+            Flow::Stop(reason) => Flow::Stop(reason),
+        })
     }
 }

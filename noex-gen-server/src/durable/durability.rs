@@ -14,10 +14,12 @@ use noex_core::{CallError, ExitReason, LocalNode, NameError, Pid};
 use tokio::sync::watch;
 
 use super::plain_casts::PlainCasts;
+use super::wake_up::take_wake_up;
 use super::{Keeper, ServerType, StateLocation};
 use crate::Name;
+use crate::server_process::ServerProcess;
 use crate::versions::{EncodedState, Loaded, Storable};
-use crate::wrapped::{Absent, Answer, RequestId};
+use crate::wrapped::{self, Absent, Answer, RequestId};
 
 /// The future that a method of a trait object returns.
 pub type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
@@ -74,14 +76,8 @@ pub trait StartingServer: Sync {
     /// Returns what the server declares.
     fn server_type(&self) -> ServerType;
 
-    /// Returns its node.
-    fn node(&self) -> &LocalNode;
-
-    /// Returns its pid.
-    fn pid(&self) -> Pid;
-
-    /// Returns `true` if it was linked to a process when it started.
-    fn has_parent(&self) -> bool;
+    /// Returns its process.
+    fn process(&self) -> &dyn ServerProcess;
 
     /// Gives the server its keeper, which it drops after it has ended.
     fn attach(&self, keeper: Arc<dyn Keeper>);
@@ -91,18 +87,48 @@ pub trait StartingServer: Sync {
     /// # Errors
     /// [`CallError::Codec`] if the state has a newer format, or can't be decoded.
     fn load(&self, stored: &EncodedState) -> Result<Loaded<dyn Storable>, CallError>;
+}
+
+impl dyn StartingServer + '_ {
+    /// Returns its node.
+    #[must_use]
+    pub fn node(&self) -> &LocalNode {
+        self.process().node()
+    }
+
+    /// Returns its pid.
+    #[must_use]
+    pub fn pid(&self) -> Pid {
+        self.process().pid()
+    }
+
+    /// Returns `true` if it was linked to a process when it started.
+    #[must_use]
+    pub fn has_parent(&self) -> bool {
+        self.process().parent().is_some()
+    }
 
     /// Looks at the first message in its mailbox.
-    fn first_message(&self, may_have_receipts: bool) -> Absent;
+    #[must_use]
+    pub fn first_message(&self, may_have_receipts: bool) -> Absent {
+        Absent::of(self.process(), may_have_receipts)
+    }
 
     /// Returns the ids of the first calls in its mailbox that need a lookup.
-    fn queued_ids(&self) -> Vec<RequestId>;
+    #[must_use]
+    pub fn queued_ids(&self) -> Vec<RequestId> {
+        wrapped::ids_in_mailbox(self.process())
+    }
 
     /// Answers the first message, which is a call.
-    fn answer_first(&self, answer: Answer);
+    pub fn answer_first(&self, answer: Answer) {
+        wrapped::answer_first(self.process(), answer);
+    }
 
     /// Takes the first wake-up out of its mailbox. Returns `false` if there is none.
-    fn take_wake_up(&self) -> bool;
+    pub fn take_wake_up(&self) -> bool {
+        take_wake_up(self.process())
+    }
 }
 
 /// The extension of a node that can run durable servers.

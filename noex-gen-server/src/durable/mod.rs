@@ -14,6 +14,7 @@ mod keeper;
 mod location;
 mod server_type;
 mod start;
+mod new_server;
 mod stand_in;
 mod turns;
 mod context;
@@ -46,7 +47,7 @@ pub use log::{Follow, HasLog, Log, LogError, LogFeed, LogPage, LogPosition, LogS
 pub use new_job::{HasJobs, NewJob};
 pub use rate::Rate;
 pub use server_type::{
-    ServerType, entry_check, format_of, has_casts, has_history, has_view, is_durable,
+    ServerType, entry_check, format_of, has_casts, has_history, has_view, is_durable, load_state,
 };
 pub use store_error::StoreError;
 pub use stored_cast::{check_cast, decode_stored, encode_stored, stored_cast_of, trace_of};
@@ -59,6 +60,7 @@ pub use crate::wrapped::{Absent, Answer, Origin, OutsideCauses, RequestId};
 pub use start::UNCONFIRMED;
 
 pub(crate) use held_cast::hold_cast;
-pub(crate) use start::{serve_named, start};
+pub(crate) use new_server::erase_args;
+pub(crate) use start::{serve_named, start_entity};
 pub(crate) use turns::{Turn, take_turn};
 pub(crate) use view::view_of;

@@ -3,8 +3,12 @@
 use std::any::{TypeId, type_name};
 use std::time::Duration;
 
+use noex_core::CallError;
+
 use crate::GenServer;
-use crate::versions::{CheckEntry, describe_formats, own_format};
+use crate::versions::{
+    self, CheckEntry, EncodedState, Loaded, Storable, describe_formats, own_format,
+};
 
 /// What a durable server declares, as a value.
 #[derive(Debug, Clone, Copy)]
@@ -41,6 +45,14 @@ impl ServerType {
             has_view: has_view::<S>(),
         }
     }
+}
+
+/// Decodes a stored state of an `S`, and forgets its type.
+///
+/// # Errors
+/// [`CallError::Codec`] if the state has a newer format, or can't be decoded.
+pub fn load_state<S: GenServer>(stored: &EncodedState) -> Result<Loaded<dyn Storable>, CallError> {
+    Ok(versions::load::<S>(stored)?.erase())
 }
 
 /// Returns the format number of a durable server, and `None` for other servers.

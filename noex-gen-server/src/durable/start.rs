@@ -1,27 +1,25 @@
 //! The life cycle of a durable server: names, its state or `init`, the loop, and its last commit.
 
-use std::any::Any;
 use std::future::{poll_fn, ready};
 use std::sync::Arc;
 use std::time::Duration;
 
 use noex_core::effects::Effects;
-use noex_core::process::{Contained, DroppedReplies, Receiver};
-use noex_core::{CallError, ExitReason, LocalNode, NodeLocal, Pid, effects};
+use noex_core::process::{DroppedReplies, Receiver};
+use noex_core::{ExitReason, NodeLocal, Pid, ReplyTo, effects};
 use tokio::time::timeout;
 
 use super::durability::Installed;
 use super::location::key_of_name;
-use super::stand_in::refuse_all;
-use super::wake_up::take_wake_up;
-use super::{BoxFuture, Home, Keeper, Opened, Registration, ServerType, StartingServer};
+use super::new_server::{AnyArgs, NewNamedServer, NewServer, Running, erase_args};
+use super::{BoxFuture, Home, Keeper, Opened, Registration, StartingServer};
 use super::{StateLocation, StoreError};
-use crate::ending::{Cause, ExitHook, Phase};
-use crate::run::{ServerLoop, StartArgs, run_loop};
+use crate::ending::{Cause, Phase};
+use crate::run::{ServerLoop, StartArgs};
+use crate::start::FailedStart;
 use crate::starting::{NotStarted, watch};
-use crate::versions::{self, EncodedState, Loaded, Storable};
-use crate::wrapped::{self, Absent, Answer, RequestId};
-use crate::{Accepted, Context, Flow, GenServer, Name, Request, StartError};
+use crate::versions::Catalog;
+use crate::{Accepted, Flow, GenServer, Name, Request, StartError};
 
 /// The text of the error with which held replies fail if the outcome of their commit is not known.
 pub const UNCONFIRMED: &str = "the store has not confirmed the state";
@@ -30,8 +28,9 @@ pub const UNCONFIRMED: &str = "the store has not confirmed the state";
 /// their receivers may be moving, and may themselves be waiting for this server to move.
 const LAST_CASTS_TIMEOUT: Duration = Duration::from_millis(100);
 
-/// The message loop of a server, or of its stand-in.
-type Running = BoxFuture<'static, ExitReason>;
+/// The start of a server. Its output is the message loop. With this type, the tasks of all durable
+/// servers share their code.
+type Starting = BoxFuture<'static, Result<Running, ExitReason>>;
 
 /// Like [`serve`](crate::run::serve), for a durable server. Its first name is the key of its state.
 pub(crate) fn serve_named<S: GenServer>(
@@ -42,30 +41,57 @@ pub(crate) fn serve_named<S: GenServer>(
         names,
         ready,
     }: StartArgs<S>,
-) -> impl Future<Output = Result<impl Future<Output = ExitReason> + Send, ExitReason>> + Send {
-    let args = Contained::new(args);
+) -> Starting {
+    let args = erase_args(args);
     Accepted::<S>::register_all();
-    let server = ServerLoop::new(receiver, ());
-    versions::Catalog::note::<S>(server.cx.node());
+    let server = Box::new(ServerLoop::new(receiver, ()));
+    Catalog::note::<S>(server.cx.node());
 
     let mut host = None;
     if let Some(seat) = seat {
         host = server.cx.parent();
         seat.occupy(&server.cx);
     }
+    start_named(server, args, names, host, ready)
+}
+
+/// Starts an entity. `args` runs in its process.
+pub(crate) fn start_entity(
+    server: Box<dyn NewServer>,
+    location: StateLocation,
+    args: Box<dyn FnOnce() -> Result<AnyArgs, ExitReason> + Send>,
+    idle_timeout: Option<Duration>,
+    init_timeout: Duration,
+) -> Starting {
+    Box::pin(async move {
+        server.set_idle_timeout(idle_timeout);
+        start(server, location, args(), Some(init_timeout)).await
+    })
+}
+
+fn start_named(
+    server: Box<dyn NewNamedServer>,
+    args: AnyArgs,
+    names: Vec<Box<dyn Name>>,
+    host: Option<Pid>,
+    ready: ReplyTo<Result<(), FailedStart>>,
+) -> Starting {
     let location = locate(&names, host);
-    let registration = register(&server.cx, location.as_ref(), names);
+    let registration = register(server.context(), location.as_ref(), names);
 
     Box::pin(async move {
         let started: Result<Running, ExitReason> = match (registration.await, location) {
             (Registration::Refused(error, name), _) => {
-                let refused = (StartError::of_name(&error, server.cx.pid()), Some(name));
+                let refused = (
+                    StartError::of_name(&error, server.context().pid()),
+                    Some(name),
+                );
                 effects::immediately(|| ready.send(Err(NodeLocal(Box::new(refused)))));
                 return Err(ExitReason::Normal);
             }
-            (Registration::Barred(_), _) if server.cx.parent().is_some() => {
+            (Registration::Barred(_), _) if server.context().has_parent() => {
                 drop(args);
-                Ok(Box::pin(refuse_all(server)))
+                Ok(server.run_stand_in())
             }
             (Registration::Barred(reason), _) => {
                 drop((server, args));
@@ -77,9 +103,7 @@ pub(crate) fn serve_named<S: GenServer>(
                     "a durable server needs a name as the key of its state: add `.name(…)`",
                 ))
             }
-            (Registration::Done, Some(location)) => {
-                start(server, location, Ok(args.into_inner()), None).await
-            }
+            (Registration::Done, Some(location)) => start(server, location, Ok(args), None).await,
         };
 
         match &started {
@@ -125,29 +149,29 @@ fn register(
 }
 
 /// Loads or creates the state of a server, and returns the future that runs its message loop.
-pub(crate) async fn start<S: GenServer, O: ExitHook<S>>(
-    mut server: ServerLoop<S, O>,
+async fn start(
+    mut server: Box<dyn NewServer>,
     location: StateLocation,
-    args: Result<S::Args, ExitReason>,
+    args: Result<AnyArgs, ExitReason>,
     init_timeout: Option<Duration>,
 ) -> Result<Running, ExitReason> {
-    let process = Arc::clone(server.cx.process());
-    let effects = Effects::new(Arc::clone(&process), UNCONFIRMED);
+    let process = server.process();
+    let effects = server.new_effects();
 
     let first_state = async {
-        let args = Contained::new(args?);
-        let opening = open(&server.cx, location, &effects);
-        let state = match watch(&process, &server.hook, Phase::Load, None, opening).await {
+        let args = args?;
+        let opening = open(server.context(), location, &effects);
+        let loading = watch(&*process, server.hook(), Phase::Load, None, opening);
+        let opened = loading.await;
+        let state = match opened {
             Ok(Opened::State(state)) => {
                 drop(args);
-                let state: Box<dyn Any> = state;
-                server.resume(*state.downcast().expect("this server has loaded it"))
+                server.resume(state)
             }
             Ok(Opened::NoState) => {
-                server.cx.announce_callback("init");
-                let init = async { S::init(args.into_inner(), &mut server.cx).await };
-                let state = watch(&process, &server.hook, Phase::Init, init_timeout, init).await?;
-                server.cx.keeper().initialized(&state);
+                let (init, hook) = server.init(args);
+                let state = watch(&*process, hook, Phase::Init, init_timeout, init).await?;
+                server.pending_work().keeper().initialized(&*state);
                 state
             }
             Ok(Opened::NotNeeded) => return Err(NotStarted::NOT_NEEDED),
@@ -161,7 +185,10 @@ pub(crate) async fn start<S: GenServer, O: ExitHook<S>>(
 
         // The state from `init` is stored too, because `init` may return a different state next
         // time.
-        match server.cx.save(&state, Flow::Continue)? {
+        match server
+            .pending_work()
+            .save(process.pid(), &*state, Flow::Continue)?
+        {
             Flow::Continue => Ok(state),
             Flow::Stop(reason) => Err(NotStarted::from(reason)),
         }
@@ -174,8 +201,8 @@ pub(crate) async fn start<S: GenServer, O: ExitHook<S>>(
 
     // The process has its keeper until it ends, so that it is still terminated if its node may no
     // longer run it.
-    let keeper = Arc::clone(server.cx.keeper());
-    Ok(until_stored(Box::pin(run_loop(server, state)), keeper))
+    let keeper = Arc::clone(server.pending_work().keeper());
+    Ok(until_stored(server.run(state), keeper))
 }
 
 /// Runs the message loop, and waits for its last commit.
@@ -203,47 +230,5 @@ async fn open(
     match server.node().extension::<Installed>() {
         Some(installed) => installed.durability.open(server, location, effects).await,
         None => Err(ExitReason::error(StoreError::NoStore)),
-    }
-}
-
-impl<S: GenServer> StartingServer for Context<S> {
-    fn server_type(&self) -> ServerType {
-        ServerType::of::<S>()
-    }
-
-    fn node(&self) -> &LocalNode {
-        self.process().node()
-    }
-
-    fn pid(&self) -> Pid {
-        self.process().pid()
-    }
-
-    fn has_parent(&self) -> bool {
-        self.parent().is_some()
-    }
-
-    fn attach(&self, keeper: Arc<dyn Keeper>) {
-        let _attached_before = self.pending_work().keeper.set(keeper);
-    }
-
-    fn load(&self, stored: &EncodedState) -> Result<Loaded<dyn Storable>, CallError> {
-        Ok(versions::load::<S>(stored)?.erase())
-    }
-
-    fn first_message(&self, may_have_receipts: bool) -> Absent {
-        Absent::of(self.process(), may_have_receipts)
-    }
-
-    fn queued_ids(&self) -> Vec<RequestId> {
-        wrapped::queued_ids(self.process(), None)
-    }
-
-    fn answer_first(&self, answer: Answer) {
-        wrapped::answer_first(self.process(), answer);
-    }
-
-    fn take_wake_up(&self) -> bool {
-        take_wake_up(self.process())
     }
 }

@@ -5,10 +5,9 @@
 use noex_core::Encoded;
 use noex_core::codec::Payload;
 use noex_core::flow::Order;
-use noex_core::mailbox::Incoming;
-use noex_core::process::Process;
 
 use crate::request::protocol_id;
+use crate::server_process::{Queued, ServerProcess};
 
 const PROTOCOL: u64 = Encoded::WAKE_UP_PROTOCOL;
 
@@ -39,8 +38,10 @@ pub const fn is_wake_up(protocol: u64) -> bool {
 }
 
 /// Takes the first wake-up out of a mailbox. Returns `false` if there is none.
-pub(super) fn take_wake_up<M: Send + 'static>(process: &Process<M>) -> bool {
-    let is_wanted =
-        |item: &_| matches!(item, Incoming::Encoded(inbound) if is_wake_up(inbound.protocol()));
-    process.mailbox().take_first(is_wanted).is_some()
+pub(super) fn take_wake_up(process: &dyn ServerProcess) -> bool {
+    let mut is_wanted = |item: Queued<'_>| match item {
+        Queued::Encoded(inbound) => is_wake_up(inbound.protocol()),
+        Queued::Request(_) | Queued::Info => false,
+    };
+    process.take_first(&mut is_wanted).is_some()
 }

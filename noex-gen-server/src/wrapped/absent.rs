@@ -2,12 +2,11 @@
 
 use bytes::Bytes;
 use noex_core::call::Inbound;
-use noex_core::mailbox::Incoming;
-use noex_core::process::Process;
 use noex_core::{CallError, ExitReason, effects};
 
 use super::envelope::{Envelope, RequestId};
 use crate::durable::is_wake_up;
+use crate::server_process::{Queued, ServerProcess};
 
 /// The text of the error that stands for `None`. No server ends with this reason.
 const NO_STATE: &str = "noex.no_state";
@@ -38,9 +37,9 @@ pub enum Absent {
 
 impl Absent {
     /// Looks at the first message.
-    pub(crate) fn of<M: Send + 'static>(process: &Process<M>, may_have_receipts: bool) -> Self {
+    pub(crate) fn of(process: &dyn ServerProcess, may_have_receipts: bool) -> Self {
         let mut first = None;
-        process.mailbox().take_first(|item| {
+        process.take_first(&mut |item| {
             first = first.or_else(|| Self::of_item(item, may_have_receipts));
             false
         });
@@ -57,14 +56,14 @@ impl Absent {
         matches!(error, CallError::Exited(ExitReason::ShutdownWith(text)) if **text == *NO_STATE)
     }
 
-    fn of_item<M>(item: &Incoming<M>, may_have_receipts: bool) -> Option<Self> {
+    fn of_item(item: Queued<'_>, may_have_receipts: bool) -> Option<Self> {
         let envelope = match item {
-            Incoming::Info(_) => return None,
-            Incoming::Message(_) => None,
-            Incoming::Encoded(inbound) if is_wake_up(inbound.protocol()) => {
+            Queued::Info => return None,
+            Queued::Request(_) => None,
+            Queued::Encoded(inbound) if is_wake_up(inbound.protocol()) => {
                 return Some(Self::Woken);
             }
-            Incoming::Encoded(inbound) => Envelope::of(inbound),
+            Queued::Encoded(inbound) => Envelope::of(inbound),
         };
         Some(match envelope {
             // Even a first attempt is looked up: its repeat may have deleted the state.
@@ -83,7 +82,7 @@ impl Absent {
 
 /// Answers the calls with `if_exists` that are first in the mailbox of an entity that is not durable.
 /// Returns `true` if it was only started for them.
-pub(crate) fn answer_absent<M: Send + 'static>(process: &Process<M>) -> bool {
+pub(crate) fn answer_absent(process: &dyn ServerProcess) -> bool {
     let mut has_answered = false;
     loop {
         match Absent::of(process, false) {
@@ -96,9 +95,8 @@ pub(crate) fn answer_absent<M: Send + 'static>(process: &Process<M>) -> bool {
 }
 
 /// Answers the first message, which is a wrapped call. There is no state to wait for.
-pub(crate) fn answer_first<M: Send + 'static>(process: &Process<M>, answer: Answer) {
-    let is_message = |item: &Incoming<M>| !matches!(item, Incoming::Info(_));
-    if let Some(Incoming::Encoded(inbound)) = process.mailbox().take_first(is_message) {
+pub(crate) fn answer_first(process: &dyn ServerProcess, answer: Answer) {
+    if let Some(inbound) = process.take_first(&mut |item| !matches!(item, Queued::Info)) {
         effects::immediately(|| Inbound::answer(*inbound, answer));
     }
 }

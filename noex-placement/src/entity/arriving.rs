@@ -266,7 +266,7 @@ impl<'a> Entities<'a> {
             let Some(encoded) = leave.state else {
                 return Ok(None);
             };
-            return match self.table.decode(&encoded) {
+            return match (self.table.kind.decode_state)(&encoded) {
                 Ok(state) => Ok(Some(state)),
                 Err(error) => {
                     let from = self.node.node_of(from);

@@ -6,21 +6,19 @@ use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 
 use noex_core::id::EncodedKey;
-use noex_core::node::Ended;
-use noex_core::process::Process;
-use noex_core::{LocalNode, Pid, task};
+use noex_core::{LocalNode, task};
 use noex_durable::backend::StoredTime;
 use noex_durable::{Blame, DueWork, Sought, Store, WorkStatus};
-use noex_gen_server::entity::protocol_of;
 use tokio::task::JoinHandle;
 use tokio::time::sleep;
 
 use super::alarm_pacer::{AlarmPacer, Attempt, Progress};
 use super::entities::Found;
+use super::key;
+use super::processes::EntityProcess;
 use super::slots::TableRef;
 use super::table::Table;
 use super::wake_ups::start_with_wake_up;
-use super::{Entity, key};
 use crate::clock::now;
 use crate::courier::SLOTS;
 
@@ -36,43 +34,18 @@ pub(super) enum Purpose {
 /// An entity that a scan has started.
 pub(super) struct StartedEntity {
     pub(super) key: EncodedKey,
-    pub(super) process: Arc<dyn StartedProcess>,
+    pub(super) process: EntityProcess,
 }
-
-/// The process of an entity, independent of its type.
-pub(super) trait StartedProcess: Send + Sync {
-    fn pid(&self) -> Pid;
-    fn has_taken_message(&self) -> bool;
-    fn ended(&self) -> Ended;
-}
-
-impl<M: Send + 'static> StartedProcess for Process<M> {
-    fn pid(&self) -> Pid {
-        self.pid()
-    }
-
-    fn has_taken_message(&self) -> bool {
-        self.mailbox().handled() > 0
-    }
-
-    fn ended(&self) -> Ended {
-        self.ended()
-    }
-}
-
-/// The function [`start`] of one entity type.
-pub(super) type Starter = fn(&LocalNode, Purpose, &EncodedKey) -> Attempt<StartedEntity>;
 
 /// Starts the task of each [`Purpose`].
 pub(super) fn start_scans(
     table: &TableRef,
-    start: Starter,
     store: &Store,
     has_casts: bool,
     limit: usize,
 ) -> [JoinHandle<()>; 2] {
     [Purpose::Alarms, Purpose::Messages].map(|purpose| {
-        let scan = start_due(table.clone(), start, store.clone(), purpose, limit);
+        let scan = start_due(table.clone(), store.clone(), purpose, limit);
         task::spawn(&table.node, async move {
             if purpose == Purpose::Alarms || has_casts {
                 scan.await;
@@ -83,11 +56,11 @@ pub(super) fn start_scans(
 
 /// After each round of the scan, starts the entities of this node's slots that have work due
 /// soon. The node runs at most `limit` entities. Runs until its task is aborted.
-async fn start_due(table: TableRef, start: Starter, store: Store, purpose: Purpose, limit: usize) {
+async fn start_due(table: TableRef, store: Store, purpose: Purpose, limit: usize) {
     let node = &table.node;
     let common = table.entities().common;
     let mut pacer = AlarmPacer::new(limit);
-    let start = |key: &EncodedKey| start(node, purpose, key);
+    let start = |key: &EncodedKey| start(&table, purpose, key);
     let look = |started: &StartedEntity, due| started.progress(&table, &store, purpose, due);
     let sought = match purpose {
         Purpose::Alarms => Sought::Alarms,
@@ -123,27 +96,20 @@ fn own_slots(table: &TableRef) -> Vec<u16> {
 }
 
 /// Starts an entity for its work. The table logs the entities that it can't start.
-pub(super) fn start<E: Entity>(
-    node: &LocalNode,
-    purpose: Purpose,
-    key: &EncodedKey,
-) -> Attempt<StartedEntity> {
-    let table = Table::<E>::of(node).expect("the host has found it");
+fn start(table: &TableRef, purpose: Purpose, key: &EncodedKey) -> Attempt<StartedEntity> {
+    let node = &table.node;
+    let table = table.table();
     match purpose {
         Purpose::Alarms => start_for_alarm(node, table, key),
         Purpose::Messages => start_with_wake_up(node, table, key),
     }
 }
 
-fn start_for_alarm<E: Entity>(
-    node: &LocalNode,
-    table: &Table<E>,
-    key: &EncodedKey,
-) -> Attempt<StartedEntity> {
-    let id = key::id_of_encoded(protocol_of::<E>(), key.clone());
+fn start_for_alarm(node: &LocalNode, table: &Table, key: &EncodedKey) -> Attempt<StartedEntity> {
+    let id = key::id_of_encoded((table.seats.kind.protocol_id)(), key.clone());
     match table.local_process(node, &id) {
         // An entity that has taken a message was started for that, and has its own timer.
-        Ok(process) if process.mailbox().handled() == 0 => Attempt::Started(StartedEntity {
+        Ok(process) if !process.has_taken_message() => Attempt::Started(StartedEntity {
             key: id.key,
             process,
         }),

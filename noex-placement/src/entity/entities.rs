@@ -1,4 +1,4 @@
-//! `Entities`: what a table does independently of its type. The next files of this folder add its
+//! `Entities`: a table with its node and its courier. The next files of this folder add its
 //! methods for each kind of work. `courier/mod.rs` has the order of the locks.
 
 use std::collections::BTreeSet;
@@ -9,24 +9,14 @@ use std::time::Instant;
 use noex_core::id::EncodedKey;
 use noex_core::{CallError, Creation, ExitReason, LocalNode, Pid};
 use noex_durable::Store;
-use noex_gen_server::GenServer;
-use noex_gen_server::durable::is_durable;
-use noex_gen_server::moving::State;
 use noex_registry::ItemHolder;
 use parking_lot::{Mutex, MutexGuard, RwLock};
 
 use super::phase::{Claim, Input, Output};
 use super::slot::Slot;
+use super::table::Keys;
 use crate::clock::now;
 use crate::courier::{Control, Courier, Failed, Key, KeyMessage, Problem, SLOTS};
-
-/// A table, independent of the type of its entities.
-pub(super) trait AnyTable: Send + Sync {
-    fn common(&self) -> &Common;
-    fn slot(&self, slot: u16) -> &Mutex<Slot>;
-    fn decode(&self, state: &[u8]) -> Result<State, CallError>;
-    fn drop_shared(&self);
-}
 
 /// The data of a table that all of its slots share.
 pub(super) struct Common {
@@ -64,18 +54,6 @@ pub(super) enum StateKind {
     Movable,
     /// The next node loads it from the store.
     Durable,
-}
-
-impl StateKind {
-    pub(super) fn of<S: GenServer>() -> Self {
-        if is_durable::<S>() {
-            Self::Durable
-        } else if S::STATE_CODEC.is_some() {
-            Self::Movable
-        } else {
-            Self::Local
-        }
-    }
 }
 
 impl Common {
@@ -206,7 +184,7 @@ pub(super) enum Found {
 pub(super) struct Entities<'a> {
     pub(super) node: &'a LocalNode,
     pub(super) courier: &'a Courier,
-    pub(super) table: &'a dyn AnyTable,
+    pub(super) table: &'a Keys,
     pub(super) common: &'a Common,
 }
 
@@ -235,12 +213,12 @@ impl<'a> Later<'a> {
 }
 
 impl<'a> Entities<'a> {
-    pub(super) fn new(node: &'a LocalNode, courier: &'a Courier, table: &'a dyn AnyTable) -> Self {
+    pub(super) const fn new(node: &'a LocalNode, courier: &'a Courier, table: &'a Keys) -> Self {
         Self {
             node,
             courier,
             table,
-            common: table.common(),
+            common: &table.common,
         }
     }
 
@@ -265,11 +243,11 @@ impl<'a> Entities<'a> {
     }
 
     /// Releases the lock of a slot, and spawns the tasks of the entities that were added.
-    pub(super) fn unlock<P: ?Sized>(mut slot: MutexGuard<'_, Slot<P>>) {
+    pub(super) fn unlock(mut slot: MutexGuard<'_, Slot>) {
         let new = std::mem::take(&mut slot.new);
         drop(slot);
-        for spawn in new {
-            spawn();
+        for entity in new {
+            entity.spawn();
         }
     }
 

@@ -1,20 +1,24 @@
 //! `EntityRef`: the address of an entity.
 
+use std::any::Any;
 use std::fmt;
 use std::marker::PhantomData;
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use noex_core::id::KeyedId;
-use noex_core::{CallError, LocalNode, Pid, ReplyTo};
+use noex_core::{CallError, LocalNode, Pid, ReplyTo, Target};
 use noex_gen_server::detailed::Addressee;
 use noex_gen_server::durable::{Destination, Durable, Recipient, WakeUp};
-use noex_gen_server::entity::{EntityDest, locate, protocol_of, retry, table_address};
+use noex_gen_server::entity::{EntityDest, locate, protocol_of, retry, table_target};
+use noex_gen_server::unplaced::Unplaced;
 use noex_gen_server::{Address, Call, CastError, CastWait, Dest, HolderChange, ServerRef, Stop};
 
 use super::entities::Found;
+use super::kind::Kind;
+use super::processes::EntityProcess;
 use super::table::Table;
-use super::wake_ups::entity_slot;
 use super::{AsKey, Entity, key};
 
 /// The time-out of [`EntityRef::locate`]. It equals the default time-out of a call.
@@ -55,9 +59,7 @@ const LOCATE_TIMEOUT: Duration = Duration::from_secs(5);
 /// without a limit. If 8 MiB of messages are waiting, further messages fail with
 /// [`CallError::Full`].
 pub struct EntityRef<E> {
-    /// The id of the entity. If the key can't be encoded or is too large, this is the error with
-    /// which every message fails.
-    id: Result<KeyedId, CallError>,
+    id: Id,
     entity: PhantomData<fn() -> E>,
 }
 
@@ -65,7 +67,7 @@ impl<E: Entity> EntityRef<E> {
     #[inline]
     pub(crate) fn new(key: &impl AsKey<E::Key>) -> Self {
         Self {
-            id: key::id_of(protocol_of::<E>(), key),
+            id: Id(key::id_of(protocol_of::<E>(), key)),
             entity: PhantomData,
         }
     }
@@ -106,70 +108,26 @@ impl<E: Entity> EntityRef<E> {
     /// # Errors
     /// Fails with the same errors as a call.
     pub async fn locate(&self) -> Result<ServerRef<E>, CallError> {
-        if matches!(self.resolve()?, Address::Local(process) if process.is_current()) {
-            return Err(CallError::CallingSelf);
-        }
-        let pid = locate(self.id()?, None, LOCATE_TIMEOUT).await?;
+        let pid = self.id.locate(Kind::of::<E>()).await?;
         Ok(ServerRef::from_pid(pid))
-    }
-
-    fn id(&self) -> Result<&KeyedId, CallError> {
-        let id = self.id.as_ref().map_err(Clone::clone)?;
-        // Checked in a debug build only, so that benchmarks with the feature `testing` don't pay.
-        debug_assert!(
-            id.slot < key::slots_in_use(),
-            "this address was made outside of `explore`: call `of` within its closures"
-        );
-        Ok(id)
     }
 }
 
 impl<E: Entity> Dest<E> for EntityRef<E> {
     fn resolve(&self) -> Result<Address<E>, CallError> {
-        let Some(node) = LocalNode::current() else {
-            return Err(CallError::NoNode);
-        };
-        let id = self.id()?;
-        let table = Table::<E>::with_protocol(&node, id.protocol)?;
-        match table.local_process(&node, id) {
-            Ok(process) => Ok(Address::Local(process)),
-            Err(Found::Elsewhere) => Ok(table_address(node, id)),
-            Err(Found::NotYet) => {
-                let is_host = table.seats.common.is_host.load(Ordering::Relaxed);
-                Ok(Address::Unplaced(
-                    table.erased().unplaced(&node, id, is_host),
-                ))
-            }
-            Err(Found::Error(error)) => Err(error),
-        }
+        address_of(self.id.resolve(Kind::of::<E>()))
     }
 
     fn route_encoded(&self) -> Result<Address<E>, CallError> {
-        let node = LocalNode::current().ok_or(CallError::NoNode)?;
-        let id = self.id()?;
-        let table = Table::<E>::with_protocol(&node, id.protocol)?;
-        match table.running_process(&node, id) {
-            Some(process) => Ok(Address::Local(process)),
-            None => Ok(table_address(node, id)),
-        }
+        address_of(self.id.route_encoded(Kind::of::<E>()))
     }
 
     fn as_entity(&self) -> Option<&KeyedId> {
-        self.id.as_ref().ok()
+        self.id.0.as_ref().ok()
     }
 
     fn addressee(&self) -> Addressee {
-        let Ok(id) = &self.id else {
-            return Addressee::default();
-        };
-        let holder = if let Some(node) = LocalNode::current()
-            && let Ok(table) = Table::<E>::with_protocol(&node, id.protocol)
-        {
-            table.seats.common.holder(id.slot)
-        } else {
-            None
-        };
-        Addressee::on_run(&id.key, holder)
+        self.id.addressee(Kind::of::<E>())
     }
 
     fn can_move(&self) -> bool {
@@ -191,12 +149,7 @@ impl<E: Entity + Durable> Recipient for EntityRef<E> {
     type Server = E;
 
     fn destination(&self) -> Result<Destination, CallError> {
-        let id = self.id()?;
-        Ok(Destination {
-            protocol: E::protocol(),
-            key: id.key.clone(),
-            wake_up: WakeUp::Entity(entity_slot::<E>(id.slot)),
-        })
+        self.id.destination(Kind::of::<E>())
     }
 }
 
@@ -219,7 +172,117 @@ impl<E> Eq for EntityRef<E> {}
 
 impl<E> fmt::Debug for EntityRef<E> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match &self.id {
+        self.id.fmt(f)
+    }
+}
+
+/// The id of an entity. If its key can't be encoded or is too large, this is the error with which
+/// every message fails.
+#[derive(Clone, PartialEq)]
+struct Id(Result<KeyedId, CallError>);
+
+/// An [`Address`], independent of the type of its entity.
+enum Route {
+    Local(EntityProcess),
+    Remote { node: LocalNode, target: Target },
+    Unplaced(Unplaced),
+}
+
+impl Route {
+    #[inline]
+    fn through_table(node: LocalNode, id: &KeyedId) -> Self {
+        let target = table_target(&node, id);
+        Self::Remote { node, target }
+    }
+}
+
+#[cfg_attr(not(debug_assertions), inline(always))]
+fn address_of<E: Entity>(route: Result<Route, CallError>) -> Result<Address<E>, CallError> {
+    match route {
+        Ok(Route::Local(process)) => match (process as Arc<dyn Any + Send + Sync>).downcast() {
+            Ok(process) => Ok(Address::Local(process)),
+            Err(_) => unreachable!("a table has one entity type"),
+        },
+        Ok(Route::Remote { node, target }) => Ok(Address::Remote { node, target }),
+        Ok(Route::Unplaced(unplaced)) => Ok(Address::Unplaced(unplaced)),
+        Err(error) => Err(error),
+    }
+}
+
+impl Id {
+    #[inline]
+    fn get(&self) -> Result<&KeyedId, CallError> {
+        let id = self.0.as_ref().map_err(Clone::clone)?;
+        // Checked in a debug build only, so that benchmarks with the feature `testing` don't pay.
+        debug_assert!(
+            id.slot < key::slots_in_use(),
+            "this address was made outside of `explore`: call `of` within its closures"
+        );
+        Ok(id)
+    }
+
+    #[cfg_attr(not(debug_assertions), inline(always))]
+    fn resolve(&self, kind: &'static Kind) -> Result<Route, CallError> {
+        let Some(node) = LocalNode::current() else {
+            return Err(CallError::NoNode);
+        };
+        let id = self.get()?;
+        let table = Table::with_protocol(kind, &node, id.protocol)?;
+        match table.local_process(&node, id) {
+            Ok(process) => Ok(Route::Local(process)),
+            Err(Found::Elsewhere) => Ok(Route::through_table(node, id)),
+            Err(Found::NotYet) => {
+                let is_host = table.seats.common.is_host.load(Ordering::Relaxed);
+                Ok(Route::Unplaced(table.erased().unplaced(&node, id, is_host)))
+            }
+            Err(Found::Error(error)) => Err(error),
+        }
+    }
+
+    fn route_encoded(&self, kind: &'static Kind) -> Result<Route, CallError> {
+        let node = LocalNode::current().ok_or(CallError::NoNode)?;
+        let id = self.get()?;
+        let table = Table::with_protocol(kind, &node, id.protocol)?;
+        match table.running_process(&node, id) {
+            Some(process) => Ok(Route::Local(process)),
+            None => Ok(Route::through_table(node, id)),
+        }
+    }
+
+    fn addressee(&self, kind: &'static Kind) -> Addressee {
+        let Ok(id) = &self.0 else {
+            return Addressee::default();
+        };
+        let holder = if let Some(node) = LocalNode::current()
+            && let Ok(table) = Table::with_protocol(kind, &node, id.protocol)
+        {
+            table.seats.common.holder(id.slot)
+        } else {
+            None
+        };
+        Addressee::on_run(&id.key, holder)
+    }
+
+    fn destination(&self, kind: &'static Kind) -> Result<Destination, CallError> {
+        let id = self.get()?;
+        Ok(Destination {
+            protocol: (kind.protocol)(),
+            key: id.key.clone(),
+            wake_up: WakeUp::Entity(kind.entity_slot(id.slot)),
+        })
+    }
+
+    async fn locate(&self, kind: &'static Kind) -> Result<Pid, CallError> {
+        if matches!(self.resolve(kind)?, Route::Local(process) if process.is_current()) {
+            return Err(CallError::CallingSelf);
+        }
+        locate(self.get()?, None, LOCATE_TIMEOUT).await
+    }
+}
+
+impl fmt::Debug for Id {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match &self.0 {
             Ok(id) => write!(f, "EntityRef({:?})", id.key),
             Err(error) => write!(f, "EntityRef({error})"),
         }

@@ -8,6 +8,7 @@ use noex_durable::JobFunction;
 use noex_gen_server::durable::is_durable;
 use noex_gen_server::{Context, GenServer};
 
+use super::kind::Kind;
 use super::table::Table;
 use super::{AsKey, EntityRef, Host};
 
@@ -97,7 +98,7 @@ pub trait Entity: GenServer {
     /// Panics if the node does not host this type.
     #[must_use]
     fn shared(cx: &Context<Self>) -> Self::Shared {
-        let shared = Table::<Self>::of(cx.node()).ok().and_then(Table::shared);
-        Self::Shared::clone(&shared.expect("this node hosts the entity type"))
+        let shared = Table::shared_on(Kind::of::<Self>(), cx.node());
+        shared.expect("this node hosts the entity type").value()
     }
 }

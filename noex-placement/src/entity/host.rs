@@ -1,24 +1,21 @@
 //! `Host`: the settings with which a node runs entities.
 
-use std::any::type_name;
 use std::fmt;
 use std::pin::Pin;
 
-use noex_core::process::Contained;
 use noex_core::{ExitReason, LocalNode, Pid};
-use noex_durable::Store;
-use noex_gen_server::durable::{
-    BoxFuture, format_of, has_casts, has_history, has_view, is_durable,
-};
+use noex_durable::{JobFunction, Store};
+use noex_gen_server::durable::{BoxFuture, format_of, has_casts, has_history, has_view};
 use noex_gen_server::{ServerRef, Start, StartError};
 
 use super::Entity;
-use super::due_work::{start, start_scans};
+use super::due_work::start_scans;
 use super::job_queues::start_queues;
+use super::kind::Kind;
 use super::names::host_name;
 use super::renamed::warn_if_renamed;
 use super::slots::{Durable, Slots, TableRef};
-use super::table::Table;
+use super::table::{Shared, Table};
 use crate::host::{DistributedSupervisor, start_host};
 use crate::plan::Settings;
 
@@ -101,22 +98,26 @@ impl<E: Entity> Host<E> {
     /// Returns a `Start` for the distributed supervisor of this host, to be used with
     /// [`ChildSpec::supervisor`](noex_supervisor::ChildSpec::supervisor).
     pub fn start(self) -> Start<DistributedSupervisor> {
-        let Self {
-            shared,
-            limit,
-            min_hosts,
-        } = self;
-        let settings = Settings {
-            notice: None,
-            min_hosts,
-            rebalances: true,
-            batch_size: BATCH_SIZE,
-        };
-        let name = host_name(E::protocol()).into();
-        start_host(name, settings, move |node, host| {
-            let slots = start_slots::<E>(node, host, shared, limit)?;
-            Ok(Box::new(slots))
-        })
+        self.erase().start()
+    }
+
+    fn erase(self) -> AnyHost {
+        AnyHost {
+            kind: Kind::of::<E>(),
+            format: const { format_of::<E>() },
+            has_casts: has_casts::<E>(),
+            has_view: const { has_view::<E>() },
+            has_history: const { has_history::<E>() },
+            job_functions: E::JOB_FUNCTIONS,
+            start_queues: if const { E::JOB_FUNCTIONS.is_empty() } {
+                None
+            } else {
+                Some(start_queues)
+            },
+            limit: self.limit,
+            min_hosts: self.min_hosts,
+            shared: Shared::new(self.shared),
+        }
     }
 }
 
@@ -125,22 +126,8 @@ impl<E: Entity> IntoFuture for Host<E> {
     type IntoFuture = Pin<Box<dyn Future<Output = Self::Output> + Send>>;
 
     fn into_future(self) -> Self::IntoFuture {
-        Box::pin(async {
-            // Check first whether another entity type has the same protocol name. `start` would
-            // report that as `AlreadyStarted`, which hides the cause.
-            let node = LocalNode::current().ok_or(StartError::NoNode)?;
-            table::<E>(&node).map_err(StartError::Init)?;
-            started(self.start()).await
-        })
+        self.erase().started()
     }
-}
-
-/// Awaits `start` through this crate's code, so that no program compiles the supervisor again.
-#[inline(never)]
-fn started(
-    start: Start<DistributedSupervisor>,
-) -> BoxFuture<'static, Result<ServerRef<DistributedSupervisor>, StartError>> {
-    Box::pin(start)
 }
 
 impl<E: Entity> fmt::Debug for Host<E> {
@@ -149,51 +136,90 @@ impl<E: Entity> fmt::Debug for Host<E> {
     }
 }
 
-/// Makes `node` run entities for the supervisor `host`.
-fn start_slots<E: Entity>(
-    node: &LocalNode,
-    host: Pid,
-    shared: E::Shared,
+/// A [`Host`], independent of the type of its entities.
+struct AnyHost {
+    kind: &'static Kind,
+    /// The format number of the state, if the type is durable.
+    format: Option<u32>,
+    has_casts: bool,
+    has_view: bool,
+    has_history: bool,
+    job_functions: &'static [JobFunction],
+    /// `None` for a type without jobs, so that a program without jobs does not link their code.
+    start_queues: Option<StartQueues>,
     limit: usize,
-) -> Result<Slots, ExitReason> {
-    let shared = Contained::new(shared);
-    let store = if is_durable::<E>() {
-        Some(Store::of(node).map_err(ExitReason::error)?)
-    } else {
-        None
-    };
-
-    table::<E>(node)?.set_shared(shared.into_inner());
-    if E::protocol() == type_name::<E>() {
-        warn_if_renamed(node, E::protocol());
-    }
-
-    let table = TableRef::of::<E>(node);
-    let mut slots = Slots::new(table.clone(), host, limit);
-    if let Some(store) = store
-        && let Some(format) = format_of::<E>()
-    {
-        if has_view::<E>() {
-            store.leases().warn_of_encoding(node, E::protocol());
-        }
-        slots.durable = Some(Durable {
-            scans: start_scans(&table, start::<E>, &store, has_casts::<E>(), limit),
-            store,
-            format,
-            has_history: has_history::<E>() || !E::JOB_FUNCTIONS.is_empty(),
-        });
-    }
-
-    if const { !E::JOB_FUNCTIONS.is_empty() } {
-        start_queues(node, host, E::protocol(), E::JOB_FUNCTIONS);
-    }
-    Ok(slots)
+    min_hosts: usize,
+    shared: Shared,
 }
 
-fn table<E: Entity>(node: &LocalNode) -> Result<&Table<E>, ExitReason> {
-    Table::of(node).map_err(|_other_type| {
-        let server = type_name::<E>();
-        let protocol = E::protocol();
+type StartQueues = fn(&LocalNode, Pid, &'static str, &'static [JobFunction]);
+
+impl AnyHost {
+    fn start(self) -> Start<DistributedSupervisor> {
+        let settings = Settings {
+            notice: None,
+            min_hosts: self.min_hosts,
+            rebalances: true,
+            batch_size: BATCH_SIZE,
+        };
+        let name = host_name((self.kind.protocol)()).into();
+        start_host(name, settings, move |node, host| {
+            Ok(Box::new(self.start_slots(node, host)?))
+        })
+    }
+
+    /// Awaits `start` through this crate's code, so that no program compiles the supervisor again.
+    #[inline(never)]
+    fn started(self) -> BoxFuture<'static, Result<ServerRef<DistributedSupervisor>, StartError>> {
+        Box::pin(async {
+            // Check first whether another entity type has the same protocol name. `start` would
+            // report that as `AlreadyStarted`, which hides the cause.
+            let node = LocalNode::current().ok_or(StartError::NoNode)?;
+            table(self.kind, &node).map_err(StartError::Init)?;
+            self.start().await
+        })
+    }
+
+    /// Makes `node` run entities for the supervisor `host`.
+    fn start_slots(self, node: &LocalNode, host: Pid) -> Result<Slots, ExitReason> {
+        let protocol = (self.kind.protocol)();
+        let store = match self.format {
+            Some(_) => Some(Store::of(node).map_err(ExitReason::error)?),
+            None => None,
+        };
+
+        table(self.kind, node)?.seats.set_shared(self.shared);
+        if protocol == (self.kind.type_name)() {
+            warn_if_renamed(node, protocol);
+        }
+
+        let table = TableRef::of(self.kind, node);
+        let mut slots = Slots::new(table.clone(), host, self.limit);
+        if let Some(store) = store
+            && let Some(format) = self.format
+        {
+            if self.has_view {
+                store.leases().warn_of_encoding(node, protocol);
+            }
+            slots.durable = Some(Durable {
+                scans: start_scans(&table, &store, self.has_casts, self.limit),
+                store,
+                format,
+                has_history: self.has_history || !self.job_functions.is_empty(),
+            });
+        }
+
+        if let Some(start_queues) = self.start_queues {
+            start_queues(node, host, protocol, self.job_functions);
+        }
+        Ok(slots)
+    }
+}
+
+fn table<'a>(kind: &'static Kind, node: &'a LocalNode) -> Result<&'a Table, ExitReason> {
+    Table::of(kind, node).map_err(|_other_type| {
+        let server = (kind.type_name)();
+        let protocol = (kind.protocol)();
         ExitReason::error(format_args!(
             "`{server}` and another entity type both have the protocol name `{protocol}`"
         ))

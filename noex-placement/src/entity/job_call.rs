@@ -7,8 +7,8 @@ use noex_gen_server::GenServer;
 use noex_gen_server::durable::{JobId, JobOptions, Per, decode_stored, encode_stored, trace_of};
 use noex_gen_server::entity::protocol_of;
 
+use super::kind::Kind;
 use super::table::Table;
-use super::wake_ups::entity_slot;
 use super::{Entity, Job, key};
 
 /// The arguments of a function with `#[job]`. `#[noex::server]` implements it.
@@ -118,7 +118,7 @@ pub const fn job_function<C: JobCall>(options: JobOptions) -> JobFunction {
         step_types: C::step_types,
         slot_of: |key| {
             let id = key::id_of_encoded(protocol_of::<C::Owner>(), key.clone());
-            entity_slot::<C::Owner>(id.slot)
+            Kind::of::<C::Owner>().entity_slot(id.slot)
         },
     }
 }
@@ -126,11 +126,9 @@ pub const fn job_function<C: JobCall>(options: JobOptions) -> JobFunction {
 async fn run<C: JobCall>(attempt: Attempt) -> Result<Option<Bytes>, Failure> {
     let (call, _trace) = decode_stored::<C>(attempt.arguments()).map_err(Failure::undecodable)?;
     let key = attempt.owner().decode().map_err(Failure::undecodable)?;
-    let table = Table::<C::Owner>::of(attempt.node()).ok();
-    let shared = table
-        .and_then(Table::shared)
-        .map(|shared| (**shared).clone());
-    let shared = shared.ok_or("this node no longer hosts the type of its owner")?;
+    let shared = Table::shared_on(Kind::of::<C::Owner>(), attempt.node())
+        .ok_or("this node no longer hosts the type of its owner")?
+        .value();
     let id = attempt.id();
     let value = call
         .run(Job::new(attempt, key, shared))

@@ -7,12 +7,12 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use noex_core::id::EncodedKey;
-use noex_core::process::{Contained, Unstarted};
+use noex_core::process::Unstarted;
 use noex_core::{CallError, EventKind, ExitReason, LocalNode, Pid, report};
 use noex_durable::Blame;
 use noex_gen_server::Request;
 use noex_gen_server::durable::{Home, StateLocation, is_durable};
-use noex_gen_server::ending::{Cause, Ending, ExitHook, Phase};
+use noex_gen_server::ending::{Cause, Ending, ExitHook, Interrupt, Phase};
 use noex_gen_server::entity::{start, start_durable};
 use noex_gen_server::mail::Mail;
 use noex_gen_server::moving::State;
@@ -21,166 +21,190 @@ use super::Entity;
 use super::departure::Urgency;
 use super::entities::Entities;
 use super::failures::Mailbox;
+use super::kind::Kind;
 use super::names::{host_name, slot_name};
+use super::processes::{EntityProcess, Keyed};
 use super::slot::{Slot, Step, WaitingKey};
-use super::table::Table;
-use super::wake_ups::entity_slot;
+use super::table::{Shared, Table};
 use crate::clock::now;
 use crate::courier::{Held, Queue, SLOTS};
 use crate::log_target::entity::LIFE as LOG;
 
 /// An entity whose process is already in the table, but whose task has not been spawned yet.
-pub(super) struct NewEntity<E: Entity> {
-    pub(super) process: Unstarted<Request<E>>,
-    pub(super) guard: EntryGuard<E>,
+pub(super) struct NewEntity {
+    pub(super) unstarted: Box<dyn UnstartedEntity>,
+    pub(super) start: EntityStart,
+}
+
+impl NewEntity {
+    pub(super) fn spawn(self) {
+        self.unstarted.start(self.start);
+    }
+}
+
+/// What an entity is started with.
+pub(super) struct EntityStart {
+    pub(super) kind: &'static Kind,
+    pub(super) entry: Entry,
     pub(super) key: EncodedKey,
     pub(super) state: Option<State>,
-    pub(super) shared: Arc<Contained<E::Shared>>,
+    pub(super) shared: Shared,
     pub(super) host: Pid,
     pub(super) init_timeout: Duration,
 }
 
-impl<E: Entity> NewEntity<E> {
-    pub(super) fn start(self) {
-        let Self {
-            process,
-            guard,
-            key,
-            state,
-            shared,
-            host,
-            init_timeout,
-        } = self;
-
-        let location = match guard.entry() {
-            Some(Entry { slot, .. }) if is_durable::<E>() => Some(StateLocation {
-                item: slot_name(&host_name(E::protocol()), slot),
-                key: key.clone(),
-                host: Some(host),
-                home: Home::Entity(entity_slot::<E>(slot)),
-            }),
-            Some(_) | None => None,
-        };
-
-        let args = move || {
-            let invalid = |error| ExitReason::error(format_args!("invalid key {key:?}: {error}"));
-            Ok(E::init_args(
-                key.decode().map_err(invalid)?,
-                E::Shared::clone(&shared),
-            ))
-        };
-
-        if const { is_durable::<E>() } {
-            let location = location.expect("a durable entity has a location");
-            start_durable(process, location, args, init_timeout, guard);
-        } else {
-            start(process, state, args, init_timeout, guard);
+impl EntityStart {
+    fn location(&self) -> StateLocation {
+        let slot = self.entry.slot;
+        StateLocation {
+            item: slot_name(&host_name((self.kind.protocol)()), slot),
+            key: self.key.clone(),
+            host: Some(self.host),
+            home: Home::Entity(self.kind.entity_slot(slot)),
         }
     }
 }
 
+/// A process without a task, independent of the type of its entity.
+pub(super) trait UnstartedEntity: Send {
+    fn process(&self) -> EntityProcess;
+    fn start(self: Box<Self>, with: EntityStart);
+}
+
+impl<E: Entity> UnstartedEntity for Unstarted<Request<E>> {
+    fn process(&self) -> EntityProcess {
+        Arc::clone(Self::process(self)) as _
+    }
+
+    fn start(self: Box<Self>, with: EntityStart) {
+        let guard = EntryGuard::<E> {
+            entry: Some(with.entry.pack()),
+            entity: PhantomData,
+        };
+        if const { is_durable::<E>() } {
+            let location = with.location();
+            let args = init_args::<E>(with.key, with.shared);
+            start_durable(*self, location, args, with.init_timeout, guard);
+        } else {
+            let args = init_args::<E>(with.key, with.shared);
+            start(*self, with.state, args, with.init_timeout, guard);
+        }
+    }
+}
+
+/// Returns the function that makes the arguments of `init`. It runs code of the user.
+fn init_args<E: Entity>(
+    key: EncodedKey,
+    shared: Shared,
+) -> impl FnOnce() -> Result<E::Args, ExitReason> {
+    move || match key.decode() {
+        Ok(key) => Ok(E::init_args(key, shared.value())),
+        Err(error) => Err(invalid_key(&key, &error)),
+    }
+}
+
+fn invalid_key(key: &EncodedKey, error: &CallError) -> ExitReason {
+    ExitReason::error(format_args!("invalid key {key:?}: {error}"))
+}
+
+/// Where a process is in its table.
+#[derive(Clone, Copy)]
+pub(super) struct Entry {
+    pub(super) slot: u16,
+    /// The number of the process in that slot.
+    pub(super) number: u32,
+}
+
+impl Entry {
+    fn unpack(packed: NonZeroU32) -> Self {
+        let packed = packed.get() - 1;
+        Self {
+            slot: (packed % u32::from(SLOTS)) as u16,
+            number: packed / u32::from(SLOTS),
+        }
+    }
+
+    fn pack(self) -> NonZeroU32 {
+        NonZeroU32::MIN.saturating_add(self.number * u32::from(SLOTS) + u32::from(self.slot))
+    }
+}
+
 /// The hook of an entity's process, which removes the process from the table.
-pub(super) struct EntryGuard<E: Entity> {
+struct EntryGuard<E: Entity> {
     /// The [`Entry`] of the process, packed into one integer, or `None` after the end. The guard
     /// has no pointer to the table, to keep idle entities small.
     entry: Option<NonZeroU32>,
     entity: PhantomData<fn() -> E>,
 }
 
-/// Where a process is in its table.
-#[derive(Clone, Copy)]
-struct Entry {
-    slot: u16,
-    /// The number of the process in that slot.
-    number: u32,
-}
-
-impl<E: Entity> EntryGuard<E> {
-    pub(super) fn new(slot: u16, number: u32) -> Self {
-        let packed = number * u32::from(SLOTS) + u32::from(slot);
-        Self {
-            entry: Some(NonZeroU32::MIN.saturating_add(packed)),
-            entity: PhantomData,
-        }
-    }
-
-    fn entry(&self) -> Option<Entry> {
-        let packed = self.entry?.get() - 1;
-        Some(Entry {
-            slot: (packed % u32::from(SLOTS)) as u16,
-            number: packed / u32::from(SLOTS),
-        })
-    }
-}
-
-impl<E: Entity> ExitHook<E> for EntryGuard<E> {
+impl<E: Entity> ExitHook for EntryGuard<E> {
     const IDLE_TIMEOUT: Option<Duration> = E::IDLE_TIMEOUT;
 
-    fn ended(&mut self, ending: &mut Ending<'_, E>) {
-        let Some(entry) = self.entry() else {
-            return;
-        };
-        self.entry = None;
-
-        let node = ending.process().node();
-        let table = Table::<E>::of(node).expect("the table that created this guard still exists");
-        let entities = table.entities(node);
-        let has_progressed = ending.process().mailbox().handled() > 0;
-        let cause = match ending.reason {
-            Some(reason) if Blame::of(reason) == Blame::Eviction => Cause::Killed,
-            Some(_) | None => ending.cause,
-        };
-
-        let mut slot = table.seats.slots[usize::from(entry.slot)].lock();
-        let (key, was_current) = slot.processes.running.remove(entry.number);
-        let mut dropped = Vec::new();
-        if was_current && !table.erased().is_abandoned() {
-            let count = ending.take();
-            let mailbox = Entities::note_end(&mut *slot, &key, cause, has_progressed);
-            let restarts = if mailbox != Mailbox::Passed {
-                false
-            } else if slot.is_open() {
-                count > 0 || ending.state.is_some()
-            } else {
-                // A resident works off its mailbox here, as it would have done without this end.
-                let is_urgent = slot.departure.urgency >= Urgency::Now;
-                cause == Cause::Itself && !is_urgent && ending.has_work_before_stop()
-            };
-
-            if restarts
-                && entities
-                    .start(&mut *slot, &key, &mut ending.state)
-                    .is_some()
-            {
-                ending.pass_to(
-                    slot.processes
-                        .running
-                        .find(&key)
-                        .expect("it was just started"),
-                );
-            } else {
-                let mail = match mailbox {
-                    Mailbox::Passed | Mailbox::Delayed(_) => ending.mail(),
-                    Mailbox::CastsWait(_) | Mailbox::Dropped => ending.casts(),
-                };
-                dropped =
-                    entities.keep_waiting(&mut *slot, &key, mailbox, mail, ending.state.take());
-            }
+    fn ended(&mut self, ending: &mut Ending<'_>) {
+        if let Some(entry) = self.entry.take() {
+            ended(Kind::of::<E>(), Entry::unpack(entry), ending);
         }
-
-        entities.common.running.fetch_sub(1, Ordering::SeqCst);
-        Entities::unlock(slot);
-        entities.report_end(&key, ending.cause, ending.reason, dropped);
     }
+}
 
+impl<E: Entity> Interrupt for EntryGuard<E> {
     fn interrupts(&self, phase: Phase) -> bool {
-        let node = LocalNode::current().expect("a guard is only used inside a process");
-        let table = Table::<E>::of(&node).expect("the table that created this guard still exists");
-        match self.entry() {
-            Some(entry) => table.entities(&node).interrupts(entry.slot, phase),
+        match self.entry {
+            Some(entry) => interrupts(Kind::of::<E>(), Entry::unpack(entry), phase),
             None => false,
         }
     }
+}
+
+fn interrupts(kind: &'static Kind, entry: Entry, phase: Phase) -> bool {
+    let node = LocalNode::current().expect("a guard is only used inside a process");
+    let table = Table::of(kind, &node).expect("the table that created this guard still exists");
+    table.entities(&node).interrupts(entry.slot, phase)
+}
+
+/// Removes a process from its table, and passes on what it leaves behind.
+fn ended(kind: &'static Kind, entry: Entry, ending: &mut Ending<'_>) {
+    let node = ending.node();
+    let table = Table::of(kind, node).expect("the table that created this guard still exists");
+    let entities = table.entities(node);
+    let has_progressed = ending.has_progressed();
+    let cause = match ending.reason {
+        Some(reason) if Blame::of(reason) == Blame::Eviction => Cause::Killed,
+        Some(_) | None => ending.cause,
+    };
+
+    let mut slot = table.seats.slot(entry.slot).lock();
+    let (process, was_current) = slot.processes.remove(entry.number);
+    let key = Keyed::key(&process);
+    let mut dropped = Vec::new();
+    if was_current && !table.erased().is_abandoned() {
+        let count = ending.take();
+        let mailbox = Entities::note_end(&mut slot, key, cause, has_progressed);
+        let restarts = if mailbox != Mailbox::Passed {
+            false
+        } else if slot.is_open() {
+            count > 0 || ending.state.is_some()
+        } else {
+            // A resident works off its mailbox here, as it would have done without this end.
+            let is_urgent = slot.departure.urgency >= Urgency::Now;
+            cause == Cause::Itself && !is_urgent && ending.has_work_before_stop()
+        };
+
+        if restarts && entities.start(&mut slot, key, &mut ending.state).is_some() {
+            let next = slot.processes.find(key).expect("it was just started");
+            ending.pass_to(&**next);
+        } else {
+            let mail = match mailbox {
+                Mailbox::Passed | Mailbox::Delayed(_) => ending.mail(),
+                Mailbox::CastsWait(_) | Mailbox::Dropped => ending.casts(),
+            };
+            dropped = entities.keep_waiting(&mut slot, key, mailbox, mail, ending.state.take());
+        }
+    }
+
+    entities.common.running.fetch_sub(1, Ordering::SeqCst);
+    Entities::unlock(slot);
+    entities.report_end(key, ending.cause, ending.reason, dropped);
 }
 
 impl Entities<'_> {

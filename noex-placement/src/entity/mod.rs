@@ -13,6 +13,7 @@
 //! follow one by one, each with its state and its mailbox.
 
 mod entity_type;
+mod kind;
 mod key;
 mod entity_ref;
 mod names;

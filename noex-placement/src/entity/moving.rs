@@ -10,9 +10,10 @@ use noex_core::mailbox::Info;
 use noex_core::{Creation, EventKind, ExitReason, LocalNode, Pid, report};
 use tokio::time::sleep;
 
-use super::entities::{AnyTable, Entities};
+use super::entities::Entities;
 use super::phase::Input;
 use super::slot::{Away, Slot, Step, WaitingKey};
+use super::table::Keys;
 use crate::clock::now;
 use crate::courier::{Held, Key, Left, Request, SLOTS};
 use crate::log_target::entity::SLOTS as LOG;
@@ -127,7 +128,7 @@ impl Slot {
     }
 }
 
-impl dyn AnyTable + '_ {
+impl Keys {
     pub(super) fn residents(&self, slots: &[u16], asker: Creation) -> Option<Vec<Key>> {
         let mut keys = Vec::new();
         for &number in slots.iter().filter(|number| **number < SLOTS) {
@@ -172,7 +173,7 @@ impl dyn AnyTable + '_ {
                 count += 1;
             });
         }
-        let entity = self.common().name;
+        let entity = self.common.name;
         if let Some(key) = first_key {
             report!(
                 target: LOG, warn, node, EventKind::EntityFailed, entity, count, ?key,
@@ -185,7 +186,7 @@ impl dyn AnyTable + '_ {
     pub(super) fn abandon(&self, node: &LocalNode) -> Vec<Held> {
         let mut left = Vec::new();
         let mut states = Vec::new();
-        *self.common().host.write() = None;
+        *self.common.host.write() = None;
         for number in 0..SLOTS {
             let mut slot = self.slot(number).lock();
             slot.handle_input(Input::Abandon, now());
@@ -201,7 +202,7 @@ impl dyn AnyTable + '_ {
             }
         }
 
-        let entity = self.common().name;
+        let entity = self.common.name;
         let count = states.len();
         if count > 0 {
             report!(
@@ -210,7 +211,7 @@ impl dyn AnyTable + '_ {
             );
         }
 
-        if self.common().running() == 0 {
+        if self.common.running() == 0 {
             self.drop_shared();
         }
         left

@@ -1,116 +1,100 @@
-//! Pure: `Running`, the processes of one slot on this node, by their keys.
+//! Pure: `Processes`, the processes of one slot on this node, by their keys.
 
 use std::hash::BuildHasher;
+use std::num::NonZeroU8;
+use std::sync::Arc;
 
 use foldhash::fast::RandomState;
 use hashbrown::HashTable;
+use noex_core::Pid;
 use noex_core::id::EncodedKey;
+use noex_gen_server::entity::ServerProcess;
 use slab::Slab;
 
+pub(super) type EntityProcess = Arc<dyn ServerProcess>;
+
+/// A handle of a process that knows its key.
+pub(super) trait Keyed {
+    fn key(&self) -> &EncodedKey;
+}
+
+impl Keyed for EntityProcess {
+    fn key(&self) -> &EncodedKey {
+        ServerProcess::key(&**self).expect("an entity has a key")
+    }
+}
+
 /// The processes of one slot. `P` is the type of a process handle.
-pub(super) struct Running<P> {
-    /// The processes that have not ended, with their keys. The index in the slab is the *number* of
-    /// a process.
-    processes: Slab<Entry<P>>,
-    current: Index,
+pub(super) struct Processes<P = EntityProcess> {
+    /// The processes that have not ended. The index in the slab is the *number* of a process.
+    entries: Slab<Entry<P>>,
+    /// The number of the process that receives the new messages of each key. It stores only the
+    /// numbers, not the keys. This saves memory, because up to half of its buckets are empty.
+    current: HashTable<u32>,
+    hasher: RandomState,
 }
 
-struct Entry<P> {
-    key: EncodedKey,
-    process: P,
-}
-
-impl<P> Running<P> {
+impl<P: Keyed> Processes<P> {
     pub(super) fn new() -> Self {
         Self {
-            processes: Slab::new(),
-            current: Index::default(),
+            entries: Slab::new(),
+            current: HashTable::new(),
+            hasher: RandomState::default(),
         }
     }
 
-    /// Adds a process for a key that has no current process. Returns the number of the new process.
-    pub(super) fn insert(&mut self, key: EncodedKey, process: P) -> u32 {
-        let number = self.processes.insert(Entry { key, process });
+    /// Adds a process whose key has no current process. Returns the number of the new process.
+    pub(super) fn insert(&mut self, process: P) -> u32 {
+        let short_key = ShortKey::of(&process.key().0);
+        let number = self.entries.insert(Entry { short_key, process });
         let number = u32::try_from(number).expect("memory limits the number of processes");
-        self.current.insert(number, &self.processes);
+        let hash_of = |number: &u32| self.hasher.hash_one(self.entries[*number as usize].key());
+        self.current
+            .insert_unique(hash_of(&number), number, hash_of);
         number
     }
 
-    /// Stops routing new messages to the current process of a key, and returns it.
-    pub(super) fn retire(&mut self, key: &EncodedKey) -> Option<&P> {
-        let number = self.current.find(key, &self.processes)?;
-        self.current.remove(key, number);
-        Some(&self.processes[number as usize].process)
-    }
-
-    /// Forgets a process that has ended. Returns its key, and whether it was the current process.
-    pub(super) fn remove(&mut self, number: u32) -> (EncodedKey, bool) {
-        let key = self.processes.remove(number as usize).key;
-        let was_current = self.current.remove(&key, number);
-        if self.processes.is_empty() {
+    /// Forgets a process that has ended. Returns it, and whether it was the current process.
+    pub(super) fn remove(&mut self, number: u32) -> (P, bool) {
+        let was_current = self.retire(number);
+        let entry = self.entries.remove(number as usize);
+        if self.entries.is_empty() {
             // An empty slot keeps no memory.
-            self.processes = Slab::new();
-            self.current.numbers = HashTable::new();
+            self.entries = Slab::new();
+            self.current = HashTable::new();
         }
-        (key, was_current)
+        (entry.process, was_current)
     }
 
     /// Returns the current process for a key.
     #[inline]
     pub(super) fn find(&self, key: &EncodedKey) -> Option<&P> {
-        let number = self.current.find(key, &self.processes)?;
-        Some(&self.processes[number as usize].process)
+        let number = self.number_of(&key.0)?;
+        Some(&self.entries[number as usize].process)
+    }
+
+    /// Returns the number of processes that have not ended.
+    pub(super) fn count(&self) -> usize {
+        self.entries.len()
     }
 
     /// Returns all processes that have not ended, each with whether it is the current one. Their
     /// order does not depend on the hasher, so that tests with the same seed are reproducible.
-    pub(super) fn entries(&self) -> impl Iterator<Item = (&EncodedKey, &P, bool)> {
-        let are_all_current = self.current.numbers.len() == self.processes.len();
-        self.processes
-            .iter()
-            .map(move |(_, Entry { key, process })| {
-                let is_current = || {
-                    self.find(key)
-                        .is_some_and(|current| std::ptr::eq(current, process))
-                };
-                (key, process, are_all_current || is_current())
-            })
+    fn all(&self) -> impl Iterator<Item = (&P, bool)> {
+        let are_all_current = self.current.len() == self.entries.len();
+        self.entries.iter().map(move |(number, entry)| {
+            let is_current = || {
+                self.number_of(entry.key())
+                    .is_some_and(|current| current as usize == number)
+            };
+            (&entry.process, are_all_current || is_current())
+        })
     }
 
-    pub(super) fn len(&self) -> usize {
-        self.processes.len()
-    }
-}
-
-/// Maps each key to the number of the process that receives its new messages. It stores only the
-/// numbers, not the keys. This saves memory, because up to half of its buckets are empty.
-#[derive(Default)]
-struct Index {
-    numbers: HashTable<u32>,
-    hasher: RandomState,
-}
-
-trait Keys {
-    fn key(&self, number: u32) -> &EncodedKey;
-}
-
-impl<P> Keys for Slab<Entry<P>> {
-    fn key(&self, number: u32) -> &EncodedKey {
-        &self[number as usize].key
-    }
-}
-
-impl Index {
-    fn insert(&mut self, number: u32, keys: &dyn Keys) {
-        let hash_of = |number: &u32| self.hasher.hash_one(keys.key(*number));
-        self.numbers
-            .insert_unique(hash_of(&number), number, hash_of);
-    }
-
-    /// Returns `false` if this was not the current process of the key.
-    fn remove(&mut self, key: &EncodedKey, number: u32) -> bool {
-        let hash = self.hasher.hash_one(key);
-        let Ok(entry) = self.numbers.find_entry(hash, |current| *current == number) else {
+    /// Stops routing new messages to a process. Returns `false` if it was not the current one.
+    fn retire(&mut self, number: u32) -> bool {
+        let hash = self.hasher.hash_one(self.entries[number as usize].key());
+        let Ok(entry) = self.current.find_entry(hash, |current| *current == number) else {
             return false;
         };
         entry.remove();
@@ -118,11 +102,74 @@ impl Index {
     }
 
     #[inline]
-    fn find(&self, key: &EncodedKey, keys: &dyn Keys) -> Option<u32> {
-        let is_key = |number: &u32| keys.key(*number) == key;
-        self.numbers
+    fn number_of(&self, key: &[u8]) -> Option<u32> {
+        let is_key = |number: &u32| self.entries[*number as usize].key() == key;
+        self.current
             .find(self.hasher.hash_one(key), is_key)
             .copied()
+    }
+}
+
+impl Processes {
+    /// Stops routing messages to the current process of a key. Its mailbox ends with it.
+    pub(super) fn evict(&mut self, key: &EncodedKey) -> Option<Pid> {
+        let number = self.number_of(&key.0)?;
+        self.retire(number);
+        let process = &self.entries[number as usize].process;
+        process.seal();
+        Some(process.pid())
+    }
+
+    /// Returns the pid of the current process of a key.
+    pub(super) fn pid(&self, key: &EncodedKey) -> Option<Pid> {
+        Some(self.find(key)?.pid())
+    }
+
+    /// Calls `visit` with each process that has not ended, and whether it is the current one.
+    pub(super) fn for_each(&self, visit: &mut dyn FnMut(&EncodedKey, Pid, bool)) {
+        for (process, is_current) in self.all() {
+            visit(Keyed::key(process), process.pid(), is_current);
+        }
+    }
+
+    /// Returns a process that waits for a message.
+    pub(super) fn idle(&self) -> Option<Pid> {
+        let (process, _) = self.all().find(|(process, _)| process.is_idle())?;
+        Some(process.pid())
+    }
+}
+
+struct Entry<P> {
+    short_key: Option<ShortKey>,
+    process: P,
+}
+
+// Each idle entity has one.
+const _: () = assert!(size_of::<Entry<EntityProcess>>() <= 32);
+
+impl<P: Keyed> Entry<P> {
+    #[inline]
+    fn key(&self) -> &[u8] {
+        match &self.short_key {
+            Some(key) => &key.bytes[..usize::from(key.len.get())],
+            None => &self.process.key().0,
+        }
+    }
+}
+
+/// A copy of a short key, which a lookup compares without following a pointer.
+struct ShortKey {
+    len: NonZeroU8,
+    bytes: [u8; 15],
+}
+
+impl ShortKey {
+    /// Returns `None` if the key does not fit.
+    fn of(key: &[u8]) -> Option<Self> {
+        let mut bytes = [0; 15];
+        bytes.get_mut(..key.len())?.copy_from_slice(key);
+        let len = NonZeroU8::new(u8::try_from(key.len()).ok()?)?;
+        Some(Self { len, bytes })
     }
 }
 
@@ -130,20 +177,38 @@ impl Index {
 mod tests {
     use super::*;
 
+    impl Keyed for (EncodedKey, &str) {
+        fn key(&self) -> &EncodedKey {
+            &self.0
+        }
+    }
+
     #[test]
     fn the_end_of_a_retired_process_does_not_affect_the_next_one() {
-        let mut slot = Running::new();
+        let mut slot = Processes::new();
         let key = EncodedKey::from(&b"key"[..]);
-        let old = slot.insert(key.clone(), "old");
-        assert_eq!(slot.retire(&key), Some(&"old"));
+        let old = slot.insert((key.clone(), "old"));
+        assert!(slot.retire(old));
         assert_eq!(slot.find(&key), None);
-        slot.insert(key.clone(), "new");
+        slot.insert((key.clone(), "new"));
         assert!(
-            slot.entries()
-                .map(|(_, _, is_current)| is_current)
+            slot.all()
+                .map(|(_, is_current)| is_current)
                 .eq([false, true])
         );
-        assert_eq!(slot.remove(old), (key.clone(), false));
-        assert_eq!(slot.find(&key), Some(&"new"));
+        assert_eq!(slot.remove(old), ((key.clone(), "old"), false));
+        assert_eq!(slot.find(&key), Some(&(key.clone(), "new")));
+    }
+
+    #[test]
+    fn keys_of_each_length_find_their_own_process() {
+        let keys = Vec::from_iter((0..300).map(|len| EncodedKey::from(&*vec![0; len])));
+        let mut slot = Processes::new();
+        let numbers = Vec::from_iter(keys.iter().map(|key| slot.insert((key.clone(), ""))));
+        for (key, number) in keys.iter().zip(numbers) {
+            assert_eq!(slot.find(key).map(Keyed::key), Some(key));
+            assert_eq!(slot.remove(number), ((key.clone(), ""), true));
+            assert_eq!(slot.find(key), None);
+        }
     }
 }

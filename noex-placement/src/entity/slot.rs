@@ -16,16 +16,18 @@ use std::collections::BTreeMap;
 use std::time::Instant;
 
 use noex_core::id::EncodedKey;
-use noex_core::{Creation, LocalNode, Pid};
+use noex_core::{Creation, Pid};
 use noex_gen_server::moving::State;
 
 use super::departure::Departure;
 use super::failures::Failures;
+use super::life::NewEntity;
 use super::phase::{Input, Output, SlotPhase};
+use super::processes::Processes;
 use crate::courier::{Held, Queue};
 
-/// This node's view of one slot. `P` contains the processes.
-pub(super) struct Slot<P: ?Sized = dyn Processes> {
+/// This node's view of one slot.
+pub(super) struct Slot {
     pub(super) number: u16,
     phase: SlotPhase,
     pub(super) away: BTreeMap<EncodedKey, Away>,
@@ -34,38 +36,8 @@ pub(super) struct Slot<P: ?Sized = dyn Processes> {
     pub(super) failures: BTreeMap<EncodedKey, Failures>,
     pub(super) departure: Departure,
     /// The entities that were added under the lock. Their tasks are spawned after it is released.
-    pub(super) new: Vec<Spawn>,
-    pub(super) processes: P,
-}
-
-/// Spawns the task of an entity.
-pub(super) type Spawn = Box<dyn FnOnce() + Send>;
-
-/// The processes of a slot, independent of their type.
-pub(super) trait Processes: Send {
-    /// Returns the current process of a key.
-    fn pid(&self, key: &EncodedKey) -> Option<Pid>;
-
-    /// Calls `visit` with each process that has not ended, and whether it is the current one.
-    fn for_each(&self, visit: &mut dyn FnMut(&EncodedKey, Pid, bool));
-
-    fn count(&self) -> usize;
-
-    /// Returns a process that waits for a message.
-    fn idle(&self) -> Option<Pid>;
-
-    /// Stops routing messages to the current process of a key. Its mailbox ends with it.
-    fn evict(&mut self, key: &EncodedKey) -> Option<Pid>;
-
-    /// Creates the process of a key, and takes the `state`. Fails if the node is no host.
-    fn add(
-        &mut self,
-        node: &LocalNode,
-        slot: u16,
-        key: &EncodedKey,
-        state: &mut Option<State>,
-        failures: Failures,
-    ) -> Option<(Pid, Spawn)>;
+    pub(super) new: Vec<NewEntity>,
+    pub(super) processes: Processes,
 }
 
 /// A key of this node's slot that is on another node.
@@ -144,8 +116,8 @@ impl WaitingKey {
     }
 }
 
-impl<P> Slot<P> {
-    pub(super) fn new(number: u16, processes: P) -> Self {
+impl Slot {
+    pub(super) fn new(number: u16) -> Self {
         Self {
             number,
             phase: SlotPhase::new(),
@@ -154,12 +126,10 @@ impl<P> Slot<P> {
             failures: BTreeMap::new(),
             departure: Departure::default(),
             new: Vec::new(),
-            processes,
+            processes: Processes::new(),
         }
     }
-}
 
-impl<P: ?Sized> Slot<P> {
     pub(super) const fn phase(&self) -> &SlotPhase {
         &self.phase
     }
@@ -169,9 +139,7 @@ impl<P: ?Sized> Slot<P> {
     pub(super) fn is_open(&self) -> bool {
         self.phase.is_open()
     }
-}
 
-impl Slot {
     /// Advances the phase of the slot, and updates its keys. After [`Output::Conflict`], the caller
     /// must end the running entities.
     pub(super) fn handle_input(&mut self, input: Input, now: Instant) -> Option<Output> {

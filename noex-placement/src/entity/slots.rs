@@ -19,9 +19,9 @@ use tokio::task::JoinHandle;
 use tokio::task::coop::consume_budget;
 use tokio::time::{sleep, timeout};
 
-use super::Entity;
 use super::entities::Entities;
 use super::key;
+use super::kind::Kind;
 use super::moving::{REST_INTERVAL, Residents};
 use super::names::{slot_name, slot_of};
 use super::phase::Input;
@@ -43,28 +43,28 @@ const LEFT_INTERVAL: Duration = Duration::from_millis(10);
 const LEAVING_MAX: usize = 512;
 const BATCH_DELAY_MAX: Duration = Duration::from_millis(100);
 
-/// A table with its node, independent of the type of its entities.
+/// A table with its node, for a task that keeps both.
 #[derive(Clone)]
 pub(super) struct TableRef {
     pub(super) node: LocalNode,
-    pub(super) find: for<'a> fn(&'a LocalNode) -> Entities<'a>,
+    kind: &'static Kind,
 }
 
 impl TableRef {
-    /// The table for `E` must exist.
-    pub(super) fn of<E: Entity>(node: &LocalNode) -> Self {
+    /// The table for `kind` must exist.
+    pub(super) fn of(kind: &'static Kind, node: &LocalNode) -> Self {
         Self {
             node: node.clone(),
-            find: |node| {
-                Table::<E>::of(node)
-                    .expect("it was found before")
-                    .entities(node)
-            },
+            kind,
         }
     }
 
+    pub(super) fn table(&self) -> &Table {
+        Table::of(self.kind, &self.node).expect("it was found before")
+    }
+
     pub(super) fn entities(&self) -> Entities<'_> {
-        (self.find)(&self.node)
+        self.table().entities(&self.node)
     }
 }
 

@@ -10,6 +10,7 @@ use noex_durable::Store;
 use noex_gen_server::moving::State;
 
 use super::entities::{Entities, Found, Later};
+use super::life::{EntityStart, Entry, NewEntity};
 use super::slot::{Slot, Step, WaitingKey};
 use crate::clock::now;
 use crate::courier::{Held, Problem, Refused, SLOTS};
@@ -164,12 +165,30 @@ impl<'a> Entities<'a> {
         key: &EncodedKey,
         state: &mut Option<State>,
     ) -> Option<Pid> {
+        let shared = self.table.shared()?;
+        let host = self.common.host()?;
         let failures = slot.failures.get(key).copied().unwrap_or_default();
-        let (pid, spawn) = slot
-            .processes
-            .add(self.node, slot.number, key, state, failures)?;
+
+        let kind = self.table.kind;
+        let unstarted = (kind.create)(self.node, host, key);
+        let process = unstarted.process();
+        let pid = process.pid();
+        let number = slot.processes.insert(process);
         self.common.running.fetch_add(1, Ordering::SeqCst);
-        slot.new.push(spawn);
+
+        let start = EntityStart {
+            kind,
+            entry: Entry {
+                slot: slot.number,
+                number,
+            },
+            key: key.clone(),
+            state: state.take(),
+            shared,
+            host,
+            init_timeout: failures.init_timeout(),
+        };
+        slot.new.push(NewEntity { unstarted, start });
         Some(pid)
     }
 

@@ -1,4 +1,4 @@
-//! `Table`: the entities of one type on this node. It contains the code that depends on the type,
+//! `Table`: the entities of one type on this node. It finds the process for a message of this node,
 //! and leaves the rest to [`Entities`].
 
 use std::any::Any;
@@ -7,69 +7,79 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use noex_core::id::{EncodedKey, KeyedId};
-use noex_core::process::{Contained, Process, current_pid};
+use noex_core::process::{Contained, current_pid};
 use noex_core::{CallError, Creation, LocalNode, Pid, Target};
-use noex_gen_server::Request;
-use noex_gen_server::entity::{create, protocol_of};
-use noex_gen_server::moving::State;
-use noex_gen_server::versions::Catalog;
 use noex_registry::{ItemHolder, ItemObserver, Registry};
 use parking_lot::{Mutex, RwLock};
 
-use super::Entity;
-use super::entities::{AnyTable, Common, Entities, Found, StateKind};
-use super::failures::Failures;
-use super::life::{EntryGuard, NewEntity};
-use super::processes::Running;
-use super::slot::{Processes, Slot, Spawn};
+use super::entities::{Common, Entities, Found};
+use super::kind::Kind;
+use super::processes::EntityProcess;
+use super::slot::Slot;
 use crate::courier::{Courier, Held, Key, KeyMessage, Left, Refused, SLOTS, Seats};
 
-pub(super) type EntityProcess<E> = Arc<Process<Request<E>>>;
-
-/// The processes of one slot.
-pub(super) struct Typed<E: Entity> {
-    pub(super) running: Running<EntityProcess<E>>,
-}
-
 /// The entities of one type on this node, within the courier that brings their messages.
-pub(super) type Table<E> = Courier<Keys<E>>;
+pub(super) type Table = Courier<Keys>;
 
-pub(super) struct Keys<E: Entity> {
+pub(super) struct Keys {
+    pub(super) kind: &'static Kind,
     pub(super) common: Common,
-    pub(super) slots: Vec<Mutex<Slot<Typed<E>>>>,
-    /// The value that entities share. `None` if this node does not host the entity type.
-    shared: RwLock<Option<Arc<Contained<E::Shared>>>>,
+    slots: Vec<Mutex<Slot>>,
+    /// `None` if this node does not host the entity type.
+    shared: RwLock<Option<Shared>>,
 }
 
-impl<E: Entity> Table<E> {
-    /// Returns the table for `E` on `node`, and creates it if necessary. Fails if the node already
-    /// has a table for another type with the same protocol name.
-    pub(super) fn of(node: &LocalNode) -> Result<&Self, CallError> {
-        Self::with_protocol(node, protocol_of::<E>())
+/// The value that the entities of one type share on a node, independent of its type.
+#[derive(Clone)]
+pub(super) struct Shared(Arc<dyn Any + Send + Sync>);
+
+impl Shared {
+    pub(super) fn new<T: Send + Sync + 'static>(value: T) -> Self {
+        Self(Arc::new(Contained::new(value)))
+    }
+
+    /// Returns a clone of the value, which must be a `T`.
+    pub(super) fn value<T: Clone + 'static>(&self) -> T {
+        let value: &Contained<T> = self.0.downcast_ref().expect("a table has one entity type");
+        T::clone(value)
+    }
+}
+
+impl Table {
+    /// Returns the table for `kind` on `node`, and creates it if necessary. Fails if the node
+    /// already has a table for another type with the same protocol name.
+    pub(super) fn of<'a>(kind: &'static Kind, node: &'a LocalNode) -> Result<&'a Self, CallError> {
+        Self::with_protocol(kind, node, (kind.protocol_id)())
     }
 
     #[inline]
-    pub(super) fn with_protocol(node: &LocalNode, protocol: u64) -> Result<&Self, CallError> {
-        let table: &dyn Any = node.entity_table(protocol, || Self::create(node));
-        match table.downcast_ref() {
-            Some(table) => Ok(table),
-            None => Err(CallError::WrongServer),
+    pub(super) fn with_protocol<'a>(
+        kind: &'static Kind,
+        node: &'a LocalNode,
+        protocol: u64,
+    ) -> Result<&'a Self, CallError> {
+        let table: &dyn Any = node.entity_table(protocol, || Self::create(kind, node));
+        match table.downcast_ref::<Self>() {
+            Some(table) if table.seats.kind.type_id == kind.type_id => Ok(table),
+            Some(_) | None => Err(CallError::WrongServer),
         }
     }
 
-    fn create(node: &LocalNode) -> Arc<Self> {
-        Catalog::note::<E>(node);
-        let mut slots = Vec::with_capacity(SLOTS.into());
-        for number in 0..SLOTS {
-            let running = Running::new();
-            slots.push(Mutex::new(Slot::new(number, Typed { running })));
-        }
+    /// Returns the shared value of `kind`, if `node` hosts it.
+    pub(super) fn shared_on(kind: &'static Kind, node: &LocalNode) -> Option<Shared> {
+        Self::of(kind, node).ok()?.seats.shared()
+    }
+
+    fn create(kind: &'static Kind, node: &LocalNode) -> Arc<Self> {
+        (kind.add_to_catalog)(node);
+        let name = (kind.protocol)();
         let keys = Keys {
-            common: Common::new(E::protocol(), StateKind::of::<E>()),
-            slots,
+            kind,
+            common: Common::new(name, kind.state_kind),
+            slots: (0..SLOTS).map(Slot::new).map(Mutex::new).collect(),
             shared: RwLock::new(None),
         };
-        let table = Self::new(protocol_of::<E>(), E::protocol(), keys);
+        let table = Self::new((kind.protocol_id)(), name, keys);
         if let Some(registry) = Registry::of(node) {
             let prefix = format!("{}/", table.seats.common.host_name);
             registry.observe_items(prefix, Arc::clone(&table) as _);
@@ -81,53 +91,35 @@ impl<E: Entity> Table<E> {
         Entities::new(node, self, &self.seats)
     }
 
-    pub(super) fn shared(&self) -> Option<Arc<Contained<E::Shared>>> {
-        self.seats.shared.read().clone()
-    }
-
-    pub(super) fn set_shared(&self, shared: E::Shared) {
-        // The old value is dropped after the lock is released.
-        let _old = self
-            .seats
-            .shared
-            .write()
-            .replace(Arc::new(Contained::new(shared)));
-    }
-
     /// Returns the local process of an entity, and starts the entity if it is not running.
     #[inline]
     pub(super) fn local_process(
         &self,
         node: &LocalNode,
         id: &KeyedId,
-    ) -> Result<EntityProcess<E>, Found> {
+    ) -> Result<EntityProcess, Found> {
         if !self.is_direct(node, id.slot) {
             return match self.own_process(id) {
                 Some(process) => Ok(process),
                 None => Err(self.entities(node).not_here(id.slot)),
             };
         }
-        let mut slot = self.seats.slots[usize::from(id.slot)].lock();
+        let mut slot = self.seats.slot(id.slot).lock();
         if let Some(process) = slot.receiver(&id.key) {
             return Ok(Arc::clone(process));
         }
-        self.entities(node)
-            .start_on_first_use(&mut *slot, &id.key)?;
-        let process = slot.processes.running.find(&id.key).map(Arc::clone);
+        self.entities(node).start_on_first_use(&mut slot, &id.key)?;
+        let process = slot.processes.find(&id.key).map(Arc::clone);
         Entities::unlock(slot);
         Ok(process.expect("it was just started"))
     }
 
     /// Like [`local_process`](Self::local_process), but starts nothing.
-    pub(super) fn running_process(
-        &self,
-        node: &LocalNode,
-        id: &KeyedId,
-    ) -> Option<EntityProcess<E>> {
+    pub(super) fn running_process(&self, node: &LocalNode, id: &KeyedId) -> Option<EntityProcess> {
         if !self.is_direct(node, id.slot) {
             return self.own_process(id);
         }
-        let slot = self.seats.slots[usize::from(id.slot)].lock();
+        let slot = self.seats.slot(id.slot).lock();
         slot.receiver(&id.key).cloned()
     }
 
@@ -138,10 +130,10 @@ impl<E: Entity> Table<E> {
     }
 
     /// Returns the process of an entity that addresses itself. It may be a resident.
-    fn own_process(&self, id: &KeyedId) -> Option<EntityProcess<E>> {
+    fn own_process(&self, id: &KeyedId) -> Option<EntityProcess> {
         let pid = current_pid()?;
-        let slot = self.seats.slots[usize::from(id.slot)].lock();
-        let process = slot.processes.running.find(&id.key)?;
+        let slot = self.seats.slot(id.slot).lock();
+        let process = slot.processes.find(&id.key)?;
         if process.pid() == pid {
             Some(Arc::clone(process))
         } else {
@@ -150,12 +142,12 @@ impl<E: Entity> Table<E> {
     }
 }
 
-impl<E: Entity> Slot<Typed<E>> {
+impl Slot {
     /// Returns the process that takes a message of this node for `key`. In a slot that is not open,
     /// an entity only takes its own messages.
     #[inline]
-    fn receiver(&self, key: &EncodedKey) -> Option<&EntityProcess<E>> {
-        let process = self.processes.running.find(key)?;
+    fn receiver(&self, key: &EncodedKey) -> Option<&EntityProcess> {
+        let process = self.processes.find(key)?;
         if self.is_open() || process.is_current() {
             Some(process)
         } else {
@@ -164,87 +156,28 @@ impl<E: Entity> Slot<Typed<E>> {
     }
 }
 
-impl<E: Entity> Processes for Typed<E> {
-    fn pid(&self, key: &EncodedKey) -> Option<Pid> {
-        self.running.find(key).map(|process| process.pid())
-    }
-
-    fn for_each(&self, visit: &mut dyn FnMut(&EncodedKey, Pid, bool)) {
-        for (key, process, is_current) in self.running.entries() {
-            visit(key, process.pid(), is_current);
-        }
-    }
-
-    fn count(&self) -> usize {
-        self.running.len()
-    }
-
-    fn idle(&self) -> Option<Pid> {
-        for (_, process, _) in self.running.entries() {
-            if process.mailbox().is_receiver_waiting() {
-                return Some(process.pid());
-            }
-        }
-        None
-    }
-
-    fn evict(&mut self, key: &EncodedKey) -> Option<Pid> {
-        let process = self.running.retire(key)?;
-        process.mailbox().seal();
-        Some(process.pid())
-    }
-
-    fn add(
-        &mut self,
-        node: &LocalNode,
-        slot: u16,
-        key: &EncodedKey,
-        state: &mut Option<State>,
-        failures: Failures,
-    ) -> Option<(Pid, Spawn)> {
-        let table = Table::<E>::of(node).ok()?;
-        let shared = table.shared()?;
-        let host = table.seats.common.host()?;
-
-        let process = create(node, host, key.clone());
-        let pid = process.process().pid();
-        let number = self
-            .running
-            .insert(key.clone(), Arc::clone(process.process()));
-
-        let new = NewEntity::<E> {
-            process,
-            guard: EntryGuard::new(slot, number),
-            key: key.clone(),
-            state: state.take(),
-            shared,
-            host,
-            init_timeout: failures.init_timeout(),
-        };
-        Some((pid, Box::new(|| new.start())))
-    }
-}
-
-impl<E: Entity> AnyTable for Keys<E> {
-    fn common(&self) -> &Common {
-        &self.common
-    }
-
-    fn slot(&self, slot: u16) -> &Mutex<Slot> {
+impl Keys {
+    #[inline]
+    pub(super) fn slot(&self, slot: u16) -> &Mutex<Slot> {
         &self.slots[usize::from(slot)]
     }
 
-    fn decode(&self, state: &[u8]) -> Result<State, CallError> {
-        State::decode::<E>(state)
+    pub(super) fn shared(&self) -> Option<Shared> {
+        self.shared.read().clone()
     }
 
-    fn drop_shared(&self) {
+    pub(super) fn set_shared(&self, shared: Shared) {
+        // The old value is dropped after the lock is released.
+        let _old = self.shared.write().replace(shared);
+    }
+
+    pub(super) fn drop_shared(&self) {
         // The value is dropped after the lock is released.
         let _old = self.shared.write().take();
     }
 }
 
-impl<E: Entity> Seats for Keys<E> {
+impl Seats for Keys {
     fn holder(&self, slot: u16, _name: &[u8]) -> Option<Creation> {
         self.common.holder(slot)
     }
@@ -289,19 +222,19 @@ impl<E: Entity> Seats for Keys<E> {
     }
 
     fn residents(&self, slots: &[u16], asker: Creation) -> Option<Vec<Key>> {
-        <dyn AnyTable>::residents(self, slots, asker)
+        Self::residents(self, slots, asker)
     }
 
     fn left(&self) -> Left {
-        <dyn AnyTable>::left(self)
+        Self::left(self)
     }
 
     fn kill(&self, node: &LocalNode) {
-        <dyn AnyTable>::kill(self, node);
+        Self::kill(self, node);
     }
 
     fn abandon(&self, node: &LocalNode) -> Vec<Held> {
-        <dyn AnyTable>::abandon(self, node)
+        Self::abandon(self, node)
     }
 
     fn running(&self) -> usize {
@@ -317,7 +250,7 @@ impl<E: Entity> Seats for Keys<E> {
     }
 }
 
-impl<E: Entity> ItemObserver for Table<E> {
+impl ItemObserver for Table {
     fn holder_changed(&self, node: &LocalNode, item: &str, holder: Option<(ItemHolder, Pid)>) {
         if let Ok(slot @ ..SLOTS) = item.parse::<u16>() {
             self.entities(node).holder_changed(slot, holder);
@@ -325,8 +258,8 @@ impl<E: Entity> ItemObserver for Table<E> {
     }
 }
 
-impl<E: Entity> fmt::Debug for Table<E> {
+impl fmt::Debug for Table {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "Table({})", E::protocol())
+        write!(f, "Table({})", self.seats.common.name)
     }
 }

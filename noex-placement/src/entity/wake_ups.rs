@@ -6,32 +6,22 @@ use std::sync::atomic::Ordering;
 
 use noex_core::id::{EncodedKey, KeyedId};
 use noex_core::{LocalNode, Target, task};
-use noex_gen_server::durable::{EntitySlot, wake_up};
-use noex_gen_server::entity::protocol_of;
+use noex_gen_server::durable::wake_up;
 
 use super::alarm_pacer::Attempt;
 use super::due_work::StartedEntity;
 use super::entities::{Entities, Found};
+use super::kind::Kind;
 use super::slots::TableRef;
 use super::table::Table;
-use super::{Entity, key, unhosted};
-
-/// Returns the slot with this `number`, through which the store wakes an `E`.
-pub(super) fn entity_slot<E: Entity>(number: u16) -> EntitySlot {
-    EntitySlot {
-        number,
-        send_wake_up: wake::<E>,
-    }
-}
+use super::{key, unhosted};
 
 /// Sends a wake-up to an entity. If its slot has no node, the next holder's scan finds the rows.
-fn wake<E: Entity>(node: &LocalNode, slot: u16, key: &EncodedKey) {
-    if Table::<E>::of(node).is_ok() {
-        wake_in(TableRef::of::<E>(node), slot, key);
+pub(super) fn wake(kind: &'static Kind, node: &LocalNode, slot: u16, key: &EncodedKey) {
+    if Table::of(kind, node).is_err() {
+        return;
     }
-}
-
-fn wake_in(table: TableRef, slot: u16, key: &EncodedKey) {
+    let table = TableRef::of(kind, node);
     let Entities { node, common, .. } = table.entities();
     let id = table.entities().courier.id(slot, key.clone());
     if common.holder(id.slot).is_some() {
@@ -48,26 +38,22 @@ fn wake_in(table: TableRef, slot: u16, key: &EncodedKey) {
 }
 
 /// Starts an entity with a wake-up in its mailbox.
-pub(super) fn start_with_wake_up<E: Entity>(
+pub(super) fn start_with_wake_up(
     node: &LocalNode,
-    table: &Table<E>,
+    table: &Table,
     key: &EncodedKey,
 ) -> Attempt<StartedEntity> {
-    let id = key::id_of_encoded(protocol_of::<E>(), key.clone());
+    let id = key::id_of_encoded((table.seats.kind.protocol_id)(), key.clone());
     let entities = table.entities(node);
-    let mut slot = table.seats.slots[usize::from(id.slot)].lock();
-    if slot.processes.running.find(key).is_some() {
+    let mut slot = table.seats.slot(id.slot).lock();
+    if slot.processes.find(key).is_some() {
         // It is loading, or ending. The next scan finds it again.
         return Attempt::NotNeeded;
     }
 
-    let started = match entities.start_on_first_use(&mut *slot, key) {
+    let started = match entities.start_on_first_use(&mut slot, key) {
         Ok(()) => {
-            let process = slot
-                .processes
-                .running
-                .find(key)
-                .expect("it was just started");
+            let process = slot.processes.find(key).expect("it was just started");
             let _found_again_otherwise = node.try_deliver(process.pid(), wake_up());
             Ok(Arc::clone(process))
         }

@@ -1,0 +1,150 @@
+//! `NewServer`: the steps of a durable server's start that depend on its type.
+
+use std::any::Any;
+use std::sync::Arc;
+use std::time::Duration;
+
+use noex_core::effects::Effects;
+use noex_core::process::Contained;
+use noex_core::{CallError, ExitReason};
+
+use super::stand_in::refuse_all;
+use super::{BoxFuture, Keeper, ServerType, StartingServer, UNCONFIRMED, load_state};
+use crate::ending::{ExitHook, Interrupt};
+use crate::pending_work::PendingWork;
+use crate::run::{ServerLoop, run_loop};
+use crate::server_process::ServerProcess;
+use crate::starting::NotStarted;
+use crate::versions::{EncodedState, Loaded, Storable};
+use crate::{Context, GenServer};
+
+/// The message loop of a server, or of its stand-in.
+pub(crate) type Running = BoxFuture<'static, ExitReason>;
+
+/// The arguments of `init`, from [`erase_args`].
+pub(crate) type AnyArgs = Box<dyn Any + Send>;
+
+/// The future of `init`.
+type Init<'a> = BoxFuture<'a, Result<Box<dyn Storable>, ExitReason>>;
+
+/// A durable server whose loop has not begun. Arguments and states must be those of its type.
+pub(crate) trait NewServer: Send {
+    fn context(&self) -> &dyn StartingServer;
+
+    fn process(&self) -> Arc<dyn ServerProcess>;
+
+    fn pending_work(&self) -> &PendingWork;
+
+    fn hook(&self) -> &dyn Interrupt;
+
+    fn new_effects(&self) -> Arc<Effects>;
+
+    fn set_idle_timeout(&self, after: Option<Duration>);
+
+    /// Returns the future that runs `init`. Also returns the hook, because the future borrows the
+    /// server.
+    fn init(&mut self, args: AnyArgs) -> (Init<'_>, &dyn Interrupt);
+
+    /// Calls `after_move` on a state that was loaded.
+    fn resume(&mut self, state: Box<dyn Storable>) -> Box<dyn Storable>;
+
+    /// Ends a server that did not start. Returns the exit reason.
+    fn give_up(&mut self, not_started: NotStarted) -> ExitReason;
+
+    fn run(self: Box<Self>, state: Box<dyn Storable>) -> Running;
+}
+
+/// A durable server with a name, whose loop has not begun.
+pub(super) trait NewNamedServer: NewServer {
+    fn run_stand_in(self: Box<Self>) -> Running;
+}
+
+pub(crate) fn erase_args<A: Send + 'static>(args: A) -> AnyArgs {
+    Box::new(Some(Contained::new(args)))
+}
+
+fn restore_args<A: 'static>(mut args: AnyArgs) -> A {
+    let args: Option<Contained<A>> = args.downcast_mut().and_then(Option::take);
+    args.expect("they are those of this server").into_inner()
+}
+
+fn restore_state<S: GenServer>(state: Box<dyn Any>) -> S {
+    match state.downcast() {
+        Ok(state) => *state,
+        Err(_) => unreachable!("this server has loaded or created the state"),
+    }
+}
+
+impl<S: GenServer, O: ExitHook> NewServer for ServerLoop<S, O> {
+    fn context(&self) -> &dyn StartingServer {
+        &self.cx
+    }
+
+    fn process(&self) -> Arc<dyn ServerProcess> {
+        Arc::clone(self.cx.process()) as _
+    }
+
+    fn pending_work(&self) -> &PendingWork {
+        self.cx.pending_work()
+    }
+
+    fn hook(&self) -> &dyn Interrupt {
+        &self.hook
+    }
+
+    fn new_effects(&self) -> Arc<Effects> {
+        Effects::new(Arc::clone(self.cx.process()), UNCONFIRMED)
+    }
+
+    fn set_idle_timeout(&self, after: Option<Duration>) {
+        self.cx.set_idle_timeout(after);
+    }
+
+    fn init(&mut self, args: AnyArgs) -> (Init<'_>, &dyn Interrupt) {
+        let cx = &mut self.cx;
+        cx.announce_callback("init");
+        let init = async move {
+            match S::init(restore_args(args), cx).await {
+                Ok(state) => Ok(Box::new(state) as Box<dyn Storable>),
+                Err(reason) => Err(reason),
+            }
+        };
+        (Box::pin(init), &self.hook)
+    }
+
+    fn resume(&mut self, state: Box<dyn Storable>) -> Box<dyn Storable> {
+        Box::new(Self::resume(self, restore_state(state)))
+    }
+
+    fn give_up(&mut self, not_started: NotStarted) -> ExitReason {
+        Self::give_up(self, not_started)
+    }
+
+    fn run(self: Box<Self>, state: Box<dyn Storable>) -> Running {
+        Box::pin(run_loop(*self, restore_state(state)))
+    }
+}
+
+impl<S: GenServer> NewNamedServer for ServerLoop<S> {
+    fn run_stand_in(self: Box<Self>) -> Running {
+        Box::pin(refuse_all(*self))
+    }
+}
+
+impl<S: GenServer> StartingServer for Context<S> {
+    fn server_type(&self) -> ServerType {
+        ServerType::of::<S>()
+    }
+
+    fn process(&self) -> &dyn ServerProcess {
+        &**Self::process(self)
+    }
+
+    fn attach(&self, keeper: Arc<dyn Keeper>) {
+        self.pending_work().attach(keeper);
+    }
+
+    fn load(&self, stored: &EncodedState) -> Result<Loaded<dyn Storable>, CallError> {
+        load_state::<S>(stored)
+    }
+}
