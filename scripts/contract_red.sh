@@ -301,6 +301,7 @@ build() (
     artifact+='[^}]*"name":"([^"]*)".*"executable":"([^"]*)".*'
     while IFS=$'\t' read -r folder kind name program; do
         [[ $folder -ef $tree ]] && folder=noex
+        [[ $folder -ef $tree/tests ]] && folder=noex-tests
         [[ $kind == lib ]] && name=lib
         ln -sf "$program" "$programs/${folder##*/}.$name"
     done < <(sed -En "s#$artifact#\1\t\2\t\3\t\4#p" "$log/artifacts")
@@ -313,9 +314,7 @@ programs_of() {
     for row in "$@"; do
         IFS=$'\t' read -r _ package target _ <<<"$row"
         case $package/$target in
-            noex/processes) printf '%s\n' --example=test_node --example=service ;;
-            noex/hosts) echo --example=test_node ;;
-            noex-store/it) printf '%s\n' --example=test_store_node --bin=noex ;;
+            noex-tests/real) printf '%s\n' --example={test_node,test_store_node,service} --bin=noex ;;
         esac
     done
 }
@@ -331,7 +330,11 @@ run() (
     cp -al "$CARGO_TARGET_DIR/debug/examples" "$folder"
     [[ ! -e $CARGO_TARGET_DIR/debug/noex ]] || ln "$CARGO_TARGET_DIR/debug/noex" "$folder"
     cd "$tree"
-    [[ $package == noex ]] || cd "$package" || exit 1
+    case $package in
+        noex) ;;
+        noex-tests) cd tests ;;
+        *) cd "$package" ;;
+    esac || exit 1
     CARGO_MANIFEST_DIR=$PWD timeout --kill-after=10 "$limit" \
         "$folder/deps/$target" --include-ignored "$test" </dev/null >"$output" 2>"$output.stderr"
 )

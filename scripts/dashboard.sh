@@ -20,7 +20,7 @@ trap 'kill -9 "${pids[@]}" 2>/dev/null; rm -rf "$work"' EXIT
 
 # start COUNT
 start() {
-    [[ -v PROGRAM ]] || cargo build --release --example test_node
+    [[ -v PROGRAM ]] || cargo build --release --package noex-tests --example test_node
     # A node runs for as long as its input is open.
     mkfifo "$work/input"
     for node in $(seq "$1"); do

@@ -2,7 +2,7 @@
 
 #![no_main]
 
-#[path = "../../tests/entities/values/model.rs"]
+#[path = "../../tests/simulated/durable/values/model.rs"]
 mod model;
 
 use noex_core::codec::{check_state, decode_state, decode_value, encode_state};

@@ -6,7 +6,7 @@
 //!
 //! This crate may know the pure membership code of `noex-cluster`, and the identifiers of
 //! `noex-core`. It does not know servers, names or supervisors: their scenarios run on the real
-//! code, in `tests/placement` and `tests/entities` of the crate `noex`.
+//! code, in `tests/simulated` of the repository.
 //!
 //! The modules, in reading order:
 

@@ -1,4 +1,4 @@
-//! Starts what the tests of noex need outside of their own process, and waits for it.
+//! What the tests of several crates need: other programs, faults, waits and seeds.
 //!
 //! | to get | use |
 //! |---|---|
@@ -8,12 +8,14 @@
 //! | faults of the network | [`Proxy`], [`TamperingProxy`]; as root, [`Namespace`], [`Network`] |
 //! | a web server and its client | [`start_nginx`], [`Browser`] |
 //! | a condition | [`eventually`]; outside of a runtime, [`block_until`], [`poll`] |
+//! | the seeds of a random test | [`seeds`] |
+//! | nodes of `noex-core` that are connected without sockets | [`memory`] |
 //!
 //! Dropping a value ends its processes, and a test that fails shows what they have printed. No
 //! function returns an error: it panics, and so fails the test.
 //!
-//! The crate knows the environment variables of a node, but no other crate of the workspace. It
-//! only runs on Unix, and its namespaces only on Linux.
+//! The crate knows the environment variables of a node, but no crate of the workspace besides
+//! `noex-core`. It only runs on Unix, and its namespaces only on Linux.
 
 #![expect(
     clippy::disallowed_methods,
@@ -32,6 +34,7 @@
 )]
 
 mod wait;
+mod seeds;
 mod machine;
 mod program;
 mod output;
@@ -45,6 +48,7 @@ mod namespace;
 mod network;
 mod nginx;
 mod browser;
+pub mod memory;
 
 pub use self::browser::Browser;
 pub use self::machine::{free_port, is_long_run, raise_open_files_limit};
@@ -58,7 +62,8 @@ pub use self::output::Output;
 pub use self::postgres::{PgBouncer, PostgresPair, Replication, connect};
 pub use self::postgres::{PostgresServer, postgres_program, postgres_url};
 pub use self::process::Process;
-pub use self::program::{cli, example, run};
+pub use self::program::{cli, example, repository, run};
 pub use self::proxy::{Cut, Proxy};
+pub use self::seeds::{SEEDS, seeds};
 pub use self::tampering_proxy::{Fault, Side, TamperingProxy};
 pub use self::wait::{TIMEOUT, block_until, eventually, eventually_within, poll};

@@ -11,6 +11,11 @@ pub fn example(name: &str) -> PathBuf {
     path
 }
 
+/// Returns the root folder of the repository.
+pub fn repository() -> &'static Path {
+    Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap()
+}
+
 /// Returns a command for the program `noex`.
 pub fn cli() -> Command {
     let path = build_folder().join("noex");

@@ -7,10 +7,9 @@ use std::error::Error;
 use std::time::Duration;
 
 use noex::prelude::*;
+use test_servers::counter::{Counter, CounterClient};
+use test_servers::worker::{Worker, name};
 use tokio::time::sleep;
-
-use crate::counter::{Counter, CounterClient};
-use crate::worker::{Worker, name};
 
 #[noex::main(worker_threads = 2)]
 pub(crate) async fn main() -> Result<(), Box<dyn Error>> {

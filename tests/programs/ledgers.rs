@@ -15,12 +15,11 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use noex::prelude::*;
+use test_servers::ledger_history::Event;
+use test_servers::ledger_load::{Ledger, Load};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::watch;
 use tokio::time::sleep;
-
-use crate::history::Event;
-use crate::load::{Ledger, Load};
 
 static ANSWERED: AtomicUsize = AtomicUsize::new(0);
 

@@ -4,9 +4,8 @@
 use std::collections::BTreeSet;
 
 use noex::prelude::*;
-
-use crate::probe::Probe;
-use crate::puppet::Puppet;
+use test_servers::probe::Probe;
+use test_servers::puppet::Puppet;
 
 #[noex::main(worker_threads = 2)]
 pub(crate) async fn main() -> Result<(), Box<dyn std::error::Error>> {

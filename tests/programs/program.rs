@@ -7,10 +7,9 @@ use std::time::Duration;
 use noex::gen_server::Start;
 use noex::prelude::*;
 use noex::supervisor::AutoShutdown;
+use test_servers::part::{Part, PartClient};
 use tokio::sync::oneshot;
 use tokio::time::timeout;
-
-use crate::part::{Part, PartClient};
 
 /// Starts a supervisor that allows no restart, and ends when its only child is done.
 fn shop() -> Start<Supervisor> {

@@ -7,8 +7,7 @@ use std::time::Duration;
 use noex::prelude::*;
 use noex::supervisor::AutoShutdown;
 use noex::supervisor::SupervisorBuilder;
-
-use crate::part::Part;
+use test_servers::part::Part;
 
 struct Shop;
 

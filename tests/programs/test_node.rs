@@ -17,22 +17,6 @@ mod web_server;
 mod logging;
 mod own_subscriber;
 
-// The tests use these servers, too.
-#[path = "../processes/probe.rs"]
-mod probe;
-#[path = "../processes/puppet.rs"]
-mod puppet;
-#[path = "../processes/part.rs"]
-mod part;
-#[path = "../processes/worker.rs"]
-mod worker;
-#[path = "../processes/counter.rs"]
-mod counter;
-#[path = "../entities/history.rs"]
-mod history;
-#[path = "../entities/load.rs"]
-mod load;
-
 fn main() -> std::process::ExitCode {
     match std::env::var("TEST_PROGRAM").as_deref().unwrap_or("node") {
         "node" => node::main(),

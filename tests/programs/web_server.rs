@@ -1,4 +1,4 @@
-//! A web server with live updates and a delayed shutdown, for `tests/examples/web_server.rs`.
+//! A web server with live updates and a delayed shutdown, for `tests/real/examples/web_server.rs`.
 
 use std::time::Duration;
 

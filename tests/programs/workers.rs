@@ -10,10 +10,9 @@ use std::str::FromStr;
 use std::time::Duration;
 
 use noex::prelude::*;
+use test_servers::worker::{Worker, find, name};
 use tokio::task::JoinSet;
 use tokio::time::interval;
-
-use crate::worker::{Worker, find, name};
 
 /// What the calls of this node have shown.
 #[derive(Default)]

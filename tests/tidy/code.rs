@@ -54,7 +54,7 @@ fn pure_files_do_nothing_impure() {
 #[test]
 fn every_crate_takes_the_lints_of_the_workspace() {
     for (path, text) in &Files::read().0 {
-        let is_other_workspace = ["fuzz/", "peers/", "tests/sqlx/"]
+        let is_other_workspace = ["fuzz/", "peers/", "tests/programs/sqlx/"]
             .iter()
             .any(|folder| path.starts_with(folder));
         if path.ends_with("Cargo.toml") && !is_other_workspace {
@@ -91,14 +91,12 @@ fn is_test(files: &Files, test: &str) -> bool {
     let Some((package, target)) = target.split_once('/') else {
         return false;
     };
-    let package = if package == "noex" {
-        String::new()
-    } else {
-        format!("{package}/")
-    };
-    let place = match target {
-        "lib" => format!("{package}src/"),
-        _ => format!("{package}tests/{target}"),
+    let place = match (package, target) {
+        ("noex", "lib") => "src/".to_owned(),
+        ("noex-tests", "macros" | "real" | "tidy") => format!("tests/{target}/"),
+        ("noex-tests", _) => format!("tests/simulated/{target}/"),
+        (_, "lib") => format!("{package}/src/"),
+        _ => format!("{package}/tests/{target}"),
     };
     let head = format!("fn {name}()");
     files

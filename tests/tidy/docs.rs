@@ -2,7 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
-use std::path::Path;
+
+use noex_testkit::repository;
 
 use crate::files::{Files, words};
 
@@ -81,14 +82,14 @@ fn is_part_of(code: &str, program: &str) -> bool {
 fn every_snippet_of_the_guide_is_compiled_and_run() {
     let files = Files::read();
     let copies = [
-        "noex-store/tests/it/node/sign_up.rs",
-        "tests/entities/recipes/approval.rs",
-        "tests/entities/recipes/budget.rs",
-        "tests/entities/recipes/debouncing.rs",
-        "tests/entities/recipes/erasure.rs",
-        "tests/entities/recipes/many_items.rs",
-        "tests/entities/recipes/top_ten.rs",
-        "tests/entities/recipes/urgent_work.rs",
+        "tests/programs/store/sign_up.rs",
+        "tests/simulated/durable/recipes/approval.rs",
+        "tests/simulated/durable/recipes/budget.rs",
+        "tests/simulated/durable/recipes/debouncing.rs",
+        "tests/simulated/durable/recipes/erasure.rs",
+        "tests/simulated/durable/recipes/many_items.rs",
+        "tests/simulated/durable/recipes/top_ten.rs",
+        "tests/simulated/durable/recipes/urgent_work.rs",
         "tests/programs/newsletter.rs",
         "tests/programs/own_subscriber.rs",
         "tests/programs/visits.rs",
@@ -148,7 +149,7 @@ fn has_anchor(page: &str, anchor: &str) -> bool {
 
 fn resolves(page: &str, link: &str) -> bool {
     let (file, anchor) = link.split_once('#').unwrap_or((link, ""));
-    let mut target = Path::new(env!("CARGO_MANIFEST_DIR")).join(page);
+    let mut target = repository().join(page);
     if !file.is_empty() {
         target.set_file_name(file);
     }

@@ -5,6 +5,8 @@ use std::ffi::OsStr;
 use std::fs;
 use std::path::Path;
 
+use noex_testkit::repository;
+
 fn is_text(extension: &OsStr) -> bool {
     ["rs", "md", "toml", "yaml"]
         .iter()
@@ -17,7 +19,7 @@ pub(crate) struct Files(pub(crate) BTreeMap<String, String>);
 impl Files {
     pub(crate) fn read() -> Self {
         let mut files = Self(BTreeMap::new());
-        files.add_folder(Path::new(env!("CARGO_MANIFEST_DIR")), "");
+        files.add_folder(repository(), "");
         files
     }
 

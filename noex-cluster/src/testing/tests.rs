@@ -1,4 +1,4 @@
-//! Tests of the topology. `tests/entities/network.rs` of `noex` tests the lanes.
+//! Tests of the topology. `tests/simulated/testing/network.rs` tests the lanes.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};

@@ -12,11 +12,10 @@ use noex_core::{
     CallError, Creation, Encoded, ExitReason, LocalNode, ReplyTo, RouteError, Router, Signal,
     Target, codec,
 };
+use noex_testkit::memory::{Net, id, soon, until};
 use serde::{Deserialize, Serialize};
 use tokio::sync::oneshot;
 use tokio::time::Instant;
-
-use crate::support::{Net, id, soon, until};
 
 const LONG: Duration = Duration::from_secs(5);
 

@@ -11,10 +11,9 @@ use noex_core::flow::Account;
 use noex_core::mailbox::{Incoming, Info};
 use noex_core::process::SpawnOptions;
 use noex_core::{Creation, Encoded, ExitReason, LocalNode, Signal};
+use noex_testkit::memory::{id, soon};
 use parking_lot::Mutex;
 use tokio::sync::mpsc;
-
-use crate::support::{id, soon};
 
 #[derive(Debug, Default)]
 struct Session {

@@ -11,9 +11,8 @@ use noex_core::call::ReplyFuture;
 use noex_core::mailbox::{Incoming, Info, Overflow, PushError};
 use noex_core::process::{Process, Receiver, SpawnOptions};
 use noex_core::{CallError, Creation, ExitReason, LocalNode, ReplyTo, Signal, Target};
+use noex_testkit::memory::{id, soon, until};
 use tokio::sync::oneshot;
-
-use crate::support::{id, soon, until};
 
 /// Longer than any test takes.
 const LONG: Duration = Duration::from_secs(30);

@@ -9,5 +9,4 @@ mod propagator;
 mod relations;
 mod sets;
 mod shutdown;
-mod support;
 mod timers;

@@ -13,10 +13,9 @@ use noex_core::task::spawn_on;
 use noex_core::{
     Creation, ExitReason, LocalNode, MonitorRef, NameError, Panic, Pid, Signal, Target,
 };
+use noex_testkit::memory::{Net, id, on, soon, until};
 use parking_lot::Mutex;
 use tokio::runtime::Handle;
-
-use crate::support::{Net, id, on, soon, until};
 
 /// The notifications that a process received, in order.
 type Told = Arc<Mutex<Vec<(Pid, ExitReason)>>>;

@@ -7,9 +7,8 @@ use std::time::Duration;
 use noex_core::LocalNode;
 use noex_core::mailbox::Incoming;
 use noex_core::process::SpawnOptions;
+use noex_testkit::memory::{Net, soon, until};
 use tokio::time::Instant;
-
-use crate::support::{Net, soon, until};
 
 /// Starts `count` processes that block their threads in a handler until the returned senders are
 /// dropped.

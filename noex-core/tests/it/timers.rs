@@ -6,9 +6,8 @@ use std::time::Duration;
 use noex_core::mailbox::{Incoming, Info};
 use noex_core::process::{Process, Receiver, SpawnOptions};
 use noex_core::{ExitReason, LocalNode, TimerRef};
+use noex_testkit::memory::{Net, id, soon};
 use tokio::time::{Instant, advance, sleep, timeout};
-
-use crate::support::{Net, id, soon};
 
 const SECOND: Duration = Duration::from_secs(1);
 

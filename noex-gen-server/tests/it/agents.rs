@@ -4,8 +4,7 @@ use std::time::Duration;
 
 use noex_core::{CallError, ExitReason, LocalNode};
 use noex_gen_server::{Agent, GenServer};
-
-use crate::support::{Net, id, on};
+use noex_testkit::memory::{Net, id, on};
 
 #[tokio::test]
 async fn an_agent_runs_its_functions_in_order() {

@@ -11,10 +11,10 @@ use noex_core::mailbox::Info;
 use noex_core::{CallError, ExitReason, LocalNode, NodeLocal, Pid, ReplyTo, current_pid};
 use noex_gen_server::blocking::{self, BlockingContext, BlockingServer, OnThread};
 use noex_gen_server::{Address, Dest, Flow, GenServer, HolderChange, ServerRef, StartError};
+use noex_testkit::memory::{Net, id, on, soon};
 use parking_lot::Mutex;
 
 use crate::server::{Ask, Other, Probe, Tell};
-use crate::support::{Net, id, on, soon};
 
 /// Runs `work` on a thread outside of the runtime, and waits for it.
 async fn outside<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {

@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use noex_core::{CallError, task};
 use noex_gen_server::GenServer;
+use noex_testkit::memory::{Net, on, soon, until};
 use tokio::runtime::Handle;
 
 use crate::server::{Ask, Probe, Tell};
-use crate::support::{Net, on, soon, until};
 
 /// The load of one caller: calls that are answered, crash the server, time out or are cancelled.
 async fn load(home: noex_core::LocalNode, caller: noex_core::LocalNode) {

@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use noex_core::{CallError, ExitReason, LocalNode, NodeId, Pid, ReplyTo};
 use noex_gen_server::{CastError, Context, Dest, Flow, GenServer, ServerRef};
+use noex_testkit::memory::{Net, id, on};
 use tokio::time::Instant;
 
 use crate::server::{Ask, Other, Probe, Tell};
-use crate::support::{Net, id, on};
 
 /// Returns the replies of all servers in `to`. None of them may fail.
 async fn sums<D: Dest<Probe> + Clone>(

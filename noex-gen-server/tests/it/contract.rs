@@ -2,9 +2,9 @@
 
 use noex_core::{CallError, ExitReason, Pid};
 use noex_gen_server::{GenServer, ServerRef};
+use noex_testkit::memory::{Net, on};
 
 use crate::server::{Ask, Board, Init, Probe, Tell};
-use crate::support::{Net, on};
 
 /// The same code is used for local and remote servers.
 async fn add_and_ask(pid: Pid) -> Result<u64, CallError> {

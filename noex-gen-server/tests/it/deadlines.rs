@@ -5,12 +5,12 @@ use std::time::Duration;
 use noex_core::inspect::Status;
 use noex_core::{CallError, ExitReason, LocalNode, Pid, ReplyTo};
 use noex_gen_server::{Context, Flow, GenServer, ProtocolRef};
+use noex_testkit::memory::{Net, id, on, until};
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, advance};
 
 use crate::protocols::{Sums, SumsCall};
 use crate::server::{Ask, Probe, Tell};
-use crate::support::{Net, id, on, until};
 
 const SECOND: Duration = Duration::from_secs(1);
 

@@ -5,11 +5,11 @@ use std::time::Duration;
 use noex_core::call::Deadlock;
 use noex_core::{CallError, ExitReason, LocalNode, ReplyTo};
 use noex_gen_server::{Context, Flow, GenServer, ServerRef};
+use noex_testkit::memory::id;
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::server::{Ask, Probe, Tell};
-use crate::support::id;
 
 const SECOND: Duration = Duration::from_secs(1);
 

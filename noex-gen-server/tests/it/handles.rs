@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use noex_core::{CallError, ExitReason, LocalNode};
 use noex_gen_server::GenServer;
+use noex_testkit::memory::{Net, on, soon, until};
 use tokio::time::Instant;
 
 use crate::server::{Ask, Keeper, Probe, Tell};
-use crate::support::{Net, on, soon, until};
 
 fn assert_floor(nodes: &[LocalNode]) {
     for node in nodes {

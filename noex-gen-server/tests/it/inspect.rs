@@ -9,13 +9,13 @@ use noex_core::mailbox::Info;
 use noex_core::process::SpawnOptions;
 use noex_core::{CallError, ExitReason, LocalNode, task};
 use noex_gen_server::{Context, Flow, GenServer, ServerRef};
+use noex_testkit::memory::{Net, id, on, soon, until};
 use parking_lot::Mutex;
 use tracing::field::{Field, Visit};
 use tracing::span::{Attributes, Id, Record};
 use tracing::{Event, Metadata, Subscriber};
 
 use crate::server::{Ask, Other, Probe, Tell};
-use crate::support::{Net, id, on, soon, until};
 
 const SECOND: Duration = Duration::from_secs(1);
 

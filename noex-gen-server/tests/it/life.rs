@@ -12,10 +12,10 @@ use noex_core::process::SpawnOptions;
 use noex_core::task::spawn_on;
 use noex_core::{CallError, ExitReason, LocalNode, ReplyTo, current_pid};
 use noex_gen_server::{Context, Flow, GenServer, ServerRef, StartError};
+use noex_testkit::memory::{Net, id, on, soon};
 use tokio::runtime::Handle;
 
 use crate::server::{Ask, Board, Init, Probe, Tell};
-use crate::support::{Net, id, on, soon};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_start_that_fails_leaves_no_process_and_no_name() {

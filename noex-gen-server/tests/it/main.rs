@@ -20,8 +20,6 @@ mod room;
 mod server;
 mod skipped;
 mod state_machine;
-#[path = "../../../noex-core/tests/it/support.rs"]
-mod support;
 mod tasks;
 mod timers;
 mod via;

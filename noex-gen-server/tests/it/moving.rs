@@ -6,9 +6,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use noex_core::process::Process;
 use noex_core::{CallError, LocalNode, Pid};
 use noex_gen_server::{Address, Dest, GenServer, HolderChange, Request};
+use noex_testkit::memory::{Net, on};
 
 use crate::server::{Ask, Probe};
-use crate::support::{Net, on};
 
 /// A name that resolves to the process `ended` at first, and to `next` once a call has waited for
 /// the next holder.

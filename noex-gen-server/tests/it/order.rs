@@ -1,9 +1,9 @@
 //! Messages from one sender arrive in order, on the same node and across nodes.
 
 use noex_gen_server::GenServer;
+use noex_testkit::memory::{Net, on};
 
 use crate::server::{Probe, Tell};
-use crate::support::{Net, on};
 
 #[tokio::test]
 async fn contract_c52_local_and_remote_servers_handle_earlier_messages_before_a_stop() {

@@ -7,11 +7,11 @@ use noex_core::{CallError, ExitReason, LocalNode, NodeLocal, Pid, ReplyTo};
 use noex_gen_server::{
     Accepted, Accepts, CastError, Context, Flow, GenServer, Protocol, ProtocolRef,
 };
+use noex_testkit::memory::{Net, on, soon, until};
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
 use crate::server::{Ask, Board, Init, Other, Probe, Tell};
-use crate::support::{Net, on, soon, until};
 
 /// A protocol for servers that add up numbers.
 pub(crate) enum Sums {}

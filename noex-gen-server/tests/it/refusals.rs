@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use noex_core::{CallError, NodeLocal, Pid};
 use noex_gen_server::{CastError, GenServer, ServerRef};
+use noex_testkit::memory::{Net, on};
 use tokio::time::Instant;
 
 use crate::server::{Ask, Board, Impostor, Init, Other, Probe, Tell};
-use crate::support::{Net, on};
 
 #[tokio::test]
 async fn a_name_without_a_holder_is_no_process() {

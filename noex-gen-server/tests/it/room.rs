@@ -8,10 +8,9 @@ use noex_core::{CallError, ExitReason, LocalNode, Pid};
 use noex_gen_server::{
     Address, CastError, Context, Dest, Flow, GenServer, HolderChange, ServerRef, Start,
 };
+use noex_testkit::memory::{id, soon, until};
 use parking_lot::Mutex;
 use tokio::sync::Semaphore;
-
-use crate::support::{id, soon, until};
 
 /// The message that makes the server cast to itself.
 const OWN: u32 = 77;

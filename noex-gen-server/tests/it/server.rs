@@ -6,12 +6,12 @@ use std::time::Duration;
 use noex_core::mailbox::Info;
 use noex_core::{ExitReason, LocalNode, NodeLocal, Pid, ReplyTo};
 use noex_gen_server::{Accepted, Context, Flow, GenServer, ServerRef};
+use noex_testkit::memory::until;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use tokio::sync::Semaphore;
 
 use crate::protocols::Sums;
-use crate::support::until;
 
 /// Records what a server does, and controls when its waiting handlers continue.
 pub(crate) struct Board {

@@ -5,9 +5,9 @@ use std::time::Duration;
 use noex_core::call::SkippedCalls;
 use noex_core::{CallError, LocalNode};
 use noex_gen_server::{GenServer, ServerRef};
+use noex_testkit::memory::{Net, id, on, until};
 
 use crate::server::{Ask, Probe, Tell};
-use crate::support::{Net, id, on, until};
 
 const SECOND: Duration = Duration::from_secs(1);
 

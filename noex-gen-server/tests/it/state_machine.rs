@@ -10,11 +10,10 @@ use noex_gen_server::state_machine::{
     Event, GenStateMachine, StateContext, StateMachine, Transition,
 };
 use noex_gen_server::{GenServer, ServerRef};
+use noex_testkit::memory::{id, soon, until};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep};
-
-use crate::support::{id, soon, until};
 
 const SECOND: Duration = Duration::from_secs(1);
 

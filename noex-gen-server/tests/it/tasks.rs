@@ -8,10 +8,9 @@ use std::time::Duration;
 use noex_core::process::SpawnOptions;
 use noex_core::{ExitReason, LocalNode, Pid};
 use noex_gen_server::task::{Task, await_many, yield_many};
+use noex_testkit::memory::{id, on, soon};
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep};
-
-use crate::support::{id, on, soon};
 
 const SECOND: Duration = Duration::from_secs(1);
 

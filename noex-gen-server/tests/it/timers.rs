@@ -8,10 +8,9 @@ use noex_core::mailbox::{Incoming, Info};
 use noex_core::process::SpawnOptions;
 use noex_core::{ExitReason, LocalNode, NodeLocal, ReplyTo, TimerRef};
 use noex_gen_server::{Context, Flow, GenServer, ServerRef};
+use noex_testkit::memory::{id, soon};
 use parking_lot::Mutex;
 use tokio::time::{Instant, advance, sleep};
-
-use crate::support::{id, soon};
 
 type Log = Arc<Mutex<Vec<String>>>;
 type Step = Box<dyn FnOnce(&mut Doer, &Context<Doer>) + Send>;

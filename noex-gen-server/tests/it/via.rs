@@ -5,10 +5,10 @@ use std::sync::Arc;
 
 use noex_core::{CallError, LocalNode, NameError, Pid};
 use noex_gen_server::{Address, CastError, Dest, GenServer, Name, StartError};
+use noex_testkit::memory::{Net, on};
 use parking_lot::Mutex;
 
 use crate::server::{Ask, Board, Init, Other, Probe, Tell};
-use crate::support::{Net, on};
 
 /// The processes of all shards, by number. All nodes share this registry.
 #[derive(Debug, Default)]

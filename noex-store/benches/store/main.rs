@@ -33,7 +33,6 @@
     clippy::unwrap_used,
     reason = "a benchmark, in real time"
 )]
-#![expect(dead_code, reason = "only the tests use all of their modules")]
 
 mod speed;
 mod calls;
@@ -52,21 +51,6 @@ mod memory;
 mod scratch_store;
 mod rounds;
 mod spy;
-
-#[path = "../../../examples/auction/auction.rs"]
-mod auction;
-#[path = "../../tests/it/node/crashing.rs"]
-mod crashing;
-#[path = "../../tests/it/nodes.rs"]
-mod nodes;
-#[path = "../../tests/it/node/program.rs"]
-mod program;
-#[path = "../../tests/it/node/protocol.rs"]
-mod protocol;
-#[path = "../../../examples/durable_auction/room.rs"]
-mod room;
-#[path = "../../tests/it/support.rs"]
-mod support;
 
 use std::env;
 use std::process::ExitCode;
@@ -99,7 +83,7 @@ const PARTS: [&str; 17] = [
 
 fn main() -> ExitCode {
     if env::var_os("TEST_PLAN").is_some() {
-        return program::main();
+        return test_stores::program::main();
     }
     if let Ok(work) = env::var(memory::WORK) {
         Runtime::new().unwrap().block_on(memory::run(&work));

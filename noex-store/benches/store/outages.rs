@@ -6,10 +6,9 @@ use std::time::Duration;
 
 use noex_testkit::{Cut, PostgresServer, Proxy, postgres_url};
 use rustix::process::Signal;
+use test_stores::nodes::Nodes;
+use test_stores::protocol::{ACCOUNTS, Event, Plan, Run, TICKERS};
 use tokio::time::sleep;
-
-use crate::nodes::Nodes;
-use crate::protocol::{ACCOUNTS, Event, Plan, Run, TICKERS};
 
 const OUTAGE: Duration = Duration::from_secs(10);
 

@@ -56,3 +56,34 @@ impl Bases {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use std::hash::RandomState;
+
+    use super::*;
+    use crate::postgres::patch::is_large;
+
+    #[test]
+    fn a_node_forgets_the_bases_that_it_has_not_used_for_longest() {
+        let state = vec![0; 1 << 20];
+        assert!(is_large(&state));
+        let base = Arc::new(Base::new(&state, RandomState::new()).0);
+        let row = |number: usize, version| {
+            let key = Key {
+                kind: "cart".into(),
+                key: number.to_be_bytes().as_slice().into(),
+            };
+            Row::deleted(key, Version::new(version))
+        };
+        let mut bases = Bases::default();
+        let too_many = (64 << 20) / base.size();
+        for key in 0..too_many {
+            bases.handle_write(&row(key, 1), Arc::clone(&base));
+            bases.handle_write(&row(1, 1), Arc::clone(&base));
+        }
+        assert!(bases.before(&row(0, 2)).is_none());
+        assert!(bases.before(&row(1, 2)).is_some());
+        assert!(bases.before(&row(1, 3)).is_none());
+    }
+}

@@ -191,3 +191,46 @@ fn sum_of(block: &[u8]) -> u32 {
 fn add(sum: u32, byte: u8) -> u32 {
     sum.wrapping_mul(FACTOR).wrapping_add(byte.into())
 }
+
+#[cfg(test)]
+mod tests {
+    use rand::rngs::StdRng;
+    use rand::{RngExt, SeedableRng};
+
+    use super::*;
+
+    #[test]
+    fn a_patch_leads_to_its_state_or_is_refused() {
+        let seed = rand::random();
+        println!("seed {seed}");
+        let mut rng = StdRng::seed_from_u64(seed);
+        let mut patches = 0;
+        for _ in 0..100 {
+            // With few values, many blocks are equal.
+            let highest = [0, 1, 255][rng.random_range(0..3)];
+            let size = rng.random_range(3_000..9_000);
+            let old = Vec::from_iter((0..size).map(|_| rng.random_range(0..=highest)));
+            let (base, unchanged) = Base::new(&old, RandomState::new());
+            assert_eq!(apply(&unchanged, &old).as_ref(), Some(&old));
+            let mut state = old.clone();
+            for _ in 0..6 {
+                let anywhere = rng.random_range(0..state.len());
+                let start = [0, anywhere, anywhere, state.len()][rng.random_range(0..4)];
+                let end = state.len().min(start + rng.random_range(0..100));
+                let new = Vec::from_iter((0..rng.random_range(0..40)).map(|_| rng.random::<u8>()));
+                state.splice(start..end, new);
+                let Some(mut patch) = base.patch(&state) else {
+                    break;
+                };
+                patches += 1;
+                assert_eq!(apply(&patch, &old).as_ref(), Some(&state));
+                let other_base = Vec::from_iter(old.iter().map(|byte| !byte));
+                assert_eq!(apply(&patch, &other_base), None);
+                let damaged = rng.random_range(0..patch.len());
+                patch[damaged] = rng.random();
+                assert!(apply(&patch, &old).is_none_or(|found| found == state));
+            }
+        }
+        assert!(patches > 300, "{patches}");
+    }
+}

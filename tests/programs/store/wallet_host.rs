@@ -1,0 +1,35 @@
+//! A node that hosts wallets, as entities and as a child. `TEST_WALLET` is their version.
+
+use std::env::var;
+use std::error::Error;
+
+use noex::prelude::*;
+use test_stores::crashing::crash;
+use test_stores::wallet::{SecondWallet, ThirdWallet, Wallet};
+
+#[noex::main(worker_threads = 2)]
+pub(crate) async fn main() -> Result<(), Box<dyn Error>> {
+    // Standard input is closed when the test ends, even if it is killed.
+    std::thread::spawn(|| {
+        drop(std::io::copy(&mut std::io::stdin(), &mut std::io::sink()));
+        crash();
+    });
+    match &*var("TEST_WALLET")? {
+        "1" => host::<Wallet>().await?,
+        "2" => host::<SecondWallet>().await?,
+        _ => host::<ThirdWallet>().await?,
+    }
+    println!("running");
+    shutdown_signal().await;
+    Ok(())
+}
+
+async fn host<E: Entity<Shared = (), Args = u32>>() -> Result<(), StartError> {
+    E::host(()).await?;
+    let reserve = ChildSpec::new("reserve", || E::start(0));
+    DistributedSupervisor::builder("bank")
+        .child(reserve)
+        .start()
+        .await?;
+    Ok(())
+}

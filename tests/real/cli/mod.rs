@@ -1,0 +1,11 @@
+//! The program `noex`, with real stores and nodes.
+
+pub(crate) mod program;
+pub(crate) mod copy;
+mod listing;
+pub(crate) mod parked_tools;
+mod bad_message_tools;
+mod job_tools;
+mod job_settings;
+mod on_call;
+mod terminal;

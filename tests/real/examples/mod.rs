@@ -1,0 +1,17 @@
+//! Runs the examples as OS processes, which are stopped and killed while clients use them.
+
+mod support;
+
+mod agents;
+mod auction;
+mod bank;
+mod billing;
+mod chat;
+mod cluster;
+mod import;
+mod load;
+mod orders;
+mod scheduler;
+mod task_queue;
+mod traces;
+mod web_server;

@@ -1,0 +1,5 @@
+//! How a program starts and ends.
+
+mod main_function;
+mod application;
+mod shutdown;

@@ -1,0 +1,60 @@
+//! Nodes whose variables and files are written as people save and type them.
+
+use noex_testkit::SECRET;
+
+use crate::nodes::plan::Plan;
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn nodes_join_whichever_of_them_has_padding_around_the_secret() {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(file.path(), format!("\u{feff}{SECRET}\r\n")).unwrap();
+    let marked = Plan::new("a").secret_file(file.path()).log("info").start();
+    let plain = Plan::new("b").seed(&marked.id).start();
+    let quoted = Plan::new("c").secret(Some(&format!("\"{SECRET}\"")));
+    let quoted = quoted.seed(&plain.id).start();
+    let rotated = Plan::new("d").secret(Some("the next secret"));
+    let rotated = rotated.variable("NOEX_PREVIOUS_SECRETS", &format!("an old one, {SECRET}"));
+    let rotated = rotated.seed(&quoted.id).start();
+    for node in [&plain, &quoted, &rotated] {
+        marked.wait_events_of(&node.id, &["up"]).await;
+    }
+    for node in [&marked, &quoted, &rotated] {
+        node.logged(&["WARN", "cluster secret has blanks"]).await;
+        assert_eq!(node.logged_times(&[SECRET]), 0);
+    }
+    assert_eq!(marked.logged_times(&["with a previous secret"]), 0);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn blank_variables_and_those_of_service_links_count_as_unset() {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(file.path(), "port = 0").unwrap();
+    let node = Plan::new("a")
+        .log("")
+        .variable("NOEX_CONFIG", &format!("{}\r", file.path().display()))
+        .variable("NOEX_PORT", "tcp://10.96.0.7:4369")
+        .variable("NOEX_PORT_4369_TCP", "tcp://10.96.0.7:4369")
+        .variable("NOEX_HTTP_PORT", "tcp://10.96.0.8:80")
+        .variable("NOEX_CLUSTER1_NAME", "/web/noex-cluster1")
+        .variable("NOEX_HTTP", "\"localhost:0\"\r")
+        .variable("NOEX_HTTP_TOKEN", "\"\"")
+        .variable("NOEX_STORE", " ")
+        .variable("NOEX_LOG", "JSON\r")
+        .start();
+    node.logged(&["\"level\":\"INFO\"", "running"]).await;
+    assert_eq!(node.logged_times(&["\"level\":\"WARN\""]), 0);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_setting_that_is_probably_a_mistake_is_named_in_a_warning() {
+    let node = Plan::new("a")
+        .log("shop=loud")
+        .variable("NOEX_LOG", "debug")
+        .variable("NOEX_STOER", "file:data.redb")
+        .variable("NOEX_CLUSTER_NAME", "shop\r")
+        .start();
+    node.logged(&["WARN", "RUST_LOG is not", "shop=loud"]).await;
+    node.logged(&["WARN", "NOEX_LOG is neither"]).await;
+    node.logged(&["WARN", "NOEX_STOER", "NOEX_STORE"]).await;
+    node.logged(&["WARN", "cluster name has", "shop\\r"]).await;
+}

@@ -1,0 +1,13 @@
+//! Logs, metrics, alerts and the dashboard.
+
+mod observing;
+mod ledger;
+mod dashboard;
+mod nginx;
+mod dashboard_proxy;
+mod dashboard_text;
+mod dashboard_versions;
+mod logging;
+mod full_disk;
+mod alerts;
+mod prometheus;

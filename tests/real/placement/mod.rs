@@ -1,0 +1,8 @@
+//! Children and entities that move between nodes.
+
+pub(crate) mod places;
+mod standby;
+mod supervisors;
+mod entities;
+mod credit;
+mod handover;

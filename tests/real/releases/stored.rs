@@ -1,0 +1,126 @@
+//! Reads the fixtures of each release, through the store and through their servers.
+
+use noex_testkit::PostgresServer;
+use serde_json::Value;
+use tempfile::TempDir;
+
+use super::program::{Program, Release};
+use crate::cli::program::{file_url, noex};
+
+const FILES: [&str; 2] = ["closed.redb", "killed.redb"];
+
+/// The start of the year 2200, in milliseconds.
+const FAR_FUTURE: u64 = 7_258_118_400_000;
+
+/// Reads and uses all that `release` has written into the store at `url`.
+pub(super) async fn check_whole(release: &Release, url: &str) {
+    let current = Program::current();
+    current.run("read", url).unwrap();
+    let log = current.run("read-again", url).unwrap();
+    assert!(!log.contains("migrat"), "{log}");
+    if !release.has_auxiliary_rows() {
+        return;
+    }
+    let failed = waiting(url, "release-inbox", "failed").await;
+    let failures = failed[0]["failures"].as_u64().unwrap();
+    assert!((1..20).contains(&failures), "{failed:?}");
+
+    current.run("read-rows use-rows", url).unwrap();
+    current.run("settle-parked", url).unwrap();
+    if release.has_jobs() {
+        current.run("use-diaries use-jobs", url).unwrap();
+    }
+
+    let timers = waiting(url, "release-account", "timers").await;
+    assert_eq!(timers.len(), 1, "{timers:?}");
+    assert_eq!(timers[0]["timer"], "future");
+    assert_eq!(timers[0]["since"], FAR_FUTURE);
+}
+
+/// Returns the messages and timers that wait for a server.
+async fn waiting(url: &str, kind: &str, key: &str) -> Vec<Value> {
+    let shown = noex(&["store", "show", url, kind, key]).await.unwrap();
+    let shown: Value = serde_json::from_str(&shown).unwrap();
+    shown["waiting"].as_array().unwrap().clone()
+}
+
+#[tokio::test]
+async fn contract_c80_the_files_of_each_release_open_whole() {
+    for release in Release::all() {
+        for name in FILES {
+            let folder = TempDir::new().unwrap();
+            check_whole(&release, &release.unpack(name, &folder)).await;
+        }
+    }
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL"]
+async fn contract_c80_the_database_of_each_release_opens_whole() {
+    for release in Release::all() {
+        let server = release.restore().await;
+        check_whole(&release, &server.url()).await;
+    }
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL, and `scripts/releases.sh node`"]
+async fn contract_c80_each_release_reads_what_was_migrated_and_written_since() {
+    let current = Program::current();
+    for release in Release::all() {
+        let old = release.program();
+        let folder = TempDir::new().unwrap();
+        let server = release.restore().await;
+        for url in [release.unpack("killed.redb", &folder), server.url()] {
+            current.run("read", &url).unwrap();
+            old.run("read-again", &url).unwrap();
+            current.run("read-again", &url).unwrap();
+            if release.has_auxiliary_rows() {
+                current.run("use-rows", &url).unwrap();
+                old.run("use-rows", &url).unwrap();
+                old.run("settle-parked", &url).unwrap();
+            }
+            if release.has_jobs() {
+                old.run("use-diaries use-jobs", &url).unwrap();
+            }
+        }
+
+        server.execute("CREATE SCHEMA new").await;
+        let schema = server.url() + "?options=-csearch_path%3Dnew";
+        for url in [file_url(&folder, "new.redb"), schema] {
+            current.run("write", &url).unwrap();
+            old.run("read-again", &url).unwrap();
+        }
+    }
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL, and `scripts/releases.sh node`"]
+async fn contract_c80_the_latest_release_uses_the_auxiliary_rows_of_the_current_code() {
+    let old = Release::latest().program();
+    let folder = TempDir::new().unwrap();
+    let server = PostgresServer::new().await;
+    let urls = [file_url(&folder, "new.redb"), server.url()];
+    for url in &urls {
+        for task in ["write-receipts", "write-failed", "write-rows"] {
+            Program::current().run(task, url).unwrap();
+        }
+    }
+    for url in &urls {
+        old.run("read-rows use-rows", url).unwrap();
+    }
+}
+
+/// Unlike the jobs of a fixture, these are recent, so they continue without an operator.
+#[test]
+#[ignore = "needs `scripts/releases.sh node`"]
+fn the_latest_release_and_the_current_code_continue_the_jobs_of_each_other() {
+    let old = Release::latest().program();
+    let new = Program::current();
+    for (writer, reader) in [(&old, &new), (&new, &old)] {
+        let folder = TempDir::new().unwrap();
+        let url = file_url(&folder, "jobs.redb");
+        writer.run_and_stay("write-jobs", &url).kill();
+        reader.run("use-jobs", &url).unwrap();
+    }
+}

@@ -1,0 +1,43 @@
+//! Tests with real files, a real PostgreSQL server, and nodes that are OS processes.
+//!
+//! The tests that need PostgreSQL start a server of their own, and only run with `-- --ignored`.
+//! `NOEX_LONG_TESTS=1` runs the auction and the transfers with PostgreSQL for ten minutes each, and
+//! the transfers with a file for a hundred kills. It also places 10,000 orders instead of 1,000.
+
+pub(crate) mod conformance;
+pub(crate) mod auxiliary;
+mod file;
+mod postgres;
+mod postgres_auxiliary;
+pub(crate) mod patches;
+mod address;
+mod urls;
+mod settings;
+mod pooler;
+mod failover;
+mod neighbours;
+mod cluster;
+mod joining;
+mod transfers;
+mod orders;
+mod outside;
+mod handover;
+mod healthy;
+mod aborting;
+pub(crate) mod crashed_jobs;
+mod versions;
+mod leases;
+mod clocks;
+mod mixed_stores;
+mod compaction;
+mod parked;
+pub(crate) mod checking;
+mod refreshing;
+mod repairing;
+
+mod bank;
+pub(crate) mod checker;
+mod host;
+pub(crate) mod note;
+pub(crate) mod waiting;
+pub(crate) mod stored_wallets;

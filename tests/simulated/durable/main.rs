@@ -1,0 +1,25 @@
+//! Durable servers, on the simulated nodes and the simulated store of `noex::testing`.
+
+#![expect(
+    clippy::panic,
+    clippy::unwrap_used,
+    reason = "test helpers may panic, like tests"
+)]
+
+mod one_node;
+mod cluster;
+mod stores;
+mod partitions;
+mod key_claims;
+mod stopping;
+mod simulation;
+
+mod commits;
+mod request_ids;
+mod until;
+mod alarms;
+mod messages;
+mod values;
+mod migrations;
+mod logs_and_views;
+mod recipes;

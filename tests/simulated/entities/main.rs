@@ -1,0 +1,30 @@
+//! Entities, on the simulated nodes of `noex::testing`.
+
+#![expect(
+    clippy::panic,
+    clippy::unwrap_used,
+    reason = "test helpers may panic, like tests"
+)]
+
+mod calls;
+mod call_errors;
+mod life;
+mod moving;
+mod many_nodes;
+mod versions;
+mod keys;
+mod held;
+mod destructors;
+mod init_errors;
+mod released_names;
+mod log_lines;
+mod mistakes;
+mod deadlocks;
+mod stopping;
+mod tasks;
+mod traces;
+mod clock_skew;
+mod full_window;
+
+mod checker_tests;
+mod simulation;

@@ -1,0 +1,28 @@
+//! Jobs and recurring timers, on the simulated nodes of `noex::testing`.
+
+#![expect(
+    clippy::panic,
+    clippy::unwrap_used,
+    reason = "test helpers may panic, like tests"
+)]
+
+mod lab;
+mod running;
+mod failing;
+mod outages;
+mod siblings;
+mod long_jobs;
+mod moving;
+mod renaming;
+mod schedules;
+mod bad_days;
+mod chat;
+mod tenants;
+mod controls;
+mod tenant_schedules;
+mod step_ids;
+mod clocks;
+mod tools;
+mod summaries;
+mod every;
+mod repeat;

@@ -1,0 +1,9 @@
+//! `testing::explore`: the mistakes that it finds, and what it says about them.
+
+mod world;
+mod programs;
+mod mistakes;
+mod failures;
+mod repeating;
+mod transactions;
+pub(crate) mod examples;

@@ -1,0 +1,1 @@
+//! Has no code. Its manifest turns on features of other crates.

@@ -1,0 +1,35 @@
+//! The durable servers and the data that the tests of real stores share with `test_store_node`, and
+//! the nodes under load that they share with the benchmark of `noex-store`.
+
+#![expect(
+    missing_docs,
+    missing_debug_implementations,
+    clippy::exhaustive_enums,
+    clippy::exhaustive_structs,
+    clippy::missing_errors_doc,
+    clippy::missing_panics_doc,
+    reason = "only tests use this crate"
+)]
+#![expect(
+    clippy::disallowed_methods,
+    clippy::unwrap_used,
+    reason = "tests, in real time"
+)]
+
+#[path = "../../../../examples/auction/auction.rs"]
+mod auction;
+#[path = "../../../../examples/durable_auction/room.rs"]
+mod room;
+
+pub mod wait;
+pub mod protocol;
+pub mod crashing;
+pub mod program;
+pub mod nodes;
+
+pub mod counter;
+pub mod courier;
+pub mod inbox;
+pub mod wallet;
+pub mod ledger;
+pub mod purchase;
