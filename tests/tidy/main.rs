@@ -4,5 +4,7 @@ mod files;
 
 mod code;
 mod layers;
+mod homes;
+mod features;
 mod docs;
 mod events;
