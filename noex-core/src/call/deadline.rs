@@ -26,7 +26,7 @@ use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep_until};
 
-use super::cell::{Expiry, Generation, Handle, ReplyCell, ReplyReceiver, TimeoutInfo};
+use super::cell::{Expiry, Generation, Opened, ReplyCell, TimeoutInfo};
 use super::deadlock::DeadlockWatcher;
 use super::{CallEdge, CallGuard, pool};
 use crate::node::WeakNode;
@@ -129,12 +129,7 @@ impl Deadlines {
     /// Begins a call that waits for `wait`. `edge` contains the caller and the callee. `caller` is
     /// woken when the wait is over.
     #[cfg_attr(not(debug_assertions), inline(always))]
-    pub(super) fn open<R: Send + 'static>(
-        &self,
-        wait: Wait,
-        edge: CallEdge,
-        caller: &Waker,
-    ) -> (ReplyReceiver<R>, Handle<R>, CallGuard) {
+    pub(super) fn open(&self, wait: Wait, edge: CallEdge, caller: &Waker) -> (Opened, CallGuard) {
         // Clone the waker first, because cloning can run arbitrary code, which may panic.
         let caller = caller.clone();
         let (at, timeout) = match wait {
@@ -145,13 +140,13 @@ impl Deadlines {
         let cell = pool::take();
         cell.edge().set(edge);
         let timeout_info = TimeoutInfo::new(self.id, timeout);
-        let (waiting, handle, generation) = cell.open(timeout_info, at, caller);
+        let (opened, generation) = cell.open(timeout_info, at, caller);
         cell.chunk.touch();
         let is_early = at.is_some_and(|at| at < self.armed.load(Ordering::SeqCst));
         if is_early || self.asleep.load(Ordering::Relaxed) {
             self.wake();
         }
-        (waiting, handle, CallGuard::new(cell, generation))
+        (opened, CallGuard::new(cell, generation))
     }
 
     pub(super) fn wake_if_asleep(&self) {

@@ -3,14 +3,14 @@
 use std::fmt;
 use std::future::Future;
 use std::pin::Pin;
-use std::task::{Context, Poll, Waker, ready};
+use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
 use tokio::time::Instant;
 
-use super::cell::{CallStatus, Expiry, Generation, Outcome, ReplyCell, ReplyReceiver};
+use super::cell::{CallStatus, Expiry, Generation, Reply, ReplyCell, ReplyReceiver};
 use super::{CallEdge, CallError, ReplyTo, SkipReason, Wait};
-use crate::codec::{self, Wire};
+use crate::codec::{self, Payload, Wire};
 use crate::id::Creation;
 use crate::node::LocalNode;
 use crate::process::Process;
@@ -45,7 +45,8 @@ impl<R: Send + 'static> ReplyFuture<R> {
         wait: Wait,
         caller: &Waker,
     ) -> (Self, ReplyTo<R>, CallGuard) {
-        let (waiting, handle, guard) = node.deadlines().open(wait, edge, caller);
+        let (opened, guard) = node.deadlines().open(wait, edge, caller);
+        let (waiting, handle) = opened.into_sides();
         (Self(waiting), ReplyTo::local(handle), guard)
     }
 }
@@ -54,26 +55,63 @@ impl<R: Wire> Future for ReplyFuture<R> {
     type Output = Result<R, CallError>;
 
     fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
-        self.get_mut().poll_located(cx, &mut None)
+        let this = self.get_mut();
+        match this.0.poll_replied(cx.waker(), &mut None) {
+            Poll::Ready(Ok(())) => Poll::Ready(this.take_reply()),
+            Poll::Ready(Err(error)) => Poll::Ready(Err(error)),
+            Poll::Pending => Poll::Pending,
+        }
     }
 }
 
-impl<R: Wire> ReplyFuture<R> {
-    /// Like [`poll`](Future::poll). If the call fails after its reply handle was encoded, sets `holder`
-    /// to the node that had the handle last.
-    #[doc(hidden)]
+/// The two halves of [`poll`](Future::poll). Only the second one needs the type of the reply.
+#[doc(hidden)]
+impl<R> ReplyFuture<R> {
+    /// Waits until the call has failed, or has a reply to take. If it fails after its reply handle was
+    /// encoded, sets `holder` to the node that had the handle last.
     #[inline]
-    pub fn poll_located(
+    pub fn poll_replied(
         &mut self,
         cx: &Context<'_>,
         holder: &mut Option<Creation>,
-    ) -> Poll<Result<R, CallError>> {
-        Poll::Ready(match ready!(self.0.poll_located(cx.waker(), holder)) {
-            Outcome::Reply(reply) => Ok(reply),
-            Outcome::Encoded(body) => codec::decode(&body, &mut []),
-            Outcome::Failed(error) => Err(error),
-            Outcome::Expired => Err(CallError::Timeout),
-        })
+    ) -> Poll<Result<(), CallError>> {
+        self.0.poll_replied(cx.waker(), holder)
+    }
+
+    /// Takes the reply.
+    ///
+    /// # Errors
+    /// If it can't be decoded, or if there is none.
+    #[inline]
+    pub fn take_reply(&mut self) -> Result<R, CallError>
+    where
+        R: Wire,
+    {
+        match self.0.take() {
+            Some(Reply::Value(reply)) => Ok(reply),
+            Some(Reply::Encoded(body)) => Self::decode(&body),
+            None => Err(CallError::ReplyDropped),
+        }
+    }
+
+    /// Decodes a reply.
+    ///
+    /// # Errors
+    /// [`CallError::Codec`] if it is not an `R`.
+    #[inline]
+    pub fn decode(body: &Payload) -> Result<R, CallError>
+    where
+        R: Wire,
+    {
+        codec::decode(body, &mut [])
+    }
+
+    /// Takes the reply to a call whose handle was encoded. Its type can be any, whatever `R` is.
+    pub fn take_encoded(&mut self) -> Option<Payload> {
+        match self.0.take()? {
+            Reply::Value(_) => None,
+            Reply::Encoded(body) => Some(body),
+        }
     }
 }
 

@@ -7,7 +7,7 @@ use serde::de::Error as _;
 use serde::ser::Error as _;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use super::cell::{Handle, Replier};
+use super::cell::{AnyHandle, Handle, Replier};
 use super::{CallError, RemoteReplier};
 use crate::codec::{self, Wire};
 use crate::effects::{self, CopiedReply};
@@ -65,22 +65,18 @@ impl<R: Send + 'static> ReplyTo<R> {
 
     /// Whether the caller may still be waiting.
     pub(crate) fn is_wanted(&self) -> bool {
-        self.0.is_wanted()
+        self.0.any().is_wanted()
     }
 
     /// Returns `false` if the caller has gone away, also if its call was encoded.
     #[doc(hidden)]
     pub fn has_caller(&mut self) -> bool {
-        let Some(remote) = self.take_remote() else {
+        let Some(remote) = self.0.take_remote(|_| true) else {
             return self.is_wanted();
         };
         let is_wanted = remote.is_wanted();
-        self.0 = Handle::remote(remote);
+        self.0 = Handle::remote(Some(remote));
         is_wanted
-    }
-
-    fn take_remote(&mut self) -> Option<RemoteReplier> {
-        self.0.take_remote()
     }
 }
 
@@ -92,7 +88,7 @@ impl<R: Wire> ReplyTo<R> {
     #[inline]
     pub fn send(self, reply: R) {
         if effects::are_held() {
-            self.hold(Ok(reply));
+            self.hold(reply);
         } else {
             self.send_now(reply);
         }
@@ -108,38 +104,69 @@ impl<R: Wire> ReplyTo<R> {
     /// Fails the call with `error`. An error that would tell the caller that the call was not
     /// handled is wrapped in [`CallError::Forwarded`].
     pub fn fail(mut self, error: CallError) {
-        if effects::are_held() {
-            return self.hold(Err(error));
-        }
-        let error = error.forwarded();
-        match self.0.take_own() {
-            Some(Replier::Local(replier)) => replier.fail(error),
-            Some(Replier::Remote(remote)) => remote.fail(error),
-            None => {}
-        }
+        fail(self.0.take_own(), error);
     }
 
     #[cold]
     #[inline(never)]
-    fn hold(mut self, reply: Result<R, CallError>) {
-        if let Some(copied) = effects::copied_call()
-            && let Some(remote) = self.take_remote()
-        {
-            if remote.address() == copied {
-                return hold_and_copy(remote, reply.map(|reply| encode_checked(&reply)));
-            }
-            self.0 = Handle::remote(remote);
+    fn hold(mut self, reply: R) {
+        match self.0.take_remote(is_copied) {
+            Some(remote) => hold_and_copy(remote, Ok(encode_checked(&reply))),
+            None => effects::hold(Box::new(move || self.send_now(reply))),
         }
-        effects::hold(Box::new(move || match reply {
-            Ok(reply) => self.send_now(reply),
-            Err(error) => self.fail(error),
-        }));
+    }
+}
+
+fn fail(replier: Option<Replier>, error: CallError) {
+    if !effects::are_held() {
+        return match replier {
+            Some(Replier::Local(replier)) => replier.fail(error.forwarded()),
+            Some(Replier::Remote(remote)) => remote.fail(error.forwarded()),
+            None => {}
+        };
+    }
+    match replier {
+        Some(Replier::Remote(remote)) if is_copied(&remote) => hold_and_copy(remote, Err(error)),
+        replier => {
+            let mut held = HeldReplier(replier);
+            effects::hold(Box::new(move || fail(held.take(), error)));
+        }
+    }
+}
+
+/// Whether `remote` answers the [copied call](effects::copied_call).
+fn is_copied(remote: &RemoteReplier) -> bool {
+    effects::copied_call() == Some(remote.address())
+}
+
+/// Like a [`ReplyTo`], it fails its call if the effect that holds it is dropped.
+struct HeldReplier(Option<Replier>);
+
+impl HeldReplier {
+    const fn take(&mut self) -> Option<Replier> {
+        self.0.take()
+    }
+}
+
+impl Drop for HeldReplier {
+    fn drop(&mut self) {
+        if let Some(replier) = self.take() {
+            drop_replier(replier);
+        }
     }
 }
 
 fn encode_checked<R: Wire>(reply: &R) -> Result<Bytes, CallError> {
-    let bytes = codec::encode_state(reply)?;
-    codec::check_state::<R>(&bytes).map(|()| bytes)
+    checked(codec::encode_state(reply), codec::check_state::<R>)
+}
+
+fn checked(
+    encoded: Result<Bytes, CallError>,
+    check: fn(&[u8]) -> Result<(), CallError>,
+) -> Result<Bytes, CallError> {
+    let bytes = encoded?;
+    check(&bytes)?;
+    Ok(bytes)
 }
 
 /// Holds the reply to the [copied call](effects::copied_call), and leaves the copy.
@@ -161,12 +188,11 @@ fn hold_and_copy(remote: RemoteReplier, reply: Result<Result<Bytes, CallError>, 
 
 /// Sends an encoded reply or an error as it is. If effects are held, so is this reply.
 pub(super) fn answer_encoded(remote: RemoteReplier, answer: Result<Bytes, CallError>) {
-    // In a handle, the call fails if the effect is dropped.
-    let mut handle = ReplyTo::<()>(Handle::remote(remote));
-    let send = move || match (handle.take_remote(), answer) {
-        (Some(remote), Ok(body)) => remote.reply_encoded(&body),
-        (Some(remote), Err(error)) => remote.fail(error),
-        (None, _) => {}
+    let mut held = HeldReplier(Some(Replier::Remote(remote)));
+    let send = move || match (held.take(), answer) {
+        (Some(Replier::Remote(remote)), Ok(body)) => remote.reply_encoded(&body),
+        (Some(Replier::Remote(remote)), Err(error)) => remote.fail(error),
+        (Some(Replier::Local(_)) | None, _) => {}
     };
     if effects::are_held() {
         effects::hold(Box::new(send));
@@ -200,16 +226,16 @@ impl<R: Send + 'static> Serialize for ReplyTo<R> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         // The encoder probes the elements of a sequence to see whether they are bytes. The probe must
         // not take the handle, so wrap the handle in a newtype, which the probe does not enter.
-        serializer.serialize_newtype_struct(codec::REPLY_HANDLE, &Export(&self.0))
+        serializer.serialize_newtype_struct(codec::REPLY_HANDLE, &Export(self.0.any()))
     }
 }
 
 /// A wrapper whose `Serialize` implementation consumes the reply handle.
-struct Export<'a, R: Send + 'static>(&'a Handle<R>);
+struct Export<'a>(&'a AnyHandle);
 
-impl<R: Send + 'static> Serialize for Export<'_, R> {
+impl Serialize for Export<'_> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        match export(&|| self.0.take()) {
+        match export(self.0) {
             Ok(index) => serializer.serialize_u32(index),
             Err(cause) => Err(S::Error::custom(cause)),
         }
@@ -217,14 +243,14 @@ impl<R: Send + 'static> Serialize for Export<'_, R> {
 }
 
 /// Returns the index that stands for a reply handle in the payload.
-fn export(take: &dyn Fn() -> Option<Replier>) -> Result<u32, &'static str> {
+fn export(handle: &AnyHandle) -> Result<u32, &'static str> {
     // Check the serializer before taking the handle, so that the handle stays usable if a
     // serializer other than noex's is used.
     let (node, to) = match codec::destination() {
         Ok(destination) => destination,
         Err(outside) => return codec::export_on_trial().ok_or(outside),
     };
-    match take() {
+    match handle.take() {
         Some(Replier::Local(replier)) => codec::export(node.open_call(replier, to)),
         Some(Replier::Remote(remote)) => codec::export(remote.pass_on(to)),
         None => match codec::export_again() {
@@ -236,12 +262,21 @@ fn export(take: &dyn Fn() -> Option<Replier>) -> Result<u32, &'static str> {
 
 impl<'de, R: Send + 'static> Deserialize<'de> for ReplyTo<R> {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        let index = u32::deserialize(deserializer)?;
-        match codec::import(index) {
+        match import(deserializer) {
             Ok(remote) => Ok(Self(Handle::remote(remote))),
-            Err(_outside) if codec::is_trial() => Ok(Self(Handle::empty())),
-            Err(error) => Err(D::Error::custom(error)),
+            Err(error) => Err(error),
         }
+    }
+}
+
+/// Reads an index, and returns the replier for which it stands. A trial has no repliers.
+#[inline]
+fn import<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<RemoteReplier>, D::Error> {
+    let index = u32::deserialize(deserializer)?;
+    match codec::import(index) {
+        Ok(remote) => Ok(Some(remote)),
+        Err(_outside) if codec::is_trial() => Ok(None),
+        Err(error) => Err(D::Error::custom(error)),
     }
 }
 

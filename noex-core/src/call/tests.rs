@@ -67,7 +67,8 @@ struct Call {
 impl Call {
     fn open(deadlines: &Deadlines, timeout: Duration, caller: &Waker) -> Self {
         let began = Instant::now();
-        let (waiting, handle, guard) = deadlines.open(Wait::For(timeout), CallEdge::none(), caller);
+        let (opened, guard) = deadlines.open(Wait::For(timeout), CallEdge::none(), caller);
+        let (waiting, handle) = opened.into_sides();
         Self {
             waiting,
             handle,
@@ -316,10 +317,10 @@ fn a_guard_only_knows_the_deadline_of_its_own_call() {
 fn a_handle_is_taken_once() {
     run(async {
         let deadlines = Deadlines::new();
-        let (mut waiting, handle, _) =
-            deadlines.open::<u64>(Wait::For(SECOND), CallEdge::none(), Waker::noop());
-        let taken = handle.take();
-        assert!(handle.take().is_none());
+        let (opened, _) = deadlines.open(Wait::For(SECOND), CallEdge::none(), Waker::noop());
+        let (mut waiting, handle) = opened.into_sides::<u64>();
+        let taken = handle.any().take();
+        assert!(handle.any().take().is_none());
         let Some(Replier::Local(replier)) = taken else {
             panic!("the caller is on this node");
         };

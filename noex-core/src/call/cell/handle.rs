@@ -26,9 +26,15 @@ pub(crate) struct LocalReplier(&'static ReplyCell);
 /// on another node. It is thus only one word, which keeps queued calls small.
 #[derive(Debug)]
 pub(in crate::call) struct Handle<R> {
+    any: AnyHandle,
+    reply: PhantomData<fn(R)>,
+}
+
+/// The part of a [`Handle`] that does not depend on the type of the reply.
+#[derive(Debug)]
+pub(in crate::call) struct AnyHandle {
     /// The reply cell. Null after the `Replier` has been taken out of the handle.
     cell: AtomicPtr<ReplyCell>,
-    reply: PhantomData<fn(R)>,
 }
 
 /// The body of a failed call: its error, and the node that had the handle, if that was encoded.
@@ -91,34 +97,46 @@ impl LocalReplier {
         let cell = ManuallyDrop::new(self).0;
         // SAFETY: this side has the handle, and the body belongs to it until `ANSWERED` is set.
         unsafe { cell.write_body(value) };
-
-        let (mut word, caller) = cell.settle();
-        while word & CALLER_DONE == 0 {
-            let answered = word | ANSWERED | kind;
-            match cell.word.compare_exchange_weak(
-                word,
-                answered,
-                Ordering::AcqRel,
-                Ordering::Acquire,
-            ) {
-                Ok(_) => {
-                    if let Some(caller) = caller {
-                        caller.wake();
-                    }
-                    return;
-                }
-                Err(now) => word = now,
-            }
+        if publish(cell, kind) {
+            return;
         }
 
         // SAFETY: the caller is done, so the body still belongs to the handle. It was written
         // above.
         let unwanted = unsafe { cell.read_body::<T>() };
-        if cell.word.fetch_or(ANSWERED, Ordering::AcqRel) & PINNED == 0 {
-            cell.recycle();
-        }
+        leave(cell);
         // Drop the value last, because its destructor can panic or start other calls.
         drop(unwanted);
+    }
+}
+
+/// Passes the body to the caller, and wakes the caller. Returns `false` if the caller is done, so
+/// that the body stays with the handle.
+#[cfg_attr(not(debug_assertions), inline(always))]
+fn publish(cell: &'static ReplyCell, kind: u64) -> bool {
+    let (mut word, caller) = cell.settle();
+    while word & CALLER_DONE == 0 {
+        let answered = word | ANSWERED | kind;
+        match cell
+            .word
+            .compare_exchange_weak(word, answered, Ordering::AcqRel, Ordering::Acquire)
+        {
+            Ok(_) => {
+                if let Some(caller) = caller {
+                    caller.wake();
+                }
+                return true;
+            }
+            Err(now) => word = now,
+        }
+    }
+    false
+}
+
+/// Ends the handle's use of a cell whose caller is done.
+fn leave(cell: &'static ReplyCell) {
+    if cell.word.fetch_or(ANSWERED, Ordering::AcqRel) & PINNED == 0 {
+        cell.recycle();
     }
 }
 
@@ -131,7 +149,15 @@ impl Drop for LocalReplier {
 impl<R> Handle<R> {
     pub(super) const fn of(cell: &'static ReplyCell) -> Self {
         Self {
-            cell: AtomicPtr::new(std::ptr::from_ref(cell).cast_mut()),
+            any: AnyHandle::of(cell),
+            reply: PhantomData,
+        }
+    }
+
+    /// Creates a handle for a call from another node. Without `remote`, it answers no call.
+    pub(in crate::call) fn remote(remote: Option<RemoteReplier>) -> Self {
+        Self {
+            any: AnyHandle::remote(remote),
             reply: PhantomData,
         }
     }
@@ -139,32 +165,67 @@ impl<R> Handle<R> {
     /// Creates a handle that answers no call.
     pub(in crate::call) const fn empty() -> Self {
         Self {
-            cell: AtomicPtr::new(std::ptr::null_mut()),
+            any: AnyHandle::empty(),
             reply: PhantomData,
         }
-    }
-
-    /// Creates a handle for a call from another node.
-    pub(in crate::call) fn remote(remote: RemoteReplier) -> Self {
-        let cell = pool::take();
-        // SAFETY: only the thread that took a free cell from the pool accesses it.
-        unsafe { cell.write_body(remote) };
-        cell.word.fetch_or(REMOTE, Ordering::Relaxed);
-        Self::of(cell)
     }
 
     /// Sends the reply if the caller is on this node. Otherwise returns the reply, and the
     /// [`RemoteReplier`] to send it with.
     #[inline]
     pub(in crate::call) fn reply(&mut self, reply: R) -> Option<(RemoteReplier, R)> {
-        match self.take_own()? {
-            Replier::Local(replier) => {
+        match self.any.take_own() {
+            Some(Replier::Local(replier)) => {
                 // SAFETY: the caller was created together with this handle, for the same `R`.
                 unsafe { replier.complete(0, reply) };
                 None
             }
-            Replier::Remote(remote) => Some((remote, reply)),
+            Some(Replier::Remote(remote)) => Some((remote, reply)),
+            None => None,
         }
+    }
+
+    /// Like [`AnyHandle::take`], for a handle that is not shared.
+    #[inline]
+    pub(in crate::call) fn take_own(&mut self) -> Option<Replier> {
+        self.any.take_own()
+    }
+
+    /// Takes the replier if it is that of a call from another node, and `is_taken` accepts it.
+    pub(in crate::call) fn take_remote(
+        &mut self,
+        is_taken: fn(&RemoteReplier) -> bool,
+    ) -> Option<RemoteReplier> {
+        self.any.take_remote(is_taken)
+    }
+
+    /// The reference is shared, so that handles for different types can't be swapped through it.
+    pub(in crate::call) const fn any(&self) -> &AnyHandle {
+        &self.any
+    }
+}
+
+impl AnyHandle {
+    const fn of(cell: &'static ReplyCell) -> Self {
+        let cell = AtomicPtr::new(std::ptr::from_ref(cell).cast_mut());
+        Self { cell }
+    }
+
+    const fn empty() -> Self {
+        let cell = AtomicPtr::new(std::ptr::null_mut());
+        Self { cell }
+    }
+
+    #[inline]
+    fn remote(remote: Option<RemoteReplier>) -> Self {
+        let Some(remote) = remote else {
+            return Self::empty();
+        };
+        let cell = pool::take();
+        // SAFETY: only the thread that took a free cell from the pool accesses it.
+        unsafe { cell.write_body(remote) };
+        cell.word.fetch_or(REMOTE, Ordering::Relaxed);
+        Self::of(cell)
     }
 
     /// Whether the caller may still be waiting. Callers on other nodes are assumed to be waiting.
@@ -176,27 +237,25 @@ impl<R> Handle<R> {
     }
 
     /// Takes the `Replier` out of the handle. Returns `None` if it was already taken.
+    #[inline]
     pub(in crate::call) fn take(&self) -> Option<Replier> {
         let cell = self.cell.swap(std::ptr::null_mut(), Ordering::Relaxed);
         Self::open(cell)
     }
 
-    /// Like [`take`](Self::take), for a handle that is not shared.
     #[inline]
-    pub(in crate::call) fn take_own(&mut self) -> Option<Replier> {
+    fn take_own(&mut self) -> Option<Replier> {
         let cell = std::mem::replace(self.cell.get_mut(), std::ptr::null_mut());
         Self::open(cell)
     }
 
-    /// Like [`take_own`](Self::take_own), but leaves the replier of a local call in the handle.
-    pub(in crate::call) fn take_remote(&mut self) -> Option<RemoteReplier> {
-        match self.take_own()? {
-            Replier::Remote(remote) => Some(remote),
-            Replier::Local(local) => {
-                *self = Self::of(ManuallyDrop::new(local).0);
-                None
-            }
-        }
+    fn take_remote(&mut self, is_taken: fn(&RemoteReplier) -> bool) -> Option<RemoteReplier> {
+        *self = match self.take_own()? {
+            Replier::Remote(remote) if is_taken(&remote) => return Some(remote),
+            Replier::Remote(remote) => Self::remote(Some(remote)),
+            Replier::Local(local) => Self::of(ManuallyDrop::new(local).0),
+        };
+        None
     }
 
     #[inline]
@@ -215,7 +274,7 @@ impl<R> Handle<R> {
     }
 }
 
-impl<R> Drop for Handle<R> {
+impl Drop for AnyHandle {
     #[inline]
     fn drop(&mut self) {
         debug_assert!(

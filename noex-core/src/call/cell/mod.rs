@@ -64,6 +64,8 @@ mod handle;
 #[cfg(test)]
 #[cfg(noex_loom)]
 mod models;
+#[cfg(test)]
+mod outcome;
 mod reply_cell;
 mod timeout_info;
 #[cfg(test)]
@@ -71,9 +73,11 @@ mod timeout_info;
 mod tests;
 mod receiver;
 
-pub(super) use handle::{Handle, Replier};
-pub(super) use receiver::{Outcome, ReplyReceiver};
-pub(super) use reply_cell::{CallStatus, Generation, ReplyCell};
+pub(super) use handle::{AnyHandle, Handle, Replier};
+#[cfg(test)]
+pub(super) use outcome::Outcome;
+pub(super) use receiver::{Reply, ReplyReceiver};
+pub(super) use reply_cell::{CallStatus, Generation, Opened, ReplyCell};
 pub(super) use timeout_info::{Expiry, TimeoutInfo};
 
 pub(crate) use handle::LocalReplier;

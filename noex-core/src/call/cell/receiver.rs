@@ -15,62 +15,84 @@ use crate::codec::Payload;
 use crate::id::Creation;
 use crate::sync::Ordering;
 
-/// The outcome of a call.
+/// The reply to a call.
 #[derive(Debug, PartialEq, Eq)]
-pub(in crate::call) enum Outcome<R> {
-    Reply(R),
+pub(in crate::call) enum Reply<R> {
+    Value(R),
     Encoded(Payload),
-    Failed(CallError),
-    Expired,
 }
 
 /// Waits for the reply to a call. Dropping it cancels the call.
 #[derive(Debug)]
 pub(in crate::call) struct ReplyReceiver<R> {
-    cell: Option<&'static ReplyCell>,
+    side: CallerSide,
     reply: PhantomData<fn() -> R>,
 }
+
+/// The part of a [`ReplyReceiver`] that does not depend on the type of the reply. It has no cell
+/// after the caller is done with it.
+#[derive(Debug)]
+struct CallerSide(Option<&'static ReplyCell>);
 
 impl<R> ReplyReceiver<R> {
     pub(super) const fn of(cell: &'static ReplyCell) -> Self {
         Self {
-            cell: Some(cell),
+            side: CallerSide(Some(cell)),
             reply: PhantomData,
         }
     }
 
-    #[cfg(test)]
-    pub(in crate::call) fn poll(&mut self, caller: &Waker) -> Poll<Outcome<R>> {
-        self.poll_located(caller, &mut None)
-    }
-
-    /// If the call fails after its handle was encoded, sets `holder` to the node that had it.
+    /// Waits until the call has failed, or has a reply to [`take`](Self::take). If it fails after its
+    /// handle was encoded, sets `holder` to the node that had the handle.
     #[inline]
-    pub(in crate::call) fn poll_located(
+    pub(in crate::call) fn poll_replied(
         &mut self,
         caller: &Waker,
         holder: &mut Option<Creation>,
-    ) -> Poll<Outcome<R>> {
-        let Some(cell) = self.cell else {
-            return Poll::Ready(Outcome::Failed(CallError::ReplyDropped));
+    ) -> Poll<Result<(), CallError>> {
+        self.side.poll_replied(caller, holder)
+    }
+
+    /// Takes the reply, if there is one. The caller is done with the cell after that.
+    #[inline]
+    pub(in crate::call) fn take(&mut self) -> Option<Reply<R>> {
+        match self.side.take_replied() {
+            Some((cell, word)) if word & ENCODED == 0 => {
+                // SAFETY: after `ANSWERED` is set, the body belongs to the caller, which takes it once.
+                // Without `ENCODED` and `FAILED` it is an `R`: only the handle that was created with this
+                // caller writes such a body.
+                let reply = unsafe { cell.read_body() };
+                leave(cell, word);
+                Some(Reply::Value(reply))
+            }
+            Some((cell, word)) => {
+                // SAFETY: the body belongs to the caller, and an `ENCODED` one is a `Payload`.
+                let reply = unsafe { cell.read_body() };
+                leave(cell, word);
+                Some(Reply::Encoded(reply))
+            }
+            None => None,
+        }
+    }
+}
+
+impl CallerSide {
+    #[cfg_attr(not(debug_assertions), inline(always))]
+    fn poll_replied(
+        &mut self,
+        caller: &Waker,
+        holder: &mut Option<Creation>,
+    ) -> Poll<Result<(), CallError>> {
+        let Some(cell) = self.0 else {
+            return Poll::Ready(Err(CallError::ReplyDropped));
         };
 
         let word = cell.word.load(Ordering::Acquire);
-        if word & (ANSWERED | ENCODED | FAILED | PINNED) == ANSWERED {
-            self.cell = None;
-            // SAFETY: after `ANSWERED` is set, the body belongs to the caller, which takes it once.
-            // Without `ENCODED` and `FAILED` it is an `R`.
-            let reply = unsafe { cell.read_body() };
-            cell.recycle();
-            return Poll::Ready(Outcome::Reply(reply));
+        if word & (ANSWERED | FAILED) == ANSWERED {
+            return Poll::Ready(Ok(()));
         }
-        if word & ANSWERED != 0 {
-            return Poll::Ready(self.take(cell, word, holder));
-        }
-        if word & EXPIRED != 0 {
-            let over = expired_outcome(cell);
-            let answered = self.cancel(holder);
-            return Poll::Ready(answered.unwrap_or(over));
+        if word & (ANSWERED | EXPIRED) != 0 {
+            return Poll::Ready(self.cancel(holder));
         }
 
         if !cell.waker_id.is(caller) {
@@ -79,17 +101,29 @@ impl<R> ReplyReceiver<R> {
         Poll::Pending
     }
 
-    /// Cancels the call. Returns the outcome if the call was answered in the meantime.
+    /// If the call has a reply, gives up the cell, and returns it with its flags.
+    #[inline]
+    fn take_replied(&mut self) -> Option<(&'static ReplyCell, u64)> {
+        let cell = self.0?;
+        let word = cell.word.load(Ordering::Acquire);
+        if word & (ANSWERED | FAILED) != ANSWERED {
+            return None;
+        }
+        self.0 = None;
+        Some((cell, word))
+    }
+
+    /// Ends the call, unless it has a reply, which then stays in the cell. The error is that of the
+    /// handle, or else that of an expired call.
     #[cold]
-    fn cancel(&mut self, holder: &mut Option<Creation>) -> Option<Outcome<R>> {
-        let cell = self.cell?;
+    fn cancel(&mut self, holder: &mut Option<Creation>) -> Result<(), CallError> {
+        let Some(cell) = self.0 else {
+            return Err(CallError::ReplyDropped);
+        };
         // Keep the waker until this method returns, because dropping a waker can drop its task.
         let (mut word, _caller) = cell.settle();
-        loop {
-            if word & ANSWERED != 0 {
-                return Some(self.take(cell, word, holder));
-            }
-
+        let expiry = expiry_error(cell);
+        while word & ANSWERED == 0 {
             let exported = cell.exported(word);
             match cell.word.compare_exchange_weak(
                 word,
@@ -98,65 +132,48 @@ impl<R> ReplyReceiver<R> {
                 Ordering::Acquire,
             ) {
                 Ok(_) => {
-                    self.cell = None;
+                    self.0 = None;
                     if let Some((node, call)) = exported.as_deref() {
                         *holder = node.cancel_call(*call);
                     }
-                    return None;
+                    return Err(expiry);
                 }
                 Err(now) => word = now,
             }
         }
-    }
-
-    /// Takes the outcome of an answered call. The caller is done with the cell after that.
-    #[cold]
-    fn take(
-        &mut self,
-        cell: &'static ReplyCell,
-        word: u64,
-        holder: &mut Option<Creation>,
-    ) -> Outcome<R> {
-        debug_assert!(word & ANSWERED != 0, "the body belongs to the caller");
-        self.cell = None;
-        // SAFETY: after `ANSWERED` is set, the body belongs to the caller, which takes it once. The
-        // flags tell its type: only the handle that was created with this caller writes an `R`.
-        let outcome = unsafe {
-            match word & (ENCODED | FAILED) {
-                ENCODED => Outcome::Encoded(cell.read_body()),
-                FAILED => {
-                    let error;
-                    (error, *holder) = cell.read_body::<Failure>();
-                    Outcome::Failed(error)
-                }
-                _reply => Outcome::Reply(cell.read_body()),
-            }
-        };
-
-        let over = expired_outcome(cell);
-        // If `expire` has pinned the cell, it recycles the cell itself.
-        let is_held =
-            word & PINNED != 0 && cell.word.fetch_or(CALLER_DONE, Ordering::AcqRel) & PINNED != 0;
-        if !is_held {
-            cell.recycle();
+        if word & FAILED == 0 {
+            return Ok(());
         }
 
-        match outcome {
-            // Servers drop the handle of an expired call, which fails the call. Report the expiry
-            // instead of that error.
-            Outcome::Failed(_) if word & EXPIRED != 0 => over,
-            outcome => outcome,
-        }
+        self.0 = None;
+        // SAFETY: after `ANSWERED` is set, the body belongs to the caller, which takes it once. A
+        // `FAILED` one is a `Failure`.
+        let (error, last_holder) = unsafe { cell.read_body::<Failure>() };
+        *holder = last_holder;
+        leave(cell, word);
+        // Servers drop the handle of an expired call, which fails the call. Report the expiry instead
+        // of that error.
+        Err(if word & EXPIRED == 0 { error } else { expiry })
     }
 }
 
-/// Returns the outcome of an expired call: a deadlock if it was marked as one, otherwise a
-/// time-out.
-fn expired_outcome<R>(cell: &ReplyCell) -> Outcome<R> {
+/// Ends the caller's use of an answered cell, whose body it has taken.
+#[inline]
+fn leave(cell: &'static ReplyCell, word: u64) {
+    // If `expire` has pinned the cell, it recycles the cell itself.
+    let is_held =
+        word & PINNED != 0 && cell.word.fetch_or(CALLER_DONE, Ordering::AcqRel) & PINNED != 0;
+    if !is_held {
+        cell.recycle();
+    }
+}
+
+/// Returns the error of an expired call: a deadlock if it was marked as one, otherwise a time-out.
+fn expiry_error(cell: &ReplyCell) -> CallError {
     if cell.edge().is_deadlocked() {
-        Outcome::Failed(CallError::Deadlock)
+        CallError::Deadlock
     } else {
-        Outcome::Expired
+        CallError::Timeout
     }
 }
 
@@ -172,8 +189,8 @@ fn replace_waker(cell: &'static ReplyCell, word: u64, caller: &Waker) {
 impl<R> Drop for ReplyReceiver<R> {
     #[inline]
     fn drop(&mut self) {
-        if self.cell.is_some() {
-            drop(self.cancel(&mut None));
+        if self.side.0.is_some() && self.side.cancel(&mut None).is_ok() {
+            drop(self.take());
         }
     }
 }

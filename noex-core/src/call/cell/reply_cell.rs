@@ -61,8 +61,8 @@ pub(crate) struct ReplyCell {
 }
 
 // SAFETY: the parent module defines which thread may access each of the three `UnsafeCell`s at any
-// time. The values in `body` are `Send`, because `open` requires it and `RemoteReplier` is. Those
-// in `caller` and `exported` are always `Send`.
+// time. The values in `body` are `Send`, because `Opened` requires it and `RemoteReplier` is.
+// Those in `caller` and `exported` are always `Send`.
 unsafe impl Sync for ReplyCell {}
 
 /// Distinguishes the calls that use the same cell one after the other.
@@ -80,6 +80,20 @@ pub(crate) enum CallStatus {
     Cancelled,
     /// The call was answered. The cell may be used by another call now.
     Ended,
+}
+
+/// A cell in which a call has begun, before the type of its reply is chosen.
+#[must_use = "a cell is only recycled through its sides"]
+pub(in crate::call) struct Opened(&'static ReplyCell);
+
+impl Opened {
+    /// Returns the two sides of the call.
+    #[inline]
+    pub(in crate::call) const fn into_sides<R: Send + 'static>(
+        self,
+    ) -> (ReplyReceiver<R>, Handle<R>) {
+        (ReplyReceiver::of(self.0), Handle::of(self.0))
+    }
 }
 
 impl Generation {
@@ -109,12 +123,12 @@ impl ReplyCell {
     /// Begins a call. The cell must be free, as those from the pool are. `at` is the deadline of
     /// the call in nanoseconds since the start of the node, if it is already known.
     #[inline]
-    pub(in crate::call) fn open<R: Send + 'static>(
+    pub(in crate::call) fn open(
         &'static self,
         timeout_info: TimeoutInfo,
         at: Option<u64>,
         caller: Waker,
-    ) -> (ReplyReceiver<R>, Handle<R>, Generation) {
+    ) -> (Opened, Generation) {
         let before = self.word.load(Ordering::Relaxed);
         debug_assert_eq!(before & ((1 << GENERATION) - 1), 0, "the cell is free");
         let generation = Generation(before >> GENERATION);
@@ -129,7 +143,7 @@ impl ReplyCell {
         let former = unsafe { self.swap_caller(Some(caller)) };
         debug_assert!(former.is_none(), "settling takes the waker");
         self.word.store(before | IN_USE, Ordering::Release);
-        (ReplyReceiver::of(self), Handle::of(self), generation)
+        (Opened(self), generation)
     }
 
     pub(in crate::call) fn status(&self, generation: Generation) -> CallStatus {
@@ -365,7 +379,7 @@ impl ReplyCell {
     #[inline]
     pub(super) unsafe fn write_body<T>(&self, value: T) {
         self.body.with_mut(|body| {
-            if fits::<T>() {
+            if const { fits::<T>() } {
                 // SAFETY: the value fits, and the body belongs to the calling thread.
                 unsafe { body.cast::<T>().write(value) }
             } else {
@@ -382,7 +396,7 @@ impl ReplyCell {
     #[inline]
     pub(super) unsafe fn read_body<T>(&self) -> T {
         self.body.with_mut(|body| {
-            if fits::<T>() {
+            if const { fits::<T>() } {
                 // SAFETY: `write_body` puts a `T` of this size in place.
                 unsafe { body.cast::<T>().read() }
             } else {

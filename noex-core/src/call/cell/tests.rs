@@ -26,7 +26,7 @@ struct Call<R> {
 fn open<R: Send + 'static>(caller: Waker) -> Call<R> {
     let cell = pool::take();
     let timeout_info = TimeoutInfo::new(1, Duration::from_secs(5));
-    let (waiting, handle, generation) = cell.open(timeout_info, None, caller);
+    let (waiting, handle, generation) = cell.open_sides(timeout_info, None, caller);
     Call {
         cell,
         generation,

@@ -51,7 +51,7 @@ impl Call {
         let task = task();
         let caller = Waker::from(Arc::clone(&task));
         cell.edge().set(CallEdge::none());
-        let (waiting, handle, generation) = cell.open(timeout_info(OWNER), None, caller);
+        let (waiting, handle, generation) = cell.open_sides(timeout_info(OWNER), None, caller);
         let call = Self {
             cell,
             generation,

@@ -21,7 +21,7 @@ fn use_again(
     let caller = Waker::from(Arc::clone(&call.task));
     let cell = pool::take();
     assert!(std::ptr::eq(cell, call.cell), "it is recycled");
-    cell.open(timeout_info(OTHER), at, caller)
+    cell.open_sides(timeout_info(OTHER), at, caller)
 }
 
 /// Answers the second call, and checks that the other thread has not affected it.
@@ -76,7 +76,7 @@ fn loom_a_sweep_expires_its_own_calls_only() {
         drop(wait(&mut sides.0, &call.task));
         let other = pool::take();
         let caller = Waker::from(Arc::clone(&call.task));
-        let (waiting, handle, generation) = other.open(timeout_info(OTHER), None, caller);
+        let (waiting, handle, generation) = other.open_sides(timeout_info(OTHER), None, caller);
         join(threads);
         assert_eq!(other.status(generation), CallStatus::Waiting);
         let mut sides = (waiting, handle);
