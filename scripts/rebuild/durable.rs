@@ -17,6 +17,7 @@ pub struct Summary {
 
 #[noex::server(entity, durable, protocol = "account-NUMBER")]
 impl Account {
+    // The script adds handlers here.
     fn init(owner: String) -> Self {
         Self {
             owner,

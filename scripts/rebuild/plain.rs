@@ -16,6 +16,7 @@ pub struct Summary {
 
 #[noex::server]
 impl Account {
+    // The script adds handlers here.
     fn init(owner: String) -> Self {
         Self {
             owner,
