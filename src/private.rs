@@ -178,13 +178,12 @@ pub type ReplyOf<A, B, const IS_FLOW: bool> = <(A, B) as Pair<IS_FLOW>>::Reply;
 
 /// Drops an info message for which the server has no handler.
 pub fn unhandled<S: GenServer>(cx: &Context<S>, info: &Info) -> Flow {
-    tracing::debug!(
-        pid = %cx.pid(),
-        server = type_name::<S>(),
-        ?info,
-        "message dropped: no #[info] handler takes it"
-    );
+    report_unhandled(cx.pid(), type_name::<S>(), info);
     Flow::Continue
+}
+
+fn report_unhandled(pid: Pid, server: &str, info: &Info) {
+    tracing::debug!(%pid, server, ?info, "message dropped: no #[info] handler takes it");
 }
 
 /// Drops a value for which the server has no `#[continue_]` handler.

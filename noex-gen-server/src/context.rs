@@ -1,6 +1,5 @@
 //! `Context`: the operations that a server can perform as a process.
 
-use std::any::Any;
 use std::fmt;
 use std::num::NonZeroU64;
 use std::sync::Arc;
@@ -9,12 +8,11 @@ use std::time::{Duration, SystemTime};
 use noex_core::call::{CallGuard, SkipReason};
 use noex_core::process::Process;
 use noex_core::{CallError, ExitReason, LocalNode, MonitorRef, Peer, Pid, effects};
-use once_cell::race::OnceBox;
 use tokio::time::Instant;
 
 use crate::durable::{is_durable, store_time};
 use crate::ending::Seat;
-use crate::pending_work::PendingWork;
+use crate::pending_work::{Continuation, LazyWork, PendingWork};
 use crate::{GenServer, Request, ServerRef};
 
 /// The operations that a server can perform as a process: monitors, links, timers and more. Every
@@ -76,7 +74,7 @@ pub struct Context<S: GenServer> {
     process: Arc<Process<Request<S>>>,
     deadline: Deadline,
     /// Timers and other scheduled work. Created on first use, because most servers have none.
-    pending_work: OnceBox<Arc<PendingWork>>,
+    pending_work: LazyWork,
 }
 
 /// The deadline of the call that is being handled.
@@ -103,7 +101,7 @@ impl<S: GenServer> Context<S> {
         Self {
             process,
             deadline: Deadline::NONE,
-            pending_work: OnceBox::new(),
+            pending_work: LazyWork::new(),
         }
     }
 
@@ -112,31 +110,22 @@ impl<S: GenServer> Context<S> {
         Self {
             process: Arc::clone(&self.process),
             deadline: self.deadline,
-            pending_work: OnceBox::with_value(Box::new(Arc::clone(self.shared_pending_work()))),
+            pending_work: self.pending_work.share(),
         }
     }
 
-    fn shared_pending_work(&self) -> &Arc<PendingWork> {
-        self.pending_work.get_or_init(Box::default)
+    /// Returns the process, and the parts that don't depend on the type of the server.
+    pub(crate) fn parts(&mut self) -> (&Process<Request<S>>, &mut Deadline, &LazyWork) {
+        (&self.process, &mut self.deadline, &self.pending_work)
     }
 
     pub(crate) fn pending_work(&self) -> &PendingWork {
-        self.shared_pending_work()
+        self.pending_work.get_or_create()
     }
 
     /// Returns `true` if there is work to do before the next message.
     pub(crate) fn has_pending_work(&self) -> bool {
-        self.pending_work
-            .get()
-            .is_some_and(|pending_work| pending_work.is_pending())
-    }
-
-    /// Prevents the current event from restarting the idle time-out, because the event is not a
-    /// message.
-    pub(crate) fn keep_idle_timer(&self) {
-        if let Some(pending_work) = self.pending_work.get() {
-            pending_work.keep_idle_timer();
-        }
+        self.pending_work.is_pending()
     }
 
     /// Ends the tasks from [`spawn`](Self::spawn), because the server ends.
@@ -147,9 +136,7 @@ impl<S: GenServer> Context<S> {
     }
 
     pub(crate) fn is_asked_to_stop(&self) -> bool {
-        self.pending_work
-            .get()
-            .is_some_and(|work| work.is_asked_to_stop())
+        self.pending_work.is_asked_to_stop()
     }
 
     pub(crate) fn seat(&self) -> Option<Seat> {
@@ -161,11 +148,8 @@ impl<S: GenServer> Context<S> {
         self.pending_work.get()?.take_seat()
     }
 
-    pub(crate) fn next_continuation(&self) -> Option<Box<dyn Any + Send>> {
-        self.pending_work
-            .get()
-            .filter(|pending_work| pending_work.is_pending())?
-            .next_continuation()
+    pub(crate) fn next_continuation(&self) -> Option<Continuation> {
+        self.pending_work.next_continuation()
     }
 
     /// Returns the deadline in a form that can be stored, or passed to another thread.

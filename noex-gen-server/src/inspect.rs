@@ -124,17 +124,23 @@ pub(crate) const fn process_type<S: GenServer>() -> &'static ProcessType {
 }
 
 fn kind_of<S: GenServer>(message: &dyn Any) -> MessageKind {
-    match message.downcast_ref().map(Request::<S>::is_call) {
-        Some(true) => MessageKind::Call,
-        Some(false) => MessageKind::Cast,
+    match message.downcast_ref::<Request<S>>() {
+        Some(request) if request.is_call() => MessageKind::Call,
+        Some(_) => MessageKind::Cast,
         None => MessageKind::Message,
     }
 }
 
 fn name_of<S: GenServer>(message: &dyn Any) -> Option<&'static str> {
-    let name = match message.downcast_ref::<Request<S>>()?.as_plain() {
+    let Some(request) = message.downcast_ref::<Request<S>>() else {
+        return None;
+    };
+    named(match request.as_plain() {
         Plain::Call(call, _) => variant_name(call),
         Plain::Cast(cast) => variant_name(cast),
-    };
+    })
+}
+
+fn named(name: &'static str) -> Option<&'static str> {
     if name == UNNAMED { None } else { Some(name) }
 }

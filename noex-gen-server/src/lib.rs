@@ -31,22 +31,20 @@ mod pending_work;
 mod agent;
 mod at;
 pub mod blocking;
-mod call;
-mod call_many;
+mod calls;
 pub mod call_stats;
-mod cast;
+mod casts;
 mod context;
 mod dest;
+mod any_dest;
 #[doc(hidden)]
 pub mod detailed;
 #[doc(hidden)]
 pub mod durable;
-mod handover_retry;
 #[doc(hidden)]
 pub mod entity;
 mod error;
 mod http_status;
-mod exchange;
 mod inspect;
 mod key;
 #[doc(hidden)]
@@ -60,6 +58,8 @@ mod old_names;
 mod protocols;
 mod request;
 mod run;
+mod action;
+mod intake;
 mod server;
 mod server_process;
 mod server_ref;
@@ -77,9 +77,8 @@ mod wrapped;
 
 pub use agent::{Agent, AgentCall, AgentInit, AgentWork};
 pub use at::At;
-pub use call::Call;
-pub use call_many::{CallMany, CallManyOutcome};
-pub use cast::CastWait;
+pub use calls::{Call, CallMany, CallManyOutcome};
+pub use casts::CastWait;
 pub use context::Context;
 pub use dest::Whereis;
 pub use dest::{Address, Dest, HolderChange};

@@ -7,10 +7,10 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use noex_core::mailbox::Info;
 use noex_core::process::Contained;
 use noex_core::trace::Step;
 use noex_core::{LocalNode, Pid, TimerRef, TraceContext};
+use once_cell::race::OnceBox;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
@@ -18,7 +18,7 @@ use crate::GenServer;
 use crate::durable::Keeper;
 use crate::ending::Seat;
 use crate::task::OwnTasks;
-use crate::traced::{Traced, Work};
+use crate::traced::Traced;
 
 /// Work that a server has scheduled for itself: timers, values for `handle_continue`, the idle
 /// time-out, and freeing unused memory (`hibernate`).
@@ -37,7 +37,7 @@ pub(crate) struct PendingWork {
 
 struct State {
     timers: BTreeMap<TimerRef, Contained<Entry>>,
-    continuations: VecDeque<Contained<Box<dyn Any + Send>>>,
+    continuations: VecDeque<Contained<Continuation>>,
     idle: Option<Idle>,
     hibernate: bool,
     /// Whether the server follows a `StopRequest`.
@@ -47,33 +47,85 @@ struct State {
 }
 
 /// The message that a timer delivers to its server.
-pub(crate) enum Message<S: GenServer> {
-    Cast(S::Cast),
-    Info(Info),
-    Traced(Box<Traced<S>>),
+pub(crate) enum Message {
+    /// An `Option` with a cast of the server's type.
+    Cast(Box<dyn Any + Send>),
+    /// The value of an [`Info::Other`](noex_core::mailbox::Info::Other).
+    Info(Box<dyn Any + Send>),
 }
 
-impl<S: GenServer> Message<S> {
-    fn timer(work: Work<S>, trace: TraceContext) -> Self {
-        Self::Traced(Traced::new(work, Step::Timer, trace))
+impl Message {
+    pub(crate) fn cast<S: GenServer>(cast: S::Cast) -> Self {
+        Self::Cast(Box::new(Some(cast)))
     }
 }
 
-/// A [`Message`] without the type of its server, so that the timers are only compiled once.
-pub(crate) type AnyMessage = Box<dyn Any + Send>;
+/// The argument of a later `handle_continue`.
+pub(crate) struct Continuation {
+    pub(crate) value: Box<dyn Any + Send>,
+    pub(crate) traced: Option<Traced>,
+}
+
+/// The [`PendingWork`] of a server. It is allocated when it is first needed.
+pub(crate) struct LazyWork(OnceBox<Arc<PendingWork>>);
+
+impl LazyWork {
+    pub(crate) const fn new() -> Self {
+        Self(OnceBox::new())
+    }
+
+    /// Returns another handle of the same work.
+    pub(crate) fn share(&self) -> Self {
+        let work = Arc::clone(self.0.get_or_init(Box::default));
+        Self(OnceBox::with_value(Box::new(work)))
+    }
+
+    #[inline]
+    pub(crate) fn get(&self) -> Option<&PendingWork> {
+        self.0.get().map(Arc::as_ref)
+    }
+
+    #[inline]
+    pub(crate) fn get_or_create(&self) -> &PendingWork {
+        self.0.get_or_init(Box::default)
+    }
+
+    #[inline]
+    pub(crate) fn is_pending(&self) -> bool {
+        self.get().is_some_and(PendingWork::is_pending)
+    }
+
+    pub(crate) fn is_asked_to_stop(&self) -> bool {
+        self.get().is_some_and(PendingWork::is_asked_to_stop)
+    }
+
+    pub(crate) fn next_continuation(&self) -> Option<Continuation> {
+        self.get()
+            .filter(|work| work.is_pending())?
+            .next_continuation()
+    }
+
+    /// Prevents the current event from restarting the idle time-out, because the event is not a
+    /// message.
+    pub(crate) fn keep_idle_timer(&self) {
+        if let Some(work) = self.get() {
+            work.keep_idle_timer();
+        }
+    }
+}
 
 /// What an expired timer delivers.
 pub(crate) enum Due {
     Idle,
-    Message(AnyMessage),
+    Message(Message, Option<TraceContext>),
 }
 
 enum Entry {
-    Once(AnyMessage),
+    Once(Message, Option<TraceContext>),
     Every {
         period: Duration,
         due: Instant,
-        make: Box<dyn FnMut() -> AnyMessage + Send>,
+        make: Box<dyn FnMut() -> Message + Send>,
     },
 }
 
@@ -110,35 +162,19 @@ impl Default for PendingWork {
 }
 
 impl PendingWork {
-    pub(crate) fn start_once<S: GenServer>(
+    pub(crate) fn start_once(
         &self,
         node: &LocalNode,
         owner: Pid,
         delay: Duration,
-        message: Message<S>,
+        message: Message,
     ) -> TimerRef {
         note_timer();
-        let message = match (message, TraceContext::current()) {
-            (Message::Cast(cast), Some(trace)) => Message::timer(Work::Cast(cast), trace),
-            (Message::Info(info), Some(trace)) => Message::timer(Work::Info(info), trace),
-            (message, _) => message,
-        };
-        self.add_once(node, owner, delay, Box::new(message))
-    }
-
-    fn add_once(
-        &self,
-        node: &LocalNode,
-        owner: Pid,
-        delay: Duration,
-        message: AnyMessage,
-    ) -> TimerRef {
+        let entry = Entry::Once(message, TraceContext::current());
         // Lock first, so that the timer can't expire and be looked up before its entry exists.
         let mut state = self.state.lock();
         let timer = node.start_timer(owner, delay);
-        state
-            .timers
-            .insert(timer, Contained::new(Entry::Once(message)));
+        state.timers.insert(timer, Contained::new(entry));
         timer
     }
 
@@ -147,7 +183,7 @@ impl PendingWork {
         node: &LocalNode,
         owner: Pid,
         period: Duration,
-        make: Box<dyn FnMut() -> AnyMessage + Send>,
+        make: Box<dyn FnMut() -> Message + Send>,
     ) -> TimerRef {
         note_timer();
         let mut state = self.state.lock();
@@ -184,13 +220,10 @@ impl PendingWork {
         self.pending.store(true, Ordering::Relaxed);
     }
 
-    pub(crate) fn continue_with<S: GenServer>(&self, value: Box<dyn Any + Send>) {
-        let value: Box<dyn Any + Send> = match TraceContext::current() {
-            Some(trace) => Traced::<S>::new(Work::Continue(value), Step::Continue, trace),
-            None => value,
-        };
-        let value = Contained::new(value);
-        self.state.lock().continuations.push_back(value);
+    pub(crate) fn continue_with(&self, value: Box<dyn Any + Send>) {
+        let traced = TraceContext::current().map(|trace| Traced::new(Step::Continue, trace));
+        let continuation = Contained::new(Continuation { value, traced });
+        self.state.lock().continuations.push_back(continuation);
         self.pending.store(true, Ordering::Relaxed);
     }
 
@@ -224,7 +257,7 @@ impl PendingWork {
         self.pending.load(Ordering::Relaxed)
     }
 
-    pub(crate) fn next_continuation(&self) -> Option<Box<dyn Any + Send>> {
+    pub(crate) fn next_continuation(&self) -> Option<Continuation> {
         let next = self.state.lock().continuations.pop_front();
         next.map(Contained::into_inner)
     }
@@ -297,10 +330,10 @@ impl State {
             *due = next_due(*due, *period, now);
             let message = make();
             node.restart_timer(owner, timer, *due);
-            return Some(Due::Message(message));
+            return Some(Due::Message(message, None));
         }
         match self.timers.remove(&timer)?.into_inner() {
-            Entry::Once(message) => Some(Due::Message(message)),
+            Entry::Once(message, trace) => Some(Due::Message(message, trace)),
             Entry::Every { .. } => None,
         }
     }

@@ -118,15 +118,19 @@ impl<S: GenServer> fmt::Debug for TracedRequest<S> {
 /// Returns the id that identifies the messages of `S` on the wire.
 #[must_use]
 pub fn protocol_of<S: GenServer>() -> u64 {
+    match S::PROTOCOL_ID {
+        Some(id) => id,
+        None => cached_id(S::protocol()),
+    }
+}
+
+#[inline]
+fn cached_id(name: &'static str) -> u64 {
     thread_local! {
         /// The last name that was hashed, and its id. Most threads send many messages to few server
         /// types, so the name is rarely hashed again.
         static LAST: Cell<(&'static str, u64)> = const { Cell::new(("", protocol_id(""))) };
     }
-    if let Some(id) = S::PROTOCOL_ID {
-        return id;
-    }
-    let name = S::protocol();
     let (last, id) = LAST.get();
     if std::ptr::eq(last, name) {
         return id;

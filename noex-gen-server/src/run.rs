@@ -1,32 +1,27 @@
 //! The life cycle of a server: names, `init`, the message loop, `terminate`.
 
-use std::any::Any;
 use std::future::{Future, poll_fn};
 use std::pin::Pin;
 use std::task::{self, Poll};
 use std::{mem, thread};
 
-use noex_core::call::{CallGuard, Inbound, ReplyTo, SkipReason};
+use noex_core::call::ReplyTo;
 use noex_core::inspect::MessageKind;
-use noex_core::mailbox::{Incoming, Info};
+use noex_core::mailbox::Incoming;
 use noex_core::process::{Contained, DroppedReplies, Inbox, Receiver, catch, catch_future};
-use noex_core::{CallError, ExitReason, NodeLocal, Panic, Pid, effects, report};
+use noex_core::{ExitReason, NodeLocal, Panic, effects};
 use pin_project_lite::pin_project;
 use tokio::task::coop::consume_budget;
-use tokio::time::Instant;
 
+use crate::action::{Action, admit, into_action};
 use crate::context::Deadline;
-use crate::durable::{Alarm, Change, Keeper, Turn, WokenUp, is_durable, is_wake_up, take_turn};
+use crate::durable::{is_durable, is_wake_up};
 use crate::ending::{Cause, Ending, ExitHook, Seat, Stateless};
-use crate::entity::{AnyEntity, answer_locate};
-use crate::moving::{State, StopRequest};
-use crate::pending_work::{Due, Message};
-use crate::protocols::Decoder;
-use crate::request::{Plain, protocol_of};
+use crate::moving::State;
 use crate::start::FailedStart;
 use crate::starting::NotStarted;
-use crate::traced::{Traced, Work};
-use crate::wrapped::{self, COMMIT_WAIT, Envelope, READING};
+use crate::traced::Work;
+use crate::wrapped;
 use crate::{Accepted, Context, Flow, GenServer, Name, Request, StartError};
 
 /// The arguments of [`serve`].
@@ -235,29 +230,18 @@ impl<S: GenServer, O: ExitHook> ServerLoop<S, O> {
         }
         let mut next = None;
         task::ready!(self.inbox.poll_next(self.cx.process(), &mut next, waker));
-        if const { is_durable::<S>() && S::HAS_CASTS } && next.as_ref().is_some_and(is_request) {
-            self.cx
-                .keeper()
-                .took_request(next.as_ref().is_some_and(is_cast));
+        if const { is_durable::<S>() && S::HAS_CASTS } {
+            match &next {
+                Some(Incoming::Message(request)) => {
+                    self.cx.keeper().took_request(!request.is_call())
+                }
+                Some(Incoming::Encoded(inbound)) if !is_wake_up(inbound.protocol()) => {
+                    self.cx.keeper().took_request(!inbound.is_call());
+                }
+                Some(Incoming::Encoded(_) | Incoming::Info(_)) | None => {}
+            }
         }
         Poll::Ready(next)
-    }
-}
-
-/// Returns `true` for a call or a cast.
-fn is_request<M>(item: &Incoming<M>) -> bool {
-    match item {
-        Incoming::Message(_) => true,
-        Incoming::Encoded(inbound) => !is_wake_up(inbound.protocol()),
-        Incoming::Info(_) => false,
-    }
-}
-
-fn is_cast<S: GenServer>(item: &Incoming<Request<S>>) -> bool {
-    match item {
-        Incoming::Message(request) => !request.is_call(),
-        Incoming::Encoded(inbound) => !inbound.is_call(),
-        Incoming::Info(_) => false,
     }
 }
 
@@ -280,14 +264,20 @@ pub(crate) fn run_loop<S: GenServer, O: ExitHook>(
 
             // The handler is awaited after the `match`. Awaiting it in the arms would keep the
             // message in this future for as long as the handler runs.
-            let handler = if continues && let Some(value) = server.cx.next_continuation() {
+            let handler = if continues && let Some(next) = server.cx.next_continuation() {
                 let cx = &mut server.cx;
                 cx.announce_callback("continue");
-                match value.downcast::<Traced<S>>() {
-                    Ok(traced) => HandlerFuture::traced(traced.run(&mut state, cx)),
-                    Err(value) => HandlerFuture::of_continue(state.handle_continue(value, cx)),
+                match next.traced {
+                    Some(traced) => HandlerFuture::traced(traced.run(
+                        Work::Continue(next.value),
+                        &mut *state,
+                        cx,
+                    )),
+                    None => HandlerFuture::of_continue(state.handle_continue(next.value, cx)),
                 }
             } else {
+                // Plain calls and casts don't pass through `into_action`, which would double the cost
+                // of their dispatch.
                 let next = poll_fn(|waker| server.poll_next(waker)).await;
                 match next {
                     Some(Incoming::Message(Request::Cast(cast))) => {
@@ -302,7 +292,11 @@ pub(crate) fn run_loop<S: GenServer, O: ExitHook>(
                         HandlerFuture::of_call(state.handle_call(call, &mut server.cx))
                     }
                     Some(Incoming::Message(Request::Call(..))) | None => HandlerFuture::NOTHING,
-                    Some(other) => match into_action(other, &mut server.cx) {
+                    Some(other) => match into_action(
+                        other,
+                        &mut server.cx,
+                        const { O::IDLE_TIMEOUT.is_some() },
+                    ) {
                         Action::Call(call) => {
                             server.cx.announce(&call);
                             HandlerFuture::of_call(state.handle_call(call, &mut server.cx))
@@ -311,12 +305,8 @@ pub(crate) fn run_loop<S: GenServer, O: ExitHook>(
                             server.cx.announce(&cast);
                             HandlerFuture::of_cast(state.handle_cast(cast, &mut server.cx))
                         }
-                        Action::Traced(traced) => {
-                            traced.announce(&server.cx);
-                            HandlerFuture::traced(traced.run(&mut state, &mut server.cx))
-                        }
-                        Action::Info(Info::Idle) if O::IDLE_TIMEOUT.is_some() => {
-                            HandlerFuture::done(flow_when_idle(&server.cx))
+                        Action::Traced(work, traced) => {
+                            HandlerFuture::traced(traced.run(work, &mut *state, &mut server.cx))
                         }
                         Action::Info(info) => {
                             server.cx.announce_info(&info);
@@ -325,8 +315,7 @@ pub(crate) fn run_loop<S: GenServer, O: ExitHook>(
                         Action::Describe(reply) => {
                             HandlerFuture::of_describe(state.handle_describe(reply))
                         }
-                        Action::Stop(reason) => HandlerFuture::done(Flow::Stop(reason)),
-                        Action::Nothing => HandlerFuture::NOTHING,
+                        Action::Done(flow) => HandlerFuture::done(flow),
                     },
                 }
             };
@@ -357,15 +346,6 @@ pub(crate) fn run_loop<S: GenServer, O: ExitHook>(
     }
 }
 
-/// An idle entity stops, unless a caller waits for its next commit.
-fn flow_when_idle<S: GenServer>(cx: &Context<S>) -> Flow {
-    if const { is_durable::<S>() } && cx.keeper().is_awaited() {
-        cx.pending_work().restart_idle_timer();
-        return Flow::Continue;
-    }
-    Flow::Stop(ExitReason::Normal)
-}
-
 /// Registers the server under its names, or reports the error to the starter.
 fn register<S: GenServer>(
     names: Vec<Box<dyn Name>>,
@@ -384,251 +364,6 @@ fn register<S: GenServer>(
     Some(ready)
 }
 
-/// Returns `true` if a call from this node should be handled, and sets its deadline. Returns
-/// `false` if the caller has stopped waiting.
-#[inline]
-fn admit<S: GenServer>(guard: CallGuard, cx: &mut Context<S>) -> bool {
-    cx.process().note_kind(MessageKind::Call);
-    let skip_reason = guard.skip_reason(cx.node());
-    if let Some(why) = skip_reason {
-        cx.count_skipped(why);
-    } else {
-        cx.set_deadline(Deadline::OfCall(guard));
-    }
-    skip_reason.is_none()
-}
-
-/// What to do with an incoming message.
-enum Action<S: GenServer> {
-    Call(S::Call),
-    Cast(S::Cast),
-    Traced(Box<Traced<S>>),
-    Info(Info),
-    /// Send a description of the state.
-    Describe(ReplyTo<Option<String>>),
-    Stop(ExitReason),
-    Nothing,
-}
-
-// Not inlined: this is most of the code of the loop, but few messages need it.
-#[inline(never)]
-fn into_action<S: GenServer>(incoming: Incoming<Request<S>>, cx: &mut Context<S>) -> Action<S> {
-    match incoming {
-        // `run_loop` dispatches plain calls and casts itself, because passing them to this function
-        // would double the cost of their dispatch.
-        Incoming::Message(Request::Call(call, _)) => Action::Call(call),
-        Incoming::Message(Request::Cast(cast)) => Action::Cast(cast),
-        Incoming::Message(Request::Traced(request)) => {
-            let work = match request.plain {
-                Plain::Call(call, guard) if admit(guard, cx) => Work::Call(call),
-                Plain::Call(..) => return Action::Nothing,
-                Plain::Cast(cast) => {
-                    cx.process().note_kind(MessageKind::Cast);
-                    Work::Cast(cast)
-                }
-            };
-            Action::Traced(Traced::queued(work, (request.trace, request.queued)))
-        }
-        Incoming::Encoded(inbound) if is_durable::<S>() && is_wake_up(inbound.protocol()) => {
-            cx.keep_idle_timer();
-            cx.keeper().took_wake_up();
-            Action::Nothing
-        }
-        Incoming::Encoded(inbound) if S::TAKES_WAKE_UPS && is_wake_up(inbound.protocol()) => {
-            Action::Info(Info::Other(Box::new(WokenUp)))
-        }
-        Incoming::Encoded(inbound) => {
-            cx.process().note_kind(MessageKind::of_encoded(&inbound));
-            decode(*inbound, cx)
-        }
-        Incoming::Info(info) => {
-            cx.process().note_info(&info);
-            info_into_action(*info, cx)
-        }
-    }
-}
-
-fn info_into_action<S: GenServer>(info: Info, cx: &Context<S>) -> Action<S> {
-    match info {
-        Info::Stop(reason) => Action::Stop(reason),
-        Info::Exit(exit) if Some(exit.from) == cx.parent() => Action::Stop(exit.reason),
-        // The registry of this node stops a server that has lost its cluster-wide name.
-        Info::Exit(exit)
-            if exit.from == cx.node().pid()
-                && matches!(exit.reason, ExitReason::NameConflict(_)) =>
-        {
-            Action::Stop(exit.reason)
-        }
-        Info::Timer(timer) => match cx.pending_work().due(cx.node(), cx.pid(), timer) {
-            Some(Due::Idle) => Action::Info(Info::Idle),
-            Some(Due::Message(message)) => {
-                match *message
-                    .downcast()
-                    .expect("this server has started the timer")
-                {
-                    Message::Cast(cast) => Action::Cast(cast),
-                    Message::Info(info) => Action::Info(info),
-                    Message::Traced(traced) => Action::Traced(traced),
-                }
-            }
-            // The timer was cancelled after it had expired, or it was the idle timer and has been
-            // restarted.
-            None => Action::Nothing,
-        },
-        Info::Describe(reply) => {
-            cx.keep_idle_timer();
-            Action::Describe(reply)
-        }
-        Info::Other(other) => posted_into_action(other, cx),
-        info => Action::Info(info),
-    }
-}
-
-fn posted_into_action<S: GenServer>(posted: Box<dyn Any + Send>, cx: &Context<S>) -> Action<S> {
-    if const { is_durable::<S>() }
-        && let Some(turn) = take_turn(&*posted, cx)
-    {
-        return match turn {
-            Turn::Nothing => Action::Nothing,
-            Turn::Alarm => Action::Info(Info::Other(Box::new(Alarm))),
-            Turn::Cast(cast) => Action::Cast(cast),
-            Turn::Traced(traced) => Action::Traced(traced),
-        };
-    }
-    match posted.downcast::<StopRequest>() {
-        Ok(request) => {
-            cx.pending_work().set_asked_to_stop();
-            Action::Stop(request.0)
-        }
-        Err(other) => Action::Info(Info::Other(other)),
-    }
-}
-
-/// Decodes a message from another node.
-fn decode<S: GenServer>(inbound: Inbound, cx: &mut Context<S>) -> Action<S> {
-    let Some(decoder) = Decoder::<S>::find(inbound.protocol(), protocol_of::<S>()) else {
-        if inbound.protocol() == wrapped::PROTOCOL {
-            return decode_wrapped(inbound, cx);
-        }
-        return handle_other_protocol(inbound, cx.pid()).map_or(Action::Nothing, Action::Stop);
-    };
-
-    if inbound.is_call()
-        && let Some(why) = inbound.skip_reason(Instant::now())
-    {
-        return skip(inbound, why, cx);
-    }
-
-    let from = inbound.from();
-    let trace = inbound.trace();
-    let decoded = if inbound.is_call() {
-        cx.set_deadline(Deadline::new(inbound.deadline(), cx.node()));
-        if const { is_durable::<S>() } {
-            cx.keeper().effects().set_encoded_call(inbound.own_call());
-        }
-        decoder.call(inbound).map(|call| match trace {
-            None => Action::Call(call),
-            Some(trace) => Action::Traced(Traced::queued(Work::Call(call), trace)),
-        })
-    } else {
-        decoder.cast(inbound).map(|cast| match trace {
-            None => Action::Cast(cast),
-            Some(trace) => Action::Traced(Traced::queued(Work::Cast(cast), trace)),
-        })
-    };
-
-    match decoded {
-        Ok(action) => action,
-        Err(error) => {
-            report_undecodable(cx.pid(), from, &error);
-            Action::Nothing
-        }
-    }
-}
-
-/// Drops an encoded call, because its caller has stopped waiting.
-#[cold]
-fn skip<S: GenServer>(call: Inbound, why: SkipReason, cx: &Context<S>) -> Action<S> {
-    cx.count_skipped(why);
-    call.fail(&CallError::Timeout);
-    Action::Nothing
-}
-
-/// Decodes a call with an id, `if_exists` or `until`, unless its receipt answers it.
-fn decode_wrapped<S: GenServer>(inbound: Inbound, cx: &mut Context<S>) -> Action<S> {
-    let own = protocol_of::<S>();
-    let is_own = |envelope: &Envelope| match envelope.id {
-        Some(_) => is_durable::<S>() && envelope.protocol == own,
-        None if is_durable::<S>() => [own, own ^ READING, COMMIT_WAIT].contains(&envelope.protocol),
-        None => envelope.protocol == own,
-    };
-    let (envelope, reply) = match (Envelope::of(&inbound), inbound.own_call()) {
-        (Some(envelope), Some(reply)) if is_own(&envelope) => (envelope, reply),
-        _ => {
-            inbound.fail(&CallError::WrongServer);
-            return Action::Nothing;
-        }
-    };
-
-    let unwrap = |call: Inbound| call.unwrapped(own, envelope.size());
-    if const { is_durable::<S>() } && envelope.protocol == COMMIT_WAIT {
-        wait_for_commit(unwrap(inbound), &**cx.keeper());
-        return Action::Nothing;
-    }
-    if const { is_durable::<S>() } && envelope.protocol != own {
-        cx.keeper().change(Change::MustOnlyRead);
-    }
-    let id = match envelope.id {
-        Some(id) if is_durable::<S>() => id,
-        Some(_) | None => return decode(unwrap(inbound), cx),
-    };
-
-    // A server that has fallen behind could not catch up if each skipped call needed a lookup.
-    if let Some(why) = inbound.skip_reason(Instant::now()) {
-        cx.keeper().change(Change::ReadOnly);
-        return skip(inbound, why, cx);
-    }
-
-    let action = match cx.keeper().admit(inbound, &id) {
-        Some(call) => decode(unwrap(call), cx),
-        None => Action::Nothing,
-    };
-    match action {
-        Action::Nothing => cx.keeper().change(Change::ReadOnly),
-        _ => cx.keeper().begin_call(id, reply),
-    }
-    action
-}
-
-fn wait_for_commit(call: Inbound, keeper: &dyn Keeper) {
-    keeper.change(Change::ReadOnly);
-    // If decoding fails, the caller receives the error.
-    if let Ok((seen, reply)) = call.decode() {
-        keeper.wait_for_commit(seen, reply);
-    }
-}
-
-/// Handles a message whose protocol is not one of the server's: answers a `Locate`, and rejects
-/// anything else. Returns a reason if the server must stop.
-#[cold]
-fn handle_other_protocol(inbound: Inbound, pid: Pid) -> Option<ExitReason> {
-    if inbound.protocol() != protocol_of::<AnyEntity>() {
-        inbound.fail(&CallError::WrongServer);
-        return None;
-    }
-    answer_locate(inbound, pid)
-}
-
-/// Logs a message that can't be decoded. The decoder has already sent the error to the callers, but
-/// for a cast this log line is the only trace.
-fn report_undecodable(pid: Pid, from: Option<Pid>, error: &CallError) {
-    report!(
-        warn, EventKind::BadMessage, %pid, ?from, %error,
-        "message dropped: it can't be decoded as a message of this server; check that both nodes \
-         use compatible message types"
-    );
-}
-
 pin_project! {
     /// The future of the current handler. It is one enum for all kinds of handlers, so that their
     /// futures share the same memory.
@@ -639,7 +374,7 @@ pin_project! {
     pub(crate) enum HandlerFuture<C, T, I, V, D, X> {
         Call { #[pin] call: C },
         Cast { #[pin] cast: T },
-        Traced { handler: Pin<Box<X>> },
+        Traced { #[pin] handler: X },
         Info { #[pin] info: I },
         Continue { #[pin] value: V },
         Describe { #[pin] state: D },
@@ -661,7 +396,7 @@ impl<C, T, I, V, D, X> HandlerFuture<C, T, I, V, D, X> {
     // This constructor must be inlined, like the others. Otherwise every handler future is built on
     // the stack and then copied, which doubles the cost of a cast.
     #[cfg_attr(not(debug_assertions), inline(always))]
-    const fn traced(handler: Pin<Box<X>>) -> Self {
+    const fn traced(handler: X) -> Self {
         Self::Traced { handler }
     }
 
@@ -699,14 +434,15 @@ where
         let polled = catch(|| match self.project() {
             Running::Call { call } => call.poll(cx),
             Running::Cast { cast } => cast.poll(cx),
-            Running::Traced { handler } => handler.as_mut().poll(cx),
+            Running::Traced { handler } => handler.poll(cx),
             Running::Info { info } => info.poll(cx),
             Running::Continue { value } => value.poll(cx),
             Running::Describe { state } => state.poll(cx),
             Running::Done { flow } => Poll::Ready(mem::replace(flow, Flow::Continue)),
         });
         match polled {
-            Ok(flow) => flow.map(Ok),
+            Ok(Poll::Ready(flow)) => Poll::Ready(Ok(flow)),
+            Ok(Poll::Pending) => Poll::Pending,
             Err(panic) => Poll::Ready(Err(panic)),
         }
     }

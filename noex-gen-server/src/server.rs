@@ -6,11 +6,12 @@ use std::future::Future;
 use noex_core::key::KeyCodec;
 use noex_core::mailbox::Info;
 use noex_core::process::catch;
-use noex_core::{ExitReason, ReplyTo, Wire, report};
+use noex_core::{ExitReason, Pid, ReplyTo, Wire, report};
 
 use crate::call_stats::{count_refused_cast, variant_name};
 use crate::{
-    Accepted, At, Call, CallMany, CastError, CastWait, Context, Dest, Start, StateCodec, Stop, cast,
+    Accepted, At, Call, CallMany, CastError, CastWait, Context, Dest, Start, StateCodec, Stop,
+    casts,
 };
 
 /// A server: a process that owns a state and handles one message after the other.
@@ -153,11 +154,7 @@ pub trait GenServer: Sized + Send + 'static {
         cx: &mut Context<Self>,
     ) -> impl Future<Output = Flow> + Send {
         drop(cast);
-        let pid = cx.pid();
-        report!(
-            warn, EventKind::ProgrammingError, %pid, server = type_name::<Self>(),
-            "cast dropped: the server does not implement handle_cast"
-        );
+        report_dropped_cast(cx.pid(), type_name::<Self>());
         async { Flow::Continue }
     }
 
@@ -168,11 +165,7 @@ pub trait GenServer: Sized + Send + 'static {
         info: Info,
         cx: &mut Context<Self>,
     ) -> impl Future<Output = Flow> + Send {
-        let pid = cx.pid();
-        tracing::debug!(
-            %pid, server = type_name::<Self>(), ?info,
-            "message dropped: the server does not implement handle_info"
-        );
+        report_dropped_info(cx.pid(), type_name::<Self>(), &info);
         // Keep this future free of captures, because every server reserves space for the largest
         // future of its handlers.
         async { Flow::Continue }
@@ -190,11 +183,7 @@ pub trait GenServer: Sized + Send + 'static {
         cx: &mut Context<Self>,
     ) -> impl Future<Output = Flow> + Send {
         drop(value);
-        let pid = cx.pid();
-        report!(
-            warn, EventKind::ProgrammingError, %pid, server = type_name::<Self>(),
-            "continuation dropped: the server does not implement handle_continue"
-        );
+        report_dropped_continuation(cx.pid(), type_name::<Self>());
         async { Flow::Continue }
     }
 
@@ -232,9 +221,7 @@ pub trait GenServer: Sized + Send + 'static {
         &mut self,
         reply: ReplyTo<Option<String>>,
     ) -> impl Future<Output = Flow> + Send {
-        // A panic in `describe` must not end the server.
-        let described = catch(|| self.describe());
-        reply.send(described.unwrap_or_else(|panic| Some(format!("describe {panic}"))));
+        send_description(&|| self.describe(), reply);
         async { Flow::Continue }
     }
 
@@ -314,7 +301,7 @@ pub trait GenServer: Sized + Send + 'static {
     /// # Errors
     /// [`CastError`] if the message was not queued. The error contains the message.
     fn cast<D: Dest<Self>>(to: D, message: Self::Cast) -> Result<(), CastError<Self::Cast>> {
-        cast::send::<Self, D>(&to, message)
+        casts::send::<Self, D>(&to, message)
     }
 
     /// Like [`cast`](Self::cast), but waits while the mailbox of the server is full. This slows
@@ -479,4 +466,31 @@ pub enum Flow {
     Continue,
     /// Stop with this reason.
     Stop(ExitReason),
+}
+
+fn send_description(describe: &dyn Fn() -> Option<String>, reply: ReplyTo<Option<String>>) {
+    // A panic in `describe` must not end the server.
+    let described = catch(describe);
+    reply.send(described.unwrap_or_else(|panic| Some(format!("describe {panic}"))));
+}
+
+fn report_dropped_cast(pid: Pid, server: &str) {
+    report!(
+        warn, EventKind::ProgrammingError, %pid, server,
+        "cast dropped: the server does not implement handle_cast"
+    );
+}
+
+fn report_dropped_info(pid: Pid, server: &str, info: &Info) {
+    tracing::debug!(
+        %pid, server, ?info,
+        "message dropped: the server does not implement handle_info"
+    );
+}
+
+fn report_dropped_continuation(pid: Pid, server: &str) {
+    report!(
+        warn, EventKind::ProgrammingError, %pid, server,
+        "continuation dropped: the server does not implement handle_continue"
+    );
 }

@@ -3,10 +3,9 @@
 use std::any::Any;
 use std::time::Duration;
 
-use noex_core::mailbox::Info;
 use noex_core::{Pid, TimerRef, explorer};
 
-use crate::pending_work::{AnyMessage, Message};
+use crate::pending_work::Message;
 use crate::{Context, GenServer};
 
 /// The limits of the period of an interval timer.
@@ -59,7 +58,7 @@ impl<S: GenServer> Context<S> {
     /// Casts `message` to the server itself after `delay`.
     pub fn cast_after(&self, delay: Duration, message: S::Cast) -> TimerRef {
         explorer::did(|| "sets a plain timer".into());
-        let message = Message::<S>::Cast(message);
+        let message = Message::cast::<S>(message);
         self.pending_work()
             .start_once(self.node(), self.pid(), delay, message)
     }
@@ -69,7 +68,7 @@ impl<S: GenServer> Context<S> {
     /// [`Info::Other`](noex_core::mailbox::Info::Other), as with OTP's `send_after`.
     pub fn send_after(&self, delay: Duration, message: impl Any + Send) -> TimerRef {
         explorer::did(|| "sets a plain timer".into());
-        let message = Message::<S>::Info(Info::Other(Box::new(message)));
+        let message = Message::Info(Box::new(message));
         self.pending_work()
             .start_once(self.node(), self.pid(), delay, message)
     }
@@ -92,10 +91,7 @@ impl<S: GenServer> Context<S> {
         period: Duration,
         mut make: impl FnMut() -> S::Cast + Send + 'static,
     ) -> TimerRef {
-        self.every(
-            period,
-            Box::new(move || Box::new(Message::<S>::Cast(make()))),
-        )
+        self.every(period, Box::new(move || Message::cast::<S>(make())))
     }
 
     /// Like [`cast_interval`](Self::cast_interval), but passes the messages to
@@ -105,10 +101,7 @@ impl<S: GenServer> Context<S> {
         period: Duration,
         mut make: impl FnMut() -> T + Send + 'static,
     ) -> TimerRef {
-        self.every(
-            period,
-            Box::new(move || Box::new(Message::<S>::Info(Info::Other(Box::new(make()))))),
-        )
+        self.every(period, Box::new(move || Message::Info(Box::new(make()))))
     }
 
     /// Cancels a timer and returns the time that was left. Returns `None` if the timer had already
@@ -157,10 +150,10 @@ impl<S: GenServer> Context<S> {
     /// handled. Several values are handled in the order in which they were passed.
     pub fn continue_with(&self, value: impl Any + Send) {
         explorer::did(|| explorer::CONTINUES.into());
-        self.pending_work().continue_with::<S>(Box::new(value));
+        self.pending_work().continue_with(Box::new(value));
     }
 
-    fn every(&self, period: Duration, make: Box<dyn FnMut() -> AnyMessage + Send>) -> TimerRef {
+    fn every(&self, period: Duration, make: Box<dyn FnMut() -> Message + Send>) -> TimerRef {
         explorer::did(|| "sets a plain timer".into());
         let period = period.clamp(PERIOD_MIN, PERIOD_MAX);
         self.pending_work()

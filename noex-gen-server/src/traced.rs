@@ -3,6 +3,7 @@
 use std::any::Any;
 use std::panic::resume_unwind;
 use std::pin::Pin;
+use std::task::{self, Poll};
 
 use noex_core::mailbox::Info;
 use noex_core::process::catch_future;
@@ -11,11 +12,11 @@ use noex_core::{ExitReason, Panic, TraceContext};
 use tokio::time::Instant;
 
 use crate::call_stats::{UNNAMED, variant_name};
+use crate::durable::BoxFuture;
 use crate::{Context, Flow, GenServer};
 
-/// A message with the trace of its sender.
-pub(crate) struct Traced<S: GenServer> {
-    work: Work<S>,
+/// The trace of a message's sender.
+pub(crate) struct Traced {
     step: Step,
     trace: TraceContext,
     queued: Option<Instant>,
@@ -29,82 +30,100 @@ pub(crate) enum Work<S: GenServer> {
     Continue(Box<dyn Any + Send>),
 }
 
-impl<S: GenServer> Traced<S> {
-    #[cold]
-    pub(crate) fn new(work: Work<S>, step: Step, trace: TraceContext) -> Box<Self> {
-        Box::new(Self {
-            work,
+/// A handler that runs in a span. It is boxed, so that it makes no server larger.
+pub(crate) struct TracedHandler<'a>(BoxFuture<'a, Flow>);
+
+impl Traced {
+    pub(crate) const fn new(step: Step, trace: TraceContext) -> Self {
+        Self {
             step,
             trace,
             queued: None,
-        })
-    }
-
-    /// Wraps a call or a cast that has been in the mailbox since `queued`.
-    #[cold]
-    pub(crate) fn queued(work: Work<S>, (trace, queued): (TraceContext, Instant)) -> Box<Self> {
-        let is_call = matches!(work, Work::Call(_));
-        let mut traced = Self::new(work, if is_call { Step::Call } else { Step::Cast }, trace);
-        traced.queued = Some(queued);
-        traced
-    }
-
-    pub(crate) fn announce(&self, cx: &Context<S>) {
-        match &self.work {
-            Work::Call(call) => cx.announce(call),
-            Work::Cast(cast) => cx.announce(cast),
-            Work::Info(info) => cx.announce_info(info),
-            Work::Continue(_) => {}
         }
     }
 
-    /// Runs the handler. The future is boxed, so that it makes no server larger.
-    #[inline(never)]
-    pub(crate) fn run(
-        self: Box<Self>,
-        state: &mut S,
-        cx: &mut Context<S>,
-    ) -> Pin<Box<impl Future<Output = Flow> + Send>> {
-        Box::pin(async move {
-            let scope = self.scope();
-            let work = self.work;
-            let handler = catch_future(async {
-                match work {
-                    Work::Call(call) => state.handle_call(call, cx).await,
-                    Work::Cast(cast) => state.handle_cast(cast, cx).await,
-                    Work::Info(info) => state.handle_info(info, cx).await,
-                    Work::Continue(value) => state.handle_continue(value, cx).await,
-                }
-            });
-            let outcome = within(scope.clone(), handler).await;
-            end(scope, outcome)
-        })
+    /// Describes a call or a cast that has been in the mailbox since `queued`.
+    pub(crate) const fn queued(is_call: bool, trace: TraceContext, queued: Instant) -> Self {
+        Self {
+            step: if is_call { Step::Call } else { Step::Cast },
+            trace,
+            queued: Some(queued),
+        }
     }
 
-    fn scope(&self) -> Option<Scope> {
-        let protocol = S::protocol();
+    /// Returns the future that runs the handler of `work`.
+    #[inline(never)]
+    pub(crate) fn run<'a, S: GenServer>(
+        self,
+        work: Work<S>,
+        state: &'a mut S,
+        cx: &'a mut Context<S>,
+    ) -> TracedHandler<'a> {
+        let message = match &work {
+            Work::Call(call) => {
+                cx.announce(call);
+                S::call_name(call)
+            }
+            Work::Cast(cast) => {
+                cx.announce(cast);
+                name_of_cast(variant_name(cast))
+            }
+            Work::Info(info) => {
+                cx.announce_info(info);
+                "info"
+            }
+            Work::Continue(_) => "continue",
+        };
+        let handler = Box::pin(async move {
+            match work {
+                Work::Call(call) => state.handle_call(call, cx).await,
+                Work::Cast(cast) => state.handle_cast(cast, cx).await,
+                Work::Info(info) => state.handle_info(info, cx).await,
+                Work::Continue(value) => state.handle_continue(value, cx).await,
+            }
+        });
+        self.in_span(S::protocol(), message, handler)
+    }
+
+    fn in_span<'a>(
+        self,
+        protocol: &'static str,
+        message: &'static str,
+        handler: BoxFuture<'a, Flow>,
+    ) -> TracedHandler<'a> {
+        TracedHandler(Box::pin(async move {
+            let scope = self.scope(protocol, message);
+            let outcome = within(scope.clone(), catch_future(handler)).await;
+            end(scope, outcome)
+        }))
+    }
+
+    fn scope(self, protocol: &'static str, message: &'static str) -> Option<Scope> {
         // What the servers of noex do for a request is only a part of it while the request waits.
         let is_of_noex = protocol.starts_with("noex.") || protocol.starts_with("noex_supervisor::");
         if is_of_noex && self.step != Step::Call {
             return None;
         }
-        let message = match &self.work {
-            Work::Call(call) => S::call_name(call),
-            Work::Cast(cast) => match variant_name(cast) {
-                UNNAMED => "cast",
-                name => name,
-            },
-            Work::Info(_) => "info",
-            Work::Continue(_) => "continue",
-        };
         let handler = Handler {
             step: self.step,
             protocol: Some(protocol),
             message,
             queued: self.queued,
         };
-        Scope::handler(self.trace.clone(), handler)
+        Scope::handler(self.trace, handler)
     }
+}
+
+impl Future for TracedHandler<'_> {
+    type Output = Flow;
+
+    fn poll(mut self: Pin<&mut Self>, cx: &mut task::Context<'_>) -> Poll<Flow> {
+        self.0.as_mut().poll(cx)
+    }
+}
+
+fn name_of_cast(variant: &'static str) -> &'static str {
+    if variant == UNNAMED { "cast" } else { variant }
 }
 
 /// Ends the span of a handler.

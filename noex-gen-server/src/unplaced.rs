@@ -8,7 +8,7 @@ use std::time::Duration;
 use noex_core::id::KeyedId;
 use noex_core::{CallError, LocalNode, Target, TraceContext, codec};
 
-use crate::cast::into_cast;
+use crate::casts::into_cast;
 use crate::mail::{EncodedLater, Mail};
 use crate::{GenServer, Request};
 
@@ -66,10 +66,10 @@ impl Unplaced {
         let encoded = EncodedLater::default();
         let size = size_of::<Request<S>>();
         let mail = Mail::of_request(call, size, Some(timeout), Some(Arc::clone(&encoded)));
-        self.table
-            .hold(&self.node, &self.id, mail)
-            .map(|()| encoded)
-            .map_err(|(_call, error)| error)
+        match self.table.hold(&self.node, &self.id, mail) {
+            Ok(()) => Ok(encoded),
+            Err((_call, error)) => Err(error),
+        }
     }
 
     /// Queues a cast, or returns it with the cause. No limit refuses a cast that `is_accepted`.
@@ -79,21 +79,22 @@ impl Unplaced {
         is_accepted: bool,
     ) -> Result<(), (S::Cast, CallError)> {
         // No caller waits for a cast, so only its size limits the memory of the queue.
-        let size =
-            codec::encode_value(&cast).map_or(size_of::<Request<S>>(), |encoded| encoded.len());
+        let size = match codec::encode_value(&cast) {
+            Ok(encoded) => encoded.len(),
+            Err(_only_local) => size_of::<Request<S>>(),
+        };
         let request = Request::<S>::cast(cast, TraceContext::current());
         let mut mail = Mail::of_request(request, size, None, None);
         if is_accepted {
             mail.accept();
         }
-        self.table
-            .hold(&self.node, &self.id, mail)
-            .map_err(|(mail, error)| {
-                let request = mail
-                    .into_request::<S>()
-                    .expect("the table returns the same cast");
-                (into_cast(request), error)
-            })
+        let Err((mail, error)) = self.table.hold(&self.node, &self.id, mail) else {
+            return Ok(());
+        };
+        let Some(request) = mail.into_request::<S>() else {
+            unreachable!("the table returns the same cast")
+        };
+        Err((into_cast(request), error))
     }
 }
 

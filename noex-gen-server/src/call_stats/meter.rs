@@ -13,7 +13,22 @@ use super::counters::{Counters, is_enabled};
 /// because there was no such process.
 const NO_MESSAGE: &str = "unknown";
 
-/// Counts and times one call. In its methods, `S` is the type of the server or of the protocol.
+/// The type of a server or of a protocol, for code that only counts and names it.
+pub(crate) struct Named {
+    id: TypeId,
+    pub(crate) name: fn() -> &'static str,
+}
+
+impl Named {
+    pub(crate) const fn of<T: ?Sized + 'static>() -> Self {
+        Self {
+            id: TypeId::of::<T>(),
+            name: server_name::<T>,
+        }
+    }
+}
+
+/// Counts and times one call.
 pub(crate) struct Meter {
     /// The counters for the message of this call. `None` if counting is disabled, or if the message
     /// was not built yet.
@@ -28,16 +43,12 @@ impl Meter {
         timed: None,
     };
 
-    /// Counts a call that was just built.
+    /// Counts a call that was just built. `variant` is the [`variant_key`] of its message.
     #[cfg_attr(not(debug_assertions), inline(always))]
-    pub(crate) fn begin<S: ?Sized + 'static, C>(
-        &mut self,
-        call: &C,
-        name: impl Fn(&C) -> &'static str,
-    ) {
+    pub(crate) fn begin(&mut self, server: &Named, variant: u64, name: &dyn Fn() -> &'static str) {
         if is_enabled() {
-            let key = key::<S>(Some(discriminant(call)));
-            let counters = Counters::of(key, || (server_name::<S>(), name(call)));
+            let key = key(server, Some(variant));
+            let counters = Counters::of(key, || ((server.name)(), name()));
             self.counters = Some(counters);
             if counters.count_call() {
                 self.begin_timing(counters);
@@ -46,9 +57,9 @@ impl Meter {
     }
 
     #[cfg_attr(not(debug_assertions), inline(always))]
-    pub(crate) fn end<S: ?Sized + 'static>(&self, error: Option<&CallError>) {
+    pub(crate) fn end(&self, server: &Named, error: Option<&CallError>) {
         if error.is_some() || self.timed.is_some() {
-            self.record(error, without_message::<S>);
+            self.record(server, error);
         }
     }
 
@@ -66,12 +77,12 @@ impl Meter {
     }
 
     #[cold]
-    fn record(&self, error: Option<&CallError>, without_message: fn() -> &'static Counters) {
+    fn record(&self, server: &Named, error: Option<&CallError>) {
         if !is_enabled() {
             return;
         }
         let counters = self.counters.unwrap_or_else(|| {
-            let counters = without_message();
+            let counters = without_message(server);
             counters.count_call();
             counters
         });
@@ -83,21 +94,33 @@ impl Meter {
 /// Counts a cast to a server of the type `S` that was refused because a queue was full.
 #[cold]
 pub(crate) fn count_refused_cast<S: ?Sized + 'static>() {
+    count_refused(const { &Named::of::<S>() });
+}
+
+fn count_refused(server: &Named) {
     if is_enabled() {
-        without_message::<S>().count_refused_cast();
+        without_message(server).count_refused_cast();
     }
 }
 
-fn without_message<S: ?Sized + 'static>() -> &'static Counters {
-    Counters::of(key::<S>(None::<()>), || (server_name::<S>(), NO_MESSAGE))
+fn without_message(server: &Named) -> &'static Counters {
+    Counters::of(key(server, None), || ((server.name)(), NO_MESSAGE))
+}
+
+/// Tells the variants of a message apart.
+#[inline]
+pub(crate) fn variant_key<C>(message: &C) -> u64 {
+    let mut hasher = KeyHasher(0);
+    discriminant(message).hash(&mut hasher);
+    hasher.0
 }
 
 /// Hashes a server type and a message variant. The compiler usually computes the hash at compile
 /// time.
 #[cfg_attr(not(debug_assertions), inline(always))]
-fn key<S: ?Sized + 'static>(variant: Option<impl Hash>) -> u64 {
+fn key(server: &Named, variant: Option<u64>) -> u64 {
     let mut hasher = KeyHasher(0);
-    (TypeId::of::<S>(), variant).hash(&mut hasher);
+    (server.id, variant).hash(&mut hasher);
     hasher.finish()
 }
 

@@ -9,5 +9,5 @@ mod variant_name;
 
 pub use counters::{CallStats, DURATION_BOUNDS, enable, read, restart_sampling};
 
-pub(crate) use meter::{Meter, count_refused_cast};
+pub(crate) use meter::{Meter, Named, count_refused_cast, variant_key};
 pub(crate) use variant_name::{UNNAMED, variant_name};

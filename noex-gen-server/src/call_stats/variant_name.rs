@@ -12,7 +12,11 @@ type Name = &'static str;
 
 /// Returns the name of the variant or struct. Its fields are not serialized.
 pub(crate) fn variant_name<T: Serialize>(message: &T) -> Name {
-    match catch(|| message.serialize(NameFinder)) {
+    name_found_by(&|| message.serialize(NameFinder))
+}
+
+fn name_found_by(serialize: &dyn Fn() -> Result<(), Found>) -> Name {
+    match catch(serialize) {
         Ok(Err(Found(name))) => name,
         Ok(Ok(())) | Err(_) => UNNAMED,
     }

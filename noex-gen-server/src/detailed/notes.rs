@@ -1,6 +1,6 @@
 //! `Notes`: what a detailed call has reached so far.
 
-use noex_core::{CallError, Creation, LocalNode, server_name};
+use noex_core::{CallError, Creation, LocalNode};
 
 use super::call_failure::Facts;
 use super::{Addressee, CallFailure};
@@ -34,11 +34,12 @@ impl Notes {
         }
     }
 
-    /// Describes a failed call to the server or protocol `T`. `unsent` is the name of its message, if
+    /// Describes a failed call to the server or protocol `server`. `unsent` is the name of its message, if
     /// the call has failed before that was built.
-    pub(crate) fn into_failure<T: ?Sized>(
+    pub(crate) fn into_failure(
         self,
         error: CallError,
+        server: &'static str,
         to: Addressee,
         unsent: Option<&'static str>,
     ) -> CallFailure {
@@ -59,7 +60,7 @@ impl Notes {
         CallFailure(Box::new(Facts {
             error,
             message: self.message.or(unsent).unwrap_or("unknown"),
-            server: server_name::<T>(),
+            server,
             address: to.address,
             node,
         }))

@@ -3,12 +3,8 @@
 use std::collections::BTreeSet;
 
 use noex_core::process::current_server;
-use noex_core::{EventKind, LocalNode, report, server_name};
+use noex_core::{EventKind, LocalNode, report};
 use parking_lot::RwLock;
-
-use super::is_durable;
-use crate::call_stats::variant_name;
-use crate::{Address, Dest, GenServer};
 
 /// No other line has this target, so a log filter turns off only this warning.
 const LOG: &str = "noex::plain_cast";
@@ -25,18 +21,15 @@ struct PlainCast {
 }
 
 impl PlainCasts {
-    /// Reports a cast of the running durable server, if it is the first such one to another durable
-    /// server.
-    pub(super) fn check<S: GenServer>(&self, node: &LocalNode, to: &dyn Dest<S>, cast: &S::Cast) {
-        if !is_durable::<S>() {
-            return;
-        }
+    /// Reports the cast `name` from the running durable server to another durable server, if it is the
+    /// first such one.
+    pub(super) fn report_once(&self, node: &LocalNode, name: &'static str, receiver: &'static str) {
         let cast = PlainCast {
-            name: variant_name(cast),
+            name,
             sender: current_server().unwrap_or_default(),
-            receiver: server_name::<S>(),
+            receiver,
         };
-        if self.0.read().contains(&cast) || is_sender(to) {
+        if self.0.read().contains(&cast) {
             return;
         }
         let is_first = self.0.write().insert(cast);
@@ -49,8 +42,4 @@ impl PlainCasts {
             );
         }
     }
-}
-
-fn is_sender<S: GenServer>(to: &dyn Dest<S>) -> bool {
-    matches!(to.route(), Ok(Address::Local(process)) if process.is_current())
 }

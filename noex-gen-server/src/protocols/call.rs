@@ -8,15 +8,16 @@ use std::time::Duration;
 
 use noex_core::call::CallEdge;
 use noex_core::flow::Order;
-use noex_core::{CallError, ReplyTo, Target, Wire, effects};
+use noex_core::{CallError, ReplyTo, Target, Wire, codec, effects};
 use tokio::time::Instant;
 
 use super::protocol_ref::{ProtocolAddress, Remote};
 use super::protocol_target::ProtocolTarget;
 use super::{Protocol, ProtocolRef};
-use crate::call_stats::variant_name;
+use crate::call_stats::{Named, variant_name};
+use crate::calls::{Build, CallOptions, Exchange, Message, Parts};
 use crate::detailed::{Addressee, CallFailure, Detailed, Explain};
-use crate::exchange::{AnyUnqueued, Exchange};
+use crate::request::protocol_of;
 
 /// A call to a server that accepts the protocol `P`. Created by [`ProtocolRef::call`]. The request
 /// is sent when the future is first polled.
@@ -46,9 +47,8 @@ use crate::exchange::{AnyUnqueued, Exchange};
 #[must_use = "a call does nothing unless it is awaited"]
 pub struct ProtocolCall<'a, P: Protocol + ?Sized, R, F> {
     to: &'a ProtocolRef<P>,
-    /// Builds the request from the reply handle. `None` after the request was built.
-    make: Option<F>,
-    exchange: Exchange<R, dyn AnyUnqueued>,
+    parts: Parts<R, F>,
+    exchange: Exchange,
 }
 
 /// No field is ever pinned.
@@ -63,8 +63,8 @@ where
     pub(super) const fn new(to: &'a ProtocolRef<P>, make: F) -> Self {
         Self {
             to,
-            make: Some(make),
-            exchange: Exchange::new(),
+            parts: Parts::new(Some(make)),
+            exchange: Exchange::new(CallOptions::DEFAULT, false),
         }
     }
 
@@ -95,56 +95,66 @@ where
     }
 }
 
-impl<P, R, F> ProtocolCall<'_, P, R, F>
-where
-    P: Protocol + ?Sized,
-    R: Wire,
-    F: FnOnce(ReplyTo<R>) -> P::Call,
-{
-    #[inline]
-    fn poll_call(&mut self, cx: &Context<'_>) -> Poll<Result<R, CallError>> {
-        if self.make.is_some() {
-            ready!(effects::poll_earlier(cx));
-            self.send(cx.waker())?;
-            if self.exchange.unqueued.is_none() {
-                // If the reply has already arrived, it has woken the task.
-                return Poll::Pending;
-            }
+/// Sends the request, and waits until there is a reply to take.
+#[cfg_attr(not(debug_assertions), inline(always))]
+fn poll_call<P: Protocol + ?Sized>(
+    to: &ProtocolRef<P>,
+    parts: &mut dyn Build<P::Call>,
+    exchange: &mut Exchange,
+    cx: &Context<'_>,
+) -> Poll<Result<(), CallError>> {
+    if !exchange.is_built {
+        ready!(effects::poll_earlier(cx));
+        send(to, parts, exchange, cx.waker())?;
+        if exchange.unqueued.is_none() {
+            // If the reply has already arrived, it has woken the task.
+            return Poll::Pending;
         }
-        self.exchange.poll(cx)
     }
+    exchange.poll(parts.reply(), cx)
+}
 
-    /// Builds the request and sends it. The reply will wake `caller`.
-    fn send(&mut self, caller: &Waker) -> Result<(), CallError> {
-        let to = self.to;
-        let exchange = &mut self.exchange;
-        exchange.options.begin()?;
-        if let Some(target) = to.as_local() {
-            return self.push(&**target, caller);
-        }
-        match to.resolve()? {
-            ProtocolAddress::Local(target) => self.push(&*target, caller),
-            ProtocolAddress::Remote(node) => {
-                let edge = CallEdge::remote();
-                let target = Target::Process(to.pid());
-                let make = self.make.take().expect("the request is not built yet");
-                let (call, _guard) =
-                    exchange.open::<P, _>(edge, &node, make, variant_name, caller)?;
-                let message = exchange.encode::<Remote<P>>(&node, &target, &call, Order::Plain)?;
-                exchange.waiting = node.send_or_wait(&target, message)?;
-                Ok(())
-            }
+/// Builds the request and sends it. The reply will wake `caller`.
+#[cfg_attr(not(debug_assertions), inline(always))]
+fn send<P: Protocol + ?Sized>(
+    to: &ProtocolRef<P>,
+    parts: &mut dyn Build<P::Call>,
+    exchange: &mut Exchange,
+    caller: &Waker,
+) -> Result<(), CallError> {
+    exchange.options.begin()?;
+    if let Some(target) = to.as_local() {
+        return push(&**target, parts, exchange, caller);
+    }
+    match to.resolve()? {
+        ProtocolAddress::Local(target) => push(&*target, parts, exchange, caller),
+        ProtocolAddress::Remote(node) => {
+            let target = Target::Process(to.pid());
+            let kind = &const { Message::of_protocol::<P>() };
+            let (call, _guard) = exchange.build(parts, kind, CallEdge::remote(), &node, caller);
+            let mut message = exchange.message(protocol_of::<Remote<P>>(), Order::Plain);
+            codec::encode_into(&mut message, &node, target.creation(), &call)?;
+            exchange.waiting = node.send_or_wait(&target, message)?;
+            Ok(())
         }
     }
+}
 
-    fn push(&mut self, to: &dyn ProtocolTarget<P>, caller: &Waker) -> Result<(), CallError> {
-        let make = self.make.take().expect("the request is not built yet");
-        let exchange = &mut self.exchange;
-        let edge = to.edge();
-        let (call, guard) = exchange.open::<P, _>(edge, to.node(), make, variant_name, caller)?;
-        exchange.unqueued = to.call(call, guard)?;
-        Ok(())
+#[cfg_attr(not(debug_assertions), inline(always))]
+fn push<P: Protocol + ?Sized>(
+    to: &dyn ProtocolTarget<P>,
+    parts: &mut dyn Build<P::Call>,
+    exchange: &mut Exchange,
+    caller: &Waker,
+) -> Result<(), CallError> {
+    let edge = to.edge();
+    if edge.is_self_call() {
+        return Err(CallError::CallingSelf);
     }
+    let kind = &const { Message::of_protocol::<P>() };
+    let (call, guard) = exchange.build(parts, kind, edge, to.node(), caller);
+    exchange.unqueued = to.call(call, guard)?;
+    Ok(())
 }
 
 impl<P, R, F> Future for ProtocolCall<'_, P, R, F>
@@ -157,11 +167,10 @@ where
 
     fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
         let this = self.get_mut();
-        let polled = this.poll_call(cx);
-        if let Poll::Ready(outcome) = &polled {
-            this.exchange.meter.end::<P>(outcome.as_ref().err());
-        }
-        polled
+        let polled = poll_call(this.to, &mut this.parts, &mut this.exchange, cx);
+        let protocol = const { &Named::of::<P>() };
+        this.exchange
+            .finish(polled, &mut this.parts.reply, protocol)
     }
 }
 
@@ -177,9 +186,8 @@ where
 
     fn explain(&mut self, error: CallError) -> CallFailure {
         let to = Addressee::of_pid(self.to.pid());
-        let unsent = self.make.take();
-        self.exchange
-            .explain::<P, _>(error, to, unsent, variant_name)
+        let unsent = self.parts.unsent_name(variant_name);
+        self.exchange.explain(error, &Named::of::<P>(), to, unsent)
     }
 }
 

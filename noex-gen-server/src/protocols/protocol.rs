@@ -7,7 +7,8 @@ use noex_core::{CallError, Wire};
 
 use super::protocol_target;
 use crate::GenServer;
-use crate::request::protocol_id;
+use crate::request::{protocol_id, protocol_of};
+use crate::traced::Work;
 
 /// A set of messages that servers of several types accept. `#[noex::protocol]` implements it for a
 /// trait.
@@ -155,8 +156,10 @@ impl<S: GenServer> Accepted<S> {
 
     /// Registers the server type, so that references to its protocols can find servers by pid.
     pub(crate) fn register_all() {
-        for accepted in S::protocols() {
+        let mut protocols = S::protocols();
+        while let [accepted, rest @ ..] = protocols {
             (accepted.register)();
+            protocols = rest;
         }
     }
 }
@@ -176,27 +179,40 @@ pub(crate) enum Decoder<S: GenServer> {
 impl<S: GenServer> Decoder<S> {
     /// Returns the decoder for messages with the protocol id `number`. The server's own messages
     /// have the id `own`.
-    pub(crate) fn find(number: u64, own: u64) -> Option<Self> {
-        if number == own {
+    #[inline]
+    pub(crate) fn find(number: u64) -> Option<Self> {
+        if number == protocol_of::<S>() {
             return Some(Self::Own);
         }
-        S::protocols()
-            .iter()
-            .find(|other| other.number == number)
-            .map(Self::Accepted)
-    }
-
-    pub(crate) fn call(self, inbound: Inbound) -> Result<S::Call, CallError> {
-        match self {
-            Self::Own => inbound.decode(),
-            Self::Accepted(accepted) => (accepted.call)(inbound),
+        let mut others = S::protocols();
+        while let [other, rest @ ..] = others {
+            if other.number == number {
+                return Some(Self::Accepted(other));
+            }
+            others = rest;
         }
+        None
     }
 
-    pub(crate) fn cast(self, inbound: Inbound) -> Result<S::Cast, CallError> {
-        match self {
+    #[inline]
+    pub(crate) fn decode(self, inbound: Inbound) -> Result<Work<S>, CallError> {
+        if inbound.is_call() {
+            let call = match self {
+                Self::Own => inbound.decode(),
+                Self::Accepted(accepted) => (accepted.call)(inbound),
+            };
+            return match call {
+                Ok(call) => Ok(Work::Call(call)),
+                Err(error) => Err(error),
+            };
+        }
+        let cast = match self {
             Self::Own => inbound.decode(),
             Self::Accepted(accepted) => (accepted.cast)(inbound),
+        };
+        match cast {
+            Ok(cast) => Ok(Work::Cast(cast)),
+            Err(error) => Err(error),
         }
     }
 }

@@ -7,16 +7,15 @@ use std::marker::PhantomData;
 use std::sync::Arc;
 
 use noex_core::process::is_across_test_network;
-use noex_core::{CallError, ExitReason, LocalNode, Pid, ReplyTo, Target, effects};
+use noex_core::{CallError, ExitReason, LocalNode, Pid, ReplyTo, effects};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::protocol_target::ProtocolTarget;
 use super::{Accepts, Protocol, ProtocolCall, protocol_target};
 use crate::call_stats::count_refused_cast;
-use crate::cast::{self, Mode};
-use crate::durable::hold_cast;
+use crate::casts::send_routed;
 use crate::request::protocol_id;
-use crate::{Address, CastError, Context, Flow, GenServer, ServerRef, Whereis};
+use crate::{CastError, Context, Flow, GenServer, ServerRef, Whereis};
 
 /// A pid with the protocol that its server accepts. Does not depend on the type of the server.
 /// Cheap to clone, and serialized as the pid.
@@ -141,13 +140,8 @@ impl<P: Protocol + ?Sized> ProtocolRef<P> {
                     found = target;
                     &found
                 }
-                Ok(ProtocolAddress::Remote(_)) if effects::are_held() => {
-                    return hold_cast::<Remote<P>>(&self.pid, message, Mode::HeldCast);
-                }
-                Ok(ProtocolAddress::Remote(node)) => {
-                    let target = Target::Process(self.pid);
-                    let address = Ok(Address::Remote { node, target });
-                    return cast::send_to::<Remote<P>, _>(&self.pid, address, message);
+                Ok(ProtocolAddress::Remote(_)) => {
+                    return send_routed::<Remote<P>>(&self.pid, message);
                 }
                 Err(error) => return Err(CastError::of(message, error)),
             },

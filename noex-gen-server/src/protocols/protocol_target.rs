@@ -10,8 +10,8 @@ use noex_core::{CallError, LocalNode, Pid};
 use parking_lot::RwLock;
 
 use super::{Accepts, Protocol};
-use crate::exchange::{self, AnyUnqueued, Unqueued};
-use crate::{CastError, Request, ServerRef, cast};
+use crate::calls::{self, AnyUnqueued, Unqueued};
+use crate::{CastError, Request, ServerRef, casts};
 
 /// A server of this node that accepts the protocol `P`, independent of its type. Messages are
 /// queued as messages of the server's own type, without encoding or boxing them.
@@ -45,15 +45,15 @@ impl<P: Protocol + ?Sized, S: Accepts<P>> ProtocolTarget<P> for Process<Request<
         call: P::Call,
         guard: CallGuard,
     ) -> Result<Option<Box<dyn AnyUnqueued>>, CallError> {
-        let Some(request) = exchange::push(self, S::wrap_call(call), guard) else {
+        let Some(request) = calls::push(self, S::wrap_call(call), guard) else {
             return Ok(None);
         };
         let process = self.node().find(self.pid()).or(Err(CallError::NoProcess))?;
-        Ok(Some(Unqueued::new(process, request)))
+        Ok(Some(Unqueued::boxed(process, request)))
     }
 
     fn cast(&self, cast: P::Cast) -> Result<(), CastError<P::Cast>> {
-        cast::push(self, S::wrap_cast(cast)).map_err(unwrap_error::<P, S>)
+        casts::push(self, S::wrap_cast(cast)).map_err(unwrap_error::<P, S>)
     }
 
     fn hold_cast(self: Arc<Self>, cast: P::Cast) -> Result<(), CastError<P::Cast>> {

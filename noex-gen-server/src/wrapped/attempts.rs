@@ -2,23 +2,19 @@
 
 use std::pin::Pin;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::task::{Context, Poll, ready};
+use std::task::{Context, Poll, Waker, ready};
 use std::time::Duration;
 
-use noex_core::call::{CallEdge, deadline_after};
+use noex_core::call::{ReplyFuture, deadline_after};
 use noex_core::codec::Payload;
-use noex_core::{CallError, Encoded, LocalNode, ReplyTo, Target, Wire, codec, effects, explorer};
-use serde::Serialize;
+use noex_core::{CallError, Encoded, LocalNode, Wire, codec, effects, explorer};
 use tokio::time::{Instant, Sleep, sleep, sleep_until};
 
 use super::envelope::{Envelope, Origin, PROTOCOL, RequestHash, RequestId, hash_of};
-use super::given_id::hash_of_id;
 use super::repeats::{Next, OutsideCauses, Reach, Repeats};
-use crate::detailed::{CallFailure, Explain};
-use crate::durable::{is_durable, store_time};
-use crate::exchange::{CallOptions, Exchange, Unqueued};
-use crate::request::protocol_of;
-use crate::{Address, Call, Dest, GenServer};
+use crate::any_dest::{AnyDest, Route};
+use crate::calls::{AnyReply, CallOptions, Exchange};
+use crate::durable::store_time;
 
 /// The time-out of a call with an id that does not set one. It outlasts the move after a crash.
 pub(super) const TIMEOUT_DEFAULT: Duration = Duration::from_secs(30);
@@ -26,20 +22,43 @@ pub(super) const TIMEOUT_DEFAULT: Duration = Duration::from_secs(30);
 /// A call with an id is not repeated for longer than this, so that its receipt outlives it.
 const TIMEOUT_MAX: Duration = Duration::from_hours(12);
 
-/// A wrapped call. The public futures only differ in their output.
-pub(crate) struct Attempts<S: GenServer, R, D, F> {
-    to: D,
-    /// `None` after the request was built.
-    make: Option<F>,
-    exchange: Exchange<R, Unqueued<S>>,
+/// The state of a wrapped call.
+pub(super) struct Attempts {
+    pub(super) exchange: Exchange,
     naming: Naming,
     if_exists: bool,
     /// `None` until the first poll.
     progress: Option<Progress>,
 }
 
+/// The steps of a wrapped call that need the type of its server.
+pub(super) trait Callee {
+    /// Builds the request, and encodes it into `message`. The reply will wake `caller`. `finish` runs
+    /// before the request is dropped.
+    fn encode(
+        &mut self,
+        exchange: &mut Exchange,
+        route: &Route,
+        message: &mut Encoded,
+        caller: &Waker,
+        finish: Finish<'_>,
+    ) -> Result<(), CallError>;
+
+    fn to(&self) -> &dyn AnyDest;
+
+    fn reply(&mut self) -> &mut dyn AnyReply;
+
+    /// Returns the name of the server's protocol, and its id.
+    fn protocol(&self) -> (&'static str, u64);
+}
+
+/// Gets an encoded request, and a function that returns the canonical form of that request.
+pub(super) type Finish<'a> = &'a mut dyn FnMut(&Encoded, Canonical<'_>);
+
+pub(super) type Canonical<'a> = &'a dyn Fn() -> Result<Vec<u8>, CallError>;
+
 /// How a call gets its id.
-enum Naming {
+pub(super) enum Naming {
     None,
     Once,
     Given(Result<RequestHash, CallError>),
@@ -65,87 +84,74 @@ enum Step {
     Paused(Pin<Box<Sleep>>, Option<CallError>),
 }
 
-/// No field is ever pinned.
-impl<S: GenServer, R, D, F> Unpin for Attempts<S, R, D, F> {}
-
-impl<S: GenServer, R, D, F> Attempts<S, R, D, F> {
-    /// Takes over the parts of a call. There is no `make` if it has been polled.
-    pub(crate) fn new(to: D, make: Option<F>, options: CallOptions) -> Self {
-        assert!(make.is_some(), "the call has already been sent");
-        let mut exchange = Exchange::new();
-        exchange.options = options;
+impl Attempts {
+    /// Takes over the options of a call.
+    ///
+    /// # Panics
+    /// If its request `is_built`.
+    pub(super) fn new(options: CallOptions, is_built: bool) -> Self {
+        assert!(!is_built, "the call has already been sent");
         Self {
-            to,
-            make,
-            exchange,
+            exchange: Exchange::new(options, is_built),
             naming: Naming::None,
             if_exists: false,
             progress: None,
         }
     }
 
-    pub(super) fn into_call(self) -> Call<S, R, D, F>
-    where
-        R: Send + 'static,
-    {
-        Call::from_parts(self.to, self.make, self.exchange.options)
-    }
-
-    pub(super) fn id(self, id: &(impl Serialize + ?Sized)) -> Self {
-        self.named(Naming::Given(hash_of_id(id)))
-    }
-
-    pub(super) fn once(self) -> Self {
-        self.named(Naming::Once)
-    }
-
-    pub(super) fn if_exists(mut self) -> Self {
-        assert!(self.progress.is_none(), "the call has already been sent");
-        self.if_exists = true;
-        self
-    }
-
-    pub(super) const fn options(&mut self) -> &mut CallOptions {
-        &mut self.exchange.options
-    }
-
-    /// Counts the end of the call.
-    pub(super) fn end(&self, error: Option<&CallError>) {
-        self.exchange.meter.end::<S>(error);
-    }
-
-    fn named(mut self, naming: Naming) -> Self {
-        const {
-            assert!(
-                is_durable::<S>(),
-                "a call with an id needs #[noex::server(durable)]"
-            );
-        }
+    pub(super) fn set_naming(&mut self, naming: Naming) {
         assert!(self.progress.is_none(), "the call has already been sent");
         self.naming = naming;
-        self
     }
-}
 
-impl<S, R, D, F> Attempts<S, R, D, F>
-where
-    S: GenServer,
-    R: Wire,
-    D: Dest<S>,
-    F: FnOnce(ReplyTo<R>) -> S::Call,
-{
-    pub(super) fn poll(&mut self, cx: &mut Context<'_>) -> Poll<Result<R, CallError>> {
+    pub(super) fn set_if_exists(&mut self) {
+        assert!(self.progress.is_none(), "the call has already been sent");
+        self.if_exists = true;
+    }
+
+    /// Sends the request, and waits until there is a reply to [take](Exchange::take_reply).
+    pub(super) fn poll(
+        &mut self,
+        callee: &mut dyn Callee,
+        cx: &mut Context<'_>,
+    ) -> Poll<Result<(), CallError>> {
         ready!(effects::poll_earlier(cx));
         let mut progress = match self.progress.take() {
             Some(progress) => progress,
-            None => self.begin()?,
+            None => self.begin(callee)?,
         };
-        let polled = self.poll_steps(&mut progress, cx);
+        let polled = self.poll_steps(callee, &mut progress, cx);
         self.progress = Some(progress);
         polled.map_err(|error| self.exchange.options.precise_timeout(error))
     }
 
-    fn begin(&mut self) -> Result<Progress, CallError> {
+    /// Takes the reply, if `polled` says that there is one.
+    pub(super) fn take_reply<R: Wire>(
+        &mut self,
+        polled: Poll<Result<(), CallError>>,
+        first_reply: &mut Option<ReplyFuture<R>>,
+    ) -> Poll<Result<R, CallError>> {
+        match polled {
+            Poll::Ready(Ok(())) => match self.exchange.take_reply(first_reply) {
+                Ok(reply) => Poll::Ready(Ok(reply)),
+                Err(error) => Poll::Ready(Err(self.undecodable(error))),
+            },
+            Poll::Ready(Err(error)) => Poll::Ready(Err(error)),
+            Poll::Pending => Poll::Pending,
+        }
+    }
+
+    /// Returns the error for a reply that can't be decoded. Like each error that is not repeated, it is
+    /// wrapped if an earlier attempt may have been executed.
+    #[cold]
+    fn undecodable(&self, error: CallError) -> CallError {
+        match &self.progress {
+            Some(progress) if !progress.repeats.is_first() => error.forwarded(),
+            _ => error,
+        }
+    }
+
+    fn begin(&mut self, callee: &dyn Callee) -> Result<Progress, CallError> {
         let options = &mut self.exchange.options;
         let has_id = match &self.naming {
             Naming::None => false,
@@ -156,12 +162,12 @@ where
             options.set_timeout(options.timeout_or(TIMEOUT_DEFAULT).min(TIMEOUT_MAX));
         }
         options.begin()?;
-        let reach = if self.to.is_process() {
+        let reach = if callee.to().is_process() {
             Reach::Process
         } else {
             Reach::Holder
         };
-        let step = match explorer::with(|explorer| explorer.call_begins(S::protocol())) {
+        let step = match explorer::with(|explorer| explorer.call_begins(callee.protocol().0)) {
             Some(delay) => Step::Paused(Box::pin(sleep(delay)), None),
             None => Step::Due,
         };
@@ -176,17 +182,18 @@ where
 
     fn poll_steps(
         &mut self,
+        callee: &mut dyn Callee,
         progress: &mut Progress,
         cx: &mut Context<'_>,
-    ) -> Poll<Result<R, CallError>> {
+    ) -> Poll<Result<(), CallError>> {
         loop {
             let error = match &mut progress.step {
                 Step::Due => {
                     progress.step = Step::Sent;
-                    self.send(progress, cx).err()
+                    self.send(callee, progress, cx.waker()).err()
                 }
-                Step::Sent => match ready!(self.exchange.poll(cx)) {
-                    Ok(reply) => return Poll::Ready(Ok(reply)),
+                Step::Sent => match ready!(self.exchange.poll(callee.reply(), cx)) {
+                    Ok(()) => return Poll::Ready(Ok(())),
                     // This is the answer of a host in the last step of its stop.
                     Err(CallError::NoNode) => Some(CallError::Draining),
                     Err(error) => Some(error),
@@ -203,7 +210,8 @@ where
             };
 
             if let Some(error) = error {
-                self.exchange.reply = None;
+                callee.reply().cancel();
+                self.exchange.later_reply = None;
                 self.exchange.waiting = None;
                 self.exchange.meter.begin_waiting();
                 progress.failed(error)?;
@@ -211,52 +219,80 @@ where
         }
     }
 
-    /// Makes an attempt. The reply will wake the task of `cx`.
-    fn send(&mut self, progress: &mut Progress, cx: &Context<'_>) -> Result<(), CallError> {
-        let (edge, node, target) = route_of(&self.to)?;
-        let mut message = Encoded::empty(PROTOCOL, Some(self.exchange.options.timeout()));
-        if let Some(make) = self.make.take() {
-            let exchange = &mut self.exchange;
-            let caller = cx.waker();
-            let (call, _guard) = exchange.open::<S, _>(edge, &node, make, S::call_name, caller)?;
-            codec::encode_into(&mut message, &node, target.creation(), &call)?;
-            let id = require_own_handle(&message).and_then(|()| self.id_of(&call, &node));
-            if let Err(error) = &id {
-                node.fail_calls(message.calls(), error);
-            }
-            progress.request = Some((id?, message.payload.clone()));
-        } else if edge.is_self_call() {
+    /// Makes an attempt. The reply will wake `caller`.
+    fn send(
+        &mut self,
+        callee: &mut dyn Callee,
+        progress: &mut Progress,
+        caller: &Waker,
+    ) -> Result<(), CallError> {
+        let route = callee.to().route_encoded()?;
+        if route.edge.is_self_call() {
             return Err(CallError::CallingSelf);
-        } else {
-            // Reply handles are not part of the payload, so it can be sent with a new handle.
-            let (reply, handle, _guard) = self.exchange.options.open(edge, &node, cx.waker());
-            self.exchange.reply = Some(reply);
-            codec::encode_into(&mut message, &node, target.creation(), &handle)?;
         }
 
-        let envelope = Envelope {
-            protocol: protocol_of::<S>(),
+        let mut message = self.exchange.message(PROTOCOL, callee.to().order());
+        if self.exchange.is_built {
+            // Reply handles are not part of the payload, so it can be sent with a new handle.
+            let opening = self
+                .exchange
+                .options
+                .opening(route.edge, &route.node, caller);
+            let (reply, handle, _guard) = opening.open();
+            self.exchange.later_reply = Some(reply);
+            codec::encode_into(&mut message, &route.node, route.target.creation(), &handle)?;
+        } else {
+            let id = self.encode_first(callee, &route, &mut message, caller)?;
+            progress.request = Some((id, message.payload.clone()));
+        }
+
+        message.payload = progress.wrap(Envelope {
+            protocol: callee.protocol().1,
             if_exists: self.if_exists,
             id: None,
-        };
-        message.payload = progress.wrap(envelope);
-        message.flow.can_wait = true;
-        message.flow.order = self.to.order();
-
-        let node = progress.node.insert(node);
-        self.exchange.waiting = node.send_or_wait(&target, message)?;
+        });
+        let node = progress.node.insert(route.node);
+        self.exchange.waiting = node.send_or_wait(&route.target, message)?;
         Ok(())
     }
 
-    fn id_of(&self, call: &S::Call, node: &LocalNode) -> Result<Option<RequestId>, CallError> {
-        let (hash, origin) = match &self.naming {
-            Naming::None => return Ok(None),
-            Naming::Given(hash) => {
-                let digest = u64::from_be_bytes(hash_of(call)?);
+    /// Builds the request, encodes it into `message`, and returns its id.
+    fn encode_first(
+        &mut self,
+        callee: &mut dyn Callee,
+        route: &Route,
+        message: &mut Encoded,
+        caller: &Waker,
+    ) -> Result<Option<RequestId>, CallError> {
+        let timeout = self.exchange.options.timeout();
+        let mut id = Ok(None);
+        let mut finish = |message: &Encoded, canonical: Canonical<'_>| {
+            id = require_own_handle(message)
+                .and_then(|()| self.naming.id(canonical, &route.node, timeout));
+        };
+        callee.encode(&mut self.exchange, route, message, caller, &mut finish)?;
+        if let Err(error) = &id {
+            route.node.fail_calls(message.calls(), error);
+        }
+        id
+    }
+}
+
+impl Naming {
+    fn id(
+        &self,
+        canonical: Canonical<'_>,
+        node: &LocalNode,
+        timeout: Duration,
+    ) -> Result<Option<RequestId>, CallError> {
+        let (hash, origin) = match self {
+            Self::None => return Ok(None),
+            Self::Given(hash) => {
+                let digest = u64::from_be_bytes(hash_of(&canonical()?));
                 (hash.clone()?, Origin::Given { digest })
             }
-            Naming::Once => {
-                let deadline = millis_of(store_time(node) + self.exchange.options.timeout());
+            Self::Once => {
+                let deadline = millis_of(store_time(node) + timeout);
                 let is_first = true;
                 (new_id(node), Origin::Once { deadline, is_first })
             }
@@ -266,25 +302,6 @@ where
             origin,
             is_alone: false,
         }))
-    }
-}
-
-impl<S, R, D, F> Explain for Attempts<S, R, D, F>
-where
-    S: GenServer,
-    R: Wire,
-    D: Dest<S>,
-    F: FnOnce(ReplyTo<R>) -> S::Call,
-{
-    fn take_notes(&mut self) {
-        self.exchange.take_notes();
-    }
-
-    fn explain(&mut self, error: CallError) -> CallFailure {
-        let to = self.to.addressee();
-        let unsent = self.make.take();
-        self.exchange
-            .explain::<S, _>(error, to, unsent, S::call_name)
     }
 }
 
@@ -320,21 +337,6 @@ impl Progress {
     fn time_left(&self) -> Duration {
         self.deadline.saturating_duration_since(Instant::now())
     }
-}
-
-/// Returns where an encoded call goes, and the node that sends it.
-pub(super) fn route_of<S: GenServer>(
-    to: &(impl Dest<S> + ?Sized),
-) -> Result<(CallEdge, LocalNode, Target), CallError> {
-    Ok(match to.route_encoded()? {
-        Address::Local(process) => (
-            CallEdge::to(&*process),
-            process.node().clone(),
-            process.pid().into(),
-        ),
-        Address::Remote { node, target } => (CallEdge::remote(), node, target),
-        Address::Unplaced(entity) => (CallEdge::remote(), entity.node.clone(), entity.target()),
-    })
 }
 
 /// Another handle would fail with the first attempt, and could not be told from the call's own.

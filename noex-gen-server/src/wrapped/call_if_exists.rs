@@ -9,7 +9,7 @@ use noex_core::{CallError, ReplyTo, Wire};
 use serde::Serialize;
 use tokio::time::Instant;
 
-use super::{Absent, Attempts};
+use super::{Absent, WrappedCall};
 use crate::detailed::{CallFailure, Detailed, Explain};
 use crate::entity::EntityDest;
 use crate::{Call, Dest, GenServer};
@@ -45,7 +45,7 @@ use crate::{Call, Dest, GenServer};
 /// }
 /// ```
 #[must_use = "a call does nothing unless it is awaited"]
-pub struct CallIfExists<S: GenServer, R, D, F>(pub(super) Attempts<S, R, D, F>);
+pub struct CallIfExists<S: GenServer, R, D, F>(pub(super) WrappedCall<S, R, D, F>);
 
 impl<S: GenServer, R: Send + 'static, D, F> Call<S, R, D, F> {
     /// Calls an entity only if it has a state. Otherwise the call returns `None`, `init` does not
@@ -83,7 +83,7 @@ impl<S: GenServer, R: Send + 'static, D, F> Call<S, R, D, F> {
     where
         D: EntityDest,
     {
-        CallIfExists(self.into_attempts().if_exists())
+        CallIfExists(WrappedCall::new(self).if_exists())
     }
 }
 
@@ -129,12 +129,13 @@ where
     type Output = Result<Option<R>, CallError>;
 
     fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
-        let attempts = &mut self.get_mut().0;
-        let outcome = match ready!(attempts.poll(cx)) {
+        let call = &mut self.get_mut().0;
+        let outcome = match ready!(call.poll(cx)) {
             Err(error) if Absent::is_error(&error) => Ok(None),
-            outcome => outcome.map(Some),
+            Err(error) => Err(error),
+            Ok(reply) => Ok(Some(reply)),
         };
-        attempts.end(outcome.as_ref().err());
+        call.end(&outcome);
         Poll::Ready(outcome)
     }
 }

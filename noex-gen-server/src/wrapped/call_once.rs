@@ -2,14 +2,14 @@
 
 use std::fmt;
 use std::pin::Pin;
-use std::task::{Context, Poll, ready};
+use std::task::{Context, Poll};
 use std::time::Duration;
 
 use noex_core::{CallError, ReplyTo, Wire};
 use serde::Serialize;
 use tokio::time::Instant;
 
-use super::{Attempts, CallIfExists};
+use super::{CallIfExists, WrappedCall};
 use crate::detailed::{CallFailure, Detailed, Explain};
 use crate::entity::EntityDest;
 use crate::{Call, Dest, GenServer};
@@ -62,7 +62,7 @@ use crate::{Call, Dest, GenServer};
 /// }
 /// ```
 #[must_use = "a call does nothing unless it is awaited"]
-pub struct CallOnce<S: GenServer, R, D, F>(Attempts<S, R, D, F>);
+pub struct CallOnce<S: GenServer, R, D, F>(WrappedCall<S, R, D, F>);
 
 /// Methods for calls to durable servers. For any other server, they are a compile error.
 impl<S: GenServer, R: Send + 'static, D, F> Call<S, R, D, F> {
@@ -102,7 +102,7 @@ impl<S: GenServer, R: Send + 'static, D, F> Call<S, R, D, F> {
     /// # }
     /// ```
     pub fn id(self, id: &(impl Serialize + ?Sized)) -> CallOnce<S, R, D, F> {
-        CallOnce(self.into_attempts().id(id))
+        CallOnce(WrappedCall::new(self).id(id))
     }
 
     /// Like [`id`](Self::id), with an id that noex makes. The call survives a crash of its server,
@@ -141,7 +141,7 @@ impl<S: GenServer, R: Send + 'static, D, F> Call<S, R, D, F> {
     /// drop(Counter::of(1).count().once());
     /// ```
     pub fn once(self) -> CallOnce<S, R, D, F> {
-        CallOnce(self.into_attempts().once())
+        CallOnce(WrappedCall::new(self).once())
     }
 }
 
@@ -186,9 +186,11 @@ where
     type Output = Result<R, CallError>;
 
     fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
-        let attempts = &mut self.get_mut().0;
-        let outcome = ready!(attempts.poll(cx));
-        attempts.end(outcome.as_ref().err());
+        let call = &mut self.get_mut().0;
+        let Poll::Ready(outcome) = call.poll(cx) else {
+            return Poll::Pending;
+        };
+        call.end(&outcome);
         Poll::Ready(outcome)
     }
 }

@@ -3,8 +3,6 @@
 use bytes::{Buf, BufMut, Bytes};
 use noex_core::call::Inbound;
 use noex_core::codec::Payload;
-use noex_core::{CallError, codec};
-use serde::Serialize;
 
 use crate::request::protocol_id;
 
@@ -152,9 +150,7 @@ impl RequestId {
 }
 
 /// Returns the first bytes of the BLAKE3 hash of a value's canonical form. They are stored.
-pub(super) fn hash_of<const N: usize>(
-    value: &(impl Serialize + ?Sized),
-) -> Result<[u8; N], CallError> {
-    let hash = blake3::hash(&codec::canonical(value)?);
-    Ok(*hash.as_bytes().first_chunk().expect("a hash has 32 bytes"))
+pub(super) fn hash_of<const N: usize>(canonical: &[u8]) -> [u8; N] {
+    let hash = blake3::hash(canonical);
+    *hash.as_bytes().first_chunk().expect("a hash has 32 bytes")
 }

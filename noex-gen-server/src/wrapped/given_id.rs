@@ -1,6 +1,6 @@
 //! Pure: the hash of an id that a program has given to a call.
 
-use noex_core::CallError;
+use noex_core::{CallError, codec};
 use serde::Serialize;
 use serde_json::Value;
 
@@ -11,7 +11,7 @@ const EMPTY: &str = "the request id is empty, so each call would be a repeat of 
 
 /// Returns the hash of `id`, unless it is empty or can't be serialized.
 pub(super) fn hash_of_id(id: &(impl Serialize + ?Sized)) -> Result<RequestHash, CallError> {
-    let hash = hash_of(id)?;
+    let hash = hash_of(&codec::canonical(id)?);
     // The canonical form can't tell, because it leaves out a field that is 0. What JSON refuses,
     // such as a map with tuples as keys, has some content.
     if serde_json::to_value(id).is_ok_and(|value| is_empty(&value)) {

@@ -13,6 +13,7 @@
 mod call_once;
 mod call_if_exists;
 mod until;
+mod wrapped_call;
 mod attempts;
 mod repeats;
 mod envelope;
@@ -28,7 +29,8 @@ pub use repeats::OutsideCauses;
 pub use until::Until;
 
 pub(crate) use absent::{answer_absent, answer_first};
-pub(crate) use attempts::Attempts;
 pub(crate) use envelope::{COMMIT_WAIT, Envelope, PROTOCOL, READING};
 pub(crate) use given_id::is_empty_id;
 pub(crate) use queued_ids::{ids_in_mailbox, queued_ids};
+
+use wrapped_call::WrappedCall;

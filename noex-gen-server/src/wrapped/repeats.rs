@@ -6,7 +6,7 @@ use std::time::Duration;
 use noex_core::{CallError, ExitReason};
 
 use super::absent::Absent;
-use crate::handover_retry::HELD_MARGIN;
+use crate::calls::HELD_MARGIN;
 
 /// The pause before a repeat. It doubles with each one.
 const PAUSE_MIN: Duration = Duration::from_millis(10);

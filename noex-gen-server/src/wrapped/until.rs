@@ -12,18 +12,19 @@ use std::future::poll_fn;
 use std::task::{Poll, Waker};
 use std::time::Duration;
 
-use noex_core::call::deadline_after;
+use noex_core::call::{ReplyFuture, deadline_after};
 use noex_core::codec::{self, Payload};
 use noex_core::{CallError, Creation, Encoded, LocalNode, ReplyTo, Wire, effects};
 use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 
-use super::attempts::{TIMEOUT_DEFAULT, require_own_handle, route_of};
+use super::attempts::{TIMEOUT_DEFAULT, require_own_handle};
 use super::envelope::{COMMIT_WAIT, Envelope, PROTOCOL, READING};
 use super::repeats::{Next, OutsideCauses, Reach, Repeats};
 use super::{Absent, CallIfExists};
+use crate::any_dest::Route;
+use crate::calls::{CallOptions, Exchange};
 use crate::durable::{BoxFuture, CommitMark, NOT_READ_ONLY, is_durable};
 use crate::entity::EntityDest;
-use crate::exchange::{CallOptions, Exchange, Unqueued};
 use crate::request::protocol_of;
 use crate::{Call, Dest, GenServer};
 
@@ -286,8 +287,10 @@ impl<S: GenServer> Asker<'_, S> {
     async fn ask<T: Wire>(&self, protocol: u64, encode: Encode<'_, T>) -> Result<T, CallError> {
         poll_fn(|cx| effects::poll_earlier(cx)).await;
         let caller = poll_fn(|cx| Poll::Ready(cx.waker().clone())).await;
-        let mut exchange = self.send(protocol, encode, &caller)?;
-        poll_fn(|cx| exchange.poll(cx)).await
+        let (mut exchange, reply) = self.send(protocol, encode, &caller)?;
+        let mut reply = Some(reply);
+        poll_fn(|cx| exchange.poll(&mut reply, cx)).await?;
+        exchange.take_reply(&mut reply)
     }
 
     fn send<T: Wire>(
@@ -295,17 +298,16 @@ impl<S: GenServer> Asker<'_, S> {
         protocol: u64,
         encode: Encode<'_, T>,
         caller: &Waker,
-    ) -> Result<Exchange<T, Unqueued<S>>, CallError> {
-        let (edge, node, target) = route_of(self.to)?;
+    ) -> Result<(Exchange, ReplyFuture<T>), CallError> {
+        let Route { edge, node, target } = Route::of(self.to.route_encoded()?);
         if edge.is_self_call() {
             return Err(CallError::CallingSelf);
         }
-        let mut exchange = Exchange::new();
+        let mut exchange = Exchange::new(CallOptions::DEFAULT, true);
         exchange.options.set_timeout(self.time_left());
-        let (reply, handle, _guard) = exchange.options.open(edge, &node, caller);
-        exchange.reply = Some(reply);
+        let (reply, handle, _guard) = exchange.options.opening(edge, &node, caller).open();
 
-        let mut message = Encoded::empty(PROTOCOL, Some(exchange.options.timeout()));
+        let mut message = exchange.message(PROTOCOL, self.to.order());
         let call = encode(handle, Draft(&mut message, &node, target.creation()))?;
         let envelope = Envelope {
             protocol,
@@ -313,10 +315,8 @@ impl<S: GenServer> Asker<'_, S> {
             id: None,
         };
         message.payload = envelope.wrap(&call);
-        message.flow.can_wait = true;
-        message.flow.order = self.to.order();
         exchange.waiting = node.send_or_wait(&target, message)?;
-        Ok(exchange)
+        Ok((exchange, reply))
     }
 
     fn time_left(&self) -> Duration {

@@ -9,7 +9,7 @@ use std::time::Duration;
 use noex_core::{CallError, ReplyTo, Wire};
 use tokio::time::Instant;
 
-use crate::exchange::CallOptions;
+use super::CallOptions;
 use crate::{Call, Dest, GenServer};
 
 /// The result of a call to several servers, in the order in which they were addressed. Each reply

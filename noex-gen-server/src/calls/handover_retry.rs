@@ -7,13 +7,13 @@ use std::time::Duration;
 use noex_core::call::{CallEdge, ReplyFuture};
 use noex_core::flow::Waiting;
 use noex_core::process::current_pid;
-use noex_core::{CallError, Encoded, LocalNode, Pid, ReplyTo, Target, Wire, codec};
+use noex_core::{CallError, Encoded, LocalNode, Pid, ReplyTo, Target, codec};
 use tokio::time::Instant;
 
-use crate::exchange::CallOptions;
+use super::CallOptions;
+use crate::HolderChange;
 use crate::mail::EncodedLater;
 use crate::unplaced::Unplaced;
-use crate::{Address, GenServer, HolderChange};
 
 /// A table fails a call that it holds this long before its deadline. Another attempt would end with a
 /// time-out, which does not say that the call was not executed.
@@ -21,7 +21,7 @@ pub(crate) const HELD_MARGIN: Duration = Duration::from_millis(50);
 
 /// State for retrying a call to a cluster-wide name. The holder is the process that has the name.
 /// If it did not handle the call, the call is sent to the next holder.
-pub(crate) struct HandoverRetry<R: Send + 'static> {
+pub(super) struct HandoverRetry {
     /// The time from which the time-out of the call counts: when the call began, or when the
     /// time-out was last reduced by the time that had passed.
     began: Instant,
@@ -29,7 +29,7 @@ pub(crate) struct HandoverRetry<R: Send + 'static> {
     /// Set instead of `sent` while the table of an entity has the request. It encodes the request if
     /// it has to leave this node.
     held: Option<Box<Sent<EncodedLater>>>,
-    waiting: Option<WaitingForHolder<R>>,
+    waiting: Option<WaitingForHolder>,
     /// The error of the call if it finds no holder in time.
     cause: CallError,
 }
@@ -42,18 +42,18 @@ struct Sent<M = Encoded> {
 }
 
 /// The wait for the next holder of the name.
-struct WaitingForHolder<R: Send + 'static> {
+struct WaitingForHolder {
     /// Waits for the reply to the next attempt. Until that attempt is made with `reply_to`, this
     /// future only completes if the call times out. Declared before `reply_to`, because it has to
     /// be dropped first.
-    reply: ReplyFuture<R>,
-    reply_to: ReplyTo<R>,
+    reply: ReplyFuture<()>,
+    reply_to: ReplyTo<()>,
     holder_change: HolderChange,
 }
 
-impl<R: Wire> HandoverRetry<R> {
+impl HandoverRetry {
     /// Creates the state for a call that was not sent yet.
-    pub(crate) fn new() -> Self {
+    pub(super) fn new() -> Self {
         Self {
             began: Instant::now(),
             sent: None,
@@ -66,7 +66,7 @@ impl<R: Wire> HandoverRetry<R> {
     /// Stores the request `message` before it is sent. Requests that contain reply handles in
     /// addition to the one for their own reply are not stored: they can't be sent again, because
     /// the additional handles fail with the first attempt.
-    pub(crate) fn record_sent(&mut self, node: &LocalNode, to: &Target, message: &Encoded) {
+    pub(super) fn record_sent(&mut self, node: &LocalNode, to: &Target, message: &Encoded) {
         if message.replies.len() != 1 {
             self.sent = None;
             return;
@@ -79,7 +79,7 @@ impl<R: Wire> HandoverRetry<R> {
     }
 
     /// Like [`record_sent`](Self::record_sent), for a request that was not encoded yet.
-    pub(crate) fn record_held(&mut self, to: &Unplaced, message: EncodedLater) {
+    pub(super) fn record_held(&mut self, to: &Unplaced, message: EncodedLater) {
         self.held = Some(Box::new(Sent {
             node: to.node.clone(),
             to: to.target(),
@@ -88,13 +88,13 @@ impl<R: Wire> HandoverRetry<R> {
     }
 
     /// Whether a request was sent and is stored for a retry.
-    pub(crate) fn is_sent(&self) -> bool {
+    pub(super) fn is_sent(&self) -> bool {
         let is_encoded = |held: &Sent<EncodedLater>| held.message.get().is_some();
         self.sent.is_some() || self.held.as_deref().is_some_and(is_encoded)
     }
 
     /// Returns the process to which the stored request was sent, if it was addressed by its pid.
-    pub(crate) fn sent_to(&self) -> Option<Pid> {
+    pub(super) fn sent_to(&self) -> Option<Pid> {
         match self.sent.as_ref()?.to {
             Target::Process(pid) => Some(pid),
             _ => None,
@@ -106,7 +106,7 @@ impl<R: Wire> HandoverRetry<R> {
     /// # Errors
     /// [`CallError::NoNode`] if there is no [current node](LocalNode::current). `error` if there is no
     /// connection, and no time for another attempt.
-    pub(crate) fn wait(
+    pub(super) fn wait(
         &mut self,
         error: CallError,
         holder_change: HolderChange,
@@ -136,7 +136,9 @@ impl<R: Wire> HandoverRetry<R> {
             Some(sent) => sent.node.clone(),
             None => LocalNode::current().ok_or(CallError::NoNode)?,
         };
-        let (reply, reply_to, _guard) = options.open(CallEdge::remote(), &node, cx.waker());
+        let (reply, reply_to, _guard) = options
+            .opening(CallEdge::remote(), &node, cx.waker())
+            .open();
         self.waiting = Some(WaitingForHolder {
             reply,
             reply_to,
@@ -150,11 +152,11 @@ impl<R: Wire> HandoverRetry<R> {
     ///
     /// # Errors
     /// The cause of the wait, if the call timed out first.
-    pub(crate) fn poll_new_holder(
+    pub(super) fn poll_new_holder(
         &mut self,
         options: &mut CallOptions,
         cx: &mut Context<'_>,
-    ) -> Poll<Result<Option<ReplyChannel<R>>, CallError>> {
+    ) -> Poll<Result<Option<ReplyChannel>, CallError>> {
         let Some(waiting) = &mut self.waiting else {
             return Poll::Ready(Ok(None));
         };
@@ -180,26 +182,21 @@ impl<R: Wire> HandoverRetry<R> {
         Poll::Ready(Ok(channel))
     }
 
-    /// Sends the stored request again, to `address`, and returns the future of the reply.
+    /// Sends the stored request again, to `target`, and returns the future of the reply.
     ///
     /// # Errors
     /// See [`Call`](crate::Call).
-    pub(crate) fn send_again<S: GenServer>(
+    pub(super) fn send_again(
         &mut self,
-        channel: ReplyChannel<R>,
-        address: &Address<S>,
+        channel: ReplyChannel,
+        target: &Target,
         options: &CallOptions,
-    ) -> Result<(ReplyFuture<R>, Option<Waiting>), CallError> {
+    ) -> Result<(ReplyFuture<()>, Option<Waiting>), CallError> {
         let ReplyChannel { reply, reply_to } = channel;
         let sent = self.sent.as_mut().ok_or_else(|| self.cause.clone())?;
-        let target = match address {
-            Address::Local(process) if Some(process.pid()) == current_pid() => {
-                return Err(CallError::CallingSelf);
-            }
-            Address::Local(process) => Target::Process(process.pid()),
-            Address::Remote { target, .. } => target.clone(),
-            Address::Unplaced(entity) => entity.target(),
-        };
+        if matches!(target, Target::Process(pid) if Some(*pid) == current_pid()) {
+            return Err(CallError::CallingSelf);
+        }
         sent.to = target.clone();
 
         // Reply handles are not part of the payload, so the stored payload can be sent with a new
@@ -208,12 +205,13 @@ impl<R: Wire> HandoverRetry<R> {
         let mut message = sent.message.clone();
         message.remaining = Some(options.timeout());
         message.replies = replies.into();
-        Ok((reply, sent.node.send_or_wait(&target, message)?))
+        Ok((reply, sent.node.send_or_wait(target, message)?))
     }
 }
 
-/// The future that waits for the reply to the next attempt, and the handle that sends it.
-pub(crate) struct ReplyChannel<R: Send + 'static> {
-    reply: ReplyFuture<R>,
-    reply_to: ReplyTo<R>,
+/// The future that waits for the reply to the next attempt, and the handle that sends it. The
+/// handle is encoded, and so is the reply, whatever its type is.
+pub(super) struct ReplyChannel {
+    reply: ReplyFuture<()>,
+    reply_to: ReplyTo<()>,
 }

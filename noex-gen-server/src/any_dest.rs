@@ -1,0 +1,73 @@
+//! `AnyDest`: an address, for code that does not know the type of its server.
+
+use noex_core::call::CallEdge;
+use noex_core::flow::Order;
+use noex_core::id::KeyedId;
+use noex_core::{CallError, LocalNode, Pid, Target};
+
+use crate::{Address, Dest, GenServer, HolderChange};
+
+/// The methods of [`Dest`] whose results don't depend on the type of the server.
+pub(crate) trait AnyDest {
+    /// Like [`Dest::route_encoded`].
+    fn route_encoded(&self) -> Result<Route, CallError>;
+    fn is_process(&self) -> bool;
+    fn as_entity(&self) -> Option<&KeyedId>;
+    fn can_move(&self) -> bool;
+    fn order(&self) -> Order;
+    fn holder_change(&self, error: &CallError, refused_by: Option<Pid>) -> Option<HolderChange>;
+}
+
+/// Where an encoded message goes.
+pub(crate) struct Route {
+    pub(crate) edge: CallEdge,
+    /// The node that sends the message.
+    pub(crate) node: LocalNode,
+    pub(crate) target: Target,
+}
+
+impl Route {
+    pub(crate) fn of<S: GenServer>(address: Address<S>) -> Self {
+        let (edge, node, target) = match address {
+            Address::Local(process) => {
+                let target = Target::Process(process.pid());
+                (CallEdge::to(&process), process.node().clone(), target)
+            }
+            Address::Remote { node, target } => (CallEdge::remote(), node, target),
+            Address::Unplaced(entity) => (CallEdge::remote(), entity.node.clone(), entity.target()),
+        };
+        Self { edge, node, target }
+    }
+}
+
+/// A [`Dest`] as an [`AnyDest`].
+pub(crate) struct Erased<'a, S>(pub(crate) &'a dyn Dest<S>);
+
+impl<S: GenServer> AnyDest for Erased<'_, S> {
+    fn route_encoded(&self) -> Result<Route, CallError> {
+        match self.0.route_encoded() {
+            Ok(address) => Ok(Route::of(address)),
+            Err(error) => Err(error),
+        }
+    }
+
+    fn is_process(&self) -> bool {
+        self.0.is_process()
+    }
+
+    fn as_entity(&self) -> Option<&KeyedId> {
+        self.0.as_entity()
+    }
+
+    fn can_move(&self) -> bool {
+        self.0.can_move()
+    }
+
+    fn order(&self) -> Order {
+        self.0.order()
+    }
+
+    fn holder_change(&self, error: &CallError, refused_by: Option<Pid>) -> Option<HolderChange> {
+        self.0.holder_change(error, refused_by)
+    }
+}

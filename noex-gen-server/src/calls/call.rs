@@ -1,0 +1,179 @@
+//! `Call`: the future that sends a request to a server and waits for the reply.
+
+use std::fmt;
+use std::future::Future;
+use std::marker::PhantomData;
+use std::pin::Pin;
+use std::task::{Context, Poll};
+use std::time::Duration;
+
+use noex_core::{CallError, ReplyTo, Wire};
+use tokio::time::Instant;
+
+use super::sending::Sending;
+use super::to_server::ToServer;
+use super::{CallOptions, Parts};
+use crate::any_dest::Erased;
+use crate::call_stats::Named;
+use crate::detailed::{CallFailure, Detailed, Explain};
+use crate::{Dest, GenServer};
+
+/// A future that sends a request to a server and waits for the reply. Created by
+/// [`GenServer::call`]. The request is sent when the future is first polled.
+///
+/// # Errors
+/// [`CallError`] says what happened, and whether the server may have handled the request.
+///
+/// If the holder of a cluster-wide name does not handle a call because its node is stopping, the
+/// call waits for the next holder. The call fails with [`CallError::Draining`] only if there is no
+/// new holder before the call times out. A call to an entity or a distributed child also waits for a
+/// lost connection, and fails with [`CallError::NoConnection`] if it waits in vain.
+///
+/// # Cancel safety
+/// Dropping the future cancels the call. The server skips the request if it is still queued.
+#[must_use = "a call does nothing unless it is awaited"]
+pub struct Call<S: GenServer, R: Send + 'static, D, F> {
+    to: D,
+    parts: Parts<R, F>,
+    sending: Sending,
+    server: PhantomData<fn() -> S>,
+}
+
+/// No field is ever pinned.
+impl<S: GenServer, R: Send + 'static, D, F> Unpin for Call<S, R, D, F> {}
+
+impl<S, R, D, F> Call<S, R, D, F>
+where
+    S: GenServer,
+    R: Send + 'static,
+    D: Dest<S>,
+    F: FnOnce(ReplyTo<R>) -> S::Call,
+{
+    pub(crate) const fn new(to: D, make: F) -> Self {
+        Self::from_parts(to, Some(make), CallOptions::DEFAULT)
+    }
+
+    /// Waits for at most `timeout` instead of 5 s.
+    pub const fn timeout(mut self, timeout: Duration) -> Self {
+        self.sending.exchange.options.set_timeout(timeout);
+        self
+    }
+
+    /// Sets a deadline in addition to the time-out. If the deadline comes first, the call fails
+    /// with [`CallError::DeadlineInherited`]. `None` has no effect.
+    ///
+    /// A server that calls other servers can pass on the deadline of its own caller with
+    /// `.deadline(cx.deadline())`.
+    pub const fn deadline(mut self, deadline: Option<Instant>) -> Self {
+        self.sending.exchange.options.inherit(deadline);
+        self
+    }
+
+    /// Fails the call with [`CallError::Deadlock`] if the server is itself waiting for this caller,
+    /// directly or through other calls; see [`LocalNode::deadlocks`](noex_core::LocalNode::deadlocks). If several calls of a
+    /// deadlock have this option, one of them fails, which lets the others continue.
+    pub const fn fail_on_deadlock(mut self) -> Self {
+        self.sending.exchange.options.fail_on_deadlock();
+        self
+    }
+
+    /// Fails with a [`CallFailure`], which has the [`CallError`] and names the message, the server and
+    /// its node. This is the last method before `.await`, also after [`id`](Self::id) or
+    /// [`if_exists`](Self::if_exists). It costs one allocation.
+    ///
+    /// The request is built even if it can't be sent, because the error needs its name.
+    ///
+    /// # Examples
+    /// ```
+    /// use noex::prelude::*;
+    /// # struct Counter(u64);
+    /// # #[noex::server]
+    /// # impl Counter {
+    /// #     fn init(start: u64) -> Self { Self(start) }
+    /// #     #[call] fn get(&self) -> u64 { self.0 }
+    /// # }
+    ///
+    /// # #[tokio::main(flavor = "current_thread")]
+    /// # async fn main() {
+    /// # let _node = Node::start_local().await;
+    /// let failure = Counter::at("visits").get().detailed().await.unwrap_err();
+    /// assert_eq!(failure.error(), &CallError::NoProcess);
+    /// assert_eq!((failure.message(), failure.address()), ("get", Some("\"visits\"")));
+    /// # }
+    /// ```
+    pub fn detailed(self) -> Detailed<Self>
+    where
+        Self: Explain,
+    {
+        Detailed::new(self)
+    }
+
+    pub(crate) const fn options(mut self, options: CallOptions) -> Self {
+        self.sending.exchange.options = options;
+        self
+    }
+}
+
+impl<S: GenServer, R: Send + 'static, D, F> Call<S, R, D, F> {
+    /// Returns the address, what builds the request unless it was sent, and the options.
+    pub(crate) fn into_parts(self) -> (D, Option<F>, CallOptions) {
+        (self.to, self.parts.make, self.sending.exchange.options)
+    }
+
+    pub(crate) const fn from_parts(to: D, make: Option<F>, options: CallOptions) -> Self {
+        Self {
+            to,
+            sending: Sending::new(options, make.is_none()),
+            parts: Parts::new(make),
+            server: PhantomData,
+        }
+    }
+}
+
+impl<S, R, D, F> Future for Call<S, R, D, F>
+where
+    S: GenServer,
+    R: Wire,
+    D: Dest<S>,
+    F: FnOnce(ReplyTo<R>) -> S::Call,
+{
+    type Output = Result<R, CallError>;
+
+    fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
+        let this = self.get_mut();
+        let mut callee = ToServer::<S> {
+            to: Erased(&this.to),
+            parts: &mut this.parts,
+        };
+        let polled = this.sending.poll(&mut callee, cx);
+        let exchange = &mut this.sending.exchange;
+        exchange.finish(polled, &mut this.parts.reply, const { &Named::of::<S>() })
+    }
+}
+
+impl<S, R, D, F> Explain for Call<S, R, D, F>
+where
+    S: GenServer,
+    R: Wire,
+    D: Dest<S>,
+    F: FnOnce(ReplyTo<R>) -> S::Call,
+{
+    fn take_notes(&mut self) {
+        self.sending.exchange.take_notes();
+    }
+
+    fn explain(&mut self, error: CallError) -> CallFailure {
+        let to = self.to.addressee();
+        let unsent = self.parts.unsent_name(S::call_name);
+        let server = &Named::of::<S>();
+        self.sending.exchange.explain(error, server, to, unsent)
+    }
+}
+
+impl<S: GenServer, R: Send + 'static, D, F> fmt::Debug for Call<S, R, D, F> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Call")
+            .field("options", &self.sending.exchange.options)
+            .finish_non_exhaustive()
+    }
+}

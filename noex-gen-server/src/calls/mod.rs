@@ -1,0 +1,31 @@
+//! Calls: messages with a reply.
+//!
+//! A program has many types of calls, so the layers that know these types are thin:
+//!
+//! | layer | compiled for | knows |
+//! |---|---|---|
+//! | [`Call`], [`Parts`] | each call | how the request is built, and the type of the reply |
+//! | [`ToServer`](to_server::ToServer) | each server type | how the request is queued or encoded |
+//! | [`Sending`](sending::Sending), [`Exchange`] | once | every step and decision |
+//!
+//! The layers reach each other through trait objects. In an optimized build, the steps of a call
+//! that is answered at once are inlined, so that these calls become direct ones.
+
+mod call;
+mod call_many;
+mod parts;
+mod to_server;
+mod sending;
+mod exchange;
+mod handover_retry;
+mod unqueued;
+mod options;
+
+pub use call::Call;
+pub use call_many::{CallMany, CallManyOutcome};
+
+pub(crate) use exchange::{Exchange, Message};
+pub(crate) use handover_retry::HELD_MARGIN;
+pub(crate) use options::{CallOptions, Opening};
+pub(crate) use parts::{AnyReply, Build, Parts};
+pub(crate) use unqueued::{AnyUnqueued, Unqueued, push};

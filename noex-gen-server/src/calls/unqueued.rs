@@ -1,0 +1,86 @@
+//! `Unqueued`: a call that the mailbox of a process has refused.
+
+use std::any::Any;
+use std::sync::Arc;
+use std::task::{Context, Poll};
+
+use noex_core::call::CallGuard;
+use noex_core::mailbox::PushError;
+use noex_core::process::Process;
+use noex_core::{CallError, Pid, TraceContext};
+use parking_lot::Mutex;
+
+use crate::{GenServer, Request};
+
+/// A request that the mailbox of a process has refused.
+pub(crate) struct Unqueued<S: GenServer> {
+    process: Arc<Process<Request<S>>>,
+    /// `None` after it was queued or taken. It is never locked: the mutex only makes calls `Sync`.
+    request: Mutex<Option<Request<S>>>,
+}
+
+/// An [`Unqueued`] request, independent of the type of its server.
+pub(crate) trait AnyUnqueued: Any + Send + Sync {
+    /// Tries again to queue the request. Keeps the request unless that succeeds.
+    fn poll_queued(&mut self, cx: &Context<'_>) -> Poll<Result<(), CallError>>;
+
+    /// Returns the process that has refused the request.
+    fn pid(&self) -> Pid;
+}
+
+impl<S: GenServer> Unqueued<S> {
+    #[cold]
+    pub(crate) fn boxed(
+        process: Arc<Process<Request<S>>>,
+        request: Request<S>,
+    ) -> Box<dyn AnyUnqueued> {
+        let request = Mutex::new(Some(request));
+        Box::new(Self { process, request })
+    }
+
+    /// Takes the request back, for another process.
+    #[cold]
+    pub(super) fn take(unqueued: &mut dyn Any) -> Request<S> {
+        if let Some(unqueued) = unqueued.downcast_mut::<Self>()
+            && let Some(request) = unqueued.request.get_mut().take()
+        {
+            return request;
+        }
+        unreachable!("a call keeps its own request until it is queued")
+    }
+}
+
+impl<S: GenServer> AnyUnqueued for Unqueued<S> {
+    fn poll_queued(&mut self, cx: &Context<'_>) -> Poll<Result<(), CallError>> {
+        let request = Self::take(self);
+        let (request, outcome) = match self.process.mailbox().poll_push(request, cx) {
+            Ok(()) => return Poll::Ready(Ok(())),
+            Err(PushError::Full(request)) => (request, Poll::Pending),
+            Err(PushError::Closed(request)) => (request, Poll::Ready(Err(CallError::NoProcess))),
+        };
+        *self.request.get_mut() = Some(request);
+        outcome
+    }
+
+    fn pid(&self) -> Pid {
+        self.process.pid()
+    }
+}
+
+/// Queues a call for a process of this node. Returns the request if the mailbox refuses it.
+#[cfg_attr(not(debug_assertions), inline(always))]
+pub(crate) fn push<S: GenServer>(
+    process: &Process<Request<S>>,
+    call: S::Call,
+    guard: CallGuard,
+) -> Option<Request<S>> {
+    let mailbox = process.mailbox();
+    let pushed = match TraceContext::current() {
+        None => mailbox.push_with(|| Request::Call(call, guard)),
+        trace => Request::call(call, guard, trace).push_traced(mailbox),
+    };
+    match pushed {
+        Ok(()) => None,
+        Err(PushError::Full(request) | PushError::Closed(request)) => Some(request),
+    }
+}

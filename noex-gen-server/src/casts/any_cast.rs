@@ -1,0 +1,335 @@
+//! `AnyCast`: a cast and its address, for code that does not know the type of its server.
+
+use std::sync::Arc;
+use std::task::{Context, Poll};
+
+use noex_core::id::KeyedId;
+use noex_core::mailbox::PushError;
+use noex_core::process::Process;
+use noex_core::{
+    CallError, Creation, Encoded, LocalNode, Target, TraceContext, codec, server_name,
+};
+
+use super::Queueing;
+use crate::any_dest::{AnyDest, Erased};
+use crate::call_stats::variant_name;
+use crate::durable::is_durable;
+use crate::request::{Plain, protocol_of};
+use crate::unplaced::Unplaced;
+use crate::{Address, CastError, Dest, GenServer, Request};
+
+/// The steps of a cast that need the type of its server. If a step fails, the cast keeps its message.
+pub(crate) trait AnyCast {
+    fn to(&self) -> &dyn AnyDest;
+
+    /// Finds the server. If it is a process of this node, the cast remembers it.
+    fn route(&mut self) -> Result<Place, CallError>;
+
+    /// Returns the process that [`route`](Self::route) has found.
+    fn process(&self) -> &dyn AnyProcess;
+
+    /// Queues the message for that process.
+    fn push(&mut self, how: Push<'_, '_>) -> Result<(), PushError<()>>;
+
+    /// Leaves the message with a table. No limit refuses a cast that `is_accepted`.
+    fn leave_with(&mut self, entity: &Unplaced, is_accepted: bool) -> Result<(), CallError>;
+
+    /// Returns the message for another node, without its payload.
+    fn empty_message(&self) -> Encoded;
+
+    fn encode(&self, into: &mut Encoded, node: &LocalNode, to: Creation) -> Result<(), CallError>;
+
+    /// Takes the message, together with an address that can be used later: the name, if it can move,
+    /// and otherwise `place`.
+    fn take_owned(
+        &mut self,
+        place: Result<Place, CallError>,
+    ) -> Result<Box<dyn OwnedCast>, CallError>;
+
+    fn count_refused(&self);
+
+    /// Returns the name of the server's protocol.
+    fn protocol(&self) -> &'static str;
+
+    /// If the server is durable, returns the names of the message and of the server's type.
+    fn durable_names(&self) -> Option<(&'static str, &'static str)>;
+}
+
+/// Like [`Address`], without the process.
+pub(crate) enum Place {
+    Local,
+    Remote { node: LocalNode, target: Target },
+    Unplaced(Unplaced),
+}
+
+impl Place {
+    /// Returns the entity table of `node`, which routes the encoded messages for the entity `id`.
+    pub(super) fn table(node: LocalNode, id: &KeyedId) -> Self {
+        let target = Target::Keyed {
+            node: node.creation(),
+            id: Arc::new(id.clone()),
+        };
+        Self::Remote { node, target }
+    }
+}
+
+/// What happens if the mailbox is full.
+pub(crate) enum Push<'a, 'b> {
+    /// The message is refused.
+    Now,
+    /// The message is refused, and this task is woken when there is room.
+    OrWake(&'a Context<'b>),
+    /// The message is queued all the same.
+    Accepted,
+}
+
+/// The receiver of a cast on this node.
+pub(crate) trait AnyProcess {
+    fn node(&self) -> &LocalNode;
+    fn is_current(&self) -> bool;
+    fn is_sealed(&self) -> bool;
+    fn is_refusing(&self) -> bool;
+}
+
+impl<M: Send + 'static> AnyProcess for Process<M> {
+    fn node(&self) -> &LocalNode {
+        self.node()
+    }
+
+    fn is_current(&self) -> bool {
+        self.is_current()
+    }
+
+    fn is_sealed(&self) -> bool {
+        self.mailbox().is_sealed()
+    }
+
+    fn is_refusing(&self) -> bool {
+        self.mailbox().is_refusing()
+    }
+}
+
+/// A cast that owns its address.
+pub(crate) trait OwnedCast: Send {
+    /// See [`Queueing::poll`].
+    fn poll(&mut self, state: &mut Queueing, cx: &mut Context<'_>) -> Poll<Result<(), CallError>>;
+}
+
+/// A cast that is not queued yet.
+pub(super) struct Outgoing<S: GenServer> {
+    /// `None` after it was moved to a mailbox or a table, or held by a durable server.
+    message: Option<S::Cast>,
+    /// The process of this node that was found last.
+    process: Option<Arc<Process<Request<S>>>>,
+}
+
+impl<S: GenServer> Outgoing<S> {
+    pub(super) const fn new(message: S::Cast) -> Self {
+        Self {
+            message: Some(message),
+            process: None,
+        }
+    }
+
+    #[inline]
+    pub(super) fn to<'a>(&'a mut self, to: &'a dyn Dest<S>) -> impl AnyCast {
+        Addressed {
+            to: Erased(to),
+            outgoing: self,
+        }
+    }
+
+    /// Returns `true` if `process` has taken the message at once.
+    #[inline]
+    pub(super) fn try_push(&mut self, process: &Process<Request<S>>) -> bool {
+        let pushed = push_request(process, self.take());
+        self.keep_refused(pushed).is_ok()
+    }
+
+    /// Returns the message to its sender.
+    pub(super) fn refused(&mut self, error: CallError) -> CastError<S::Cast> {
+        CastError::of(self.take(), error)
+    }
+
+    #[inline]
+    fn take(&mut self) -> S::Cast {
+        self.message.take().expect("the cast is not finished")
+    }
+
+    #[inline]
+    fn keep_refused(
+        &mut self,
+        pushed: Result<(), PushError<Request<S>>>,
+    ) -> Result<(), PushError<()>> {
+        let (request, error) = match pushed {
+            Ok(()) => return Ok(()),
+            Err(PushError::Full(request)) => (request, PushError::Full(())),
+            Err(PushError::Closed(request)) => (request, PushError::Closed(())),
+        };
+        self.message = Some(into_cast(request));
+        Err(error)
+    }
+
+    #[inline]
+    fn message(&self) -> &S::Cast {
+        match &self.message {
+            Some(message) => message,
+            None => unreachable!("the cast is not finished"),
+        }
+    }
+
+    #[inline]
+    fn process(&self) -> &Arc<Process<Request<S>>> {
+        match &self.process {
+            Some(process) => process,
+            None => unreachable!("the cast has found a process"),
+        }
+    }
+}
+
+struct Addressed<'a, S: GenServer> {
+    to: Erased<'a, S>,
+    outgoing: &'a mut Outgoing<S>,
+}
+
+impl<S: GenServer> AnyCast for Addressed<'_, S> {
+    #[inline]
+    fn to(&self) -> &dyn AnyDest {
+        &self.to
+    }
+
+    #[cfg_attr(not(debug_assertions), inline(always))]
+    fn route(&mut self) -> Result<Place, CallError> {
+        match self.to.0.route() {
+            Ok(Address::Local(process)) => {
+                self.outgoing.process = Some(process);
+                Ok(Place::Local)
+            }
+            Ok(Address::Remote { node, target }) => Ok(Place::Remote { node, target }),
+            Ok(Address::Unplaced(entity)) => Ok(Place::Unplaced(entity)),
+            Err(error) => Err(error),
+        }
+    }
+
+    fn process(&self) -> &dyn AnyProcess {
+        &**self.outgoing.process()
+    }
+
+    #[cfg_attr(not(debug_assertions), inline(always))]
+    fn push(&mut self, how: Push<'_, '_>) -> Result<(), PushError<()>> {
+        let message = self.outgoing.take();
+        let process = self.outgoing.process();
+        let pushed = match how {
+            Push::Now => push_request(process, message),
+            Push::OrWake(cx) => process.mailbox().poll_push(request_of(message), cx),
+            Push::Accepted => process.mailbox().push_accepted(request_of(message)),
+        };
+        self.outgoing.keep_refused(pushed)
+    }
+
+    fn leave_with(&mut self, entity: &Unplaced, is_accepted: bool) -> Result<(), CallError> {
+        let Err((message, error)) = entity.hold_cast::<S>(self.outgoing.take(), is_accepted) else {
+            return Ok(());
+        };
+        self.outgoing.message = Some(message);
+        Err(error)
+    }
+
+    #[inline]
+    fn empty_message(&self) -> Encoded {
+        let mut encoded = Encoded::empty(protocol_of::<S>(), None);
+        encoded.flow.order = self.to.0.order();
+        encoded
+    }
+
+    #[inline]
+    fn encode(&self, into: &mut Encoded, node: &LocalNode, to: Creation) -> Result<(), CallError> {
+        codec::encode_into(into, node, to, self.outgoing.message())
+    }
+
+    fn take_owned(
+        &mut self,
+        place: Result<Place, CallError>,
+    ) -> Result<Box<dyn OwnedCast>, CallError> {
+        let to = match self.to.0.to_boxed() {
+            Some(name) => name,
+            None => Box::new(Resolved {
+                place: place?,
+                process: self.outgoing.process.take(),
+            }),
+        };
+        let outgoing = Outgoing::new(self.outgoing.take());
+        Ok(Box::new(Owned { to, outgoing }))
+    }
+
+    fn count_refused(&self) {
+        S::COUNT_REFUSED_CAST();
+    }
+
+    fn protocol(&self) -> &'static str {
+        S::protocol()
+    }
+
+    fn durable_names(&self) -> Option<(&'static str, &'static str)> {
+        if const { is_durable::<S>() } {
+            return Some((variant_name(self.outgoing.message()), server_name::<S>()));
+        }
+        None
+    }
+}
+
+struct Owned<S: GenServer> {
+    to: Box<dyn Dest<S> + Send + Sync>,
+    outgoing: Outgoing<S>,
+}
+
+impl<S: GenServer> OwnedCast for Owned<S> {
+    fn poll(&mut self, state: &mut Queueing, cx: &mut Context<'_>) -> Poll<Result<(), CallError>> {
+        state.poll(&mut self.outgoing.to(&*self.to), cx)
+    }
+}
+
+/// An address that stays where it was found.
+struct Resolved<S: GenServer> {
+    place: Place,
+    process: Option<Arc<Process<Request<S>>>>,
+}
+
+impl<S: GenServer> Dest<S> for Resolved<S> {
+    fn resolve(&self) -> Result<Address<S>, CallError> {
+        Ok(match (&self.place, &self.process) {
+            (Place::Local, Some(process)) => Address::Local(Arc::clone(process)),
+            (Place::Local, None) => unreachable!("the cast has found a process"),
+            (Place::Unplaced(entity), _) => Address::Unplaced(entity.clone()),
+            (Place::Remote { node, target }, _) => Address::Remote {
+                node: node.clone(),
+                target: target.clone(),
+            },
+        })
+    }
+}
+
+#[cfg_attr(not(debug_assertions), inline(always))]
+pub(super) fn push_request<S: GenServer>(
+    process: &Process<Request<S>>,
+    message: S::Cast,
+) -> Result<(), PushError<Request<S>>> {
+    let mailbox = process.mailbox();
+    match TraceContext::current() {
+        None => mailbox.push_with(|| Request::Cast(message)),
+        trace => Request::cast(message, trace).push_traced(mailbox),
+    }
+}
+
+fn request_of<S: GenServer>(message: S::Cast) -> Request<S> {
+    Request::cast(message, TraceContext::current())
+}
+
+pub(crate) fn into_cast<S: GenServer>(request: Request<S>) -> S::Cast {
+    match request.into_plain() {
+        Plain::Cast(message) => message,
+        Plain::Call(..) => {
+            unreachable!("a mailbox returns the request that it refused")
+        }
+    }
+}

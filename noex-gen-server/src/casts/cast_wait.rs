@@ -1,0 +1,81 @@
+//! `CastWait`: the future of a cast that waits for room.
+
+use std::fmt;
+use std::future::Future;
+use std::pin::Pin;
+use std::task::{Context, Poll};
+use std::time::Duration;
+
+use noex_core::effects;
+
+use super::any_cast::Outgoing;
+use super::{Mode, Queueing, TIMEOUT_DEFAULT};
+use crate::{CastError, Dest, GenServer};
+
+/// A cast that waits while the mailbox of the server is full. Created by [`GenServer::cast_wait`].
+/// The message is sent when the future is first polled, or later if the mailbox is full.
+///
+/// # Errors
+/// [`CastError`] if the message was not queued. The error contains the message. It is
+/// [`CastError::Full`] if there was no room within 5 s, or the [`timeout`](Self::timeout), and also
+/// if the cast has waited that long for a connection, or for the next holder of a name.
+///
+/// # Cancel safety
+/// Dropping the future withdraws the message. A message for another node may already have been
+/// queued, and is then still sent.
+#[must_use = "a cast that waits does nothing unless it is awaited"]
+pub struct CastWait<S: GenServer, D> {
+    to: D,
+    outgoing: Outgoing<S>,
+    queueing: Queueing,
+}
+
+/// No field is ever pinned.
+impl<S: GenServer, D> Unpin for CastWait<S, D> {}
+
+impl<S: GenServer, D: Dest<S>> CastWait<S, D> {
+    pub(crate) const fn new(to: D, message: S::Cast) -> Self {
+        Self {
+            to,
+            outgoing: Outgoing::new(message),
+            queueing: Queueing::new(Mode::Direct, TIMEOUT_DEFAULT),
+        }
+    }
+
+    /// Waits for at most `timeout` instead of 5 s.
+    pub const fn timeout(mut self, timeout: Duration) -> Self {
+        self.queueing.timeout = timeout;
+        self
+    }
+}
+
+impl<S: GenServer, D: Dest<S>> Future for CastWait<S, D> {
+    type Output = Result<(), CastError<S::Cast>>;
+
+    fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
+        let this = self.get_mut();
+        // The fast path, for a local server that has room.
+        if !effects::are_held()
+            && !this.queueing.is_waiting()
+            && let Some(process) = this.to.as_local()
+            && this.outgoing.try_push(process)
+        {
+            return Poll::Ready(Ok(()));
+        }
+
+        let polled = this.queueing.poll(&mut this.outgoing.to(&this.to), cx);
+        match polled {
+            Poll::Ready(Ok(())) => Poll::Ready(Ok(())),
+            Poll::Ready(Err(error)) => Poll::Ready(Err(this.outgoing.refused(error))),
+            Poll::Pending => Poll::Pending,
+        }
+    }
+}
+
+impl<S: GenServer, D> fmt::Debug for CastWait<S, D> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("CastWait")
+            .field("waits", &self.queueing.has_waited())
+            .finish_non_exhaustive()
+    }
+}

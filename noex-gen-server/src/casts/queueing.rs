@@ -1,0 +1,297 @@
+//! `Queueing`: the steps of a cast that waits for room.
+
+use std::pin::Pin;
+use std::task::{Context, Poll, ready};
+use std::time::Duration;
+
+use noex_core::flow::Waiting;
+use noex_core::mailbox::PushError;
+use noex_core::{CallError, LocalNode, Target, TraceContext, effects};
+use tokio::time::{Sleep, sleep};
+
+use super::any_cast::Push;
+use super::{AnyCast, Place};
+use crate::durable::hold_cast;
+use crate::unplaced::Unplaced;
+
+/// How long a cast waits for room, unless it sets another time-out.
+pub(crate) const TIMEOUT_DEFAULT: Duration = Duration::from_secs(5);
+
+/// The delay before a cast is retried, in cases where there is no notification to wait for.
+const RETRY_DELAY: Duration = Duration::from_millis(5);
+
+/// The state of a cast that waits for room.
+pub(crate) struct Queueing {
+    wait: Wait,
+    mode: Mode,
+    /// Whether the cast was passed to the table of an entity or a distributed child.
+    is_for_table: bool,
+    pub(super) timeout: Duration,
+    /// The timer for `timeout`. Created when the cast first has to wait.
+    deadline: Option<Pin<Box<Sleep>>>,
+}
+
+/// Whether a cast is sent directly, or was held until the state of a durable server was stored. The
+/// sender of a held cast has already received `Ok`, so a full queue must not fail the cast.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Mode {
+    Direct,
+    /// A held `cast`. Without flow-control credit, the message is left in the session's queue or in
+    /// the table of its entity, and the server does not wait for it.
+    HeldCast,
+    /// A held `cast_wait`. It waits for flow-control credit, which slows the sending server down.
+    HeldCastWait,
+}
+
+/// What a cast waits for.
+enum Wait {
+    Nothing,
+    /// Room in the mailbox of the process that the cast has found.
+    Room,
+    /// Flow-control credit for sending to another node.
+    Credit {
+        waiting: Waiting,
+        can_retry: bool,
+    },
+    /// The end of the delay before the next attempt.
+    Retry(Pin<Box<Sleep>>),
+}
+
+impl Queueing {
+    pub(crate) const fn new(mode: Mode, timeout: Duration) -> Self {
+        Self {
+            wait: Wait::Nothing,
+            mode,
+            is_for_table: false,
+            timeout,
+            deadline: None,
+        }
+    }
+
+    /// Tries to queue the message until the time-out. After an error, `cast` still has it.
+    pub(super) fn poll(
+        &mut self,
+        cast: &mut dyn AnyCast,
+        cx: &mut Context<'_>,
+    ) -> Poll<Result<(), CallError>> {
+        let polled = if effects::are_held() {
+            self.poll_held(cast, cx)
+        } else {
+            self.poll_queued(cast, cx)
+        };
+        let outcome = match polled {
+            Poll::Ready(outcome) => outcome,
+            Poll::Pending => ready!(self.poll_deadline(cast, cx)),
+        };
+        if matches!(outcome, Err(CallError::Full)) {
+            cast.count_refused();
+        }
+        Poll::Ready(outcome)
+    }
+
+    /// Whether the cast has had to wait.
+    pub(super) const fn has_waited(&self) -> bool {
+        self.deadline.is_some()
+    }
+
+    /// Whether the cast waits for something now.
+    pub(super) const fn is_waiting(&self) -> bool {
+        !matches!(self.wait, Wait::Nothing)
+    }
+
+    /// Like [`poll_queued`](Self::poll_queued), but for a cast sent by a durable server. The cast
+    /// is held until the server's state is stored.
+    #[cold]
+    fn poll_held(
+        &mut self,
+        cast: &mut dyn AnyCast,
+        cx: &mut Context<'_>,
+    ) -> Poll<Result<(), CallError>> {
+        loop {
+            if let Wait::Retry(delay) = &mut self.wait {
+                ready!(delay.as_mut().poll(cx));
+            }
+            let Err(cause) = hold_cast(cast, Mode::HeldCastWait) else {
+                return Poll::Ready(Ok(()));
+            };
+            if cause != CallError::Full || !effects::has_room() {
+                return Poll::Ready(Err(cause));
+            }
+            self.wait = Wait::retry();
+        }
+    }
+
+    /// Tries to queue the message. Unless this succeeds, the message stays in `cast`.
+    fn poll_queued(
+        &mut self,
+        cast: &mut dyn AnyCast,
+        cx: &mut Context<'_>,
+    ) -> Poll<Result<(), CallError>> {
+        loop {
+            let place = match &mut self.wait {
+                Wait::Credit { waiting, .. } if ready!(waiting.poll_sent(cx)) => {
+                    return Poll::Ready(Ok(()));
+                }
+                Wait::Credit {
+                    can_retry: false, ..
+                } => Err(CallError::Full),
+                Wait::Nothing | Wait::Credit { .. } => cast.route(),
+                Wait::Room => Ok(Place::Local),
+                Wait::Retry(delay) => {
+                    ready!(delay.as_mut().poll(cx));
+                    cast.route()
+                }
+            };
+
+            self.wait = match place {
+                Ok(Place::Local) => return self.poll_push(cast, cx),
+                Ok(Place::Remote { node, target }) => self.send(cast, &node, &target)?,
+                Ok(Place::Unplaced(entity)) => self.send_unplaced(cast, &entity)?,
+                // The name is moving to another node.
+                Err(CallError::Draining) => Wait::retry(),
+                Err(CallError::TooManyEntities) if self.mode != Mode::Direct => {
+                    self.send_to_table(cast)?
+                }
+                Err(error) => return Poll::Ready(Err(error)),
+            };
+            if matches!(self.wait, Wait::Nothing) {
+                return Poll::Ready(Ok(()));
+            }
+        }
+    }
+
+    fn poll_push(
+        &mut self,
+        cast: &mut dyn AnyCast,
+        cx: &Context<'_>,
+    ) -> Poll<Result<(), CallError>> {
+        let how = match self.mode {
+            Mode::Direct => Push::OrWake(cx),
+            Mode::HeldCast | Mode::HeldCastWait => Push::Accepted,
+        };
+        match cast.push(how) {
+            Ok(()) => Poll::Ready(Ok(())),
+            Err(PushError::Closed(())) if has_next_process(cast) => {
+                self.wait = Wait::Nothing;
+                cx.waker().wake_by_ref();
+                Poll::Pending
+            }
+            Err(PushError::Closed(())) => Poll::Ready(Err(CallError::NoProcess)),
+            // Fail a cast to the current process at once: while the process waits, it can't make
+            // room in its own mailbox.
+            Err(PushError::Full(())) if cast.process().is_current() => {
+                Poll::Ready(Err(CallError::Full))
+            }
+            Err(PushError::Full(())) => {
+                self.wait = Wait::Room;
+                Poll::Pending
+            }
+        }
+    }
+
+    /// Leaves the message with the table of its entity, which has no room to start it yet.
+    #[cold]
+    fn send_to_table(&mut self, cast: &dyn AnyCast) -> Result<Wait, CallError> {
+        let place = match (LocalNode::current(), cast.to().as_entity()) {
+            (Some(node), Some(id)) => Some(Place::table(node, id)),
+            (None, _) | (_, None) => None,
+        };
+        let Some(Place::Remote { node, target }) = place else {
+            return Err(CallError::TooManyEntities);
+        };
+        self.mode = Mode::HeldCast;
+        self.send(cast, &node, &target)
+    }
+
+    /// Leaves the message with a table, and returns what the cast has to wait for next.
+    #[cold]
+    fn send_unplaced(
+        &mut self,
+        cast: &mut dyn AnyCast,
+        entity: &Unplaced,
+    ) -> Result<Wait, CallError> {
+        if !entity.is_host {
+            return self.send(cast, &entity.node, &entity.target());
+        }
+        self.is_for_table = true;
+        match cast.leave_with(entity, self.mode == Mode::HeldCast) {
+            Ok(()) => Ok(Wait::Nothing),
+            Err(CallError::Full) => Ok(Wait::retry()),
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Sends the message to another node, and returns what the cast has to wait for next.
+    fn send(
+        &mut self,
+        cast: &dyn AnyCast,
+        node: &LocalNode,
+        target: &Target,
+    ) -> Result<Wait, CallError> {
+        let mut encoded = cast.empty_message();
+        encoded.flow.can_wait = true;
+        encoded.trace = TraceContext::current();
+        cast.encode(&mut encoded, node, target.creation())?;
+
+        // A message that contains reply handles can't be retried, because the handles fail when the
+        // first attempt fails.
+        let can_retry = encoded.replies.is_empty();
+        if self.mode != Mode::Direct && matches!(target, Target::Keyed { .. }) {
+            self.is_for_table = true;
+            encoded.flow.is_accepted = self.mode == Mode::HeldCast || !can_retry;
+        }
+
+        let is_up = || node.node_of(target.creation()).is_some();
+        match node.send_or_wait(target, encoded) {
+            Ok(None) => Ok(Wait::Nothing),
+            Ok(Some(waiting)) if self.mode == Mode::HeldCast => {
+                waiting.detach();
+                Ok(Wait::Nothing)
+            }
+            Ok(Some(waiting)) => Ok(Wait::Credit { waiting, can_retry }),
+            Err(CallError::Full | CallError::NoConnection { .. }) if can_retry && is_up() => {
+                Ok(Wait::retry())
+            }
+            Err(error) => Err(error),
+        }
+    }
+
+    fn poll_deadline(
+        &mut self,
+        cast: &mut dyn AnyCast,
+        cx: &mut Context<'_>,
+    ) -> Poll<Result<(), CallError>> {
+        let deadline = self
+            .deadline
+            .get_or_insert_with(|| Box::pin(sleep(self.timeout)));
+        ready!(deadline.as_mut().poll(cx));
+        let has_table = self.is_for_table || cast.to().as_entity().is_some();
+        if has_table && self.mode != Mode::Direct {
+            // The cast was accepted, so the table keeps it from now on.
+            self.mode = Mode::HeldCast;
+            return match std::mem::replace(&mut self.wait, Wait::Nothing) {
+                Wait::Credit { waiting, .. } if !waiting.withdraw() => Poll::Ready(Ok(())),
+                _ => self.poll_queued(cast, cx),
+            };
+        }
+        Poll::Ready(match std::mem::replace(&mut self.wait, Wait::Nothing) {
+            Wait::Credit { waiting, .. } if self.mode == Mode::HeldCastWait => {
+                waiting.detach();
+                Ok(())
+            }
+            Wait::Credit { waiting, .. } if !waiting.withdraw() => Ok(()),
+            _ => Err(CallError::Full),
+        })
+    }
+}
+
+impl Wait {
+    fn retry() -> Self {
+        Self::Retry(Box::pin(sleep(RETRY_DELAY)))
+    }
+}
+
+/// Whether the server is an entity or a distributed child, so that another process follows.
+fn has_next_process(cast: &mut dyn AnyCast) -> bool {
+    cast.to().as_entity().is_some() || matches!(cast.route(), Ok(Place::Unplaced(_)))
+}

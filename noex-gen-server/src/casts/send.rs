@@ -1,0 +1,111 @@
+//! Sends a cast that does not wait for room.
+
+use noex_core::mailbox::PushError;
+use noex_core::process::Process;
+use noex_core::{CallError, LocalNode, Target, TraceContext, effects};
+
+use super::any_cast::{Outgoing, Push, push_request};
+use super::{AnyCast, Mode, Place, into_cast};
+use crate::durable::hold_cast;
+use crate::{CastError, Dest, GenServer, Request};
+
+/// Queues `message` for the server at `to`. The error contains the message.
+#[inline]
+pub(crate) fn send<S: GenServer, D: Dest<S>>(
+    to: &D,
+    message: S::Cast,
+) -> Result<(), CastError<S::Cast>> {
+    match to.as_local() {
+        Some(process) if !effects::are_held() => push(process, message),
+        _ => send_routed(to, message),
+    }
+}
+
+/// Like [`send`], for a process of this node and a cast that is not held.
+pub(crate) fn push<S: GenServer>(
+    process: &Process<Request<S>>,
+    message: S::Cast,
+) -> Result<(), CastError<S::Cast>> {
+    match push_request(process, message) {
+        Ok(()) => Ok(()),
+        Err(PushError::Full(request)) => {
+            S::COUNT_REFUSED_CAST();
+            Err(CastError::Full(into_cast(request)))
+        }
+        Err(PushError::Closed(request)) => Err(CastError::NoProcess(into_cast(request))),
+    }
+}
+
+/// Like [`send`], and always asks the address where its server is.
+#[cfg_attr(not(debug_assertions), inline(always))]
+pub(crate) fn send_routed<S: GenServer>(
+    to: &dyn Dest<S>,
+    message: S::Cast,
+) -> Result<(), CastError<S::Cast>> {
+    let mut outgoing = Outgoing::new(message);
+    let sent = send_any(&mut outgoing.to(to));
+    match sent {
+        Ok(()) => Ok(()),
+        Err(error) => Err(outgoing.refused(error)),
+    }
+}
+
+#[cfg_attr(not(debug_assertions), inline(always))]
+fn send_any(cast: &mut dyn AnyCast) -> Result<(), CallError> {
+    if effects::are_held() {
+        return hold_cast(cast, Mode::HeldCast);
+    }
+
+    let mut place = cast.route()?;
+    let sent = loop {
+        match place {
+            Place::Local => match cast.push(Push::Now) {
+                Ok(()) => return Ok(()),
+                Err(PushError::Full(())) => break Err(CallError::Full),
+                Err(PushError::Closed(())) => place = next_place(cast)?,
+            },
+            Place::Unplaced(entity) if entity.is_host => break cast.leave_with(&entity, false),
+            // Encode the cast now, while its sender can still be told if that fails.
+            Place::Unplaced(entity) => break send_encoded(cast, &entity.node, &entity.target()),
+            Place::Remote { node, target } => break send_encoded(cast, &node, &target),
+        }
+    };
+    if matches!(sent, Err(CallError::Full)) {
+        cast.count_refused();
+    }
+    sent
+}
+
+/// Finds another place for a cast whose process has just ended.
+#[cold]
+fn next_place(cast: &mut dyn AnyCast) -> Result<Place, CallError> {
+    if cast.to().as_entity().is_some() {
+        // Ask the table for the next process. If that has ended too, as while the runtime shuts down,
+        // leave the cast to the table.
+        let place = cast.route()?;
+        if matches!(place, Place::Local)
+            && cast.process().is_sealed()
+            && let Some(id) = cast.to().as_entity()
+        {
+            return Ok(Place::table(cast.process().node().clone(), id));
+        }
+        return Ok(place);
+    }
+
+    // The table of a distributed child keeps the cast for the next process.
+    if cast.to().can_move()
+        && let Ok(table @ Place::Unplaced(_)) = cast.route()
+    {
+        return Ok(table);
+    }
+    Err(CallError::NoProcess)
+}
+
+#[inline]
+fn send_encoded(cast: &dyn AnyCast, node: &LocalNode, target: &Target) -> Result<(), CallError> {
+    let trace = TraceContext::current();
+    let mut encoded = cast.empty_message();
+    encoded.trace = trace;
+    cast.encode(&mut encoded, node, target.creation())?;
+    node.send_message(target, encoded)
+}

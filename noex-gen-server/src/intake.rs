@@ -1,0 +1,298 @@
+//! `Intake`: decides what a server does with an encoded message, a timer, a signal or a posted value.
+//! It is compiled once for all types of servers.
+
+use std::any::Any;
+
+use noex_core::call::{Inbound, SkipReason};
+use noex_core::inspect::MessageKind;
+use noex_core::mailbox::Info;
+use noex_core::trace::Step;
+use noex_core::{CallError, ExitReason, LocalNode, Pid, ReplyTo, TraceContext, report};
+use tokio::time::Instant;
+
+use crate::context::Deadline;
+use crate::durable::{Alarm, Change, Keeper, Prompted, WokenUp, is_wake_up};
+use crate::entity::{AnyEntity, answer_locate};
+use crate::moving::StopRequest;
+use crate::pending_work::{Due, LazyWork, Message};
+use crate::request::protocol_of;
+use crate::traced::Traced;
+use crate::wrapped::{self, COMMIT_WAIT, Envelope, READING};
+
+/// The released log target, on which users filter.
+const LOG: &str = "noex_gen_server::run";
+
+/// A server that takes a message.
+pub(crate) struct Intake<'a> {
+    pub(crate) node: &'a LocalNode,
+    pub(crate) pid: Pid,
+    pub(crate) deadline: &'a mut Deadline,
+    pub(crate) work: &'a LazyWork,
+    pub(crate) is_durable: bool,
+    pub(crate) takes_wake_ups: bool,
+    pub(crate) stops_when_idle: bool,
+    pub(crate) typed: &'a mut dyn Typed,
+}
+
+/// The steps that need the type of the server. It keeps the request that one of them yields.
+pub(crate) trait Typed {
+    /// Returns the id of the server's own protocol.
+    fn protocol(&self) -> u64;
+
+    /// Returns `true` for its own protocol, and for those that it implements.
+    fn accepts(&self, protocol: u64) -> bool;
+
+    /// Decodes a message of a protocol that it accepts.
+    fn decode(&mut self, inbound: Inbound) -> Result<(), CallError>;
+
+    /// Decodes a stored cast, and returns its trace.
+    fn decode_stored(&mut self, data: &[u8]) -> Result<Option<TraceContext>, String>;
+
+    /// Takes the content of a [`Message::Cast`].
+    fn take_cast(&mut self, cast: &mut dyn Any);
+
+    fn note_kind(&self, kind: MessageKind);
+
+    fn count_skipped(&self, why: SkipReason);
+
+    fn parent(&self) -> Option<Pid>;
+}
+
+/// What the server does next.
+pub(crate) enum Next {
+    /// It handles the call or the cast that [`Typed`] keeps.
+    Request(Option<Traced>),
+    Info(Info, Option<Traced>),
+    /// It sends a description of its state.
+    Describe(ReplyTo<Option<String>>),
+    Stop(ExitReason),
+    Nothing,
+}
+
+impl<'a> Intake<'a> {
+    pub(crate) fn take_encoded(&mut self, inbound: Box<Inbound>) -> Next {
+        if self.is_durable && is_wake_up(inbound.protocol()) {
+            self.work.keep_idle_timer();
+            self.keeper().took_wake_up();
+            return Next::Nothing;
+        }
+        if self.takes_wake_ups && is_wake_up(inbound.protocol()) {
+            return Next::Info(Info::Other(Box::new(WokenUp)), None);
+        }
+        self.typed.note_kind(MessageKind::of_encoded(&inbound));
+        self.decode(*inbound)
+    }
+
+    pub(crate) fn take_info(&mut self, info: Box<Info>) -> Next {
+        match *info {
+            Info::Stop(reason) => Next::Stop(reason),
+            Info::Exit(exit) if Some(exit.from) == self.typed.parent() => Next::Stop(exit.reason),
+            // The registry of this node stops a server that has lost its cluster-wide name.
+            Info::Exit(exit)
+                if exit.from == self.node.pid()
+                    && matches!(exit.reason, ExitReason::NameConflict(_)) =>
+            {
+                Next::Stop(exit.reason)
+            }
+            Info::Timer(timer) => match self.work.get_or_create().due(self.node, self.pid, timer) {
+                Some(Due::Idle) => self.take_idle(),
+                Some(Due::Message(message, trace)) => self.take_timer(message, trace),
+                // The timer was cancelled after it had expired, or it was the idle timer and has been
+                // restarted.
+                None => Next::Nothing,
+            },
+            Info::Idle => self.take_idle(),
+            Info::Describe(reply) => {
+                self.work.keep_idle_timer();
+                Next::Describe(reply)
+            }
+            Info::Other(posted) => self.take_posted(posted),
+            info => Next::Info(info, None),
+        }
+    }
+
+    /// An idle entity stops, unless a caller waits for its next commit.
+    fn take_idle(&self) -> Next {
+        if !self.stops_when_idle {
+            return Next::Info(Info::Idle, None);
+        }
+        if self.is_durable && self.keeper().is_awaited() {
+            self.work.get_or_create().restart_idle_timer();
+            return Next::Nothing;
+        }
+        Next::Stop(ExitReason::Normal)
+    }
+
+    fn take_timer(&mut self, message: Message, trace: Option<TraceContext>) -> Next {
+        let traced = trace.map(|trace| Traced::new(Step::Timer, trace));
+        match message {
+            Message::Cast(mut cast) => {
+                self.typed.take_cast(&mut *cast);
+                Next::Request(traced)
+            }
+            Message::Info(info) => Next::Info(Info::Other(info), traced),
+        }
+    }
+
+    fn take_posted(&mut self, posted: Box<dyn Any + Send>) -> Next {
+        if self.is_durable
+            && let Some(next) = self.take_turn(&*posted)
+        {
+            return next;
+        }
+        match posted.downcast::<StopRequest>() {
+            Ok(request) => {
+                self.work.get_or_create().set_asked_to_stop();
+                Next::Stop(request.0)
+            }
+            Err(other) => Next::Info(Info::Other(other), None),
+        }
+    }
+
+    /// Passes a posted value to the keeper, which says whether the alarm, a message or a timer is due.
+    /// Returns `None` if the value is not the keeper's.
+    fn take_turn(&mut self, posted: &dyn Any) -> Option<Next> {
+        let keeper = self.keeper();
+        let mut trace = None;
+        let mut decode = |data: &[u8]| {
+            trace = self.typed.decode_stored(data)?;
+            Ok(())
+        };
+        let step = match keeper.took_posted(posted, &mut decode)? {
+            Prompted::Nothing => {
+                self.work.keep_idle_timer();
+                return Some(Next::Nothing);
+            }
+            Prompted::Alarm => return Some(Next::Info(Info::Other(Box::new(Alarm)), None)),
+            Prompted::Message => Step::Delivery,
+            Prompted::Timer => Step::Timer,
+        };
+        Some(Next::Request(trace.map(|trace| Traced::new(step, trace))))
+    }
+
+    /// Decodes a message from another node.
+    fn decode(&mut self, inbound: Inbound) -> Next {
+        if !self.typed.accepts(inbound.protocol()) {
+            if inbound.protocol() == wrapped::PROTOCOL {
+                return self.decode_wrapped(inbound);
+            }
+            return handle_other_protocol(inbound, self.pid).map_or(Next::Nothing, Next::Stop);
+        }
+
+        let is_call = inbound.is_call();
+        if is_call {
+            if let Some(why) = inbound.skip_reason(Instant::now()) {
+                return self.skip(inbound, why);
+            }
+            *self.deadline = Deadline::new(inbound.deadline(), self.node);
+            if self.is_durable {
+                self.keeper().effects().set_encoded_call(inbound.own_call());
+            }
+        }
+
+        let from = inbound.from();
+        let trace = inbound.trace();
+        match self.typed.decode(inbound) {
+            Ok(()) => {
+                Next::Request(trace.map(|(trace, queued)| Traced::queued(is_call, trace, queued)))
+            }
+            Err(error) => {
+                report_undecodable(self.pid, from, &error);
+                Next::Nothing
+            }
+        }
+    }
+
+    /// Decodes a call with an id, `if_exists` or `until`, unless its receipt answers it.
+    fn decode_wrapped(&mut self, inbound: Inbound) -> Next {
+        let own = self.typed.protocol();
+        let is_own = |envelope: &Envelope| match envelope.id {
+            Some(_) => self.is_durable && envelope.protocol == own,
+            None if self.is_durable => {
+                [own, own ^ READING, COMMIT_WAIT].contains(&envelope.protocol)
+            }
+            None => envelope.protocol == own,
+        };
+        let (envelope, reply) = match (Envelope::of(&inbound), inbound.own_call()) {
+            (Some(envelope), Some(reply)) if is_own(&envelope) => (envelope, reply),
+            _ => {
+                inbound.fail(&CallError::WrongServer);
+                return Next::Nothing;
+            }
+        };
+
+        let unwrap = |call: Inbound| call.unwrapped(own, envelope.size());
+        if !self.is_durable {
+            return self.decode(unwrap(inbound));
+        }
+        let keeper = self.keeper();
+        if envelope.protocol == COMMIT_WAIT {
+            wait_for_commit(unwrap(inbound), keeper);
+            return Next::Nothing;
+        }
+        if envelope.protocol != own {
+            keeper.change(Change::MustOnlyRead);
+        }
+        let Some(id) = envelope.id else {
+            return self.decode(unwrap(inbound));
+        };
+
+        // A server that has fallen behind could not catch up if each skipped call needed a lookup.
+        if let Some(why) = inbound.skip_reason(Instant::now()) {
+            keeper.change(Change::ReadOnly);
+            return self.skip(inbound, why);
+        }
+
+        let next = match keeper.admit(inbound, &id) {
+            Some(call) => self.decode(unwrap(call)),
+            None => Next::Nothing,
+        };
+        match next {
+            Next::Nothing => keeper.change(Change::ReadOnly),
+            _ => keeper.begin_call(id, reply),
+        }
+        next
+    }
+
+    /// Drops an encoded call, because its caller has stopped waiting.
+    #[cold]
+    fn skip(&self, call: Inbound, why: SkipReason) -> Next {
+        self.typed.count_skipped(why);
+        call.fail(&CallError::Timeout);
+        Next::Nothing
+    }
+
+    fn keeper(&self) -> &'a dyn Keeper {
+        let keeper = self.work.get_or_create().keeper.get();
+        &**keeper.expect("a durable server has a keeper")
+    }
+}
+
+fn wait_for_commit(call: Inbound, keeper: &dyn Keeper) {
+    keeper.change(Change::ReadOnly);
+    // If decoding fails, the caller receives the error.
+    if let Ok((seen, reply)) = call.decode() {
+        keeper.wait_for_commit(seen, reply);
+    }
+}
+
+/// Handles a message whose protocol is not one of the server's: answers a `Locate`, and rejects
+/// anything else. Returns a reason if the server must stop.
+#[cold]
+fn handle_other_protocol(inbound: Inbound, pid: Pid) -> Option<ExitReason> {
+    if inbound.protocol() != protocol_of::<AnyEntity>() {
+        inbound.fail(&CallError::WrongServer);
+        return None;
+    }
+    answer_locate(inbound, pid)
+}
+
+/// Logs a message that can't be decoded. The decoder has already sent the error to the callers, but
+/// for a cast this log line is the only trace.
+fn report_undecodable(pid: Pid, from: Option<Pid>, error: &CallError) {
+    report!(
+        target: LOG, warn, EventKind::BadMessage, %pid, ?from, %error,
+        "message dropped: it can't be decoded as a message of this server; check that both nodes \
+         use compatible message types"
+    );
+}
