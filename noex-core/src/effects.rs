@@ -124,17 +124,22 @@ pub fn immediately<T>(work: impl FnOnce() -> T) -> T {
 /// Runs `work`, and discards the effects that it holds.
 #[inline]
 pub fn discarding<T>(work: impl FnOnce() -> T) -> T {
-    if !are_held() {
-        return work();
-    }
     let before = held_count();
     let done = work();
-    discard_from(before);
+    if let Some(before) = before {
+        discard_from(before);
+    }
     done
 }
 
-fn held_count() -> usize {
-    with_current(|effects| effects.state.lock().current.len())
+/// Returns the number of effects that the current handler has, if they are held.
+#[inline]
+fn held_count() -> Option<usize> {
+    #[inline(never)]
+    fn count() -> usize {
+        with_current(|effects| effects.state.lock().current.len())
+    }
+    if are_held() { Some(count()) } else { None }
 }
 
 fn discard_from(index: usize) {
@@ -219,6 +224,10 @@ impl Effects {
         process: Arc<Process<M>>,
         unreleased_text: &'static str,
     ) -> Arc<Self> {
+        Self::of_any(process, unreleased_text)
+    }
+
+    fn of_any(process: Arc<dyn AnyProcess>, unreleased_text: &'static str) -> Arc<Self> {
         Arc::new(Self {
             process,
             unreleased_text,

@@ -18,7 +18,10 @@ const MOVED: [(&str, &str); 2] = [
 /// Returns the name of the server type `S`: its path, or its released path if it has moved.
 #[must_use]
 pub fn server_name<S: ?Sized>() -> &'static str {
-    let path = type_name::<S>();
+    released_path(type_name::<S>())
+}
+
+fn released_path(path: &'static str) -> &'static str {
     for (current, released) in MOVED {
         if current == path {
             return released;

@@ -39,14 +39,17 @@ impl<T> UnsafeCell<T> {
 /// Loom's mutex with the interface of `parking_lot::Mutex`.
 #[cfg(noex_loom)]
 #[derive(Debug, Default)]
-pub(crate) struct Mutex<T>(loom::sync::Mutex<T>);
+pub(crate) struct Mutex<T: ?Sized>(loom::sync::Mutex<T>);
 
 #[cfg(noex_loom)]
 impl<T> Mutex<T> {
     pub(crate) fn new(value: T) -> Self {
         Self(loom::sync::Mutex::new(value))
     }
+}
 
+#[cfg(noex_loom)]
+impl<T: ?Sized> Mutex<T> {
     pub(crate) fn lock(&self) -> MutexGuard<'_, T> {
         self.0.lock().expect("no model panics under a lock")
     }

@@ -78,6 +78,6 @@ impl<M: Send + 'static> Process<M> {
     #[cold]
     pub fn count_skipped(&self, why: SkipReason) {
         self.node().skip_counters().count(why);
-        self.mailbox().count_skipped(why);
+        self.mailbox().as_any().count_skipped(why);
     }
 }

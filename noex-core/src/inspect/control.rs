@@ -5,12 +5,13 @@ use std::time::SystemTime;
 
 use super::traced_message::encoded_variant;
 use super::{MessageKind, TracedMessage};
+use crate::call::Inbound;
 use crate::exit::ExitReason;
 use crate::id::Pid;
 use crate::log::Escaped;
 use crate::mailbox::Incoming;
 use crate::node::LocalNode;
-use crate::process::{AnyProcess, Process};
+use crate::process::AnyProcess;
 
 /// The `tracing` target of the events about traced processes.
 const TARGET: &str = "noex::trace";
@@ -24,12 +25,14 @@ impl LocalNode {
     /// [state](Self::process_state), and exit signals still end it. After several calls of
     /// `suspend`, one call of `resume` is enough.
     pub fn suspend(&self, pid: Pid) -> bool {
-        self.process(pid).is_some_and(|process| process.suspend())
+        self.process(pid)
+            .is_some_and(|process| process.mailbox().suspend())
     }
 
     /// Lets a suspended process handle messages again. Returns `false` if it is not running.
     pub fn resume(&self, pid: Pid) -> bool {
-        self.process(pid).is_some_and(|process| process.resume())
+        self.process(pid)
+            .is_some_and(|process| process.mailbox().resume())
     }
 
     /// Turns tracing of `pid`, a process of this node, on or off. While it is on, each message that
@@ -37,27 +40,42 @@ impl LocalNode {
     /// the level `debug` and the target `noex::trace`. Returns `false` if the process is not
     /// running.
     pub fn trace(&self, pid: Pid, on: bool) -> bool {
-        self.process(pid).is_some_and(|process| process.trace(on))
+        self.process(pid)
+            .is_some_and(|process| process.mailbox().trace(on))
     }
 }
 
 /// Logs a message that a traced process takes from its mailbox, and adds it to the recent traced
 /// messages.
 #[cold]
-pub(crate) fn trace_taken<M: Any + Send>(process: &Process<M>, incoming: &Incoming<M>) {
+pub(crate) fn trace_taken<M: Any>(process: &dyn AnyProcess, incoming: &Incoming<M>) {
+    match incoming {
+        Incoming::Message(message) => trace_message(process, message),
+        Incoming::Encoded(inbound) => trace_encoded(process, inbound),
+        Incoming::Info(info) => trace_item(process, MessageKind::of_info(info), None),
+    }
+}
+
+fn trace_message(process: &dyn AnyProcess, message: &dyn Any) {
     let process_type = process.origin().process_type();
-    let kind = MessageKind::of(incoming, |message| process_type.kind_of(message));
+    let name = (process_type.name)(message);
+    trace_item(process, process_type.kind_of(message), name);
+}
+
+fn trace_encoded(process: &dyn AnyProcess, inbound: &Inbound) {
+    let name = encoded_variant(inbound.payload());
+    trace_item(process, MessageKind::of_encoded(inbound), name);
+}
+
+fn trace_item(process: &dyn AnyProcess, kind: MessageKind, name: Option<&str>) {
     let queued = process.mailbox().len();
-    let server = process_type.server_type();
+    let server = process.origin().process_type().server_type();
     tracing::debug!(target: TARGET, pid = %process.pid(), server, %kind, queued, "message taken");
-    let name = match incoming {
-        Incoming::Message(message) => (process_type.name)(message),
-        Incoming::Encoded(inbound) => encoded_variant(inbound.payload()),
-        // Don't record state requests, because they would displace the messages that the observer
-        // wants to see.
-        Incoming::Info(_) if kind == MessageKind::Describe => return,
-        Incoming::Info(_) => None,
-    };
+    // Don't record state requests, because they would displace the messages that the observer wants
+    // to see.
+    if kind == MessageKind::Describe {
+        return;
+    }
     process.mailbox().keep_traced(TracedMessage {
         time: SystemTime::UNIX_EPOCH + process.node().wall_clock(),
         kind,
@@ -68,7 +86,7 @@ pub(crate) fn trace_taken<M: Any + Send>(process: &Process<M>, incoming: &Incomi
 
 /// Logs the exit of a process, if it is traced.
 pub(crate) fn trace_ended(process: &dyn AnyProcess, reason: &ExitReason) {
-    if process.is_traced() {
+    if process.mailbox().header.is_traced() {
         let server = process.origin().process_type().server_type();
         tracing::debug!(
             target: TARGET, pid = %process.pid(), server, reason = %Escaped(&reason),

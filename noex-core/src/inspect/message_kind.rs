@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicU8, Ordering};
 use serde::{Deserialize, Serialize};
 
 use crate::call::Inbound;
-use crate::mailbox::{Incoming, Info};
+use crate::mailbox::Info;
 
 /// The kind of a message that a process took out of its mailbox.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -88,15 +88,6 @@ impl MessageKind {
             Info::Other(_) => Self::Other,
         }
     }
-
-    /// Returns the kind of any item. `message` returns the kind of a typed message.
-    pub(crate) fn of<M>(incoming: &Incoming<M>, message: impl FnOnce(&M) -> Self) -> Self {
-        match incoming {
-            Incoming::Message(typed) => message(typed),
-            Incoming::Encoded(inbound) => Self::of_encoded(inbound),
-            Incoming::Info(info) => Self::of_info(info),
-        }
-    }
 }
 
 impl fmt::Display for MessageKind {
@@ -140,6 +131,14 @@ impl LastKind {
         // them a cache miss.
         if self.0.load(Ordering::Relaxed) != kind {
             self.0.store(kind, Ordering::Relaxed);
+        }
+    }
+
+    /// Like [`set`](Self::set), but ignores requests for the state of the process.
+    #[inline]
+    pub(crate) fn set_info(&self, info: &Info) {
+        if !matches!(info, Info::Describe(_)) {
+            self.set(MessageKind::of_info(info));
         }
     }
 

@@ -21,5 +21,4 @@ pub use traced_message::TracedMessage;
 
 pub(crate) use control::{trace_ended, trace_taken};
 pub(crate) use message_kind::LastKind;
-pub(crate) use process_info::Inspectable;
 pub(crate) use process_info::Origin;

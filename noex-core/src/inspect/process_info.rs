@@ -10,11 +10,11 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use super::{MessageKind, TracedMessage};
-use crate::call::{CallError, ReplyFuture, ReplyTo, SkippedCalls};
+use crate::call::{CallError, ReplyFuture, SkippedCalls};
 use crate::id::Pid;
 use crate::mailbox::Info;
 use crate::node::LocalNode;
-use crate::process::{Process, SpawnOptions, current_pid};
+use crate::process::{AnyProcess, SpawnOptions, current_pid};
 
 /// A snapshot of a process (OTP's `process_info`). The process is not involved, so it can be busy
 /// or blocked. If the process is running, the values may be from slightly different moments.
@@ -132,95 +132,33 @@ impl LocalNode {
             names: relations.names,
             server: origin.process_type().server_type(),
             status: process.status(),
-            last_message: process.last_message(),
-            mailbox: process.mailbox_info(),
+            last_message: process.mailbox().header.last_kind.get(),
+            mailbox: process.mailbox().info(),
             links: relations.links,
             monitors: relations.monitors,
             monitored_by: relations.monitored_by,
             trap_exit: relations.trap_exit,
             parent: process.parent().or_else(|| origin.parent(self)),
             started_linked: origin.is_linked(),
-            traced: process.is_traced(),
-            traced_messages: process.traced_messages(),
+            traced: process.mailbox().header.is_traced(),
+            traced_messages: process.mailbox().traced_messages(),
             uptime: process.age(),
         })
     }
 }
 
-/// The methods for inspecting a process, regardless of the type of its messages.
-pub(crate) trait Inspectable {
-    fn origin(&self) -> &Origin;
-    fn parent(&self) -> Option<Pid>;
-    fn status(&self) -> Status;
-    fn last_message(&self) -> Option<MessageKind>;
-    fn mailbox_info(&self) -> MailboxInfo;
-    fn mark_handler(&self) -> bool;
-    fn is_traced(&self) -> bool;
-    fn traced_messages(&self) -> Vec<TracedMessage>;
-    /// Requests the state of the process, which is sent to `reply`. This method and the ones below
-    /// return `false` if the process has ended.
-    fn describe(&self, reply: ReplyTo<Option<String>>) -> bool;
-    fn suspend(&self) -> bool;
-    fn resume(&self) -> bool;
-    fn trace(&self, on: bool) -> bool;
-}
-
-impl<M: Send + 'static> Inspectable for Process<M> {
-    fn origin(&self) -> &Origin {
-        self.origin()
-    }
-
-    fn parent(&self) -> Option<Pid> {
-        self.parent()
-    }
-
-    fn status(&self) -> Status {
+impl dyn AnyProcess {
+    pub(super) fn status(&self) -> Status {
         let mailbox = self.mailbox();
-        if mailbox.is_closed() || mailbox.is_exiting() {
+        if mailbox.is_closed() || mailbox.header.is_exiting() {
             Status::Exiting
-        } else if mailbox.is_suspended() {
+        } else if mailbox.header.is_suspended() {
             Status::Suspended
-        } else if mailbox.is_receiver_waiting() {
+        } else if mailbox.header.is_receiver_waiting() {
             Status::Waiting
         } else {
             Status::Handling
         }
-    }
-
-    fn last_message(&self) -> Option<MessageKind> {
-        self.mailbox().last_kind().get()
-    }
-
-    fn mailbox_info(&self) -> MailboxInfo {
-        self.mailbox().info()
-    }
-
-    fn mark_handler(&self) -> bool {
-        self.mailbox().mark_handler()
-    }
-
-    fn is_traced(&self) -> bool {
-        self.mailbox().is_traced()
-    }
-
-    fn traced_messages(&self) -> Vec<TracedMessage> {
-        self.mailbox().traced_messages()
-    }
-
-    fn describe(&self, reply: ReplyTo<Option<String>>) -> bool {
-        self.mailbox().push_urgent(Info::Describe(reply))
-    }
-
-    fn suspend(&self) -> bool {
-        self.mailbox().suspend()
-    }
-
-    fn resume(&self) -> bool {
-        self.mailbox().resume()
-    }
-
-    fn trace(&self, on: bool) -> bool {
-        self.mailbox().trace(on)
     }
 }
 
@@ -295,7 +233,7 @@ impl ProcessState {
         }
         let process = self.node.process(self.pid).ok_or(CallError::NoProcess)?;
         let (answer, reply, _guard) = ReplyFuture::new(&self.node, self.timeout, cx.waker());
-        if process.describe(reply) {
+        if process.post_urgent(Info::Describe(reply)) {
             Ok(answer)
         } else {
             Err(CallError::NoProcess)

@@ -39,12 +39,12 @@ impl LocalNode {
     pub fn process_summary(&self, pid: Pid) -> Option<ProcessSummary> {
         let process = self.process(pid)?;
         let origin = process.origin();
-        let mailbox = process.mailbox_info();
+        let mailbox = process.mailbox().info();
         Some(ProcessSummary {
             pid,
             server: origin.process_type().server_type().map(Cow::Borrowed),
             status: process.status(),
-            last_message: process.last_message(),
+            last_message: process.mailbox().header.last_kind.get(),
             mailbox,
             memory: size_of_val(&*process) + origin.process_type().state_size + mailbox.bytes,
             parent: process.parent(),
@@ -58,6 +58,6 @@ impl LocalNode {
     #[must_use]
     pub fn mark_handler(&self, pid: Pid) -> bool {
         self.process(pid)
-            .is_some_and(|process| process.mark_handler())
+            .is_some_and(|process| process.mailbox().header.mark_handler())
     }
 }

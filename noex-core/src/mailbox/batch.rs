@@ -3,15 +3,28 @@
 use std::collections::VecDeque;
 
 use super::Incoming;
+use super::incoming::ItemRef;
 use crate::process::drop_contained;
 
 /// Mailbox items in the order in which they arrived. Most processes never have more than one
 /// message at a time, so the buffer is only allocated when it is needed.
+///
+/// The methods of `VecDeque` are large, and are compiled again for each type of messages. So rare
+/// operations are built from those that push and pop one item.
 #[expect(
     clippy::box_collection,
     reason = "an empty batch takes one word instead of four"
 )]
 pub(crate) struct Batch<M>(Option<Box<VecDeque<Incoming<M>>>>);
+
+/// A [`Batch`] with any type of messages.
+pub(super) trait AnyBatch {
+    fn len(&self) -> usize;
+    fn view(&self, index: usize) -> Option<ItemRef<'_>>;
+    /// Moves some of the last items to the front, in their order. `is_moved` has a flag for each of
+    /// the last items. The time does not depend on the number of the others.
+    fn move_to_front(&mut self, is_moved: &[bool]);
+}
 
 impl<M> Batch<M> {
     pub(crate) const fn new() -> Self {
@@ -38,15 +51,18 @@ impl<M> Batch<M> {
     }
 
     #[inline]
-    pub(super) fn queue(&mut self) -> &mut VecDeque<Incoming<M>> {
-        self.0.get_or_insert_default()
+    fn queue(&mut self) -> &mut VecDeque<Incoming<M>> {
+        match self.0 {
+            Some(ref mut queue) => queue,
+            None => self.0.insert(Box::new(VecDeque::new())),
+        }
     }
 
     pub(crate) fn push_back(&mut self, incoming: Incoming<M>) {
         self.queue().push_back(incoming);
     }
 
-    pub(crate) fn push_front(&mut self, incoming: Incoming<M>) {
+    pub(super) fn push_front(&mut self, incoming: Incoming<M>) {
         self.queue().push_front(incoming);
     }
 
@@ -59,11 +75,45 @@ impl<M> Batch<M> {
 
     #[inline]
     pub(crate) fn pop_front(&mut self) -> Option<Incoming<M>> {
-        self.0.as_mut()?.pop_front()
+        match &mut self.0 {
+            Some(queue) => queue.pop_front(),
+            None => None,
+        }
     }
 
-    pub(crate) fn remove(&mut self, index: usize) -> Option<Incoming<M>> {
-        self.0.as_mut()?.remove(index)
+    /// Removes an item, in a time that is proportional to `index`.
+    pub(super) fn remove(&mut self, index: usize) -> Option<Incoming<M>> {
+        let mut earlier = Self::new();
+        while earlier.len() < index
+            && let Some(item) = self.pop_front()
+        {
+            earlier.push_front(item);
+        }
+        let removed = self.pop_front();
+        while let Some(item) = earlier.pop_front() {
+            self.push_front(item);
+        }
+        removed
+    }
+
+    /// Removes the first item that `is_wanted`, after the first `skipped` ones. Moves the items
+    /// before or after it, whichever are fewer.
+    pub(crate) fn remove_matching(
+        &mut self,
+        skipped: usize,
+        is_wanted: impl FnMut(&Incoming<M>) -> bool,
+    ) -> Option<Incoming<M>> {
+        let queue = self.0.as_mut()?;
+        let index = queue.iter().skip(skipped).position(is_wanted)?;
+        queue.remove(skipped + index)
+    }
+
+    /// Exchanges the items and the buffers of two batches.
+    #[inline]
+    pub(super) fn swap(&mut self, other: &mut Self) {
+        let own = self.0.take();
+        self.0 = other.0.take();
+        other.0 = own;
     }
 
     pub(crate) fn get(&self, index: usize) -> Option<&Incoming<M>> {
@@ -73,22 +123,22 @@ impl<M> Batch<M> {
         }
     }
 
-    pub(crate) fn iter(&self) -> impl DoubleEndedIterator<Item = &Incoming<M>> {
-        self.0.iter().flat_map(|queue| queue.iter())
-    }
-
     /// Moves all items of `other` to the end of this batch.
     pub(super) fn append(&mut self, other: &mut Self) {
-        if let Some(other) = &mut other.0 {
-            self.queue().append(other);
+        while let Some(item) = other.pop_front() {
+            self.push_back(item);
         }
     }
 
-    /// Frees unused memory.
+    /// Frees unused memory, unless more than half of the buffer is in use.
     pub(crate) fn shrink(&mut self) {
-        match &mut self.0 {
-            Some(queue) if !queue.is_empty() => queue.shrink_to_fit(),
-            empty => *empty = None,
+        if !self.is_empty() && !self.has_capacity_above(2 * self.len() - 1) {
+            return;
+        }
+        let mut old = Self(self.0.take());
+        if !old.is_empty() {
+            self.0 = Some(Box::new(VecDeque::with_capacity(old.len())));
+            self.append(&mut old);
         }
     }
 
@@ -101,11 +151,82 @@ impl<M> Batch<M> {
     }
 }
 
+impl<M> AnyBatch for Batch<M> {
+    fn len(&self) -> usize {
+        self.len()
+    }
+
+    fn view(&self, index: usize) -> Option<ItemRef<'_>> {
+        ItemRef::of(self.get(index))
+    }
+
+    fn move_to_front(&mut self, mut is_moved: &[bool]) {
+        let mut staying = Self::new();
+        while let [earlier @ .., is_last_moved] = is_moved
+            && let Some(item) = self.queue().pop_back()
+        {
+            if *is_last_moved {
+                self.push_front(item);
+            } else {
+                staying.push_front(item);
+            }
+            is_moved = earlier;
+        }
+        self.append(&mut staying);
+    }
+}
+
 impl<M> Drop for Batch<M> {
     #[inline]
     fn drop(&mut self) {
         while let Some(item) = self.pop_front() {
             drop_contained(item);
         }
+    }
+}
+
+#[cfg(all(test, not(noex_loom)))]
+mod tests {
+    use super::*;
+
+    fn batch_of(count: usize) -> Batch<usize> {
+        let mut batch = Batch::new();
+        for number in 0..count {
+            batch.push_back(Incoming::Message(number));
+        }
+        batch
+    }
+
+    fn numbers(mut batch: Batch<usize>) -> Vec<usize> {
+        let mut numbers = Vec::new();
+        while let Some(Incoming::Message(number)) = batch.pop_front() {
+            numbers.push(number);
+        }
+        numbers
+    }
+
+    #[test]
+    fn removing_an_item_keeps_the_order_of_the_others() {
+        let mut batch = batch_of(5);
+        assert!(matches!(batch.remove(3), Some(Incoming::Message(3))));
+        assert!(batch.remove(4).is_none());
+        assert_eq!(numbers(batch), [0, 1, 2, 4]);
+    }
+
+    #[test]
+    fn items_that_move_to_the_front_keep_their_order_and_so_do_the_others() {
+        let mut batch = batch_of(6);
+        batch.move_to_front(&[true, false, true, false]);
+        assert_eq!(numbers(batch), [2, 4, 0, 1, 3, 5]);
+    }
+
+    #[test]
+    fn shrinking_keeps_the_items_and_frees_the_rest() {
+        let mut batch = batch_of(4);
+        batch.pop_front();
+        batch.pop_front();
+        batch.shrink();
+        assert!(!batch.has_capacity_above(2));
+        assert_eq!(numbers(batch), [2, 3]);
     }
 }

@@ -3,7 +3,9 @@
 use std::sync::{Arc, Weak};
 use std::task::{Context, Poll, Waker, ready};
 
-use super::{Batch, Incoming, Info, Mailbox};
+use super::batch::AnyBatch;
+use super::incoming::ItemRef;
+use super::{AnyMailbox, Batch, Incoming, Mailbox};
 use crate::flow::Account;
 use crate::id::Creation;
 
@@ -19,38 +21,49 @@ pub(super) struct Congestion {
 }
 
 impl<M> Mailbox<M> {
-    /// Waits until the first item of `batch` may be handled. Called if that item is a call from a
-    /// congested node. Such calls, and all later items from their nodes, stay in the batch while
-    /// other items move to the front.
+    /// Replaces the item in `place`, a call from a congested node, with the next item that may be
+    /// handled. Such calls, and all later items from their nodes, stay in `batch` while other items
+    /// move to the front.
     #[cold]
     #[inline(never)]
-    pub(crate) fn poll_uncongested(&self, batch: &mut Batch<M>, cx: &Context<'_>) -> Poll<()> {
-        // Ignore congestion once the process is about to stop, so that it handles all its messages.
-        while !self.is_sealed() {
-            let mut state = self.state.lock();
-            let handled = state.received - batch.len() as u64;
-            let mut congestion = state
-                .control()
-                .extras()
-                .congestion
-                .take()
-                .unwrap_or_default();
-            drop(state);
-            let is_ready = congestion.reorder(batch, handled, cx.waker());
-            self.state.lock().control().extras().congestion = Some(congestion);
-            if is_ready {
-                break;
-            }
+    pub(crate) fn poll_uncongested(
+        &self,
+        place: &mut Option<Incoming<M>>,
+        batch: &mut Batch<M>,
+        cx: &Context<'_>,
+    ) -> Poll<()> {
+        if let Some(call) = place.take() {
+            batch.push_front(call);
+        }
+        while !self.as_any().reorder(batch, cx.waker()) {
             ready!(self.poll_more(batch, cx));
         }
+        *place = batch.pop_front();
+        self.as_any().update_batch_len(batch.len());
         Poll::Ready(())
     }
 }
 
-impl Congestion {
+impl AnyMailbox<'_> {
     /// Moves the items that may be handled to the front. Returns `false` if there are none.
-    fn reorder<M>(&mut self, batch: &mut Batch<M>, handled: u64, waker: &Waker) -> bool {
-        let is_known = matches!(batch.get(0), Some(item) if item.is_from(&self.nodes));
+    fn reorder(&self, batch: &mut dyn AnyBatch, waker: &Waker) -> bool {
+        let mut locked = self.locked.lock();
+        // Ignore congestion once the process is about to stop, so that it handles all its messages.
+        if locked.state.sealed {
+            return true;
+        }
+        let handled = locked.state.received - batch.len() as u64;
+        let mut congestion = locked.state.extras().congestion.take().unwrap_or_default();
+        drop(locked);
+        let is_ready = congestion.reorder(batch, handled, waker);
+        self.locked.lock().state.extras().congestion = Some(congestion);
+        is_ready
+    }
+}
+
+impl Congestion {
+    fn reorder(&mut self, batch: &mut dyn AnyBatch, handled: u64, waker: &Waker) -> bool {
+        let is_known = matches!(batch.view(0), Some(item) if item.is_from(&self.nodes));
         if !is_known || self.seen <= handled || !self.lasts(waker) {
             *self = Self {
                 seen: handled,
@@ -59,40 +72,38 @@ impl Congestion {
         }
 
         let seen = (self.seen - handled) as usize;
-        let items = batch.queue();
-        let is_stop = |item: &Incoming<M>| matches!(item, Incoming::Info(info) if matches!(**info, Info::Stop(_)));
         // If the next unexamined item is a request to stop, handle the skipped items despite the
         // congestion, because the request must neither wait nor overtake them.
-        if items.get(seen).is_some_and(is_stop) {
+        if batch.view(seen).is_some_and(ItemRef::is_stop) {
             return true;
         }
 
-        let mut unseen = items.split_off(seen);
-        let mut free = Vec::new();
+        let mut is_free = vec![false; batch.len() - seen];
+        let mut has_free = false;
         let mut is_mixed = false;
-        while let Some(item) = unseen.pop_front_if(|item| !is_stop(item)) {
+        let mut index = seen;
+        while let Some(item) = batch.view(index)
+            && !item.is_stop()
+        {
             self.seen += 1;
             let known = self.nodes.len();
-            if self.skips(&item, waker) {
-                is_mixed |= self.nodes.len() > known && !free.is_empty();
-                items.push_back(item);
+            if self.skips(item, waker) {
+                is_mixed |= self.nodes.len() > known && has_free;
             } else {
-                free.push(item);
+                is_free[index - seen] = true;
+                has_free = true;
             }
+            index += 1;
         }
 
         if is_mixed {
-            // A node became congested during the scan, so `free` may contain items from it. Make
+            // A node became congested during the scan, so some free items may be from it. Make
             // the next scan start from the beginning.
             self.seen = 0;
         }
 
-        let is_ready = !free.is_empty() || !unseen.is_empty();
-        items.append(&mut unseen);
-        while let Some(item) = free.pop() {
-            items.push_front(item);
-        }
-        is_ready
+        batch.move_to_front(&is_free);
+        has_free || index < batch.len()
     }
 
     fn lasts(&self, waker: &Waker) -> bool {
@@ -102,10 +113,10 @@ impl Congestion {
         })
     }
 
-    fn skips<M>(&mut self, item: &Incoming<M>, waker: &Waker) -> bool {
+    fn skips(&mut self, item: ItemRef<'_>, waker: &Waker) -> bool {
         if !item.is_from(&self.nodes)
             && item.is_congested(waker)
-            && let Incoming::Encoded(call) = item
+            && let ItemRef::Encoded(call) = item
             && let Some(account) = call.account()
         {
             self.nodes.push(account.node());

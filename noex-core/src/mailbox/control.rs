@@ -4,7 +4,8 @@ use std::collections::VecDeque;
 use std::task::Waker;
 
 use super::congestion::Congestion;
-use super::{Incoming, Info, Mailbox};
+use super::shared::Header;
+use super::{AnyMailbox, Info};
 use crate::call::{ReplyTo, SkipReason, SkippedCalls};
 use crate::exit::ExitReason;
 use crate::id::Pid;
@@ -35,7 +36,7 @@ pub(crate) const LEASED: u8 = 64;
 pub(crate) const MARKED: u8 = 128;
 
 /// Wakes all contained wakers when it is dropped.
-struct Wakers(Vec<Waker>);
+pub(super) struct Wakers(Vec<Waker>);
 
 impl Drop for Wakers {
     fn drop(&mut self) {
@@ -114,9 +115,10 @@ impl Observers {
 }
 
 impl MailboxExtras {
-    fn take_senders(&mut self, room: usize) -> Vec<Waker> {
+    /// Takes the wakers of the first `room` waiting senders.
+    pub(super) fn take_senders(&mut self, room: usize) -> Wakers {
         let count = room.min(self.senders.len());
-        self.senders.drain(..count).collect()
+        Wakers(self.senders.drain(..count).collect())
     }
 }
 
@@ -177,30 +179,29 @@ impl Control {
     pub(super) fn close(&mut self) -> impl Sized + use<> {
         let extras = self.extras.as_mut().map(|extras| {
             let urgent = std::mem::take(&mut extras.urgent);
-            (Wakers(extras.take_senders(usize::MAX)), urgent)
+            (extras.take_senders(usize::MAX), urgent)
         });
         (extras, self.receiver.take())
     }
-
-    /// Takes the wakers of the first `room` waiting senders.
-    pub(super) fn take_senders(&mut self, room: usize) -> Vec<Waker> {
-        self.extras().take_senders(room)
-    }
 }
 
-impl<M> Mailbox<M> {
+impl AnyMailbox<'_> {
     /// Registers `observer`, which receives the exit reason when the process ends. If the process
     /// has already ended, returns `observer` and the exit reason as an error.
     pub(crate) fn observe_end(
         &self,
         observer: ReplyTo<ExitReason>,
     ) -> Result<(), (ReplyTo<ExitReason>, ExitReason)> {
-        let mut state = self.state.lock();
-        if state.ended {
-            let reason = state.control.as_ref().and_then(|left| left.exit.clone());
+        let mut locked = self.locked.lock();
+        if locked.state.ended {
+            let reason = locked
+                .state
+                .control
+                .as_ref()
+                .and_then(|left| left.exit.clone());
             return Err((observer, reason.unwrap_or(ExitReason::Normal)));
         }
-        state.control().observers.add(observer);
+        locked.state.control().observers.add(observer);
         Ok(())
     }
 
@@ -212,13 +213,13 @@ impl<M> Mailbox<M> {
         reason: ExitReason,
         observer: ReplyTo<ExitReason>,
     ) -> Result<(), ReplyTo<ExitReason>> {
-        let mut state = self.state.lock();
-        if state.ended {
+        let mut locked = self.locked.lock();
+        if locked.state.ended {
             return Err(observer);
         }
-        state.control().observers.add(observer);
-        if !state.closed {
-            self.enqueue(state, Incoming::Info(Box::new(Info::Stop(reason))));
+        locked.state.control().observers.add(observer);
+        if !locked.state.closed {
+            self.enqueue_info(locked, Box::new(Info::Stop(reason)));
         }
         Ok(())
     }
@@ -226,20 +227,20 @@ impl<M> Mailbox<M> {
     /// Records the exit reason of the process, and returns the observers that must be notified. The
     /// process must already have been removed from the node's table.
     pub(crate) fn end(&self, reason: &ExitReason) -> Observers {
-        let mut state = self.state.lock();
-        state.ended = true;
-        let control = state.control.take();
-        state.control = match &control {
+        let mut locked = self.locked.lock();
+        locked.state.ended = true;
+        let control = locked.state.control.take();
+        locked.state.control = match &control {
             Some(control) => control.remains(reason),
             None if *reason == ExitReason::Normal => None,
             None => Control::default().remains(reason),
         };
-        drop(state);
+        drop(locked);
         control.map(|control| control.observers).unwrap_or_default()
     }
 
     pub(crate) fn take_exit(&self) -> Option<ExitReason> {
-        if self.control_flags() & EXIT == 0 {
+        if self.header.control_flags() & EXIT == 0 {
             return None;
         }
         self.with_control(|control, _| control.exit.take())
@@ -247,7 +248,7 @@ impl<M> Mailbox<M> {
 
     /// Records that the process was started with a link to `parent`, a process of another node.
     pub(crate) fn set_remote_parent(&self, parent: Pid) {
-        self.state.lock().control().extras().remote_parent = Some(parent);
+        self.locked.lock().state.control().extras().remote_parent = Some(parent);
     }
 
     pub(crate) fn remote_parent(&self) -> Option<Pid> {
@@ -298,6 +299,95 @@ impl<M> Mailbox<M> {
         self.set_control_flags(LEASED, 0);
     }
 
+    /// Counts a call that the process did not handle, because the caller no longer waited.
+    pub(crate) fn count_skipped(&self, why: SkipReason) {
+        self.with_control(|control, _| control.extras().skipped.count(why));
+    }
+
+    /// Takes the next item that bypasses the queue.
+    pub(crate) fn take_urgent(&self) -> Option<Box<Info>> {
+        let wanted = self.with_control(|control, flags| {
+            let urgent = &mut control.extras().urgent;
+            let wanted = urgent.pop_front();
+            if urgent.is_empty() {
+                flags.fetch_and(!URGENT, Ordering::AcqRel);
+            }
+            wanted
+        })?;
+        Some(Box::new(wanted))
+    }
+
+    /// Makes the process exit before it handles another message. If there are several requests, the
+    /// reason of the first one is kept.
+    pub(crate) fn request_exit(&self, reason: ExitReason) {
+        self.set_control(EXIT, |control| {
+            control.exit.get_or_insert(reason);
+        });
+    }
+
+    /// Changes the control state, sets `flag` and wakes the process. Returns `false` if the mailbox
+    /// is closed.
+    fn set_control(&self, flag: u8, change: impl FnOnce(&mut Control)) -> bool {
+        let mut locked = self.locked.lock();
+        if locked.state.closed {
+            return false;
+        }
+        change(locked.state.control());
+        self.header.control_flags.fetch_or(flag, Ordering::Release);
+        self.wake(locked);
+        true
+    }
+
+    /// Sets and clears control flags and wakes the process. Returns `false` if the mailbox is
+    /// closed.
+    fn set_control_flags(&self, set: u8, clear: u8) -> bool {
+        let locked = self.locked.lock();
+        if locked.state.closed {
+            return false;
+        }
+        self.header.control_flags.fetch_or(set, Ordering::Release);
+        self.header
+            .control_flags
+            .fetch_and(!clear, Ordering::AcqRel);
+        self.wake(locked);
+        true
+    }
+
+    /// Sets the waker of the process's task.
+    pub(crate) fn bind_task(&self, waker: &Waker) {
+        // Take the lock, so that no control request is missed. The task sees earlier requests when
+        // it reads the flags after this call, and later requests find the waker.
+        let _locked = self.locked.lock();
+        let _bound_before = self.header.task.set(waker.clone());
+        self.header
+            .control_flags
+            .fetch_and(!UNBOUND, Ordering::AcqRel);
+    }
+
+    /// Runs `f` with the control state, under the lock.
+    fn with_control<R>(&self, f: impl FnOnce(&mut Control, &AtomicU8) -> R) -> R {
+        f(
+            self.locked.lock().state.control(),
+            &self.header.control_flags,
+        )
+    }
+
+    /// Runs `f` with the [`MailboxExtras`], or returns the default value if there are none.
+    fn with_extras<R: Default>(&self, f: impl FnOnce(&MailboxExtras) -> R) -> R {
+        match self.locked.lock().state.existing_extras() {
+            Some(extras) => f(extras),
+            None => R::default(),
+        }
+    }
+}
+
+impl Header {
+    /// Returns the flags of the pending control requests.
+    #[inline]
+    pub(crate) fn control_flags(&self) -> u8 {
+        self.control_flags.load(Ordering::Acquire)
+    }
+
     pub(crate) fn is_exiting(&self) -> bool {
         self.control_flags() & EXIT != 0
     }
@@ -306,6 +396,7 @@ impl<M> Mailbox<M> {
         self.control_flags() & SUSPENDED != 0
     }
 
+    #[inline]
     pub(crate) fn is_traced(&self) -> bool {
         self.control_flags() & TRACED != 0
     }
@@ -320,86 +411,15 @@ impl<M> Mailbox<M> {
         self.control_flags.fetch_and(!UNANSWERED, Ordering::Relaxed);
     }
 
-    /// Counts a call that the process did not handle, because the caller no longer waited.
-    pub(crate) fn count_skipped(&self, why: SkipReason) {
-        self.with_control(|control, _| control.extras().skipped.count(why));
-    }
-
     /// Marks the running handler, to detect slow handlers. Returns `true` if it was already marked,
     /// which means that it has been running since an earlier call of this method.
     pub(crate) fn mark_handler(&self) -> bool {
-        self.last_kind().is_handling()
+        self.last_kind.is_handling()
             && self.control_flags.fetch_or(MARKED, Ordering::Relaxed) & MARKED != 0
     }
 
     pub(crate) fn clear_mark(&self) {
         self.control_flags.fetch_and(!MARKED, Ordering::Relaxed);
-        self.last_kind().set_idle();
-    }
-
-    /// Takes the next item that bypasses the queue.
-    pub(crate) fn take_urgent(&self) -> Option<Incoming<M>> {
-        let wanted = self.with_control(|control, flags| {
-            let urgent = &mut control.extras().urgent;
-            let wanted = urgent.pop_front();
-            if urgent.is_empty() {
-                flags.fetch_and(!URGENT, Ordering::AcqRel);
-            }
-            wanted
-        })?;
-        Some(Incoming::Info(Box::new(wanted)))
-    }
-
-    /// Makes the process exit before it handles another message. If there are several requests, the
-    /// reason of the first one is kept.
-    pub(crate) fn request_exit(&self, reason: ExitReason) {
-        self.set_control(EXIT, |control| {
-            control.exit.get_or_insert(reason);
-        });
-    }
-
-    /// Changes the control state, sets `flag` and wakes the process. Returns `false` if the mailbox
-    /// is closed.
-    fn set_control(&self, flag: u8, change: impl FnOnce(&mut Control)) -> bool {
-        let mut state = self.state.lock();
-        if state.closed {
-            return false;
-        }
-        change(state.control());
-        self.control_flags.fetch_or(flag, Ordering::Release);
-        self.wake(state);
-        true
-    }
-
-    /// Sets and clears control flags and wakes the process. Returns `false` if the mailbox is
-    /// closed.
-    fn set_control_flags(&self, set: u8, clear: u8) -> bool {
-        let state = self.state.lock();
-        if state.closed {
-            return false;
-        }
-        self.control_flags.fetch_or(set, Ordering::Release);
-        self.control_flags.fetch_and(!clear, Ordering::AcqRel);
-        self.wake(state);
-        true
-    }
-
-    /// Sets the waker of the process's task.
-    pub(crate) fn bind_task(&self, waker: &Waker) {
-        // Take the lock, so that no control request is missed. The task sees earlier requests when
-        // it reads the flags after this call, and later requests find the waker.
-        let _state = self.state.lock();
-        let _bound_before = self.task.set(waker.clone());
-        self.control_flags.fetch_and(!UNBOUND, Ordering::AcqRel);
-    }
-
-    /// Returns the flags of the pending control requests.
-    pub(crate) fn control_flags(&self) -> u8 {
-        self.control_flags.load(Ordering::Acquire)
-    }
-
-    /// Runs `f` with the control state, under the lock.
-    fn with_control<R>(&self, f: impl FnOnce(&mut Control, &AtomicU8) -> R) -> R {
-        f(self.state.lock().control(), &self.control_flags)
+        self.last_kind.set_idle();
     }
 }

@@ -26,11 +26,38 @@ pub enum Incoming<M> {
     Info(Box<Info>),
 }
 
+/// A view of an [`Incoming`] that does not depend on the type of its messages.
+#[derive(Clone, Copy)]
+pub(crate) enum ItemRef<'a> {
+    Message,
+    Encoded(&'a Inbound),
+    Info(&'a Info),
+}
+
 impl<M> Incoming<M> {
+    #[inline]
+    pub(crate) fn view(&self) -> ItemRef<'_> {
+        match self {
+            Self::Message(_) => ItemRef::Message,
+            Self::Encoded(inbound) => ItemRef::Encoded(inbound),
+            Self::Info(info) => ItemRef::Info(info),
+        }
+    }
+}
+
+impl<'a> ItemRef<'a> {
+    #[expect(clippy::manual_map, reason = "`map` would be compiled for each type")]
+    pub(super) fn of<M>(item: Option<&'a Incoming<M>>) -> Option<Self> {
+        match item {
+            Some(item) => Some(item.view()),
+            None => None,
+        }
+    }
+
     /// Returns `true` if the item is a call from a node for which too many replies are queued. In
     /// that case, `waker` is woken when the congestion ends.
     #[inline]
-    pub(crate) fn is_congested(&self, waker: &Waker) -> bool {
+    pub(crate) fn is_congested(self, waker: &Waker) -> bool {
         let Self::Encoded(inbound) = self else {
             return false;
         };
@@ -41,25 +68,27 @@ impl<M> Incoming<M> {
     }
 
     /// Returns `true` if the item was sent by one of these other nodes.
-    pub(crate) fn is_from(&self, nodes: &[Creation]) -> bool {
+    pub(super) fn is_from(self, nodes: &[Creation]) -> bool {
         match self {
-            Self::Message(_) => false,
             Self::Encoded(inbound) => inbound
                 .account()
                 .is_some_and(|account| nodes.contains(&account.node())),
-            Self::Info(info) => match &**info {
-                Info::Down(Down { pid, .. }) | Info::Exit(Exit { from: pid, .. }) => {
-                    nodes.contains(&pid.creation())
-                }
-                _ => false,
-            },
+            Self::Info(Info::Down(Down { pid, .. }) | Info::Exit(Exit { from: pid, .. })) => {
+                nodes.contains(&pid.creation())
+            }
+            Self::Message | Self::Info(_) => false,
         }
     }
 
+    pub(super) const fn is_stop(self) -> bool {
+        matches!(self, Self::Info(Info::Stop(_)))
+    }
+
     /// Returns the size of a message or flood from another node in bytes, and 0 for other items.
-    pub(super) fn encoded_size(&self) -> usize {
+    #[inline]
+    pub(super) fn encoded_size(self) -> usize {
         match self {
-            Self::Message(_) => 0,
+            Self::Message => 0,
             Self::Encoded(inbound) => inbound.size(),
             Self::Info(info) => info.flood_size(),
         }

@@ -5,14 +5,20 @@
 //! takes all queued messages at once. `control.rs` contains the requests that bypass the queue.
 //! Messages for handlers keep their order, but a request to end the process overtakes them.
 //! `call/cell/models/mod.rs` shows how to run the loom models.
+//!
+//! Only code that moves a typed message is generic, because it is compiled again for each type of
+//! messages. All other code belongs to the parts that `shared.rs` defines: `Header` and `State`,
+//! which don't contain the items, and `AnyMailbox`, which reaches them through a trait object.
 
 mod batch;
 mod incoming;
+mod items;
 #[cfg(test)]
 #[cfg(noex_loom)]
 mod models;
 mod push;
 mod queue;
+mod shared;
 mod take;
 mod congestion;
 mod control;
@@ -23,3 +29,4 @@ pub use queue::{CAPACITY_DEFAULT, Mailbox, PushError};
 
 pub(crate) use batch::Batch;
 pub(crate) use control::{EXIT, LEASED, MARKED, Observers, SUSPENDED, UNANSWERED, UNBOUND, URGENT};
+pub(crate) use shared::AnyMailbox;

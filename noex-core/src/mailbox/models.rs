@@ -51,7 +51,7 @@ struct Reader {
 impl Reader {
     fn new(mailbox: &Shared) -> Self {
         let (task, waker) = task();
-        mailbox.bind_task(&waker);
+        mailbox.as_any().bind_task(&waker);
         Self {
             mailbox: Arc::clone(mailbox),
             batch: Batch::new(),
@@ -64,17 +64,17 @@ impl Reader {
     /// request.
     fn next(&mut self) -> Option<Message> {
         loop {
-            if self.mailbox.control_flags() != 0 {
+            if self.mailbox.header().control_flags() != 0 {
                 return None;
             }
             let mut place = self.batch.pop_front();
             if place.is_some() {
-                self.mailbox.update_batch_len(self.batch.len());
+                self.mailbox.as_any().update_batch_len(self.batch.len());
             } else {
                 let cx = Context::from_waker(&self.waker);
                 let mailbox = &self.mailbox;
                 let batch = &mut self.batch;
-                if mailbox.is_still_empty(&cx)
+                if mailbox.header().is_still_empty(&cx)
                     || mailbox.poll_recv(&mut place, batch, &cx).is_pending()
                 {
                     self.task.0.wait();
@@ -161,14 +161,14 @@ fn loom_a_request_to_exit_wakes_a_receiver_that_waits() {
         let queue = Arc::clone(&mailbox);
         let pushing = sender(&mailbox, &mark, 1);
         let killing = spawn(move || {
-            queue.request_exit(ExitReason::Killed);
-            queue.request_exit(ExitReason::Normal);
+            queue.as_any().request_exit(ExitReason::Killed);
+            queue.as_any().request_exit(ExitReason::Normal);
         });
         // The message is received before the exit request, or not at all.
         let first = reader.next();
         assert!(first.is_none() || reader.next().is_none());
-        assert_eq!(mailbox.control_flags(), EXIT);
-        assert_eq!(mailbox.take_exit(), Some(ExitReason::Killed));
+        assert_eq!(mailbox.header().control_flags(), EXIT);
+        assert_eq!(mailbox.as_any().take_exit(), Some(ExitReason::Killed));
         killing.join().unwrap();
         pushing.join().unwrap();
         drop((first, mailbox.close(), reader));
@@ -184,11 +184,11 @@ fn loom_a_receiver_with_its_own_waker_is_woken_despite_control_requests() {
         // Bind a task whose waker differs from the reader's. The reader is then only polled again
         // if its own waker is woken.
         let (_task, waker) = task();
-        mailbox.bind_task(&waker);
-        mailbox.suspend();
+        mailbox.as_any().bind_task(&waker);
+        mailbox.as_any().suspend();
         let queue = Arc::clone(&mailbox);
         let pushing = sender(&mailbox, &mark, 1);
-        let resuming = spawn(move || assert!(queue.resume()));
+        let resuming = spawn(move || assert!(queue.as_any().resume()));
         let cx = Context::from_waker(&reader.waker);
         let mut place = None;
         if mailbox
@@ -198,7 +198,7 @@ fn loom_a_receiver_with_its_own_waker_is_woken_despite_control_requests() {
             // The push or `resume` wakes the reader, which then polls again.
             reader.task.0.wait();
             resuming.join().unwrap();
-            assert_eq!(mailbox.control_flags() & SUSPENDED, 0);
+            assert_eq!(mailbox.header().control_flags() & SUSPENDED, 0);
             assert!(reader.next().is_some());
         } else {
             resuming.join().unwrap();

@@ -1,21 +1,41 @@
 //! The senders' side of a mailbox.
 
 use std::sync::Arc;
-use std::task::Context;
+use std::task::{Context, Waker};
 
 use bytes::Bytes;
 
-use super::queue::{State, saturating_u32};
-use super::{CAPACITY_DEFAULT, Incoming, Info, Mailbox, Overflow, PushError};
+use super::incoming::ItemRef;
+use super::items::{AnyItems, Items};
+use super::shared::{Guard, Header, Shared, State, saturating_u32};
+use super::{AnyMailbox, CAPACITY_DEFAULT, Incoming, Info, Mailbox, Overflow, PushError};
 use crate::call::Inbound;
 use crate::id::Creation;
 use crate::process::{discard, drop_contained};
 use crate::signal::Encoded;
-use crate::sync::{MutexGuard, Ordering};
+use crate::sync::Ordering;
 
 /// How many items are searched for an earlier wake-up. The search runs under the lock, so its time
 /// must not grow with the mailbox.
 const WAKE_UP_DISTANCE: usize = 64;
+
+/// What a sender does if the mailbox would refuse its message.
+#[derive(Clone, Copy)]
+enum IfFull<'a> {
+    Fail,
+    /// Fails, and is woken when there is room again.
+    Wait(&'a Waker),
+    Exceed,
+}
+
+/// What happens to a message from this node.
+enum Admission {
+    Queued,
+    /// It is queued instead of the oldest message.
+    Displacing,
+    Full,
+    Closed,
+}
 
 impl<M> Mailbox<M> {
     /// Queues a typed message. If the mailbox is full, its [`Overflow`] decides what happens.
@@ -23,7 +43,7 @@ impl<M> Mailbox<M> {
     /// # Errors
     /// Returns the message in a [`PushError`] if the mailbox refused it or the process has ended.
     pub fn push(&self, message: M) -> Result<(), PushError<M>> {
-        self.push_locked(self.state.lock(), message)
+        self.push_locked(self.shared.locked.lock(), message, IfFull::Fail)
     }
 
     /// Like [`push`](Self::push), but builds the message in place instead of moving it there.
@@ -33,38 +53,11 @@ impl<M> Mailbox<M> {
     /// Returns the message in a [`PushError`] if the mailbox refused it or the process has ended.
     #[inline]
     pub fn push_with(&self, make: impl FnOnce() -> M) -> Result<(), PushError<M>> {
-        let mut state = self.state.lock();
-        if state.sealed || !self.has_room(&state) {
-            return self.push_locked(state, make());
-        }
-        let make = || Incoming::Message(make());
-        if state.first.is_none() {
-            state.first.get_or_insert_with(make);
+        // Without optimization the message is moved anyway, and the code for it would be large.
+        if cfg!(debug_assertions) {
+            self.push_locked(self.shared.locked.lock(), make(), IfFull::Fail)
         } else {
-            state.rest.push_with(make);
-        }
-        self.announce(state);
-        Ok(())
-    }
-
-    fn push_locked(
-        &self,
-        mut state: MutexGuard<'_, State<M>>,
-        message: M,
-    ) -> Result<(), PushError<M>> {
-        if state.sealed {
-            return Err(PushError::Closed(message));
-        }
-        if self.has_room(&state) || self.take_overdraft(&mut state) {
-            self.enqueue(state, Incoming::Message(message));
-            return Ok(());
-        }
-        match state.overflow {
-            Overflow::Refuse => Err(PushError::Full(message)),
-            Overflow::DropOldest => {
-                self.push_dropping_oldest(state, Incoming::Message(message));
-                Ok(())
-            }
+            self.push_in_place(make)
         }
     }
 
@@ -74,19 +67,7 @@ impl<M> Mailbox<M> {
     /// # Errors
     /// Returns the message in a [`PushError`] if the mailbox refused it or the process has ended.
     pub fn poll_push(&self, message: M, cx: &Context<'_>) -> Result<(), PushError<M>> {
-        match self.push(message) {
-            Err(PushError::Full(message)) => {
-                let mut state = self.state.lock();
-                if self.has_room(&state) || state.sealed {
-                    drop(state);
-                    return self.poll_push(message, cx);
-                }
-                state.control().wait_for_room(cx.waker());
-                self.room_wanted.store(true, Ordering::Relaxed);
-                Err(PushError::Full(message))
-            }
-            outcome => outcome,
-        }
+        self.push_locked(self.shared.locked.lock(), message, IfFull::Wait(cx.waker()))
     }
 
     /// Like [`push`](Self::push), but exceeds the capacity instead of refusing the message.
@@ -94,94 +75,20 @@ impl<M> Mailbox<M> {
     /// # Errors
     /// Returns the message in [`PushError::Closed`] if the process has ended.
     pub fn push_accepted(&self, message: M) -> Result<(), PushError<M>> {
-        let message = match self.push(message) {
-            Err(PushError::Full(message)) => message,
-            outcome => return outcome,
-        };
-        let state = self.state.lock();
-        if state.sealed {
-            return Err(PushError::Closed(message));
-        }
-        self.enqueue(state, Incoming::Message(message));
-        Ok(())
-    }
-
-    /// Returns `true` if a local message may exceed the capacity. Other nodes can keep a mailbox
-    /// full, because messages with credit are always accepted. So that local senders are not
-    /// starved, they may then queue up to `capacity` extra messages. This overdraft is renewed once
-    /// the receiver has handled the messages that were queued when it began.
-    #[cold]
-    fn take_overdraft(&self, state: &mut State<M>) -> bool {
-        if self.encoded_bytes.load(Ordering::Relaxed) == 0 || state.overflow != Overflow::Refuse {
-            return false;
-        }
-        let handled = state.received - u64::from(self.taken.load(Ordering::Relaxed));
-        let queued = self.waiting(state) as u64;
-        let (until, count) = &mut state.control().extras().overdraft;
-        if handled >= *until {
-            *until = handled + queued;
-            *count = 0;
-        }
-        *count = count.saturating_add(1);
-        *count <= self.capacity
-    }
-
-    /// Queues a message from another node. A message that holds flow control credit, or was
-    /// accepted before, ignores the limits on messages and bytes.
-    pub(crate) fn push_encoded(
-        &self,
-        message: Box<Inbound>,
-    ) -> Result<(), PushError<Box<Inbound>>> {
-        let size = saturating_u32(message.size());
-        if let Some(account) = message.account()
-            && self.capacity as usize != CAPACITY_DEFAULT.get()
-        {
-            Arc::clone(account).set_capacity(self.capacity);
-        }
-
-        let state = self.state.lock();
-        if state.sealed {
-            return Err(PushError::Closed(message));
-        }
-        if message.protocol() == Encoded::WAKE_UP_PROTOCOL && has_wake_up(&state) {
-            // One is enough. Further ones would take the room and the credit of other messages.
-            drop(state);
-            return Ok(());
-        }
-        if !message.is_accepted() && !self.has_room_for(&state, size) {
-            return Err(PushError::Full(message));
-        }
-
-        self.encoded_bytes.fetch_add(size, Ordering::Relaxed);
-        self.enqueue(state, Incoming::Encoded(message));
-        Ok(())
-    }
-
-    /// Queues a flooded message, if the limits on messages and bytes allow it. Returns `false` if
-    /// it was not queued.
-    pub(crate) fn push_flood(&self, from: Creation, payload: Bytes) -> bool {
-        let size = saturating_u32(payload.len());
-        let state = self.state.lock();
-        if state.closed || !self.has_room_for(&state, size) {
-            return false;
-        }
-        self.encoded_bytes.fetch_add(size, Ordering::Relaxed);
-        let info = Box::new(Info::Flood { from, payload });
-        self.enqueue(state, Incoming::Info(info));
-        true
+        self.push_locked(self.shared.locked.lock(), message, IfFull::Exceed)
     }
 
     /// Queues an item, even if the mailbox is full. Returns `false` if the process has ended.
     pub fn force_push(&self, item: Incoming<M>) -> bool {
-        let size = saturating_u32(item.encoded_size());
-        let state = self.state.lock();
-        if state.closed {
-            drop(state);
+        let mut locked = self.shared.locked.lock();
+        if locked.state.closed {
+            drop(locked);
             drop_contained(item);
             return false;
         }
-        self.encoded_bytes.fetch_add(size, Ordering::Relaxed);
-        self.enqueue(state, item);
+        self.shared.header.charge(item.view());
+        locked.items.push_back(item);
+        self.shared.announce(locked);
         true
     }
 
@@ -190,59 +97,230 @@ impl<M> Mailbox<M> {
     pub fn force_extend(&self, mut items: impl Iterator<Item = Incoming<M>>) {
         let Some(first) = items.next() else { return };
         self.force_push(first);
-        let mut state = self.state.lock();
+        let mut locked = self.shared.locked.lock();
         for item in items {
-            let size = saturating_u32(item.encoded_size());
-            self.encoded_bytes.fetch_add(size, Ordering::Relaxed);
-            state.push_back(item);
+            self.shared.header.charge(item.view());
+            locked.items.push_back(item);
         }
-        self.wake(state);
-    }
-
-    pub(crate) fn push_info(&self, info: Info) -> bool {
-        self.force_push(Incoming::Info(Box::new(info)))
+        self.shared.wake(locked);
     }
 
     /// Refuses further messages with [`PushError::Closed`]. The process still receives the messages
     /// that are queued, and any [`Info`].
     pub fn seal(&self) {
-        let mut state = self.state.lock();
-        state.sealed = true;
-        self.wake_senders(state, usize::MAX);
+        self.as_any().seal();
     }
 
-    /// Queues an item and wakes the process if it waits.
     #[inline]
-    pub(super) fn enqueue(&self, mut state: MutexGuard<'_, State<M>>, item: Incoming<M>) {
-        state.push_back(item);
-        self.announce(state);
+    fn push_in_place(&self, make: impl FnOnce() -> M) -> Result<(), PushError<M>> {
+        let mut locked = self.shared.locked.lock();
+        if locked.state.sealed || !self.shared.header.has_room(locked.items.len()) {
+            return self.push_locked(locked, make(), IfFull::Fail);
+        }
+        let make = || Incoming::Message(make());
+        if locked.items.first.is_none() {
+            locked.items.first.get_or_insert_with(make);
+        } else {
+            locked.items.rest.push_with(make);
+        }
+        self.shared.announce(locked);
+        Ok(())
     }
 
-    /// Counts a new item, and wakes the process if it waits. Releases the lock before that, so that the
-    /// process doesn't have to wait for the lock.
+    fn push_locked(
+        &self,
+        mut locked: Guard<'_, Items<M>>,
+        message: M,
+        if_full: IfFull<'_>,
+    ) -> Result<(), PushError<M>> {
+        let queued = locked.items.len();
+        match self.shared.header.admit(&mut locked.state, queued, if_full) {
+            Admission::Queued => {
+                locked.items.push_back(Incoming::Message(message));
+                self.shared.announce(locked);
+            }
+            Admission::Displacing => push_dropping_oldest(locked, Incoming::Message(message)),
+            Admission::Full => return Err(PushError::Full(message)),
+            Admission::Closed => return Err(PushError::Closed(message)),
+        }
+        Ok(())
+    }
+}
+
+impl AnyMailbox<'_> {
+    /// Queues a message from another node. A message that holds flow control credit, or was
+    /// accepted before, ignores the limits on messages and bytes.
+    pub(crate) fn push_encoded(
+        &self,
+        message: Box<Inbound>,
+    ) -> Result<(), PushError<Box<Inbound>>> {
+        let header = &self.header;
+        let size = saturating_u32(message.size());
+        if let Some(account) = message.account()
+            && header.capacity as usize != CAPACITY_DEFAULT.get()
+        {
+            Arc::clone(account).set_capacity(header.capacity);
+        }
+
+        let mut locked = self.locked.lock();
+        if locked.state.sealed {
+            return Err(PushError::Closed(message));
+        }
+        if message.protocol() == Encoded::WAKE_UP_PROTOCOL && has_wake_up(&locked.items) {
+            // One is enough. Further ones would take the room and the credit of other messages.
+            drop(locked);
+            return Ok(());
+        }
+        if !message.is_accepted() && !header.has_room_for(locked.items.len(), size) {
+            return Err(PushError::Full(message));
+        }
+
+        header.encoded_bytes.fetch_add(size, Ordering::Relaxed);
+        locked.items.push_encoded(message);
+        self.announce(locked);
+        Ok(())
+    }
+
+    /// Queues a flooded message, if the limits on messages and bytes allow it. Returns `false` if
+    /// it was not queued.
+    pub(crate) fn push_flood(&self, from: Creation, payload: Bytes) -> bool {
+        let size = saturating_u32(payload.len());
+        let locked = self.locked.lock();
+        if locked.state.closed || !self.header.has_room_for(locked.items.len(), size) {
+            return false;
+        }
+        self.enqueue_info(locked, Box::new(Info::Flood { from, payload }));
+        true
+    }
+
+    /// Queues `info`, even if the mailbox is full. Returns `false` if the process has ended.
+    pub(crate) fn push_info(&self, info: Info) -> bool {
+        let info = Box::new(info);
+        let locked = self.locked.lock();
+        if locked.state.closed {
+            drop(locked);
+            drop_contained(info);
+            return false;
+        }
+        self.enqueue_info(locked, info);
+        true
+    }
+
+    fn seal(&self) {
+        let mut locked = self.locked.lock();
+        locked.state.sealed = true;
+        self.wake_senders(locked, usize::MAX);
+    }
+}
+
+impl<Q: AnyItems + ?Sized> Shared<Q> {
+    /// Queues `info` and wakes the process if it waits.
+    pub(super) fn enqueue_info(&self, mut locked: Guard<'_, Q>, info: Box<Info>) {
+        self.header.charge(ItemRef::Info(&info));
+        locked.items.push_info(info);
+        self.announce(locked);
+    }
+
+    /// Counts a new item, and wakes the process if it waits.
     #[inline]
-    fn announce(&self, mut state: MutexGuard<'_, State<M>>) {
-        let waiting = saturating_u32(self.waiting(&state));
+    fn announce(&self, mut locked: Guard<'_, Q>) {
+        let queued = locked.items.len();
+        if self.header.count_pushed(&mut locked.state, queued) {
+            self.wake(locked);
+        }
+    }
+
+    /// Wakes the process. Releases the lock first, so that the process doesn't have to wait for it.
+    #[inline]
+    pub(super) fn wake(&self, mut locked: Guard<'_, Q>) {
+        let receiver = self.header.end_sleep(&mut locked.state);
+        drop(locked);
+        self.header.wake(receiver);
+    }
+}
+
+impl Header {
+    /// Decides what happens to a message from this node that finds `queued` items in the queue.
+    #[inline]
+    fn admit(&self, state: &mut State, queued: usize, if_full: IfFull<'_>) -> Admission {
+        if state.sealed {
+            Admission::Closed
+        } else if self.has_room(queued) {
+            Admission::Queued
+        } else {
+            self.admit_to_full(state, queued, if_full)
+        }
+    }
+
+    #[cold]
+    fn admit_to_full(&self, state: &mut State, queued: usize, if_full: IfFull<'_>) -> Admission {
+        if state.overflow == Overflow::DropOldest {
+            state.extras().dropped += 1;
+            return Admission::Displacing;
+        }
+        if self.take_overdraft(state, queued) {
+            return Admission::Queued;
+        }
+        match if_full {
+            IfFull::Fail => Admission::Full,
+            IfFull::Wait(sender) => {
+                state.control().wait_for_room(sender);
+                self.room_wanted.store(true, Ordering::Relaxed);
+                Admission::Full
+            }
+            IfFull::Exceed => Admission::Queued,
+        }
+    }
+
+    /// Returns `true` if a local message may exceed the capacity. Other nodes can keep a mailbox
+    /// full, because messages with credit are always accepted. So that local senders are not
+    /// starved, they may then queue up to `capacity` extra messages. This overdraft is renewed once
+    /// the receiver has handled the messages that were queued when it began.
+    fn take_overdraft(&self, state: &mut State, queued: usize) -> bool {
+        if self.encoded_bytes.load(Ordering::Relaxed) == 0 {
+            return false;
+        }
+        let handled = self.handled(state);
+        let waiting = self.waiting(queued) as u64;
+        let (until, count) = &mut state.extras().overdraft;
+        if handled >= *until {
+            *until = handled + waiting;
+            *count = 0;
+        }
+        *count = count.saturating_add(1);
+        *count <= self.capacity
+    }
+
+    /// Increases `encoded_bytes` by the size of an item that is about to be queued.
+    fn charge(&self, item: ItemRef<'_>) {
+        let size = saturating_u32(item.encoded_size());
+        self.encoded_bytes.fetch_add(size, Ordering::Relaxed);
+    }
+
+    /// Records that the queue has grown to `queued` items. Returns `true` if the process must be
+    /// woken.
+    #[inline]
+    fn count_pushed(&self, state: &mut State, queued: usize) -> bool {
+        let waiting = saturating_u32(self.waiting(queued));
         // Skip writes that change nothing: the receiver reads the same cache line for each message.
         if waiting > state.high_water {
             state.high_water = waiting;
         }
-        if self.wake_on_push.load(Ordering::Relaxed) {
-            self.wake(state);
-        }
+        self.wake_on_push.load(Ordering::Relaxed)
     }
 
-    /// Wakes the process after releasing the lock.
+    /// Records that the process no longer waits. Returns the waker of the receiver, if it has one
+    /// of its own.
     #[inline]
-    pub(super) fn wake(&self, mut state: MutexGuard<'_, State<M>>) {
+    fn end_sleep(&self, state: &mut State) -> Option<Waker> {
         self.wake_on_push.store(false, Ordering::Relaxed);
-        // Call both wakers: some combinators, such as `FuturesUnordered`, only poll a future if its
-        // own waker was called.
-        let receiver = match &mut state.control {
-            Some(control) => control.receiver.take(),
-            None => None,
-        };
-        drop(state);
+        state.control.as_mut()?.receiver.take()
+    }
+
+    /// Wakes the task and the `receiver`: some combinators, such as `FuturesUnordered`, only poll a
+    /// future if its own waker was called.
+    #[inline]
+    fn wake(&self, receiver: Option<Waker>) {
         if let Some(task) = self.task.get() {
             task.wake_by_ref();
         }
@@ -250,40 +328,60 @@ impl<M> Mailbox<M> {
             receiver.wake();
         }
     }
+}
 
-    /// Drops the oldest message in the queue, and queues `incoming`.
-    #[cold]
-    fn push_dropping_oldest(&self, mut state: MutexGuard<'_, State<M>>, incoming: Incoming<M>) {
-        let oldest = state.remove_first(&mut |item| matches!(item, Incoming::Message(_)));
-        if oldest.is_some() {
-            state.push_back(incoming);
-            self.drop_one(state, oldest);
-        } else {
-            // The queue holds no message that could be dropped instead.
-            self.drop_one(state, Some(incoming));
+/// Drops the oldest message in the queue, and queues `incoming`. If the queue holds no message,
+/// drops `incoming` instead.
+#[cold]
+fn push_dropping_oldest<M>(mut locked: Guard<'_, Items<M>>, incoming: Incoming<M>) {
+    let items = &mut locked.items;
+    let dropped = match items.remove_first(&mut |item| matches!(item, Incoming::Message(_))) {
+        Some(oldest) => {
+            items.push_back(incoming);
+            oldest
         }
-    }
-
-    /// Counts and drops a message. Releases the lock first, because dropping a call wakes its
-    /// caller.
-    #[cold]
-    fn drop_one(&self, mut state: MutexGuard<'_, State<M>>, dropped: Option<Incoming<M>>) {
-        state.control().extras().dropped += 1;
-        drop(state);
-        discard(dropped);
-    }
+        None => incoming,
+    };
+    // Release the lock first, because dropping a call wakes its caller.
+    drop(locked);
+    discard(dropped);
 }
 
 /// Returns `true` if one of the newest items is a wake-up.
 #[cold]
-fn has_wake_up<M>(state: &State<M>) -> bool {
-    let end = 1 + state.rest.len();
+fn has_wake_up(items: &dyn AnyItems) -> bool {
+    let end = items.len();
     for index in end.saturating_sub(WAKE_UP_DISTANCE)..end {
-        if let Some(Incoming::Encoded(inbound)) = state.get(index)
+        if let Some(ItemRef::Encoded(inbound)) = items.view(index)
             && inbound.protocol() == Encoded::WAKE_UP_PROTOCOL
         {
             return true;
         }
     }
     false
+}
+
+#[cfg(all(test, not(noex_loom)))]
+mod tests {
+    use std::num::NonZeroUsize;
+
+    use super::*;
+
+    #[test]
+    fn messages_that_are_built_in_place_keep_their_order_and_the_limits() {
+        let mailbox = Mailbox::new(NonZeroUsize::new(3).unwrap(), Overflow::Refuse);
+        for number in 0..3 {
+            mailbox.push_in_place(|| number).unwrap();
+        }
+        assert_eq!(mailbox.high_water(), 3);
+        let refused = mailbox.push_in_place(|| 3);
+        assert!(matches!(refused, Err(PushError::Full(3))));
+        for number in 0..3 {
+            let taken = mailbox.take_first(|_| true);
+            assert!(matches!(taken, Some(Incoming::Message(taken)) if taken == number));
+        }
+        mailbox.seal();
+        let refused = mailbox.push_in_place(|| 4);
+        assert!(matches!(refused, Err(PushError::Closed(4))));
+    }
 }

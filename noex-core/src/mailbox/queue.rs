@@ -2,20 +2,13 @@
 
 use std::fmt;
 use std::num::NonZeroUsize;
-use std::sync::OnceLock;
-use std::task::Waker;
 
-use super::control::{Control, MailboxExtras, UNBOUND};
-use super::{Batch, Incoming};
-use crate::inspect::{LastKind, MailboxInfo};
-use crate::sync::{AtomicBool, AtomicU8, AtomicU32, Mutex, Ordering};
+use super::items::Items;
+use super::shared::{AnyMailbox, Header, Locked, Shared, State};
+use crate::sync::Mutex;
 
 /// The default capacity of a mailbox, in messages.
 pub const CAPACITY_DEFAULT: NonZeroUsize = NonZeroUsize::new(65_536).expect("not zero");
-
-/// The maximum total size of the encoded messages in a mailbox. Messages that hold flow control
-/// credit may exceed it.
-const ENCODED_BYTES_MAX: u32 = 8 * 1024 * 1024;
 
 /// The message queue of one process. Many senders push, and one receiver takes all queued messages
 /// at once.
@@ -34,44 +27,7 @@ const ENCODED_BYTES_MAX: u32 = 8 * 1024 * 1024;
 /// assert_eq!(mailbox.len(), 1);
 /// ```
 pub struct Mailbox<M> {
-    pub(super) capacity: u32,
-    /// Flags of the pending control requests.
-    pub(super) control_flags: AtomicU8,
-    pub(super) room_wanted: AtomicBool,
-    last_kind: LastKind,
-    /// Set if the queue is empty and the next push must wake the process. Written under the lock,
-    /// with one exception: the receiver may clear it at any time, which makes its next poll take
-    /// the lock.
-    pub(super) wake_on_push: AtomicBool,
-    /// The waker of the process's task. Kept after the process has ended, as long as the `Process`
-    /// is referenced.
-    pub(super) task: OnceLock<Waker>,
-    pub(super) state: Mutex<State<M>>,
-    /// The number of items that the receiver has taken and not handled yet. Written by the receiver
-    /// only, and not for every item, so it can be slightly too high.
-    pub(super) taken: AtomicU32,
-    /// The size of the messages and floods from other nodes that the process has not handled yet.
-    /// Senders increase it under the lock. The receiver decreases it without the lock.
-    pub(super) encoded_bytes: AtomicU32,
-}
-
-pub(super) struct State<M> {
-    /// The first item of the queue. Most messages find the queue empty, so `rest` is rarely used.
-    pub(super) first: Option<Incoming<M>>,
-    /// The items after `first`. Empty if `first` is `None`.
-    pub(super) rest: Batch<M>,
-    /// The number of items that the receiver has taken so far.
-    pub(super) received: u64,
-    pub(super) high_water: u32,
-    pub(super) overflow: Overflow,
-    /// Whether new messages are refused, because the process is about to end or has ended.
-    pub(super) sealed: bool,
-    /// Whether all new items are refused, including `Info` items, because the process has ended.
-    pub(super) closed: bool,
-    /// Whether links and monitors have been notified of the exit. No more observers are accepted
-    /// then.
-    pub(super) ended: bool,
-    pub(super) control: Option<Box<Control>>,
+    pub(super) shared: Shared<Items<M>>,
 }
 
 /// Why a message was not queued. Contains the message.
@@ -107,34 +63,21 @@ impl<M> Mailbox<M> {
     /// Creates an empty mailbox that holds at most `capacity` messages.
     #[must_use]
     pub fn new(capacity: NonZeroUsize, overflow: Overflow) -> Self {
-        let state = State {
-            first: None,
-            rest: Batch::new(),
-            received: 0,
-            high_water: 0,
-            overflow,
-            sealed: false,
-            closed: false,
-            ended: false,
-            control: None,
+        let locked = Locked {
+            state: State::new(overflow),
+            items: Items::new(),
         };
-        Self {
-            capacity: saturating_u32(capacity.get()),
-            control_flags: AtomicU8::new(UNBOUND),
-            room_wanted: AtomicBool::new(false),
-            last_kind: LastKind::none(),
-            wake_on_push: AtomicBool::new(false),
-            task: OnceLock::new(),
-            state: Mutex::new(state),
-            taken: AtomicU32::new(0),
-            encoded_bytes: AtomicU32::new(0),
-        }
+        let shared = Shared {
+            header: Header::new(capacity),
+            locked: Mutex::new(locked),
+        };
+        Self { shared }
     }
 
     /// Returns the number of messages that wait to be handled.
     #[must_use]
     pub fn len(&self) -> usize {
-        self.waiting(&self.state.lock())
+        self.as_any().len()
     }
 
     /// Returns `true` if no message waits to be handled.
@@ -146,155 +89,64 @@ impl<M> Mailbox<M> {
     /// Returns the largest number of messages that have waited at the same time.
     #[must_use]
     pub fn high_water(&self) -> usize {
-        self.state.lock().high_water as usize
+        self.as_any().info().high_water
     }
 
     /// Returns the number of messages that were dropped because the mailbox was full.
     #[must_use]
     pub fn dropped(&self) -> u64 {
-        self.with_extras(|extras| extras.dropped)
-    }
-
-    /// Returns the state of the mailbox at one moment.
-    pub(crate) fn info(&self) -> MailboxInfo {
-        let state = self.state.lock();
-        let extras = state.control.as_deref().and_then(Control::existing_extras);
-        let len = self.waiting(&state);
-        let encoded_bytes = self.encoded_bytes.load(Ordering::Relaxed) as usize;
-        MailboxInfo {
-            len,
-            bytes: len * size_of::<Incoming<M>>() + encoded_bytes,
-            high_water: state.high_water as usize,
-            capacity: self.capacity(),
-            dropped: extras.map_or(0, |extras| extras.dropped),
-            handled: state.received - u64::from(self.taken.load(Ordering::Relaxed)),
-            skipped_calls: extras.map(|extras| extras.skipped).unwrap_or_default(),
-        }
-    }
-
-    /// Runs `f` with the [`MailboxExtras`], or returns the default value if there are none.
-    pub(super) fn with_extras<R: Default>(&self, f: impl FnOnce(&MailboxExtras) -> R) -> R {
-        let state = self.state.lock();
-        match state.control.as_deref().and_then(Control::existing_extras) {
-            Some(extras) => f(extras),
-            None => R::default(),
-        }
+        self.as_any().info().dropped
     }
 
     /// Whether the process waits for a message.
     #[doc(hidden)]
     #[must_use]
     pub fn is_receiver_waiting(&self) -> bool {
-        self.wake_on_push.load(Ordering::Relaxed) && !self.last_kind.is_handling()
-    }
-
-    /// The kind of the last message that the process took.
-    #[inline]
-    pub(crate) const fn last_kind(&self) -> &LastKind {
-        &self.last_kind
+        self.shared.header.is_receiver_waiting()
     }
 
     /// Returns the maximum number of messages that may wait, or `None` if there is no limit.
     #[must_use]
     pub fn capacity(&self) -> Option<usize> {
-        if self.capacity == u32::MAX {
-            None
-        } else {
-            Some(self.capacity as usize)
-        }
+        self.shared.header.capacity()
     }
 
     /// Returns the number of messages that the process has taken out of its mailbox. Can lag by a
     /// few messages while the process is busy.
     #[must_use]
     pub fn handled(&self) -> u64 {
-        self.info().handled
+        self.as_any().info().handled
     }
 
     /// Returns `true` if the process has ended.
     #[must_use]
     pub fn is_closed(&self) -> bool {
-        self.state.lock().closed
+        self.as_any().is_closed()
     }
 
     /// Returns `true` if the mailbox is full, and refuses messages because of that.
     #[must_use]
     pub fn is_refusing(&self) -> bool {
-        let state = self.state.lock();
-        state.overflow == Overflow::Refuse && !self.has_room(&state)
+        self.as_any().is_refusing()
     }
 
     /// Returns `true` if the process has ended or is about to end, and takes no more messages.
     #[must_use]
     pub fn is_sealed(&self) -> bool {
-        self.state.lock().sealed
+        self.as_any().is_sealed()
     }
 
-    pub(super) fn waiting(&self, state: &State<M>) -> usize {
-        let first = usize::from(state.first.is_some());
-        first + state.rest.len() + self.taken.load(Ordering::Relaxed) as usize
-    }
-
-    pub(super) fn has_room(&self, state: &State<M>) -> bool {
-        self.waiting(state) < self.capacity as usize
-    }
-
-    /// Whether there is room for a message of `size` bytes from another node. A message that is
-    /// larger than the limit on bytes is accepted if no other message from another node is queued.
-    pub(super) fn has_room_for(&self, state: &State<M>, size: u32) -> bool {
-        let queued = self.encoded_bytes.load(Ordering::Relaxed);
-        let over = queued > 0 && queued.saturating_add(size) > ENCODED_BYTES_MAX;
-        !over && self.has_room(state)
-    }
-}
-
-/// Converts a count to `u32`, saturating at the maximum.
-pub(super) const fn saturating_u32(count: usize) -> u32 {
-    if count > u32::MAX as usize {
-        u32::MAX
-    } else {
-        count as u32
-    }
-}
-
-impl<M> State<M> {
-    pub(super) fn push_back(&mut self, item: Incoming<M>) {
-        match self.first {
-            None => self.first = Some(item),
-            Some(_) => self.rest.push_back(item),
-        }
-    }
-
-    /// Removes the first item that `is_wanted`.
-    pub(super) fn remove_first(
-        &mut self,
-        is_wanted: &mut dyn FnMut(&Incoming<M>) -> bool,
-    ) -> Option<Incoming<M>> {
-        let mut index = 0;
-        while !is_wanted(self.get(index)?) {
-            index += 1;
-        }
-        match index {
-            0 => std::mem::replace(&mut self.first, self.rest.pop_front()),
-            _ => self.rest.remove(index - 1),
-        }
-    }
-
-    pub(super) fn get(&self, index: usize) -> Option<&Incoming<M>> {
-        match index {
-            0 => self.first.as_ref(),
-            _ => self.rest.get(index - 1),
-        }
-    }
-
-    pub(super) fn control(&mut self) -> &mut Control {
-        self.control.get_or_insert_default()
-    }
-
-    /// Whether senders wait for room.
     #[inline]
-    pub(super) fn has_waiting_senders(&self) -> bool {
-        matches!(&self.control, Some(control) if control.has_waiting_senders())
+    pub(crate) const fn header(&self) -> &Header {
+        &self.shared.header
+    }
+
+    #[inline]
+    pub(crate) const fn as_any<'a>(&self) -> &AnyMailbox<'a>
+    where
+        M: 'a,
+    {
+        &self.shared
     }
 }
 

@@ -1,11 +1,14 @@
 //! The receiver's side of a mailbox.
 
-use std::task::{Context, Poll, Waker};
+use std::mem;
+use std::task::{Context, Poll};
 
-use super::queue::{State, saturating_u32};
-use super::{Batch, Incoming, Mailbox, Overflow};
-use crate::process::Contained;
-use crate::sync::{MutexGuard, Ordering};
+use super::control::Wakers;
+use super::incoming::ItemRef;
+use super::items::{AnyItems, Items};
+use super::shared::{Guard, Header, Locked, Shared, State, saturating_u32};
+use super::{AnyMailbox, Batch, Incoming, Mailbox, Overflow};
+use crate::sync::Ordering;
 
 /// The number of messages after which the receiver of a large mailbox updates `taken`.
 const UPDATE_INTERVAL: usize = 64;
@@ -23,142 +26,54 @@ impl<M> Mailbox<M> {
         cx: &Context<'_>,
     ) -> Poll<()> {
         debug_assert!(batch.is_empty(), "earlier messages are received first");
-        let mut state = self.state.lock();
-        if state.first.is_none() {
-            self.sleep(state, batch, cx);
+        let header = &self.shared.header;
+        let mut locked = self.shared.locked.lock();
+        let Locked { state, items } = &mut *locked;
+        if items.first.is_none() {
+            self.sleep(locked, batch, cx);
             return Poll::Pending;
         }
 
         // Swap instead of assigning: `place` is `None`, but an assignment would still check for a
         // value to drop.
-        std::mem::swap(place, &mut state.first);
+        mem::swap(place, &mut items.first);
         if matches!(state.overflow, Overflow::DropOldest) {
             // Leave the other items in the queue, so that newer messages can still displace them.
-            state.first = state.rest.pop_front();
+            items.first = items.rest.pop_front();
         } else {
-            std::mem::swap(&mut state.rest, batch);
+            items.rest.swap(batch);
         }
-        state.received += 1 + batch.len() as u64;
-        self.taken
-            .store(saturating_u32(batch.len()), Ordering::Relaxed);
+        let left = batch.len();
+        header.count_taken(state, 1 + left, left);
 
         if state.has_waiting_senders() {
             // Wake the waiting senders here, because `update_batch_len` checks for them without the
             // lock and can miss one.
-            let room = (self.capacity as usize).saturating_sub(batch.len());
-            self.wake_any_senders(state, room);
-        } else if batch.is_empty() && state.first.is_none() {
+            let room = (header.capacity as usize).saturating_sub(left);
+            self.shared.wake_senders(locked, room);
+        } else if left == 0 && items.first.is_none() {
             // Setting `wake_on_push` lets the next poll skip the lock. Don't set it if that poll
             // has to free a large buffer.
             let kept =
-                !batch.has_capacity_above(KEPT_MAX) && !state.rest.has_capacity_above(KEPT_MAX);
-            self.wake_on_push.store(kept, Ordering::Relaxed);
+                !batch.has_capacity_above(KEPT_MAX) && !items.rest.has_capacity_above(KEPT_MAX);
+            header.wake_on_push.store(kept, Ordering::Relaxed);
         }
         Poll::Ready(())
-    }
-
-    /// Returns `true` if the queue is still empty and the next push wakes the task of `cx`. Takes
-    /// no lock, and can return `false` for an empty queue.
-    #[inline]
-    pub(crate) fn is_still_empty(&self, cx: &Context<'_>) -> bool {
-        let quiet = self.wake_on_push.load(Ordering::Relaxed) && self.is_task(cx);
-        if quiet {
-            self.last_kind().set_idle();
-        }
-        quiet
-    }
-
-    #[inline]
-    fn is_task(&self, cx: &Context<'_>) -> bool {
-        let task = self.task.get();
-        task.is_some_and(|task| task.will_wake(cx.waker()))
     }
 
     /// Appends all queued items to `batch`. Used by `recv_matching`, which looks for a certain
     /// item.
     pub(crate) fn poll_more(&self, batch: &mut Batch<M>, cx: &Context<'_>) -> Poll<()> {
-        let mut state = self.state.lock();
-        let Some(first) = state.first.take() else {
-            self.sleep(state, batch, cx);
+        let mut locked = self.shared.locked.lock();
+        let Locked { state, items } = &mut *locked;
+        let count = items.len();
+        if count == 0 {
+            self.sleep(locked, batch, cx);
             return Poll::Pending;
-        };
-        state.received += 1 + state.rest.len() as u64;
-        batch.push_back(first);
-        batch.append(&mut state.rest);
-        self.taken
-            .store(saturating_u32(batch.len()), Ordering::Relaxed);
+        }
+        items.move_to(batch);
+        self.shared.header.count_taken(state, count, batch.len());
         Poll::Ready(())
-    }
-
-    fn sleep(&self, mut state: MutexGuard<'_, State<M>>, batch: &mut Batch<M>, cx: &Context<'_>) {
-        self.wake_on_push.store(true, Ordering::Relaxed);
-        self.last_kind().set_idle();
-        if !self.is_task(cx) {
-            // Some combinators, such as `FuturesUnordered`, poll with a waker of their own.
-            state.control().receiver = Some(cx.waker().clone());
-        }
-        self.taken
-            .store(saturating_u32(batch.len()), Ordering::Relaxed);
-        state.rest.shrink_above(KEPT_MAX);
-        batch.shrink_above(KEPT_MAX);
-        // Wake all senders: if only one was woken, and it was cancelled, the others would keep
-        // waiting.
-        self.wake_senders(state, usize::MAX);
-    }
-
-    /// Publishes the number of items `left` in the batch, so that the reported length of the mailbox
-    /// is exact.
-    pub(crate) fn publish_batch_len(&self, left: usize) {
-        self.taken.store(saturating_u32(left), Ordering::Relaxed);
-    }
-
-    /// Records that `left` items remain in the batch, and wakes a sender that waits for room.
-    #[inline]
-    pub(crate) fn update_batch_len(&self, left: usize) {
-        let wanted = self.room_wanted.load(Ordering::Relaxed);
-        // Don't write the length for every message, because each write costs the senders a cache
-        // miss. An outdated length makes the mailbox look slightly fuller, which only matters if it
-        // is small or senders are waiting for room.
-        if left.is_multiple_of(UPDATE_INTERVAL)
-            || wanted
-            || (self.capacity as usize) < UPDATE_INTERVAL * UPDATE_INTERVAL
-        {
-            self.taken.store(saturating_u32(left), Ordering::Relaxed);
-        }
-        if left == 0 && self.wake_on_push.load(Ordering::Relaxed) {
-            // `recv_matching` set the flag while the batch still held messages. These are gone now,
-            // so the next poll has to take the lock to wake senders and free memory.
-            self.wake_on_push.store(false, Ordering::Relaxed);
-        }
-        if wanted {
-            self.wake_senders(self.state.lock(), 1);
-        }
-    }
-
-    /// Wakes the first `room` of the waiting senders.
-    #[inline]
-    pub(super) fn wake_senders(&self, state: MutexGuard<'_, State<M>>, room: usize) {
-        if state.has_waiting_senders() {
-            self.wake_any_senders(state, room);
-        }
-    }
-
-    #[cold]
-    fn wake_any_senders(&self, mut state: MutexGuard<'_, State<M>>, room: usize) {
-        let senders = state.control().take_senders(room);
-        let wanted = state.has_waiting_senders();
-        self.room_wanted.store(wanted, Ordering::Relaxed);
-        drop(state);
-        senders.into_iter().for_each(Waker::wake);
-    }
-
-    /// Reduces `encoded_bytes` by the size of an item that is about to be handled.
-    #[inline]
-    pub(crate) fn release(&self, taken: &Incoming<M>) {
-        if !matches!(taken, Incoming::Message(_)) {
-            let size = saturating_u32(taken.encoded_size());
-            self.encoded_bytes.fetch_sub(size, Ordering::Relaxed);
-        }
     }
 
     /// Removes the first item that `is_wanted`, which runs under the lock of the mailbox.
@@ -167,58 +82,183 @@ impl<M> Mailbox<M> {
         &self,
         mut is_wanted: impl FnMut(&Incoming<M>) -> bool,
     ) -> Option<Incoming<M>> {
-        let taken = self.state.lock().remove_first(&mut is_wanted)?;
-        self.release(&taken);
-        Some(taken)
+        self.take_first_wanted(&mut is_wanted)
     }
 
     /// Shows the first `count` items to `look`, which runs under the lock of the mailbox.
     #[doc(hidden)]
     pub fn peek(&self, count: usize, mut look: impl FnMut(&Incoming<M>)) {
-        let state = self.state.lock();
-        for index in 0..count {
-            match state.get(index) {
-                Some(item) => look(item),
-                None => return,
-            }
+        let locked = self.shared.locked.lock();
+        let mut index = 0;
+        while index < count
+            && let Some(item) = locked.items.get(index)
+        {
+            look(item);
+            index += 1;
         }
     }
 
     /// Moves all items of the queue to the end of `batch`.
     pub(crate) fn take_all(&self, batch: &mut Batch<M>) {
-        let mut state = self.state.lock();
-        let mut rest = std::mem::replace(&mut state.rest, Batch::new());
-        let first = state.first.take();
-        drop(state);
-        if let Some(first) = first {
-            batch.push_back(first);
-        }
-        batch.append(&mut rest);
+        let mut items = mem::replace(&mut self.shared.locked.lock().items, Items::new());
+        items.move_to(batch);
     }
 
     /// Closes the mailbox and returns the items that are left in the queue.
     pub(crate) fn close(&self) -> impl Sized + use<M> {
-        let mut state = self.state.lock();
-        state.sealed = true;
-        state.closed = true;
-        let rest = std::mem::replace(&mut state.rest, Batch::new());
-        let left = (state.first.take().map(Contained::new), rest);
-        let control = state.control.as_mut().map(|control| control.close());
-        self.taken.store(0, Ordering::Relaxed);
-        drop(state);
-        drop(control);
+        let mut locked = self.shared.locked.lock();
+        let left = mem::replace(&mut locked.items, Items::new());
+        let waiting = self.shared.header.close(&mut locked.state);
+        drop(locked);
+        drop(waiting);
         left
     }
 
     /// Frees unused memory of the queue.
     pub(crate) fn shrink(&self) {
-        self.state.lock().rest.shrink();
+        self.shared.locked.lock().items.rest.shrink();
+    }
+
+    fn sleep(&self, mut locked: Guard<'_, Items<M>>, batch: &mut Batch<M>, cx: &Context<'_>) {
+        self.shared.header.sleep(&mut locked.state, batch.len(), cx);
+        locked.items.rest.shrink_above(KEPT_MAX);
+        batch.shrink_above(KEPT_MAX);
+        // Wake all senders: if only one was woken, and it was cancelled, the others would keep
+        // waiting.
+        self.shared.wake_senders(locked, usize::MAX);
+    }
+
+    /// The part of [`take_first`](Self::take_first) that is the same for all of its callers.
+    fn take_first_wanted(
+        &self,
+        is_wanted: &mut dyn FnMut(&Incoming<M>) -> bool,
+    ) -> Option<Incoming<M>> {
+        let taken = self.shared.locked.lock().items.remove_first(is_wanted);
+        if let Some(taken) = &taken {
+            self.shared.header.release(taken.view());
+        }
+        taken
+    }
+}
+
+impl AnyMailbox<'_> {
+    /// Records that `left` items remain in the batch, and wakes a sender that waits for room.
+    #[inline]
+    pub(crate) fn update_batch_len(&self, left: usize) {
+        let header = &self.header;
+        let wanted = header.room_wanted.load(Ordering::Relaxed);
+        // Don't write the length for every message, because each write costs the senders a cache
+        // miss. An outdated length makes the mailbox look slightly fuller, which only matters if it
+        // is small or senders are waiting for room.
+        if left.is_multiple_of(UPDATE_INTERVAL)
+            || wanted
+            || (header.capacity as usize) < UPDATE_INTERVAL * UPDATE_INTERVAL
+        {
+            header.publish_batch_len(left);
+        }
+        if left == 0 && header.wake_on_push.load(Ordering::Relaxed) {
+            // `recv_matching` set the flag while the batch still held messages. These are gone now,
+            // so the next poll has to take the lock to wake senders and free memory.
+            header.wake_on_push.store(false, Ordering::Relaxed);
+        }
+        if wanted {
+            self.wake_one_sender();
+        }
+    }
+
+    #[cold]
+    fn wake_one_sender(&self) {
+        self.wake_senders(self.locked.lock(), 1);
+    }
+}
+
+impl<Q: ?Sized> Shared<Q> {
+    /// Wakes the first `room` of the waiting senders, after releasing the lock.
+    #[inline]
+    pub(super) fn wake_senders(&self, mut locked: Guard<'_, Q>, room: usize) {
+        if locked.state.has_waiting_senders() {
+            let _woken_when_dropped = self.header.take_senders(&mut locked.state, room);
+            drop(locked);
+        }
+    }
+}
+
+impl Header {
+    /// Returns `true` if the queue is still empty and the next push wakes the task of `cx`. Takes
+    /// no lock, and can return `false` for an empty queue.
+    #[inline]
+    pub(crate) fn is_still_empty(&self, cx: &Context<'_>) -> bool {
+        let quiet = self.wake_on_push.load(Ordering::Relaxed) && self.is_task(cx);
+        if quiet {
+            self.last_kind.set_idle();
+        }
+        quiet
+    }
+
+    /// Publishes the number of items `left` in the batch, so that the reported length of the
+    /// mailbox is exact.
+    #[inline]
+    pub(crate) fn publish_batch_len(&self, left: usize) {
+        self.taken.store(saturating_u32(left), Ordering::Relaxed);
+    }
+
+    /// Reduces `encoded_bytes` by the size of an item that is about to be handled.
+    #[inline]
+    pub(crate) fn release(&self, taken: ItemRef<'_>) {
+        if !matches!(taken, ItemRef::Message) {
+            let size = saturating_u32(taken.encoded_size());
+            self.encoded_bytes.fetch_sub(size, Ordering::Relaxed);
+        }
+    }
+
+    #[inline]
+    fn is_task(&self, cx: &Context<'_>) -> bool {
+        let task = self.task.get();
+        task.is_some_and(|task| task.will_wake(cx.waker()))
+    }
+
+    /// Records that the receiver has taken `count` items, and that its batch has `left` items now.
+    #[inline]
+    fn count_taken(&self, state: &mut State, count: usize, left: usize) {
+        state.received += count as u64;
+        self.publish_batch_len(left);
+    }
+
+    /// Makes the next push wake the task of `cx`. The batch still has `left` items.
+    #[inline]
+    fn sleep(&self, state: &mut State, left: usize, cx: &Context<'_>) {
+        self.wake_on_push.store(true, Ordering::Relaxed);
+        self.last_kind.set_idle();
+        if !self.is_task(cx) {
+            // Some combinators, such as `FuturesUnordered`, poll with a waker of their own.
+            state.control().receiver = Some(cx.waker().clone());
+        }
+        self.publish_batch_len(left);
+    }
+
+    #[cold]
+    fn take_senders(&self, state: &mut State, room: usize) -> Wakers {
+        let senders = state.extras().take_senders(room);
+        let wanted = state.has_waiting_senders();
+        self.room_wanted.store(wanted, Ordering::Relaxed);
+        senders
+    }
+
+    /// Refuses all further items. The caller must drop the result after releasing the lock.
+    #[inline]
+    fn close(&self, state: &mut State) -> impl Sized + use<> {
+        state.sealed = true;
+        state.closed = true;
+        let waiting = state.control.as_mut().map(|control| control.close());
+        self.publish_batch_len(0);
+        waiting
     }
 }
 
 #[cfg(all(test, not(noex_loom)))]
 mod tests {
     use std::num::NonZeroUsize;
+    use std::task::Waker;
 
     use super::*;
 
@@ -229,8 +269,8 @@ mod tests {
         loop {
             let mut place = batch.pop_front();
             if place.is_some() {
-                mailbox.update_batch_len(batch.len());
-            } else if mailbox.is_still_empty(&cx)
+                mailbox.as_any().update_batch_len(batch.len());
+            } else if mailbox.header().is_still_empty(&cx)
                 || mailbox.poll_recv(&mut place, batch, &cx).is_pending()
             {
                 return count;
@@ -242,10 +282,16 @@ mod tests {
     #[test]
     fn the_memory_of_a_burst_is_freed_after_it_is_handled() {
         let mailbox = Mailbox::new(NonZeroUsize::MAX, Overflow::Refuse);
-        mailbox.bind_task(Waker::noop());
+        mailbox.as_any().bind_task(Waker::noop());
         let mut batch = Batch::new();
         let has_capacity_above = |batch: &Batch<usize>| {
-            let kept = mailbox.state.lock().rest.has_capacity_above(KEPT_MAX);
+            let kept = mailbox
+                .shared
+                .locked
+                .lock()
+                .items
+                .rest
+                .has_capacity_above(KEPT_MAX);
             kept || batch.has_capacity_above(KEPT_MAX)
         };
         for burst in [KEPT_MAX * 4, 1, KEPT_MAX * 4] {
@@ -270,14 +316,20 @@ mod tests {
     #[test]
     fn a_process_that_hibernates_keeps_no_queue() {
         let mailbox = Mailbox::new(NonZeroUsize::MAX, Overflow::Refuse);
-        mailbox.bind_task(Waker::noop());
+        mailbox.as_any().bind_task(Waker::noop());
         let mut batch = Batch::new();
         for number in 0..KEPT_MAX {
             mailbox.push(number).unwrap();
         }
         drain(&mailbox, &mut batch);
         let has_capacity_above = |batch: &Batch<usize>| {
-            let kept = mailbox.state.lock().rest.has_capacity_above(0);
+            let kept = mailbox
+                .shared
+                .locked
+                .lock()
+                .items
+                .rest
+                .has_capacity_above(0);
             kept || batch.has_capacity_above(0)
         };
         assert!(has_capacity_above(&batch), "a small buffer is kept");

@@ -123,6 +123,15 @@ impl LocalNode {
         protocol: u64,
         make: impl Fn() -> Arc<dyn EntityTable>,
     ) -> &dyn EntityTable {
+        self.find_or_add_table(protocol, &make)
+    }
+
+    #[inline]
+    fn find_or_add_table(
+        &self,
+        protocol: u64,
+        make: &dyn Fn() -> Arc<dyn EntityTable>,
+    ) -> &dyn EntityTable {
         let mut tables = &self.inner().keyed_tables;
         loop {
             let entry = tables.0.get_or_init(|| {

@@ -363,11 +363,13 @@ impl LocalNode {
     /// [`FindError::NoProcess`] if the process is not running, [`FindError::OtherMessages`] if it
     /// takes messages of another type.
     pub fn find<M: Send + 'static>(&self, pid: Pid) -> Result<Arc<Process<M>>, FindError> {
-        let process = self.process(pid).ok_or(FindError::NoProcess)?;
-        let process: Arc<dyn Any + Send + Sync> = process.into_any();
-        process
-            .downcast()
-            .map_err(|_other| FindError::OtherMessages)
+        let Some(process) = self.process(pid) else {
+            return Err(FindError::NoProcess);
+        };
+        match Arc::downcast(process) {
+            Ok(process) => Ok(process),
+            Err(_other) => Err(FindError::OtherMessages),
+        }
     }
 
     /// Returns `true` if `pid` is a running process of this node.

@@ -85,7 +85,7 @@ impl<T> Clear for Option<T> {
 }
 
 /// The part of [`drop_contained`] that is compiled only once.
-fn drop_and_log(place: &mut dyn Clear, value: &str) {
+pub(super) fn drop_and_log(place: &mut dyn Clear, value: &str) {
     let drop_value = || place.clear();
     let dropped: Result<(), Panic> = if thread::panicking() {
         keeping_location(|| catch(drop_value))

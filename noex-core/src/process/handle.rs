@@ -15,8 +15,8 @@ use super::scope::is_current;
 use crate::call::{Inbound, ReplyFuture, ReplyTo};
 use crate::exit::ExitReason;
 use crate::id::{Creation, EncodedKey, Pid};
-use crate::inspect::{Inspectable, MessageKind, Origin};
-use crate::mailbox::{Info, Mailbox, Observers, PushError};
+use crate::inspect::{MessageKind, Origin};
+use crate::mailbox::{AnyMailbox, Info, Mailbox, Observers, PushError};
 use crate::node::{Ended, LocalNode};
 
 /// A process that takes messages of type `M`: its pid, its mailbox and its relations.
@@ -43,14 +43,19 @@ use crate::node::{Ended, LocalNode};
 /// # }
 /// ```
 pub struct Process<M> {
-    serial: u64,
-    node: LocalNode,
+    pub(super) header: ProcessHeader,
     mailbox: Mailbox<M>,
+}
+
+/// The part of a [`Process`] that does not depend on the type of its messages.
+pub(crate) struct ProcessHeader {
+    serial: u64,
+    pub(super) node: LocalNode,
     relations: Mutex<Relations>,
     origin: Origin,
     /// The key, if the process is keyed. Its table has it too, but a log line can't ask
     /// the table, because the code that logs may hold its lock.
-    pub(super) key: Option<Box<EncodedKey>>,
+    key: Option<Box<EncodedKey>>,
 }
 
 impl<M> Process<M> {
@@ -58,49 +63,41 @@ impl<M> Process<M> {
     #[doc(hidden)]
     #[must_use]
     pub fn encoded_key(&self) -> Option<&EncodedKey> {
-        self.key.as_deref()
+        self.header.key()
     }
 
     /// Returns the pid of the process.
     #[must_use]
     pub fn pid(&self) -> Pid {
-        Pid::new(self.node.creation(), self.serial)
+        self.header.pid()
     }
 }
 
 impl<M: Send + 'static> Process<M> {
-    pub(crate) fn new(pid: Pid, node: LocalNode, options: SpawnOptions) -> Self {
-        let origin = Origin::new(&node, &options);
-        let mailbox = Mailbox::new(options.capacity, options.overflow);
-        if let Some(parent) = options.link
-            && origin.parent(&node).is_none()
-        {
-            mailbox.set_remote_parent(parent);
-        }
-        Self {
-            serial: pid.serial(),
-            relations: Mutex::new(Relations::since(node.uptime())),
-            node,
-            mailbox,
-            origin,
-            key: None,
-        }
+    /// Creates a process with the next pid of `node`. The node does not know it yet.
+    pub(super) fn new(
+        node: &LocalNode,
+        options: &SpawnOptions,
+        key: Option<EncodedKey>,
+    ) -> Arc<Self> {
+        let process = Arc::new(Self {
+            header: ProcessHeader::new(node, options, key),
+            mailbox: Mailbox::new(options.capacity, options.overflow),
+        });
+        process.as_any().keep_remote_parent(options);
+        process
     }
 
     /// Returns the node that the process runs on.
     #[must_use]
     pub const fn node(&self) -> &LocalNode {
-        &self.node
+        &self.header.node
     }
 
     /// Returns the process that this one was linked with when it was started, if any.
     #[must_use]
     pub fn parent(&self) -> Option<Pid> {
-        if !self.origin.is_linked() {
-            return None;
-        }
-        let local = self.origin.parent(&self.node);
-        local.or_else(|| self.mailbox.remote_parent())
+        self.as_any().parent()
     }
 
     /// Waits until the process has ended, and returns its exit reason. Also works if it has already
@@ -117,31 +114,21 @@ impl<M: Send + 'static> Process<M> {
         timeout: Duration,
         caller: &Waker,
     ) -> ReplyFuture<ExitReason> {
-        let (ended, observer, _guard) = ReplyFuture::new(&self.node, timeout, caller);
-        if let Err(observer) = self.mailbox.stop(reason, observer) {
-            observer.send_now(ExitReason::NoProcess);
-        }
-        ended
+        self.as_any().stop(reason, timeout, caller)
     }
 
     /// Records the kind of the message that the process handles, for inspection.
     #[doc(hidden)]
     #[inline]
     pub fn note_kind(&self, kind: MessageKind) {
-        self.mailbox.last_kind().set(kind);
+        self.mailbox.header().last_kind.set(kind);
     }
 
     /// Like [`note_kind`](Self::note_kind), but ignores requests for the state of the process, so
     /// that the kind of the last real message stays visible.
     #[doc(hidden)]
     pub fn note_info(&self, info: &Info) {
-        if !matches!(info, Info::Describe(_)) {
-            self.note_kind(MessageKind::of_info(info));
-        }
-    }
-
-    pub(crate) const fn origin(&self) -> &Origin {
-        &self.origin
+        self.mailbox.header().last_kind.set_info(info);
     }
 
     /// Returns `true` if the running code belongs to this process.
@@ -156,6 +143,10 @@ impl<M: Send + 'static> Process<M> {
     pub const fn mailbox(&self) -> &Mailbox<M> {
         &self.mailbox
     }
+
+    pub(crate) const fn as_any(&self) -> &dyn AnyProcess {
+        self
+    }
 }
 
 impl<M> fmt::Debug for Process<M> {
@@ -164,119 +155,135 @@ impl<M> fmt::Debug for Process<M> {
     }
 }
 
-/// A process as its node sees it, independent of the type of its messages.
-pub(crate) trait AnyProcess: Inspectable + Any + Send + Sync {
-    fn pid(&self) -> Pid;
-    fn key(&self) -> Option<&EncodedKey>;
-    /// Whether the process was started without a link. The node itself stops such a process when it
-    /// shuts down.
-    fn is_root(&self) -> bool;
-    fn relations(&self) -> &Mutex<Relations>;
-    fn post(&self, info: Info) -> bool;
-    fn post_urgent(&self, info: Info) -> bool;
-    fn post_encoded(&self, message: Box<Inbound>) -> Result<(), PushError<Box<Inbound>>>;
-    fn post_flood(&self, from: Creation, payload: Bytes) -> bool;
-    fn node(&self) -> &LocalNode;
-    /// Sends the exit reason to `observer`, as soon as the process has ended.
-    fn observe_end(&self, observer: ReplyTo<ExitReason>);
-    /// Records the exit reason, and returns the observers that must be notified. The process must
-    /// already have been removed from the node's table.
-    fn end(&self, reason: &ExitReason) -> Observers;
-    fn request_exit(&self, reason: ExitReason);
-    fn require_lease(&self);
-    /// Returns the flags of the pending control requests.
-    fn control_flags(&self) -> u8;
-    fn take_exit(&self) -> Option<ExitReason>;
-    /// Records that the process dropped a reply handle without a reply.
-    fn set_unanswered(&self);
-    /// Sets the waker of the process's task.
-    fn bind_task(&self, waker: &Waker);
-    /// Closes the mailbox and drops the messages that are left in it.
-    fn close(&self);
-    fn into_any(self: Arc<Self>) -> Arc<dyn Any + Send + Sync>;
-}
-
-impl<M: Send + 'static> AnyProcess for Process<M> {
-    fn pid(&self) -> Pid {
-        self.pid()
-    }
-
-    fn key(&self) -> Option<&EncodedKey> {
-        self.key.as_deref()
-    }
-
-    fn is_root(&self) -> bool {
-        !self.origin.is_linked()
-    }
-
-    fn relations(&self) -> &Mutex<Relations> {
-        &self.relations
-    }
-
-    fn post(&self, info: Info) -> bool {
-        self.mailbox.push_info(info)
-    }
-
-    fn post_urgent(&self, info: Info) -> bool {
-        self.mailbox.push_urgent(info)
-    }
-
-    fn post_encoded(&self, message: Box<Inbound>) -> Result<(), PushError<Box<Inbound>>> {
-        self.mailbox.push_encoded(message)
-    }
-
-    fn post_flood(&self, from: Creation, payload: Bytes) -> bool {
-        self.mailbox.push_flood(from, payload)
-    }
-
-    fn node(&self) -> &LocalNode {
-        &self.node
-    }
-
-    fn observe_end(&self, observer: ReplyTo<ExitReason>) {
-        if let Err((observer, reason)) = self.mailbox.observe_end(observer) {
-            observer.send_now(reason);
+impl ProcessHeader {
+    fn new(node: &LocalNode, options: &SpawnOptions, key: Option<EncodedKey>) -> Self {
+        Self {
+            serial: node.next_pid().serial(),
+            node: node.clone(),
+            relations: Mutex::new(Relations::since(node.uptime())),
+            origin: Origin::new(node, options),
+            key: key.map(Box::new),
         }
     }
 
-    fn end(&self, reason: &ExitReason) -> Observers {
-        self.mailbox.end(reason)
+    #[inline]
+    pub(super) fn pid(&self) -> Pid {
+        Pid::new(self.node.creation(), self.serial)
     }
 
-    fn request_exit(&self, reason: ExitReason) {
-        self.mailbox.request_exit(reason);
+    #[inline]
+    fn key(&self) -> Option<&EncodedKey> {
+        self.key.as_deref()
+    }
+}
+
+/// A process as its node sees it, independent of the type of its messages. The trait is compiled
+/// for each of these types, so most methods are those of `dyn AnyProcess`.
+pub(crate) trait AnyProcess: Any + Send + Sync {
+    fn header(&self) -> &ProcessHeader;
+    fn mailbox(&self) -> &AnyMailbox<'static>;
+    /// Closes the mailbox and drops the messages that are left in it.
+    fn close(&self);
+}
+
+impl<M: Send + 'static> AnyProcess for Process<M> {
+    fn header(&self) -> &ProcessHeader {
+        &self.header
     }
 
-    fn require_lease(&self) {
-        self.mailbox.require_lease();
-    }
-
-    fn control_flags(&self) -> u8 {
-        self.mailbox.control_flags()
-    }
-
-    fn take_exit(&self) -> Option<ExitReason> {
-        self.mailbox.take_exit()
-    }
-
-    fn set_unanswered(&self) {
-        self.mailbox.set_unanswered();
-    }
-
-    fn bind_task(&self, waker: &Waker) {
-        self.mailbox.bind_task(waker);
+    fn mailbox(&self) -> &AnyMailbox<'static> {
+        self.mailbox.as_any()
     }
 
     fn close(&self) {
-        drop(self.mailbox.close());
-    }
-
-    fn into_any(self: Arc<Self>) -> Arc<dyn Any + Send + Sync> {
-        self
+        let _left = self.mailbox.close();
     }
 }
 
 impl dyn AnyProcess {
+    #[inline]
+    pub(crate) fn pid(&self) -> Pid {
+        self.header().pid()
+    }
+
+    #[inline]
+    pub(crate) fn node(&self) -> &LocalNode {
+        &self.header().node
+    }
+
+    pub(crate) fn key(&self) -> Option<&EncodedKey> {
+        self.header().key()
+    }
+
+    pub(crate) fn origin(&self) -> &Origin {
+        &self.header().origin
+    }
+
+    pub(crate) fn relations(&self) -> &Mutex<Relations> {
+        &self.header().relations
+    }
+
+    /// Whether the process was started without a link. The node itself stops such a process when it
+    /// shuts down.
+    pub(crate) fn is_root(&self) -> bool {
+        !self.origin().is_linked()
+    }
+
+    pub(crate) fn parent(&self) -> Option<Pid> {
+        let header = self.header();
+        if !header.origin.is_linked() {
+            return None;
+        }
+        let local = header.origin.parent(&header.node);
+        local.or_else(|| self.mailbox().remote_parent())
+    }
+
+    pub(crate) fn post(&self, info: Info) -> bool {
+        self.mailbox().push_info(info)
+    }
+
+    pub(crate) fn post_urgent(&self, info: Info) -> bool {
+        self.mailbox().push_urgent(info)
+    }
+
+    pub(crate) fn post_encoded(
+        &self,
+        message: Box<Inbound>,
+    ) -> Result<(), PushError<Box<Inbound>>> {
+        self.mailbox().push_encoded(message)
+    }
+
+    pub(crate) fn post_flood(&self, from: Creation, payload: Bytes) -> bool {
+        self.mailbox().push_flood(from, payload)
+    }
+
+    /// Sends the exit reason to `observer`, as soon as the process has ended.
+    pub(crate) fn observe_end(&self, observer: ReplyTo<ExitReason>) {
+        if let Err((observer, reason)) = self.mailbox().observe_end(observer) {
+            observer.send_now(reason);
+        }
+    }
+
+    /// Records the exit reason, and returns the observers that must be notified. The process must
+    /// already have been removed from the node's table.
+    pub(crate) fn end(&self, reason: &ExitReason) -> Observers {
+        self.mailbox().end(reason)
+    }
+
+    pub(crate) fn request_exit(&self, reason: ExitReason) {
+        self.mailbox().request_exit(reason);
+    }
+
+    pub(crate) fn require_lease(&self) {
+        self.mailbox().require_lease();
+    }
+
+    /// Returns the flags of the pending control requests.
+    #[inline]
+    pub(crate) fn control_flags(&self) -> u8 {
+        self.mailbox().header.control_flags()
+    }
+
     pub(crate) fn age(&self) -> Duration {
         let started = self.relations().lock().started();
         self.node().uptime().saturating_sub(started)
@@ -285,6 +292,30 @@ impl dyn AnyProcess {
     /// Returns the address that identifies the process in a [`CallEdge`](crate::call::CallEdge).
     pub(crate) fn addr(&self) -> usize {
         std::ptr::from_ref(self).addr()
+    }
+
+    fn stop(
+        &self,
+        reason: ExitReason,
+        timeout: Duration,
+        caller: &Waker,
+    ) -> ReplyFuture<ExitReason> {
+        let (ended, observer, _guard) = ReplyFuture::new(self.node(), timeout, caller);
+        if let Err(observer) = self.mailbox().stop(reason, observer) {
+            observer.send_now(ExitReason::NoProcess);
+        }
+        ended
+    }
+
+    /// Records the parent of a new process if it is on another node, because an [`Origin`] has no
+    /// room for that.
+    #[inline]
+    fn keep_remote_parent(&self, options: &SpawnOptions) {
+        if let Some(parent) = options.link
+            && self.origin().parent(self.node()).is_none()
+        {
+            self.mailbox().set_remote_parent(parent);
+        }
     }
 }
 

@@ -32,11 +32,33 @@ thread_local! {
 /// let broken = catch(|| -> u32 { panic!("no disk") }).unwrap_err();
 /// assert_eq!(&*broken.message, "no disk");
 /// ```
+#[expect(clippy::missing_panics_doc, reason = "it can't panic")]
 pub fn catch<T>(work: impl FnOnce() -> T) -> Result<T, Panic> {
-    match catch_unwind(AssertUnwindSafe(work)) {
-        Ok(done) => Ok(done),
-        Err(payload) => Err(panic_of(payload)),
+    // Without optimization, `catch_unwind` is several functions for each type of `work`. So a debug
+    // build shares one instance of it, at the cost of a dynamic call.
+    if cfg!(debug_assertions) {
+        let mut work = Some(work);
+        let mut done = None;
+        let caught = catch_dynamic(&mut || {
+            if let Some(work) = work.take() {
+                done = Some(work());
+            }
+        });
+        match done {
+            Some(done) => Ok(done),
+            None => Err(caught.expect("only a panic leaves no result")),
+        }
+    } else {
+        match catch_unwind(AssertUnwindSafe(work)) {
+            Ok(done) => Ok(done),
+            Err(payload) => Err(panic_of(payload)),
+        }
     }
+}
+
+/// Runs `work`, and returns its panic if there is one.
+fn catch_dynamic(work: &mut dyn FnMut()) -> Option<Panic> {
+    catch_unwind(AssertUnwindSafe(work)).err().map(panic_of)
 }
 
 /// Like [`catch`], for a future.

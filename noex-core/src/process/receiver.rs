@@ -8,12 +8,15 @@ use std::task::{Context, Poll, ready};
 use tokio::task::coop::poll_proceed;
 
 use super::Process;
+use super::handle::ProcessHeader;
 use super::run::fail_all;
 use super::scope::{begin_time_slice, take_unanswered, time_slice_began};
 use super::time_slice::TimeSlice;
 use crate::id::Pid;
 use crate::inspect::{MessageKind, trace_taken};
-use crate::mailbox::{Batch, EXIT, Incoming, LEASED, MARKED, SUSPENDED, UNANSWERED, URGENT};
+use crate::mailbox::{
+    AnyMailbox, Batch, EXIT, Incoming, Info, LEASED, MARKED, SUSPENDED, UNANSWERED, URGENT,
+};
 use crate::node::LocalNode;
 
 /// Receives the messages of a process.
@@ -129,27 +132,28 @@ impl<M: Send + 'static> Receiver<M> {
         &mut self,
         mut wanted: impl FnMut(&Incoming<M>) -> bool,
     ) -> Incoming<M> {
-        poll_fn(|cx| self.inbox.poll_time_slice(&self.process, cx)).await;
+        let process = &self.process.header;
+        poll_fn(|cx| poll_time_slice(&mut self.inbox.time_slice, process, cx)).await;
 
         let mut seen = 0;
         poll_fn(|cx| {
             let coop = ready!(poll_proceed(cx));
+            let process = &self.process.header;
+            let mailbox = self.process.mailbox();
+            let batch = &mut self.inbox.batch;
             // Drop requests for the state of the process, so that they don't wait until a matching
             // message arrives. Their senders then learn that the process does not show its state.
-            while let Some(request) = ready!(poll_control(&self.process, &self.inbox.batch, cx)) {
+            while let Some(request) =
+                ready!(poll_control(process, mailbox.as_any(), batch.len(), cx))
+            {
                 drop(request);
             }
 
-            let mailbox = self.process.mailbox();
-            let batch = &mut self.inbox.batch;
             loop {
-                let found = batch.iter().skip(seen).position(&mut wanted);
-                if let Some(index) = found
-                    && let Some(found) = batch.remove(seen + index)
-                {
+                if let Some(found) = batch.remove_matching(seen, &mut wanted) {
                     coop.made_progress();
-                    mailbox.update_batch_len(batch.len());
-                    mailbox.release(&found);
+                    mailbox.as_any().update_batch_len(batch.len());
+                    mailbox.header().release(found.view());
                     self.note(&found);
                     trace(&self.process, &found);
                     return Poll::Ready(found);
@@ -180,7 +184,11 @@ impl<M: Send + 'static> Inbox<M> {
         place: &mut Option<Incoming<M>>,
         cx: &mut Context<'_>,
     ) -> Poll<()> {
-        let next = self.poll_item(process, place, cx);
+        let next = if process.mailbox().header().control_flags() == 0 {
+            self.poll_queue(process, place, cx)
+        } else {
+            self.poll_watched(process, place, cx)
+        };
         if next.is_pending() {
             self.time_slice.end();
         }
@@ -196,9 +204,10 @@ impl<M: Send + 'static> Inbox<M> {
     /// Makes the mailbox of `process` refuse further messages, and returns the items that were not
     /// received.
     pub fn take_all(&mut self, process: &Process<M>) -> Vec<Incoming<M>> {
-        process.mailbox().seal();
-        process.mailbox().take_all(&mut self.batch);
-        let mut items = Vec::with_capacity(self.batch.len());
+        let mailbox = process.mailbox();
+        mailbox.seal();
+        mailbox.take_all(&mut self.batch);
+        let mut items = Vec::new();
         while let Some(item) = self.batch.pop_front() {
             items.push(item);
         }
@@ -212,21 +221,6 @@ impl<M: Send + 'static> Inbox<M> {
         self.batch.get(index)
     }
 
-    // Always inline: most messages take only this path.
-    #[cfg_attr(not(debug_assertions), inline(always))]
-    fn poll_item(
-        &mut self,
-        process: &Process<M>,
-        place: &mut Option<Incoming<M>>,
-        cx: &mut Context<'_>,
-    ) -> Poll<()> {
-        if process.mailbox().control_flags() == 0 {
-            self.poll_queue(process, place, cx)
-        } else {
-            self.poll_watched(process, place, cx)
-        }
-    }
-
     /// Like [`poll_queue`](Self::poll_queue), but first handles control requests, such as one to
     /// exit or to suspend the process, and logs the item if the process is traced.
     #[cold]
@@ -238,14 +232,15 @@ impl<M: Send + 'static> Inbox<M> {
         cx: &mut Context<'_>,
     ) -> Poll<()> {
         let mailbox = process.mailbox();
-        if mailbox.control_flags() == LEASED && self.batch.is_empty() && mailbox.is_still_empty(cx)
-        {
+        let header = mailbox.header();
+        let left = self.batch.len();
+        if header.control_flags() == LEASED && left == 0 && header.is_still_empty(cx) {
             // There is no message to take, so skip the lease check, which would read the clock.
             return Poll::Pending;
         }
-        *place = ready!(poll_control(process, &self.batch, cx));
-        if place.is_none() {
-            ready!(self.poll_queue(process, place, cx));
+        match ready!(poll_control(&process.header, mailbox.as_any(), left, cx)) {
+            Some(urgent) => *place = Some(Incoming::Info(urgent)),
+            None => ready!(self.poll_queue(process, place, cx)),
         }
         if let Some(taken) = place {
             trace(process, taken);
@@ -253,6 +248,7 @@ impl<M: Send + 'static> Inbox<M> {
         Poll::Ready(())
     }
 
+    // Always inline: most messages take only this path.
     #[cfg_attr(not(debug_assertions), inline(always))]
     fn poll_queue(
         &mut self,
@@ -262,76 +258,77 @@ impl<M: Send + 'static> Inbox<M> {
     ) -> Poll<()> {
         let mailbox = process.mailbox();
         if self.batch.is_empty() {
-            if mailbox.is_still_empty(cx) {
+            if mailbox.header().is_still_empty(cx) {
                 return Poll::Pending;
             }
-            ready!(self.poll_time_slice(process, cx));
+            ready!(poll_time_slice(&mut self.time_slice, &process.header, cx));
             // Spend tokio's cooperative budget once per batch, not once per message.
             let coop = ready!(poll_proceed(cx));
             ready!(mailbox.poll_recv(place, &mut self.batch, cx));
             coop.made_progress();
         } else {
-            ready!(self.poll_time_slice(process, cx));
+            ready!(poll_time_slice(&mut self.time_slice, &process.header, cx));
             *place = self.batch.pop_front();
-            mailbox.update_batch_len(self.batch.len());
+            mailbox.as_any().update_batch_len(self.batch.len());
         }
 
         if matches!(place, Some(Incoming::Message(_))) {
             return Poll::Ready(());
         }
-        if let Some(call) = place.take_if(|taken| taken.is_congested(cx.waker())) {
-            self.batch.push_front(call);
-            ready!(mailbox.poll_uncongested(&mut self.batch, cx));
-            *place = self.batch.pop_front();
-            mailbox.update_batch_len(self.batch.len());
+        if let Some(taken) = place
+            && taken.view().is_congested(cx.waker())
+        {
+            ready!(mailbox.poll_uncongested(place, &mut self.batch, cx));
         }
 
         if let Some(taken) = place {
-            mailbox.release(taken);
+            mailbox.header().release(taken.view());
         }
         Poll::Ready(())
-    }
-
-    /// Returns `Pending` if the time slice is over, so that other tasks run before the process
-    /// continues.
-    #[cfg_attr(not(debug_assertions), inline(always))]
-    fn poll_time_slice(&mut self, process: &Process<M>, cx: &Context<'_>) -> Poll<()> {
-        if self.time_slice.should_check_clock() && self.is_time_slice_over(process, cx) {
-            return Poll::Pending;
-        }
-        Poll::Ready(())
-    }
-
-    /// Whether the time slice is over. If so, wakes the task.
-    #[cold]
-    fn is_time_slice_over(&mut self, process: &Process<M>, cx: &Context<'_>) -> bool {
-        let now = process.node().uptime();
-        let over = self.time_slice.check(time_slice_began(now), now);
-        if over {
-            // Begin a new time slice here. The process's own task does so at each poll, but the
-            // receiver may be polled by another task.
-            begin_time_slice();
-            cx.waker().wake_by_ref();
-        }
-        over
     }
 }
 
+/// Returns `Pending` if the time slice is over, so that other tasks run before the process
+/// continues.
+#[cfg_attr(not(debug_assertions), inline(always))]
+fn poll_time_slice(slice: &mut TimeSlice, process: &ProcessHeader, cx: &Context<'_>) -> Poll<()> {
+    if slice.should_check_clock() && is_time_slice_over(slice, &process.node, cx) {
+        return Poll::Pending;
+    }
+    Poll::Ready(())
+}
+
+/// Whether the time slice is over. If so, wakes the task.
+#[cold]
+fn is_time_slice_over(slice: &mut TimeSlice, node: &LocalNode, cx: &Context<'_>) -> bool {
+    let now = node.uptime();
+    let over = slice.check(time_slice_began(now), now);
+    if over {
+        // Begin a new time slice here. The process's own task does so at each poll, but the
+        // receiver may be polled by another task.
+        begin_time_slice();
+        cx.waker().wake_by_ref();
+    }
+    over
+}
+
 fn trace<M: Send + 'static>(process: &Process<M>, taken: &Incoming<M>) {
-    if process.mailbox().is_traced() {
+    if process.mailbox().header().is_traced() {
         trace_taken(process, taken);
     }
 }
 
 /// Returns the next request that bypasses the queue and must be answered by the handler, if there
-/// is one. Returns `Pending` while the process exits, is suspended or waits for a lease.
-fn poll_control<M: Send + 'static>(
-    process: &Process<M>,
-    batch: &Batch<M>,
+/// is one. Returns `Pending` while the process exits, is suspended or waits for a lease. The batch
+/// of the receiver has `left` items.
+#[inline]
+fn poll_control(
+    process: &ProcessHeader,
+    mailbox: &AnyMailbox<'_>,
+    left: usize,
     cx: &Context<'_>,
-) -> Poll<Option<Incoming<M>>> {
-    let mailbox = process.mailbox();
-    let flags = mailbox.control_flags();
+) -> Poll<Option<Box<Info>>> {
+    let flags = mailbox.header.control_flags();
     if flags & EXIT != 0 {
         // The task handles the exit request before it polls the process again.
         cx.waker().wake_by_ref();
@@ -339,14 +336,14 @@ fn poll_control<M: Send + 'static>(
     }
 
     if flags & MARKED != 0 {
-        mailbox.clear_mark();
+        mailbox.header.clear_mark();
         // Publish the exact mailbox length for the slow-handler check. The length is normally
         // updated only after many messages, so a slow process would seem to make no progress for a
         // long time.
-        mailbox.publish_batch_len(batch.len());
+        mailbox.header.publish_batch_len(left);
     }
     if flags & UNANSWERED != 0 {
-        mailbox.clear_unanswered();
+        mailbox.header.clear_unanswered();
         fail_all(take_unanswered());
     }
 
@@ -361,10 +358,10 @@ fn poll_control<M: Send + 'static>(
     }
 
     if flags & LEASED != 0 {
-        ready!(process.node().poll_lease(process.pid(), cx));
+        ready!(process.node.poll_lease(process.pid(), cx));
         // Check the flags again: if the process was replaced during a pause, it was asked to exit
         // just before the lease was renewed. That request has already woken the task.
-        if mailbox.control_flags() & (EXIT | URGENT) != 0 {
+        if mailbox.header.control_flags() & (EXIT | URGENT) != 0 {
             return Poll::Pending;
         }
     }

@@ -1,6 +1,7 @@
 //! `ProcessTask`: the future that runs a process until it has ended.
 
 use std::future::Future;
+use std::ops::ControlFlow;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
@@ -11,7 +12,7 @@ use super::scope::begin_time_slice;
 use super::spawn::Phases;
 use super::{AnyProcess, Scope, Unanswered, catch};
 use crate::call::CallError;
-use crate::exit::ExitReason;
+use crate::exit::{ExitReason, Panic};
 use crate::mailbox::{EXIT, LEASED, UNBOUND};
 use crate::{EventKind, report};
 
@@ -57,73 +58,48 @@ where
         }
     }
 
-    pub(crate) const fn is_starting(&self) -> bool {
-        self.body.is_starting()
+    /// Handles an exit request, or polls the process once. Returns `Ready` if the process has
+    /// ended. `waker` is the waker of the task. Before the task is spawned, it is `None`, and only
+    /// the initialization is polled.
+    #[inline]
+    fn step(self: Pin<&mut Self>, waker: Option<&Waker>, cx: &mut Context<'_>) -> Poll<()> {
+        let mut this = self.project();
+        let mut scope = match before_poll(this.process, waker, this.body.as_mut()) {
+            ControlFlow::Continue(scope) => scope,
+            ControlFlow::Break(poll) => return poll,
+        };
+        let (polled, unanswered) = scope.run(|| {
+            catch(|| match waker {
+                Some(_) => this.body.as_mut().poll(cx),
+                None => this.body.as_mut().poll_start(cx),
+            })
+        });
+        after_poll(this.process, scope, polled, unanswered, this.body)
     }
+}
+
+/// A [`ProcessTask`] with any body.
+pub(super) trait AnyTask: Future<Output = ()> + Send {
+    fn is_starting(&self) -> bool;
 
     /// Polls the initialization before the task is spawned. Returns `Ready` if the process has
     /// ended.
-    pub(crate) fn poll_start(self: Pin<&mut Self>) -> Poll<()> {
-        // A no-op waker loses no wake-ups, because the spawned task polls the future again with its
-        // own waker.
-        let mut cx = Context::from_waker(Waker::noop());
-        self.step(None, |body| body.poll_start(&mut cx))
+    fn poll_start(self: Pin<&mut Self>) -> Poll<()>;
+}
+
+impl<I, L> AnyTask for ProcessTask<I, L>
+where
+    I: Future<Output = Result<L, ExitReason>> + Send,
+    L: Future<Output = ExitReason> + Send,
+{
+    fn is_starting(&self) -> bool {
+        self.body.is_starting()
     }
 
-    /// Handles an exit request, or polls the process once. Returns `Ready` if the process has
-    /// ended. `waker` is the waker of the task, or `None` before the task is spawned.
-    #[inline]
-    fn step(
-        self: Pin<&mut Self>,
-        waker: Option<&Waker>,
-        poll: impl FnOnce(Pin<&mut Phases<I, L>>) -> Poll<ExitReason>,
-    ) -> Poll<()> {
-        let mut this = self.project();
-        let Some(process) = this.process.take() else {
-            return Poll::Ready(());
-        };
-
-        let mut flags = process.control_flags();
-        if flags & UNBOUND != 0
-            && let Some(waker) = waker
-        {
-            process.bind_task(waker);
-            flags = process.control_flags();
-        }
-
-        if flags & EXIT != 0
-            && let Some(reason) = process.take_exit()
-        {
-            if !this.body.is_starting() {
-                warn_of_skipped_terminate(&*process, &reason);
-            }
-            finish(&process, reason, None, this.body);
-            return Poll::Ready(());
-        }
-        if flags & LEASED != 0 && waker.is_some_and(|waker| is_paused(&*process, waker)) {
-            *this.process = Some(process);
-            return Poll::Pending;
-        }
-
-        let mut scope = Scope::Process(process);
-        let (polled, unanswered) = scope.run(|| catch(|| poll(this.body.as_mut())));
-        let Scope::Process(process) = scope else {
-            return Poll::Ready(());
-        };
-
-        match polled.unwrap_or_else(|panic| Poll::Ready(ExitReason::Panic(panic))) {
-            Poll::Pending => {
-                *this.process = Some(process);
-                if let Some(unanswered) = unanswered {
-                    fail_all(unanswered);
-                }
-                Poll::Pending
-            }
-            Poll::Ready(reason) => {
-                finish(&process, reason, unanswered, this.body);
-                Poll::Ready(())
-            }
-        }
+    fn poll_start(self: Pin<&mut Self>) -> Poll<()> {
+        // A no-op waker loses no wake-ups, because the spawned task polls the future again with its
+        // own waker.
+        self.step(None, &mut Context::from_waker(Waker::noop()))
     }
 }
 
@@ -136,7 +112,88 @@ where
 
     fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<()> {
         begin_time_slice();
-        self.step(Some(cx.waker()), |body| body.poll(cx))
+        self.step(Some(cx.waker()), cx)
+    }
+}
+
+/// The body of any process, for the code that ends it.
+trait AnyBody {
+    fn is_starting(&self) -> bool;
+    fn clear(self: Pin<&mut Self>);
+}
+
+impl<I, L> AnyBody for Phases<I, L> {
+    fn is_starting(&self) -> bool {
+        matches!(self, Self::Start { .. })
+    }
+
+    fn clear(mut self: Pin<&mut Self>) {
+        self.set(Self::Done);
+    }
+}
+
+/// Takes the process out of `place`, and returns the scope in which its body is polled. If it must
+/// not be polled, returns the result for the task instead.
+#[cfg_attr(not(debug_assertions), inline(always))]
+fn before_poll(
+    place: &mut Option<Arc<dyn AnyProcess>>,
+    waker: Option<&Waker>,
+    body: Pin<&mut dyn AnyBody>,
+) -> ControlFlow<Poll<()>, Scope> {
+    let Some(process) = place.take() else {
+        return ControlFlow::Break(Poll::Ready(()));
+    };
+
+    let mailbox = process.mailbox();
+    let mut flags = mailbox.header.control_flags();
+    if flags & UNBOUND != 0
+        && let Some(waker) = waker
+    {
+        mailbox.bind_task(waker);
+        flags = mailbox.header.control_flags();
+    }
+
+    if flags & EXIT != 0
+        && let Some(reason) = mailbox.take_exit()
+    {
+        if !body.is_starting() {
+            warn_of_skipped_terminate(&*process, &reason);
+        }
+        finish(&process, reason, None, body);
+        return ControlFlow::Break(Poll::Ready(()));
+    }
+    if flags & LEASED != 0 && waker.is_some_and(|waker| is_paused(&*process, waker)) {
+        *place = Some(process);
+        return ControlFlow::Break(Poll::Pending);
+    }
+    ControlFlow::Continue(Scope::Process(process))
+}
+
+/// Puts the process of `scope` back into `place`, or cleans up if it has ended.
+#[cfg_attr(not(debug_assertions), inline(always))]
+fn after_poll(
+    place: &mut Option<Arc<dyn AnyProcess>>,
+    scope: Scope,
+    polled: Result<Poll<ExitReason>, Panic>,
+    unanswered: Option<Vec<Unanswered>>,
+    body: Pin<&mut dyn AnyBody>,
+) -> Poll<()> {
+    let Scope::Process(process) = scope else {
+        return Poll::Ready(());
+    };
+
+    match polled.unwrap_or_else(|panic| Poll::Ready(ExitReason::Panic(panic))) {
+        Poll::Pending => {
+            *place = Some(process);
+            if let Some(unanswered) = unanswered {
+                fail_all(unanswered);
+            }
+            Poll::Pending
+        }
+        Poll::Ready(reason) => {
+            finish(&process, reason, unanswered, body);
+            Poll::Ready(())
+        }
     }
 }
 
@@ -174,36 +231,21 @@ pub(super) fn fail_all(unanswered: Vec<Unanswered>) {
 /// Cleans up after a process that ends, in this order: drops the state, closes the mailbox, fails
 /// open calls with the exit reason, frees the names, and only then notifies links and monitors.
 #[inline(never)]
-fn finish<I, L>(
+fn finish(
     process: &Arc<dyn AnyProcess>,
     reason: ExitReason,
     unanswered: Option<Vec<Unanswered>>,
-    mut body: Pin<&mut Phases<I, L>>,
-) where
-    I: Future<Output = Result<L, ExitReason>>,
-    L: Future<Output = ExitReason>,
-{
-    let was_starting = body.is_starting();
-    clean_up(process, reason, unanswered, was_starting, &mut || {
-        body.set(Phases::Done);
-    });
-}
-
-/// The part of [`finish`] that is compiled only once.
-fn clean_up(
-    process: &Arc<dyn AnyProcess>,
-    reason: ExitReason,
-    unanswered: Option<Vec<Unanswered>>,
-    was_starting: bool,
-    drop_body: &mut dyn FnMut(),
+    body: Pin<&mut dyn AnyBody>,
 ) {
-    if was_starting && let Some(parent) = process.parent() {
+    if body.is_starting()
+        && let Some(parent) = process.parent()
+    {
         // The initialization reports its failure to the parent itself. An exit signal would report
         // the failure a second time.
         process.node().unlink(process.pid(), parent);
     }
     let mut scope = Scope::Process(Arc::clone(process));
-    let ((dropped, left), late) = scope.run(|| (catch(drop_body), catch(|| process.close())));
+    let ((dropped, left), late) = scope.run(|| (catch(|| body.clear()), catch(|| process.close())));
     let late_panic = dropped.err().or_else(|| left.err());
     let reason = match (reason, late_panic) {
         (ExitReason::Normal, Some(panic)) => ExitReason::Panic(panic),

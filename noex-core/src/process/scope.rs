@@ -1,12 +1,14 @@
 //! The current node and process of the code that runs on a thread.
 
+use std::any::type_name;
 use std::cell::{Cell, RefCell};
 use std::fmt;
 use std::marker::PhantomData;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use super::{AnyProcess, Process, drop_contained};
+use super::contained::{Clear, drop_and_log};
+use super::{AnyProcess, Process};
 use crate::call::{CallError, LocalReplier, RemoteReplier};
 use crate::id::{EncodedKey, Pid};
 use crate::node::{LocalNode, node_of_runtime};
@@ -116,7 +118,7 @@ pub(crate) fn fail_unanswered(call: Unanswered) {
     } else {
         CURRENT.with_borrow_mut(|current| {
             if let Scope::Process(process) = &current.scope {
-                process.set_unanswered();
+                process.mailbox().header.set_unanswered();
             }
             current.unanswered.push(call);
         });
@@ -140,7 +142,11 @@ pub(super) fn take_unanswered() -> Vec<Unanswered> {
 
 /// Drops a message that doesn't fit into a mailbox. Its calls fail with [`CallError::Full`].
 pub(crate) fn discard<T>(message: T) {
-    for call in calls_in(message) {
+    fail_as_full(calls_in(&mut Some(message), type_name::<T>()));
+}
+
+fn fail_as_full(calls: Vec<Unanswered>) {
+    for call in calls {
         call.fail(CallError::Full);
     }
 }
@@ -148,7 +154,11 @@ pub(crate) fn discard<T>(message: T) {
 /// Drops a message that can't be delivered, and fails its calls with `error`. Unless the message is
 /// a call with a single reply handle, its handles are forwarded ones.
 pub fn refuse<T>(message: T, is_call: bool, error: &CallError) {
-    let calls = calls_in(message);
+    let calls = calls_in(&mut Some(message), type_name::<T>());
+    fail_refused(calls, is_call, error);
+}
+
+fn fail_refused(calls: Vec<Unanswered>, is_call: bool, error: &CallError) {
     let error = match calls.len() {
         1 if is_call => error.clone(),
         _ => error.clone().forwarded(),
@@ -159,9 +169,9 @@ pub fn refuse<T>(message: T, is_call: bool, error: &CallError) {
 }
 
 /// Drops a message, and returns the calls that its reply handles would have answered.
-fn calls_in<T>(message: T) -> Vec<Unanswered> {
+fn calls_in(message: &mut dyn Clear, type_name: &str) -> Vec<Unanswered> {
     let outer = UNDELIVERED.replace(Some(Vec::new()));
-    drop_contained(message);
+    drop_and_log(message, type_name);
     UNDELIVERED.replace(outer).unwrap_or_default()
 }
 

@@ -26,9 +26,9 @@ use std::task::{Context, Poll, ready};
 use pin_project_lite::pin_project;
 use tokio::runtime::Handle;
 
-use super::run::ProcessTask;
+use super::run::{AnyTask, ProcessTask};
 use super::{AnyProcess, Process, Receiver, catch};
-use crate::exit::ExitReason;
+use crate::exit::{ExitReason, Panic};
 use crate::id::{EncodedKey, Pid};
 use crate::inspect::ProcessType;
 use crate::mailbox::{CAPACITY_DEFAULT, Overflow};
@@ -182,11 +182,8 @@ impl LocalNode {
         options: SpawnOptions,
         key: Option<EncodedKey>,
     ) -> Unstarted<M> {
-        let mut process = Process::new(self.next_pid(), self.clone(), options);
-        process.key = key.map(Box::new);
-        let process = Arc::new(process);
-        process.require_lease();
-        self.process_started(Arc::clone(&process) as _);
+        let process = Process::new(self, &options, key);
+        self.add_leased(Arc::clone(&process) as _);
         Unstarted(process)
     }
 
@@ -204,30 +201,44 @@ impl LocalNode {
         L: Future<Output = ExitReason> + Send + 'static,
         B: FnOnce(Receiver<M>) -> Phases<I, L>,
     {
-        let process = Arc::new(Process::new(self.next_pid(), self.clone(), options));
-        let any: Arc<dyn AnyProcess> = Arc::clone(&process) as _;
-        self.process_started(Arc::clone(&any));
-        if let Some(other) = options.link {
-            self.link(process.pid(), other);
-        }
+        let process = Process::new(self, &options, None);
+        let any = self.add_linked(Arc::clone(&process) as _, &options);
         match catch(|| body(Receiver::new(Arc::clone(&process)))) {
-            Ok(body) => self.run(ProcessTask::new(any, body)),
-            Err(panic) => {
-                any.close();
-                self.process_ended(&*any, &ExitReason::Panic(panic));
-            }
+            Ok(body) => self.run(Box::pin(ProcessTask::new(any, body))),
+            Err(panic) => self.end_unstarted(&*any, panic),
         }
         process
     }
 
+    fn add_leased(&self, process: Arc<dyn AnyProcess>) {
+        process.require_lease();
+        self.process_started(process);
+    }
+
+    /// Adds a new process to the node, links it as `options` say, and returns it.
+    fn add_linked(
+        &self,
+        process: Arc<dyn AnyProcess>,
+        options: &SpawnOptions,
+    ) -> Arc<dyn AnyProcess> {
+        self.process_started(Arc::clone(&process));
+        if let Some(other) = options.link {
+            self.link(process.pid(), other);
+        }
+        process
+    }
+
+    /// Ends a process that has no task, because the creation of its future has panicked.
+    #[cold]
+    fn end_unstarted(&self, process: &dyn AnyProcess, panic: Panic) {
+        process.close();
+        self.process_ended(process, &ExitReason::Panic(panic));
+    }
+
     /// Polls the initialization once, if possible, and spawns the task unless the process has
     /// ended. The task is boxed, so that it can be polled before it is moved to the runtime.
-    fn run<I, L>(&self, task: ProcessTask<I, L>)
-    where
-        I: Future<Output = Result<L, ExitReason>> + Send + 'static,
-        L: Future<Output = ExitReason> + Send + 'static,
-    {
-        let mut task = Box::pin(task);
+    #[inline]
+    fn run(&self, mut task: Pin<Box<dyn AnyTask>>) {
         // The process outlives the request that starts it, so it does not join that trace.
         if task.is_starting()
             && !self.test_control().is_killed()
@@ -261,7 +272,7 @@ impl<M: Send + 'static> Unstarted<M> {
     {
         let start = body(Receiver::new(Arc::clone(&self.0)));
         let task = ProcessTask::new(Arc::clone(&self.0) as _, Phases::Start { start });
-        drop(self.0.node().spawn_task(Box::pin(task)));
+        let _detached = self.0.node().spawn_task(Box::pin(task));
     }
 }
 
@@ -328,11 +339,6 @@ where
     I: Future<Output = Result<L, ExitReason>>,
     L: Future<Output = ExitReason>,
 {
-    /// Returns `true` until the initialization is complete.
-    pub(crate) const fn is_starting(&self) -> bool {
-        matches!(self, Self::Start { .. })
-    }
-
     /// Polls the initialization only. Returns `Ready` if the process ends.
     pub(crate) fn poll_start(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<ExitReason> {
         if let Phase::Start { start } = self.as_mut().project() {

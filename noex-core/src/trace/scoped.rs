@@ -73,17 +73,22 @@ impl<F: Future> Future for Scoped<F> {
 
     fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<F::Output> {
         let this = self.project();
-        if let Some(active) = this.active
-            && let Some(deadline) = active.deadline
-            && Instant::now() >= deadline
-        {
-            *this.active = None;
-        }
-        match this.active {
-            Some(active) => active.scope.enter(|| this.future.poll(cx)),
+        match current_scope(this.active) {
+            Some(scope) => scope.enter(|| this.future.poll(cx)),
             None => this.future.poll(cx),
         }
     }
+}
+
+/// Returns the scope in `place`. Removes it instead if its deadline has passed.
+#[inline]
+fn current_scope(place: &mut Option<Box<ActiveScope>>) -> Option<&Scope> {
+    if let Some(deadline) = place.as_ref()?.deadline
+        && Instant::now() >= deadline
+    {
+        *place = None;
+    }
+    Some(&place.as_ref()?.scope)
 }
 
 pin_project! {

@@ -1,0 +1,205 @@
+//! `Shared`: the contents of a mailbox, in a form that can hide the type of its messages.
+
+use std::num::NonZeroUsize;
+use std::sync::OnceLock;
+use std::task::Waker;
+
+use super::Overflow;
+use super::control::{Control, MailboxExtras, UNBOUND};
+use super::items::AnyItems;
+use crate::inspect::{LastKind, MailboxInfo};
+use crate::sync::{AtomicBool, AtomicU8, AtomicU32, Mutex, MutexGuard, Ordering};
+
+/// The maximum total size of the encoded messages in a mailbox. Messages that hold flow control
+/// credit may exceed it.
+const ENCODED_BYTES_MAX: u32 = 8 * 1024 * 1024;
+
+/// The contents of a mailbox. The items `Q` come last, so that a reference to it can be coerced to
+/// one to an [`AnyMailbox`].
+pub(crate) struct Shared<Q: ?Sized> {
+    pub(crate) header: Header,
+    pub(super) locked: Mutex<Locked<Q>>,
+}
+
+/// A mailbox with any type of messages. Its methods are compiled only once.
+pub(crate) type AnyMailbox<'a> = Shared<dyn AnyItems + 'a>;
+
+/// The part of a mailbox that is outside of its lock.
+pub(crate) struct Header {
+    pub(super) capacity: u32,
+    /// Flags of the pending control requests.
+    pub(super) control_flags: AtomicU8,
+    pub(super) room_wanted: AtomicBool,
+    /// The kind of the last message that the process took.
+    pub(crate) last_kind: LastKind,
+    /// Set if the queue is empty and the next push must wake the process. Written under the lock,
+    /// with one exception: the receiver may clear it at any time, which makes its next poll take
+    /// the lock.
+    pub(super) wake_on_push: AtomicBool,
+    /// The waker of the process's task. Kept after the process has ended, as long as the `Process`
+    /// is referenced.
+    pub(super) task: OnceLock<Waker>,
+    /// The number of items that the receiver has taken and not handled yet. Written by the receiver
+    /// only, and not for every item, so it can be slightly too high.
+    pub(super) taken: AtomicU32,
+    /// The size of the messages and floods from other nodes that the process has not handled yet.
+    /// Senders increase it under the lock. The receiver decreases it without the lock.
+    pub(super) encoded_bytes: AtomicU32,
+}
+
+/// The part of a mailbox that its lock protects.
+pub(super) struct Locked<Q: ?Sized> {
+    pub(super) state: State,
+    pub(super) items: Q,
+}
+
+pub(super) type Guard<'a, Q> = MutexGuard<'a, Locked<Q>>;
+
+/// Everything under the lock except for the items.
+pub(super) struct State {
+    /// The number of items that the receiver has taken so far.
+    pub(super) received: u64,
+    pub(super) high_water: u32,
+    pub(super) overflow: Overflow,
+    /// Whether new messages are refused, because the process is about to end or has ended.
+    pub(super) sealed: bool,
+    /// Whether all new items are refused, including `Info` items, because the process has ended.
+    pub(super) closed: bool,
+    /// Whether links and monitors have been notified of the exit. No more observers are accepted
+    /// then.
+    pub(super) ended: bool,
+    pub(super) control: Option<Box<Control>>,
+}
+
+impl AnyMailbox<'_> {
+    pub(crate) fn len(&self) -> usize {
+        self.header.waiting(self.locked.lock().items.len())
+    }
+
+    /// Returns the state of the mailbox at one moment.
+    pub(crate) fn info(&self) -> MailboxInfo {
+        let header = &self.header;
+        let locked = self.locked.lock();
+        let extras = locked.state.existing_extras();
+        let len = header.waiting(locked.items.len());
+        let encoded_bytes = header.encoded_bytes.load(Ordering::Relaxed) as usize;
+        MailboxInfo {
+            len,
+            bytes: len * locked.items.item_size() + encoded_bytes,
+            high_water: locked.state.high_water as usize,
+            capacity: header.capacity(),
+            dropped: extras.map_or(0, |extras| extras.dropped),
+            handled: header.handled(&locked.state),
+            skipped_calls: extras.map(|extras| extras.skipped).unwrap_or_default(),
+        }
+    }
+
+    pub(crate) fn is_closed(&self) -> bool {
+        self.locked.lock().state.closed
+    }
+
+    #[inline]
+    pub(super) fn is_sealed(&self) -> bool {
+        self.locked.lock().state.sealed
+    }
+
+    pub(super) fn is_refusing(&self) -> bool {
+        let locked = self.locked.lock();
+        locked.state.overflow == Overflow::Refuse && !self.header.has_room(locked.items.len())
+    }
+}
+
+impl Header {
+    #[inline]
+    pub(super) fn new(capacity: NonZeroUsize) -> Self {
+        Self {
+            capacity: saturating_u32(capacity.get()),
+            control_flags: AtomicU8::new(UNBOUND),
+            room_wanted: AtomicBool::new(false),
+            last_kind: LastKind::none(),
+            wake_on_push: AtomicBool::new(false),
+            task: OnceLock::new(),
+            taken: AtomicU32::new(0),
+            encoded_bytes: AtomicU32::new(0),
+        }
+    }
+
+    #[inline]
+    pub(crate) fn is_receiver_waiting(&self) -> bool {
+        self.wake_on_push.load(Ordering::Relaxed) && !self.last_kind.is_handling()
+    }
+
+    pub(super) const fn capacity(&self) -> Option<usize> {
+        if self.capacity == u32::MAX {
+            None
+        } else {
+            Some(self.capacity as usize)
+        }
+    }
+
+    pub(super) fn handled(&self, state: &State) -> u64 {
+        state.received - u64::from(self.taken.load(Ordering::Relaxed))
+    }
+
+    /// Returns the number of items that wait to be handled, if `queued` items are in the queue.
+    #[inline]
+    pub(super) fn waiting(&self, queued: usize) -> usize {
+        queued + self.taken.load(Ordering::Relaxed) as usize
+    }
+
+    #[inline]
+    pub(super) fn has_room(&self, queued: usize) -> bool {
+        self.waiting(queued) < self.capacity as usize
+    }
+
+    /// Whether there is room for a message of `size` bytes from another node. A message that is
+    /// larger than the limit on bytes is accepted if no other message from another node is queued.
+    pub(super) fn has_room_for(&self, queued: usize, size: u32) -> bool {
+        let bytes = self.encoded_bytes.load(Ordering::Relaxed);
+        let over = bytes > 0 && bytes.saturating_add(size) > ENCODED_BYTES_MAX;
+        !over && self.has_room(queued)
+    }
+}
+
+impl State {
+    #[inline]
+    pub(super) const fn new(overflow: Overflow) -> Self {
+        Self {
+            received: 0,
+            high_water: 0,
+            overflow,
+            sealed: false,
+            closed: false,
+            ended: false,
+            control: None,
+        }
+    }
+
+    pub(super) fn control(&mut self) -> &mut Control {
+        self.control.get_or_insert_default()
+    }
+
+    pub(super) fn extras(&mut self) -> &mut MailboxExtras {
+        self.control().extras()
+    }
+
+    pub(super) fn existing_extras(&self) -> Option<&MailboxExtras> {
+        self.control.as_deref()?.existing_extras()
+    }
+
+    /// Whether senders wait for room.
+    #[inline]
+    pub(super) fn has_waiting_senders(&self) -> bool {
+        matches!(&self.control, Some(control) if control.has_waiting_senders())
+    }
+}
+
+/// Converts a count to `u32`, saturating at the maximum.
+#[inline]
+pub(super) const fn saturating_u32(count: usize) -> u32 {
+    if count > u32::MAX as usize {
+        u32::MAX
+    } else {
+        count as u32
+    }
+}
