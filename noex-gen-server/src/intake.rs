@@ -263,8 +263,7 @@ impl<'a> Intake<'a> {
     }
 
     fn keeper(&self) -> &'a dyn Keeper {
-        let keeper = self.work.get_or_create().keeper.get();
-        &**keeper.expect("a durable server has a keeper")
+        &**self.work.get_or_create().keeper()
     }
 }
 

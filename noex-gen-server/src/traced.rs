@@ -6,7 +6,7 @@ use std::pin::Pin;
 use std::task::{self, Poll};
 
 use noex_core::mailbox::Info;
-use noex_core::process::catch_future;
+use noex_core::process::{catch, catch_future};
 use noex_core::trace::{Handler, Scope, Step, within};
 use noex_core::{ExitReason, Panic, TraceContext};
 use tokio::time::Instant;
@@ -62,17 +62,17 @@ impl Traced {
         let message = match &work {
             Work::Call(call) => {
                 cx.announce(call);
-                S::call_name(call)
+                catch_name(&|| S::call_name(call))
             }
             Work::Cast(cast) => {
                 cx.announce(cast);
-                name_of_cast(variant_name(cast))
+                Ok(name_of_cast(variant_name(cast)))
             }
             Work::Info(info) => {
                 cx.announce_info(info);
-                "info"
+                Ok("info")
             }
-            Work::Continue(_) => "continue",
+            Work::Continue(_) => Ok("continue"),
         };
         let handler = Box::pin(async move {
             match work {
@@ -88,10 +88,12 @@ impl Traced {
     fn in_span<'a>(
         self,
         protocol: &'static str,
-        message: &'static str,
+        message: Result<&'static str, Panic>,
         handler: BoxFuture<'a, Flow>,
     ) -> TracedHandler<'a> {
         TracedHandler(Box::pin(async move {
+            // A panic in `call_name` counts as one of the handler.
+            let message = message.unwrap_or_else(|panic| resume_unwind(Box::new(panic)));
             let scope = self.scope(protocol, message);
             let outcome = within(scope.clone(), catch_future(handler)).await;
             end(scope, outcome)
@@ -120,6 +122,10 @@ impl Future for TracedHandler<'_> {
     fn poll(mut self: Pin<&mut Self>, cx: &mut task::Context<'_>) -> Poll<Flow> {
         self.0.as_mut().poll(cx)
     }
+}
+
+fn catch_name(name: &dyn Fn() -> &'static str) -> Result<&'static str, Panic> {
+    catch(name)
 }
 
 fn name_of_cast(variant: &'static str) -> &'static str {

@@ -110,10 +110,14 @@ impl<R: Wire> ReplyTo<R> {
     #[cold]
     #[inline(never)]
     fn hold(mut self, reply: R) {
-        match self.0.take_remote(is_copied) {
-            Some(remote) => hold_and_copy(remote, Ok(encode_checked(&reply))),
-            None => effects::hold(Box::new(move || self.send_now(reply))),
+        if effects::copied_call().is_some()
+            && let Some(remote) = self.0.take_remote(is_copied)
+        {
+            let encoded = encode_checked(&reply);
+            drop(reply);
+            return hold_and_copy(remote, Ok(encoded));
         }
+        effects::hold(Box::new(move || self.send_now(reply)));
     }
 }
 

@@ -29,12 +29,12 @@ pub(crate) struct Exchange {
 }
 
 /// How the calls of the type `C` are counted and named.
-pub(crate) struct Message<C> {
+pub(crate) struct CallType<C> {
     server: Named,
     name: fn(&C) -> &'static str,
 }
 
-impl<C> Message<C> {
+impl<C> CallType<C> {
     pub(crate) const fn of_server<S: GenServer<Call = C>>() -> Self {
         Self {
             server: Named::of::<S>(),
@@ -89,15 +89,15 @@ impl Exchange {
     pub(crate) fn build<C>(
         &mut self,
         parts: &mut dyn Build<C>,
-        message: &Message<C>,
+        kind: &CallType<C>,
         edge: CallEdge,
         node: &LocalNode,
         caller: &Waker,
     ) -> (C, CallGuard) {
         self.is_built = true;
         let built = parts.build(self.options.opening(edge, node, caller));
-        let name = || (message.name)(&built.0);
-        self.count(&message.server, variant_key(&built.0), &name, node);
+        let name = || (kind.name)(&built.0);
+        self.count(&kind.server, variant_key(&built.0), &name, node);
         built
     }
 

@@ -24,7 +24,7 @@ mod options;
 pub use call::Call;
 pub use call_many::{CallMany, CallManyOutcome};
 
-pub(crate) use exchange::{Exchange, Message};
+pub(crate) use exchange::{CallType, Exchange};
 pub(crate) use handover_retry::HELD_MARGIN;
 pub(crate) use options::{CallOptions, Opening};
 pub(crate) use parts::{AnyReply, Build, Parts};

@@ -8,7 +8,7 @@ use noex_core::process::Process;
 use noex_core::{CallError, LocalNode, Target, TraceContext, codec};
 
 use super::sending::{Callee, Sending};
-use super::{AnyReply, Build, Exchange, Message, Unqueued, push};
+use super::{AnyReply, Build, CallType, Exchange, Unqueued, push};
 use crate::any_dest::{AnyDest, Erased, Route};
 use crate::request::{Plain, protocol_of};
 use crate::unplaced::Unplaced;
@@ -128,8 +128,8 @@ impl<S: GenServer> ToServer<'_, S> {
         node: &LocalNode,
         caller: &Waker,
     ) -> (S::Call, CallGuard) {
-        let message = &const { Message::of_server::<S>() };
-        exchange.build(self.parts, message, edge, node, caller)
+        let kind = &const { CallType::of_server::<S>() };
+        exchange.build(self.parts, kind, edge, node, caller)
     }
 }
 

@@ -3,7 +3,6 @@
 use std::sync::Arc;
 use std::task::{Context, Poll};
 
-use noex_core::id::KeyedId;
 use noex_core::mailbox::PushError;
 use noex_core::process::Process;
 use noex_core::{
@@ -60,17 +59,6 @@ pub(crate) enum Place {
     Local,
     Remote { node: LocalNode, target: Target },
     Unplaced(Unplaced),
-}
-
-impl Place {
-    /// Returns the entity table of `node`, which routes the encoded messages for the entity `id`.
-    pub(super) fn table(node: LocalNode, id: &KeyedId) -> Self {
-        let target = Target::Keyed {
-            node: node.creation(),
-            id: Arc::new(id.clone()),
-        };
-        Self::Remote { node, target }
-    }
 }
 
 /// What happens if the mailbox is full.

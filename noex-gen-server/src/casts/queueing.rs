@@ -12,6 +12,7 @@ use tokio::time::{Sleep, sleep};
 use super::any_cast::Push;
 use super::{AnyCast, Place};
 use crate::durable::hold_cast;
+use crate::entity::table_target;
 use crate::unplaced::Unplaced;
 
 /// How long a cast waits for room, unless it sets another time-out.
@@ -192,13 +193,10 @@ impl Queueing {
     /// Leaves the message with the table of its entity, which has no room to start it yet.
     #[cold]
     fn send_to_table(&mut self, cast: &dyn AnyCast) -> Result<Wait, CallError> {
-        let place = match (LocalNode::current(), cast.to().as_entity()) {
-            (Some(node), Some(id)) => Some(Place::table(node, id)),
-            (None, _) | (_, None) => None,
-        };
-        let Some(Place::Remote { node, target }) = place else {
+        let (Some(node), Some(id)) = (LocalNode::current(), cast.to().as_entity()) else {
             return Err(CallError::TooManyEntities);
         };
+        let target = table_target(&node, id);
         self.mode = Mode::HeldCast;
         self.send(cast, &node, &target)
     }

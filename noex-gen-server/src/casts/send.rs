@@ -7,6 +7,7 @@ use noex_core::{CallError, LocalNode, Target, TraceContext, effects};
 use super::any_cast::{Outgoing, Push, push_request};
 use super::{AnyCast, Mode, Place, into_cast};
 use crate::durable::hold_cast;
+use crate::entity::table_target;
 use crate::{CastError, Dest, GenServer, Request};
 
 /// Queues `message` for the server at `to`. The error contains the message.
@@ -87,7 +88,9 @@ fn next_place(cast: &mut dyn AnyCast) -> Result<Place, CallError> {
             && cast.process().is_sealed()
             && let Some(id) = cast.to().as_entity()
         {
-            return Ok(Place::table(cast.process().node().clone(), id));
+            let node = cast.process().node().clone();
+            let target = table_target(&node, id);
+            return Ok(Place::Remote { node, target });
         }
         return Ok(place);
     }

@@ -161,7 +161,7 @@ impl PendingWork {
     }
 
     #[inline]
-    pub(super) fn keeper(&self) -> &Arc<dyn Keeper> {
+    pub(crate) fn keeper(&self) -> &Arc<dyn Keeper> {
         self.keeper.get().expect("a durable server has a keeper")
     }
 

@@ -15,7 +15,7 @@ use super::protocol_ref::{ProtocolAddress, Remote};
 use super::protocol_target::ProtocolTarget;
 use super::{Protocol, ProtocolRef};
 use crate::call_stats::{Named, variant_name};
-use crate::calls::{Build, CallOptions, Exchange, Message, Parts};
+use crate::calls::{Build, CallOptions, CallType, Exchange, Parts};
 use crate::detailed::{Addressee, CallFailure, Detailed, Explain};
 use crate::request::protocol_of;
 
@@ -130,7 +130,7 @@ fn send<P: Protocol + ?Sized>(
         ProtocolAddress::Local(target) => push(&*target, parts, exchange, caller),
         ProtocolAddress::Remote(node) => {
             let target = Target::Process(to.pid());
-            let kind = &const { Message::of_protocol::<P>() };
+            let kind = &const { CallType::of_protocol::<P>() };
             let (call, _guard) = exchange.build(parts, kind, CallEdge::remote(), &node, caller);
             let mut message = exchange.message(protocol_of::<Remote<P>>(), Order::Plain);
             codec::encode_into(&mut message, &node, target.creation(), &call)?;
@@ -151,7 +151,7 @@ fn push<P: Protocol + ?Sized>(
     if edge.is_self_call() {
         return Err(CallError::CallingSelf);
     }
-    let kind = &const { Message::of_protocol::<P>() };
+    let kind = &const { CallType::of_protocol::<P>() };
     let (call, guard) = exchange.build(parts, kind, edge, to.node(), caller);
     exchange.unqueued = to.call(call, guard)?;
     Ok(())

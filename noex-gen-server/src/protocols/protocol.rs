@@ -177,8 +177,7 @@ pub(crate) enum Decoder<S: GenServer> {
 }
 
 impl<S: GenServer> Decoder<S> {
-    /// Returns the decoder for messages with the protocol id `number`. The server's own messages
-    /// have the id `own`.
+    /// Returns the decoder for messages with the protocol id `number`.
     #[inline]
     pub(crate) fn find(number: u64) -> Option<Self> {
         if number == protocol_of::<S>() {

@@ -32,7 +32,7 @@ pub(super) struct Attempts {
 }
 
 /// The steps of a wrapped call that need the type of its server.
-pub(super) trait Callee {
+pub(super) trait WrappedCallee {
     /// Builds the request, and encodes it into `message`. The reply will wake `caller`. `finish` runs
     /// before the request is dropped.
     fn encode(
@@ -112,7 +112,7 @@ impl Attempts {
     /// Sends the request, and waits until there is a reply to [take](Exchange::take_reply).
     pub(super) fn poll(
         &mut self,
-        callee: &mut dyn Callee,
+        callee: &mut dyn WrappedCallee,
         cx: &mut Context<'_>,
     ) -> Poll<Result<(), CallError>> {
         ready!(effects::poll_earlier(cx));
@@ -151,7 +151,7 @@ impl Attempts {
         }
     }
 
-    fn begin(&mut self, callee: &dyn Callee) -> Result<Progress, CallError> {
+    fn begin(&mut self, callee: &dyn WrappedCallee) -> Result<Progress, CallError> {
         let options = &mut self.exchange.options;
         let has_id = match &self.naming {
             Naming::None => false,
@@ -182,7 +182,7 @@ impl Attempts {
 
     fn poll_steps(
         &mut self,
-        callee: &mut dyn Callee,
+        callee: &mut dyn WrappedCallee,
         progress: &mut Progress,
         cx: &mut Context<'_>,
     ) -> Poll<Result<(), CallError>> {
@@ -222,7 +222,7 @@ impl Attempts {
     /// Makes an attempt. The reply will wake `caller`.
     fn send(
         &mut self,
-        callee: &mut dyn Callee,
+        callee: &mut dyn WrappedCallee,
         progress: &mut Progress,
         caller: &Waker,
     ) -> Result<(), CallError> {
@@ -259,7 +259,7 @@ impl Attempts {
     /// Builds the request, encodes it into `message`, and returns its id.
     fn encode_first(
         &mut self,
-        callee: &mut dyn Callee,
+        callee: &mut dyn WrappedCallee,
         route: &Route,
         message: &mut Encoded,
         caller: &Waker,

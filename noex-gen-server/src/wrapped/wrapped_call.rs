@@ -6,11 +6,11 @@ use std::task::{Context, Poll, Waker};
 use noex_core::{CallError, Encoded, ReplyTo, Wire, codec};
 use serde::Serialize;
 
-use super::attempts::{Attempts, Callee, Finish, Naming};
+use super::attempts::{Attempts, Finish, Naming, WrappedCallee};
 use super::given_id::hash_of_id;
 use crate::any_dest::{AnyDest, Erased, Route};
 use crate::call_stats::Named;
-use crate::calls::{AnyReply, Build, CallOptions, Exchange, Message, Parts};
+use crate::calls::{AnyReply, Build, CallOptions, CallType, Exchange, Parts};
 use crate::detailed::{CallFailure, Explain};
 use crate::durable::is_durable;
 use crate::request::protocol_of;
@@ -21,6 +21,7 @@ pub(super) struct WrappedCall<S: GenServer, R, D, F> {
     to: D,
     parts: Parts<R, F>,
     attempts: Attempts,
+    /// The public futures are `Sync` under the same conditions as their request.
     server: PhantomData<Request<S>>,
 }
 
@@ -91,7 +92,7 @@ where
     F: FnOnce(ReplyTo<R>) -> S::Call,
 {
     pub(super) fn poll(&mut self, cx: &mut Context<'_>) -> Poll<Result<R, CallError>> {
-        let mut callee = ToServer::<S> {
+        let mut callee = Encoding::<S> {
             to: Erased(&self.to),
             parts: &mut self.parts,
         };
@@ -120,12 +121,12 @@ where
 }
 
 /// A wrapped call to an `S`, whatever its address and its reply are.
-struct ToServer<'a, S: GenServer> {
+struct Encoding<'a, S: GenServer> {
     to: Erased<'a, S>,
     parts: &'a mut dyn Build<S::Call>,
 }
 
-impl<S: GenServer> Callee for ToServer<'_, S> {
+impl<S: GenServer> WrappedCallee for Encoding<'_, S> {
     fn encode(
         &mut self,
         exchange: &mut Exchange,
@@ -134,7 +135,7 @@ impl<S: GenServer> Callee for ToServer<'_, S> {
         caller: &Waker,
         finish: Finish<'_>,
     ) -> Result<(), CallError> {
-        let kind = &const { Message::of_server::<S>() };
+        let kind = &const { CallType::of_server::<S>() };
         let (call, _guard) = exchange.build(self.parts, kind, route.edge, &route.node, caller);
         codec::encode_into(message, &route.node, route.target.creation(), &call)?;
         finish(message, &|| codec::canonical(&call));

@@ -92,7 +92,8 @@ impl CallerSide {
             return Poll::Ready(Ok(()));
         }
         if word & (ANSWERED | EXPIRED) != 0 {
-            return Poll::Ready(self.cancel(holder));
+            // The wait is over, so there is no waker.
+            return Poll::Ready(self.cancel(holder, &mut None));
         }
 
         if !cell.waker_id.is(caller) {
@@ -114,14 +115,19 @@ impl CallerSide {
     }
 
     /// Ends the call, unless it has a reply, which then stays in the cell. The error is that of the
-    /// handle, or else that of an expired call.
+    /// handle, or else that of an expired call. If the call still had its waker, that is moved to
+    /// `waker`, because dropping a waker can drop its task.
     #[cold]
-    fn cancel(&mut self, holder: &mut Option<Creation>) -> Result<(), CallError> {
+    fn cancel(
+        &mut self,
+        holder: &mut Option<Creation>,
+        waker: &mut Option<Waker>,
+    ) -> Result<(), CallError> {
         let Some(cell) = self.0 else {
             return Err(CallError::ReplyDropped);
         };
-        // Keep the waker until this method returns, because dropping a waker can drop its task.
-        let (mut word, _caller) = cell.settle();
+        let mut word;
+        (word, *waker) = cell.settle();
         let expiry = expiry_error(cell);
         while word & ANSWERED == 0 {
             let exported = cell.exported(word);
@@ -189,8 +195,11 @@ fn replace_waker(cell: &'static ReplyCell, word: u64, caller: &Waker) {
 impl<R> Drop for ReplyReceiver<R> {
     #[inline]
     fn drop(&mut self) {
-        if self.side.0.is_some() && self.side.cancel(&mut None).is_ok() {
-            drop(self.take());
+        if self.side.0.is_some() {
+            let mut waker = None;
+            if self.side.cancel(&mut None, &mut waker).is_ok() {
+                drop(self.take());
+            }
         }
     }
 }
