@@ -1,6 +1,17 @@
 //! `Decoder`: reads serde's data model from MessagePack, in any form.
+//!
+//! A function with a visitor or a seed is compiled again for each type of a program, so it only
+//! calls the methods of that type. Functions without generics make the decisions.
+
+#![expect(
+    clippy::question_mark,
+    reason = "`?` compiles more functions for each type"
+)]
 
 use std::cell::Cell;
+use std::iter::Copied;
+use std::mem::replace;
+use std::slice;
 
 use serde::de::value::{BorrowedBytesDeserializer, SeqAccessDeserializer, SeqDeserializer};
 use serde::de::{
@@ -13,7 +24,7 @@ use super::error::Error;
 use super::form::Doubts;
 use super::limits::Depth;
 use super::repair::{Reading, Replacement};
-use super::token::{EXTENSION, MARK, NIL, Reader, Token, are_equal};
+use super::token::{EXTENSION, MARK, NIL, Position, Reader, Token, are_equal};
 
 /// The name of the newtype that serde_json's `RawValue` asks for. It writes itself as a struct.
 const RAW_JSON: &str = "$serde_json::private::RawValue";
@@ -54,10 +65,12 @@ enum Untyped<'de> {
     Some,
 }
 
-/// What stands for a field or a variant.
-enum Identifier<'de> {
-    Name(&'de str),
-    Other(Token<'de>),
+/// The start of a value, ready for its visitor.
+enum Start<'de> {
+    /// A [`Token::Text`] is not UTF-8.
+    Token(Token<'de>),
+    Text(&'de str),
+    Failed(Error),
 }
 
 impl<'de> Decoder<'de> {
@@ -164,20 +177,22 @@ impl<'de> Decoder<'de> {
         })
     }
 
+    /// Consumes the name of a field or a variant if it is a short text.
     #[cfg_attr(not(debug_assertions), inline(always))]
-    fn identifier(&mut self) -> Result<Identifier<'de>, Error> {
+    fn short_name(&mut self) -> Option<&'de str> {
         if let Some(name) = self.given_name {
             self.given_name = None;
-            return Ok(Identifier::Name(name));
+            return Some(name);
         }
-        let Some(text) = self.input.short_text() else {
-            return self.typed().map(Identifier::Other);
+        let mut rest = self.input;
+        let text = rest.short_text()?;
+        let name = if are_equal(self.likely_name.as_bytes(), text) {
+            self.likely_name
+        } else {
+            str::from_utf8(text).ok()?
         };
-        Ok(match self.likely_name {
-            likely if are_equal(likely.as_bytes(), text) => Identifier::Name(likely),
-            _ if let Ok(name) = str::from_utf8(text) => Identifier::Name(name),
-            _ => Identifier::Other(Token::Bytes(text)),
-        })
+        self.input = rest;
+        Some(name)
     }
 
     /// Reads the first token of a sequence or a struct.
@@ -197,63 +212,16 @@ impl<'de> Decoder<'de> {
     #[cfg_attr(not(debug_assertions), inline(always))]
     fn child<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Result<S::Value, Error> {
         let position = self.input.position();
-        match seed.deserialize(self) {
-            Err(error) => Err(error.at(position)),
-            read => read,
+        let mut read = seed.deserialize(self);
+        if let Err(error) = &mut read {
+            locate(error, position);
         }
-    }
-
-    fn visit<V: Visitor<'de>>(&mut self, token: Token<'de>, visitor: V) -> Result<V::Value, Error> {
-        match token {
-            Token::Array(len) => self.visit_array(len, visitor),
-            Token::Map(len) => self.visit_map(len, &[], None, visitor),
-            token => visit_leaf(token, visitor),
-        }
+        read
     }
 
     #[cold]
     fn visit_unlikely_scalar<V: Visitor<'de>>(&mut self, visitor: V) -> Result<V::Value, Error> {
         visit_scalar(self.input.token()?, visitor)
-    }
-
-    /// Reads an array, a map or a byte string as a sequence, or as a struct with these `fields`.
-    #[inline]
-    fn visit_fields<V: Visitor<'de>>(
-        &mut self,
-        fields: &'static [Name],
-        arguments: Option<&mut Arguments<'de>>,
-        visitor: V,
-    ) -> Result<V::Value, Error> {
-        match self.header(arguments.as_deref())? {
-            Token::Map(len) => self.visit_map(len, fields, arguments, visitor),
-            Token::Array(len) => self.visit_array(len, visitor),
-            Token::Bytes(bytes) => visit_list(bytes, visitor),
-            token => visit_leaf(token, visitor),
-        }
-    }
-
-    #[inline]
-    fn visit_array<V: Visitor<'de>>(&mut self, len: u32, visitor: V) -> Result<V::Value, Error> {
-        let mut children = self.open(len)?;
-        let read = visitor.visit_seq(&mut children);
-        children.close(len, read.is_ok())?;
-        read
-    }
-
-    #[inline]
-    fn visit_map<V: Visitor<'de>>(
-        &mut self,
-        len: u32,
-        fields: &'static [Name],
-        arguments: Option<&mut Arguments<'de>>,
-        visitor: V,
-    ) -> Result<V::Value, Error> {
-        let mut children = self.open(len)?;
-        children.fields = fields;
-        children.arguments = arguments;
-        let read = visitor.visit_map(&mut children);
-        children.close(len, read.is_ok())?;
-        read
     }
 
     #[inline]
@@ -264,15 +232,55 @@ impl<'de> Decoder<'de> {
         read
     }
 
-    #[inline]
-    fn open(&mut self, left: u32) -> Result<Children<'_, 'de>, Error> {
-        self.depth.enter()?;
-        Ok(Children {
+    /// Opens the next value, for a visitor that has said which type it wants.
+    fn open_typed(&mut self) -> Opened<'_, 'de> {
+        let token = self.typed();
+        self.open(token)
+    }
+
+    /// Opens an array, a map or a byte string as a struct with these `fields`.
+    #[cfg_attr(not(debug_assertions), inline(always))]
+    fn open_fields<'a>(
+        &'a mut self,
+        fields: &'static [Name],
+        arguments: Option<&'a mut Arguments<'de>>,
+    ) -> Opened<'a, 'de> {
+        let header = self.header(arguments.as_deref());
+        let mut opened = self.open(header);
+        opened.fields = fields;
+        opened.arguments = arguments;
+        if let Start::Token(Token::Bytes(bytes)) = opened.start {
+            opened.start = Start::Token(Token::Array(0));
+            opened.bytes = Some(SeqDeserializer::new(bytes.iter().copied()));
+        }
+        opened
+    }
+
+    /// Opens the value that starts with `token`.
+    #[cfg_attr(not(debug_assertions), inline(always))]
+    fn open(&mut self, token: Result<Token<'de>, Error>) -> Opened<'_, 'de> {
+        let mut len = None;
+        let start = match token {
+            Ok(token @ (Token::Array(count) | Token::Map(count))) => match self.depth.enter() {
+                Ok(()) => {
+                    len = Some(count);
+                    Start::Token(token)
+                }
+                Err(error) => Start::Failed(error),
+            },
+            Ok(Token::Text(text)) if let Ok(text) = str::from_utf8(text) => Start::Text(text),
+            Ok(token) => Start::Token(token),
+            Err(error) => Start::Failed(error),
+        };
+        Opened {
             decoder: self,
-            left,
+            start,
+            len,
+            left: len.unwrap_or(0),
             fields: &[],
             arguments: None,
-        })
+            bytes: None,
+        }
     }
 
     /// Consumes the mark of a `Some`, but not that of a byte string.
@@ -282,6 +290,25 @@ impl<'de> Decoder<'de> {
         if rest.eat(MARK) && matches!(rest.peek(), Some(NIL | MARK)) {
             self.input = rest;
         }
+    }
+
+    #[cfg_attr(not(debug_assertions), inline(always))]
+    fn open_enum(
+        &mut self,
+        name: Name,
+        variants: &'static [Name],
+    ) -> Result<Variant<'_, 'de>, Error> {
+        let has_fields = self.open_variant()?;
+        self.guess_name(variants);
+        Ok(Variant {
+            message: if name == MESSAGE {
+                Some(self.input)
+            } else {
+                None
+            },
+            decoder: self,
+            has_fields,
+        })
     }
 
     /// Consumes the header of a variant with fields. Returns `false` for any other variant.
@@ -332,12 +359,58 @@ impl<'de> Decoder<'de> {
     }
 }
 
-fn visit_leaf<'de, V: Visitor<'de>>(token: Token<'de>, visitor: V) -> Result<V::Value, Error> {
-    match token {
-        Token::Text(text) => visit_text(text, visitor),
-        Token::Bytes(bytes) => visitor.visit_borrowed_bytes(bytes),
-        scalar => visit_scalar(scalar, visitor),
+/// Shows any value to `visitor`, which may accept other types than the one that it has asked for.
+#[inline]
+fn visit<'de, V: Visitor<'de>>(mut value: Opened<'_, 'de>, visitor: V) -> Result<V::Value, Error> {
+    let read = match value.start {
+        Start::Token(Token::Map(_)) => visitor.visit_map(&mut value),
+        Start::Token(Token::Array(_)) => visitor.visit_seq(&mut value),
+        Start::Text(text) => visitor.visit_borrowed_str(text),
+        Start::Token(Token::Text(bytes) | Token::Bytes(bytes)) => {
+            visitor.visit_borrowed_bytes(bytes)
+        }
+        Start::Token(Token::Nil) => visitor.visit_unit(),
+        Start::Token(Token::Bool(value)) => visitor.visit_bool(value),
+        Start::Token(Token::U8(value)) => visitor.visit_u8(value),
+        Start::Token(Token::U16(value)) => visitor.visit_u16(value),
+        Start::Token(Token::U32(value)) => visitor.visit_u32(value),
+        Start::Token(Token::U64(value)) => visitor.visit_u64(value),
+        Start::Token(Token::I8(value)) => visitor.visit_i8(value),
+        Start::Token(Token::I16(value)) => visitor.visit_i16(value),
+        Start::Token(Token::I32(value)) => visitor.visit_i32(value),
+        Start::Token(Token::I64(value)) => visitor.visit_i64(value),
+        Start::Token(Token::F32(value)) => visitor.visit_f32(value),
+        Start::Token(Token::F64(value)) => visitor.visit_f64(value),
+        Start::Token(Token::Mark | Token::Extension(..)) | Start::Failed(_) => {
+            refuse(&value.start, visitor)
+        }
+    };
+    match value.close(read.is_ok()) {
+        Ok(()) => read,
+        Err(error) => Err(error),
     }
+}
+
+/// Takes the visitor by value like all other arms of [`visit`], which then needs no drop flag.
+#[cold]
+fn refuse<'de, V: Visitor<'de>>(start: &Start<'de>, visitor: V) -> Result<V::Value, Error> {
+    Err(start.refusal(&visitor))
+}
+
+impl Start<'_> {
+    fn refusal(&self, expected: &dyn Expected) -> Error {
+        match self {
+            Self::Token(token) => mismatch(*token, expected),
+            Self::Text(text) => mismatch(Token::Text(text.as_bytes()), expected),
+            Self::Failed(error) => error.clone(),
+        }
+    }
+}
+
+/// Sets the position of `error`. No function takes its address, so a result stays in registers.
+#[cfg_attr(not(debug_assertions), inline(always))]
+fn locate(error: &mut Error, position: Position) {
+    *error = replace(error, Error::STOP).at(position);
 }
 
 #[cfg_attr(not(debug_assertions), inline(always))]
@@ -429,7 +502,7 @@ impl<'de> Deserializer<'de> for &mut Decoder<'de> {
     fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
         match self.untyped()? {
             Untyped::Token(token @ Token::Extension(..)) => visit_extension(token, visitor),
-            Untyped::Token(token) => self.visit(token, visitor),
+            Untyped::Token(token) => visit(self.open(Ok(token)), visitor),
             Untyped::List(bytes) => visit_list(bytes, visitor),
             Untyped::Text(text) => visitor.visit_borrowed_str(text),
             Untyped::Some => self.visit_some(visitor),
@@ -480,8 +553,7 @@ impl<'de> Deserializer<'de> for &mut Decoder<'de> {
         if let Some(text) = self.input.short_text() {
             return visit_text(text, visitor);
         }
-        let token = self.typed()?;
-        self.visit(token, visitor)
+        visit(self.open_typed(), visitor)
     }
 
     #[inline]
@@ -495,18 +567,16 @@ impl<'de> Deserializer<'de> for &mut Decoder<'de> {
 
     #[inline]
     fn deserialize_identifier<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
-        match self.identifier() {
-            Ok(Identifier::Name(name)) => visitor.visit_borrowed_str(name),
-            Ok(Identifier::Other(token)) => self.visit(token, visitor),
-            Err(error) => Err(error),
+        match self.short_name() {
+            Some(name) => visitor.visit_borrowed_str(name),
+            None => visit(self.open_typed(), visitor),
         }
     }
 
     #[inline]
     fn deserialize_map<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
         let start = self.input.position();
-        let token = self.typed()?;
-        match self.visit(token, visitor) {
+        match visit(self.open_typed(), visitor) {
             Err(error) => Err(error.in_map(start)),
             read => read,
         }
@@ -514,7 +584,11 @@ impl<'de> Deserializer<'de> for &mut Decoder<'de> {
 
     #[inline]
     fn deserialize_seq<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
-        self.visit_fields(&[], None, visitor)
+        match self.header(None) {
+            // A loop of its own makes a `Vec<u8>` fast.
+            Ok(Token::Bytes(bytes)) => visit_list(bytes, visitor),
+            header => visit(self.open(header), visitor),
+        }
     }
 
     #[inline]
@@ -524,7 +598,7 @@ impl<'de> Deserializer<'de> for &mut Decoder<'de> {
         fields: &'static [Name],
         visitor: V,
     ) -> Result<V::Value, Error> {
-        self.visit_fields(fields, None, visitor)
+        visit(self.open_fields(fields, None), visitor)
     }
 
     #[inline]
@@ -546,7 +620,7 @@ impl<'de> Deserializer<'de> for &mut Decoder<'de> {
         self.settle();
         match self.typed()? {
             Token::Array(0) => visitor.visit_unit(),
-            token => self.visit(token, visitor),
+            token => visit(self.open(Ok(token)), visitor),
         }
     }
 
@@ -561,7 +635,7 @@ impl<'de> Deserializer<'de> for &mut Decoder<'de> {
             return visit_extension(self.input.token()?, visitor);
         }
         if name == RAW_JSON && self.input.eat(0x81) {
-            return self.visit_map(1, &[], None, visitor);
+            return visit(self.open(Ok(Token::Map(1))), visitor);
         }
         self.depth.enter_wrapper()?;
         let read = visitor.visit_newtype_struct(&mut *self);
@@ -576,17 +650,12 @@ impl<'de> Deserializer<'de> for &mut Decoder<'de> {
         variants: &'static [Name],
         visitor: V,
     ) -> Result<V::Value, Error> {
-        let has_fields = self.open_variant()?;
-        self.guess_name(variants);
-        let read = visitor.visit_enum(Variant {
-            message: if name == MESSAGE {
-                Some(self.input)
-            } else {
-                None
-            },
-            decoder: &mut *self,
-            has_fields,
-        });
+        let variant = match self.open_enum(name, variants) {
+            Ok(variant) => variant,
+            Err(error) => return Err(error),
+        };
+        let has_fields = variant.has_fields;
+        let read = visitor.visit_enum(variant);
         if has_fields {
             self.depth.leave();
         }
@@ -601,29 +670,36 @@ impl<'de> Deserializer<'de> for &mut Decoder<'de> {
     }
 }
 
-/// The elements of an array, or the entries of a map.
-struct Children<'a, 'de> {
+/// A value whose first token has been read. It gives its elements or entries to a visitor.
+struct Opened<'a, 'de> {
     decoder: &'a mut Decoder<'de>,
+    start: Start<'de>,
+    /// Set if the decoder has entered an array or a map.
+    len: Option<u32>,
     left: u32,
     /// The fields of a struct that are likely to follow.
     fields: &'static [Name],
     /// Set for the entries of a generated message.
     arguments: Option<&'a mut Arguments<'de>>,
+    /// Set for a struct whose fields are the bytes of a byte string.
+    bytes: Option<SeqDeserializer<Copied<slice::Iter<'de, u8>>, Error>>,
 }
 
-impl<'de> Children<'_, 'de> {
+impl Opened<'_, '_> {
+    /// Counts one more element or entry. Returns `false` if there is none.
     #[inline]
-    fn next<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Result<Option<S::Value>, Error> {
+    const fn advance(&mut self) -> bool {
         if self.left == 0 {
-            return Ok(None);
+            return false;
         }
         self.left -= 1;
-        self.decoder.child(seed).map(Some)
+        true
     }
 
-    /// Tells the decoder the name of the next entry, or the likely one.
+    /// Tells the decoder the name of the next entry, or the likely one. Returns `false` if there is
+    /// no entry left.
     #[cfg_attr(not(debug_assertions), inline(always))]
-    fn expect_name(&mut self) -> Result<(), Error> {
+    fn begin_entry(&mut self) -> Result<bool, Error> {
         if let Some(arguments) = &mut self.arguments
             && self.left > 0
         {
@@ -631,7 +707,7 @@ impl<'de> Children<'_, 'de> {
         } else if let Some(name) = self.fields.split_off_first() {
             self.decoder.likely_name = name;
         }
-        Ok(())
+        Ok(self.advance())
     }
 
     /// A wrong length must not make the visitor allocate more than the input can fill.
@@ -640,11 +716,15 @@ impl<'de> Children<'_, 'de> {
         self.decoder.input.len().min(self.left as usize)
     }
 
-    #[inline]
-    fn close(self, len: u32, is_read: bool) -> Result<(), Error> {
-        self.decoder.depth.leave();
-        if is_read && self.left > 0 {
-            return Err(too_long(len, len - self.left));
+    #[cfg_attr(not(debug_assertions), inline(always))]
+    fn close(&mut self, is_read: bool) -> Result<(), Error> {
+        if let Some(len) = self.len {
+            self.decoder.depth.leave();
+            if is_read && self.left > 0 {
+                return Err(too_long(len, len - self.left));
+            }
+        } else if is_read && let Some(bytes) = self.bytes.take() {
+            return bytes.end();
         }
         Ok(())
     }
@@ -655,7 +735,7 @@ fn too_long(len: u32, expected: u32) -> Error {
     Error::new(format_args!("invalid length {len}, expected {expected}"))
 }
 
-impl<'de> SeqAccess<'de> for Children<'_, 'de> {
+impl<'de> SeqAccess<'de> for Opened<'_, 'de> {
     type Error = Error;
 
     #[inline]
@@ -663,16 +743,25 @@ impl<'de> SeqAccess<'de> for Children<'_, 'de> {
     where
         S: DeserializeSeed<'de>,
     {
-        self.next(seed)
+        if self.advance() {
+            return self.decoder.child(seed).map(Some);
+        }
+        match &mut self.bytes {
+            Some(bytes) => bytes.next_element_seed(seed),
+            None => Ok(None),
+        }
     }
 
     #[inline]
     fn size_hint(&self) -> Option<usize> {
-        Some(self.left_at_most())
+        match &self.bytes {
+            Some(bytes) => bytes.size_hint(),
+            None => Some(self.left_at_most()),
+        }
     }
 }
 
-impl<'de> MapAccess<'de> for Children<'_, 'de> {
+impl<'de> MapAccess<'de> for Opened<'_, 'de> {
     type Error = Error;
 
     #[inline]
@@ -680,8 +769,11 @@ impl<'de> MapAccess<'de> for Children<'_, 'de> {
     where
         S: DeserializeSeed<'de>,
     {
-        self.expect_name()?;
-        self.next(seed)
+        match self.begin_entry() {
+            Ok(true) => self.decoder.child(seed).map(Some),
+            Ok(false) => Ok(None),
+            Err(error) => Err(error),
+        }
     }
 
     #[inline]
@@ -713,6 +805,20 @@ impl<'de> Variant<'_, 'de> {
         } else {
             None
         }
+    }
+
+    /// Moves to the content of a newtype variant. For a message with entries, that is its reply
+    /// handle, and the result is the input after the message.
+    #[cfg_attr(not(debug_assertions), inline(always))]
+    fn find_content(&mut self) -> Result<Option<Reader<'de>>, Error> {
+        self.expect_fields()?;
+        let Some(message) = self.message_with_entries() else {
+            return Ok(None);
+        };
+        let [handle, after] = arguments::drop_all_but_handle(message)?;
+        self.decoder.input = handle;
+        self.decoder.has_ignored = true;
+        Ok(Some(after))
     }
 
     #[cfg_attr(not(debug_assertions), inline(always))]
@@ -770,14 +876,10 @@ impl<'de> VariantAccess<'de> for Variant<'_, 'de> {
 
     #[inline]
     fn newtype_variant_seed<S: DeserializeSeed<'de>>(mut self, seed: S) -> Result<S::Value, Error> {
-        self.expect_fields()?;
-        let mut rest = None;
-        if let Some(message) = self.message_with_entries() {
-            let [handle, after] = arguments::drop_all_but_handle(message)?;
-            self.decoder.input = handle;
-            rest = Some(after);
-            self.decoder.has_ignored = true;
-        }
+        let rest = match self.find_content() {
+            Ok(rest) => rest,
+            Err(error) => return Err(error),
+        };
         let read = self.decoder.child(seed);
         if let Some(rest) = rest {
             self.decoder.input = rest;
@@ -797,18 +899,27 @@ impl<'de> VariantAccess<'de> for Variant<'_, 'de> {
         visitor: V,
     ) -> Result<V::Value, Error> {
         let position = self.decoder.input.position();
-        let mut arguments = self.arguments(fields)?;
-        match self
-            .decoder
-            .visit_fields(fields, arguments.as_mut(), visitor)
-        {
-            Err(error) if let Some(arguments) = &arguments => {
-                Err(arguments.explain(error).at(position))
-            }
-            Err(error) => Err(error.at(position)),
-            read => read,
+        let mut arguments = match self.arguments(fields) {
+            Ok(arguments) => arguments,
+            Err(error) => return Err(error),
+        };
+        let mut read = visit(
+            self.decoder.open_fields(fields, arguments.as_mut()),
+            visitor,
+        );
+        if let Err(error) = &mut read {
+            explain(error, arguments.as_ref(), position);
         }
+        read
     }
+}
+
+#[cfg_attr(not(debug_assertions), inline(always))]
+fn explain(error: &mut Error, arguments: Option<&Arguments<'_>>, position: Position) {
+    if let Some(arguments) = arguments {
+        *error = arguments.explain(replace(error, Error::STOP));
+    }
+    locate(error, position);
 }
 
 /// An extension, as the pair of its type and its bytes.
