@@ -706,7 +706,7 @@ pub mod __private {
     pub use crate::run::{run, run_with_logging};
     pub use crate::store_check::{DurableType, JobsOfType};
     pub use inventory;
-    pub use noex_core::codec::{decode_state, encode_state};
+    pub use noex_core::codec::{by_table, decode_state, encode_state};
     pub use noex_core::key::KeyCodec;
     pub use noex_durable::{JobFunction, StepType, StepWitness};
     pub use noex_gen_server::durable::{JobOptions, NewJob, Per, Rate};

@@ -4,6 +4,7 @@ use std::cell::Cell;
 
 use serde::ser::{self, Serialize, Serializer};
 
+use super::erased::Value;
 use super::error::Error;
 use super::form::{Doubts, Form};
 use super::limits::Depth;
@@ -70,11 +71,11 @@ impl Encoder {
 
     /// Writes a whole value.
     #[inline]
-    pub(super) fn write<T: Serialize + ?Sized>(&mut self, value: &T) -> Written {
+    pub(super) fn write(&mut self, value: &dyn Value) -> Written {
         if self.form.is_marked() {
             self.out.put_array([MARK])?;
         }
-        value.serialize(self)
+        value.serialize_to(self)
     }
 
     /// Discards the output, and lifts the limit of the writer.

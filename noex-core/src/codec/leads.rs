@@ -6,9 +6,9 @@
 use std::cell::RefCell;
 
 use super::encoder::Encoder;
+use super::erased::Copier;
 use super::parts::Payload;
 use super::token::are_equal;
-use super::trial::Copier;
 
 const LEAD_SIZE_MAX: usize = 64;
 const ENTRIES: usize = 16;

@@ -5,6 +5,9 @@
 
 mod payload;
 mod state;
+mod erased;
+#[doc(hidden)]
+pub mod by_table;
 mod node_local;
 mod shared_bytes;
 mod scope;

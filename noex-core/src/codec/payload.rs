@@ -6,6 +6,7 @@ use serde::de::DeserializeOwned;
 
 use super::decoder::Decoder;
 use super::encoder::Encoder;
+use super::erased::{Copier, Place, Value, lend_place, take_filled};
 use super::error::Error;
 use super::form::Form;
 use super::large::{LARGE_SIZE, run_large, run_large_if};
@@ -13,7 +14,7 @@ use super::leads::Lead;
 use super::parts::Payload;
 use super::scope;
 use super::token::Reader;
-use super::trial::{self, Copier, Refusal, Write, copy};
+use super::trial::{self, Refusal};
 use crate::call::{CallError, RemoteReplier, ReplyAddress};
 use crate::id::Creation;
 use crate::node::LocalNode;
@@ -50,9 +51,7 @@ pub fn encode<T: Wire>(
     to: Creation,
     value: &T,
 ) -> Result<(Payload, Vec<ReplyAddress>), CallError> {
-    let mut payload = Payload::EMPTY;
-    let replies = encode_payload(&mut payload, node, to, value)?;
-    Ok((payload, replies))
+    encode_erased(node, to, value, lend_place::<T>)
 }
 
 /// Like [`encode`], but writes the payload and the reply addresses into `message`. That is faster
@@ -67,19 +66,43 @@ pub fn encode_into<T: Wire>(
     to: Creation,
     value: &T,
 ) -> Result<(), CallError> {
-    message.replies = encode_payload(&mut message.payload, node, to, value)?.into();
+    encode_erased_into(message, node, to, value, lend_place::<T>)
+}
+
+#[inline]
+fn encode_erased(
+    node: &LocalNode,
+    to: Creation,
+    value: &dyn Value,
+    copy: Copier,
+) -> Result<(Payload, Vec<ReplyAddress>), CallError> {
+    let mut payload = Payload::EMPTY;
+    let replies = encode_payload(&mut payload, node, to, value, copy)?;
+    Ok((payload, replies))
+}
+
+#[inline]
+fn encode_erased_into(
+    message: &mut Encoded,
+    node: &LocalNode,
+    to: Creation,
+    value: &dyn Value,
+    copy: Copier,
+) -> Result<(), CallError> {
+    message.replies = encode_payload(&mut message.payload, node, to, value, copy)?.into();
     Ok(())
 }
 
 #[cfg_attr(not(debug_assertions), inline(always))]
-fn encode_payload<T: Wire>(
+fn encode_payload(
     payload: &mut Payload,
     node: &LocalNode,
     to: Creation,
-    value: &T,
+    value: &dyn Value,
+    copy: Copier,
 ) -> Result<Vec<ReplyAddress>, CallError> {
     scope::begin_encoding(node, to);
-    let written = write_faithfully(payload, value, scope::repeat_handles);
+    let written = write_value(payload, value, scope::repeat_handles, Some(copy));
     end_encoding(node, written)
 }
 
@@ -106,8 +129,12 @@ fn end_encoding(
 /// # Errors
 /// [`CallError::Codec`] if the value can't be encoded.
 pub fn encode_value<T: Serialize + ?Sized>(value: &T) -> Result<Bytes, CallError> {
+    encode_compact(&value)
+}
+
+fn encode_compact(value: &dyn Value) -> Result<Bytes, CallError> {
     let mut payload = Payload::EMPTY;
-    match write_erased(&mut payload, &|out| out.write(value), || {}, None) {
+    match write_value(&mut payload, value, || {}, None) {
         Ok(()) | Err(Refusal::Unknown) => Ok(payload.into_bytes()),
         Err(Refusal::Unwritable(cause) | Refusal::Unreadable(cause)) => {
             Err(CallError::Codec(cause))
@@ -120,29 +147,25 @@ pub fn encode_value<T: Serialize + ?Sized>(value: &T) -> Result<Bytes, CallError
 /// # Errors
 /// [`CallError::Codec`] if the bytes are not a `T`.
 pub fn decode_value<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, CallError> {
-    decode_from(bytes, None, &mut [])
+    let mut place = None;
+    match decode_from(&mut place, bytes, None, &mut []) {
+        Ok(()) => Ok(take_filled(&mut place)),
+        Err(error) => Err(error),
+    }
 }
 
-/// Writes `value` in the first form from which it comes back. Calls `before_repeat` before it
-/// serializes the value again.
-#[cfg_attr(not(debug_assertions), inline(always))]
-pub(super) fn write_faithfully<T: Wire>(
+/// Writes `value` in the first form from which it comes back. Without `copy`, doubts are ignored.
+/// Calls `before_repeat` before it serializes the value again.
+///
+/// If the value turns out to be large, starts over while another thread takes over this thread's
+/// tasks.
+pub(super) fn write_value(
     payload: &mut Payload,
-    value: &T,
-    before_repeat: fn(),
-) -> Result<(), Refusal> {
-    let write = |out: &mut Encoder| out.write(value);
-    write_erased(payload, &write, before_repeat, Some(copy::<T>))
-}
-
-/// Serializes a value. If it turns out to be large, starts over while another thread takes over
-/// this thread's tasks. Without `copy`, doubts are ignored.
-fn write_erased(
-    payload: &mut Payload,
-    write: Write<'_>,
+    value: &dyn Value,
     before_repeat: fn(),
     copy: Option<Copier>,
 ) -> Result<(), Refusal> {
+    let write = |out: &mut Encoder| out.write(value);
     let mut encoder = Encoder::new(Form::Compact);
     let written = catch(|| {
         let mut written = write(&mut encoder);
@@ -170,7 +193,7 @@ fn write_erased(
         return Ok(());
     }
 
-    trial::settle(payload, &encoder, write, before_repeat, copy)
+    trial::settle(payload, &encoder, &write, before_repeat, copy)
 }
 
 /// Decodes a `T`, and takes its reply handles out of `replies`.
@@ -179,39 +202,55 @@ pub(crate) fn decode<T: DeserializeOwned, const INLINE: usize>(
     payload: &Payload<INLINE>,
     replies: &mut [Option<RemoteReplier>],
 ) -> Result<T, CallError> {
+    let mut place = None;
+    match decode_payload(&mut place, payload, replies) {
+        Ok(()) => Ok(take_filled(&mut place)),
+        Err(error) => Err(error),
+    }
+}
+
+#[cfg_attr(not(debug_assertions), inline(always))]
+fn decode_payload<const INLINE: usize>(
+    place: &mut dyn Place,
+    payload: &Payload<INLINE>,
+    replies: &mut [Option<RemoteReplier>],
+) -> Result<(), CallError> {
     match payload.parts() {
-        (body, []) if replies.is_empty() && scope::is_outside() => read(body),
-        (body, []) => decode_from(body, None, replies),
+        (body, []) if replies.is_empty() && scope::is_outside() => read(place, body),
+        (body, []) => decode_from(place, body, None, replies),
         _shared => {
             let body = payload.clone().into_bytes();
-            decode_from(&body, Some(&body), replies)
+            decode_from(place, &body, Some(&body), replies)
         }
     }
 }
 
-fn decode_from<T: DeserializeOwned>(
+fn decode_from(
+    place: &mut dyn Place,
     body: &[u8],
     source: Option<&Bytes>,
     replies: &mut [Option<RemoteReplier>],
-) -> Result<T, CallError> {
+) -> Result<(), CallError> {
     scope::begin_decoding(source, replies);
-    let decoded = run_large_if(body.len() > LARGE_SIZE, || read(body));
+    let decoded = run_large_if(body.len() > LARGE_SIZE, || read(place, body));
     scope::end_decoding(replies);
     decoded
 }
 
-fn read<T: DeserializeOwned>(body: &[u8]) -> Result<T, CallError> {
-    read_with(&mut Decoder::new(Reader::new(body)), body)
+#[cfg_attr(not(debug_assertions), inline(always))]
+fn read(place: &mut dyn Place, body: &[u8]) -> Result<(), CallError> {
+    read_with(place, &mut Decoder::new(Reader::new(body)), body)
 }
 
-/// Decodes a `T` with a `decoder` that is at the start of `body`.
-#[inline]
-pub(super) fn read_with<'de, T: DeserializeOwned>(
+/// Fills `place` with a `decoder` that is at the start of `body`.
+#[cfg_attr(not(debug_assertions), inline(always))]
+pub(super) fn read_with<'de>(
+    place: &mut dyn Place,
     decoder: &mut Decoder<'de>,
     body: &'de [u8],
-) -> Result<T, CallError> {
-    match catch(|| T::deserialize(&mut *decoder)) {
-        Ok(Ok(value)) => Ok(value),
+) -> Result<(), CallError> {
+    match catch(|| place.fill(decoder)) {
+        Ok(Ok(())) => Ok(()),
         Ok(Err(error)) => Err(undecodable(&error, body)),
         Err(panic) => Err(undecodable(&Error::foreign(panic), body)),
     }

@@ -15,12 +15,13 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, SocketAddrV4, SocketAddrV
 use serde::de::DeserializeOwned;
 
 use super::decoder::Decoder;
+use super::erased::Copier;
 use super::form::Form;
 use super::limits::DEPTH_MAX;
 use super::loss::lost_tokens;
 use super::parts::Payload;
 use super::token::{Position, Reader, Token};
-use super::trial::{Copier, Write, make_copy, write_as};
+use super::trial::{Write, make_copy, write_as};
 
 /// The search decodes about this many bytes, but tries between 16 and 512 readings.
 const WORK_MAX: usize = 16 << 20;

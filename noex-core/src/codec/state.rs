@@ -3,13 +3,14 @@
 use bytes::Bytes;
 
 use super::decoder::Decoder;
+use super::erased::{Copier, Value, WirePlace, lend_place, take_filled};
 use super::large::{LARGE_SIZE, run_large_if};
 use super::parts::Payload;
-use super::payload::{Wire, read_with, write_faithfully};
+use super::payload::{Wire, read_with, write_value};
 use super::repair::{self, Sites};
 use super::scope;
 use super::token::Reader;
-use super::trial::{Copier, Refusal, copy, make_copy};
+use super::trial::{Refusal, make_copy};
 use crate::call::CallError;
 use crate::effects::discarding;
 use crate::process::drop_silently;
@@ -20,11 +21,7 @@ use crate::process::drop_silently;
 /// # Errors
 /// [`CallError::Codec`] if the value can't be encoded, or if it would come back changed.
 pub fn encode_state<T: Wire>(value: &T) -> Result<Bytes, CallError> {
-    let mut payload = Payload::EMPTY;
-    match write_faithfully(&mut payload, value, || {}) {
-        Ok(()) | Err(Refusal::Unreadable(_) | Refusal::Unknown) => Ok(payload.into_bytes()),
-        Err(Refusal::Unwritable(cause)) => Err(CallError::Codec(cause)),
-    }
+    encode(value, lend_place::<T>)
 }
 
 /// Checks that the result of [`encode_state`] can be decoded as a `T`.
@@ -32,7 +29,7 @@ pub fn encode_state<T: Wire>(value: &T) -> Result<Bytes, CallError> {
 /// # Errors
 /// [`CallError::Codec`] with the path of the field that can't be decoded.
 pub fn check_state<T: Wire>(bytes: &[u8]) -> Result<(), CallError> {
-    check(bytes, copy::<T>)
+    check(bytes, lend_place::<T>)
 }
 
 /// Decodes a state. Unlike [`decode_value`](super::decode_value), this also reads the states that
@@ -41,10 +38,19 @@ pub fn check_state<T: Wire>(bytes: &[u8]) -> Result<(), CallError> {
 /// # Errors
 /// [`CallError::Codec`] with the path of the field that can't be decoded.
 pub fn decode_state<T: Wire>(bytes: &[u8]) -> Result<T, CallError> {
-    scope::begin_decoding(None, &mut []);
-    let decoded = run_large_if(bytes.len() > LARGE_SIZE, || read_or_repair(bytes));
-    scope::end_decoding(&mut []);
-    decoded
+    let mut place: Option<T> = None;
+    match decode(&mut place, bytes, lend_place::<T>) {
+        Ok(()) => Ok(take_filled(&mut place)),
+        Err(error) => Err(error),
+    }
+}
+
+fn encode(value: &dyn Value, copy: Copier) -> Result<Bytes, CallError> {
+    let mut payload = Payload::EMPTY;
+    match write_value(&mut payload, value, || {}, Some(copy)) {
+        Ok(()) | Err(Refusal::Unreadable(_) | Refusal::Unknown) => Ok(payload.into_bytes()),
+        Err(Refusal::Unwritable(cause)) => Err(CallError::Codec(cause)),
+    }
 }
 
 fn check(bytes: &[u8], copy: Copier) -> Result<(), CallError> {
@@ -55,19 +61,28 @@ fn check(bytes: &[u8], copy: Copier) -> Result<(), CallError> {
     copied.map_err(|error| CallError::Codec(error.describe_decoding(input).into()))
 }
 
-fn read_or_repair<T: Wire>(bytes: &[u8]) -> Result<T, CallError> {
+fn decode(place: &mut dyn WirePlace, bytes: &[u8], copy: Copier) -> Result<(), CallError> {
+    scope::begin_decoding(None, &mut []);
+    let decoded = run_large_if(bytes.len() > LARGE_SIZE, || {
+        read_or_repair(place, bytes, copy)
+    });
+    scope::end_decoding(&mut []);
+    decoded
+}
+
+fn read_or_repair(place: &mut dyn WirePlace, bytes: &[u8], copy: Copier) -> Result<(), CallError> {
     let input = Reader::new(bytes);
     let mut decoder = Decoder::new(input);
-    let plain = read_with::<T>(&mut decoder, bytes);
-    let is_right = |value: &T| repair::keeps_bytes(input, &|out| out.write(value));
-    if decoder.is_marked() || !decoder.has_buffered || plain.as_ref().is_ok_and(is_right) {
+    let plain = read_with(place, &mut decoder, bytes);
+    let is_right = || repair::keeps_bytes(input, &|out| out.write(place.value()));
+    if decoder.is_marked() || !decoder.has_buffered || plain.is_ok() && is_right() {
         return plain;
     }
     let sites = Sites::of(bytes);
-    match sites.best_reading(copy::<T>) {
+    match sites.best_reading(copy) {
         Some(reading) => {
-            discarding(|| drop_silently(&mut plain.ok()));
-            read_with(&mut Decoder::repairing(input, &reading), bytes)
+            discarding(|| drop_silently(place));
+            read_with(place, &mut Decoder::repairing(input, &reading), bytes)
         }
         None => plain,
     }

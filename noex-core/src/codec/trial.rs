@@ -6,13 +6,13 @@ use bytes::Bytes;
 
 use super::decoder::Decoder;
 use super::encoder::Encoder;
+use super::erased::{Copier, WirePlace};
 use super::error::Error;
 use super::form::{Doubts, Form};
 use super::large::run_large_if;
 use super::leads::Lead;
 use super::loss::changed_tokens;
 use super::parts::Payload;
-use super::payload::Wire;
 use super::scope::{on_trial, repeat_handles};
 use crate::effects::discarding;
 use crate::process::{catch, drop_silently};
@@ -20,14 +20,11 @@ use crate::process::{catch, drop_silently};
 /// The maximum size of a value that is tried in [`Form::Lists`], which can double its size.
 const LISTS_SIZE_MAX: usize = 256 << 10;
 
-/// Serializes one value. With this and [`Copier`], the code in this file is not generic.
+/// Serializes one value.
 pub(super) type Write<'a> = &'a dyn Fn(&mut Encoder) -> Result<(), Error>;
 
 /// Looks at a copy that was just decoded.
 type Inspect<'a> = &'a mut dyn FnMut(&Decoder<'_>, Write<'_>);
-
-/// The function [`copy`] of one type.
-pub(super) type Copier = fn(&mut Decoder<'_>, Inspect<'_>) -> Result<(), Error>;
 
 /// Why a value is not known to come back.
 pub(super) enum Refusal {
@@ -65,28 +62,35 @@ enum Outcome {
     },
 }
 
-/// Decodes a `T`, lets `inspect` see it, and drops it.
-pub(super) fn copy<T: Wire>(decoder: &mut Decoder<'_>, inspect: Inspect<'_>) -> Result<(), Error> {
-    let value = T::deserialize(&mut *decoder)?;
-    inspect(decoder, &|out| {
-        repeat_handles();
-        out.write(&value)
-    });
-    // A destructor that panics does not make the value unreadable.
-    drop_silently(&mut Some(value));
-    Ok(())
-}
-
-/// Runs `copy` so that the copy has no reply handles, and the effects that it holds are discarded.
-/// `parts` are the shared parts of the decoder's input.
+/// Decodes a copy, lets `inspect` see it, and drops it. The copy has no reply handles, and the
+/// effects that it holds are discarded. `parts` are the shared parts of the decoder's input.
 pub(super) fn make_copy(
     copy: Copier,
     decoder: &mut Decoder<'_>,
     parts: &[Bytes],
     inspect: Inspect<'_>,
 ) -> Result<(), Error> {
-    on_trial(parts, || discarding(|| catch(|| copy(decoder, inspect))))
-        .unwrap_or_else(|panic| Err(Error::foreign(panic)))
+    let mut copied = Ok(());
+    let work = || copy(&mut |place| copied = copy_into(place, decoder, inspect));
+    match on_trial(parts, || discarding(|| catch(work))) {
+        Ok(()) => copied,
+        Err(panic) => Err(Error::foreign(panic)),
+    }
+}
+
+fn copy_into(
+    place: &mut dyn WirePlace,
+    decoder: &mut Decoder<'_>,
+    inspect: Inspect<'_>,
+) -> Result<(), Error> {
+    place.fill(decoder)?;
+    inspect(decoder, &|out| {
+        repeat_handles();
+        out.write(place.value())
+    });
+    // A destructor that panics does not make the value unreadable.
+    drop_silently(place);
+    Ok(())
 }
 
 /// Keeps the compact form, which `encoder` has written to `payload`, if the value comes back from

@@ -27,7 +27,7 @@ pub use thread::{DroppedReplies, run_as};
 
 pub(crate) use handle::AnyProcess;
 
-pub(crate) use contained::drop_silently;
+pub(crate) use contained::{Clear, drop_silently};
 pub(crate) use panic::install_hook;
 pub use panic::{catch, catch_future, note_panic};
 pub(crate) use relations::ExitEffect;
