@@ -12,6 +12,7 @@ mod generics;
 mod migrations;
 mod info;
 mod life;
+mod like_derived;
 mod local;
 mod old_names;
 mod own_names;

@@ -8,7 +8,8 @@ use super::declaration::{Declaration, NO_FLOW};
 use crate::server::block::Server;
 use crate::server::flow::refuse;
 use crate::server::handler::Kind;
-use crate::server::messages::{checks, derives, impl_serde, variant};
+use crate::server::message_serde::MessageSerde;
+use crate::server::messages::{checks, variant};
 use crate::server::outcome::Outcome;
 use crate::server::owned_type::is_flow;
 
@@ -60,14 +61,15 @@ fn message_enum(declaration: &Declaration, kind: Kind, doc: &str) -> TokenStream
         Kind::Cast => declaration.named("Cast"),
         Kind::Call | Kind::Info | Kind::Continue | Kind::Terminate => declaration.named("Call"),
     };
+    let generics = Generics::default();
+    let serde = MessageSerde::new(&name, &generics, declaration.handlers(kind));
     let variants = declaration
         .handlers(kind)
-        .map(|handler| variant(handler, false));
+        .map(|handler| variant(handler, false, serde.is_derived()));
     let vis = &declaration.vis;
     let allow_attribute = Server::allow_attribute();
-    let generics = Generics::default();
-    let derives = derives(declaration.handlers(kind), &generics);
-    let impls = impl_serde(&generics, &name);
+    let derives = serde.derives();
+    let impls = serde.impls();
     quote! {
         #[doc = #doc]
         #derives

@@ -15,6 +15,7 @@ use super::block::{Server, functions};
 use super::handler::{Handler, Kind};
 use super::job_names::StoredNames;
 use super::job_options::{Options, Per};
+use super::message_serde::MessageSerde;
 use super::owned_type::{is_context, last_segment, replace_self_type};
 use super::{job_steps, messages};
 
@@ -194,9 +195,10 @@ impl JobFunction {
         let name = &call.name;
         let arguments = self.arguments();
         let generics = Generics::default();
-        let derives = messages::derives([call].into_iter(), &generics);
-        let variant = messages::variant(call, false);
-        let serde = messages::impl_serde(&generics, &arguments);
+        let serde = MessageSerde::new(&arguments, &generics, [call]);
+        let derives = serde.derives();
+        let variant = messages::variant(call, false, serde.is_derived());
+        let serde = serde.impls();
         let checks = messages::checks(std::slice::from_ref(call), &generics);
         let value = |index| format_ident!("value_{index}", span = Span::mixed_site());
         let values = Vec::from_iter((0..call.inputs.len()).map(value));

@@ -10,6 +10,7 @@ use syn::{Error, Generics};
 use super::block::Server;
 use super::flow::unless_flow;
 use super::handler::{Handler, Kind};
+use super::message_serde::{MessageSerde, impl_local_serde};
 use super::outcome::Outcome;
 use super::serde_attributes::check_distinct;
 
@@ -50,26 +51,28 @@ fn message_enum(server: &Server, kind: Kind, doc: &str) -> TokenStream {
     let vis = &server.vis;
     let generics = &server.generics;
     let clause = &server.generics.where_clause;
+    let serde = MessageSerde::new(&name, generics, server.handlers(kind));
+    let is_serializable = !server.local && kind != Kind::Continue;
+    let is_derived = is_serializable && serde.is_derived();
     let variants = server
         .handlers(kind)
-        .map(|handler| variant(handler, server.local));
+        .map(|handler| variant(handler, server.local, is_derived));
 
-    let is_serializable = !server.local && kind != Kind::Continue;
     let unused = if server.has_types() {
-        unused_variant(server, is_serializable)
+        unused_variant(server, is_derived)
     } else {
         TokenStream::new()
     };
     let allow_attribute = Server::allow_attribute();
     let derives = if is_serializable {
-        derives(server.handlers(kind), generics)
+        serde.derives()
     } else {
         TokenStream::new()
     };
     let impls = match kind {
         Kind::Continue => None,
         _ if server.local => Some(impl_local_serde(generics, &name)),
-        _ => Some(impl_serde(generics, &name)),
+        _ => Some(serde.impls()),
     };
 
     // `non_exhaustive` is written as a raw identifier, so that serde does not recognise it.
@@ -87,8 +90,8 @@ fn message_enum(server: &Server, kind: Kind, doc: &str) -> TokenStream {
     }
 }
 
-/// Generates the variant for one message.
-pub(crate) fn variant(handler: &Handler, local: bool) -> TokenStream {
+/// Generates the variant for one message, with the attributes of serde if its enum `is_derived`.
+pub(crate) fn variant(handler: &Handler, local: bool, is_derived: bool) -> TokenStream {
     let Handler {
         variant, inputs, ..
     } = handler;
@@ -97,10 +100,9 @@ pub(crate) fn variant(handler: &Handler, local: bool) -> TokenStream {
         Shape::Named => quote! { #name: },
         Shape::Unit | Shape::OfReply => TokenStream::new(),
     };
-    let is_sent = !local && handler.kind != Kind::Continue;
     // The decoder of noex-core recognizes the reply handle by this alias, because the sender may
     // use another name for it.
-    let handle = if is_sent && shape == Shape::Named {
+    let handle = if is_derived && shape == Shape::Named {
         quote! { #[serde(alias = "")] }
     } else {
         TokenStream::new()
@@ -114,7 +116,7 @@ pub(crate) fn variant(handler: &Handler, local: bool) -> TokenStream {
             let name = name(&input.name);
             let serde = if handler.kind == Kind::Call && input.name == handler.reply_field() {
                 handle.clone()
-            } else if is_sent {
+            } else if is_derived {
                 input.serde.to_token_stream()
             } else {
                 TokenStream::new()
@@ -135,7 +137,7 @@ pub(crate) fn variant(handler: &Handler, local: bool) -> TokenStream {
         Shape::Named => quote! { { #(#fields),* } },
     };
     let docs = handler.documentation();
-    let serde = if is_sent {
+    let serde = if is_derived {
         handler.serde.to_token_stream()
     } else {
         TokenStream::new()
@@ -145,12 +147,12 @@ pub(crate) fn variant(handler: &Handler, local: bool) -> TokenStream {
 
 /// Generates a variant that can't be constructed. It uses all type parameters of the server,
 /// because the compiler rejects unused ones, and it is possible that no message uses them.
-fn unused_variant(server: &Server, is_serializable: bool) -> TokenStream {
+fn unused_variant(server: &Server, is_derived: bool) -> TokenStream {
     let types = server
         .generics
         .type_params()
         .map(|parameter| &parameter.ident);
-    let skip = if is_serializable {
+    let skip = if is_derived {
         quote! { #[serde(skip)] }
     } else {
         TokenStream::new()
@@ -194,109 +196,6 @@ pub(crate) fn checks(handlers: &[Handler], generics: &Generics) -> TokenStream {
     }
     tokens.extend(duplicates.map(Error::into_compile_error));
     tokens
-}
-
-/// Generates the serde derives, which produce the functions that [`impl_serde`] calls.
-///
-/// They have bounds for the types of the parameters. If a type can't be serialized, the functions
-/// don't exist, so the derived code causes no errors. The error for this type comes from the code
-/// that [`checks`] generates.
-///
-/// The name `$noex::Message` tells the decoder of noex-core that the enum may have the arguments of
-/// another version of a handler.
-pub(crate) fn derives<'a>(
-    handlers: impl Iterator<Item = &'a Handler>,
-    generics: &Generics,
-) -> TokenStream {
-    let types: Vec<_> = handlers
-        .flat_map(Handler::caller_inputs)
-        .map(|input| input.ty.to_token_stream().to_string())
-        .filter(|ty| can_be_bounded(ty, generics))
-        .collect();
-    let bounds = |name: &str| -> String {
-        // The compiler rejects an unmet bound that has no generic parameter, so add a lifetime.
-        let bound = |ty| format!("for<'__a> {ty}: __noex::__private::serde::{name},");
-        types.iter().map(bound).collect()
-    };
-    let serialize = bounds("Serialize");
-    let deserialize = bounds("Deserialize<'de>");
-
-    quote! {
-        #[derive(__noex::__private::serde::Serialize, __noex::__private::serde::Deserialize)]
-        #[serde(
-            crate = "__noex::__private::serde", remote = "Self",
-            rename(deserialize = "$noex::Message"),
-            bound(serialize = #serialize, deserialize = #deserialize)
-        )]
-    }
-}
-
-/// Returns whether a serde bound can be generated for `ty`. It can't if `ty` uses a type parameter
-/// of the server, because such a type depends on the bounds of the impl block. Nor can it if `ty`
-/// contains `$crate`, because serde bounds are strings, in which `$crate` is not valid.
-fn can_be_bounded(ty: &str, generics: &Generics) -> bool {
-    let mut words = ty.split(|letter: char| !letter.is_alphanumeric() && letter != '_');
-    let is_parameter = |word| generics.type_params().any(|known| known.ident == word);
-    !ty.contains('$') && !words.any(is_parameter)
-}
-
-/// Implements the serde traits by calling the functions that [`derives`] generates. If a type is
-/// not serializable, those functions don't exist, and each call resolves to the trait method
-/// itself. That avoids follow-up errors. The recursion never runs, because the type already causes
-/// a compile error elsewhere.
-pub(crate) fn impl_serde(generics: &Generics, name: &Ident) -> TokenStream {
-    let serialize = quote! {
-        use __noex::__private::serde::Serialize as _;
-        Self::serialize(self, serializer)
-    };
-    let deserialize = quote! {
-        use __noex::__private::serde::Deserialize as _;
-        Self::deserialize(deserializer)
-    };
-    serde_traits(generics, name, &serialize, &deserialize)
-}
-
-/// Implements the serde traits for messages that can't leave their node. They always return an
-/// error.
-fn impl_local_serde(generics: &Generics, name: &Ident) -> TokenStream {
-    let serialize = quote! { __noex::__private::refuse_encode(serializer) };
-    let deserialize = quote! { __noex::__private::refuse_decode(deserializer) };
-    serde_traits(generics, name, &serialize, &deserialize)
-}
-
-fn serde_traits(
-    generics: &Generics,
-    name: &Ident,
-    serialize: &TokenStream,
-    deserialize: &TokenStream,
-) -> TokenStream {
-    let (_, types, clause) = generics.split_for_impl();
-    let parameters: Vec<_> = generics.params.iter().collect();
-    let allow_attribute = Server::allow_attribute();
-
-    quote! {
-        #[automatically_derived]
-        #allow_attribute
-        impl<#(#parameters),*> __noex::__private::serde::Serialize for #name #types #clause {
-            fn serialize<__S: __noex::__private::serde::Serializer>(
-                &self,
-                serializer: __S,
-            ) -> ::core::result::Result<__S::Ok, __S::Error> {
-                #serialize
-            }
-        }
-        #[automatically_derived]
-        #allow_attribute
-        impl<'de, #(#parameters),*> __noex::__private::serde::Deserialize<'de>
-            for #name #types #clause
-        {
-            fn deserialize<__D: __noex::__private::serde::Deserializer<'de>>(
-                deserializer: __D,
-            ) -> ::core::result::Result<Self, __D::Error> {
-                #deserialize
-            }
-        }
-    }
 }
 
 /// The syntax of a message's variant.

@@ -23,6 +23,7 @@ pub(crate) mod flow;
 mod reserved_names;
 pub(crate) mod owned_type;
 pub(crate) mod messages;
+pub(crate) mod message_serde;
 mod dispatch;
 mod client;
 mod casts;

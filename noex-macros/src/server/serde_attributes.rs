@@ -66,6 +66,11 @@ impl SerdeAttributes {
         [sent].into_iter().chain(self.aliases.clone()).collect()
     }
 
+    /// Returns `true` if there is an attribute that is not about names.
+    pub(crate) const fn has_options(&self) -> bool {
+        !self.options.is_empty()
+    }
+
     pub(crate) fn written_rename(&self) -> Option<&str> {
         self.written_rename.as_deref()
     }
