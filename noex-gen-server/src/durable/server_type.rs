@@ -52,7 +52,7 @@ impl ServerType {
 /// # Errors
 /// [`CallError::Codec`] if the state has a newer format, or can't be decoded.
 pub fn load_state<S: GenServer>(stored: &EncodedState) -> Result<Loaded<dyn Storable>, CallError> {
-    Ok(versions::load::<S>(stored)?.erase())
+    versions::load_erased::<S>(stored)
 }
 
 /// Returns the format number of a durable server, and `None` for other servers.

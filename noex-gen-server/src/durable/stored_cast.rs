@@ -3,24 +3,38 @@
 use std::borrow::Cow;
 
 use bytes::Bytes;
+use noex_core::codec::by_table::{
+    Fields, FromFields, Names, Slot, Source, read_struct, take_filled,
+};
 use noex_core::codec::{check_state, decode_state, decode_value, encode_state, encode_value};
 use noex_core::effects::discarding;
 use noex_core::process::catch;
-use noex_core::{TraceContext, Wire};
-use serde::{Deserialize, Serialize};
+use noex_core::{CallError, TraceContext, Wire};
+use serde::ser::SerializeStruct;
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::{has_casts, schedule_of};
 use crate::GenServer;
 use crate::moving::cause_of;
 
-#[derive(Serialize, Deserialize)]
+/// Stored as a struct with the fields `cast`, `trace` and `trace_rest`, without those that are `None`.
+/// Its serde is not derived, because it is compiled for each type of cast.
 struct StoredCast<C> {
     cast: C,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    trace: Option<String>,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    trace_rest: Option<String>,
+    trace: StoredTrace,
 }
+
+const NAME: &str = "StoredCast";
+const FIELD_NAMES: &[&str] = &["cast", "trace", "trace_rest"];
+const FIELDS: &Fields = &Fields {
+    expecting: "struct StoredCast",
+    names: Names {
+        written: FIELD_NAMES,
+        known: FIELD_NAMES,
+        indices: &[0, 1, 2],
+    },
+    required: 1,
+};
 
 /// A [`StoredCast`] without its cast, which may be what can't be decoded.
 #[derive(Serialize, Deserialize)]
@@ -42,10 +56,17 @@ struct Conditional {
 /// # Errors
 /// The cause, if the cast can't be decoded, or this program can't use its schedule.
 pub fn check_cast<S: GenServer>(data: &[u8]) -> Result<(), String> {
+    check_with(data, |data| match decode_stored::<S::Cast>(data) {
+        Ok(_dropped) => Ok(()),
+        Err(cause) => Err(cause),
+    })
+}
+
+fn check_with(data: &[u8], decode: fn(&[u8]) -> Result<(), String>) -> Result<(), String> {
     if let Some(every) = schedule_of(data)? {
         every.first_run(0)?;
     }
-    let checked = discarding(|| catch(|| decode_stored::<S::Cast>(data).map(drop)));
+    let checked = discarding(|| catch(|| decode(data)));
     checked.map_err(|panic| format!("its destructor {panic}"))?
 }
 
@@ -100,14 +121,17 @@ pub(super) fn encode_cast<S: GenServer>(
 /// # Errors
 /// The cause, if the value can't be encoded, or could not be decoded again.
 pub fn encode_stored<C: Wire>(cast: C, trace: Option<&TraceContext>) -> Result<Bytes, String> {
-    let stored = StoredCast {
-        cast,
-        trace: trace.and_then(|trace| Some(trace.parent()?.to_string())),
-        trace_rest: trace.and_then(TraceContext::rest),
-    };
-    let data = encode_state(&stored).map_err(|error| cause_of(&error))?;
-    check_state::<StoredCast<C>>(&data)
-        .map_err(|error| format!("it could not be decoded again: {}", cause_of(&error)))?;
+    let trace = StoredTrace::of(trace);
+    let stored = StoredCast { cast, trace };
+    checked(encode_state(&stored), check_state::<StoredCast<C>>)
+}
+
+fn checked(
+    encoded: Result<Bytes, CallError>,
+    check: fn(&[u8]) -> Result<(), CallError>,
+) -> Result<Bytes, String> {
+    let data = encoded.map_err(|error| cause_of(&error))?;
+    check(&data).map_err(|error| format!("it could not be decoded again: {}", cause_of(&error)))?;
     Ok(data)
 }
 
@@ -116,23 +140,120 @@ pub fn encode_stored<C: Wire>(cast: C, trace: Option<&TraceContext>) -> Result<B
 /// # Errors
 /// The cause, if the data is not a `C`.
 pub fn decode_stored<C: Wire>(data: &[u8]) -> Result<(C, Option<TraceContext>), String> {
+    let mut cast = None;
+    let mut decode = |data: &[u8]| match decode_state::<StoredCast<C>>(data) {
+        Ok(stored) => {
+            cast = Some(stored.cast);
+            Ok(stored.trace)
+        }
+        Err(error) => Err(error),
+    };
+    match decode_with(data, &mut decode) {
+        Ok(trace) => Ok((take_filled(&mut cast), trace)),
+        Err(cause) => Err(cause),
+    }
+}
+
+fn decode_with(
+    data: &[u8],
+    decode: &mut dyn FnMut(&[u8]) -> Result<StoredTrace, CallError>,
+) -> Result<Option<TraceContext>, String> {
     let data = stored_cast_of(data);
-    let decoded = catch(|| decode_state::<StoredCast<C>>(&data))
-        .map_err(|panic| format!("its decoder {panic}"))?;
-    let StoredCast {
-        cast,
-        trace,
-        trace_rest,
-    } = decoded.map_err(|error| format!("it can't be decoded: {}", cause_of(&error)))?;
-    let trace = trace.and_then(|parent| TraceContext::from_parts(&parent, trace_rest.as_deref()));
-    Ok((cast, trace))
+    let decoded = catch(|| decode(&data)).map_err(|panic| format!("its decoder {panic}"))?;
+    let trace = decoded.map_err(|error| format!("it can't be decoded: {}", cause_of(&error)))?;
+    Ok(trace.context())
 }
 
 /// Returns the trace of the row with this `data`.
 #[must_use]
 pub fn trace_of(data: &[u8]) -> Option<TraceContext> {
-    let StoredTrace { trace, trace_rest } = decode_state(&stored_cast_of(data)).ok()?;
-    TraceContext::from_parts(&trace?, trace_rest.as_deref())
+    decode_state::<StoredTrace>(&stored_cast_of(data))
+        .ok()?
+        .context()
+}
+
+impl StoredTrace {
+    fn of(trace: Option<&TraceContext>) -> Self {
+        Self {
+            trace: trace.and_then(|trace| Some(trace.parent()?.to_string())),
+            trace_rest: trace.and_then(TraceContext::rest),
+        }
+    }
+
+    fn context(&self) -> Option<TraceContext> {
+        TraceContext::from_parts(self.trace.as_ref()?, self.trace_rest.as_deref())
+    }
+
+    /// Starts a [`StoredCast`] with this trace.
+    fn open<S: Serializer>(&self, serializer: S) -> Result<S::SerializeStruct, S::Error> {
+        let len = 1 + usize::from(self.trace.is_some()) + usize::from(self.trace_rest.is_some());
+        serializer.serialize_struct(NAME, len)
+    }
+
+    /// Ends a [`StoredCast`] whose cast has been `written`.
+    fn close<F: SerializeStruct>(
+        &self,
+        written: Result<(), F::Error>,
+        mut fields: F,
+    ) -> Result<F::Ok, F::Error> {
+        written?;
+        for (name, value) in [("trace", &self.trace), ("trace_rest", &self.trace_rest)] {
+            match value {
+                Some(_) => fields.serialize_field(name, value)?,
+                None => fields.skip_field(name)?,
+            }
+        }
+        fields.end()
+    }
+}
+
+impl<C: Serialize> Serialize for StoredCast<C> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        match self.trace.open(serializer) {
+            Ok(mut fields) => {
+                let written = fields.serialize_field("cast", &self.cast);
+                self.trace.close(written, fields)
+            }
+            Err(error) => Err(error),
+        }
+    }
+}
+
+impl<'de, C: Deserialize<'de>> Deserialize<'de> for StoredCast<C> {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        read_struct(deserializer, NAME, FIELDS)
+    }
+}
+
+impl<'de, C: Deserialize<'de>> FromFields<'de> for StoredCast<C> {
+    fn from_fields<S: Source<'de>>(
+        _index: usize,
+        fields: &'static Fields,
+        source: S,
+    ) -> Result<Self, S::Error> {
+        let mut cast = None;
+        match read_fields(fields, source, &mut cast) {
+            Ok(trace) => Ok(Self {
+                cast: take_filled(&mut cast),
+                trace,
+            }),
+            Err(error) => Err(error),
+        }
+    }
+}
+
+fn read_fields<'de, S: Source<'de>>(
+    fields: &'static Fields,
+    source: S,
+    cast: &mut dyn Slot<'de, S>,
+) -> Result<StoredTrace, S::Error> {
+    let mut trace = None;
+    let mut trace_rest = None;
+    source.fill(fields, &mut [cast, &mut trace, &mut trace_rest])?;
+    Ok(StoredTrace {
+        trace: take_filled(&mut trace),
+        trace_rest: take_filled(&mut trace_rest),
+    })
 }
 
 #[cfg(test)]

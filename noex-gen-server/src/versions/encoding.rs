@@ -36,9 +36,11 @@ pub struct EncodedState {
 /// Returns the format number that `S` declares.
 #[must_use]
 pub const fn own_format<S: GenServer>() -> u32 {
-    match S::STATE_CODEC {
-        Some(codec) => codec.format,
-        None => 0,
+    const {
+        match S::STATE_CODEC {
+            Some(codec) => codec.format,
+            None => 0,
+        }
     }
 }
 
@@ -50,7 +52,12 @@ pub(super) const fn has_migrations<S: GenServer>() -> bool {
 /// Returns the format in which an `S` is written if that loses nothing.
 #[must_use]
 pub fn written_format<S: GenServer>() -> u32 {
-    downgrade::<S>().map_or_else(own_format::<S>, |(format, _)| format)
+    if const { has_migrations::<S>() }
+        && let Some((format, _)) = downgrade::<S>()
+    {
+        return format;
+    }
+    own_format::<S>()
 }
 
 /// Decodes a state of any format. One that is newer than the program is tried as an `S`.
@@ -59,17 +66,27 @@ pub fn written_format<S: GenServer>() -> u32 {
 /// [`CallError::Codec`] if the bytes are not of their type, if the migration panics, or if an `S`
 /// has no codec.
 pub fn decode<S: GenServer>(format: u32, data: &[u8]) -> Result<Box<S>, CallError> {
-    let state = if const { has_migrations::<S>() }
-        && let Some((_, upgrade)) = upgrade::<S>(format)
+    if const { has_migrations::<S>() }
+        && let Some(decoded) = decode_old(format, data)
     {
-        catch(|| (upgrade.decode)(data)).map_err(|panic| panicked(&panic))?
-    } else {
-        match (codec::<S>()?.decode)(data) {
-            Err(error) if format < own_format::<S>() => Err(lacks_migration(format, &error)),
-            decoded => decoded,
-        }
+        return decoded;
+    }
+    let Some(codec) = &S::STATE_CODEC else {
+        return Err(not_movable());
     };
-    state.map(Box::new)
+    match (codec.decode)(data) {
+        Ok(state) => Ok(Box::new(state)),
+        Err(error) => Err(undecodable(format, codec.format, error)),
+    }
+}
+
+/// Decodes a state with the migration for its format, if there is one.
+fn decode_old<S: GenServer>(format: u32, data: &[u8]) -> Option<Result<Box<S>, CallError>> {
+    let (_, upgrade) = upgrade::<S>(format)?;
+    Some(match catch(|| (upgrade.decode)(data)) {
+        Ok(decoded) => decoded.map(Box::new),
+        Err(panic) => Err(panicked(&panic)),
+    })
 }
 
 /// Encodes a state in the older format of its migration if that loses nothing, and else in its own.
@@ -77,7 +94,10 @@ pub fn decode<S: GenServer>(format: u32, data: &[u8]) -> Result<Box<S>, CallErro
 /// # Errors
 /// [`CallError::Codec`] if the state can't be encoded.
 pub fn encode<S: GenServer>(state: &S) -> Result<EncodedState, CallError> {
-    Ok(choose_format(state, state.encode()?))
+    match state.encode() {
+        Ok(own) => Ok(choose_format(state, own)),
+        Err(error) => Err(error),
+    }
 }
 
 /// Like [`decode`], but refuses a newer format.
@@ -85,17 +105,28 @@ pub fn encode<S: GenServer>(state: &S) -> Result<EncodedState, CallError> {
 /// # Errors
 /// The same as [`decode`].
 pub fn decode_known<S: GenServer>(format: u32, data: &[u8]) -> Result<Box<S>, CallError> {
-    if format > own_format::<S>() {
-        let formats = describe_formats::<S>(format);
+    match check_known(format, own_format::<S>()) {
+        Ok(()) => decode(format, data),
+        Err(error) => Err(error),
+    }
+}
+
+/// Fails if `format` is newer than the `own` format of the program.
+pub(super) fn check_known(format: u32, own: u32) -> Result<(), CallError> {
+    if format > own {
+        let formats = describe(format, own);
         return Err(CallError::Codec(format!("it {formats}").into()));
     }
-    decode(format, data)
+    Ok(())
 }
 
 /// Returns the part of an error message that names both formats.
 #[must_use]
 pub fn describe_formats<S: GenServer>(format: u32) -> String {
-    let own = own_format::<S>();
+    describe(format, own_format::<S>())
+}
+
+fn describe(format: u32, own: u32) -> String {
     format!("has format {format}, but this program has format {own}")
 }
 
@@ -138,7 +169,12 @@ pub trait Storable: Any + Send {
 
 impl<S: GenServer> Storable for S {
     fn stored_view(&self) -> Option<Result<View, String>> {
-        Some(S::STATE_CODEC?.view?(self))
+        match S::STATE_CODEC {
+            Some(StateCodec {
+                view: Some(view), ..
+            }) => Some(view(self)),
+            _ => None,
+        }
     }
 
     fn in_written_format(&self) -> Result<EncodedState, CallError> {
@@ -146,32 +182,56 @@ impl<S: GenServer> Storable for S {
     }
 
     fn encode(&self) -> Result<Bytes, CallError> {
-        (codec::<S>()?.encode)(self)
+        match S::STATE_CODEC {
+            Some(codec) => (codec.encode)(self),
+            None => Err(not_movable()),
+        }
     }
 
     fn to_store(&self, own: Bytes) -> Result<EncodedState, CallError> {
-        let chosen = choose_format(self, own);
-        if chosen.format == own_format::<S>() {
-            (codec::<S>()?.check)(&chosen.data)?;
+        match S::STATE_CODEC {
+            Some(codec) => checked(choose_format(self, own), codec.format, codec.check),
+            None => Err(not_movable()),
         }
-        Ok(chosen)
     }
+}
+
+/// Checks a state in the `own` format. One in an older format has been decoded before it was chosen.
+fn checked(
+    chosen: EncodedState,
+    own: u32,
+    check: fn(&[u8]) -> Result<(), CallError>,
+) -> Result<EncodedState, CallError> {
+    if chosen.format == own {
+        check(&chosen.data)?;
+    }
+    Ok(chosen)
 }
 
 /// Like [`encode`], for a state that is already encoded in its `own` format.
 pub(super) fn choose_format<S: GenServer>(state: &S, own: Bytes) -> EncodedState {
     if const { has_migrations::<S>() }
-        && let Some((format, downgrade)) = downgrade::<S>()
+        && let Some(older) = in_older_format(state, &own)
     {
-        match on_trial(|| without_loss(state, &own, format, downgrade)) {
-            Ok(Some(data)) => return EncodedState { format, data },
-            Ok(None) => {}
-            Err(error) => report_failed_downgrade::<S>(format, &error),
-        }
+        return older;
     }
     EncodedState {
-        format: own_format::<S>(),
+        format: const { own_format::<S>() },
         data: own,
+    }
+}
+
+fn in_older_format<S: GenServer>(state: &S, own: &[u8]) -> Option<EncodedState> {
+    let (format, downgrade) = downgrade::<S>()?;
+    match on_trial(|| without_loss(state, own, format, downgrade)) {
+        Ok(data) => Some(EncodedState {
+            format,
+            data: data?,
+        }),
+        Err(error) => {
+            report_failed_downgrade::<S>(format, &error);
+            None
+        }
     }
 }
 
@@ -234,9 +294,6 @@ pub(super) fn on_trial<T>(work: impl FnOnce() -> Result<T, CallError>) -> Result
 
 /// Returns the migration that reads `format`, with the format that it names.
 pub(super) fn upgrade<S: GenServer>(format: u32) -> Option<(u32, &'static Upgrade<S>)> {
-    if const { !has_migrations::<S>() } {
-        return None;
-    }
     S::STATE_CODEC?
         .all_migrations()
         .iter()
@@ -250,9 +307,6 @@ pub(super) fn upgrade<S: GenServer>(format: u32) -> Option<(u32, &'static Upgrad
 }
 
 pub(super) fn downgrade<S: GenServer>() -> Option<(u32, &'static Downgrade<S>)> {
-    if const { !has_migrations::<S>() } {
-        return None;
-    }
     S::STATE_CODEC?
         .all_migrations()
         .iter()
@@ -262,17 +316,21 @@ pub(super) fn downgrade<S: GenServer>() -> Option<(u32, &'static Downgrade<S>)> 
         })
 }
 
-fn codec<S: GenServer>() -> Result<StateCodec<S>, CallError> {
-    S::STATE_CODEC.ok_or_else(|| CallError::Codec("the server is not movable".into()))
+fn not_movable() -> CallError {
+    CallError::Codec("the server is not movable".into())
 }
 
 fn panicked(panic: &Panic) -> CallError {
     CallError::Codec(format!("the migration {panic}").into())
 }
 
-/// Replaces the advice for a missing field: a default would hide that the old value is not converted.
-fn lacks_migration(format: u32, error: &CallError) -> CallError {
-    let cause = cause_of(error);
+/// For a state that is older than the `own` format, replaces the advice for a missing field: a default
+/// would hide that the old value is not converted.
+fn undecodable(format: u32, own: u32, error: CallError) -> CallError {
+    if format >= own {
+        return error;
+    }
+    let cause = cause_of(&error);
     let cause = cause.trim_end_matches("; give it #[serde(default)]");
     let advice = format!("this program has no `#[migrate(from = {format})]`");
     CallError::Codec(format!("{cause}; {advice}").into())

@@ -1,14 +1,14 @@
 //! What the start of a durable server does with its stored state.
 
+use std::any::Any;
+
 use bytes::Bytes;
 use noex_core::CallError;
 use noex_core::codec::{Preserved, Tree, preserve, with_field};
 use noex_core::process::Contained;
 
-use super::encoding::{
-    EncodedState, Storable, choose_format, decode, decode_known, downgrade, has_migrations,
-    on_trial, own_format, upgrade,
-};
+use super::encoding::{EncodedState, Storable, check_known, on_trial};
+use super::formats::Formats;
 use crate::GenServer;
 
 /// The maximum number of paths in an error.
@@ -31,34 +31,43 @@ pub struct Loaded<S: ?Sized> {
     pub is_exact: bool,
 }
 
-impl<S: GenServer> Loaded<S> {
-    /// Forgets the type of the state.
-    pub(crate) fn erase(self) -> Loaded<dyn Storable> {
-        Loaded {
-            state: self.state,
-            row: self.row,
-            dropped: self.dropped,
-            own: self.own,
-            is_exact: self.is_exact,
-        }
-    }
-}
-
 /// Decodes a stored state, and brings its row to the format that this program writes.
 ///
 /// # Errors
 /// [`CallError::Codec`] if the state has a newer format, or can't be decoded.
+#[expect(clippy::missing_panics_doc, reason = "it can't panic")]
 pub fn load<S: GenServer>(stored: &EncodedState) -> Result<Loaded<S>, CallError> {
-    let state = Contained::new(decode_known::<S>(stored.format, &stored.data)?);
-    let own = S::encode(&state)?;
-    let written = choose_format::<S>(&state, own.clone());
+    let loaded = load_erased::<S>(stored)?;
+    let state: Box<dyn Any> = loaded.state;
+    Ok(Loaded {
+        state: state.downcast().expect("it was decoded as an `S`"),
+        row: loaded.row,
+        dropped: loaded.dropped,
+        own: loaded.own,
+        is_exact: loaded.is_exact,
+    })
+}
 
-    let reader = |format| upgrade::<S>(format).map(|(format, _)| format);
+/// Like [`load`], and forgets the type of the state.
+///
+/// # Errors
+/// The same as [`load`].
+pub fn load_erased<S: GenServer>(stored: &EncodedState) -> Result<Loaded<dyn Storable>, CallError> {
+    load_with(&const { Formats::of::<S>() }, stored)
+}
+
+fn load_with(formats: &Formats, stored: &EncodedState) -> Result<Loaded<dyn Storable>, CallError> {
+    check_known(stored.format, formats.own)?;
+    let state = Contained::new((formats.decode)(stored.format, &stored.data)?);
+    let own = state.encode()?;
+    let written = formats.choose(&**state, own.clone());
+
+    let reader = |format| formats.upgrade(format).map(|(format, _)| format);
     let is_same_type =
         stored.format <= written.format && reader(stored.format) == reader(written.format);
-    let (row, dropped, is_exact) = if const { !has_migrations::<S>() } || is_same_type {
+    let (row, dropped, is_exact) = if is_same_type {
         let format = written.format;
-        let preserved = within_type::<S>(&stored.data, &written);
+        let preserved = within_type(formats, &stored.data, &written);
         if stored.format < format && preserved.dropped.is_empty() {
             // The new number must not label old names, because it says that an `alias` can go.
             (written, Vec::new(), true)
@@ -71,7 +80,7 @@ pub fn load<S: GenServer>(stored: &EncodedState) -> Result<Loaded<S>, CallError>
             )
         }
     } else {
-        let (row, dropped) = across_types::<S>(stored, &written, &own)?;
+        let (row, dropped) = across_types(formats, stored, &written, &own)?;
         let is_exact = row == written;
         (row, dropped, is_exact)
     };
@@ -86,24 +95,25 @@ pub fn load<S: GenServer>(stored: &EncodedState) -> Result<Loaded<S>, CallError>
 }
 
 /// Merges a state that is read and `written` with the same type into the `stored` one.
-fn within_type<S: GenServer>(stored: &Bytes, written: &EncodedState) -> Preserved {
+fn within_type(formats: &Formats, stored: &Bytes, written: &EncodedState) -> Preserved {
     preserve(stored, &written.data, &|data| {
-        reload::<S>(written.format, data)
+        reload(formats, written.format, data)
     })
 }
 
 /// Returns the row of a state that is `written` with another type than the one that has read it, and
 /// the paths that its next change drops.
-fn across_types<S: GenServer>(
+fn across_types(
+    formats: &Formats,
     stored: &EncodedState,
     written: &EncodedState,
     own: &Bytes,
 ) -> Result<(EncodedState, Vec<String>), CallError> {
-    let Some((_, upgrade)) = upgrade::<S>(stored.format) else {
-        let format = own_format::<S>();
+    let Some((_, reload_old)) = formats.upgrade(stored.format) else {
+        let format = formats.own;
         let data = own.clone();
         let Preserved { data, dropped, .. } =
-            within_type::<S>(&stored.data, &EncodedState { format, data });
+            within_type(formats, &stored.data, &EncodedState { format, data });
         let row = if dropped.is_empty() {
             written.clone()
         } else {
@@ -112,7 +122,7 @@ fn across_types<S: GenServer>(
         return Ok((row, dropped));
     };
 
-    let as_old = |data: &[u8]| on_trial(|| (upgrade.reload)(data));
+    let as_old = |data: &[u8]| on_trial(|| reload_old(data));
     let known = as_old(&stored.data)?;
     let dropped = preserve(&stored.data, &known, &|data| as_old(data).ok()).dropped;
     if dropped.is_empty() {
@@ -124,12 +134,12 @@ fn across_types<S: GenServer>(
     let name = format!("noex.format_{}", stored.format);
     let with_old = with_field(&written.data, &name, &stored.data).map(Bytes::from);
     let is_ignored =
-        |data: &Bytes| reload::<S>(format, data).is_some_and(|again| again.len() < data.len());
+        |data: &Bytes| reload(formats, format, data).is_some_and(|again| again.len() < data.len());
     if let Some(data) = with_old.filter(is_ignored) {
         return Ok((EncodedState { format, data }, dropped));
     }
 
-    let again = on_trial(|| S::encode(&*decode::<S>(stored.format, &stored.data)?))?;
+    let again = on_trial(|| (formats.decode)(stored.format, &stored.data)?.encode())?;
     if is_same(&again, own) {
         return Ok((stored.clone(), dropped));
     }
@@ -140,13 +150,10 @@ fn across_types<S: GenServer>(
 }
 
 /// Decodes a state of a format that this program writes, and encodes it in this format again.
-fn reload<S: GenServer>(format: u32, data: &[u8]) -> Option<Bytes> {
+fn reload(formats: &Formats, format: u32, data: &[u8]) -> Option<Bytes> {
     let again = on_trial(|| {
-        let copy = decode::<S>(format, data)?;
-        match downgrade::<S>().filter(|(to, _)| *to == format) {
-            Some((_, downgrade)) => (downgrade.encode)(&copy),
-            None => S::encode(&copy),
-        }
+        let copy = (formats.decode)(format, data)?;
+        formats.encode_as(&*copy, format)
     });
     again.ok()
 }

@@ -10,6 +10,7 @@
 mod state_codec;
 mod migration;
 mod encoding;
+mod formats;
 mod loading;
 mod catalog;
 
@@ -20,4 +21,5 @@ pub use migration::Migration;
 pub use state_codec::StateCodec;
 
 pub use encoding::{Storable, check_size, contained, decode_known, describe_formats};
+pub use loading::load_erased;
 pub use state_codec::CheckEntry;
