@@ -8,7 +8,7 @@ struct Shop;
 
 #[noex::server]
 impl Shop {
-    fn init((): ()) -> Self {
+    fn init(_: ()) -> Self {
         Self
     }
 
@@ -24,6 +24,8 @@ impl Shop {
     #[cast]
     fn pay(&mut self, #[serde(rename = "cents")] _amount: u8) {}
 }
+
+type Generated = <Shop as noex::GenServer>::Cast;
 
 mod derived {
     #[derive(serde::Serialize, serde::Deserialize)]
@@ -76,7 +78,7 @@ fn a_message_has_the_values_and_errors_of_the_derives_in_json_and_in_the_codec()
         "[]",
     ] {
         assert_eq!(
-            outcome(serde_json::from_str::<ShopCast>(text)),
+            outcome(serde_json::from_str::<Generated>(text)),
             outcome(serde_json::from_str::<derived::ShopCast>(text)),
         );
         let value: serde_json::Value = serde_json::from_str(text).unwrap();
@@ -99,7 +101,7 @@ fn numbers_and_byte_strings_stand_for_names_and_fields_as_in_the_derives() {
 #[track_caller]
 fn assert_decodes_alike(bytes: &[u8]) {
     assert_eq!(
-        outcome(decode_value::<ShopCast>(bytes)),
+        outcome(decode_value::<Generated>(bytes)),
         outcome(decode_value::<derived::ShopCast>(bytes)),
     );
 }

@@ -391,8 +391,11 @@ fn visit<'de, V: Visitor<'de>>(mut value: Opened<'_, 'de>, visitor: V) -> Result
     }
 }
 
-/// Takes the visitor by value like all other arms of [`visit`], which then needs no drop flag.
 #[cold]
+#[expect(
+    clippy::needless_pass_by_value,
+    reason = "if all its arms take the visitor, `visit` needs no drop flag"
+)]
 fn refuse<'de, V: Visitor<'de>>(start: &Start<'de>, visitor: V) -> Result<V::Value, Error> {
     Err(start.refusal(&visitor))
 }

@@ -105,7 +105,9 @@ impl<'a> MessageSerde<'a> {
             let expecting = format!("struct variant {}::{}", self.name, handler.variant);
             let names = names(field_names(handler));
             let required = handler.fields().len();
-            quote! { __by_table::Fields { expecting: #expecting, names: #names, required: #required } }
+            quote! {
+                __by_table::Fields { expecting: #expecting, names: #names, required: #required }
+            }
         });
         quote! { __by_table::Enum { name: #name, variants: #variants, fields: &[#(#fields),*] } }
     }
@@ -119,7 +121,9 @@ impl<'a> MessageSerde<'a> {
             let variant = handler.serde.names(&handler.variant)[0].value();
             let write = match Shape::of(handler) {
                 Shape::Unit => quote! {
-                    __serde::Serializer::serialize_unit_variant(__serializer, #name, #index, #variant)
+                    __serde::Serializer::serialize_unit_variant(
+                        __serializer, #name, #index, #variant
+                    )
                 },
                 Shape::OfReply => quote! {
                     __serde::Serializer::serialize_newtype_variant(
@@ -240,7 +244,7 @@ impl<'a> MessageSerde<'a> {
         {
             let ty = input.ty.to_token_stream().to_string();
             if can_be_bounded(&ty, self.generics) {
-                // The compiler rejects an unmet bound that has no generic parameter, so add a lifetime.
+                // The compiler rejects an unmet bound without a generic parameter: add a lifetime.
                 bounds += &format!("for<'__a> {ty}: __noex::__private::serde::{serde_trait},");
             }
         }
