@@ -266,13 +266,12 @@ impl<S: GenServer> Future for Start<S> {
 
         let process = &this.process;
         let ended = || process.as_ref().expect("it was spawned").ended();
-        match ready!(this.starter.poll_started(&ended, cx)) {
-            Ok(()) => {
-                let process = this.process.take().expect("it was spawned");
-                Poll::Ready(Ok(ServerRef::local(process)))
-            }
-            Err(error) => Poll::Ready(Err(error)),
-        }
+        let outcome = ready!(this.starter.poll_started(&ended, cx));
+        let process = this.process.take();
+        Poll::Ready(match outcome {
+            Ok(()) => Ok(ServerRef::local(process.expect("it was spawned"))),
+            Err(error) => Err(error),
+        })
     }
 }
 
