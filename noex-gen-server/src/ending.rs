@@ -229,7 +229,9 @@ impl<S: GenServer> AnyServer for Stateless<'_, S> {
     fn take_all(&mut self, items: &mut Vec<Item>) {
         for item in self.inbox.take_all(self.cx.process()) {
             items.push(match item {
-                Incoming::Message(request) => Incoming::Message(Unencoded::new(request)),
+                Incoming::Message(request) => {
+                    Incoming::Message(Unencoded::new(request, size_of::<Request<S>>(), None))
+                }
                 Incoming::Encoded(inbound) => Incoming::Encoded(inbound),
                 Incoming::Info(info) => Incoming::Info(info),
             });

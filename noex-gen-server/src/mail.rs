@@ -44,15 +44,20 @@ pub struct Unencoded<R: ?Sized = dyn AnyRequest> {
 }
 
 impl Unencoded {
-    pub(crate) fn new<S: GenServer>(request: Request<S>) -> Box<Self> {
+    pub(crate) fn new<S: GenServer>(
+        request: Request<S>,
+        size: usize,
+        encoded: Option<EncodedLater>,
+    ) -> Box<Self> {
         Box::new(Unencoded {
-            size: size_of::<Request<S>>(),
-            encoded: None,
+            size,
+            encoded,
             request: Some(Contained::new(request)),
         })
     }
 
     /// Takes the request out. Returns `None` if it is for another type of server.
+    #[expect(clippy::manual_map, reason = "`map` would be compiled for each type")]
     pub(crate) fn take<S: GenServer>(&mut self) -> Option<Request<S>> {
         let request: &mut dyn Any = &mut self.request;
         match request.downcast_mut() {
@@ -173,10 +178,7 @@ impl Mail {
         timeout: Option<Duration>,
         encoded: Option<EncodedLater>,
     ) -> Self {
-        let mut unencoded = Unencoded::new(request);
-        unencoded.size = size;
-        unencoded.encoded = encoded;
-        Self::of_unencoded(unencoded, timeout)
+        Self::of_unencoded(Unencoded::new(request, size, encoded), timeout)
     }
 
     fn of_unencoded(unencoded: Box<Unencoded>, timeout: Option<Duration>) -> Self {

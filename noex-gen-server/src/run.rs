@@ -109,7 +109,9 @@ impl<S: GenServer, O: ExitHook> ServerLoop<S, O> {
 
     /// Returns the state that the previous process of a distributed child has left, if any.
     fn resume_from_seat(&mut self) -> Option<S> {
-        S::STATE_CODEC?;
+        if const { S::STATE_CODEC.is_none() } {
+            return None;
+        }
         let state = self.cx.seat()?.lock().state.take();
         Some(self.resume(state?.into_value(&self.cx)?))
     }

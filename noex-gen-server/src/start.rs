@@ -223,10 +223,7 @@ impl<S: GenServer> Start<S> {
 
     /// Spawns the process, which reports the result of `init` to the starter.
     fn spawn(&mut self, args: S::Args) -> Result<(), StartError> {
-        let mut spawn = match self.starter.prepare() {
-            Ok(spawn) => spawn,
-            Err(error) => return Err(error),
-        };
+        let mut spawn = self.starter.prepare()?;
         spawn.options.process_type = process_type::<S>();
         let args = StartArgs {
             args,

@@ -11,6 +11,9 @@
 //!
 //! A slot moves at once, with a list of its keys. These become *residents* of their old node, and
 //! follow one by one, each with its state and its mailbox.
+//!
+//! Almost nothing here is generic. A table knows the type of its entities as a `Kind`, and their
+//! processes as trait objects. Only an `EntityRef` turns a process back into a typed one.
 
 mod entity_type;
 mod kind;
