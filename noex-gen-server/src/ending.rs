@@ -227,7 +227,7 @@ impl<S: GenServer> AnyServer for Stateless<'_, S> {
     }
 
     fn take_all(&mut self, items: &mut Vec<Item>) {
-        for item in self.inbox.take_all(self.cx.process()) {
+        self.inbox.take_all(self.cx.process(), |item| {
             items.push(match item {
                 Incoming::Message(request) => {
                     Incoming::Message(Unencoded::new(request, size_of::<Request<S>>(), None))
@@ -235,7 +235,7 @@ impl<S: GenServer> AnyServer for Stateless<'_, S> {
                 Incoming::Encoded(inbound) => Incoming::Encoded(inbound),
                 Incoming::Info(info) => Incoming::Info(info),
             });
-        }
+        });
     }
 }
 

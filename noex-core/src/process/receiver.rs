@@ -201,17 +201,15 @@ impl<M: Send + 'static> Inbox<M> {
         process.mailbox().shrink();
     }
 
-    /// Makes the mailbox of `process` refuse further messages, and returns the items that were not
-    /// received.
-    pub fn take_all(&mut self, process: &Process<M>) -> Vec<Incoming<M>> {
+    /// Makes the mailbox of `process` refuse further messages, and passes the items that were not
+    /// received to `take`, in their order.
+    pub fn take_all(&mut self, process: &Process<M>, mut take: impl FnMut(Incoming<M>)) {
         let mailbox = process.mailbox();
         mailbox.seal();
         mailbox.take_all(&mut self.batch);
-        let mut items = Vec::new();
         while let Some(item) = self.batch.pop_front() {
-            items.push(item);
+            take(item);
         }
-        items
     }
 
     /// Returns one of the items that are received before those in the mailbox.
