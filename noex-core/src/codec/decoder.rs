@@ -331,7 +331,8 @@ impl<'de> Decoder<'de> {
         }
     }
 
-    /// Takes one of the first `names` as the likely one, by the length and first byte of the next text.
+    /// Takes one of the first `names` as the likely one, by the length and first byte of the next
+    /// text.
     #[inline]
     fn guess_name(&mut self, names: &'static [Name]) {
         let text = { self.input }.short_text().unwrap_or_default();

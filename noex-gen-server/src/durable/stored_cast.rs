@@ -17,8 +17,8 @@ use super::{has_casts, schedule_of};
 use crate::GenServer;
 use crate::moving::cause_of;
 
-/// Stored as a struct with the fields `cast`, `trace` and `trace_rest`, without those that are `None`.
-/// Its serde is not derived, because it is compiled for each type of cast.
+/// Stored as a struct with the fields `cast`, `trace` and `trace_rest`, without those that are
+/// `None`. Its serde is not derived, because it is compiled for each type of cast.
 struct StoredCast<C> {
     cast: C,
     trace: StoredTrace,

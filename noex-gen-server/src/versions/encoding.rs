@@ -196,7 +196,8 @@ impl<S: GenServer> Storable for S {
     }
 }
 
-/// Checks a state in the `own` format. One in an older format has been decoded before it was chosen.
+/// Checks a state in the `own` format. One in an older format has been decoded before it was
+/// chosen.
 fn checked(
     chosen: EncodedState,
     own: u32,
@@ -324,8 +325,8 @@ fn panicked(panic: &Panic) -> CallError {
     CallError::Codec(format!("the migration {panic}").into())
 }
 
-/// For a state that is older than the `own` format, replaces the advice for a missing field: a default
-/// would hide that the old value is not converted.
+/// For a state that is older than the `own` format, replaces the advice for a missing field: a
+/// default would hide that the old value is not converted.
 fn undecodable(format: u32, own: u32, error: CallError) -> CallError {
     if format >= own {
         return error;

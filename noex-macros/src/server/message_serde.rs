@@ -43,8 +43,8 @@ impl<'a> MessageSerde<'a> {
 
     /// Generates the attributes of the enum.
     ///
-    /// The name `$noex::Message` tells the decoder of noex-core that the enum may have the arguments
-    /// of another version of a handler.
+    /// The name `$noex::Message` tells the decoder of noex-core that the enum may have the
+    /// arguments of another version of a handler.
     pub(crate) fn derives(&self) -> TokenStream {
         if !self.is_derived() {
             return TokenStream::new();
@@ -65,8 +65,8 @@ impl<'a> MessageSerde<'a> {
     /// `deserialize`, which have [bounds](Self::bounds) for the types of the parameters.
     ///
     /// If a type is not serializable, those functions don't exist, and each call resolves to the
-    /// trait method itself. That avoids follow-up errors. The recursion never runs, because the type
-    /// causes an error in the code of [`checks`](super::messages::checks).
+    /// trait method itself. That avoids follow-up errors. The recursion never runs, because the
+    /// type causes an error in the code of [`checks`](super::messages::checks).
     pub(crate) fn impls(&self) -> TokenStream {
         let serialize = quote! {
             use __noex::__private::serde::Serialize as _;

@@ -1,8 +1,9 @@
 //! The serde of generated messages, from a table of their names.
 //!
-//! It makes the same calls to any serializer and deserializer as serde's derives do. But the derives
-//! have two visitors for each variant, and rustc compiles some twenty methods for each visitor.
-//! Here, an enum has one visitor for the fields of all its variants, and all enums share the rest.
+//! It makes the same calls to any serializer and deserializer as serde's derives do. But the
+//! derives have two visitors for each variant, and rustc compiles some twenty methods for each
+//! visitor. Here, an enum has one visitor for the fields of all its variants, and all enums share
+//! the rest.
 
 mod table;
 mod writing;
