@@ -255,7 +255,7 @@ impl<S: GenServer> Asker<'_, S> {
             let error = match self.ask(protocol, &mut encode).await {
                 Ok(reply) => return Ok(reply),
                 Err(error) if Absent::is_error(&error) => return Err(error),
-                // A node with an earlier release of noex only knows plain calls.
+                // Another version of the program may not have made the server durable.
                 Err(CallError::WrongServer) if protocol != protocol_of::<S>() => {
                     protocol = protocol_of::<S>();
                     continue;

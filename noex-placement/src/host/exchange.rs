@@ -46,7 +46,6 @@ impl DistributedSupervisor {
             from,
             host,
             stalled_lease,
-            is_current: _,
             all_slots,
             content,
         } = message;
@@ -164,7 +163,6 @@ impl DistributedSupervisor {
                     .and_then(|store| store.leases().stalled_lease()),
                 _ => None,
             },
-            is_current: true,
             all_slots,
             content,
         };

@@ -1,7 +1,6 @@
 //! Pure: `HostStore`, what a host with durable servers tells the other hosts about its store.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
@@ -11,11 +10,6 @@ use crate::plan::ItemId;
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(super) struct HostStore {
     pub(super) id: u64,
-    /// This field and `since` have no meaning, but release 0.1.2 can't decode a store without them.
-    #[serde(default)]
-    is_shared: bool,
-    #[serde(default)]
-    since: Duration,
     formats: BTreeMap<ItemId, u32>,
     /// The format number of all items, instead of `formats`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -30,8 +24,6 @@ impl HostStore {
         }
         Some(Self {
             id,
-            is_shared: false,
-            since: Duration::MAX,
             formats,
             format_of_all: None,
         })
@@ -40,9 +32,9 @@ impl HostStore {
     /// Returns the same store without its list of items, which must all have the same format.
     pub(super) fn without_list(&self) -> Self {
         Self {
+            id: self.id,
             formats: BTreeMap::new(),
             format_of_all: self.formats.values().next().copied(),
-            ..*self
         }
     }
 

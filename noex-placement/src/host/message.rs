@@ -20,9 +20,6 @@ pub struct HostMessage {
     /// content, because older releases ignore unknown fields.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) stalled_lease: Option<u64>,
-    /// Always `true`. A host of release 0.1.2 otherwise answers `Introduce` with a list of all slots.
-    #[serde(default)]
-    pub(super) is_current: bool,
     /// Replaces `Store` and `Items` for a host of entities. The content is then an empty `Pull`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) all_slots: Option<AllSlots>,

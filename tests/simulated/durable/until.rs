@@ -91,7 +91,7 @@ impl GenServer for Till {
     }
 }
 
-/// Stands for a gauge on release 0.1.2: it is not durable, so it refuses the calls of `until`.
+/// The gauge of an earlier version of the program: it is not durable, so it refuses the calls of `until`.
 struct OldGauge(u64);
 
 #[noex::server(entity, protocol = "gauge")]

@@ -160,7 +160,8 @@ mod tests {
             hello((1, 1)).agree(&peer, 1)
         };
         assert_eq!(agree(1), Err(HandshakeError::TooOld));
-        assert_eq!(agree(3), Ok(1));
+        assert_eq!(agree(3), Err(HandshakeError::TooOld));
+        assert_eq!(agree(7), Ok(1));
     }
 
     #[test]

@@ -13,14 +13,17 @@ const WIRES: (u16, u16) = (1, 1);
 /// The capability bit for flow control: the node uses credit, and sends large signals in chunks.
 const FLOW_CONTROL: u64 = 1;
 
-/// The capability bit of release 0.1.2 and later ones. A peer without it runs 0.1.1 or 0.1.0.
+/// The capability bit of release 0.1.2 and later ones.
 const SINCE_0_1_2: u64 = 2;
 
-/// The capability bit of release 0.1.3 and later ones, by which the next release can refuse 0.1.2.
+/// The capability bit of release 0.1.3 and later ones.
 const SINCE_0_1_3: u64 = 4;
 
+/// The capability bit of release 0.1.4 and later ones, by which the next release can refuse 0.1.3.
+const SINCE_0_1_4: u64 = 8;
+
 /// The capabilities of the previous release. A peer that lacks one is refused.
-pub(super) const REQUIRED: u64 = FLOW_CONTROL | SINCE_0_1_2;
+pub(super) const REQUIRED: u64 = FLOW_CONTROL | SINCE_0_1_2 | SINCE_0_1_3;
 
 /// The protocol versions and features that a node supports. A range consists of its lowest and its
 /// highest version.
@@ -60,7 +63,7 @@ impl SupportedVersions {
     pub(crate) const CURRENT: Self = Self {
         handshakes: HANDSHAKES,
         wires: WIRES,
-        capabilities: REQUIRED | SINCE_0_1_3,
+        capabilities: REQUIRED | SINCE_0_1_4,
         unknown_frame_kind: None,
     };
 
