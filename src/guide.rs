@@ -149,6 +149,9 @@ mod upgrading_to_0_1_2 {}
 #[doc = include_str!("../docs/guide/upgrading-to-0-1-3.md")]
 mod upgrading_to_0_1_3 {}
 
+#[doc = include_str!("../docs/guide/upgrading-to-0-1-4.md")]
+mod upgrading_to_0_1_4 {}
+
 /// Sends the newsletter of `exactly-once-in-depth.md`, with a crash at each commit.
 ///
 /// ```
