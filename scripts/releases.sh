@@ -5,12 +5,14 @@
 #   scripts/releases.sh node                  # builds a node of the release, for the upgrade tests
 #   scripts/releases.sh items                 # compares the public items and their signatures
 #   scripts/releases.sh programs              # builds and runs its examples and its guide
-#   scripts/releases.sh fixtures COMMIT URL   # for a new release; URL is an empty database
+#   scripts/releases.sh fixtures COMMIT URL NOEX
+#
+# The last one is for a new release. URL is an empty database, and NOEX its program `noex`.
 #
 # With RELEASES=COMMIT, the steps only run for this release.
 #
-# The results are in target/releases. The dependencies are those that `cargo test --workspace` builds,
-# so this is fastest after that command. docs/design/releases.md explains the checks.
+# The results are in target/releases. The script uses what `cargo test --workspace` builds, so it is
+# fastest after that command. docs/design/releases.md explains the checks.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
@@ -22,10 +24,10 @@ built=$CARGO_TARGET_DIR/debug
 export LC_ALL=C
 
 main() {
-    if [[ ${1-} == fixtures && $# == 3 ]]; then
+    if [[ ${1-} == fixtures && $# == 4 ]]; then
         prepare "$2"
         build_node "$2"
-        write_fixtures "$2" "$3"
+        write_fixtures "$2" "$3" "$4"
         return
     fi
     (($# > 0)) || set -- node items programs
@@ -61,7 +63,7 @@ prepare() {
     fi
     make_package "$1" "$folder/old" "$folder/source"
     make_package "$1" "$folder/new" "$tree"
-    # With the same features for all releases, the working tree is built and listed only once.
+    # With the same features for all releases, the working tree is built only once.
     cat >>"$folder/new/Cargo.toml" <<TOML
 
 [target.'cfg(all())'.dependencies.noex]
@@ -102,8 +104,12 @@ build_node() (
 
 compare_items() {
     local folder=$place/$1
-    list_items "$folder/old" >"$folder/items"
-    [[ -e $place/items ]] || list_current_items "$folder/new" >"$place/items"
+    (cd "$folder/old" && cargo build --quiet --lib)
+    list_items programs programs::noex >"$folder/items"
+    if [[ ! -e $place/items ]]; then
+        build_workspace
+        list_current_items >"$place/items"
+    fi
     grep -qF 'struct.Node: pub async fn start_local() -> Node' "$folder/items" ||
         fail "can't read the pages of this rustdoc"
     local missing
@@ -114,12 +120,19 @@ compare_items() {
     echo "all $(wc -l <"$folder/items") lines of its API are there"
 }
 
+# Puts the library, with all of its features, and three examples of the working tree into `$built`.
+# After `cargo test --workspace`, this compiles nothing.
+build_workspace() (
+    cd "$tree"
+    cargo build --quiet --workspace --lib --example million --example soak --example cluster
+)
+
 # A released item may have been hidden since. The list with hidden items is not enough by itself: its
 # lines for exhaustive types and for traits also have the members that were hidden in the release.
 list_current_items() {
     {
-        list_items "$1"
-        list_items "$1" -Z unstable-options --document-hidden-items
+        list_items noex noex
+        list_items noex noex -Z unstable-options --document-hidden-items
     } | sort -u
 }
 
@@ -128,13 +141,12 @@ list_features() {
 }
 
 # Prints each documented item, member and trait implementation, without the names of parameters.
-# The arguments after the package are for rustdoc.
+# The arguments are a built library, the path of `noex` in it, and options for rustdoc.
 list_items() (
-    cd "$1"
-    cargo build --quiet --lib
+    cd "$place"
     rm -rf doc
-    echo 'pub use programs::noex::*;' | RUSTC_BOOTSTRAP=api rustdoc - --crate-name api "${@:2}" \
-        --edition 2024 --cap-lints allow --extern "programs=$built/libprograms.rlib" \
+    echo "pub use $2::*;" | RUSTC_BOOTSTRAP=api rustdoc - --crate-name api "${@:3}" \
+        --edition 2024 --cap-lints allow --extern "$1=$built/lib$1.rlib" \
         -L "$CARGO_BUILD_BUILD_DIR/debug/deps"
     cd doc/api
     # shellcheck disable=SC2016 # The variables are those of Perl.
@@ -168,59 +180,169 @@ list_items() (
 )
 
 # Builds the programs of the release against the working tree, and runs those that end by themselves.
+# `cargo test --workspace` covers those that the working tree still has, so they are left out.
 run_programs() (
-    cd "$place/$1/source"
-    tar -c -T "$tree/tests/releases/$1/programs.txt" | tar -x -C ../new
-    cd ../new
-    remove_unchanged_examples "$place/$1/source"
-    cargo test --quiet
+    local source=$place/$1/source kind name path examples=() tests=()
+    tar -c -C "$source" -T "$tree/tests/releases/$1/programs.txt" | tar -x -C "$place/$1/new"
+    build_workspace
+    cd "$place/$1/new"
+
+    list_programs >targets
+    while read -r kind name path; do
+        if is_program_unchanged "$source" "$path"; then
+            continue
+        elif [[ $kind == example ]]; then
+            examples+=("--example=$name")
+        else
+            tests+=("--test=$name")
+        fi
+    done <targets
+    echo "of $(wc -l <targets) programs, these have changed: ${examples[*]} ${tests[*]}"
+    ((${#examples[@]} == 0)) || cargo build --quiet "${examples[@]}"
+    ((${#tests[@]} == 0)) || cargo test --quiet "${tests[@]}"
+    run_changed_pages
+
     "$built/examples/million" 10000
     "$built/examples/soak" 0.05
     "$built/examples/cluster" </dev/null
 )
 
-# `cargo test --workspace` has already built the examples that are the same in the working tree.
-remove_unchanged_examples() {
-    local example
-    for example in examples/*; do
-        # These are also run.
-        [[ ! $example =~ /(million.rs|soak|cluster)$ ]] || continue
-        is_unchanged "$1" "$example" || continue
-        # The other files of a folder stay, because another example may include them.
-        [[ -f $example ]] || example+=/main.rs
-        rm "$example"
+# Prints the kind, the name and the file of each example and test of the package.
+list_programs() {
+    # shellcheck disable=SC2016 # The variables are those of Perl.
+    cargo metadata --no-deps --format-version 1 | perl -MJSON::PP -ne '
+        my $metadata = decode_json($_);
+        for my $target (@{ $metadata->{packages}[0]{targets} }) {
+            my $path = substr $target->{src_path}, length "$metadata->{workspace_root}/";
+            print "$target->{kind}[0] $target->{name} $path\n" if $path !~ m{^src/};
+        }'
+}
+
+is_program_unchanged() {
+    local source=$1 path=$2
+    if [[ $path == examples/* ]]; then
+        is_example_unchanged "$source" "$(cut -d/ -f1,2 <<<"$path")"
+    else
+        has_same_file "$source/$path"
+    fi
+}
+
+# Runs the doc tests of the package, without the pages whose code is the same in the working tree.
+run_changed_pages() {
+    local page program changed=()
+    for page in README.md docs/guide/*.md; do
+        if grep -qF "../$page" "$tree"/src/{guide,readme}.rs &&
+            [[ $(code_of_page "$page") == "$(code_of_page "$tree/$page")" ]]; then
+            : >"$page"
+        elif [[ -n $(code_of_page "$page") ]]; then
+            changed+=("$page")
+        fi
     done
+
+    # This file has doc tests of its own, which include programs.
+    [[ $(own_doc_tests src/guide.rs) == "$(own_doc_tests "$tree/src/guide.rs")" ]] ||
+        changed+=(src/guide.rs)
+    while read -r program; do
+        has_same_file "$program" || changed+=("$program")
+    done < <(grep -oP '"/\K[\w/]+\.rs' src/guide.rs)
+
+    echo "of its guide, these files have changed: ${changed[*]}"
+    ((${#changed[@]} == 0)) || cargo test --quiet --doc
+}
+
+# Prints the blocks of a page that rustdoc may take for tests.
+code_of_page() {
+    awk '
+        /^[ >]*```/ {
+            if (!is_open) is_rust = !/``` ?(text|sh|sql|toml|json|yaml|console)$/
+            is_open = !is_open
+            if (is_rust) print
+            next
+        }
+        is_open ? is_rust : /^    /' "$1"
+}
+
+# Leaves out the folders of the included files, which can have moved.
+own_doc_tests() {
+    sed -n 's|"/[a-z_/-]*/|"|; \|^ *///|p' "$1"
+}
+
+# Checks whether a test or a test program of the working tree has the same code, under any name.
+has_same_file() {
+    local other longest_line
+    longest_line=$(awk '!/^ *\/\// && length > length(line) { line = $0 } END { print line }' "$1")
+    while read -r other; do
+        ! is_same_code "$1" "$tree/$other" || return 0
+    done < <(git -C "$tree" grep -lF -e "$longest_line" -- 'tests/*.rs')
+    return 1
 }
 
 # Compares an example of a release, and the folders that it includes, with the working tree.
-is_unchanged() {
+is_example_unchanged() {
     local source=$1 example=$2 part
     for part in "$example" $(grep -rohP '"(\.\./)+\K[\w.]+' "$source/$example" | sed 's|^|examples/|'); do
-        diff -r "$source/$part" "$tree/$part" &>/dev/null || return 1
+        is_same_code "$source/$part" "$tree/$part" || return 1
     done
+}
+
+# Compares two files or folders, without their comments and their documentation.
+is_same_code() {
+    diff --recursive --exclude='*.md' --ignore-matching-lines='^ *//' "$1" "$2" &>/dev/null
 }
 
 # Each time in a fixture is years in the past, or a century ahead, so its tests pass on any day.
 write_fixtures() {
-    local node=$place/$1/node fixtures=$tree/tests/releases/$1 files url
+    local node=$place/$1/node fixtures=$tree/tests/releases/$1 noex=$3 files url
     [[ ! -e $fixtures/dump.sql ]] || fail "the fixtures of a release never change"
     files=$(mktemp -d)
     export NOEX_PORT=0 RUST_LOG=off RUST_BACKTRACE=0
+    # A copy stores the id of its origin.
+    (exec_node "$node" "file:$files/origin" '-12y' start)
     for url in "file:$files/closed.redb" "file:$files/killed.redb" "$2"; do
+        "$noex" store copy "file:$files/origin" "$url"
+        (exec_node "$node" "$url" '+100y' tenants-write-summary)
         (exec_node "$node" "$url" '+100y' write-receipts)
         (exec_node "$node" "$url" '-11y x1000' write-parked)
         (exec_node "$node" "$url" '-10y' write-failed)
         (exec_node "$node" "$url" '-10y' write-diaries)
         write_and_kill "$node" "$url" 'write-from-outside write-jobs'
+        write_and_kill "$node" "$url" 'tenants-write tenants-write-timers'
     done
     (exec_node "$node" "file:$files/closed.redb" '-10y' 'write-rows write')
     write_and_kill "$node" "file:$files/killed.redb" 'write-rows write'
     write_and_kill "$node" "$2" 'write-rows write'
-    gzip -9 -n "$files"/*.redb
+    (exec_node "$node" "file:$files/ahead.redb" '+100y' tenants-write-delay)
+    gzip -9 -n --keep "$files"/*.redb
     mv "$files"/*.gz "$fixtures"
     psql -q "$2" -c 'DROP FUNCTION public.clock_timestamp'
     pg_dump --no-owner "$2" | grep -v '^\\\(un\)\?restrict\|^--\|^$' >"$fixtures/dump.sql"
-    rmdir "$files"
+
+    record_readings "$node" "$noex" "file:$files/closed.redb" >"$fixtures/closed.readings"
+    record_readings "$node" "$noex" "file:$files/killed.redb" >"$fixtures/killed.readings"
+    record_readings "$node" "$noex" "$2" >"$fixtures/dump.readings"
+    rm -r "$files"
+}
+
+# Prints what the release itself reads from a store: commands with their output, and then the ids of
+# the jobs that its timers start. This changes the store.
+record_readings() {
+    local node=$1 noex=$2 url=$3 command key words
+    local commands=(
+        'settings STORE'
+        'jobs STORE noex.job:release-tenant.import'
+        'jobs STORE noex.job:release-tenant.import --by key'
+        'show STORE release-account log --all'
+    )
+    for key in delayed ended evicted long paused report timers; do
+        commands+=("show STORE release-tenant $key --all")
+    done
+    for command in "${commands[@]}"; do
+        echo "\$ noex store $command"
+        read -r -a words <<<"$command"
+        "$noex" store "${words[@]/#STORE/$url}"
+    done
+    echo '$ node'
+    NOEX_STORE=$url RELEASE_TASK='tenants-use tenants-use-timers' "$node" 2>&1
 }
 
 # Replaces this shell with a node. `clock` is its wall clock, in the syntax of faketime.

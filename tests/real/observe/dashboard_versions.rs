@@ -52,14 +52,14 @@ async fn contract_c72_the_page_shows_versions_formats_and_the_entity_type_with_t
 }
 
 #[tokio::test]
-#[ignore = "needs `scripts/releases.sh node`, and `cargo build -p noex-cli`"]
+#[ignore = "needs the latest release: `scripts/releases.sh node`, and `cargo build -p noex-cli`"]
 async fn contract_c72_a_node_of_the_latest_release_shows_its_version_and_reads_the_reports_of_a_new_one()
  {
     let new = shop("new", 1, None);
     let port = free_port();
     let folder = tempfile::tempdir().unwrap();
     assert_eq!(new.request("/new/odd-texts").await, "Ok(())");
-    let program = repository().join("target/releases/814feb72/node");
+    let program = repository().join("target/releases/5914e9a5/node");
     assert!(program.exists(), "run `scripts/releases.sh node` first");
     let _old = NodeCommand::new(program, "old")
         .clear_variables()
@@ -81,7 +81,7 @@ async fn contract_c72_a_node_of_the_latest_release_shows_its_version_and_reads_t
     .await;
     let lines = status_lines(new.port);
     let has = |lines: &[String], start: &str| lines.iter().any(|it| it.starts_with(start));
-    assert!(has(&lines, "old 0.1.2 programs"), "{lines:#?}");
+    assert!(has(&lines, "old 0.1.3 programs"), "{lines:#?}");
     assert!(has(&lines, &format!("new {VERSION} noex")), "{lines:#?}");
 
     eventually("the old node shows a problem of the new one", async || {

@@ -12,7 +12,7 @@ use crate::stores::crashed_jobs::{printed, start};
 
 /// It does not read the version of the schema, so it can't refuse the file.
 #[tokio::test]
-#[ignore = "needs `scripts/releases.sh node`"]
+#[ignore = "needs an older release: `scripts/releases.sh node`"]
 async fn the_first_release_keeps_the_auxiliary_rows_of_a_file() {
     let release = Release::first();
     let folder = TempDir::new().unwrap();
@@ -27,7 +27,7 @@ async fn the_first_release_keeps_the_auxiliary_rows_of_a_file() {
 }
 
 #[tokio::test]
-#[ignore = "needs `scripts/releases.sh node`"]
+#[ignore = "needs PostgreSQL, and an older release: `scripts/releases.sh node`"]
 async fn jobs_keep_their_steps_while_a_release_without_jobs_uses_their_store() {
     let folder = TempDir::new().unwrap();
     let server = PostgresServer::new().await;

@@ -24,11 +24,21 @@ fn variables_of(settings: &str) -> BTreeMap<String, String> {
 }
 
 #[test]
-#[ignore = "needs `scripts/releases.sh node`"]
-fn contract_c80_the_keys_and_variables_of_each_release_are_read() {
+#[ignore = "needs the latest release: `scripts/releases.sh node`"]
+fn contract_c80_the_keys_and_variables_of_the_latest_release_are_read() {
+    check_keys_and_variables(vec![Release::latest()]);
+}
+
+#[test]
+#[ignore = "needs an older release: `scripts/releases.sh node`"]
+fn contract_c80_the_keys_and_variables_of_older_releases_are_read() {
+    check_keys_and_variables(Release::older());
+}
+
+fn check_keys_and_variables(releases: Vec<Release>) {
     let secrets = NamedTempFile::new().unwrap();
     fs::write(&secrets, "3f9c2a7e51d84b06a1c7\n").unwrap();
-    for release in Release::all() {
+    for release in releases {
         let path = release.fixture("settings.toml");
         let variables = variables_of(&fs::read_to_string(&path).unwrap());
         let others = [
@@ -38,6 +48,7 @@ fn contract_c80_the_keys_and_variables_of_each_release_are_read() {
             "HTTP",
             "HTTP_TOKEN",
             "CHECK_STORE",
+            "JOB_STOP_TIMEOUT",
         ];
         let names = variables.keys().cloned();
         let names: Vec<_> = names
@@ -67,11 +78,21 @@ fn contract_c80_the_keys_and_variables_of_each_release_are_read() {
 }
 
 #[tokio::test]
-#[ignore = "needs PostgreSQL, and `scripts/releases.sh node`"]
-async fn contract_c80_the_routes_metrics_and_flags_of_each_release_stay() {
+#[ignore = "needs PostgreSQL, and the latest release: `scripts/releases.sh node`"]
+async fn contract_c80_the_routes_metrics_and_flags_of_the_latest_release_stay() {
+    check_routes_metrics_and_flags(vec![Release::latest()]).await;
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL, and an older release: `scripts/releases.sh node`"]
+async fn contract_c80_the_routes_metrics_and_flags_of_older_releases_stay() {
+    check_routes_metrics_and_flags(Release::older()).await;
+}
+
+async fn check_routes_metrics_and_flags(releases: Vec<Release>) {
     let current = start_with_dashboard(&Program::current()).await;
     let new_port = current.runs[0].http_port;
-    for release in Release::all() {
+    for release in releases {
         let released = start_with_dashboard(&release.program()).await;
         let old_port = released.runs[0].http_port;
 

@@ -3,6 +3,7 @@
 
 mod program;
 mod stored;
+mod readings;
 mod schema;
 mod cluster;
 mod upgrade;

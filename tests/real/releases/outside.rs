@@ -25,7 +25,7 @@ impl Account {
 }
 
 #[tokio::test]
-#[ignore = "needs PostgreSQL, and `scripts/releases.sh node`"]
+#[ignore = "needs PostgreSQL, and the latest release: `scripts/releases.sh node`"]
 async fn the_latest_release_handles_messages_from_outside() {
     let server = PostgresServer::new().await;
     let node = Node::start_local().await;

@@ -7,7 +7,7 @@ use crate::cli::program::assert_fails;
 use crate::stores::patches::turn;
 
 #[tokio::test]
-#[ignore = "needs PostgreSQL, and `scripts/releases.sh node`"]
+#[ignore = "needs PostgreSQL, and an older release: `scripts/releases.sh node`"]
 async fn contract_c80_earlier_releases_refuse_patches_and_read_all_when_they_are_off() {
     let server = PostgresServer::new().await;
     let url = server.url();
@@ -32,7 +32,7 @@ async fn contract_c80_earlier_releases_refuse_patches_and_read_all_when_they_are
 }
 
 #[tokio::test]
-#[ignore = "needs PostgreSQL, and `scripts/releases.sh node`"]
+#[ignore = "needs PostgreSQL, and the latest release: `scripts/releases.sh node`"]
 async fn the_latest_release_reads_the_patches_of_the_current_code() {
     let server = PostgresServer::new().await;
     let url = server.url();

@@ -15,6 +15,9 @@ const FIRST: &str = "afe9743";
 /// The commit of release 0.1.1.
 const SECOND: &str = "18fe8c94";
 
+/// The commit of release 0.1.2.
+const THIRD: &str = "814feb72";
+
 /// An entry of `tests/releases/list.txt`.
 #[derive(Debug)]
 pub(super) struct Release {
@@ -49,6 +52,20 @@ impl Release {
         }
     }
 
+    /// Returns release 0.1.2.
+    pub(super) fn third() -> Self {
+        Self {
+            commit: THIRD.into(),
+        }
+    }
+
+    /// Returns all releases but the latest one, the oldest first.
+    pub(super) fn older() -> Vec<Self> {
+        let mut releases = Self::all();
+        releases.pop();
+        releases
+    }
+
     pub(super) fn latest() -> Self {
         Self::all().pop().unwrap()
     }
@@ -61,6 +78,11 @@ impl Release {
     /// Whether the release has jobs, recurring timers, messages from outside and patches.
     pub(super) fn has_jobs(&self) -> bool {
         self.commit != FIRST && self.commit != SECOND
+    }
+
+    /// Whether the release has filed jobs, controls, series of steps, summaries and derived ids.
+    pub(super) fn has_turns(&self) -> bool {
+        self.has_jobs() && self.commit != THIRD
     }
 
     pub(super) fn fixture(&self, name: &str) -> PathBuf {

@@ -1,11 +1,11 @@
-//! Lets real nodes of releases 0.1.0 and 0.1.1 meet current ones.
+//! Lets real nodes from before the latest release meet current ones.
 
 use test_stores::wait::eventually;
 
 use super::cluster::Cluster;
 use super::program::{Program, Release};
 
-const REFUSAL: &str = "upgrade all nodes to 0.1.2 first";
+const REFUSAL: &str = "upgrade all nodes to 0.1.3 first";
 
 /// Waits for the refusal in the log of a run, and checks that the old node has not joined.
 async fn assert_refuses(cluster: &Cluster, run: usize) {
@@ -21,13 +21,13 @@ async fn assert_refuses(cluster: &Cluster, run: usize) {
 }
 
 #[tokio::test]
-#[ignore = "needs PostgreSQL, and `scripts/releases.sh node`"]
-async fn a_node_before_0_1_2_is_refused_no_matter_which_node_dials_and_disturbs_no_call() {
+#[ignore = "needs PostgreSQL, and an older release: `scripts/releases.sh node`"]
+async fn a_node_of_an_older_release_is_refused_no_matter_which_node_dials_and_disturbs_no_call() {
     let current = Program::current();
     let mut cluster = Cluster::start([&current; 3]).await;
 
     // Each release dials another member, because a node limits its warnings about one host.
-    for (member, release) in [Release::first(), Release::second()].iter().enumerate() {
+    for (member, release) in Release::older().iter().enumerate() {
         let old = release.program();
 
         // It registers the same names as the nodes of the cluster.

@@ -5,6 +5,7 @@ use serde_json::Value;
 use tempfile::TempDir;
 
 use super::program::{Program, Release};
+use super::readings::check_readings;
 use crate::cli::program::{file_url, noex};
 
 const FILES: [&str; 2] = ["closed.redb", "killed.redb"];
@@ -12,14 +13,17 @@ const FILES: [&str; 2] = ["closed.redb", "killed.redb"];
 /// The start of the year 2200, in milliseconds.
 const FAR_FUTURE: u64 = 7_258_118_400_000;
 
-/// Reads and uses all that `release` has written into the store at `url`.
-pub(super) async fn check_whole(release: &Release, url: &str) {
+/// Reads and uses all that `release` has written into a `fixture`, which the store at `url` has.
+pub(super) async fn check_whole(release: &Release, fixture: &str, url: &str) {
     let current = Program::current();
     current.run("read", url).unwrap();
     let log = current.run("read-again", url).unwrap();
     assert!(!log.contains("migrat"), "{log}");
     if !release.has_auxiliary_rows() {
         return;
+    }
+    if release.has_turns() {
+        check_readings(release, fixture, url).await;
     }
     let failed = waiting(url, "release-inbox", "failed").await;
     let failures = failed[0]["failures"].as_u64().unwrap();
@@ -49,7 +53,7 @@ async fn contract_c80_the_files_of_each_release_open_whole() {
     for release in Release::all() {
         for name in FILES {
             let folder = TempDir::new().unwrap();
-            check_whole(&release, &release.unpack(name, &folder)).await;
+            check_whole(&release, name, &release.unpack(name, &folder)).await;
         }
     }
 }
@@ -59,15 +63,25 @@ async fn contract_c80_the_files_of_each_release_open_whole() {
 async fn contract_c80_the_database_of_each_release_opens_whole() {
     for release in Release::all() {
         let server = release.restore().await;
-        check_whole(&release, &server.url()).await;
+        check_whole(&release, "dump.sql", &server.url()).await;
     }
 }
 
 #[tokio::test]
-#[ignore = "needs PostgreSQL, and `scripts/releases.sh node`"]
-async fn contract_c80_each_release_reads_what_was_migrated_and_written_since() {
+#[ignore = "needs PostgreSQL, and the latest release: `scripts/releases.sh node`"]
+async fn contract_c80_the_latest_release_reads_what_was_migrated_and_written_since() {
+    check_way_back(vec![Release::latest()]).await;
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL, and an older release: `scripts/releases.sh node`"]
+async fn contract_c80_older_releases_read_what_was_migrated_and_written_since() {
+    check_way_back(Release::older()).await;
+}
+
+async fn check_way_back(releases: Vec<Release>) {
     let current = Program::current();
-    for release in Release::all() {
+    for release in releases {
         let old = release.program();
         let folder = TempDir::new().unwrap();
         let server = release.restore().await;
@@ -83,6 +97,9 @@ async fn contract_c80_each_release_reads_what_was_migrated_and_written_since() {
             if release.has_jobs() {
                 old.run("use-diaries use-jobs", &url).unwrap();
             }
+            if release.has_turns() {
+                old.run("tenants-use", &url).unwrap();
+            }
         }
 
         server.execute("CREATE SCHEMA new").await;
@@ -95,7 +112,7 @@ async fn contract_c80_each_release_reads_what_was_migrated_and_written_since() {
 }
 
 #[tokio::test]
-#[ignore = "needs PostgreSQL, and `scripts/releases.sh node`"]
+#[ignore = "needs PostgreSQL, and the latest release: `scripts/releases.sh node`"]
 async fn contract_c80_the_latest_release_uses_the_auxiliary_rows_of_the_current_code() {
     let old = Release::latest().program();
     let folder = TempDir::new().unwrap();
@@ -113,7 +130,7 @@ async fn contract_c80_the_latest_release_uses_the_auxiliary_rows_of_the_current_
 
 /// Unlike the jobs of a fixture, these are recent, so they continue without an operator.
 #[test]
-#[ignore = "needs `scripts/releases.sh node`"]
+#[ignore = "needs the latest release: `scripts/releases.sh node`"]
 fn the_latest_release_and_the_current_code_continue_the_jobs_of_each_other() {
     let old = Release::latest().program();
     let new = Program::current();
@@ -122,5 +139,10 @@ fn the_latest_release_and_the_current_code_continue_the_jobs_of_each_other() {
         let url = file_url(&folder, "jobs.redb");
         writer.run_and_stay("write-jobs", &url).kill();
         reader.run("use-jobs", &url).unwrap();
+
+        let url = file_url(&folder, "tenants.redb");
+        writer.run("tenants-write-summary", &url).unwrap();
+        writer.run_and_stay("tenants-write", &url).kill();
+        reader.run("tenants-use", &url).unwrap();
     }
 }

@@ -21,24 +21,39 @@ async fn contract_c80_the_stores_of_each_release_are_copied_whole() {
         let server = release.restore().await;
         server.execute("CREATE SCHEMA new").await;
         let schema = server.url() + "?options=-csearch_path%3Dnew";
-        for (from, to) in [
-            (release.unpack("killed.redb", &folder), schema),
+        for (fixture, from, to) in [
             (
+                "killed.redb",
+                release.unpack("killed.redb", &folder),
+                schema,
+            ),
+            (
+                "closed.redb",
                 release.unpack("closed.redb", &folder),
                 file_url(&folder, "a"),
             ),
-            (server.url(), file_url(&folder, "b")),
+            ("dump.sql", server.url(), file_url(&folder, "b")),
         ] {
             copy(&from, &to).await.unwrap();
-            check_whole(&release, &to).await;
+            check_whole(&release, fixture, &to).await;
         }
     }
 }
 
 #[tokio::test]
-#[ignore = "needs `scripts/releases.sh node`"]
-async fn contract_c80_each_release_reads_a_backup() {
-    for release in Release::all() {
+#[ignore = "needs the latest release: `scripts/releases.sh node`"]
+async fn contract_c80_the_latest_release_reads_a_backup() {
+    check_backups(vec![Release::latest()]).await;
+}
+
+#[tokio::test]
+#[ignore = "needs an older release: `scripts/releases.sh node`"]
+async fn contract_c80_older_releases_read_a_backup() {
+    check_backups(Release::older()).await;
+}
+
+async fn check_backups(releases: Vec<Release>) {
+    for release in releases {
         let folder = TempDir::new().unwrap();
         let file = release.unpack("killed.redb", &folder);
         let saved = file_url(&folder, "saved");
@@ -54,11 +69,14 @@ async fn contract_c80_each_release_reads_a_backup() {
                 .run("use-diaries use-jobs", &saved)
                 .unwrap();
         }
+        if release.has_turns() {
+            release.program().run("tenants-use", &saved).unwrap();
+        }
     }
 }
 
 #[tokio::test]
-#[ignore = "needs `scripts/releases.sh node`"]
+#[ignore = "needs an older release: `scripts/releases.sh node`"]
 async fn contract_c80_the_first_release_reads_a_compacted_file() {
     let release = Release::first();
     let folder = TempDir::new().unwrap();
@@ -75,7 +93,7 @@ async fn contract_c80_the_first_release_reads_a_compacted_file() {
 }
 
 #[tokio::test]
-#[ignore = "needs PostgreSQL and `scripts/releases.sh node`"]
+#[ignore = "needs PostgreSQL, and an older release: `scripts/releases.sh node`"]
 async fn a_second_run_keeps_what_the_first_release_has_written_to_an_unfinished_copy() {
     let release = Release::first();
     let folder = TempDir::new().unwrap();
@@ -97,7 +115,7 @@ async fn a_second_run_keeps_what_the_first_release_has_written_to_an_unfinished_
 }
 
 #[tokio::test]
-#[ignore = "needs `scripts/releases.sh node`"]
+#[ignore = "needs an older release: `scripts/releases.sh node`"]
 async fn a_backup_refuses_the_file_of_a_running_node_of_the_first_release() {
     let release = Release::first();
     let folder = TempDir::new().unwrap();

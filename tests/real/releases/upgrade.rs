@@ -9,7 +9,7 @@ use super::cluster::{Cluster, Outcome};
 use super::program::{Program, Release};
 
 #[tokio::test]
-#[ignore = "needs PostgreSQL, and `scripts/releases.sh node`"]
+#[ignore = "needs PostgreSQL, and the latest release: `scripts/releases.sh node`"]
 async fn contract_c80_an_upgrade_and_the_way_back_fail_no_call_and_lose_no_state() {
     let old = Release::latest().program();
     let new = Program::current();
@@ -42,7 +42,7 @@ async fn contract_c80_an_upgrade_and_the_way_back_fail_no_call_and_lose_no_state
 }
 
 #[tokio::test]
-#[ignore = "needs PostgreSQL, and `scripts/releases.sh node`"]
+#[ignore = "needs PostgreSQL, and the latest release: `scripts/releases.sh node`"]
 async fn contract_c78_a_node_of_the_latest_release_is_found_before_or_after_a_current_one() {
     let old = Release::latest().program();
     let new = Program::current();

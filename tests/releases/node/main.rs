@@ -15,6 +15,8 @@ mod auxiliary;
 mod jobs;
 #[path = "diaries.rs"]
 mod diaries;
+#[path = "tenants.rs"]
+mod tenants;
 #[path = "load.rs"]
 mod load;
 #[path = "exactly_once.rs"]
@@ -45,6 +47,7 @@ pub(crate) async fn main() -> Result<(), Box<dyn Error>> {
             "write-from-outside" => diaries::write_from_outside().await?,
             "use-diaries" => diaries::check().await?,
             "serve" => load::serve().await?,
+            other if other.starts_with("tenants-") => tenants::run(other).await?,
             other => auxiliary::run(other).await?,
         }
     }
