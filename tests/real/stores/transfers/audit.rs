@@ -17,8 +17,8 @@ const KIND: &str = "ledger";
 /// The transfers from one account to another, in the order of a log.
 type Lanes = BTreeMap<(u64, u64), Vec<Transfer>>;
 
-/// Waits until all transfers have arrived, stops the nodes, and checks the store at `url`.
-pub(super) async fn audit(url: &str, tellers: &mut Tellers) {
+/// Orders no new transfers, and waits until all have arrived.
+pub(super) async fn drain(url: &str, tellers: &mut Tellers) {
     tellers.finish().await;
     eventually("all messages are handled", async || {
         let all = MessageList {
@@ -31,6 +31,11 @@ pub(super) async fn audit(url: &str, tellers: &mut Tellers) {
         waiting.unwrap().is_empty()
     })
     .await;
+}
+
+/// Waits until all transfers have arrived, stops the nodes, and checks the store at `url`.
+pub(super) async fn audit(url: &str, tellers: &mut Tellers) {
+    drain(url, tellers).await;
     for node in Vec::from_iter(tellers.running()) {
         tellers.kill(node).await;
     }

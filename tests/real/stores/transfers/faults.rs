@@ -8,8 +8,12 @@ use rustix::process::Signal;
 use tempfile::TempDir;
 use tokio::time::Instant;
 
-use super::audit::audit;
+use super::audit::{audit, drain};
 use super::tellers::Tellers;
+
+/// A message is parked if its node ends during four counted attempts, because it may be the cause. On
+/// a busy machine, the messages that a node has inherited can outlast that many of its short runs.
+const KILLS_IN_A_ROW: usize = 3;
 
 #[derive(Debug, Clone, Copy)]
 enum Fault {
@@ -57,19 +61,21 @@ async fn contract_c68_each_transfer_is_applied_once_through_kills_of_the_node_of
     let folder = TempDir::new().unwrap();
     let url = format!("file:{}/data", folder.path().display());
     let mut tellers = Tellers::new(url.clone());
-    let kills = if is_long_run() { 100 } else { 10 };
-    for kill in 0..kills {
+    let rounds = if is_long_run() { 34 } else { 4 };
+    for _ in 0..rounds {
         let node = tellers.start().await;
-        tellers.work(rand::random_range(1..300)).await;
-        tellers.kill(node).await;
-        if kill % 10 == 0 {
+        drain(&url, &mut tellers).await;
+        tellers.work(100).await;
+        tellers.stop(node).await;
+
+        for _ in 0..KILLS_IN_A_ROW {
             let node = tellers.start().await;
-            tellers.work(100).await;
-            tellers.stop(node).await;
+            tellers.work(rand::random_range(1..300)).await;
+            tellers.kill(node).await;
         }
     }
     tellers.start().await;
-    println!("{kills} kills");
+    println!("{} kills", rounds * KILLS_IN_A_ROW);
     audit(&url, &mut tellers).await;
 }
 

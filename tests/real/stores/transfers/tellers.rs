@@ -107,8 +107,9 @@ impl Tellers {
         assert!(status.success(), "n{node} has stopped with {status}");
     }
 
-    /// Waits for this many more answers.
+    /// Orders transfers, and waits for this many more answers.
     pub(super) async fn work(&mut self, answers: usize) {
+        self.is_ordering = true;
         let goal = self.answers + answers;
         self.until("transfers are answered", |it| it.answers >= goal)
             .await;
