@@ -84,11 +84,15 @@ impl Placement {
         };
 
         let before = std::mem::replace(&mut known.holder, holder);
-        if let Some(holder) = holder {
-            // A new claim of this host is not marked as finished before it is granted.
-            if holder.node != self.me || known.state != State::Elsewhere {
-                known.is_finished = holder.is_finished;
-            }
+        // A new claim of this host is not marked as finished before it is granted.
+        if let Some(holder) = holder
+            && (holder.node != self.me || known.state != State::Elsewhere)
+        {
+            known.is_finished = holder.is_finished;
+        }
+        self.count_holder(before, holder);
+
+        if holder.is_some() {
             if self.free.remove(&item).is_some() {
                 self.last_claimed = now;
             }

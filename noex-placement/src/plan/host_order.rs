@@ -46,8 +46,8 @@ impl Seed {
 pub(crate) struct Loads(BTreeMap<Creation, usize>);
 
 impl Loads {
-    pub(crate) fn new(hosts: impl Iterator<Item = Creation>) -> Self {
-        Self(hosts.map(|host| (host, 0)).collect())
+    pub(crate) fn new(loads: impl Iterator<Item = (Creation, usize)>) -> Self {
+        Self(loads.collect())
     }
 
     pub(crate) fn add(&mut self, host: Creation) {

@@ -26,6 +26,8 @@ pub(crate) struct Placement {
     pub(super) settings: Settings,
     pub(super) items: BTreeMap<ItemId, Item>,
     pub(super) hosts: BTreeMap<Creation, Host>,
+    /// How many of the items each node holds, also if it is no host any more.
+    held: BTreeMap<Creation, usize>,
     /// The items without a holder, each with the earliest time at which its first-choice host may
     /// claim it.
     pub(super) free: BTreeMap<ItemId, Instant>,
@@ -106,6 +108,7 @@ impl Placement {
             free: items.keys().map(|id| (Arc::clone(id), now)).collect(),
             items,
             hosts: [(me, host)].into(),
+            held: BTreeMap::new(),
             claims_at: Some(now),
             view: View::New,
             last_claimed: now,
@@ -271,6 +274,23 @@ impl Placement {
         }
     }
 
+    /// Counts an item for its new holder instead of its old one.
+    pub(super) fn count_holder(&mut self, old: Option<ItemHolder>, new: Option<ItemHolder>) {
+        if let Some(new) = new {
+            *self.held.entry(new.node).or_default() += 1;
+        }
+        if let Some(old) = old {
+            let count = self
+                .held
+                .get_mut(&old.node)
+                .expect("each holder is counted");
+            *count -= 1;
+            if *count == 0 {
+                self.held.remove(&old.node);
+            }
+        }
+    }
+
     pub(super) fn hosts_changed(&mut self, now: Instant) {
         self.hosts_changed = now;
         self.look_for_free_items(now);
@@ -301,12 +321,7 @@ impl Placement {
     }
 
     pub(super) fn loads(&self) -> Loads {
-        let mut loads = Loads::new(self.hosts.keys().copied());
-        for item in self.items.values() {
-            if let Some(holder) = item.holder {
-                loads.add(holder.node);
-            }
-        }
-        loads
+        let held_by = |host: &Creation| (*host, self.held.get(host).copied().unwrap_or(0));
+        Loads::new(self.hosts.keys().map(held_by))
     }
 }
