@@ -9,6 +9,7 @@
 //! | a web server and its client | [`start_nginx`], [`Browser`] |
 //! | a condition | [`eventually`]; outside of a runtime, [`block_until`], [`poll`] |
 //! | the seeds of a random test | [`seeds`] |
+//! | fewer seeds and shorter runs by default | [`quick_or_thorough`] |
 //! | nodes of `noex-core` that are connected without sockets | [`memory`] |
 //!
 //! Dropping a value ends its processes, and a test that fails shows what they have printed. No
@@ -51,7 +52,7 @@ mod browser;
 pub mod memory;
 
 pub use self::browser::Browser;
-pub use self::machine::{free_port, is_long_run, raise_open_files_limit};
+pub use self::machine::{free_port, is_long_run, quick_or_thorough, raise_open_files_limit};
 pub use self::namespace::Namespace;
 pub use self::network::{Change, Network, host_address};
 pub use self::nginx::start_nginx;

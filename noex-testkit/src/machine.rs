@@ -36,7 +36,17 @@ pub fn raise_open_files_limit() {
     }
 }
 
-/// Whether `NOEX_LONG_TESTS` asks for the long form of the tests.
+/// Chooses how much a test does, such as its seeds or its number of keys. It is `quick`, unless
+/// `NOEX_THOROUGH_TESTS` is set, as in `.ci/run --all`.
+pub fn quick_or_thorough<T>(quick: T, thorough: T) -> T {
+    if std::env::var_os("NOEX_THOROUGH_TESTS").is_some() {
+        thorough
+    } else {
+        quick
+    }
+}
+
+/// Whether `NOEX_LONG_TESTS` asks for the long form of the tests, in which some take ten minutes.
 pub fn is_long_run() -> bool {
     std::env::var_os("NOEX_LONG_TESTS").is_some()
 }

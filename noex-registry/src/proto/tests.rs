@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use noex_core::{Creation, Pid};
+use noex_testkit::quick_or_thorough;
 
 use super::claim::{Claim, Clock, Stamp};
 use super::entry::{Entry, Key};
@@ -1891,7 +1892,8 @@ impl Simulation {
 fn three_nodes_on_a_bad_network_end_with_one_holder_for_each_name_and_the_same_groups() {
     let mut names = 0;
     let mut places = 0;
-    for seed in 0..300 {
+    let seeds = quick_or_thorough(50, 300);
+    for seed in 0..seeds as u64 {
         let mut simulation = Simulation::new(seed);
         for _ in 0..400 {
             simulation.step();
@@ -1918,8 +1920,8 @@ fn three_nodes_on_a_bad_network_end_with_one_holder_for_each_name_and_the_same_g
         names += holders.len();
         places += members.len();
     }
-    assert!(names > 300, "too few names at the end: {names}");
-    assert!(places > 300, "too few group members at the end: {places}");
+    assert!(names > seeds, "too few names at the end: {names}");
+    assert!(places > seeds, "too few group members at the end: {places}");
 }
 
 #[test]

@@ -38,6 +38,7 @@ fn assert_caught(scenario: Scenario, size: usize, fault: InjectedFault, invarian
 }
 
 #[test]
+#[ignore = "takes long: simulates large clusters"]
 fn a_node_that_does_not_refute_is_caught() {
     assert_caught(
         Scenario::LongPauses,

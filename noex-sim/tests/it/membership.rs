@@ -10,6 +10,7 @@ use noex_cluster::sim::{
 use noex_core::NodeDownReason::{self, ConnectionClosed, GracefulShutdown, HeartbeatTimeout};
 use noex_sim::truth::{EventKind, InstanceIndex};
 use noex_sim::world::World;
+use noex_testkit::quick_or_thorough;
 use rand::RngExt;
 
 /// The number of random runs of most tests.
@@ -25,15 +26,15 @@ const fn seconds(count: u64) -> Duration {
     Duration::from_secs(count)
 }
 
-/// Runs `test` with `runs` different random seeds. Each run starts one node for each list of seed
-/// nodes in `seeds`. At the end, all faults are repaired. Then all nodes must have the same view,
-/// and no invariant may be violated.
+/// Runs `test` with `runs` different random seeds, or with a tenth of them in a quick run. Each run
+/// starts one node for each list of seed nodes in `seeds`. At the end, all faults are repaired. Then
+/// all nodes must have the same view, and no invariant may be violated.
 fn run(runs: u64, seeds: &[&[usize]], test: impl Fn(&mut World)) {
     let backoff = BackoffPolicy {
         jitter: false,
         ..RULES.backoff
     };
-    for seed in 0..runs {
+    for seed in 0..quick_or_thorough(runs.div_ceil(10), runs) {
         println!("seed {seed}");
         let mut world = World::new(Rules { backoff, ..RULES }, seed);
         for (host, seeds) in seeds.iter().enumerate() {

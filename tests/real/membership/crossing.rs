@@ -28,6 +28,7 @@ fn is_joined(node: &Node, other: &NodeId) -> bool {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "takes long: a hundred pairs of nodes"]
 async fn nodes_that_dial_each_other_a_hundred_times_keep_one_session_and_one_view() {
     let mut rounds = 0;
     while rounds < 100 {

@@ -58,6 +58,7 @@ async fn contract_c46_a_program_finds_every_name_of_its_cluster_in_its_first_lin
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "takes long: many nodes"]
 async fn contract_c46_programs_that_start_together_find_every_name_by_any_seed() {
     // All programs have the same seeds, so they can meet each other before they meet the holder.
     let seeds: Vec<(String, u16)> = (0..6).map(|_| dead_seed()).collect();

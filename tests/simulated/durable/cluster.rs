@@ -7,6 +7,7 @@ use futures_util::future::join_all;
 use noex::prelude::*;
 use noex::testing::{TestCluster, cluster};
 use noex_core::EventKind;
+use noex_testkit::quick_or_thorough;
 use test_servers::lists::{events, for_keys, millis, running, secs};
 use tokio::time::{Instant, sleep};
 
@@ -68,8 +69,8 @@ async fn places(net: &TestCluster) -> Vec<(String, u64)> {
     for_keys(net, "d", KEYS, async |key| Purse::of(key).place().await).await
 }
 
-/// Calls all purses during `fault` and for 15 s in all. Returns the longest time without an answer
-/// from a purse, and the number of failed calls.
+/// Calls the purses, or a quarter of them in a quick run, during `fault` and for 15 s in all. Returns
+/// the longest time without an answer from a purse, and the number of failed calls.
 async fn under_load(net: &TestCluster, fault: impl Future) -> (Duration, u64) {
     let end = Instant::now() + secs(15);
     let load = async |key| {
@@ -86,7 +87,8 @@ async fn under_load(net: &TestCluster, fault: impl Future) -> (Duration, u64) {
         }
         (longest.max(last.elapsed()), failed)
     };
-    let (results, _) = tokio::join!(net.run_on("d", join_all((0..KEYS).map(load))), fault);
+    let keys = (0..KEYS).step_by(quick_or_thorough(4, 1));
+    let (results, _) = tokio::join!(net.run_on("d", join_all(keys.map(load))), fault);
     let longest = results.iter().map(|it| it.0).max().unwrap();
     println!("measured: {longest:?} without an answer");
     (longest, results.iter().map(|it| it.1).sum())
@@ -157,6 +159,7 @@ async fn the_next_write_repairs_what_a_lagging_replica_has_lost() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "takes long: several moves of all slots"]
 async fn a_new_program_loads_old_states_and_an_old_one_leaves_new_states_alone() {
     let net = purses().await;
     net.stop("a").await;

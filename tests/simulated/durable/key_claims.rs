@@ -10,6 +10,7 @@ use noex::store::Store;
 use noex::testing::{TestCluster, cluster_with_seed};
 use noex_durable::Claim;
 use noex_durable::backend::Key;
+use noex_testkit::quick_or_thorough;
 use test_servers::lists::{millis, secs};
 use tokio::time::{sleep, timeout};
 
@@ -65,7 +66,7 @@ async fn contract_c67_a_server_keeps_its_key_after_the_claim_of_its_item_is_rele
 
 #[tokio::test(start_paused = true)]
 async fn a_node_does_not_take_back_a_released_claim_that_another_node_has() {
-    for seed in 0..10 {
+    for seed in quick_or_thorough(0..5, 0..10) {
         let (net, mut purse, [a, b]) = purse(seed).await;
         let (_, mut last_epoch) = purse.place().await.unwrap();
         net.set_store_failure_rate(if seed < 3 { 0.0 } else { 0.1 });

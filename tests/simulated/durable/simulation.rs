@@ -1,7 +1,7 @@
 //! Random faults: three nodes call twelve durable servers, while nodes crash, freeze, split and are
 //! upgraded, and the store loses answers, delays requests and fails over.
 //!
-//! `-- --ignored` runs 200 schedules, and `NOEX_TEST_SEEDS=0..10000` selects others. The servers are
+//! `-- --ignored` runs some of them, and `NOEX_TEST_SEEDS=0..10000` selects others. The servers are
 //! children of a supervisor, except in each 50th schedule, where they are entities. Their 1,024
 //! slots make a schedule much slower.
 
@@ -16,7 +16,7 @@ use noex::store::Store;
 use noex::testing::{TestCluster, cluster_with_seed};
 use noex_core::task;
 use noex_gen_server::durable::format_of;
-use noex_testkit::seeds;
+use noex_testkit::{quick_or_thorough, seeds};
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 use test_servers::lists::{millis, secs};
@@ -164,9 +164,9 @@ impl Journal {
 }
 
 #[test]
-#[ignore = "takes long: runs 200 schedules"]
+#[ignore = "takes long: many seeds"]
 fn contract_c65_random_faults_lose_no_answered_change_and_never_run_two_copies() {
-    let Range { start, end } = seeds(0..200);
+    let Range { start, end } = seeds(0..quick_or_thorough(50, 200));
     std::thread::scope(|scope| {
         scope.spawn(|| run_all(&(start..start.midpoint(end))));
         run_all(&(start.midpoint(end)..end));

@@ -8,6 +8,7 @@ use futures_util::future::join_all;
 use noex::prelude::*;
 use noex::store::Store;
 use noex::testing::{self, TestCluster, cluster};
+use noex_testkit::quick_or_thorough;
 use test_servers::lists::{millis, running, secs};
 use tokio::time::{Instant, sleep, timeout};
 
@@ -196,7 +197,7 @@ async fn no_fault_lets_a_caller_miss_the_last_state() {
         assert_eq!(tokio::join!(reaches(2), add).0, Ok(2));
     };
     let search = testing::explore(Reads::default, host, scenario);
-    search.hosts(2).runs(60).await;
+    search.hosts(2).runs(quick_or_thorough(5, 60)).await;
 }
 
 #[tokio::test(start_paused = true)]

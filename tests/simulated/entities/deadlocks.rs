@@ -5,6 +5,7 @@ use std::time::Duration;
 use noex::prelude::*;
 use noex::testing::{TestCluster, cluster};
 use noex_core::EventKind;
+use noex_testkit::quick_or_thorough;
 use test_servers::lists::secs;
 use tokio::time::{Instant, sleep};
 
@@ -84,7 +85,7 @@ fn reports(net: &TestCluster) -> Vec<String> {
 async fn a_cycle_of_entities_is_reported_once_with_their_keys_wherever_they_run() {
     for hosts in [1, 3] {
         for way in [Way::Plain, Way::Once] {
-            for length in [2, 3, 8] {
+            for &length in quick_or_thorough(&[3][..], &[2, 3, 8]) {
                 let net = relays(hosts).await;
                 let steps = (1..=length).map(|key| Step::Call(key % length, way));
                 let outcome = take(&net, 0, steps.collect()).await;

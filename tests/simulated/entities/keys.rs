@@ -11,6 +11,7 @@ use noex::prelude::*;
 use noex::testing::cluster;
 use noex_core::id::EncodedKey;
 use noex_core::key::{Compact, KeyCodec};
+use noex_testkit::quick_or_thorough;
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 use test_servers::lists::{running, secs};
@@ -400,7 +401,7 @@ fn contract_c66_random_keys_have_the_same_bytes_only_if_they_are_equal() {
     let seed = rand::random();
     let mut rng = StdRng::seed_from_u64(seed);
     let mut seen: HashMap<Vec<u8>, Random> = HashMap::new();
-    for _ in 0..400 {
+    for _ in 0..quick_or_thorough(100, 400) {
         let mut pick = |count: usize| rng.random_range(0..count);
         let [one, two, three] = [(); 3].map(|()| OWNERS[pick(4)].clone());
         let list = vec![External::Owned { owner: one }; pick(3)];

@@ -6,6 +6,7 @@ use std::time::Duration;
 use noex::prelude::*;
 use noex::testing::{TestCluster, cluster};
 use noex_core::EventKind;
+use noex_testkit::quick_or_thorough;
 use test_servers::lists::{List, ListClient, events, for_keys, lists, millis, running, secs};
 use tokio::time::{Instant, sleep};
 
@@ -101,14 +102,15 @@ async fn no_message_is_lost_while_an_entity_stops_on_another_thread() {
     let (_node, log) = (Node::start_local().await, Log::default());
     Session::host((log, Duration::ZERO)).await.unwrap();
     let session = Session::of("s");
-    for number in 0..20_000 {
+    let count = quick_or_thorough(2_000, 20_000);
+    for number in 0..count {
         session.note(number.to_string()).unwrap();
         session.cast_wait(SessionCast::Quit).await.unwrap();
         if number % 8 == 0 {
             session.locate().await.unwrap();
         }
     }
-    let expected: String = (0..20_000).map(|it| format!("init {it} end ")).collect();
+    let expected: String = (0..count).map(|it| format!("init {it} end ")).collect();
     assert!(session.log().await.unwrap() == expected + "init");
 }
 

@@ -56,6 +56,7 @@ async fn hosts_that_start_together_claim_each_slot_once_however_late_they_hear_o
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "takes long: many nodes"]
 async fn each_slot_moves_once_to_nodes_that_join_and_has_no_floods_of_its_own() {
     let net = cluster(NODES.len()).await;
     host(&net, NODES[0]).await;

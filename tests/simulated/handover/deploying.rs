@@ -3,7 +3,7 @@
 use std::cell::Cell;
 
 use futures_util::future::join_all;
-use noex_testkit::seeds;
+use noex_testkit::{quick_or_thorough, seeds};
 use tokio::time::sleep;
 
 use crate::cluster::{
@@ -68,7 +68,8 @@ fn contract_c67_fifty_rolling_restarts_fail_no_call() {
 
 #[test]
 fn contract_c67_a_rolling_restart_loses_nothing_if_few_nodes_are_connected() {
-    for_kinds(&ALL_KINDS, async |kind| {
+    let kinds = quick_or_thorough(&[Kind::Movable][..], &ALL_KINDS);
+    for_kinds(kinds, async |kind| {
         let cluster = Cluster::empty(kind, 1).await;
         cluster.net.set_observers(1);
         cluster.fill(&HOSTS[..3]).await;

@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use noex_core::task;
-use noex_testkit::seeds;
+use noex_testkit::{quick_or_thorough, seeds};
 use rand::rngs::StdRng;
 use rand::seq::{IndexedRandom, SliceRandom};
 use rand::{RngExt, SeedableRng};
@@ -31,9 +31,9 @@ const STEPS: usize = 3;
 const NODES_MAX: usize = 5;
 
 #[test]
-#[ignore = "takes long: many random schedules"]
+#[ignore = "takes long: many seeds"]
 fn contract_c67_random_schedules_without_a_crash_lose_nothing() {
-    for_seeds(seeds(0..200), async |seed| {
+    for_seeds(seeds(quick_or_thorough(0..40, 0..200)), async |seed| {
         Schedule::start(seed).await.run().await;
     });
 }

@@ -7,6 +7,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use noex::prelude::*;
 use noex::supervisor::{ApplicationServer, SupervisorBuilder};
 use noex_core::task;
+use noex_testkit::quick_or_thorough;
 use tokio::time::sleep;
 
 use crate::cluster::{
@@ -172,7 +173,8 @@ fn contract_c67_a_handler_that_hangs_at_a_stop_loses_only_its_message_and_its_st
 
 #[test]
 fn contract_c67_a_frozen_bystander_only_delays_a_stop() {
-    for_kinds(&ALL_KINDS, async |kind| {
+    let kinds = quick_or_thorough(&[Kind::Durable][..], &ALL_KINDS);
+    for_kinds(kinds, async |kind| {
         let cluster = Cluster::start(kind, &["a", "b", "c", "d"]).await;
         cluster.join("y").await;
         // A host of durable entities would lose its lease after 3 s.

@@ -7,7 +7,7 @@ use std::time::Duration;
 use noex::job::{JobError, JobId};
 use noex::prelude::*;
 use noex::testing::TestCluster;
-use noex_testkit::seeds;
+use noex_testkit::{quick_or_thorough, seeds};
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 use tokio::time::{Instant, sleep};
@@ -47,9 +47,9 @@ fn contract_c82_random_jobs_outlast_random_bad_days() {
 }
 
 #[test]
-#[ignore = "takes long: many random schedules"]
+#[ignore = "takes long: many seeds"]
 fn contract_c82_jobs_outlast_many_more_bad_days() {
-    seeds(20..200).for_each(|seed| run_seed(seed, run));
+    seeds(quick_or_thorough(20..50, 20..200)).for_each(|seed| run_seed(seed, run));
 }
 
 async fn run(seed: u64) {

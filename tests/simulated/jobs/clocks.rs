@@ -8,7 +8,7 @@ use noex::job::{Failure, Job, JobError, JobId};
 use noex::prelude::*;
 use noex::store::{MessageFilter, MessageStatus};
 use noex::testing::{TestCluster, cluster, delivered};
-use noex_testkit::eventually_within;
+use noex_testkit::{eventually_within, quick_or_thorough};
 
 use crate::lab::{millis, secs, store_of};
 
@@ -120,7 +120,7 @@ async fn delivered_waits_for_a_job_that_the_result_of_another_one_starts() {
 
     for ahead in [Duration::ZERO, millis(300)] {
         net.set_clock_offset("b", ahead);
-        for _chain in 0..50 {
+        for _chain in 0..quick_or_thorough(10, 50) {
             let relay = Relay::of(0);
             net.run_on("a", relay.begin(5, secs(1))).await.unwrap();
             net.run_on("a", delivered()).await;

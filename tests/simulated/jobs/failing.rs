@@ -182,6 +182,7 @@ async fn contract_c77_a_job_that_aborts_the_program_is_parked_and_no_other_one()
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "takes long: 300 jobs in five crashes"]
 async fn the_neighbours_of_a_job_that_aborts_the_program_take_turns_in_groups() {
     let net = laboratory(0, &["b"]).await;
     let healthy = submit_all(&net, Thrice, vec![vec![slow_step("long", secs(5))]; 300]).await;
@@ -441,6 +442,7 @@ mod with_number {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "takes long: simulates hours"]
 async fn contract_c82_a_job_whose_argument_has_changed_waits_and_does_not_show_it() {
     let net = cluster(2).await;
     net.open_store("a").await.unwrap();

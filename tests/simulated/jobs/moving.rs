@@ -163,6 +163,7 @@ impl Farm {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "takes long: many nodes"]
 async fn with_a_limit_for_each_node_eight_hosts_get_work_although_no_queue_is_ever_empty() {
     let net = laboratory(0, &[]).await;
     for number in 0..9 {

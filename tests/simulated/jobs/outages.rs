@@ -15,6 +15,7 @@ use crate::lab::{
 };
 
 #[tokio::test(start_paused = true)]
+#[ignore = "takes long: simulates hours"]
 async fn contract_c82_with_a_deadline_jobs_outlast_an_outage_of_80_minutes() {
     let net = laboratory(0, &["b"]).await;
     world(|world| world.is_provider_down = true);
@@ -37,6 +38,7 @@ async fn contract_c82_with_a_deadline_jobs_outlast_an_outage_of_80_minutes() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "takes long: simulates hours"]
 async fn contract_c82_an_owner_gets_a_result_when_the_time_of_its_job_is_over() {
     let net = laboratory(0, &["b"]).await;
     world(|world| world.is_provider_down = true);
@@ -110,6 +112,7 @@ async fn contract_c82_jobs_that_are_told_to_slow_down_all_finish() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "takes long: simulates hours"]
 async fn contract_c82_a_job_that_a_release_can_not_decode_goes_on_after_the_roll_back() {
     let net = laboratory(0, &["b"]).await;
     let script = vec![
@@ -177,6 +180,7 @@ async fn contract_c82_retries_take_half_of_the_places_while_new_jobs_wait_and_al
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "takes long: a thousand jobs"]
 async fn the_jobs_that_an_operator_retries_begin_at_a_hundred_a_second() {
     let net = laboratory(0, &["b"]).await;
     let store = store_of(&net);
@@ -277,6 +281,7 @@ async fn a_partition_is_one_line_about_jobs() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "takes long: 10,200 jobs"]
 async fn jobs_that_wait_for_their_limit_are_no_backlog_of_messages() {
     let net = laboratory(0, &["b"]).await;
     for _batch in 0..2 {

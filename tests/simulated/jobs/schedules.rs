@@ -7,7 +7,7 @@ use noex::job::{JobError, JobId};
 use noex::prelude::*;
 use noex::store::Store;
 use noex::testing::{TestCluster, delivered};
-use noex_testkit::seeds;
+use noex_testkit::{quick_or_thorough, seeds};
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 use tokio::time::sleep;
@@ -36,15 +36,15 @@ struct Schedule {
 
 #[test]
 fn contract_c77_random_jobs_end_once_through_random_faults() {
-    for seed in seeds(0..20) {
+    for seed in seeds(quick_or_thorough(0..2, 0..20)) {
         run_seed(seed, run);
     }
 }
 
 #[test]
-#[ignore = "takes long: many random schedules"]
+#[ignore = "takes long: many seeds"]
 fn contract_c77_jobs_end_once_in_many_more_random_schedules() {
-    for seed in seeds(20..200) {
+    for seed in seeds(quick_or_thorough(20..50, 20..200)) {
         run_seed(seed, run);
     }
 }

@@ -10,7 +10,7 @@ use std::time::Duration;
 use noex::job::JobId;
 use noex::prelude::*;
 use noex::testing::TestCluster;
-use noex_testkit::seeds;
+use noex_testkit::{quick_or_thorough, seeds};
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 use tokio::time::{Instant, sleep};
@@ -70,9 +70,9 @@ fn contract_c83_random_tenants_share_the_jobs_through_random_faults() {
 }
 
 #[test]
-#[ignore = "takes long: many random schedules"]
+#[ignore = "takes long: many seeds"]
 fn contract_c83_tenants_share_the_jobs_in_many_more_schedules() {
-    seeds(12..70).for_each(|seed| run_seed(seed, run));
+    seeds(quick_or_thorough(12..25, 12..70)).for_each(|seed| run_seed(seed, run));
 }
 
 async fn run(seed: u64) {

@@ -116,6 +116,7 @@ async fn contract_c83_a_rate_spaces_attempts_evenly_and_retries_count() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "takes long: 1,200 jobs"]
 async fn contract_c83_the_rate_of_a_key_holds_while_it_has_no_jobs_and_delays_no_other() {
     let net = service(0, Release::Keyed).await;
     control(&net).each_key().set_rate("6/min").await.unwrap();
@@ -140,6 +141,7 @@ async fn contract_c83_the_rate_of_a_key_holds_while_it_has_no_jobs_and_delays_no
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "takes long: 1,400 jobs"]
 async fn contract_c83_more_keys_than_fit_into_memory_take_turns_through_a_crash() {
     let net = service(0, Release::Turns).await;
     let work = taking(millis(50));

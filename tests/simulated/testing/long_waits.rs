@@ -5,6 +5,7 @@ use std::time::{Duration, SystemTime};
 use noex::prelude::*;
 use noex::testing::{TestCluster, cluster};
 use noex_core::EventKind;
+use noex_testkit::quick_or_thorough;
 use test_servers::lists::{events, millis, secs};
 use tokio::runtime::Handle;
 use tokio::time::{Instant, sleep};
@@ -140,7 +141,7 @@ async fn nothing_wakes_in_an_idle_day_and_no_lease_is_lost() {
 
 #[tokio::test(start_paused = true)]
 async fn a_timer_and_an_alarm_ring_on_time_during_a_rest_also_if_a_clock_jumps() {
-    for jump in [Duration::ZERO, HOUR] {
+    for &jump in quick_or_thorough(&[HOUR][..], &[Duration::ZERO, HOUR]) {
         let net = bells().await;
         let entity = Bell::of(1);
         let set = entity.set(5 * HOUR, 9 * HOUR);

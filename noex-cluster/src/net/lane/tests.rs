@@ -13,6 +13,7 @@ use noex_core::{
     CallError, CallRef, Creation, Encoded, Pid, ReplyAddress, RouteError, Signal, Target,
     TraceContext,
 };
+use noex_testkit::{is_long_run, quick_or_thorough};
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 
@@ -714,8 +715,12 @@ fn run_schedule(seed: u64) {
 
 #[test]
 fn contract_c63_random_delays_resets_and_slow_readers_lose_no_message_and_no_credit() {
-    let is_long = std::env::var_os("NOEX_LONG_TESTS").is_some();
-    for seed in 0..if is_long { 1_000 } else { 40 } {
+    let seeds = if is_long_run() {
+        1_000
+    } else {
+        quick_or_thorough(10, 40)
+    };
+    for seed in 0..seeds {
         println!("seed {seed}");
         run_schedule(seed);
     }

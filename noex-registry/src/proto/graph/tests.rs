@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use noex_testkit::quick_or_thorough;
+
 use super::simulation::{DELAY_MAX, DELAY_MIN, Graph, WANTED, creation};
 use crate::proto::Input;
 
@@ -45,6 +47,7 @@ fn a_change_goes_around_a_ring_over_each_edge_at_most_twice() {
 }
 
 #[test]
+#[ignore = "takes long: many nodes"]
 fn two_hundred_nodes_with_eight_neighbours_each_learn_every_change_in_a_few_hops() {
     for seed in 0..2 {
         let size = 200;
@@ -95,7 +98,7 @@ fn a_newcomer_learns_all_from_its_neighbours_at_once() {
 
 #[test]
 fn nodes_that_start_together_do_not_wait_for_each_other() {
-    for seed in 0..3 {
+    for seed in quick_or_thorough(0..1, 0..3) {
         let size = 60;
         let mut graph = graph(seed, size, 4);
         graph.start_together(0);
@@ -106,7 +109,7 @@ fn nodes_that_start_together_do_not_wait_for_each_other() {
 
 #[test]
 fn a_starting_node_finds_a_name_even_if_only_a_distant_node_was_running() {
-    for seed in 0..3 {
+    for seed in quick_or_thorough(0..1, 0..3) {
         let size = 60;
         let mut graph = graph(seed, size, 2);
         graph.register(0, WANTED);

@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 
 use noex_core::{ExitReason, Pid};
 use noex_gen_server::StartError;
+use noex_testkit::quick_or_thorough;
 use proptest::prelude::*;
 
 use super::model::{Cause, Model, Settings, Spec, StartResult, StartResults, pid};
@@ -462,7 +463,7 @@ fn first_specs() -> impl Strategy<Value = Vec<Spec>> {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(1024))]
+    #![proptest_config(ProptestConfig::with_cases(quick_or_thorough(256, 1024)))]
 
     #[test]
     fn a_supervisor_does_what_the_model_does(

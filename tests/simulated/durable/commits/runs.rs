@@ -6,7 +6,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Mutex;
 
 use noex::Node;
-use noex_testkit::{SEEDS, seeds};
+use noex_testkit::{SEEDS, quick_or_thorough, seeds};
 use tracing::subscriber::DefaultGuard;
 use tracing_subscriber::fmt::format::Writer;
 
@@ -54,9 +54,9 @@ fn a_few_random_schedules_keep_the_promises_of_commits() {
 }
 
 #[test]
-#[ignore = "takes long: many random schedules"]
+#[ignore = "takes long: many seeds"]
 fn contract_c68_contract_c69_random_faults_apply_nothing_twice_and_lose_nothing() {
-    let seeds = seeds(4..200);
+    let seeds = seeds(quick_or_thorough(4..40, 4..200));
     let counts = run_all(seeds.clone());
     println!("measured: schedules {seeds:?}: {counts:#?}");
     let wanted = FAULTS.iter().map(|it| &it.1).chain(PATHS);

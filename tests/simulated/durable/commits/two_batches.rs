@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use noex::prelude::*;
 use noex::testing::{Fate, Interceptor, cluster_with_seed, delivered};
 use noex_durable::backend::{Commit, Key, Version};
-use noex_testkit::seeds;
+use noex_testkit::{quick_or_thorough, seeds};
 use test_servers::lists::{for_keys, millis, secs};
 use tokio::time::sleep;
 
@@ -70,7 +70,7 @@ impl Interceptor for Overtaking {
 #[tokio::test(start_paused = true)]
 async fn a_batch_that_overtakes_a_failed_one_loses_and_reorders_nothing() {
     let count = Arc::new(AtomicU32::new(0));
-    for seed in seeds(0..4) {
+    for seed in seeds(quick_or_thorough(0..2, 0..4)) {
         let net = cluster_with_seed(1, seed).await;
         let store = net.open_store("a").await.unwrap();
         net.run_on("a", Runner::host(())).await.unwrap();

@@ -7,7 +7,7 @@ use std::time::Duration;
 use noex::prelude::*;
 use noex::testing::{TestCluster, delivered};
 use noex_core::EventKind;
-use noex_testkit::seeds;
+use noex_testkit::{quick_or_thorough, seeds};
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 use test_servers::lists::{events, millis, secs};
@@ -29,7 +29,7 @@ fn texts(net: &TestCluster, node: &str, kind: EventKind) -> Vec<String> {
 async fn contract_c76_random_bad_messages_fail_no_call_and_delay_no_other_sender() {
     const WORKERS: u64 = 3;
     IS_DEPLOYED.set(true);
-    for seed in seeds(0..6) {
+    for seed in seeds(quick_or_thorough(0..1, 0..6)) {
         let net = firm(seed, &["b", "c"]).await;
         let mut rng = StdRng::seed_from_u64(seed);
         // A handler that hangs occupies its own server, up to the time limit.
@@ -77,7 +77,7 @@ async fn contract_c76_random_bad_messages_fail_no_call_and_delay_no_other_sender
 
 #[tokio::test(start_paused = true)]
 async fn contract_c76_a_message_that_aborts_its_nodes_is_parked_and_no_other_one() {
-    for seed in seeds(0..4) {
+    for seed in seeds(quick_or_thorough(0..1, 0..4)) {
         let net = firm(seed, &["b", "c"]).await;
         let mut rng = StdRng::seed_from_u64(seed);
         // These are running at each crash, on the same server and on others.
@@ -209,6 +209,7 @@ async fn contract_c76_a_receiver_that_does_not_exist_or_does_not_start_is_report
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "takes long: 12,000 messages"]
 async fn contract_c76_messages_behind_a_failed_one_slow_down_no_call_and_can_be_counted() {
     let net = firm(0, &["b"]).await;
     assign(&net, 1, 0, [Task::Panic]).await;
@@ -230,7 +231,7 @@ async fn contract_c76_messages_behind_a_failed_one_slow_down_no_call_and_can_be_
 async fn two_servers_that_answer_each_other_take_time_in_proportion_to_their_messages() {
     let net = firm(0, &[]).await;
     let mut times = Vec::new();
-    for count in [1_000, 5_000] {
+    for count in quick_or_thorough([200, 1_000], [1_000, 5_000]) {
         let began = Instant::now();
         let boss = Boss::of(0);
         let start = boss.start_arguments(count, 3);

@@ -8,6 +8,7 @@ use noex::prelude::*;
 use noex::testing::{Fate, Interceptor};
 use noex_core::EventKind;
 use noex_durable::backend::{Commit, is_state};
+use noex_testkit::quick_or_thorough;
 use test_servers::lists::{events, millis, secs};
 use tokio::time::sleep;
 
@@ -61,7 +62,7 @@ async fn a_repeat_is_not_looked_up_while_its_first_call_is_unconfirmed() {
 
 #[tokio::test(start_paused = true)]
 async fn each_id_of_a_burst_counts_once_while_its_host_stops_or_is_killed() {
-    for round in 0..6 {
+    for round in quick_or_thorough(0..2, 0..6) {
         let net = tills(&["a", "b"]).await;
         let till = Till::of(1);
         let host = net.run_on("z", till.node()).await.unwrap();

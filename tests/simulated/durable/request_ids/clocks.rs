@@ -7,6 +7,7 @@ use std::time::Duration;
 use noex::prelude::*;
 use noex::store::Store;
 use noex::testing::{TestCluster, cluster};
+use noex_testkit::quick_or_thorough;
 use test_servers::lists::secs;
 use tokio::time::{Instant, sleep};
 
@@ -112,7 +113,7 @@ async fn an_id_counts_for_a_day_whatever_the_clock_of_one_node_shows() {
 
 #[tokio::test(start_paused = true)]
 async fn timers_and_alarms_ring_on_time_on_a_node_with_another_clock() {
-    for (a, b) in PAIRS {
+    for &(a, b) in quick_or_thorough(&PAIRS[2..3], &PAIRS) {
         let net = nodes(a, b).await;
         net.run_on("c", Bell::of(1).set()).await.unwrap();
         let due = Instant::now() + DELAY;
@@ -128,7 +129,7 @@ async fn timers_and_alarms_ring_on_time_on_a_node_with_another_clock() {
 
 #[tokio::test(start_paused = true)]
 async fn a_failed_message_keeps_its_delays_and_its_age_on_a_node_with_another_clock() {
-    for (a, b) in PAIRS {
+    for &(a, b) in quick_or_thorough(&PAIRS[..1], &PAIRS) {
         let net = nodes(a, b).await;
         net.run_on("c", Bell::of(1).send()).await.unwrap();
         let sent = Instant::now();

@@ -5,14 +5,14 @@
 use std::panic::catch_unwind;
 
 use noex_core::codec::{check_state, decode_state, decode_value, encode_state};
-use noex_testkit::seeds;
+use noex_testkit::{quick_or_thorough, seeds};
 
 use super::model::Value;
 use super::{random, released};
 
 /// Runs `check` on many values. It returns whether it had something to check.
 fn for_values(check: fn(&Value) -> bool) {
-    let (seeds, mut checked) = (seeds(0..10_000), 0);
+    let (seeds, mut checked) = (seeds(0..quick_or_thorough(1_000, 10_000)), 0);
     println!("seeds {seeds:?}");
     for seed in seeds.clone() {
         let Ok(is_checked) = catch_unwind(|| check(&random::value(seed))) else {

@@ -10,7 +10,7 @@ use noex::testing::{TestCluster, cluster};
 use noex_core::EventKind;
 use noex_core::id::EncodedKey;
 use noex_durable::backend::{Key, Row, Version};
-use noex_testkit::seeds;
+use noex_testkit::{quick_or_thorough, seeds};
 use test_servers::lists::events;
 
 use super::codec::{Field, Filter, Flattened, Tagged, filter, flattened};
@@ -166,7 +166,9 @@ impl Search {
     fn touch(&self) {}
 }
 
-const SEEDS: std::ops::Range<u64> = 0..300;
+fn value_seeds() -> std::ops::Range<u64> {
+    seeds(0..quick_or_thorough(60, 300))
+}
 
 /// Starts the nodes "a" and "b", of which "a" hosts the movers.
 async fn movers() -> TestCluster {
@@ -207,7 +209,7 @@ async fn store_as_released(store: &Store, state: &impl Serialize) {
 #[tokio::test(start_paused = true)]
 async fn contract_c66_random_messages_and_replies_come_back_equal_or_are_refused() {
     let net = movers().await;
-    for seed in seeds(SEEDS) {
+    for seed in value_seeds() {
         println!("seed {seed}");
         let (mover, value) = (|| Mover::of(seed), random::value(seed));
         let sent = async { mover().is_made_from(seed, value.clone()).await };
@@ -227,7 +229,7 @@ async fn contract_c66_random_keys_reach_init_unchanged_or_are_refused() {
     let net = cluster(2).await;
     net.run_on("a", Keyed::host(())).await.unwrap();
     let mut reached = 0;
-    for seed in seeds(SEEDS) {
+    for seed in value_seeds() {
         println!("seed {seed}");
         let asked = async {
             Keyed::of(AnyKey(random::value(seed)))
@@ -241,19 +243,19 @@ async fn contract_c66_random_keys_reach_init_unchanged_or_are_refused() {
         }
     }
     println!("{reached} keys have reached their entities");
-    assert!(reached >= seeds(SEEDS).count() / 3);
+    assert!(reached >= value_seeds().count() / 3);
 }
 
 #[tokio::test(start_paused = true)]
 async fn contract_c66_random_states_move_unchanged_or_are_reported() {
     let net = movers().await;
-    for seed in seeds(SEEDS) {
+    for seed in value_seeds() {
         net.run_on("b", Mover::of(seed).keep(seed)).await.unwrap();
     }
     net.run_on("b", Mover::host(())).await.unwrap();
     net.stop("a").await;
     let mut lost = 0;
-    for seed in seeds(SEEDS) {
+    for seed in value_seeds() {
         println!("seed {seed}");
         if !net.run_on("b", Mover::of(seed).has(seed)).await.unwrap() {
             let value = random::value(seed);
@@ -272,7 +274,7 @@ async fn contract_c66_random_durable_states_load_unchanged_or_fail_their_call() 
     net.open_store("a").await.unwrap();
     net.run_on("a", Vault::host(())).await.unwrap();
     let mut expected = Vec::new();
-    for seed in seeds(SEEDS) {
+    for seed in value_seeds() {
         println!("seed {seed}");
         let value = random::value(seed);
         let before = net.run_on("b", Vault::of(seed).value()).await.unwrap();

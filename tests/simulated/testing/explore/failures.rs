@@ -111,6 +111,7 @@ fn contract_c85_a_panic_of_a_handler_or_a_mock_fails_the_run() {
 }
 
 #[test]
+#[ignore = "takes long: simulates hours"]
 fn work_that_never_ends_fails_the_run() {
     let report = report_of(async |_| send("hang").await);
     assert_has(&report, &["`obey` of worker \"other\" does not return"]);
@@ -124,6 +125,7 @@ fn work_that_never_ends_fails_the_run() {
 }
 
 #[test]
+#[ignore = "takes long: runs until the limit of a search"]
 fn a_loop_of_messages_fails_the_run_with_a_short_story() {
     // The limit of a run with faults is lower, and so quicker to reach.
     let report = report_of(async |_| {
@@ -204,6 +206,7 @@ fn contract_c85_a_story_is_in_the_words_of_the_user() {
 }
 
 #[tokio::test]
+#[ignore = "takes long: simulates hours"]
 async fn a_limit_on_delays_keeps_a_message_from_overtaking_a_later_timer() {
     use races::timer_overtakes_payment::{host, scenario};
     let world = || World::new(true, Duration::from_hours(20));
@@ -215,6 +218,7 @@ async fn a_limit_on_delays_keeps_a_message_from_overtaking_a_later_timer() {
 }
 
 #[tokio::test]
+#[ignore = "takes long: sixty runs of a search"]
 async fn long_faults_are_left_out_for_a_program_that_is_never_idle() {
     let scenario = async |_| {
         send("tick").await;
@@ -226,6 +230,7 @@ async fn long_faults_are_left_out_for_a_program_that_is_never_idle() {
 }
 
 #[tokio::test]
+#[ignore = "takes long: 45 runs of a search"]
 async fn a_loop_that_retries_a_request_ends_with_the_time_out_of_its_attempt() {
     let scenario = async |_| {
         send("insist").await;

@@ -139,6 +139,7 @@ async fn contract_c85_a_delayed_message_is_not_overtaken_by_the_next_one_of_its_
 
 /// A frozen host passes on the first attempt of `erase` after another host has handled its repeat.
 #[tokio::test]
+#[ignore = "takes long: twenty runs of a search with three hosts"]
 async fn a_late_attempt_of_a_deletion_does_not_create_the_entity_again() {
     use races::late_message_creates_again::{host, scenario};
     let world = || World::new(false, SECOND);

@@ -45,5 +45,5 @@ async fn each_answer_ends_once_and_has_no_gap_and_no_repeat() {
         }
         assert_eq!(ends, 2);
     };
-    explore(|| (), host, scenario).runs(super::RUNS).await;
+    explore(|| (), host, scenario).runs(super::runs()).await;
 }

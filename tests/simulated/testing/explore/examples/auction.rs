@@ -32,5 +32,5 @@ async fn the_highest_accepted_bid_wins_and_the_auction_ends() {
         assert!(high && view["is_sold"] == true && view["bids"][0]["amount"] == 9);
         assert_eq!(view["bid_count"], 1 + u32::from(low));
     };
-    explore(|| (), host, scenario).runs(super::RUNS).await;
+    explore(|| (), host, scenario).runs(super::runs()).await;
 }

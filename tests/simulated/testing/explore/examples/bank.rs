@@ -26,5 +26,5 @@ async fn two_transfers_keep_the_money_and_the_history() {
         let entries = history.after(0, 9).await.unwrap();
         assert_eq!(entries.len(), if returned > 0 { 3 } else { 2 });
     };
-    explore(|| (), host, scenario).runs(super::RUNS).await;
+    explore(|| (), host, scenario).runs(super::runs()).await;
 }

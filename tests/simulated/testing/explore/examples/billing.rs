@@ -68,6 +68,7 @@ async fn periods_with(outcome: Outcome) -> Vec<u32> {
 }
 
 #[tokio::test]
+#[ignore = "takes long: simulates hours, with many seeds"]
 async fn each_period_is_charged_at_most_once_and_none_after_a_cancellation() {
     let scenario = async |provider: Provider| {
         let subscription = Subscription::of(1);
@@ -99,5 +100,5 @@ async fn each_period_is_charged_at_most_once_and_none_after_a_cancellation() {
         assert_eq!(subscription.status().await, Ok(Status::Cancelled));
     };
     let search = explore(Provider::default, host, scenario);
-    search.runs(super::RUNS).await;
+    search.runs(super::runs()).await;
 }

@@ -62,5 +62,5 @@ async fn each_item_is_imported_or_named_as_failed() {
         }
     };
     let search = explore(Catalog::default, host, scenario);
-    search.runs(super::RUNS).await;
+    search.runs(super::runs()).await;
 }

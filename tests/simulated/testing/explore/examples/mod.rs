@@ -12,5 +12,9 @@ mod task_queue;
 pub(crate) use auction::bids;
 pub(crate) use orders::{http, mail, order, product, sales};
 
+use noex_testkit::quick_or_thorough;
+
 /// A test suite has no time for the default number of runs.
-const RUNS: usize = 40;
+fn runs() -> usize {
+    quick_or_thorough(5, 40)
+}

@@ -78,7 +78,7 @@ fn basket(card: &str, user: Option<i64>) -> Basket {
 }
 
 #[tokio::test]
-#[ignore = "takes long: simulates hours"]
+#[ignore = "takes long: simulates hours, with many seeds"]
 async fn an_order_is_charged_booked_and_reserved_at_most_once() {
     for card in ["good", "bounced"] {
         let scenario = async |()| {
@@ -96,12 +96,12 @@ async fn an_order_is_charged_booked_and_reserved_at_most_once() {
                 (status, ..) => panic!("{}: {charges}, {left}, {cents}", json!(status)),
             }
         };
-        explore(|| (), host, scenario).runs(super::RUNS).await;
+        explore(|| (), host, scenario).runs(super::runs()).await;
     }
 }
 
 #[tokio::test]
-#[ignore = "takes long: simulates hours"]
+#[ignore = "takes long: simulates hours, with many seeds"]
 async fn an_erasure_reaches_an_order_that_is_placed_at_the_same_time() {
     let scenario = async |()| {
         let store = Store::current().unwrap();
@@ -132,5 +132,5 @@ async fn an_erasure_reaches_an_order_that_is_placed_at_the_same_time() {
             assert_ne!(order["basket"]["email"], "a");
         }
     };
-    explore(|| (), host, scenario).runs(super::RUNS).await;
+    explore(|| (), host, scenario).runs(super::runs()).await;
 }

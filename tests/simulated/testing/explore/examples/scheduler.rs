@@ -29,7 +29,7 @@ async fn stored() -> serde_json::Value {
 }
 
 #[tokio::test]
-#[ignore = "takes long: simulates hours"]
+#[ignore = "takes long: simulates hours, with many seeds"]
 async fn a_schedule_runs_until_it_is_removed_and_leaves_no_job() {
     let host = async |()| _ = Scheduler::host(()).await.unwrap();
     let scenario = async |()| {
@@ -44,5 +44,5 @@ async fn a_schedule_runs_until_it_is_removed_and_leaves_no_job() {
         sleep(Duration::from_secs(30)).await;
         assert_eq!(stored().await, state);
     };
-    explore(|| (), host, scenario).runs(super::RUNS).await;
+    explore(|| (), host, scenario).runs(super::runs()).await;
 }

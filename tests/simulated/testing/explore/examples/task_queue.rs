@@ -12,7 +12,7 @@ use tokio::time::sleep;
 use task::{Task, TaskClient, Work};
 
 #[tokio::test]
-#[ignore = "takes long: simulates hours"]
+#[ignore = "takes long: simulates hours, with many seeds"]
 async fn each_task_has_a_result_and_is_forgotten_after_a_day() {
     let host = async |()| _ = Task::host(()).await.unwrap();
     let scenario = async |()| {
@@ -29,5 +29,5 @@ async fn each_task_has_a_result_and_is_forgotten_after_a_day() {
         quiet().await;
         assert_eq!(Task::of(1).result().if_exists().await, Ok(None));
     };
-    explore(|| (), host, scenario).runs(super::RUNS).await;
+    explore(|| (), host, scenario).runs(super::runs()).await;
 }
