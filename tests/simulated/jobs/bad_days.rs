@@ -43,7 +43,7 @@ struct Day {
 
 #[test]
 fn contract_c82_random_jobs_outlast_random_bad_days() {
-    seeds(0..20).for_each(|seed| run_seed(seed, run));
+    seeds(quick_or_thorough(0..4, 0..20)).for_each(|seed| run_seed(seed, run));
 }
 
 #[test]

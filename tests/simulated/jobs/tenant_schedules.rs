@@ -66,7 +66,7 @@ struct Schedule {
 
 #[test]
 fn contract_c83_random_tenants_share_the_jobs_through_random_faults() {
-    seeds(0..12).for_each(|seed| run_seed(seed, run));
+    seeds(quick_or_thorough(0..3, 0..12)).for_each(|seed| run_seed(seed, run));
 }
 
 #[test]

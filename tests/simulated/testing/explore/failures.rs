@@ -7,6 +7,7 @@ use std::time::Duration;
 use noex::job::{Every, Failure, Job};
 use noex::prelude::*;
 use noex::testing::{explore, quiet};
+use noex_testkit::quick_or_thorough;
 
 use crate::explore::programs::{handlers, races, steps};
 use crate::explore::world::{World, failure_of};
@@ -179,7 +180,7 @@ fn contract_c85_a_failure_keeps_only_the_faults_that_it_needs() {
 
     // A run with a burst fails too, but one lost reply is enough.
     use steps::new_key_in_each_attempt::{host, scenario};
-    for seed in 0..10 {
+    for seed in quick_or_thorough(0..2, 0..10) {
         let search = explore(|| World::new(true, Duration::ZERO), host, scenario);
         let report = failure_of(search.seed(seed)).unwrap();
         assert!(!report.contains("retries"), "{report}");
