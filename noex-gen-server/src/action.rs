@@ -75,7 +75,7 @@ pub(crate) fn into_action<S: GenServer>(
         Incoming::Encoded(inbound) => intake.take_encoded(inbound),
         Incoming::Info(info) => {
             process.note_info(&info);
-            intake.take_info(info)
+            intake.take_info(*info)
         }
     };
 

@@ -132,9 +132,7 @@ fn kind_of<S: GenServer>(message: &dyn Any) -> MessageKind {
 }
 
 fn name_of<S: GenServer>(message: &dyn Any) -> Option<&'static str> {
-    let Some(request) = message.downcast_ref::<Request<S>>() else {
-        return None;
-    };
+    let request = message.downcast_ref::<Request<S>>()?;
     named(match request.as_plain() {
         Plain::Call(call, _) => variant_name(call),
         Plain::Cast(cast) => variant_name(cast),

@@ -83,8 +83,8 @@ impl<'a> Intake<'a> {
         self.decode(*inbound)
     }
 
-    pub(crate) fn take_info(&mut self, info: Box<Info>) -> Next {
-        match *info {
+    pub(crate) fn take_info(&mut self, info: Info) -> Next {
+        match info {
             Info::Stop(reason) => Next::Stop(reason),
             Info::Exit(exit) if Some(exit.from) == self.typed.parent() => Next::Stop(exit.reason),
             // The registry of this node stops a server that has lost its cluster-wide name.

@@ -57,7 +57,6 @@ impl Unencoded {
     }
 
     /// Takes the request out. Returns `None` if it is for another type of server.
-    #[expect(clippy::manual_map, reason = "`map` would be compiled for each type")]
     pub(crate) fn take<S: GenServer>(&mut self) -> Option<Request<S>> {
         let request: &mut dyn Any = &mut self.request;
         match request.downcast_mut() {
@@ -148,6 +147,7 @@ impl<S: GenServer> AnyRequest for Undelivered<S> {
     }
 }
 
+#[expect(clippy::ref_option, reason = "`as_ref` would be compiled for each type")]
 fn request_in<S: GenServer>(place: &Undelivered<S>) -> &Request<S> {
     match place {
         Some(request) => request,

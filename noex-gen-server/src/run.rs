@@ -235,7 +235,7 @@ impl<S: GenServer, O: ExitHook> ServerLoop<S, O> {
         if const { is_durable::<S>() && S::HAS_CASTS } {
             match &next {
                 Some(Incoming::Message(request)) => {
-                    self.cx.keeper().took_request(!request.is_call())
+                    self.cx.keeper().took_request(!request.is_call());
                 }
                 Some(Incoming::Encoded(inbound)) if !is_wake_up(inbound.protocol()) => {
                     self.cx.keeper().took_request(!inbound.is_call());

@@ -25,7 +25,7 @@ impl Shop {
     fn pay(&mut self, #[serde(rename = "cents")] _amount: u8) {}
 }
 
-type Generated = <Shop as noex::GenServer>::Cast;
+type Generated = <Shop as GenServer>::Cast;
 
 mod derived {
     #[derive(serde::Serialize, serde::Deserialize)]

@@ -35,7 +35,6 @@ pub struct Loaded<S: ?Sized> {
 ///
 /// # Errors
 /// [`CallError::Codec`] if the state has a newer format, or can't be decoded.
-#[expect(clippy::missing_panics_doc, reason = "it can't panic")]
 pub fn load<S: GenServer>(stored: &EncodedState) -> Result<Loaded<S>, CallError> {
     let loaded = load_erased::<S>(stored)?;
     let state: Box<dyn Any> = loaded.state;

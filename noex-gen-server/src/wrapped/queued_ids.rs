@@ -36,7 +36,7 @@ fn ids_in<'a>(
         seen += 1;
     }
     process.peek(MESSAGES_MAX - seen, &mut |item| {
-        ids.extend(id_to_look_up(item))
+        ids.extend(id_to_look_up(item));
     });
     ids
 }
