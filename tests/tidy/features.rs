@@ -22,7 +22,11 @@ fn crates(packages: &str) -> BTreeSet<String> {
 fn the_tests_build_no_dependency_of_the_examples_again() {
     let of_examples = crates("--package=noex");
     let of_tests = crates("--workspace");
-    let built_again = Vec::from_iter(of_examples.difference(&of_tests));
+    // Only the tests use the feature `postgres` of these two.
+    let may_differ =
+        |line: &&String| line.starts_with("noex v") || line.starts_with("noex-store v");
+    let different = of_examples.difference(&of_tests);
+    let built_again = Vec::from_iter(different.filter(|line| !may_differ(line)));
     assert!(
         built_again.is_empty(),
         "`cargo test --workspace` gives these crates more features; \
