@@ -227,7 +227,7 @@ impl<S: GenServer> AnyServer for Stateless<'_, S> {
     }
 
     fn take_all(&mut self, items: &mut Vec<Item>) {
-        self.inbox.take_all(self.cx.process(), |item| {
+        self.inbox.take_each(self.cx.process(), |item| {
             items.push(match item {
                 Incoming::Message(request) => {
                     Incoming::Message(Unencoded::new(request, size_of::<Request<S>>(), None))

@@ -147,7 +147,10 @@ impl<S: GenServer> AnyRequest for Undelivered<S> {
     }
 }
 
-#[expect(clippy::ref_option, reason = "`as_ref` would be compiled for each type")]
+#[expect(
+    clippy::ref_option,
+    reason = "`as_ref` would be compiled for each type"
+)]
 fn request_in<S: GenServer>(place: &Undelivered<S>) -> &Request<S> {
     match place {
         Some(request) => request,

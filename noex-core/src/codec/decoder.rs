@@ -411,7 +411,8 @@ impl Start<'_> {
     }
 }
 
-/// Sets the position of `error`. No function takes its address, so a result stays in registers.
+/// Sets the position of `error`. The cold function gets the error by value, so that a result can
+/// stay in registers.
 #[cfg_attr(not(debug_assertions), inline(always))]
 fn locate(error: &mut Error, position: Position) {
     *error = replace(error, Error::STOP).at(position);

@@ -81,19 +81,12 @@ impl<M> Batch<M> {
         }
     }
 
-    /// Removes an item, in a time that is proportional to `index`.
+    /// Removes an item. Moves the items before or after it, whichever are fewer.
     pub(super) fn remove(&mut self, index: usize) -> Option<Incoming<M>> {
-        let mut earlier = Self::new();
-        while earlier.len() < index
-            && let Some(item) = self.pop_front()
-        {
-            earlier.push_front(item);
+        match &mut self.0 {
+            Some(queue) => queue.remove(index),
+            None => None,
         }
-        let removed = self.pop_front();
-        while let Some(item) = earlier.pop_front() {
-            self.push_front(item);
-        }
-        removed
     }
 
     /// Removes the first item that `is_wanted`, after the first `skipped` ones. Moves the items
@@ -132,7 +125,8 @@ impl<M> Batch<M> {
 
     /// Frees unused memory, unless more than half of the buffer is in use.
     pub(crate) fn shrink(&mut self) {
-        if !self.is_empty() && !self.has_capacity_above(2 * self.len() - 1) {
+        let is_mostly_used = !self.is_empty() && !self.has_capacity_above(2 * self.len() - 1);
+        if is_mostly_used {
             return;
         }
         let mut old = Self(self.0.take());

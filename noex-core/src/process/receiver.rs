@@ -201,9 +201,17 @@ impl<M: Send + 'static> Inbox<M> {
         process.mailbox().shrink();
     }
 
-    /// Makes the mailbox of `process` refuse further messages, and passes the items that were not
-    /// received to `take`, in their order.
-    pub fn take_all(&mut self, process: &Process<M>, mut take: impl FnMut(Incoming<M>)) {
+    /// Makes the mailbox of `process` refuse further messages, and returns the items that were not
+    /// received, in their order.
+    pub fn take_all(&mut self, process: &Process<M>) -> Vec<Incoming<M>> {
+        let mut items = Vec::new();
+        self.take_each(process, |item| items.push(item));
+        items
+    }
+
+    /// Like [`take_all`](Self::take_all), and passes the items to `take`.
+    #[doc(hidden)]
+    pub fn take_each(&mut self, process: &Process<M>, mut take: impl FnMut(Incoming<M>)) {
         let mailbox = process.mailbox();
         mailbox.seal();
         mailbox.take_all(&mut self.batch);

@@ -190,7 +190,8 @@ impl StoredTrace {
         serializer.serialize_struct(NAME, len)
     }
 
-    /// Ends a [`StoredCast`] whose cast has been `written`.
+    /// Ends a [`StoredCast`] whose cast has been `written`. The result is checked here, because `?`
+    /// in the caller would be compiled for each type of casts.
     fn close<F: SerializeStruct>(
         &self,
         written: Result<(), F::Error>,
