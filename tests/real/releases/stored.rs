@@ -1,5 +1,7 @@
 //! Reads the fixtures of each release, through the store and through their servers.
 
+use std::thread;
+
 use noex_testkit::PostgresServer;
 use serde_json::Value;
 use tempfile::TempDir;
@@ -48,14 +50,23 @@ async fn waiting(url: &str, kind: &str, key: &str) -> Vec<Value> {
     shown["waiting"].as_array().unwrap().clone()
 }
 
-#[tokio::test]
-async fn contract_c80_the_files_of_each_release_open_whole() {
-    for release in Release::all() {
-        for name in FILES {
-            let folder = TempDir::new().unwrap();
-            check_whole(&release, name, &release.unpack(name, &folder)).await;
+/// The nodes mostly wait, so each file has a thread.
+#[test]
+fn contract_c80_the_files_of_each_release_open_whole() {
+    let releases = Release::all();
+    thread::scope(|scope| {
+        for release in &releases {
+            for name in FILES {
+                scope.spawn(move || check_file(release, name));
+            }
         }
-    }
+    });
+}
+
+#[tokio::main(flavor = "current_thread")]
+async fn check_file(release: &Release, name: &str) {
+    let folder = TempDir::new().unwrap();
+    check_whole(release, name, &release.unpack(name, &folder)).await;
 }
 
 #[tokio::test]
