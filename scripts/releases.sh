@@ -175,7 +175,7 @@ list_items() (
             # A function may become `const`, but must then stay so.
             print "$page: $_\n" if /\bconst fn\b/;
             s/\bconst fn\b/fn/;
-            print "$page: $_\n" unless /^impl\S* !|\b(Freeze|UnsafeUnpin) for/;
+            print "$page: $_\n" unless /^impl(<.*>)? !|\b(Freeze|UnsafeUnpin) for/;
         }' | sort -u
 )
 
