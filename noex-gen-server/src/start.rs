@@ -376,10 +376,9 @@ impl Starter {
     }
 }
 
-impl Drop for Starter {
-    #[inline]
+impl<S: GenServer> Drop for Start<S> {
     fn drop(&mut self) {
-        if let Some(starting) = self.starting.take() {
+        if let Some(starting) = &self.starter.starting {
             starting.kill();
         }
     }
