@@ -32,8 +32,8 @@ mod derived {
     #[serde(rename(deserialize = "$noex::Message"))]
     pub(super) enum ShopCast {
         Ring,
-        #[serde(alias = "Add")]
-        Buy {
+        #[serde(rename = "Buy", alias = "Add")]
+        Order {
             r#type: u8,
             #[serde(alias = "hint")]
             note: Option<String>,

@@ -288,12 +288,14 @@ pub(crate) fn config(name: &str) -> ClusterConfig {
 /// processes. Failed assertions of tests keep theirs.
 fn omit_server_backtraces() {
     static ONCE: Once = Once::new();
-    // This runs before the first node starts. noex then installs its own hook, which also calls
-    // this one.
     ONCE.call_once(|| {
         let next = take_hook();
         set_hook(Box::new(move |info| match noex::process::current_pid() {
-            Some(pid) => eprintln!("{pid} {info}"),
+            Some(pid) => {
+                // If another test has started a node before, `next` is the hook of noex.
+                noex_core::process::note_panic(info);
+                eprintln!("{pid} {info}");
+            }
             None => next(info),
         }));
     });
