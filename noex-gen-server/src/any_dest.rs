@@ -1,5 +1,7 @@
 //! `AnyDest`: an address, for code that does not know the type of its server.
 
+use std::marker::PhantomData;
+
 use noex_core::call::CallEdge;
 use noex_core::flow::Order;
 use noex_core::id::KeyedId;
@@ -41,9 +43,16 @@ impl Route {
 }
 
 /// A [`Dest`] as an [`AnyDest`].
-pub(crate) struct Erased<'a, S>(pub(crate) &'a dyn Dest<S>);
+pub(crate) struct Erased<'a, S, D: ?Sized = dyn Dest<S> + 'a>(pub(crate) &'a D, PhantomData<S>);
 
-impl<S: GenServer> AnyDest for Erased<'_, S> {
+impl<'a, S, D: ?Sized> Erased<'a, S, D> {
+    #[inline]
+    pub(crate) const fn new(to: &'a D) -> Self {
+        Self(to, PhantomData)
+    }
+}
+
+impl<S: GenServer, D: Dest<S> + ?Sized> AnyDest for Erased<'_, S, D> {
     fn route_encoded(&self) -> Result<Route, CallError> {
         match self.0.route_encoded() {
             Ok(address) => Ok(Route::of(address)),

@@ -70,6 +70,7 @@ pub(crate) enum Next {
 }
 
 impl<'a> Intake<'a> {
+    #[cfg_attr(not(debug_assertions), inline(always))]
     pub(crate) fn take_encoded(&mut self, inbound: Box<Inbound>) -> Next {
         if self.is_durable && is_wake_up(inbound.protocol()) {
             self.work.keep_idle_timer();
@@ -171,6 +172,7 @@ impl<'a> Intake<'a> {
     }
 
     /// Decodes a message from another node.
+    #[cfg_attr(not(debug_assertions), inline(always))]
     fn decode(&mut self, inbound: Inbound) -> Next {
         if !self.typed.accepts(inbound.protocol()) {
             if inbound.protocol() == wrapped::PROTOCOL {
@@ -204,6 +206,7 @@ impl<'a> Intake<'a> {
     }
 
     /// Decodes a call with an id, `if_exists` or `until`, unless its receipt answers it.
+    #[inline(never)]
     fn decode_wrapped(&mut self, inbound: Inbound) -> Next {
         let own = self.typed.protocol();
         let is_own = |envelope: &Envelope| match envelope.id {
@@ -222,20 +225,18 @@ impl<'a> Intake<'a> {
         };
 
         let unwrap = |call: Inbound| call.unwrapped(own, envelope.size());
-        if !self.is_durable {
-            return self.decode(unwrap(inbound));
-        }
-        let keeper = self.keeper();
+        // Only a durable server accepts another protocol or an id.
         if envelope.protocol == COMMIT_WAIT {
-            wait_for_commit(unwrap(inbound), keeper);
+            wait_for_commit(unwrap(inbound), self.keeper());
             return Next::Nothing;
         }
         if envelope.protocol != own {
-            keeper.change(Change::MustOnlyRead);
+            self.keeper().change(Change::MustOnlyRead);
         }
         let Some(id) = envelope.id else {
             return self.decode(unwrap(inbound));
         };
+        let keeper = self.keeper();
 
         // A server that has fallen behind could not catch up if each skipped call needed a lookup.
         if let Some(why) = inbound.skip_reason(Instant::now()) {

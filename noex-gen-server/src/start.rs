@@ -319,7 +319,7 @@ impl Starter {
         Poll::Ready(())
     }
 
-    #[inline]
+    #[cfg_attr(not(debug_assertions), inline(always))]
     fn prepare(&mut self) -> Result<Spawn, StartError> {
         let StartOptions {
             seat,
@@ -348,7 +348,7 @@ impl Starter {
     }
 
     /// Waits for the result of `init`. After a failure, also waits until the process has `ended`.
-    #[inline]
+    #[cfg_attr(not(debug_assertions), inline(always))]
     fn poll_started(
         &mut self,
         ended: &dyn Fn() -> Ended,

@@ -3,7 +3,6 @@
 use std::any::Any;
 use std::panic::resume_unwind;
 use std::pin::Pin;
-use std::task::{self, Poll};
 
 use noex_core::mailbox::Info;
 use noex_core::process::{catch, catch_future};
@@ -30,9 +29,6 @@ pub(crate) enum Work<S: GenServer> {
     Continue(Box<dyn Any + Send>),
 }
 
-/// A handler that runs in a span. It is boxed, so that it makes no server larger.
-pub(crate) struct TracedHandler<'a>(BoxFuture<'a, Flow>);
-
 impl Traced {
     pub(crate) const fn new(step: Step, trace: TraceContext) -> Self {
         Self {
@@ -51,14 +47,15 @@ impl Traced {
         }
     }
 
-    /// Returns the future that runs the handler of `work`.
+    /// Returns the future that runs the handler of `work`. It is boxed, so that it makes no server
+    /// larger.
     #[inline(never)]
     pub(crate) fn run<'a, S: GenServer>(
         self,
         work: Work<S>,
         state: &'a mut S,
         cx: &'a mut Context<S>,
-    ) -> TracedHandler<'a> {
+    ) -> Pin<Box<impl Future<Output = Flow> + Send + use<'a, S>>> {
         let message = match &work {
             Work::Call(call) => {
                 cx.announce(call);
@@ -90,14 +87,14 @@ impl Traced {
         protocol: &'static str,
         message: Result<&'static str, Panic>,
         handler: BoxFuture<'a, Flow>,
-    ) -> TracedHandler<'a> {
-        TracedHandler(Box::pin(async move {
+    ) -> Pin<Box<impl Future<Output = Flow> + Send>> {
+        Box::pin(async move {
             // A panic in `call_name` counts as one of the handler.
             let message = message.unwrap_or_else(|panic| resume_unwind(Box::new(panic)));
             let scope = self.scope(protocol, message);
             let outcome = within(scope.clone(), catch_future(handler)).await;
             end(scope, outcome)
-        }))
+        })
     }
 
     fn scope(self, protocol: &'static str, message: &'static str) -> Option<Scope> {
@@ -113,14 +110,6 @@ impl Traced {
             queued: self.queued,
         };
         Scope::handler(self.trace, handler)
-    }
-}
-
-impl Future for TracedHandler<'_> {
-    type Output = Flow;
-
-    fn poll(mut self: Pin<&mut Self>, cx: &mut task::Context<'_>) -> Poll<Flow> {
-        self.0.as_mut().poll(cx)
     }
 }
 

@@ -29,6 +29,7 @@ impl<R: Send + 'static> ReplyFuture<R> {
     ///
     /// The future is registered as if it had been polled with the waker `caller`. The request can
     /// thus be sent before the first poll.
+    #[inline]
     pub fn new(
         node: &LocalNode,
         timeout: Duration,
@@ -82,7 +83,7 @@ impl<R> ReplyFuture<R> {
     ///
     /// # Errors
     /// If it can't be decoded, or if there is none.
-    #[inline]
+    #[cfg_attr(not(debug_assertions), inline(always))]
     pub fn take_reply(&mut self) -> Result<R, CallError>
     where
         R: Wire,

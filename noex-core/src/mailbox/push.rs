@@ -43,7 +43,7 @@ impl<M> Mailbox<M> {
     /// # Errors
     /// Returns the message in a [`PushError`] if the mailbox refused it or the process has ended.
     pub fn push(&self, message: M) -> Result<(), PushError<M>> {
-        self.push_locked(self.shared.locked.lock(), message, IfFull::Fail)
+        self.push_locked(self.locked.lock(), message, IfFull::Fail)
     }
 
     /// Like [`push`](Self::push), but builds the message in place instead of moving it there.
@@ -55,7 +55,7 @@ impl<M> Mailbox<M> {
     pub fn push_with(&self, make: impl FnOnce() -> M) -> Result<(), PushError<M>> {
         // Without optimization the message is moved anyway, and the code for it would be large.
         if cfg!(debug_assertions) {
-            self.push_locked(self.shared.locked.lock(), make(), IfFull::Fail)
+            self.push_locked(self.locked.lock(), make(), IfFull::Fail)
         } else {
             self.push_in_place(make)
         }
@@ -67,7 +67,7 @@ impl<M> Mailbox<M> {
     /// # Errors
     /// Returns the message in a [`PushError`] if the mailbox refused it or the process has ended.
     pub fn poll_push(&self, message: M, cx: &Context<'_>) -> Result<(), PushError<M>> {
-        self.push_locked(self.shared.locked.lock(), message, IfFull::Wait(cx.waker()))
+        self.push_locked(self.locked.lock(), message, IfFull::Wait(cx.waker()))
     }
 
     /// Like [`push`](Self::push), but exceeds the capacity instead of refusing the message.
@@ -75,20 +75,20 @@ impl<M> Mailbox<M> {
     /// # Errors
     /// Returns the message in [`PushError::Closed`] if the process has ended.
     pub fn push_accepted(&self, message: M) -> Result<(), PushError<M>> {
-        self.push_locked(self.shared.locked.lock(), message, IfFull::Exceed)
+        self.push_locked(self.locked.lock(), message, IfFull::Exceed)
     }
 
     /// Queues an item, even if the mailbox is full. Returns `false` if the process has ended.
     pub fn force_push(&self, item: Incoming<M>) -> bool {
-        let mut locked = self.shared.locked.lock();
+        let mut locked = self.locked.lock();
         if locked.state.closed {
             drop(locked);
             drop_contained(item);
             return false;
         }
-        self.shared.header.charge(item.view());
+        self.header.charge(item.view());
         locked.items.push_back(item);
-        self.shared.announce(locked);
+        self.shared().announce(locked);
         true
     }
 
@@ -97,12 +97,12 @@ impl<M> Mailbox<M> {
     pub fn force_extend(&self, mut items: impl Iterator<Item = Incoming<M>>) {
         let Some(first) = items.next() else { return };
         self.force_push(first);
-        let mut locked = self.shared.locked.lock();
+        let mut locked = self.locked.lock();
         for item in items {
-            self.shared.header.charge(item.view());
+            self.header.charge(item.view());
             locked.items.push_back(item);
         }
-        self.shared.wake(locked);
+        self.shared().wake(locked);
     }
 
     /// Refuses further messages with [`PushError::Closed`]. The process still receives the messages
@@ -111,10 +111,10 @@ impl<M> Mailbox<M> {
         self.as_any().seal();
     }
 
-    #[inline]
+    #[cfg_attr(not(debug_assertions), inline(always))]
     fn push_in_place(&self, make: impl FnOnce() -> M) -> Result<(), PushError<M>> {
-        let mut locked = self.shared.locked.lock();
-        if locked.state.sealed || !self.shared.header.has_room(locked.items.len()) {
+        let mut locked = self.locked.lock();
+        if locked.state.sealed || !self.header.has_room(locked.items.len()) {
             return self.push_locked(locked, make(), IfFull::Fail);
         }
         let make = || Incoming::Message(make());
@@ -123,7 +123,7 @@ impl<M> Mailbox<M> {
         } else {
             locked.items.rest.push_with(make);
         }
-        self.shared.announce(locked);
+        self.shared().announce(locked);
         Ok(())
     }
 
@@ -134,10 +134,10 @@ impl<M> Mailbox<M> {
         if_full: IfFull<'_>,
     ) -> Result<(), PushError<M>> {
         let queued = locked.items.len();
-        match self.shared.header.admit(&mut locked.state, queued, if_full) {
+        match self.header.admit(&mut locked.state, queued, if_full) {
             Admission::Queued => {
                 locked.items.push_back(Incoming::Message(message));
-                self.shared.announce(locked);
+                self.shared().announce(locked);
             }
             Admission::Displacing => push_dropping_oldest(locked, Incoming::Message(message)),
             Admission::Full => return Err(PushError::Full(message)),
@@ -213,7 +213,7 @@ impl AnyMailbox<'_> {
     }
 }
 
-impl<Q: AnyItems + ?Sized> Shared<Q> {
+impl<Q: AnyItems + ?Sized> Shared<'_, Q> {
     /// Queues `info` and wakes the process if it waits.
     pub(super) fn enqueue_info(&self, mut locked: Guard<'_, Q>, info: Box<Info>) {
         self.header.charge(ItemRef::Info(&info));
@@ -222,7 +222,7 @@ impl<Q: AnyItems + ?Sized> Shared<Q> {
     }
 
     /// Counts a new item, and wakes the process if it waits.
-    #[inline]
+    #[cfg_attr(not(debug_assertions), inline(always))]
     fn announce(&self, mut locked: Guard<'_, Q>) {
         let queued = locked.items.len();
         if self.header.count_pushed(&mut locked.state, queued) {
@@ -231,7 +231,7 @@ impl<Q: AnyItems + ?Sized> Shared<Q> {
     }
 
     /// Wakes the process. Releases the lock first, so that the process doesn't have to wait for it.
-    #[inline]
+    #[cfg_attr(not(debug_assertions), inline(always))]
     pub(super) fn wake(&self, mut locked: Guard<'_, Q>) {
         let receiver = self.header.end_sleep(&mut locked.state);
         drop(locked);

@@ -14,18 +14,21 @@ use crate::sync::{AtomicBool, AtomicU8, AtomicU32, Mutex, MutexGuard, Ordering};
 /// credit may exceed it.
 const ENCODED_BYTES_MAX: u32 = 8 * 1024 * 1024;
 
-/// The contents of a mailbox. The items `Q` come last, so that a reference to it can be coerced to
-/// one to an [`AnyMailbox`].
-pub(crate) struct Shared<Q: ?Sized> {
-    pub(crate) header: Header,
-    pub(super) locked: Mutex<Locked<Q>>,
+/// The two parts of a mailbox, with the items `Q`.
+pub(crate) struct Shared<'a, Q: ?Sized> {
+    pub(crate) header: &'a Header,
+    pub(super) locked: &'a Mutex<Locked<Q>>,
 }
 
 /// A mailbox with any type of messages. Its methods are compiled only once.
-pub(crate) type AnyMailbox<'a> = Shared<dyn AnyItems + 'a>;
+pub(crate) type AnyMailbox<'a> = Shared<'a, dyn AnyItems + 'a>;
 
 /// The part of a mailbox that is outside of its lock.
+#[repr(C)]
 pub(crate) struct Header {
+    /// The waker of the process's task. Kept after the process has ended, as long as the `Process`
+    /// is referenced.
+    pub(super) task: OnceLock<Waker>,
     pub(super) capacity: u32,
     /// Flags of the pending control requests.
     pub(super) control_flags: AtomicU8,
@@ -36,9 +39,6 @@ pub(crate) struct Header {
     /// with one exception: the receiver may clear it at any time, which makes its next poll take
     /// the lock.
     pub(super) wake_on_push: AtomicBool,
-    /// The waker of the process's task. Kept after the process has ended, as long as the `Process`
-    /// is referenced.
-    pub(super) task: OnceLock<Waker>,
     /// The number of items that the receiver has taken and not handled yet. Written by the receiver
     /// only, and not for every item, so it can be slightly too high.
     pub(super) taken: AtomicU32,
@@ -47,7 +47,8 @@ pub(crate) struct Header {
     pub(super) encoded_bytes: AtomicU32,
 }
 
-/// The part of a mailbox that its lock protects.
+/// The part of a mailbox that its lock protects. The items come last, so that a reference to it can
+/// hide their type.
 pub(super) struct Locked<Q: ?Sized> {
     pub(super) state: State,
     pub(super) items: Q,

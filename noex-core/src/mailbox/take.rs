@@ -26,8 +26,8 @@ impl<M> Mailbox<M> {
         cx: &Context<'_>,
     ) -> Poll<()> {
         debug_assert!(batch.is_empty(), "earlier messages are received first");
-        let header = &self.shared.header;
-        let mut locked = self.shared.locked.lock();
+        let header = &self.header;
+        let mut locked = self.locked.lock();
         let Locked { state, items } = &mut *locked;
         if items.first.is_none() {
             self.sleep(locked, batch, cx);
@@ -50,7 +50,7 @@ impl<M> Mailbox<M> {
             // Wake the waiting senders here, because `update_batch_len` checks for them without the
             // lock and can miss one.
             let room = (header.capacity as usize).saturating_sub(left);
-            self.shared.wake_senders(locked, room);
+            self.shared().wake_senders(locked, room);
         } else if left == 0 && items.first.is_none() {
             // Setting `wake_on_push` lets the next poll skip the lock. Don't set it if that poll
             // has to free a large buffer.
@@ -64,7 +64,7 @@ impl<M> Mailbox<M> {
     /// Appends all queued items to `batch`. Used by `recv_matching`, which looks for a certain
     /// item.
     pub(crate) fn poll_more(&self, batch: &mut Batch<M>, cx: &Context<'_>) -> Poll<()> {
-        let mut locked = self.shared.locked.lock();
+        let mut locked = self.locked.lock();
         let Locked { state, items } = &mut *locked;
         let count = items.len();
         if count == 0 {
@@ -72,7 +72,7 @@ impl<M> Mailbox<M> {
             return Poll::Pending;
         }
         items.move_to(batch);
-        self.shared.header.count_taken(state, count, batch.len());
+        self.header.count_taken(state, count, batch.len());
         Poll::Ready(())
     }
 
@@ -88,7 +88,7 @@ impl<M> Mailbox<M> {
     /// Shows the first `count` items to `look`, which runs under the lock of the mailbox.
     #[doc(hidden)]
     pub fn peek(&self, count: usize, mut look: impl FnMut(&Incoming<M>)) {
-        let locked = self.shared.locked.lock();
+        let locked = self.locked.lock();
         let mut index = 0;
         while index < count
             && let Some(item) = locked.items.get(index)
@@ -100,15 +100,15 @@ impl<M> Mailbox<M> {
 
     /// Moves all items of the queue to the end of `batch`.
     pub(crate) fn take_all(&self, batch: &mut Batch<M>) {
-        let mut items = mem::replace(&mut self.shared.locked.lock().items, Items::new());
+        let mut items = mem::replace(&mut self.locked.lock().items, Items::new());
         items.move_to(batch);
     }
 
     /// Closes the mailbox and returns the items that are left in the queue.
     pub(crate) fn close(&self) -> impl Sized + use<M> {
-        let mut locked = self.shared.locked.lock();
+        let mut locked = self.locked.lock();
         let left = mem::replace(&mut locked.items, Items::new());
-        let waiting = self.shared.header.close(&mut locked.state);
+        let waiting = self.header.close(&mut locked.state);
         drop(locked);
         drop(waiting);
         left
@@ -116,16 +116,16 @@ impl<M> Mailbox<M> {
 
     /// Frees unused memory of the queue.
     pub(crate) fn shrink(&self) {
-        self.shared.locked.lock().items.rest.shrink();
+        self.locked.lock().items.rest.shrink();
     }
 
     fn sleep(&self, mut locked: Guard<'_, Items<M>>, batch: &mut Batch<M>, cx: &Context<'_>) {
-        self.shared.header.sleep(&mut locked.state, batch.len(), cx);
+        self.header.sleep(&mut locked.state, batch.len(), cx);
         locked.items.rest.shrink_above(KEPT_MAX);
         batch.shrink_above(KEPT_MAX);
         // Wake all senders: if only one was woken, and it was cancelled, the others would keep
         // waiting.
-        self.shared.wake_senders(locked, usize::MAX);
+        self.shared().wake_senders(locked, usize::MAX);
     }
 
     /// The part of [`take_first`](Self::take_first) that is the same for all of its callers.
@@ -133,9 +133,9 @@ impl<M> Mailbox<M> {
         &self,
         is_wanted: &mut dyn FnMut(&Incoming<M>) -> bool,
     ) -> Option<Incoming<M>> {
-        let taken = self.shared.locked.lock().items.remove_first(is_wanted);
+        let taken = self.locked.lock().items.remove_first(is_wanted);
         if let Some(taken) = &taken {
-            self.shared.header.release(taken.view());
+            self.header.release(taken.view());
         }
         taken
     }
@@ -172,7 +172,7 @@ impl AnyMailbox<'_> {
     }
 }
 
-impl<Q: ?Sized> Shared<Q> {
+impl<Q: ?Sized> Shared<'_, Q> {
     /// Wakes the first `room` of the waiting senders, after releasing the lock.
     #[inline]
     pub(super) fn wake_senders(&self, mut locked: Guard<'_, Q>, room: usize) {
@@ -286,7 +286,6 @@ mod tests {
         let mut batch = Batch::new();
         let has_capacity_above = |batch: &Batch<usize>| {
             let kept = mailbox
-                .shared
                 .locked
                 .lock()
                 .items
@@ -323,13 +322,7 @@ mod tests {
         }
         drain(&mailbox, &mut batch);
         let has_capacity_above = |batch: &Batch<usize>| {
-            let kept = mailbox
-                .shared
-                .locked
-                .lock()
-                .items
-                .rest
-                .has_capacity_above(0);
+            let kept = mailbox.locked.lock().items.rest.has_capacity_above(0);
             kept || batch.has_capacity_above(0)
         };
         assert!(has_capacity_above(&batch), "a small buffer is kept");

@@ -512,10 +512,11 @@ impl LocalNode {
         trace_ended(process, reason);
         // Free the names first, so that a name never refers to a process that is not in the table.
         self.free_names(process);
-        self.0.processes.remove(&process.pid().serial());
-        self.0.timers.forget(process.pid());
+        let pid = process.pid();
+        self.0.processes.remove(&pid.serial());
+        self.0.timers.forget(pid);
         if let Some(hook) = self.0.exit_hook.get() {
-            hook(self, process.pid());
+            hook(self, pid);
         }
         self.notify_exit(process, reason);
         process.end(reason).notify(reason);

@@ -156,6 +156,7 @@ impl<M> fmt::Debug for Process<M> {
 }
 
 impl ProcessHeader {
+    #[inline]
     fn new(node: &LocalNode, options: &SpawnOptions, key: Option<EncodedKey>) -> Self {
         Self {
             serial: node.next_pid().serial(),
@@ -181,7 +182,7 @@ impl ProcessHeader {
 /// for each of these types, so most methods are those of `dyn AnyProcess`.
 pub(crate) trait AnyProcess: Any + Send + Sync {
     fn header(&self) -> &ProcessHeader;
-    fn mailbox(&self) -> &AnyMailbox<'static>;
+    fn mailbox(&self) -> AnyMailbox<'_>;
     /// Closes the mailbox and drops the messages that are left in it.
     fn close(&self);
 }
@@ -191,7 +192,7 @@ impl<M: Send + 'static> AnyProcess for Process<M> {
         &self.header
     }
 
-    fn mailbox(&self) -> &AnyMailbox<'static> {
+    fn mailbox(&self) -> AnyMailbox<'_> {
         self.mailbox.as_any()
     }
 

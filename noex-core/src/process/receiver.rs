@@ -144,7 +144,7 @@ impl<M: Send + 'static> Receiver<M> {
             // Drop requests for the state of the process, so that they don't wait until a matching
             // message arrives. Their senders then learn that the process does not show its state.
             while let Some(request) =
-                ready!(poll_control(process, mailbox.as_any(), batch.len(), cx))
+                ready!(poll_control(process, &mailbox.as_any(), batch.len(), cx))
             {
                 drop(request);
             }
@@ -244,7 +244,7 @@ impl<M: Send + 'static> Inbox<M> {
             // There is no message to take, so skip the lease check, which would read the clock.
             return Poll::Pending;
         }
-        match ready!(poll_control(&process.header, mailbox.as_any(), left, cx)) {
+        match ready!(poll_control(&process.header, &mailbox.as_any(), left, cx)) {
             Some(urgent) => *place = Some(Incoming::Info(urgent)),
             None => ready!(self.poll_queue(process, place, cx)),
         }

@@ -216,6 +216,7 @@ impl LocalNode {
     }
 
     /// Adds a new process to the node, links it as `options` say, and returns it.
+    #[cfg_attr(not(debug_assertions), inline(always))]
     fn add_linked(
         &self,
         process: Arc<dyn AnyProcess>,
@@ -237,7 +238,7 @@ impl LocalNode {
 
     /// Polls the initialization once, if possible, and spawns the task unless the process has
     /// ended. The task is boxed, so that it can be polled before it is moved to the runtime.
-    #[inline]
+    #[cfg_attr(not(debug_assertions), inline(always))]
     fn run(&self, mut task: Pin<Box<dyn AnyTask>>) {
         // The process outlives the request that starts it, so it does not join that trace.
         if task.is_starting()

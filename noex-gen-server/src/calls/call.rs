@@ -10,9 +10,9 @@ use std::time::Duration;
 use noex_core::{CallError, ReplyTo, Wire};
 use tokio::time::Instant;
 
-use super::sending::Sending;
+use super::sending::{Callee, Sending};
 use super::to_server::ToServer;
-use super::{CallOptions, Parts};
+use super::{Build, CallOptions, Parts};
 use crate::any_dest::Erased;
 use crate::call_stats::Named;
 use crate::detailed::{CallFailure, Detailed, Explain};
@@ -141,11 +141,20 @@ where
 
     fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
         let this = self.get_mut();
-        let mut callee = ToServer::<S> {
-            to: Erased(&this.to),
-            parts: &mut this.parts,
+        // Both branches run the same code. The first compiles it once, the second for each call.
+        let polled = if const { cfg!(debug_assertions) } {
+            let mut callee = ToServer::<S, dyn Dest<S>, dyn Build<S::Call>> {
+                to: Erased::new(&this.to),
+                parts: &mut this.parts,
+            };
+            this.sending.poll(&mut callee as &mut dyn Callee, cx)
+        } else {
+            let mut callee = ToServer::<S, D, _> {
+                to: Erased::new(&this.to),
+                parts: &mut this.parts,
+            };
+            this.sending.poll(&mut callee, cx)
         };
-        let polled = this.sending.poll(&mut callee, cx);
         let exchange = &mut this.sending.exchange;
         exchange.finish(polled, &mut this.parts.reply, const { &Named::of::<S>() })
     }

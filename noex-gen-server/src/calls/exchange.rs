@@ -88,7 +88,7 @@ impl Exchange {
     #[cfg_attr(not(debug_assertions), inline(always))]
     pub(crate) fn build<C>(
         &mut self,
-        parts: &mut dyn Build<C>,
+        parts: &mut (impl Build<C> + ?Sized),
         kind: &CallType<C>,
         edge: CallEdge,
         node: &LocalNode,

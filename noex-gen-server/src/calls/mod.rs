@@ -8,8 +8,9 @@
 //! | [`ToServer`](to_server::ToServer) | each server type | how the request is queued or encoded |
 //! | [`Sending`](sending::Sending), [`Exchange`] | once | every step and decision |
 //!
-//! The layers reach each other through trait objects. In an optimized build, the steps of a call
-//! that is answered at once are inlined, so that these calls become direct ones.
+//! In a debug build, the layers reach each other through trait objects. In an optimized build, the
+//! steps of a call that is answered at once get the real types, because trait objects would make a
+//! local call a third slower.
 
 mod call;
 mod call_many;

@@ -30,6 +30,8 @@ pub(super) trait Callee {
     fn to(&self) -> &dyn AnyDest;
 
     fn reply(&mut self) -> &mut dyn AnyReply;
+
+    fn as_dyn(&mut self) -> &mut dyn Callee;
 }
 
 impl Sending {
@@ -44,7 +46,7 @@ impl Sending {
     #[cfg_attr(not(debug_assertions), inline(always))]
     pub(super) fn poll(
         &mut self,
-        callee: &mut dyn Callee,
+        callee: &mut (impl Callee + ?Sized),
         cx: &mut Context<'_>,
     ) -> Poll<Result<(), CallError>> {
         ready!(effects::poll_earlier(cx));
@@ -57,12 +59,12 @@ impl Sending {
             }
         }
         if self.handover.is_some() {
-            return self.poll_handover(callee, cx);
+            return self.poll_handover(callee.as_dyn(), cx);
         }
         match self.exchange.poll(callee.reply(), cx) {
             Poll::Ready(Err(error)) if self.exchange.unqueued.is_some() => {
                 self.wait(callee.to(), error, cx)?;
-                self.poll_handover(callee, cx)
+                self.poll_handover(callee.as_dyn(), cx)
             }
             polled => polled,
         }
@@ -70,7 +72,11 @@ impl Sending {
 
     /// Builds the request and sends it. The reply will wake the task of `cx`.
     #[cfg_attr(not(debug_assertions), inline(always))]
-    fn send_first(&mut self, callee: &mut dyn Callee, cx: &Context<'_>) -> Result<(), CallError> {
+    fn send_first(
+        &mut self,
+        callee: &mut (impl Callee + ?Sized),
+        cx: &Context<'_>,
+    ) -> Result<(), CallError> {
         self.exchange.options.begin()?;
         match callee.send(self, cx.waker()) {
             Err(error) if !self.exchange.is_built || self.can_send_again() => {

@@ -12,15 +12,20 @@ use super::{AnyReply, Build, CallType, Exchange, Unqueued, push};
 use crate::any_dest::{AnyDest, Erased, Route};
 use crate::request::{Plain, protocol_of};
 use crate::unplaced::Unplaced;
-use crate::{Address, GenServer, Request};
+use crate::{Address, Dest, GenServer, Request};
 
-/// A call to an `S`, whatever its address and its reply are.
-pub(super) struct ToServer<'a, S: GenServer> {
-    pub(super) to: Erased<'a, S>,
-    pub(super) parts: &'a mut dyn Build<S::Call>,
+/// A call to an `S`, with the address `D` and the [`Parts`](super::Parts) `P`.
+pub(super) struct ToServer<'a, S, D: ?Sized, P: ?Sized> {
+    pub(super) to: Erased<'a, S, D>,
+    pub(super) parts: &'a mut P,
 }
 
-impl<S: GenServer> Callee for ToServer<'_, S> {
+impl<S, D, P> Callee for ToServer<'_, S, D, P>
+where
+    S: GenServer,
+    D: Dest<S> + ?Sized,
+    P: Build<S::Call> + ?Sized,
+{
     #[cfg_attr(not(debug_assertions), inline(always))]
     fn send(&mut self, sending: &mut Sending, caller: &Waker) -> Result<(), CallError> {
         if !sending.exchange.is_built
@@ -52,9 +57,19 @@ impl<S: GenServer> Callee for ToServer<'_, S> {
     fn reply(&mut self) -> &mut dyn AnyReply {
         self.parts.reply()
     }
+
+    #[inline]
+    fn as_dyn(&mut self) -> &mut dyn Callee {
+        self
+    }
 }
 
-impl<S: GenServer> ToServer<'_, S> {
+impl<S, D, P> ToServer<'_, S, D, P>
+where
+    S: GenServer,
+    D: Dest<S> + ?Sized,
+    P: Build<S::Call> + ?Sized,
+{
     /// Queues the request for a process of this node, or keeps it if the mailbox is full or closed.
     #[cfg_attr(not(debug_assertions), inline(always))]
     fn push(

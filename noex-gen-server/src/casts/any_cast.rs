@@ -122,8 +122,25 @@ impl<S: GenServer> Outgoing<S> {
     #[inline]
     pub(super) fn to<'a>(&'a mut self, to: &'a dyn Dest<S>) -> impl AnyCast {
         Addressed {
-            to: Erased(to),
+            to: Erased::new(to),
             outgoing: self,
+        }
+    }
+
+    /// Converts an address. If it is a process of this node, remembers that.
+    #[cfg_attr(not(debug_assertions), inline(always))]
+    pub(super) fn place_of(
+        &mut self,
+        address: Result<Address<S>, CallError>,
+    ) -> Result<Place, CallError> {
+        match address {
+            Ok(Address::Local(process)) => {
+                self.process = Some(process);
+                Ok(Place::Local)
+            }
+            Ok(Address::Remote { node, target }) => Ok(Place::Remote { node, target }),
+            Ok(Address::Unplaced(entity)) => Ok(Place::Unplaced(entity)),
+            Err(error) => Err(error),
         }
     }
 
@@ -188,15 +205,7 @@ impl<S: GenServer> AnyCast for Addressed<'_, S> {
 
     #[cfg_attr(not(debug_assertions), inline(always))]
     fn route(&mut self) -> Result<Place, CallError> {
-        match self.to.0.route() {
-            Ok(Address::Local(process)) => {
-                self.outgoing.process = Some(process);
-                Ok(Place::Local)
-            }
-            Ok(Address::Remote { node, target }) => Ok(Place::Remote { node, target }),
-            Ok(Address::Unplaced(entity)) => Ok(Place::Unplaced(entity)),
-            Err(error) => Err(error),
-        }
+        self.outgoing.place_of(self.to.0.route())
     }
 
     fn process(&self) -> &dyn AnyProcess {

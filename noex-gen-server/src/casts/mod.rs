@@ -1,6 +1,6 @@
 //! Casts: messages without a reply.
 //!
-//! Only a cast to a process that its address contains takes a path of its own for each server type.
+//! Only a cast to a process of this node takes a path of its own for each server type.
 //! All other steps are compiled once, and see the cast as an [`AnyCast`].
 
 mod send;

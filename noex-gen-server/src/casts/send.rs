@@ -8,7 +8,7 @@ use super::any_cast::{Outgoing, Push, push_request};
 use super::{AnyCast, Mode, Place, into_cast};
 use crate::durable::hold_cast;
 use crate::entity::table_target;
-use crate::{CastError, Dest, GenServer, Request};
+use crate::{Address, CastError, Dest, GenServer, Request};
 
 /// Queues `message` for the server at `to`. The error contains the message.
 #[inline]
@@ -38,13 +38,27 @@ pub(crate) fn push<S: GenServer>(
 }
 
 /// Like [`send`], and always asks the address where its server is.
-#[cfg_attr(not(debug_assertions), inline(always))]
+#[inline(never)]
 pub(crate) fn send_routed<S: GenServer>(
     to: &dyn Dest<S>,
-    message: S::Cast,
+    mut message: S::Cast,
 ) -> Result<(), CastError<S::Cast>> {
-    let mut outgoing = Outgoing::new(message);
-    let sent = send_any(&mut outgoing.to(to));
+    let mut outgoing;
+    let sent = if effects::are_held() {
+        outgoing = Outgoing::new(message);
+        hold_cast(&mut outgoing.to(to), Mode::HeldCast)
+    } else {
+        let address = to.route();
+        if let Ok(Address::Local(process)) = &address {
+            match push(process, message) {
+                Err(CastError::NoProcess(refused)) => message = refused,
+                outcome => return outcome,
+            }
+        }
+        outgoing = Outgoing::new(message);
+        let place = outgoing.place_of(address);
+        send_to(&mut outgoing.to(to), place)
+    };
     match sent {
         Ok(()) => Ok(()),
         Err(error) => Err(outgoing.refused(error)),
@@ -52,12 +66,8 @@ pub(crate) fn send_routed<S: GenServer>(
 }
 
 #[cfg_attr(not(debug_assertions), inline(always))]
-fn send_any(cast: &mut dyn AnyCast) -> Result<(), CallError> {
-    if effects::are_held() {
-        return hold_cast(cast, Mode::HeldCast);
-    }
-
-    let mut place = cast.route()?;
+fn send_to(cast: &mut dyn AnyCast, place: Result<Place, CallError>) -> Result<(), CallError> {
+    let mut place = place?;
     let sent = loop {
         match place {
             Place::Local => match cast.push(Push::Now) {

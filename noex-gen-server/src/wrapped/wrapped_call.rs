@@ -93,7 +93,7 @@ where
 {
     pub(super) fn poll(&mut self, cx: &mut Context<'_>) -> Poll<Result<R, CallError>> {
         let mut callee = Encoding::<S> {
-            to: Erased(&self.to),
+            to: Erased::new(&self.to),
             parts: &mut self.parts,
         };
         let polled = self.attempts.poll(&mut callee, cx);

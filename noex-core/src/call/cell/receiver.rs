@@ -54,7 +54,7 @@ impl<R> ReplyReceiver<R> {
     }
 
     /// Takes the reply, if there is one. The caller is done with the cell after that.
-    #[inline]
+    #[cfg_attr(not(debug_assertions), inline(always))]
     pub(in crate::call) fn take(&mut self) -> Option<Reply<R>> {
         match self.side.take_replied() {
             Some((cell, word)) if word & ENCODED == 0 => {
