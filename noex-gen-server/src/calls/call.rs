@@ -50,7 +50,13 @@ where
     F: FnOnce(ReplyTo<R>) -> S::Call,
 {
     pub(crate) const fn new(to: D, make: F) -> Self {
-        Self::from_parts(to, Some(make), CallOptions::DEFAULT)
+        Self {
+            to,
+            parts: Parts::new(Some(make)),
+            // A constant is written in place. Building and moving it costs a tenth of a local call.
+            sending: const { Sending::new(CallOptions::DEFAULT, false) },
+            server: PhantomData,
+        }
     }
 
     /// Waits for at most `timeout` instead of 5 s.
@@ -156,7 +162,7 @@ where
             this.sending.poll(&mut callee, cx)
         };
         let exchange = &mut this.sending.exchange;
-        exchange.finish(polled, &mut this.parts.reply, const { &Named::of::<S>() })
+        exchange.finish(&polled, &mut this.parts.reply, const { &Named::of::<S>() })
     }
 }
 

@@ -95,10 +95,10 @@ impl Exchange {
         caller: &Waker,
     ) -> (C, CallGuard) {
         self.is_built = true;
-        let built = parts.build(self.options.opening(edge, node, caller));
-        let name = || (kind.name)(&built.0);
-        self.count(&kind.server, variant_key(&built.0), &name, node);
-        built
+        let (call, guard) = parts.build(self.options.opening(edge, node, caller));
+        let name = || (kind.name)(&call);
+        self.count(&kind.server, variant_key(&call), &name, node);
+        (call, guard)
     }
 
     #[cfg_attr(not(debug_assertions), inline(always))]
@@ -167,7 +167,8 @@ impl Exchange {
         };
         match polled {
             Poll::Ready(Err(error)) => Poll::Ready(Err(self.precise_error(error, holder))),
-            polled => polled,
+            Poll::Ready(Ok(())) => Poll::Ready(Ok(())),
+            Poll::Pending => Poll::Pending,
         }
     }
 
@@ -175,13 +176,13 @@ impl Exchange {
     #[cfg_attr(not(debug_assertions), inline(always))]
     pub(crate) fn finish<R: Wire>(
         &mut self,
-        polled: Poll<Result<(), CallError>>,
+        polled: &Poll<Result<(), CallError>>,
         first_reply: &mut Option<ReplyFuture<R>>,
         server: &Named,
     ) -> Poll<Result<R, CallError>> {
         let outcome = match polled {
             Poll::Ready(Ok(())) => self.take_reply(first_reply),
-            Poll::Ready(Err(error)) => Err(error),
+            Poll::Ready(Err(error)) => Err(error.clone()),
             Poll::Pending => return Poll::Pending,
         };
         match &outcome {

@@ -66,7 +66,10 @@ impl Sending {
                 self.wait(callee.to(), error, cx)?;
                 self.poll_handover(callee.as_dyn(), cx)
             }
-            polled => polled,
+            // One arm for each variant, because moving the whole result would copy its large error.
+            Poll::Ready(Err(error)) => Poll::Ready(Err(error)),
+            Poll::Ready(Ok(())) => Poll::Ready(Ok(())),
+            Poll::Pending => Poll::Pending,
         }
     }
 
@@ -82,7 +85,8 @@ impl Sending {
             Err(error) if !self.exchange.is_built || self.can_send_again() => {
                 self.wait(callee.to(), error, cx)
             }
-            sent => sent,
+            Err(error) => Err(error),
+            Ok(()) => Ok(()),
         }
     }
 

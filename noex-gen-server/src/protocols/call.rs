@@ -64,7 +64,7 @@ where
         Self {
             to,
             parts: Parts::new(Some(make)),
-            exchange: Exchange::new(CallOptions::DEFAULT, false),
+            exchange: const { Exchange::new(CallOptions::DEFAULT, false) },
         }
     }
 
@@ -170,7 +170,7 @@ where
         let polled = poll_call(this.to, &mut this.parts, &mut this.exchange, cx);
         let protocol = const { &Named::of::<P>() };
         this.exchange
-            .finish(polled, &mut this.parts.reply, protocol)
+            .finish(&polled, &mut this.parts.reply, protocol)
     }
 }
 
