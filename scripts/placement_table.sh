@@ -12,7 +12,8 @@ cargo build --release --package noex-tests --example test_node
 status=0
 for _ in $(seq "${1:-10}"); do
     NOEX_LONG_TESTS=1 cargo test --release --no-fail-fast --package noex-tests --test real -- \
-        placement:: --include-ignored --test-threads 1 --show-output 2>&1 |
+        placement::supervisors:: network::placement:: \
+        --include-ignored --test-threads 1 --show-output 2>&1 |
         grep -E '^(---- |measured: |test result|error)|FAILED' || status=1
 done
 exit "$status"

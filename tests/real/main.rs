@@ -2,7 +2,7 @@
 //! `noex`, PostgreSQL, and earlier releases.
 //!
 //! All subjects are in one target, because they share their helpers. A filter selects one, as in
-//! `cargo test --workspace --test real cli::`.
+//! `cargo test --workspace --test real cli::`, after `cargo build --workspace --examples --bins`.
 
 #![expect(
     clippy::disallowed_methods,

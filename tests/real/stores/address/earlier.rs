@@ -8,7 +8,7 @@ use super::lab::{Lab, current};
 const URL: &str = "postgres://ann@{ip}";
 
 #[tokio::test]
-#[ignore = "needs PostgreSQL and the node of the first release"]
+#[ignore = "needs PostgreSQL, and an older release: `scripts/releases.sh node`"]
 async fn contract_c65_a_variable_that_the_first_release_ignored_does_not_move_the_store() {
     let lab = Lab::new(&["a", "b"]).await;
     for server in &lab.servers {
