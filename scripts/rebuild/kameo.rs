@@ -57,7 +57,8 @@ pub async fn run() -> Result<(), Box<dyn std::error::Error>> {
         notes: Vec::new(),
     });
     account.ask(Deposit { cents: 30 }).await?;
-    account.ask(Withdraw { cents: 10 }).await?;
+    let withdrawn = account.ask(Withdraw { cents: 10 }).await;
+    withdrawn.map_err(|error| error.to_string())?;
     account.tell(Receive { cents: 5 }).await?;
     let text = "hello".into();
     account.ask(Note { text }).await?;
