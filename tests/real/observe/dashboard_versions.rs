@@ -30,14 +30,17 @@ async fn contract_c72_the_page_shows_versions_formats_and_the_entity_type_with_t
     );
     assert_eq!(b.request("/b/host-wishes").await, "Ok(())");
     browser.open(&format!("http://localhost:{}", a.port));
-    browser.sees(".node", "noex 5e1f");
-    browser.sees(".versions", &format!("noex {VERSION} on anoex 5e1f on b"));
+    browser.sees(".node", "noex-tests 5e1f");
+    browser.sees(
+        ".versions",
+        &format!("noex-tests {VERSION} on anoex-tests 5e1f on b"),
+    );
     // No invoice has started, and only one node has used wishlists.
     browser.sees(".versions", "invoiceformat 0");
     browser.sees(".versions", "wishlistformat 2, writes 1 on b");
     let lines = status_lines(b.port);
     let has_formats = |it: &str| it.contains("invoice 0,") && it.contains("wishlist 2 (writes 1)");
-    let start = format!("b {VERSION} noex 5e1f ");
+    let start = format!("b {VERSION} noex-tests 5e1f ");
     let is_b = |it: &String| it.starts_with(&start) && has_formats(it);
     assert!(lines.iter().any(is_b), "{lines:#?}");
 
