@@ -9,7 +9,7 @@ use noex_core::{CallError, LocalNode, Pid, Target};
 
 use crate::{Address, Dest, GenServer, HolderChange};
 
-/// The methods of [`Dest`] whose results don't depend on the type of the server.
+/// The methods of [`Dest`] that don't mention the type of the server.
 pub(crate) trait AnyDest {
     /// Like [`Dest::route_encoded`].
     fn route_encoded(&self) -> Result<Route, CallError>;

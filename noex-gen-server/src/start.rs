@@ -119,7 +119,7 @@ struct StartOptions {
     timeout: Duration,
 }
 
-/// A process whose `init` has not returned.
+/// A process that is still running `init`.
 struct Starting {
     node: LocalNode,
     pid: Pid,

@@ -107,7 +107,7 @@ impl<R> ReplyFuture<R> {
         codec::decode(body, &mut [])
     }
 
-    /// Takes the reply to a call whose handle was encoded. Its type can be any, whatever `R` is.
+    /// Takes an encoded reply without decoding it. It need not be an `R`.
     pub fn take_encoded(&mut self) -> Option<Payload> {
         match self.0.take()? {
             Reply::Value(_) => None,

@@ -87,7 +87,7 @@ fn send_to(cast: &mut dyn AnyCast, place: Result<Place, CallError>) -> Result<()
     sent
 }
 
-/// Finds another place for a cast whose process has just ended.
+/// Finds the next receiver of a cast, after its process has ended.
 #[cold]
 fn next_place(cast: &mut dyn AnyCast) -> Result<Place, CallError> {
     if cast.to().as_entity().is_some() {

@@ -133,7 +133,7 @@ fn publish(cell: &'static ReplyCell, kind: u64) -> bool {
     false
 }
 
-/// Ends the handle's use of a cell whose caller is done.
+/// Releases the cell for the handle, after the caller has cancelled the call.
 fn leave(cell: &'static ReplyCell) {
     if cell.word.fetch_or(ANSWERED, Ordering::AcqRel) & PINNED == 0 {
         cell.recycle();

@@ -163,7 +163,7 @@ impl CallerSide {
     }
 }
 
-/// Ends the caller's use of an answered cell, whose body it has taken.
+/// Releases the cell for the caller, after it has taken the body.
 #[inline]
 fn leave(cell: &'static ReplyCell, word: u64) {
     // If `expire` has pinned the cell, it recycles the cell itself.
