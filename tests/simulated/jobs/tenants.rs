@@ -116,6 +116,18 @@ async fn contract_c83_a_rate_spaces_attempts_evenly_and_retries_count() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn contract_c83_a_job_begins_as_soon_as_the_rate_of_its_key_allows() {
+    let net = service(0, Release::Keyed).await;
+    control(&net).each_key().set_rate("3/s").await.unwrap();
+    sleep(secs(1)).await;
+    submit(&net, 1, 10, EMPTY).await;
+    assert_eq!(finish(&net).await, 10);
+    for gap in gaps(&beginnings(1)) {
+        assert!((millis(300)..millis(370)).contains(&gap), "{gap:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
 #[ignore = "takes long: 1,200 jobs"]
 async fn contract_c83_the_rate_of_a_key_holds_while_it_has_no_jobs_and_delays_no_other() {
     let net = service(0, Release::Keyed).await;
