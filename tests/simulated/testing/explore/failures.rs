@@ -180,7 +180,8 @@ fn contract_c85_a_failure_keeps_only_the_faults_that_it_needs() {
 
     // A run with a burst fails too, but one lost reply is enough.
     use steps::new_key_in_each_attempt::{host, scenario};
-    for seed in quick_or_thorough(0..2, 0..10) {
+    // With the seed 2, the first run that fails has a burst.
+    for seed in quick_or_thorough(1..4, 0..10) {
         let search = explore(|| World::new(true, Duration::ZERO), host, scenario);
         let report = failure_of(search.seed(seed)).unwrap();
         assert!(!report.contains("retries"), "{report}");
