@@ -109,6 +109,7 @@ struct Entry {
 }
 
 impl KeyedTables {
+    #[inline]
     fn entries(&self) -> impl Iterator<Item = &Entry> {
         successors(self.0.get(), |entry| entry.next.0.get()).map(Box::as_ref)
     }
@@ -124,6 +125,15 @@ impl LocalNode {
         make: impl Fn() -> Arc<dyn EntityTable>,
     ) -> &dyn EntityTable {
         self.find_or_add_table(protocol, &make)
+    }
+
+    /// Returns the table of this protocol, if it exists.
+    #[doc(hidden)]
+    #[inline]
+    #[must_use]
+    pub fn existing_entity_table(&self, protocol: u64) -> Option<&dyn EntityTable> {
+        let mut entries = self.inner().keyed_tables.entries();
+        Some(&*entries.find(|entry| entry.protocol == protocol)?.table)
     }
 
     #[inline]

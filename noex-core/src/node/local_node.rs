@@ -32,7 +32,8 @@ use crate::flow::Waiting;
 use crate::id::{Creation, NodeId, Pid};
 use crate::inspect::trace_ended;
 use crate::process::{
-    AnyProcess, EnterGuard, FindError, Process, bind_thread, current_node, enter_node, install_hook,
+    AnyProcess, EnterGuard, FindError, Process, bind_thread, current_node, enter_node,
+    install_hook, with_current_node,
 };
 use crate::router::{NoRouter, RouteError, Router};
 use crate::signal::{Encoded, Signal, Target};
@@ -190,6 +191,15 @@ impl LocalNode {
     #[must_use]
     pub fn current() -> Option<Self> {
         current_node()
+    }
+
+    /// Lends the current node to `look`, which must not start or run a process. Unlike
+    /// [`current`](Self::current), it changes no reference count, and does not find the node of a
+    /// runtime.
+    #[doc(hidden)]
+    #[inline]
+    pub fn with_current<T>(look: impl Fn(&Self) -> Option<T>) -> Option<T> {
+        with_current_node(look)
     }
 
     /// Makes this the current node of the thread until the guard is dropped. This is needed on
@@ -510,15 +520,16 @@ impl LocalNode {
 
     pub(crate) fn process_ended(&self, process: &dyn AnyProcess, reason: &ExitReason) {
         trace_ended(process, reason);
-        // Free the names first, so that a name never refers to a process that is not in the table.
-        self.free_names(process);
         let pid = process.pid();
+        let relations = process.relations();
+        // Free the names first, so that a name never refers to a process that is not in the table.
+        self.free_names(pid, relations);
         self.0.processes.remove(&pid.serial());
         self.0.timers.forget(pid);
         if let Some(hook) = self.0.exit_hook.get() {
             hook(self, pid);
         }
-        self.notify_exit(process, reason);
+        self.notify_exit(pid, relations, reason);
         process.end(reason).notify(reason);
     }
 }

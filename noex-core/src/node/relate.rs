@@ -1,11 +1,13 @@
 //! Links, monitors and exit signals between processes.
 
+use parking_lot::Mutex;
+
 use super::observe::missing_pid;
 use crate::exit::ExitReason;
 use crate::id::{Creation, MonitorRef, Pid};
 use crate::mailbox::{Down, Info};
 use crate::node::LocalNode;
-use crate::process::AnyProcess;
+use crate::process::Relations;
 use crate::router::RouteError;
 use crate::signal::{Signal, Target};
 
@@ -163,9 +165,8 @@ impl LocalNode {
     }
 
     /// Frees the names of a process that has ended.
-    pub(super) fn free_names(&self, process: &dyn AnyProcess) {
-        let pid = process.pid();
-        let names = process.relations().lock().end_names();
+    pub(super) fn free_names(&self, pid: Pid, relations: &Mutex<Relations>) {
+        let names = relations.lock().end_names();
         for name in names {
             self.inner()
                 .names
@@ -173,10 +174,9 @@ impl LocalNode {
         }
     }
 
-    /// Notifies all processes that have a relation with `process` of its exit.
-    pub(super) fn notify_exit(&self, process: &dyn AnyProcess, reason: &ExitReason) {
-        let pid = process.pid();
-        let notifications = process.relations().lock().end();
+    /// Notifies all processes that have a relation with `pid` of its exit.
+    pub(super) fn notify_exit(&self, pid: Pid, relations: &Mutex<Relations>, reason: &ExitReason) {
+        let notifications = relations.lock().end();
 
         for (watcher, monitor) in notifications.watchers {
             self.notify(

@@ -30,8 +30,8 @@ pub(crate) use handle::AnyProcess;
 pub(crate) use contained::{Clear, drop_silently};
 pub(crate) use panic::install_hook;
 pub use panic::{catch, catch_future, note_panic};
-pub(crate) use relations::ExitEffect;
+pub(crate) use relations::{ExitEffect, Relations};
 pub(crate) use scope::{
     Scope, Unanswered, bind_thread, current_node, current_process_addr, discard, enter_node,
-    fail_unanswered, is_current_node, set_unanswered_error,
+    fail_unanswered, is_current_node, set_unanswered_error, with_current_node,
 };

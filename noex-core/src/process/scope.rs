@@ -255,6 +255,17 @@ pub(crate) fn current_node() -> Option<LocalNode> {
         .or_else(node_of_runtime)
 }
 
+/// Lends the node that was entered or is bound to this thread to `look`, which must not enter a scope.
+#[inline]
+pub(crate) fn with_current_node<T>(look: impl Fn(&LocalNode) -> Option<T>) -> Option<T> {
+    let seen = CURRENT.try_with(|current| match &current.borrow().scope {
+        Scope::Process(process) => Ok(look(process.node())),
+        Scope::Node(entered) => Ok(look(entered)),
+        Scope::None => BOUND.try_with(|bound| look(bound.borrow().as_ref()?.get()?)),
+    });
+    seen.ok()?.ok()?
+}
+
 /// Returns `true` if `node` was entered or is bound to this thread, so that [`current_node`]
 /// returns it. Cheaper than that function, because it changes no reference count.
 #[inline]

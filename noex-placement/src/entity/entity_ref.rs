@@ -223,6 +223,15 @@ impl Id {
 
     #[cfg_attr(not(debug_assertions), inline(always))]
     fn resolve(&self, kind: &'static Kind) -> Result<Route, CallError> {
+        if let Ok(id) = &self.0
+            && let Some(process) = Table::direct_process(kind, id)
+        {
+            return Ok(Route::Local(process));
+        }
+        self.start_or_route(kind)
+    }
+
+    fn start_or_route(&self, kind: &'static Kind) -> Result<Route, CallError> {
         let Some(node) = LocalNode::current() else {
             return Err(CallError::NoNode);
         };

@@ -58,10 +58,29 @@ impl Table {
         node: &'a LocalNode,
         protocol: u64,
     ) -> Result<&'a Self, CallError> {
-        let table: &dyn Any = node.entity_table(protocol, || Self::create(kind, node));
-        match table.downcast_ref::<Self>() {
-            Some(table) if table.seats.kind.type_id == kind.type_id => Ok(table),
-            Some(_) | None => Err(CallError::WrongServer),
+        let table = node.entity_table(protocol, || Self::create(kind, node));
+        Self::downcast(table, kind).ok_or(CallError::WrongServer)
+    }
+
+    /// Returns the process that takes a message of this node, if there is one. This is the hot path
+    /// of [`local_process`](Self::local_process): it creates and starts nothing.
+    pub(super) fn direct_process(kind: &'static Kind, id: &KeyedId) -> Option<EntityProcess> {
+        LocalNode::with_current(|node| {
+            let table = Self::downcast(node.existing_entity_table(id.protocol)?, kind)?;
+            if !table.is_direct(node, id.slot) {
+                return None;
+            }
+            table.seats.slot(id.slot).lock().receiver(&id.key).cloned()
+        })
+    }
+
+    #[inline]
+    fn downcast<'a>(table: &'a dyn Any, kind: &Kind) -> Option<&'a Self> {
+        let table = table.downcast_ref::<Self>()?;
+        if table.seats.kind.type_id == kind.type_id {
+            Some(table)
+        } else {
+            None
         }
     }
 
@@ -92,7 +111,6 @@ impl Table {
     }
 
     /// Returns the local process of an entity, and starts the entity if it is not running.
-    #[inline]
     pub(super) fn local_process(
         &self,
         node: &LocalNode,

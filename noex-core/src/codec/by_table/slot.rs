@@ -83,7 +83,8 @@ pub(super) struct Entries<A>(pub(super) A);
 impl<'de, A: MapAccess<'de>> Source<'de> for Entries<A> {
     type Error = A::Error;
 
-    #[inline]
+    // Inlined, the table is a constant and the calls are direct.
+    #[cfg_attr(not(debug_assertions), inline(always))]
     fn fill(
         mut self,
         fields: &'static Fields,
