@@ -118,15 +118,17 @@ impl<S: GenServer> Typed for Decoded<'_, S> {
         protocol_of::<S>()
     }
 
+    #[inline]
     fn accepts(&self, protocol: u64) -> bool {
         Decoder::<S>::find(protocol).is_some()
     }
 
-    fn decode(&mut self, inbound: Inbound) -> Result<(), CallError> {
+    #[cfg_attr(not(debug_assertions), inline(always))]
+    fn decode(&mut self, inbound: Box<Inbound>) -> Result<(), CallError> {
         let Some(decoder) = Decoder::<S>::find(inbound.protocol()) else {
             unreachable!("the server accepts the protocol")
         };
-        match decoder.decode(inbound) {
+        match decoder.decode(*inbound) {
             Ok(work) => self.work = Some(work),
             Err(error) => return Err(error),
         }

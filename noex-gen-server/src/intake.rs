@@ -43,7 +43,7 @@ pub(crate) trait Typed {
     fn accepts(&self, protocol: u64) -> bool;
 
     /// Decodes a message of a protocol that it accepts.
-    fn decode(&mut self, inbound: Inbound) -> Result<(), CallError>;
+    fn decode(&mut self, inbound: Box<Inbound>) -> Result<(), CallError>;
 
     /// Decodes a stored cast, and returns its trace.
     fn decode_stored(&mut self, data: &[u8]) -> Result<Option<TraceContext>, String>;
@@ -81,7 +81,7 @@ impl<'a> Intake<'a> {
             return Next::Info(Info::Other(Box::new(WokenUp)), None);
         }
         self.typed.note_kind(MessageKind::of_encoded(&inbound));
-        self.decode(*inbound)
+        self.decode(inbound)
     }
 
     pub(crate) fn take_info(&mut self, info: Info) -> Next {
@@ -171,20 +171,20 @@ impl<'a> Intake<'a> {
         Some(Next::Request(trace.map(|trace| Traced::new(step, trace))))
     }
 
-    /// Decodes a message from another node.
+    /// Decodes a message from another node. It stays boxed, because each move would copy it.
     #[cfg_attr(not(debug_assertions), inline(always))]
-    fn decode(&mut self, inbound: Inbound) -> Next {
+    fn decode(&mut self, inbound: Box<Inbound>) -> Next {
         if !self.typed.accepts(inbound.protocol()) {
             if inbound.protocol() == wrapped::PROTOCOL {
-                return self.decode_wrapped(inbound);
+                return self.decode_wrapped(*inbound);
             }
-            return handle_other_protocol(inbound, self.pid).map_or(Next::Nothing, Next::Stop);
+            return handle_other_protocol(*inbound, self.pid).map_or(Next::Nothing, Next::Stop);
         }
 
         let is_call = inbound.is_call();
         if is_call {
             if let Some(why) = inbound.skip_reason(Instant::now()) {
-                return self.skip(inbound, why);
+                return self.skip(*inbound, why);
             }
             *self.deadline = Deadline::new(inbound.deadline(), self.node);
             if self.is_durable {
@@ -234,7 +234,7 @@ impl<'a> Intake<'a> {
             self.keeper().change(Change::MustOnlyRead);
         }
         let Some(id) = envelope.id else {
-            return self.decode(unwrap(inbound));
+            return self.decode(Box::new(unwrap(inbound)));
         };
         let keeper = self.keeper();
 
@@ -245,7 +245,7 @@ impl<'a> Intake<'a> {
         }
 
         let next = match keeper.admit(inbound, &id) {
-            Some(call) => self.decode(unwrap(call)),
+            Some(call) => self.decode(Box::new(unwrap(call))),
             None => Next::Nothing,
         };
         match next {
