@@ -85,28 +85,28 @@ impl Driver {
         if !matches!(input, Input::Message { .. }) {
             node.interrupt_rest();
         }
-        let uptime = node.awake_time();
+        let since = node.lease_time();
         self.check_pause(node);
         self.replica.handle_input(input, now(node));
         let refused_by = self.perform(node, published);
-        self.renew_permit(node, uptime);
+        self.renew_permit(node, since);
         refused_by
     }
 
     pub(crate) fn handle_timeout(&mut self, node: &LocalNode, published: &Published) {
-        let uptime = node.awake_time();
+        let since = node.lease_time();
         self.check_pause(node);
         self.replica.handle_timeout(now(node));
         self.perform(node, published);
-        self.renew_permit(node, uptime);
+        self.renew_permit(node, since);
     }
 
     /// Renews the node's permit. Servers that a distributed supervisor runs only handle messages
-    /// while the permit is valid. `uptime` must be read before the replica checks for a pause,
+    /// while the permit is valid. `since` must be read before the replica checks for a pause,
     /// because the node can be paused between that check and this call.
-    fn renew_permit(&self, node: &LocalNode, uptime: Duration) {
+    fn renew_permit(&self, node: &LocalNode, since: Duration) {
         if let Some(permit) = self.replica.permit() {
-            node.renew_lease(uptime + permit);
+            node.renew_lease(since + permit);
         }
     }
 
@@ -137,6 +137,7 @@ impl Driver {
         let rested = node.rested();
         self.replica.handle_rest(rested.saturating_sub(self.rested));
         self.rested = rested;
+        self.replica.handle_skipped(node.skipped_time());
         if let Some(pause) = self.replica.pause(now(node).at) {
             report!(
                 warn,

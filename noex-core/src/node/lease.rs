@@ -8,7 +8,7 @@
 //! The *fence* is a second, stricter deadline. It applies to the processes that are *fenced*, and to
 //! their descendants: when it has passed, they pause even in the middle of a handler.
 //!
-//! In a test cluster, the uptime for both is [`LocalNode::awake_time`].
+//! Both are measured in [`LocalNode::lease_time`].
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -24,9 +24,9 @@ use crate::process::AnyProcess;
 
 #[derive(Debug)]
 pub(super) struct Lease {
-    /// The uptime of the node at which the lease ends, in microseconds.
+    /// The lease time at which the lease ends, in microseconds.
     end: AtomicU64,
-    /// The uptime of the node after which fenced processes pause, in microseconds.
+    /// The lease time after which fenced processes pause, in microseconds.
     fence_end: AtomicU64,
     fenced: Mutex<BTreeSet<Pid>>,
     /// The processes that wait for the next renewal.
@@ -64,6 +64,13 @@ impl Lease {
 }
 
 impl LocalNode {
+    /// Returns the [time awake](Self::awake_time) and the [skipped time](Self::skipped_time).
+    #[doc(hidden)]
+    #[must_use]
+    pub fn lease_time(&self) -> Duration {
+        self.awake_time() + self.skipped_time().total()
+    }
+
     /// Makes `pid`, a process of this node, take messages only while the node has a
     /// [lease](Self::renew_lease). If the process traps exits, the exit signal for a name conflict
     /// bypasses its queue.
@@ -75,7 +82,7 @@ impl LocalNode {
     }
 
     /// Lets the processes that [require a lease](Self::require_lease) take messages until the
-    /// [uptime](Self::uptime) of the node is `end`. Before the first call, there is no limit.
+    /// [lease time](Self::lease_time) is `end`. Before the first call, there is no limit.
     #[doc(hidden)]
     pub fn renew_lease(&self, end: Duration) {
         let lease = &self.inner().lease;
@@ -83,7 +90,7 @@ impl LocalNode {
         lease.wake_all();
     }
 
-    /// Lets the [fenced](Self::fence) processes run until the [uptime](Self::uptime) of the node is
+    /// Lets the [fenced](Self::fence) processes run until the [lease time](Self::lease_time) is
     /// `end`. Before the first call, there is no limit.
     #[doc(hidden)]
     pub fn renew_fence(&self, end: Duration) {
@@ -149,7 +156,7 @@ impl LocalNode {
     /// Waits until the node's leases allow the process `pid` to take a message.
     pub(crate) fn poll_lease(&self, pid: Pid, cx: &Context<'_>) -> Poll<()> {
         let lease = &self.inner().lease;
-        let now = micros(self.awake_time());
+        let now = micros(self.lease_time());
         let has_ended = || now > lease.end.load(Ordering::Acquire) || self.is_fenced_off(pid, now);
         lease.poll(pid, cx.waker(), has_ended)
     }
@@ -161,11 +168,11 @@ impl LocalNode {
         if lease.fence_end.load(Ordering::Relaxed) == u64::MAX {
             return Poll::Ready(());
         }
-        let now = micros(self.awake_time());
+        let now = micros(self.lease_time());
         lease.poll(pid, waker, || self.is_fenced_off(pid, now))
     }
 }
 
-fn micros(time: Duration) -> u64 {
+pub(super) fn micros(time: Duration) -> u64 {
     u64::try_from(time.as_micros()).unwrap_or(u64::MAX)
 }

@@ -23,6 +23,7 @@ use super::peer_quotas::PeerQuotas;
 use super::peers::PeerTable;
 use super::routers::Routers;
 use super::runtimes;
+use super::skipped_time::ClockWatch;
 use crate::call::{
     Deadlines, DeadlockReports, ForwardedHandles, InboundCalls, PendingCalls, SkipCounters,
 };
@@ -98,6 +99,7 @@ pub(super) struct Inner {
     pub(super) draining: AtomicBool,
     pub(super) began_draining: tokio::sync::Notify,
     pub(super) lease: Lease,
+    pub(super) clock_watch: ClockWatch,
     event_log: EventLog,
     skipped: SkipCounters,
     pub(super) extensions: Extensions,
@@ -164,6 +166,7 @@ impl LocalNode {
             draining: AtomicBool::new(false),
             began_draining: tokio::sync::Notify::new(),
             lease: Lease::new(),
+            clock_watch: ClockWatch::default(),
             event_log: EventLog::default(),
             skipped: SkipCounters::default(),
             extensions: Extensions::default(),

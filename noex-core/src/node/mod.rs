@@ -15,6 +15,7 @@ mod rest;
 mod routers;
 mod runtimes;
 mod shutdown;
+mod skipped_time;
 mod timers;
 
 pub use deliver::Delivery;
@@ -23,5 +24,7 @@ pub use local_node::{LocalNode, WeakNode};
 pub use names::NameError;
 pub use observe::Ended;
 pub use peers::{NodeDownReason, Peer, PeerEvent};
+#[doc(hidden)]
+pub use skipped_time::SkippedTime;
 
 pub(crate) use runtimes::node_of_runtime;

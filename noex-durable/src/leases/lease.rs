@@ -124,6 +124,8 @@ pub(crate) struct State {
     reads: VecDeque<Read>,
     /// The time until which this node may rely on the lease. `None` if the lease needs no renewal.
     valid_until: Option<Instant>,
+    /// The [skipped time](LocalNode::skipped_time) before the last renewal.
+    skipped: Duration,
     watch: LeaseWatch,
     read_stall: Stall,
     pub(crate) write_stall: Stall,
@@ -145,6 +147,7 @@ impl Lease {
         connection: &Arc<Connection>,
     ) -> Result<Arc<Self>, BackendError> {
         let sent = lease_clock(node);
+        let skipped = node.skipped_time().total();
         let backend = Arc::clone(&connection.backend);
         let begin = async move { backend.begin_lease().await };
         let number = connection.on_lease_runtime(node, begin).await;
@@ -158,6 +161,7 @@ impl Lease {
             writes: WriteQueue::new(),
             reads: VecDeque::new(),
             valid_until: None,
+            skipped: Duration::ZERO,
             watch: LeaseWatch::default(),
             read_stall: Stall::Working,
             write_stall: Stall::Working,
@@ -178,7 +182,7 @@ impl Lease {
         };
 
         if lease.is_shared() {
-            lease.extend(sent);
+            lease.extend(sent, skipped);
         } else {
             // Such a store has no claims that tell how its last node has ended.
             lease.handle_crash_of_other();
@@ -258,11 +262,21 @@ impl Lease {
 
     /// Returns `true` if no other node can have removed the lease yet.
     pub(crate) fn is_valid(&self) -> bool {
-        let is_ahead = |end| lease_clock(&self.node) <= end;
-        self.with(|state| state.valid_until.is_none_or(is_ahead)) == Some(true)
+        let is_valid = self.with(|state| match state.valid_until {
+            Some(end) => self.node.started() + self.node.lease_time() <= end + state.skipped,
+            None => true,
+        });
+        is_valid == Some(true)
     }
 
-    /// Waits until another node can have removed the lease. No other node can if the store is not shared.
+    /// Returns `true` if the lease was not renewed in time. Unlike [`is_valid`](Self::is_valid), this
+    /// ignores skipped time, so it can be a reason to end something.
+    pub(crate) fn is_overdue(&self) -> bool {
+        let is_ahead = |end| lease_clock(&self.node) <= end;
+        self.with(|state| state.valid_until.is_none_or(is_ahead)) != Some(true)
+    }
+
+    /// Waits until the lease [is overdue](Self::is_overdue). It never is if the store is not shared.
     pub(crate) async fn overdue(&self) {
         while let Some(valid_until) = self.with(|state| state.valid_until) {
             let Some(end) = valid_until else {
@@ -518,12 +532,13 @@ impl Lease {
     }
 
     /// Records that a renewal that was `sent` at this time has succeeded.
-    fn extend(&self, sent: Instant) {
+    fn extend(&self, sent: Instant, skipped: Duration) {
         let end = sent + OWN_LEASE_TIME;
         // Under the lock, because a lease that has ended must not extend the next one.
         self.with(|state| {
             state.valid_until = Some(end);
-            self.node.renew_fence(end - self.node.started());
+            state.skipped = skipped;
+            self.node.renew_fence(end - self.node.started() + skipped);
         });
     }
 
@@ -584,11 +599,12 @@ impl Lease {
         let renew = || async {
             self.wait_for_progress().await;
             let sent = lease_clock(&self.node);
+            let skipped = self.node.skipped_time().total();
             let expired = self
                 .with(|state| state.watch.expired(sent.into_std()))
                 .ok_or(BackendError::LeaseLost)?;
             let beats = self.connection.backend.renew(self.number, &expired).await?;
-            self.extend(sent);
+            self.extend(sent, skipped);
             Ok((sent.into_std(), beats))
         };
         loop {

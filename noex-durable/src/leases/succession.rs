@@ -108,7 +108,7 @@ impl Leases {
     #[must_use]
     pub fn overdue_lease(&self) -> Option<u64> {
         match &*self.status.borrow() {
-            Status::Leased(lease) if lease.is_valid() => None,
+            Status::Leased(lease) if !lease.is_overdue() => None,
             Status::Leased(lease) => Some(lease.number.get()),
             Status::Lost(lease) => Some(lease.get()),
             Status::CutOff | Status::Closed => None,

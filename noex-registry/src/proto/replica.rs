@@ -3,6 +3,7 @@
 
 use std::time::{Duration, Instant};
 
+use noex_core::node::SkippedTime;
 use noex_core::{Creation, NodeDownReason, PeerEvent, Pid};
 
 use super::claim::ClaimHistory;
@@ -38,6 +39,9 @@ pub(crate) struct Replica {
     last_rank: u32,
     /// The time of the last input or time-out.
     last: Instant,
+    /// The skipped time at that moment, and now.
+    last_skipped: SkippedTime,
+    skipped: SkippedTime,
     /// The time of the next periodic check for a pause.
     pulse_at: Instant,
     pause_max: Duration,
@@ -55,6 +59,8 @@ impl Replica {
             rank: Rank::new(),
             last_rank: RANK_MAX,
             last: now.at,
+            last_skipped: SkippedTime::default(),
+            skipped: SkippedTime::default(),
             pulse_at: now.at,
             pause_max: PAUSE_MAX,
         }
@@ -64,7 +70,7 @@ impl Replica {
     /// can be caused by the operating system, or by code that blocks all threads of the runtime.
     #[must_use]
     pub(crate) fn pause(&self, now: Instant) -> Option<Duration> {
-        let pause = now.saturating_duration_since(self.last);
+        let pause = self.time_since_last(now);
         if pause > self.pause_max {
             Some(pause)
         } else {
@@ -92,6 +98,11 @@ impl Replica {
     /// Records that no time-outs were handled for this `time` on purpose, so it is not a pause.
     pub(crate) fn handle_rest(&mut self, time: Duration) {
         self.last += time;
+    }
+
+    /// Records the time that the monotonic clock has missed, for the next input or time-out.
+    pub(crate) const fn handle_skipped(&mut self, skipped: SkippedTime) {
+        self.skipped = skipped;
     }
 
     /// Handles an input.
@@ -202,15 +213,26 @@ impl Replica {
         now
     }
 
+    fn time_since_last(&self, now: Instant) -> Duration {
+        let suspended = self.skipped.suspended - self.last_skipped.suspended;
+        now.saturating_duration_since(self.last) + suspended
+    }
+
     fn check_pause(&mut self, now: Now) {
-        if let Some(pause) = self.pause(now.at) {
-            if pause >= self.pause_max * LONG_PAUSE {
-                self.rank.paused(now.at);
-                self.machine.discard_answers();
-            }
+        let certain = self.time_since_last(now.at);
+        let possible = certain + (self.skipped.jumped - self.last_skipped.jumped);
+        // A lower rank can end processes, so a jump of the wall clock is no reason for it.
+        if certain >= self.pause_max * LONG_PAUSE {
+            self.rank.paused(now.at);
+        }
+        if possible >= self.pause_max * LONG_PAUSE {
+            self.machine.discard_answers();
+        }
+        if possible > self.pause_max {
             self.machine.handle_input(Input::Paused, now);
         }
         self.last = now.at;
+        self.last_skipped = self.skipped;
         self.update_rank(now);
     }
 

@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 
 use noex_testkit::{NodeCommand, NodeGroup, Process, example, free_port};
+use rustix::process::Signal;
 use test_stores::wait::{TIMEOUT, eventually};
 
 pub(crate) struct Bank {
@@ -118,6 +119,10 @@ impl Bank {
 
     pub(crate) fn kill(&mut self, node: &'static str) {
         self.running.remove(node).unwrap().process.kill();
+    }
+
+    pub(crate) fn signal(&self, node: &str, signal: Signal) {
+        self.running[node].process.signal(signal);
     }
 
     pub(crate) async fn logs(&self, node: &str, text: &str) {

@@ -1,15 +1,17 @@
 //! Tests when a node keeps its lease, and when other nodes take its servers over.
 
 use std::io;
+use std::process::Command;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use noex_testkit::{PostgresServer, postgres_url};
+use noex_testkit::{PostgresServer, free_port, postgres_url, run};
+use rustix::process::Signal;
 use test_stores::wait::eventually;
 use tokio::io::{AsyncReadExt, AsyncWriteExt, copy};
 use tokio::net::{TcpListener, TcpStream};
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
 use crate::stores::bank::Bank;
 
@@ -39,6 +41,54 @@ async fn contract_c65_a_busy_node_keeps_its_lease_and_a_blocked_one_gives_it_up(
     bank.logs("a", "the lease in the store is not renewed")
         .await;
     assert_eq!(bank.balance("b").await, "102 on b");
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL and faketime"]
+async fn contract_c86_a_node_whose_clocks_hide_its_suspension_does_not_answer_from_an_old_state() {
+    let (server, millis) = (PostgresServer::new().await, Arc::new(AtomicU64::new(0)));
+    let url = postgres_url(slow_proxy(server.port, Arc::clone(&millis)).await);
+    let mut bank = Bank::new("entity");
+    let offset = bank.group.folder().join("offset");
+    std::fs::write(&offset, "+0").unwrap();
+    let library = run(Command::new("faketime").args(["-m", "now", "printenv", "LD_PRELOAD"]));
+
+    // This shifts the monotonic clock and the wall clock. noex reads the boot clock without libc.
+    let port = free_port();
+    let a = bank
+        .command("a", &url)
+        .port(port)
+        .advertise(port)
+        .variable("LD_PRELOAD", library.trim())
+        .variable("FAKETIME_TIMESTAMP_FILE", offset.display())
+        .variable("FAKETIME_NO_CACHE", 1)
+        .variable("DONT_FAKE_MONOTONIC", 0);
+    let b = bank.command("b", &server.url()).seed_ports([port]);
+    let interval = Duration::from_secs(1);
+    let started = bank.spawn("a", port, a.heartbeat_interval(interval));
+    bank.answer(started).await;
+    assert_eq!(bank.add("a", 1).await, "1 on a");
+    let port = free_port();
+    let b = b.port(port).advertise(port).heartbeat_interval(interval);
+    let started = bank.spawn("b", port, b);
+    bank.answer(started).await;
+    assert_eq!(bank.add("b", 0).await, "1 on a");
+
+    bank.signal("a", Signal::STOP);
+    let stopped = Instant::now();
+    assert_eq!(bank.balance("b").await, "1 on b");
+    assert_eq!(bank.add("b", 5).await, "6 on b");
+
+    // The node handles the read before the store can tell it that its lease is gone.
+    millis.store(200, Ordering::Relaxed);
+    let read = bank.order("a", [1, 0, 0]);
+    let hidden = stopped.elapsed().as_secs_f64() - 0.05;
+    std::fs::write(&offset, format!("-{hidden:.3}")).unwrap();
+    bank.signal("a", Signal::CONT);
+    let answer = bank.answer(read).await;
+    assert!(!answer.starts_with("1 on"), "{answer}");
+    assert!(bank.balance("a").await.starts_with("6 on"));
+    assert!(bank.log("a").contains("node_paused"));
 }
 
 #[tokio::test]

@@ -10,6 +10,7 @@ mod one_node;
 mod cluster;
 mod stores;
 mod partitions;
+mod suspension;
 mod key_claims;
 mod stopping;
 mod simulation;

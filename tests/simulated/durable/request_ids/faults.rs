@@ -163,6 +163,8 @@ async fn a_repeat_gets_its_reply_whatever_the_clocks_of_the_caller_and_the_host_
         set_clock("store", 0);
         set_clock("a", host);
         set_clock("z", caller);
+        // After the jump of its clock, "a" answers only when it has heard from "z".
+        net.run_on("z", till.coins()).await.unwrap();
         net.cut_one_way("a", "z");
         let heal = async {
             sleep(secs(15)).await;
