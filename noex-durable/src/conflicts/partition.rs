@@ -211,6 +211,8 @@ impl Rows<'_> {
                 down.push(side_key(*number));
             }
         }
+        let members = leases.keys().copied().collect();
+        self.lease.with(|state| state.members = members);
 
         let mut lost = Lost::new();
         if hosts.is_empty() || down.is_empty() {

@@ -276,6 +276,7 @@ impl Attempt {
                 result.map(|result| result.unwrap_or_else(|panic| Err(failure_of(panic))))
             }
             () = self.0.has_left.notified() => None,
+            () = self.cut_off(), if is_fenced => None,
             () = self.stands_still(timeout) => self.0.steps.lock().timed_out(timeout).map(Err),
         };
         drop(work);
@@ -335,6 +336,19 @@ impl Attempt {
             let _storing = Storing::begin(&self.0.clock);
             sleep(RENEWAL_CHECK_INTERVAL).await;
             self.until_lease_is_valid().await.ok()?;
+        }
+    }
+
+    /// Waits until this node has lost both the store and its peers. These then take over the places,
+    /// and an attempt that only stands still would keep its requests open.
+    async fn cut_off(&self) {
+        let lease = &self.0.lease;
+        loop {
+            lease.overdue().await;
+            if lease.is_outnumbered() {
+                return;
+            }
+            sleep(RENEWAL_CHECK_INTERVAL).await;
         }
     }
 

@@ -12,7 +12,7 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use noex_core::id::EncodedKey;
-use noex_core::{EventKind, ExitReason, LocalNode, Pid, report};
+use noex_core::{Creation, EventKind, ExitReason, LocalNode, Pid, report};
 use parking_lot::Mutex;
 use tokio::sync::{Notify, mpsc, oneshot, watch};
 use tokio::time::{Instant, sleep, sleep_until};
@@ -127,6 +127,8 @@ pub(crate) struct State {
     /// The [skipped time](LocalNode::skipped_time) before the last renewal.
     skipped: Duration,
     watch: LeaseWatch,
+    /// The nodes of this cluster that had a lease when the store last answered.
+    pub(crate) members: Vec<Creation>,
     read_stall: Stall,
     pub(crate) write_stall: Stall,
 }
@@ -163,6 +165,7 @@ impl Lease {
             valid_until: None,
             skipped: Duration::ZERO,
             watch: LeaseWatch::default(),
+            members: Vec::new(),
             read_stall: Stall::Working,
             write_stall: Stall::Working,
         };
@@ -288,6 +291,15 @@ impl Lease {
             }
             sleep(left).await;
         }
+    }
+
+    /// Returns `true` if this node has lost at least as many nodes with a lease as its side has left.
+    pub(crate) fn is_outnumbered(&self) -> bool {
+        let members = self.with(|state| state.members.clone()).unwrap_or_default();
+        let is_up = |node: &&Creation| self.node.node_of(**node).is_some();
+        let is_lost = |node: &&Creation| self.node.has_crashed(**node);
+        let lost = members.iter().filter(is_lost).count();
+        lost > 0 && lost >= members.iter().filter(is_up).count()
     }
 
     pub(crate) fn is_removed(&self, other: LeaseId) -> bool {

@@ -4,14 +4,15 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use noex::job::JobError;
+use noex::testing::TestCluster;
 use noex_core::EventKind;
 use tokio::time::{Instant, sleep};
 
 use crate::lab::Function::{Hasty, Limited, Patient, Plain, Thrice};
 use crate::lab::{
-    Act, HASTE, LIMIT, PATIENCE, PATIENT_LIMIT, TIMEOUT, add_host, all_of, attempts, done, effects,
-    events, final_results, given_up, laboratory, lines, millis, parked, results, secs, slow_step,
-    step, store_of, submit, submit_all, until, world,
+    Act, HASTE, LIMIT, Occupant, PATIENCE, PATIENT_LIMIT, TIMEOUT, add_host, all_of, attempts,
+    done, effects, events, final_results, given_up, laboratory, lines, millis, parked, results,
+    secs, slow_step, step, store_of, submit, submit_all, until, world,
 };
 
 #[tokio::test(start_paused = true)]
@@ -218,6 +219,64 @@ async fn contract_c82_pauses_of_the_store_restart_no_step_under_a_limit() {
     }
     assert_eq!(final_results(&net).await.len(), LIMIT);
     assert!(ids.iter().all(|id| attempts(*id).len() == 1));
+}
+
+/// Fills the places of the limited function with long steps. Returns the node that runs them.
+async fn fill_places(net: &TestCluster) -> String {
+    sleep(secs(2)).await;
+    let script = vec![slow_step("long", secs(29))];
+    submit_all(net, Limited, vec![script; LIMIT]).await;
+    until(|| world(|world| world.count(Limited)) == LIMIT).await;
+    world(|world| world.places[0].node[..1].to_owned())
+}
+
+#[tokio::test(start_paused = true)]
+async fn contract_c86_a_node_without_the_store_and_its_peers_drops_its_limited_attempts() {
+    // In the second case, the node is not alone, but on the smaller side.
+    for (hosts, company) in [(&["b", "c"][..], None), (&["b", "c", "d", "e"], Some("a"))] {
+        let net = laboratory(0, hosts).await;
+        let runner = fill_places(&net).await;
+        let side = Vec::from_iter(company.into_iter().chain([&*runner]));
+        net.split(&side);
+        for node in side {
+            net.cut_store(node);
+        }
+
+        let is_elsewhere = |place: &Occupant| !place.node.starts_with(&runner);
+        until(|| world(|world| world.places.iter().any(is_elsewhere))).await;
+        sleep(millis(100)).await;
+        assert_eq!(world(|world| world.count(Limited)), LIMIT, "{hosts:?}");
+        net.heal();
+        sleep(secs(5)).await;
+        assert_eq!(final_results(&net).await.len(), LIMIT);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn contract_c86_an_outage_of_the_store_drops_no_attempt_of_a_node_that_keeps_its_peers() {
+    // One of three nodes crashes, both others leave, and there is no other node with a lease.
+    for case in 0..3 {
+        let net = laboratory(0, &["b", "c"]).await;
+        let runner = fill_places(&net).await;
+        let other = if runner == "b" { "c" } else { "b" };
+        if case == 2 {
+            net.kill("a");
+            net.kill(other);
+            sleep(secs(6)).await;
+        } else {
+            net.cut_store("a");
+            net.cut_store(other);
+        }
+        net.cut_store(&runner);
+        if case == 0 {
+            net.kill(other);
+        } else if case == 1 {
+            tokio::join!(net.stop("a"), net.stop(other));
+        }
+        sleep(secs(10)).await;
+        assert_eq!(world(|world| world.count(Limited)), LIMIT, "{case}");
+        assert_eq!(world(|world| world.attempts.len()), LIMIT, "{case}");
+    }
 }
 
 #[tokio::test(start_paused = true)]
