@@ -52,7 +52,7 @@ pub(super) enum Effect {
 pub(super) enum Reason {
     Failure,
     Crash,
-    /// Nothing has gone wrong, so nothing is reported.
+    /// Nothing has gone wrong, or an operator has parked the job. Nothing is reported.
     None,
 }
 

@@ -306,14 +306,14 @@ impl QueueRows {
     }
 
     /// Parks the failed jobs that an operator has parked during their attempts. The store does not,
-    /// because they get other rows.
+    /// because they get other rows. These are not reported: a deletion parks its jobs first too.
     async fn keep_parked(&self, changes: &mut [Change]) {
         let mut failed = BTreeMap::new();
         for Change { old, effect, .. } in changes {
             if let Effect::Keep { job, reason } = effect
                 && *reason != Reason::None
             {
-                failed.insert(old.clone(), job);
+                failed.insert(old.clone(), (job, reason));
             }
         }
 
@@ -321,9 +321,10 @@ impl QueueRows {
         let Ok(found) = self.try_look_up(failed.keys().cloned().collect()).await else {
             return;
         };
-        for (old, job) in failed {
+        for (old, (job, reason)) in failed {
             if found.get(&old).is_some_and(|due| due.is_parked()) {
                 job.due = NextAttempt::PARKED;
+                *reason = Reason::None;
             }
         }
     }

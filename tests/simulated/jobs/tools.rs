@@ -2,11 +2,14 @@
 
 use noex::job::JobId;
 use noex::store::{MessageFilter, MessageStatus, Store, WaitingMessage};
+use noex_core::EventKind;
+use noex_durable::Operator;
+use noex_durable::backend::{Key, encode_key};
 use tokio::time::sleep;
 
 use crate::lab::Function::{Limited, Plain};
 use crate::lab::{Act, LIMIT, all_of, attempts, done, final_results, laboratory, millis, secs};
-use crate::lab::{slow_step, step, store_of, submit, submit_all, until, world};
+use crate::lab::{events, slow_step, step, store_of, submit, submit_all, until, world};
 
 async fn listed(store: &Store, filter: MessageFilter) -> Vec<WaitingMessage> {
     store.messages(&filter, None).await.unwrap()
@@ -149,6 +152,25 @@ async fn no_job_that_keeps_failing_escapes_being_parked() {
         sleep(secs(10)).await;
         assert_eq!(world(|world| world.attempts.len()), 0);
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn contract_c86_jobs_that_fail_while_their_owner_is_deleted_are_not_logged_as_parked() {
+    let net = laboratory(0, &["b"]).await;
+    let store = store_of(&net);
+    let scripts = vec![vec![Act::KeepFailing(millis(300), secs(0))]; 5];
+    submit_all(&net, Plain, scripts).await;
+    sleep(millis(100)).await;
+
+    let owner = Key {
+        kind: "lab".into(),
+        key: encode_key(&0).unwrap(),
+    };
+    let mut operator = Operator::on_node(&store).unwrap();
+    // The simulated store has no removal of summaries, which is the last step.
+    let _outcome = net.run_on("a", operator.delete(&owner)).await;
+    assert_eq!(listed(&store, all_of("plain")).await.len(), 0);
+    assert_eq!(events(&net, "b", EventKind::JobParked), 0);
 }
 
 #[tokio::test(start_paused = true)]
