@@ -5,8 +5,8 @@ use std::future::ready;
 use noex_core::id::EncodedKey;
 use noex_durable::backend::auxiliary::{Message, MessageId, Receipt, Receiver, RequestHash, View};
 use noex_durable::backend::auxiliary_tables::{
-    AuxiliaryTables, Backlog, DueMessage, LogPage, LogRead, MessageList, MessageScan, Verdict,
-    ViewList,
+    AuxiliaryTables, Backlog, DueMessage, LogPage, LogRead, MessageList, MessageScan, Rewind,
+    Verdict, ViewList,
 };
 use noex_durable::backend::message_page::{LaneFront, LaneRead, MessageRead, RangeRead};
 use noex_durable::backend::{Answer, Key, LeaseId, NO_LEASE, StoredTime};
@@ -105,5 +105,16 @@ impl AuxiliaryTables for Client {
     fn purge(&self, now: StoredTime) -> Answer<'_, bool> {
         self.store.database().auxiliary.purge(now);
         Box::pin(ready(Ok(false)))
+    }
+
+    fn rewind(&self, rewind: Rewind) -> Answer<'_, ()> {
+        // Otherwise this would cut short the delays of a node on which a test has skipped time.
+        if self.has_latest_clock() {
+            let has_changed = self.store.database().auxiliary.rewind(&rewind);
+            if has_changed {
+                self.store.rest.interrupt();
+            }
+        }
+        Box::pin(ready(Ok(())))
     }
 }

@@ -14,7 +14,7 @@ use noex_durable::backend::auxiliary::{
 };
 use noex_durable::backend::auxiliary_tables::{
     Backlog, DueMessage, LogPage, LogPosition, LogRead, MessageList, MessageScan, PAGE_ROWS,
-    Verdict, ViewList, page_of,
+    Rewind, Verdict, ViewList, page_of,
 };
 use noex_durable::backend::message_page::{LaneFront, LaneRead, MessageRead, RangeRead, in_turns};
 use noex_durable::backend::{BackendError, Key, Row, StoredTime};
@@ -198,6 +198,23 @@ impl AuxiliaryData {
             }
         }
         count
+    }
+
+    /// Returns `true` if a row has got an earlier time.
+    pub(super) fn rewind(&mut self, rewind: &Rewind) -> bool {
+        let mut changes = Vec::new();
+        for (name, (slot, row)) in self.messages.iter() {
+            if (row.failures > 0 || row.id.is_job())
+                && let Some(due) = rewind.due_of(row)
+            {
+                changes.push((name.clone(), (*slot, Message { due, ..row.clone() })));
+            }
+        }
+        let has_changes = !changes.is_empty();
+        for (name, row) in changes {
+            self.messages.set(name, Some(row));
+        }
+        has_changes
     }
 
     pub(super) fn purge(&mut self, now: StoredTime) {

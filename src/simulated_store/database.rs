@@ -52,6 +52,8 @@ pub(crate) struct Database {
     pub(super) rows: Table<Key, (Row, LeaseId)>,
     pub(super) auxiliary: AuxiliaryData,
     beats: BTreeMap<LeaseId, u64>,
+    /// The wall clock of the node of each lease.
+    clocks: BTreeMap<LeaseId, WallClock>,
     last_lease: u64,
     /// The requests in flight, by arrival time. They arrive even if their node is killed meanwhile.
     in_flight: BTreeMap<Instant, Vec<Request>>,
@@ -67,6 +69,7 @@ impl SimulatedStore {
             rows: Table::default(),
             auxiliary: AuxiliaryData::new(clock),
             beats: BTreeMap::new(),
+            clocks: BTreeMap::new(),
             last_lease: 0,
             in_flight: BTreeMap::new(),
             rng: Rng::new(seed),
@@ -289,6 +292,13 @@ impl Client {
         Box::pin(self.exchange(Fate::Usual, execute))
     }
 
+    /// Returns `true` if the store has no clock of its own, and that of no other node is ahead.
+    pub(super) fn has_latest_clock(&self) -> bool {
+        let database = self.store.database();
+        let is_behind = |lease| database.clocks[lease].now() <= self.node_clock.now();
+        self.store.clock.get().is_none() && database.beats.keys().all(is_behind)
+    }
+
     async fn exchange<T: Send + 'static>(
         &self,
         fate: Fate,
@@ -357,10 +367,12 @@ impl Backend for Client {
 
     fn begin_lease(&self) -> Answer<'_, LeaseId> {
         self.store.rest.interrupt();
+        let clock = self.node_clock.clone();
         self.request(|database| {
             database.last_lease += 1;
             let lease = LeaseId::new(database.last_lease);
             database.beats.insert(lease, 0);
+            database.clocks.insert(lease, clock);
             Ok(lease)
         })
     }

@@ -263,6 +263,11 @@ impl Queue {
     fn pace_retried(&mut self, now: StoredTime) -> Option<StoredTime> {
         let interval = RETRIED_INTERVAL * self.options.queues().into();
         let earliest = StoredTime::floor(now.to_duration().saturating_sub(RETRIED_BURST));
+        if now + RETRIED_BURST < self.paced_at {
+            // The clock has gone back.
+            self.retried_at = earliest;
+        }
+        self.paced_at = now;
         self.retried_at = self.retried_at.max(earliest) + interval;
         Some(self.retried_at).filter(|time| *time > now)
     }

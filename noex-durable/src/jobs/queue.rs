@@ -78,8 +78,9 @@ pub(super) struct Queue {
     pub(super) may_miss_requests: bool,
     /// When the first job is due that this queue knows of, and has not in its lines.
     next_due: Option<StoredTime>,
-    /// When the last job that an operator has retried may begin.
+    /// When the last job that an operator has retried may begin, and when that was decided.
     pub(super) retried_at: StoredTime,
+    pub(super) paced_at: StoredTime,
 
     /// What holds for the function, after the controls.
     pub(super) setting: Setting,
@@ -134,6 +135,7 @@ impl Queue {
             may_miss_requests: false,
             next_due: None,
             retried_at: StoredTime::ZERO,
+            paced_at: StoredTime::ZERO,
             setting: Setting::new(options.limit, options.rate),
             is_suspended: false,
             controls_version: None,

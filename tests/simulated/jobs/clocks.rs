@@ -9,6 +9,7 @@ use noex::prelude::*;
 use noex::store::{MessageFilter, MessageStatus};
 use noex::testing::{TestCluster, cluster, delivered};
 use noex_testkit::{eventually_within, quick_or_thorough};
+use tokio::time::{advance, pause, resume, sleep};
 
 use crate::lab::{millis, secs, store_of};
 
@@ -36,6 +37,11 @@ impl Relay {
     #[call]
     fn begin(&self, rest: u32, delay: Duration, cx: &mut Context<Self>) {
         cx.job().pass(rest, delay);
+    }
+
+    #[call]
+    fn set_timer(&self, cx: &mut Context<Self>) {
+        cx.schedule("timer", secs(600)).receive();
     }
 
     #[cast]
@@ -107,6 +113,96 @@ async fn on_a_file_what_has_failed_under_a_clock_that_was_ahead_keeps_its_delay(
         (hour - secs(120)..hour + secs(300)).contains(&delay),
         "{delay:?}"
     );
+}
+
+/// Lets a job, a message and a timer fail on "a" while its clock is a day ahead, and corrects it.
+async fn fail_ahead_and_correct(net: &TestCluster) {
+    net.run_on("a", Relay::of(2).set_timer()).await.unwrap();
+    IS_BROKEN.set(true);
+    net.set_clock_offset("a", Duration::from_hours(24));
+    let relay = Relay::of(0);
+    let begin = relay.begin(0, secs(1)).timeout(secs(60));
+    net.run_on("a", begin).await.unwrap();
+    net.run_on("a", relay.send()).await.unwrap();
+    eventually_within(secs(60), "all three have failed", async || {
+        let backlog = store_of(net).backlog().await.unwrap();
+        backlog.iter().map(|kind| kind.retried).sum::<u64>() == 3
+    })
+    .await;
+    net.set_clock_offset("a", Duration::ZERO);
+    IS_BROKEN.set(false);
+}
+
+async fn start_simulated() -> TestCluster {
+    let net = cluster(2).await;
+    for name in ["a", "b"] {
+        net.open_store(name).await.unwrap();
+    }
+    net.run_on("a", Relay::host(())).await.unwrap();
+    net
+}
+
+#[tokio::test(start_paused = true)]
+async fn contract_c86_what_has_failed_is_retried_soon_after_a_clock_is_set_back() {
+    let net = start_simulated().await;
+    fail_ahead_and_correct(&net).await;
+    sleep(secs(20)).await;
+    assert_eq!(FINISHED.get(), 2, "the timer keeps its time");
+    sleep(secs(600)).await;
+    assert_eq!(FINISHED.get(), 3);
+}
+
+#[tokio::test]
+async fn contract_c86_on_a_file_what_has_failed_is_retried_soon_after_a_clock_is_set_back() {
+    let folder = tempfile::tempdir().unwrap();
+    let url = format!("file:{}", folder.path().join("store").display());
+    let net = cluster(0).await;
+    start_on_file(&net, &url, Duration::ZERO).await;
+    fail_ahead_and_correct(&net).await;
+
+    for (skipped, finished) in [(secs(15), 2), (secs(600), 3)] {
+        // The file has a thread of its own, for which a paused clock would not wait.
+        pause();
+        advance(skipped).await;
+        resume();
+        eventually_within(secs(60), "they are retried", async || {
+            FINISHED.get() == finished
+        })
+        .await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_node_that_is_behind_does_not_shorten_the_delays_of_one_that_is_ahead() {
+    let net = start_simulated().await;
+    net.set_clock_offset("a", Duration::from_hours(24));
+    IS_BROKEN.set(true);
+    let relay = Relay::of(0);
+    net.run_on("a", relay.begin(0, secs(600))).await.unwrap();
+    sleep(secs(2)).await;
+    IS_BROKEN.set(false);
+    sleep(secs(40)).await;
+    assert_eq!(FINISHED.get(), 0);
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_retries_of_an_operator_do_not_wait_for_a_clock_that_was_ahead() {
+    let net = start_simulated().await;
+    let store = store_of(&net);
+    let jobs = MessageFilter::jobs("relay", "pass");
+    for hours in [12, 0] {
+        net.set_clock_offset("a", Duration::from_hours(hours));
+        IS_BROKEN.set(true);
+        let relay = Relay::of(hours);
+        net.run_on("a", relay.begin(0, secs(600))).await.unwrap();
+        sleep(secs(2)).await;
+        assert_eq!(store.backlog().await.unwrap()[0].retried, 1, "{hours}");
+        IS_BROKEN.set(false);
+        assert_eq!(store.park_messages(&jobs).await, Ok(1));
+        assert_eq!(store.retry_messages(&jobs).await, Ok(1));
+        sleep(secs(5)).await;
+        assert_eq!(FINISHED.take(), 1, "{hours}");
+    }
 }
 
 #[tokio::test(start_paused = true)]
