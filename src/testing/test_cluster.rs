@@ -290,8 +290,9 @@ impl TestCluster {
     /// durable timers of this node are due, and when it purges receipts. Unlike PostgreSQL, the store
     /// does not correct it. Plain timers and time-outs do not depend on it.
     ///
-    /// After a jump ahead, the entities of the node wait for up to half a second, as on a real node.
-    /// Once no clock is ahead any more, the retries that were set meanwhile are corrected within 15 s.
+    /// After a jump ahead, the entities of the node wait for about half a second, as on a real
+    /// node. Once no clock is ahead any more, the retries that were set meanwhile are corrected
+    /// within 15 s.
     pub fn set_clock_offset(&self, name: &str, ahead: Duration) {
         self.network().set_clock_offset(name, ahead);
     }

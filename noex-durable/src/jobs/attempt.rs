@@ -339,8 +339,8 @@ impl Attempt {
         }
     }
 
-    /// Waits until this node has lost both the store and its peers. These then take over the places,
-    /// and an attempt that only stands still would keep its requests open.
+    /// Waits until this node has lost both the store and its peers. These then take over the
+    /// places, and an attempt that only stands still would keep its requests open.
     async fn cut_off(&self) {
         let lease = &self.0.lease;
         loop {

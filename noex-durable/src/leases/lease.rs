@@ -272,14 +272,14 @@ impl Lease {
         is_valid == Some(true)
     }
 
-    /// Returns `true` if the lease was not renewed in time. Unlike [`is_valid`](Self::is_valid), this
-    /// ignores skipped time, so it can be a reason to end something.
+    /// Returns `true` if the lease was not renewed in time. Unlike [`is_valid`](Self::is_valid),
+    /// this ignores skipped time, so it can be a reason to end something.
     pub(crate) fn is_overdue(&self) -> bool {
         let is_ahead = |end| lease_clock(&self.node) <= end;
         self.with(|state| state.valid_until.is_none_or(is_ahead)) != Some(true)
     }
 
-    /// Waits until the lease [is overdue](Self::is_overdue). It never is if the store is not shared.
+    /// Waits until the lease [is overdue](Self::is_overdue). That needs a shared store.
     pub(crate) async fn overdue(&self) {
         while let Some(valid_until) = self.with(|state| state.valid_until) {
             let Some(end) = valid_until else {
@@ -293,7 +293,7 @@ impl Lease {
         }
     }
 
-    /// Returns `true` if this node has lost at least as many nodes with a lease as its side has left.
+    /// Returns `true` if this node has lost at least half of the nodes with a lease.
     pub(crate) fn is_outnumbered(&self) -> bool {
         let members = self.with(|state| state.members.clone()).unwrap_or_default();
         let is_up = |node: &&Creation| self.node.node_of(**node).is_some();
