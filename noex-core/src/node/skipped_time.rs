@@ -28,7 +28,7 @@ pub struct SkippedTime {
 #[derive(Debug, Default)]
 pub(super) struct ClockWatch {
     last: Mutex<Option<Reading>>,
-    /// The wall clock of the last reading, in milliseconds.
+    /// The [`tick`] of the last reading.
     read_at: AtomicU64,
     /// The totals, in microseconds.
     suspended: AtomicU64,
@@ -59,8 +59,8 @@ impl LocalNode {
     pub fn skipped_time(&self) -> SkippedTime {
         let watch = &self.inner().clock_watch;
         // This runs for each message to a unique process. Any skip also moves the wall clock, so
-        // the other clocks are read only once in each of its milliseconds.
-        if self.wall_clock().as_millis() as u64 != watch.read_at.load(Ordering::Acquire) {
+        // the clocks are compared only once in each of its ticks.
+        if tick(self) != watch.read_at.load(Ordering::Acquire) {
             watch.compare(self);
         }
         SkippedTime {
@@ -73,6 +73,7 @@ impl LocalNode {
 impl ClockWatch {
     fn compare(&self, node: &LocalNode) {
         let mut last = self.last.lock();
+        let tick = tick(node);
         let now = Reading::take(node);
         if let Some(last) = last.replace(now) {
             let counted = now.after - last.before;
@@ -82,8 +83,7 @@ impl ClockWatch {
                 .fetch_add(micros(suspended), Ordering::Relaxed);
             self.jumped.fetch_add(micros(jumped), Ordering::Relaxed);
         }
-        self.read_at
-            .store(now.wall.as_millis() as u64, Ordering::Release);
+        self.read_at.store(tick, Ordering::Release);
     }
 }
 
@@ -102,6 +102,30 @@ impl Reading {
             after: monotonic(),
         }
     }
+}
+
+/// Returns a number that changes with the wall clock, every few milliseconds.
+#[inline]
+fn tick(node: &LocalNode) -> u64 {
+    if !node.test_control().is_simulated()
+        && let Some(time) = coarse_wall_clock()
+    {
+        return time;
+    }
+    node.wall_clock().as_millis() as u64
+}
+
+/// Reads a wall clock that is several times cheaper to read than the exact one.
+#[cfg(target_os = "linux")]
+#[inline]
+fn coarse_wall_clock() -> Option<u64> {
+    let time = rustix::time::clock_gettime(rustix::time::ClockId::RealtimeCoarse);
+    Some(((time.tv_sec as u64) << 32) | time.tv_nsec as u64)
+}
+
+#[cfg(not(target_os = "linux"))]
+const fn coarse_wall_clock() -> Option<u64> {
+    None
 }
 
 #[cfg(target_os = "linux")]
