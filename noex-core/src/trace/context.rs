@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use super::lists::{BAGGAGE, STATE, value_of, with_member};
+use super::lists::{join_baggage, join_state, trim, value_of, with_member};
 use super::{BaggageCharge, Scope, Step, TraceParent, current, within};
 
 /// Baggage and `tracestate` of up to this many bytes count as a part of their message's overhead.
@@ -68,11 +68,12 @@ impl TraceContext {
         current::context()
     }
 
-    /// Reads the headers of an incoming request, such as `request.headers()` in axum. Without a
-    /// valid `traceparent`, the result begins a new trace.
+    /// Reads the headers of an incoming request, such as `request.headers()` in axum. Unless there
+    /// is exactly one `traceparent` and it is valid, the result begins a new trace.
     ///
-    /// Members of `baggage` and `tracestate` are left out if they are not valid or over the limits:
-    /// 64 members and 8,192 bytes of baggage, and 32 members and 512 bytes of state.
+    /// Members of `baggage` are left out if they are not valid, or over the limits of 64 members
+    /// and 8,192 bytes. A `tracestate` that is not valid is left out whole, and one over 512 bytes
+    /// loses members.
     #[must_use]
     pub fn from_headers(
         headers: impl IntoIterator<Item = (impl AsRef<str>, impl AsRef<[u8]>)>,
@@ -90,14 +91,17 @@ impl TraceContext {
             values.push(String::from_utf8_lossy(value.as_ref()).into_owned());
         }
 
-        let parent: Option<TraceParent> = parents.first().and_then(|text| text.parse().ok());
+        let parent: Option<TraceParent> = match parents.as_slice() {
+            [only] => trim(only).parse().ok(),
+            _ => None,
+        };
         if parent.is_none() {
             states.clear();
         }
         Self(Arc::new(Fields {
             parent,
-            state: STATE.join(states.iter().map(String::as_str)),
-            baggage: BAGGAGE.join(baggages.iter().map(String::as_str)),
+            state: join_state(states.iter().map(String::as_str)),
+            baggage: join_baggage(baggages.iter().map(String::as_str)),
             ..Fields::default()
         }))
     }
@@ -184,8 +188,8 @@ impl TraceContext {
         Some(Self(Arc::new(Fields {
             parent: Some(parent.parse().ok()?),
             steps: lines.next().and_then(|line| line.parse().ok()).unwrap_or(0),
-            state: STATE.join(lines.next()),
-            baggage: BAGGAGE.join(lines.next()),
+            state: join_state(lines.next()),
+            baggage: join_baggage(lines.next()),
             charge: Charged::default(),
         })))
     }
@@ -297,7 +301,7 @@ impl TraceContext {
         let Some(other) = other.baggage_text() else {
             return self;
         };
-        self.changed(|fields| fields.baggage = BAGGAGE.join([&*fields.baggage, other]))
+        self.changed(|fields| fields.baggage = join_baggage([&*fields.baggage, other]))
     }
 
     fn is_same_trace(&self, other: &Self) -> bool {
@@ -331,6 +335,15 @@ mod tests {
         let read = TraceContext::from_parts(PARENT, Some("1\na=1\nb=2\nof a later release"));
         assert_eq!(read, Some(trace));
         assert_eq!(TraceContext::from_parts(PARENT, None).unwrap().rest(), None);
+    }
+
+    #[test]
+    fn a_parent_can_have_blanks_around_it_but_no_second_one() {
+        let header = ("traceparent", format!(" {PARENT}\t"));
+        let once = TraceContext::from_headers([header.clone()]);
+        assert_eq!(once.parent(), Some(PARENT.parse().unwrap()));
+        let twice = TraceContext::from_headers([header.clone(), header]);
+        assert_eq!(twice.parent(), None);
     }
 
     #[test]

@@ -5,54 +5,72 @@
 use std::fmt::Write;
 use std::sync::Arc;
 
-/// The rules of one header.
-pub(super) struct List {
-    size_max: usize,
-    members_max: usize,
-    /// Returns a member in the form in which it is kept, or `None` if it is not valid.
-    clean: fn(&str) -> Option<String>,
+/// The limits up to which W3C Baggage demands that all members are passed on.
+const BAGGAGE_SIZE_MAX: usize = 8_192;
+const BAGGAGE_MEMBERS_MAX: usize = 64;
+
+/// The size up to which W3C Trace Context demands that all members are passed on.
+const STATE_SIZE_MAX: usize = 512;
+
+/// A state with more members is not valid.
+const STATE_MEMBERS_MAX: usize = 32;
+
+/// If a state is too large, its members over this size are removed first.
+const SMALL_MEMBER_SIZE_MAX: usize = 128;
+
+/// Joins `headers` into one baggage. Leaves out the members that are not valid, that don't fit, or
+/// that have the key of an earlier one.
+pub(super) fn join_baggage<'a>(headers: impl IntoIterator<Item = &'a str>) -> Arc<str> {
+    let mut list = String::new();
+    let mut keys = Vec::new();
+    for member in headers.into_iter().flat_map(|header| header.split(',')) {
+        if keys.len() == BAGGAGE_MEMBERS_MAX {
+            break;
+        }
+        let key = key_of(member);
+        let comma = if keys.is_empty() { "" } else { "," };
+        if let Some(member) = clean_baggage(member)
+            && list.len() + comma.len() + member.len() <= BAGGAGE_SIZE_MAX
+            && !keys.contains(&key)
+        {
+            list.push_str(comma);
+            list.push_str(&member);
+            keys.push(key);
+        }
+    }
+    shared(list)
 }
 
-/// Has the limits up to which W3C Baggage demands that all members are passed on.
-pub(super) const BAGGAGE: List = List {
-    size_max: 8_192,
-    members_max: 64,
-    clean: clean_baggage,
-};
-
-/// Has the limits up to which W3C Trace Context demands that all members are passed on.
-pub(super) const STATE: List = List {
-    size_max: 512,
-    members_max: 32,
-    clean: clean_state,
-};
-
-impl List {
-    /// Joins `headers` into one list. Leaves out the members that are not valid, that don't fit, or
-    /// that have the key of an earlier one.
-    pub(super) fn join<'a>(&self, headers: impl IntoIterator<Item = &'a str>) -> Arc<str> {
-        let mut list = String::new();
-        let mut keys = Vec::new();
-        for member in headers.into_iter().flat_map(|header| header.split(',')) {
-            if keys.len() == self.members_max {
-                break;
-            }
-            let key = key_of(member);
-            let comma = if keys.is_empty() { "" } else { "," };
-            if let Some(member) = (self.clean)(member)
-                && list.len() + comma.len() + member.len() <= self.size_max
-                && !keys.contains(&key)
-            {
-                list.push_str(comma);
-                list.push_str(&member);
-                keys.push(key);
-            }
-        }
-        if list.is_empty() {
+/// Joins `headers` into one state, which is empty if any part is not valid. Leaves out the members
+/// that don't fit, or that have the key of an earlier one.
+pub(super) fn join_state<'a>(headers: impl IntoIterator<Item = &'a str>) -> Arc<str> {
+    let members = headers.into_iter().flat_map(|header| header.split(','));
+    let members = members.map(trim).filter(|member| !member.is_empty());
+    let mut kept: Vec<&str> = Vec::new();
+    for (index, member) in members.enumerate() {
+        if index == STATE_MEMBERS_MAX || !is_state_member(member) {
             return Arc::default();
         }
-        list.into()
+        if kept.iter().all(|other| key_of(other) != key_of(member)) {
+            kept.push(member);
+        }
     }
+
+    let mut list = kept.join(",");
+    while list.len() > STATE_SIZE_MAX {
+        let is_large = |member: &&str| member.len() > SMALL_MEMBER_SIZE_MAX;
+        kept.remove(kept.iter().rposition(is_large).unwrap_or(kept.len() - 1));
+        list = kept.join(",");
+    }
+    shared(list)
+}
+
+/// An empty list needs no allocation.
+fn shared(list: String) -> Arc<str> {
+    if list.is_empty() {
+        return Arc::default();
+    }
+    list.into()
 }
 
 /// Returns `baggage` with a new first member, so that others can't crowd it out. The old value of
@@ -70,7 +88,7 @@ pub(super) fn with_member(baggage: &str, key: &str, value: &str) -> Arc<str> {
         }
     }
     let others = baggage.split(',').filter(|other| key_of(other) != key);
-    BAGGAGE.join([&*member].into_iter().chain(others))
+    join_baggage([&*member].into_iter().chain(others))
 }
 
 /// Returns the decoded value of `key` in `baggage`, without its properties.
@@ -136,19 +154,17 @@ fn clean_baggage(member: &str) -> Option<String> {
     Some(parts.join(";"))
 }
 
-fn clean_state(member: &str) -> Option<String> {
-    let (key, value) = trim(member).split_once('=')?;
-    if is_state_key(key) && is_state_value(value) {
-        Some(format!("{key}={value}"))
-    } else {
-        None
-    }
+fn is_state_member(member: &str) -> bool {
+    member
+        .split_once('=')
+        .is_some_and(|(key, value)| is_state_key(key) && is_state_value(value))
 }
 
 fn is_state_key(key: &str) -> bool {
     let is_allowed =
         |byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'_' | b'-' | b'*' | b'/' | b'@');
-    (1..=256).contains(&key.len()) && key.bytes().all(is_allowed)
+    let starts_well = key.starts_with(|first: char| first.is_ascii_alphanumeric());
+    starts_well && key.len() <= 256 && key.bytes().all(is_allowed)
 }
 
 fn is_state_value(value: &str) -> bool {
@@ -156,7 +172,7 @@ fn is_state_value(value: &str) -> bool {
     (1..=256).contains(&value.len()) && value.bytes().all(is_allowed)
 }
 
-fn trim(text: &str) -> &str {
+pub(super) fn trim(text: &str) -> &str {
     text.trim_matches([' ', '\t'])
 }
 
@@ -176,24 +192,46 @@ mod tests {
     #[test]
     fn only_valid_members_are_kept() {
         let headers = ["a = 1 ; p ; q = 2,, b, c=x y, d=\n, é=1, e=\"", "a=2,f="];
-        assert_eq!(&*BAGGAGE.join(headers), "a=1;p;q=2,f=");
-        let state = STATE.join(["a=1 2 , B=1, c=, d=1=2, e=\n, f@g=3, a=4"]);
-        assert_eq!(&*state, "a=1 2,f@g=3");
+        assert_eq!(&*join_baggage(headers), "a=1;p;q=2,f=");
+        let state = join_state(["a=1 2 ,, \tf@g= 3", "", "a=4,0=5"]);
+        assert_eq!(&*state, "a=1 2,f@g= 3,0=5");
+    }
+
+    #[test]
+    fn a_state_with_a_bad_member_is_dropped_whole() {
+        let long_key = format!("{}=1", "k".repeat(257));
+        let long_value = format!("k={}", "v".repeat(257));
+        let short = [
+            "B=1", "@b=1", "b =1", "b.c=1", "b", "=1", "b=", "b=1=2", "b=\n",
+        ];
+        for bad in short.into_iter().chain([&*long_key, &*long_value]) {
+            assert_eq!(&*join_state(["a=1", bad, "c=3"]), "", "{bad}");
+        }
+    }
+
+    #[test]
+    fn a_state_that_is_too_large_loses_its_large_members_and_then_its_last_ones() {
+        let kept = |sizes: &[usize]| {
+            let member = |(key, size): (char, &usize)| format!("{key}={}", "x".repeat(size - 2));
+            let members = Vec::from_iter(('a'..).zip(sizes).map(member));
+            let state = join_state(members.iter().map(String::as_str));
+            String::from_iter(state.split(',').map(key_of))
+        };
+        assert_eq!(kept(&[255, 256]), "ab");
+        assert_eq!(kept(&[200, 200, 100, 100]), "acd");
+        assert_eq!(kept(&[128, 128, 128, 128, 3]), "abc");
     }
 
     #[test]
     fn a_list_stays_within_its_limits() {
         let many: Vec<_> = (0..100).map(|index| format!("k{index}=1")).collect();
-        let count = |list: &List| {
-            list.join(many.iter().map(String::as_str))
-                .split(',')
-                .count()
-        };
-        assert_eq!(count(&BAGGAGE), 64);
-        assert_eq!(count(&STATE), 32);
+        let many: Vec<_> = many.iter().map(String::as_str).collect();
+        assert_eq!(*join_baggage(many.clone()), many[..64].join(","));
+        assert_eq!(*join_state(many[..32].to_vec()), many[..32].join(","));
+        assert_eq!(&*join_state(many[..33].to_vec()), "");
         let full = format!("a={}", "x".repeat(8_190));
-        assert_eq!(*BAGGAGE.join([&*full, "b=1"]), full);
-        assert_eq!(&*BAGGAGE.join([&*format!("{full}x"), "b=1"]), "b=1");
+        assert_eq!(*join_baggage([&*full, "b=1"]), full);
+        assert_eq!(&*join_baggage([&*format!("{full}x"), "b=1"]), "b=1");
     }
 
     #[test]
