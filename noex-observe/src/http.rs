@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::Router;
-use axum::extract::{self, Request};
+use axum::extract::{self, MatchedPath, Request};
 use axum::http::{StatusCode, header};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
@@ -17,6 +17,7 @@ use hyper_util::rt::TokioIo;
 use hyper_util::service::TowerToHyperService;
 use noex_cluster::Status;
 use noex_core::setting::clean;
+use noex_core::trace::{Scope, within};
 use noex_core::{TraceContext, task};
 use tokio::net::TcpListener;
 use tokio::runtime::Handle;
@@ -62,13 +63,20 @@ pub fn parse_address(text: &str) -> Result<SocketAddr, AddressError> {
 /// `traceparent`, `tracestate` and `baggage`. Without a valid `traceparent`, the request starts a
 /// new trace. Add the middleware with `.layer(middleware::from_fn(trace_request))`.
 ///
+/// With a [propagator](noex_core::set_trace_propagator), the span has the kind `server`, and the
+/// method, the route and the status. A status from 500 on makes it an error.
+///
 /// The client chooses the values of these headers. For clients that you don't trust, write a
 /// middleware that uses [`TraceContext::new`] instead.
 ///
 /// Don't combine the two middlewares: the span of this one would still have the client's baggage.
 pub async fn trace_request(request: Request, next: Next) -> Response {
     let trace = TraceContext::from_headers(request.headers()).below_current();
-    trace.scope(next.run(request)).await
+    let route = request.extensions().get().map(MatchedPath::as_str);
+    let scope = Scope::http_request(trace, request.method().as_str(), route);
+    let response = within(Some(scope.clone()), next.run(request)).await;
+    scope.set_http_status(response.status().as_u16());
+    response
 }
 
 pub(crate) fn router(state: Arc<State>) -> Router {

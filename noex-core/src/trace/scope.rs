@@ -12,6 +12,10 @@ use crate::effects;
 use crate::log::clip;
 use crate::process::{current_key, current_server};
 
+const HTTP_METHODS: [&str; 9] = [
+    "CONNECT", "DELETE", "GET", "HEAD", "OPTIONS", "PATCH", "POST", "PUT", "TRACE",
+];
+
 /// A span, and the context of the code in it.
 ///
 /// There is one span for each request, handler and task. A second one for the details would hide
@@ -36,6 +40,15 @@ pub struct Handler<'a> {
     pub queued: Option<Instant>,
 }
 
+/// What the span of an HTTP request says about it, by the conventions of OpenTelemetry.
+#[derive(Clone, Copy)]
+struct HttpRequest<'a> {
+    /// `None` for a method that is not standard. Clients could invent any number of those.
+    method: Option<&'a str>,
+    /// The pattern of the path, such as `/orders/{number}`.
+    route: Option<&'a str>,
+}
+
 impl Scope {
     /// Begins the span of a handler of the current process, as a child of `sender`. Returns `None`
     /// if the trace has had too many steps.
@@ -46,7 +59,17 @@ impl Scope {
             sender.after(handler.step)?,
             None,
             Some(handler),
+            None,
         ))
+    }
+
+    /// Begins the span of an HTTP request that this program answers.
+    #[must_use]
+    pub fn http_request(trace: TraceContext, method: &str, route: Option<&str>) -> Self {
+        let method = Some(method).filter(|method| HTTP_METHODS.contains(method));
+        // If the span is not exported, these fields would only make each log line longer.
+        let http = Propagator::get().map(|_| HttpRequest { method, route });
+        Self::begin_request(trace, http)
     }
 
     /// Returns the scope of the running code, so that another thread can enter it.
@@ -58,10 +81,7 @@ impl Scope {
     }
 
     pub(super) fn request(trace: TraceContext) -> Self {
-        // Within another span, a new trace would be exported as a part of that span's trace.
-        let is_root = trace.parent().is_none() && Propagator::get().is_some();
-        let outer = if is_root { None } else { Span::current().id() };
-        Self::begin(trace, outer, None)
+        Self::begin_request(trace, None)
     }
 
     /// Runs `work` in this scope. If it panics, the span has failed.
@@ -85,6 +105,18 @@ impl Scope {
         fail(&self.span, reason);
     }
 
+    /// Records the status of an HTTP response. An error of the server fails the span.
+    pub fn set_http_status(&self, status: u16) {
+        if Propagator::get().is_none() {
+            return;
+        }
+        self.span
+            .record("http.response.status_code", i64::from(status));
+        if status >= 500 {
+            self.fail(&format_args!("status {status}"));
+        }
+    }
+
     /// Ends the span of a handler. If its effects are held, that happens when they are released.
     pub fn end(self) {
         if !self.trace.is_sampled() || !effects::are_held() {
@@ -98,18 +130,30 @@ impl Scope {
         effects::notify(Box::new(move || held.set_released()));
     }
 
-    fn begin(mut trace: TraceContext, outer: Option<Id>, handler: Option<Handler<'_>>) -> Self {
+    fn begin_request(trace: TraceContext, http: Option<HttpRequest<'_>>) -> Self {
+        // Within another span, a new trace would be exported as a part of that span's trace.
+        let is_root = trace.parent().is_none() && Propagator::get().is_some();
+        let outer = if is_root { None } else { Span::current().id() };
+        Self::begin(trace, outer, None, http)
+    }
+
+    fn begin(
+        mut trace: TraceContext,
+        outer: Option<Id>,
+        handler: Option<Handler<'_>>,
+        http: Option<HttpRequest<'_>>,
+    ) -> Self {
         current::set_used();
         let Some(propagator) = Propagator::get() else {
             if trace.parent().is_none() {
                 trace = trace.with_parent(TraceParent::random());
             }
-            let span = new_span(&trace, outer, handler, None);
+            let span = new_span(&trace, outer, handler, None, None);
             return Self { trace, span };
         };
 
-        let name = handler.map(exported_name);
-        let span = new_span(&trace, outer, handler, name.as_deref());
+        let name = handler.map(exported_name).or_else(|| http.map(http_name));
+        let span = new_span(&trace, outer, handler, http, name.as_deref());
         let is_root = trace.parent().is_none();
         if !is_root && !propagator.set_parent(&span, &trace) {
             return Self { trace, span };
@@ -131,9 +175,13 @@ fn new_span(
     trace: &TraceContext,
     outer: Option<Id>,
     handler: Option<Handler<'_>>,
+    http: Option<HttpRequest<'_>>,
     name: Option<&str>,
 ) -> Span {
-    let exported = if name.is_some() { handler } else { None };
+    let exported_kind = match handler {
+        Some(handler) => name.map(|_| handler.step.exported_kind()),
+        None => http.map(|_| "server"),
+    };
     let handler = if trace.is_sampled() { handler } else { None };
     // Use the level `error`, so that the span is enabled whenever any log line is.
     tracing::error_span!(
@@ -141,7 +189,10 @@ fn new_span(
         trace_id = trace.trace_id().map(field::display),
         baggage = trace.baggage_text().map(field::display),
         otel.name = name,
-        otel.kind = exported.map(|handler| handler.step.exported_kind()),
+        otel.kind = exported_kind,
+        http.request.method = http.map(|http| http.method.unwrap_or("_OTHER")),
+        http.route = http.and_then(|http| http.route),
+        http.response.status_code = Empty,
         server = handler.and_then(|_| current_server()),
         key = handler.and_then(|_| current_key()).map(field::debug),
         kind = handler.map(|handler| handler.step.name()),
@@ -158,6 +209,15 @@ fn exported_name(handler: Handler<'_>) -> String {
     match path.and_then(|path| path.rsplit("::").next()) {
         Some(server) => format!("{server}.{}", handler.message),
         None => handler.message.to_owned(),
+    }
+}
+
+/// Returns a name such as `POST /orders/{number}`.
+fn http_name(request: HttpRequest<'_>) -> String {
+    let method = request.method.unwrap_or("HTTP");
+    match request.route {
+        Some(route) => format!("{method} {route}"),
+        None => method.to_owned(),
     }
 }
 
