@@ -98,7 +98,12 @@ pub(super) async fn log_in(
             Err(error) => error,
         };
 
-        let text = describe(&error);
+        let mut text = describe(&error);
+        if let Some(rustls::Error::InvalidCertificate(refusal)) = tls_cause(&error)
+            && let Some(advice) = tls.advice(attempt, refusal)
+        {
+            text = format!("{text}: {advice}");
+        }
         cause = match error.code().map(SqlState::code) {
             _ if !handshake.has_socket.load(Ordering::Relaxed) => Cause::Unreachable,
             Some("3D000") => Cause::NoDatabase,
@@ -131,11 +136,17 @@ fn may_depend_on_tls(error: &tokio_postgres::Error) -> bool {
         return state.code().starts_with("28") || *state == SqlState::PROTOCOL_VIOLATION;
     }
     // tokio-postgres reports a read-only session as `PermissionDenied`.
-    let source = error
-        .source()
-        .and_then(|source| source.downcast_ref::<io::Error>());
+    let source = io_cause(error);
     error.is_closed()
         || source.is_some_and(|io_error| io_error.kind() != io::ErrorKind::PermissionDenied)
+}
+
+fn tls_cause(error: &tokio_postgres::Error) -> Option<&rustls::Error> {
+    io_cause(error)?.get_ref()?.downcast_ref()
+}
+
+fn io_cause(error: &tokio_postgres::Error) -> Option<&io::Error> {
+    error.source()?.downcast_ref()
 }
 
 impl MakeTlsConnect<Socket> for Handshake {

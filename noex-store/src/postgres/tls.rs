@@ -10,7 +10,7 @@ use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::version::{TLS12, TLS13};
-use rustls::{ClientConfig, SupportedProtocolVersion};
+use rustls::{CertificateError, ClientConfig, SupportedProtocolVersion};
 use tokio_postgres::Config;
 use tokio_postgres::config::{SslMode, SslNegotiation};
 
@@ -165,17 +165,41 @@ impl Tls {
         Ok(config)
     }
 
-    fn server_check(&self, attempt: Attempt) -> Result<Check, String> {
+    /// Returns what to do if `error` means that the server's certificate has no trusted issuer.
+    pub(super) fn advice(&self, attempt: Attempt, error: &CertificateError) -> Option<String> {
+        let is_unknown = *error == CertificateError::UnknownIssuer;
+        // Public authorities don't issue the forms that rustls refuses, such as X.509 version 1.
+        let is_private =
+            self.mode == Mode::VerifyFull && matches!(error, CertificateError::Other(_));
+        match self.root_file(attempt) {
+            Some(file) if is_unknown => Some(format!(
+                "no authority in {} has signed the database's certificate; add the right one",
+                file.display()
+            )),
+            None if is_unknown || is_private => Some(
+                "no authority of the operating system has signed the database's certificate; set \
+                 sslrootcert to the file of its authority, or, for a public one, install the \
+                 package ca-certificates"
+                    .into(),
+            ),
+            Some(_) | None => None,
+        }
+    }
+
+    /// Returns the file with the trusted authorities, if there is one.
+    fn root_file(&self, attempt: Attempt) -> Option<PathBuf> {
         let named = self.keywords.get("sslrootcert");
         let file = self.path("sslrootcert", "root.crt", attempt);
         // Unlike in libpq, a named file that is missing never turns the check off.
         let is_required = named.is_some() && self.mode != Mode::Disable;
-        let file = match file {
+        match file {
             Some(file) if named != Some(SYSTEM) && (is_required || file.exists()) => Some(file),
             Some(_) | None => None,
-        };
+        }
+    }
 
-        let roots = match (file, self.mode) {
+    fn server_check(&self, attempt: Attempt) -> Result<Check, String> {
+        let roots = match (self.root_file(attempt), self.mode) {
             (Some(file), _) => Roots::File(
                 certificates(&file).map_err(|error| format!("sslrootcert={file:?}: {error}"))?,
             ),

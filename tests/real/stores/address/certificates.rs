@@ -57,7 +57,8 @@ const MODES: &str = "
     | {at} user=admin sslmode=prefer sslrootcert={data}/alone.crt | !UnknownIssuer | psql: a shop.public admin plain
     | {at} user=admin sslrootcert={data}/alone.crt | !UnknownIssuer | psql: a shop.public admin plain
     | {at} user=admin sslmode=verify-ca | !sslrootcert
-    | {at} user=admin sslmode=verify-full | !certificate
+    | {at} user=admin sslmode=verify-full | !set sslrootcert
+    HOME={folder}/bad | {at} user=admin sslmode=verify-full | !no authority in {folder}/bad/.postgresql/root.crt
     | {at} user=admin {verified} | {tls admin}
     | {at} user=admin {verified} host=127.0.0.1 | !NotValidForName
     | {at} user=admin {verified} host=127.0.0.1 sslmode=verify-ca | {tls admin}
@@ -84,7 +85,8 @@ const SERVERS: [(&str, &str); 9] = [
         "modern",
         "| {at} user=admin {verified} host=127.0.0.1 | {tls admin}
          | {at} user=admin {verified} host=other hostaddr=127.0.0.1 | !not valid for name
-         | {at} user=admin sslmode=verify-full | !certificate
+         | {at} user=admin sslmode=verify-full | !UnknownIssuer: no authority of the operating system
+         SSL_CERT_FILE=/dev/null | {at} user=admin sslmode=verify-full | !install the package ca-certificates
          SSL_CERT_FILE={data}/root.crt | {at} user=admin sslmode=verify-full | {tls admin} | psql: !",
     ),
     ("elsewhere", "| {at} user=admin {verified} | !not valid for name"),
