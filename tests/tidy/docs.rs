@@ -82,6 +82,8 @@ fn is_part_of(code: &str, program: &str) -> bool {
 fn every_snippet_of_the_guide_is_compiled_and_run() {
     let files = Files::read();
     let copies = [
+        "examples/traces/export.rs",
+        "examples/traces/telemetry.rs",
         "tests/programs/store/sign_up.rs",
         "tests/simulated/durable/recipes/approval.rs",
         "tests/simulated/durable/recipes/budget.rs",

@@ -13,5 +13,6 @@ mod load;
 mod orders;
 mod scheduler;
 mod task_queue;
+mod collector;
 mod traces;
 mod web_server;

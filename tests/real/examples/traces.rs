@@ -1,15 +1,17 @@
-//! The example `traces`: what the SDK of OpenTelemetry exports on three nodes.
+//! The example `traces`: what a collector of OpenTelemetry receives from its nodes.
 
-use std::collections::BTreeMap;
+use std::process::Command;
 
+use rustix::process::Signal;
 use serde_json::Value;
 
+use crate::examples::collector::{Collector, Span};
 use crate::examples::support::{Example, node_command, poll, response};
 
 const NAMES: [&str; 3] = ["orders", "stock", "web"];
 
 const TREE: &str = "\
-request on web
+POST /orders/{number} on web
   request on web
     checkout on web
       stock.sell on stock: call \"tea\"
@@ -21,16 +23,20 @@ request on web
             task on stock: task \"tea\"
 ";
 
-/// The parent of a span without one, as the exporter prints it.
-const ROOT: &str = "None (root span)";
+/// The parent of a span without one.
+const ROOT: &str = "";
 
-/// The fields and attributes of a span, and its `node`.
-type Span = BTreeMap<String, String>;
+/// The attribute that has the name of the node.
+const NODE: &str = "service.name";
+
+const ORDER: &str = "POST /orders/{number}";
 
 #[test]
 fn contract_c75_a_request_over_three_nodes_is_exported_as_one_tree() {
     let folder = tempfile::tempdir().unwrap();
-    let nodes = start(&format!("file:{}", folder.path().join("store").display()));
+    let store = format!("file:{}", folder.path().join("store").display());
+    let collector = Collector::start();
+    let nodes = start(&store, &collector);
     let order = |number: u64, headers: &[&str]| {
         let headers = [headers, &["x-tenant: acme corp"]].concat();
         let request = format!("POST /orders/{number}");
@@ -45,14 +51,14 @@ fn contract_c75_a_request_over_three_nodes_is_exported_as_one_tree() {
     });
 
     let new = order(1, &[]).unwrap();
-    expect_tree(&nodes, (&new, ROOT), 1);
+    expect_tree(&collector, (&new, ROOT), 1);
     expect_log(&nodes, &new, "tenant=acme%20corp");
 
     let (id, parent) = ("a1".repeat(16), "b2".repeat(8));
     let header = format!("traceparent: 00-{id}-{parent}-01");
     let baggage = "baggage: tenant=forged, user=7, not valid";
     assert_eq!(order(2, &[&header, baggage]).as_ref(), Some(&id));
-    expect_tree(&nodes, (&id, &parent), 2);
+    expect_tree(&collector, (&id, &parent), 2);
     expect_log(&nodes, &id, "tenant=acme%20corp,user=7");
 
     let unsampled = "c3".repeat(16);
@@ -61,16 +67,110 @@ fn contract_c75_a_request_over_three_nodes_is_exported_as_one_tree() {
     assert_eq!(order(3, &[&header, &too_large]).as_ref(), Some(&unsampled));
     expect_log(&nodes, &unsampled, "tenant=acme%20corp");
 
-    let spans = spans(&nodes);
+    let spans = collector.spans();
     assert!(spans.iter().all(|it| it["TraceId"] != unsampled));
     let roots = spans.iter().filter(|it| it["ParentSpanId"] == ROOT);
-    assert!(roots.clone().all(|it| it["node"] == "web"), "{roots:?}");
+    assert!(roots.clone().all(|it| it[NODE] == "web"), "{roots:?}");
 }
 
-fn start(store: &str) -> Vec<Example> {
+#[test]
+fn the_last_batch_is_exported_when_the_node_stops() {
+    let collector = Collector::start();
+    let mut web = serve_without_batches(&collector);
+    for _ in 0..10 {
+        web.ask("GET /unknown", "");
+    }
+    assert_eq!(collector.spans().len(), 0);
+
+    assert_eq!(requests_after_stop(&mut web, &collector).len(), 10);
+}
+
+#[test]
+fn the_span_of_an_http_request_has_its_method_route_and_status() {
+    let collector = Collector::start();
+    let mut web = serve_without_batches(&collector);
+    // No node hosts the stock.
+    let requests = ["POST /orders/7", "POST /orders/x", "GET /x", "BREW /x"];
+    for request in requests {
+        web.ask(request, "");
+    }
+
+    let fields = [
+        "Name",
+        "Kind",
+        "http.request.method",
+        "http.route",
+        "http.response.status_code",
+        "Status",
+    ];
+    let spans = requests_after_stop(&mut web, &collector);
+    let exported = spans
+        .iter()
+        .map(|span| fields.map(|name| span.get(name).map_or("", String::as_str)));
+    let route = "/orders/{number}";
+    let expected = [
+        [ORDER, "Server", "POST", route, "503", "Error"],
+        [ORDER, "Server", "POST", route, "400", "Unset"],
+        ["GET", "Server", "GET", "", "404", "Unset"],
+        ["HTTP", "Server", "_OTHER", "", "404", "Unset"],
+    ];
+    assert_eq!(Vec::from_iter(exported), expected);
+}
+
+#[test]
+fn two_parents_begin_a_new_trace_and_a_bad_state_is_dropped() {
+    let collector = Collector::start();
+    let mut web = serve_without_batches(&collector);
+    let parent = "b2".repeat(8);
+    let [first, second] = ["a1", "c3"].map(|byte| {
+        let id = byte.repeat(16);
+        format!("traceparent: 00-{id}-{parent}-01")
+    });
+    let cases: [&[&str]; 3] = [
+        &[&first, "tracestate: a=1"],
+        &[&first, "tracestate: a=1,b="],
+        &[&first, &second, "tracestate: a=1"],
+    ];
+    for headers in cases {
+        response(web.send_with("GET /unknown", headers, ""));
+    }
+
+    let spans = requests_after_stop(&mut web, &collector);
+    let exported = spans
+        .iter()
+        .map(|span| (&*span["ParentSpanId"], &*span["TraceState"]));
+    let expected = [(&*parent, "a=1"), (&*parent, ""), (ROOT, "")];
+    assert_eq!(Vec::from_iter(exported), expected);
+}
+
+/// Returns the command for a node that sends a batch after this many milliseconds.
+fn command(name: &str, seeds: &[Example], collector: &Collector, delay: &str) -> Command {
+    let mut command = node_command("traces", name, seeds);
+    command
+        .envs(collector.variables())
+        .env("OTEL_SERVICE_NAME", name)
+        .env("OTEL_BSP_SCHEDULE_DELAY", delay);
+    command
+}
+
+/// Starts the node `web` alone. Its first batch is due after an hour.
+fn serve_without_batches(collector: &Collector) -> Example {
+    Example::serve(&mut command("web", &[], collector, "3600000"))
+}
+
+/// Stops the node, and returns the outermost span of each request.
+fn requests_after_stop(web: &mut Example, collector: &Collector) -> Vec<Span> {
+    web.signal(Signal::TERM);
+    web.wait_for_success();
+    let spans = collector.spans();
+    let is_outermost = |span: &&Span| spans.iter().all(|it| it["SpanId"] != span["ParentSpanId"]);
+    spans.iter().filter(is_outermost).cloned().collect()
+}
+
+fn start(store: &str, collector: &Collector) -> Vec<Example> {
     let mut nodes = Vec::new();
     for name in NAMES {
-        let mut command = node_command("traces", name, &nodes);
+        let mut command = command(name, &nodes, collector, "20");
         command.envs((name == "orders").then_some(("NOEX_STORE", store)));
         nodes.push(Example::spawn(&mut command));
         if name != "web" {
@@ -82,9 +182,9 @@ fn start(store: &str) -> Vec<Example> {
 }
 
 /// Waits for the spans of the trace `id`, and checks that they are one tree below `root`.
-fn expect_tree(nodes: &[Example], (id, root): (&str, &str), number: u64) {
+fn expect_tree(collector: &Collector, (id, root): (&str, &str), number: u64) {
     let spans = poll(|| {
-        let mut spans = spans(nodes);
+        let mut spans = collector.spans();
         spans.retain(|it| it["TraceId"] == id);
         (spans.len() >= TREE.lines().count()).then_some(spans)
     });
@@ -95,7 +195,7 @@ fn expect_tree(nodes: &[Example], (id, root): (&str, &str), number: u64) {
         let waits = ["mailbox_wait_us", "commit_wait_us"].map(|it| span.get_key_value(it));
         let kind = span.get("kind").map_or("", String::as_str);
         assert_eq!(waits[0].is_some(), ["call", "cast"].contains(&kind));
-        assert_eq!(waits[1].is_some(), span["node"] == "orders", "{line}");
+        assert_eq!(waits[1].is_some(), span[NODE] == "orders", "{line}");
         assert_eq!(span["Status"], "Unset");
         let waits = waits
             .iter()
@@ -129,32 +229,8 @@ fn tree<'a>(spans: &'a [Span], parent: &str, depth: usize) -> Vec<(String, &'a S
         let details = span.get("kind").zip(span.get("key"));
         let details = details.map(|(kind, key)| format!(": {kind} {key}"));
         let (indent, details) = ("  ".repeat(depth), details.unwrap_or_default());
-        let line = format!("{indent}{} on {}{details}", span["Name"], span["node"]);
+        let line = format!("{indent}{} on {}{details}", span["Name"], span[NODE]);
         [vec![(line, span)], tree(spans, &span["SpanId"], depth + 1)].concat()
     };
     children.into_iter().flat_map(subtree).collect()
-}
-
-/// Reads the output of `opentelemetry-stdout`, without a span that it is still printing.
-fn spans(nodes: &[Example]) -> Vec<Span> {
-    let mut spans = Vec::new();
-    for (node, name) in nodes.iter().zip(NAMES) {
-        for text in node.output().split("Span #").skip(1) {
-            let text = text.split("\tEvents:").next().unwrap_or_default();
-            let mut span: Span = text.lines().filter_map(field).collect();
-            span.insert("node".into(), name.into());
-            // This is the last attribute.
-            spans.extend(span.contains_key("idle_ns").then_some(span));
-        }
-    }
-    spans
-}
-
-/// Reads a line such as `Name : request`, or `->  kind: String(Owned("call"))`.
-fn field(line: &str) -> Option<(String, String)> {
-    let (name, value) = line.split_once(": ")?;
-    let inside = |start, end| value.strip_prefix(start)?.strip_suffix(end);
-    let text = inside("String(Owned(\"", "\"))").map(|it| it.replace("\\\"", "\""));
-    let value = text.unwrap_or_else(|| inside("I64(", ")").unwrap_or(value).into());
-    Some((name.trim_matches([' ', '\t', '-', '>']).into(), value))
 }

@@ -1,14 +1,19 @@
-//! One request over three nodes, exported to OpenTelemetry as one trace. Start the nodes in three
-//! terminals. Each one prints its spans:
+//! One request over three nodes, exported to OpenTelemetry as one trace. Start a collector such as
+//! Jaeger, and then the nodes in three terminals:
 //!
 //! ```sh
+//! docker run --rm -d -p 127.0.0.1:4318:4318 -p 127.0.0.1:16686:16686 jaegertracing/all-in-one
 //! export NOEX_SEEDS=127.0.0.1:4401
-//! NOEX_NAME=orders NOEX_PORT=4401 cargo run --example traces
-//! NOEX_NAME=stock NOEX_PORT=4402 cargo run --example traces
-//! NOEX_NAME=web NOEX_PORT=4403 cargo run --example traces
+//! NOEX_NAME=orders OTEL_SERVICE_NAME=orders NOEX_PORT=4401 cargo run --example traces
+//! NOEX_NAME=stock OTEL_SERVICE_NAME=stock NOEX_PORT=4402 cargo run --example traces
+//! NOEX_NAME=web OTEL_SERVICE_NAME=web NOEX_PORT=4403 cargo run --example traces
 //! curl -X POST -H 'x-tenant: acme' localhost:3000/orders/7
 //! ```
+//!
+//! After 5 s, the trace is at <http://localhost:16686>. For a collector at another address, set
+//! `OTEL_EXPORTER_OTLP_ENDPOINT`.
 
+mod export;
 mod shop;
 mod telemetry;
 
@@ -23,12 +28,10 @@ use axum::routing::post;
 use noex::observe::{TraceContext, trace_request};
 use noex::prelude::*;
 use noex::store::Store;
-use opentelemetry_sdk::trace::SdkTracerProvider;
 use tokio::net::TcpListener;
-use tracing::level_filters::LevelFilter;
 use tracing::{Instrument, info_span};
-use tracing_subscriber::prelude::*;
 
+use crate::export::set_up_logging;
 use crate::shop::{Order, Sales, Stock, StockClient};
 
 #[noex::main(logging = set_up_logging)]
@@ -50,20 +53,6 @@ async fn main() -> Result<(), Box<dyn Error>> {
     tracing::info!("hosting entities");
     shutdown_signal().await;
     Ok(())
-}
-
-/// Logs as usual, and exports spans. To send them to a collector, use the exporter of the crate
-/// `opentelemetry-otlp` instead. Dropping the provider exports the last spans.
-fn set_up_logging() -> Result<SdkTracerProvider, Box<dyn Error + Send + Sync>> {
-    let provider = SdkTracerProvider::builder()
-        .with_simple_exporter(opentelemetry_stdout::SpanExporter::default())
-        .build();
-    tracing_subscriber::registry()
-        .with(LevelFilter::INFO)
-        .with(noex::logging::layer())
-        .with(telemetry::connect(&provider))
-        .try_init()?;
-    Ok(provider)
 }
 
 async fn serve() -> Result<(), Box<dyn Error>> {
