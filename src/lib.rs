@@ -166,7 +166,7 @@
 //! | `logging` | yes | [`logging`]: `#[noex::main]` writes log events to standard error |
 //! | `observe` | no | [`observe`] |
 //! | `store` | no | a file as the [`store`] of one node |
-//! | `postgres` | no | PostgreSQL as the [`store`] of a cluster |
+//! | `postgres` | no | PostgreSQL as the [`store`] of a cluster; turns on `ring` in rustls |
 //! | `cron` | no | cron expressions and time zones for [`job::Every`] |
 //! | `testing` | no | [`testing`], for `[dev-dependencies]` |
 //!

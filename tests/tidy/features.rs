@@ -1,16 +1,16 @@
-//! The two commands of README.md share their builds.
+//! The features of dependencies: what README.md's two commands share, and what users get.
 
 use std::collections::BTreeSet;
 use std::process::Command;
 
 use noex_testkit::{repository, run};
 
-/// Returns the crates that the tests and examples of these packages need, with their features.
-fn crates(packages: &str) -> BTreeSet<String> {
+/// Returns the crates that `cargo tree` lists with these arguments, and their features.
+fn crates(arguments: &[&str]) -> BTreeSet<String> {
     let mut command = Command::new(env!("CARGO"));
     command
         .args(["tree", "--offline", "--prefix=none", "--format={p} [{f}]"])
-        .arg(packages)
+        .args(arguments)
         .env_remove("CARGO_RESOLVER_FEATURE_UNIFICATION")
         .current_dir(repository());
     let tree = run(&mut command);
@@ -20,8 +20,8 @@ fn crates(packages: &str) -> BTreeSet<String> {
 
 #[test]
 fn the_tests_build_no_dependency_of_the_examples_again() {
-    let of_examples = crates("--package=noex");
-    let of_tests = crates("--workspace");
+    let of_examples = crates(&[]);
+    let of_tests = crates(&["--workspace"]);
     // Only the tests use the feature `postgres` of these two.
     let may_differ =
         |line: &&String| line.starts_with("noex v") || line.starts_with("noex-store v");
@@ -32,4 +32,24 @@ fn the_tests_build_no_dependency_of_the_examples_again() {
         "`cargo test --workspace` gives these crates more features; \
          add those to tests/support/features/Cargo.toml: {built_again:#?}"
     );
+}
+
+/// Cargo gives these features to the user's own code too. `docs/guide/configuration.md` names those
+/// that it can notice.
+#[test]
+fn users_get_only_the_known_features_of_crates_that_they_share_with_noex() {
+    let all = "--features=cron,observe,postgres";
+    let crates = crates(&["--package=noex", "--edges=normal,no-proc-macro", all]);
+    for (name, features) in [
+        ("jiff", "[alloc,std,tzdb-bundle-always]"),
+        // Released programs can rely on `ring`: without a provider, `ClientConfig::builder` panics.
+        ("rustls", "[ring,std,tls12]"),
+        ("serde", "[alloc,default,derive,rc,serde_derive,std]"),
+        ("serde_json", "[default,raw_value,std]"),
+        ("tracing", "[std]"),
+    ] {
+        let start = format!("{name} v");
+        let line = crates.iter().find(|it| it.starts_with(&start)).unwrap();
+        assert!(line.ends_with(features), "{line}");
+    }
 }
