@@ -11,6 +11,10 @@ RUN cp -R examples deploy/image/src/bin \
     && cp "target/release/$EXAMPLE" /service
 
 FROM debian:trixie-slim
+# This image has no certificate authorities, which `sslmode=verify-full` and HTTPS clients need.
+RUN apt-get update \
+    && apt-get install --yes --no-install-recommends ca-certificates \
+    && rm -r /var/lib/apt/lists/*
 COPY --from=build /service /service
 USER 10001:10001
 # Requests, other nodes, and health and metrics.

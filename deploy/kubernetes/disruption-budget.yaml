@@ -5,5 +5,7 @@ metadata:
   name: counters
 spec:
   maxUnavailable: 1
+  # By default, two pods that crash use up the budget, and neither of them can be evicted.
+  unhealthyPodEvictionPolicy: AlwaysAllow
   selector:
     matchLabels: { app: counters }

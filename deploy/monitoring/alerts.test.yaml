@@ -134,6 +134,22 @@ tests:
       - { eval_time: 159m, expr: 'count(ALERTS{alertname="NoexNodeUnreachable"})', exp_samples: [] }
       - { eval_time: 245m, expr: 'count(ALERTS{alertname="NoexNodeUnreachable",alertstate="firing"})', exp_samples: [{ value: 1 }] }
 
+  # The targets have a label `node`, so Prometheus has renamed that of the metric. b leaves
+  # gracefully, and c crashes.
+  - interval: 1m
+    input_series:
+      - { series: 'noex_node_info{job="shop",instance="a",node="m1",exported_node="a@h:1"}', values: 1x90 }
+      - { series: 'up{job="shop",instance="a",node="m1"}', values: 1x90 }
+      - { series: 'noex_node_info{job="shop",instance="b",node="m2",exported_node="b@h:1"}', values: 1x9 stale }
+      - { series: 'up{job="shop",instance="b",node="m2"}', values: 1x9 0x80 }
+      - { series: 'noex_node_info{job="shop",instance="c",node="m2",exported_node="c@h:1"}', values: 1x9 stale }
+      - { series: 'up{job="shop",instance="c",node="m2"}', values: 1x9 0x80 }
+      - { series: 'noex_peer_left{job="shop",instance="a",node="m1",peer="b@h:1"}', values: _x10 1x9 stale }
+    promql_expr_test:
+      - eval_time: 85m
+        expr: count by (instance) (ALERTS{alertname="NoexNodeUnreachable"})
+        exp_samples: [{ labels: '{instance="c"}', value: 1 }]
+
   # b leaves because its root supervisor gave up, and does not come back.
   - interval: 1m
     input_series:

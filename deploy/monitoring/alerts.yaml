@@ -24,11 +24,15 @@ groups:
           or last_over_time(noex:job_has_nodes[1d]) and on (job) up
 
       # 1 if the last node of a target has left its cluster gracefully, and not because it failed.
+      # If the target has a label `node`, the id of the node is in `exported_node`.
       - record: noex:target_left
         expr: |
           group by (job, instance) (noex_node_info) * 0
           or group by (job, instance) (last_over_time(noex_node_info[5m])) unless on (job, instance) (
-            label_replace(last_over_time(noex_node_info[5m]), "peer", "$1", "node", "(.*)")
+            label_replace(
+              label_replace(last_over_time(noex_node_info[5m]), "peer", "$1", "node", "(.*)"),
+              "peer", "$1", "exported_node", "(.+)"
+            )
             unless on (job, peer) (
               noex_peer_left unless on (job, peer)
                 noex_stopped_peer_event{event=~"supervisor_gave_up|program_failed"}

@@ -10,4 +10,5 @@ spec:
     matchLabels: { app: counters }
   endpoints:
     # Only the headless Service has this port. It lists each pod once, even if it is not ready.
-    - { port: metrics, interval: 15s }
+    # With `honorLabels`, no label of the target replaces one that the alerts use.
+    - { port: metrics, interval: 15s, honorLabels: true }

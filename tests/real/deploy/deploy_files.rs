@@ -116,6 +116,15 @@ fn contract_c73_the_image_has_the_user_and_the_ports_of_the_pods() {
 }
 
 #[test]
+fn the_image_has_the_certificate_authorities_that_verify_full_needs() {
+    let dockerfile = read("Dockerfile");
+    let (_, last_stage) = dockerfile.rsplit_once("\nFROM ").unwrap();
+    let (as_root, _) = last_stage.split_once("\nUSER ").unwrap();
+    let installs = |line: &str| line.contains("install") && line.contains("ca-certificates");
+    assert!(as_root.lines().any(installs));
+}
+
+#[test]
 fn contract_c73_the_compose_file_configures_three_nodes_that_are_each_others_seeds() {
     let names = ["a", "b", "c"];
     for name in names {
@@ -171,6 +180,8 @@ fn contract_c73_the_service_monitor_scrapes_each_pod_once_even_if_it_is_not_read
         assert!(is_match(&monitor.at("selector"), &labels), "{name}");
         assert!(labels.contains_key(&monitor.text("jobLabel")));
         for endpoint in monitor.list("endpoints") {
+            // Otherwise a label of the target would rename one that the alerts use.
+            assert!(endpoint.is_true("honorLabels"));
             let ports = service.list("spec.ports").into_iter();
             let ports = ports.filter(|it| it.text("name") == endpoint.text("port"));
             let has_all_pods = service.is_true("spec.publishNotReadyAddresses");
@@ -237,6 +248,8 @@ fn the_variant_with_a_database_fits_the_files_that_it_extends() {
             format!("postgres://{user}@database/{name}")
         );
         assert_eq!(variables["PGPASSWORD"], database["POSTGRES_PASSWORD"]);
+        // With this, Compose stops the database after the node.
+        assert!(services.at(node).find("depends_on.database").is_some());
     }
 
     let overlay = Manifest::read("postgres/kustomization.yaml");
@@ -251,6 +264,22 @@ fn the_variant_with_a_database_fits_the_files_that_it_extends() {
             patch.text(path),
             Manifest::kubernetes("stateful-set").text(path)
         );
+    }
+}
+
+#[test]
+fn the_policy_for_istio_opens_its_tunnel_and_lets_its_probes_in() {
+    let policy = Manifest::read("istio/network-policy.yaml").at("spec");
+    let labels = Manifest::pod().pairs("metadata.labels");
+    assert!(is_match(&policy.at("podSelector"), &labels));
+    assert_eq!(policy.number("ingress.0.ports.0.port"), 15008);
+    assert_eq!(policy.number("egress.0.ports.0.port"), 15008);
+    assert!(is_match(&policy.at("egress.0.to.0.podSelector"), &labels));
+
+    let allowed = policy.list("ingress.1.ports");
+    for probe in ["livenessProbe", "readinessProbe"] {
+        let probed = port(&Manifest::container().at(probe).text("httpGet.port"));
+        assert!(allowed.iter().any(|it| it.number("port") == probed));
     }
 }
 

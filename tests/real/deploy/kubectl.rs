@@ -4,7 +4,7 @@ use std::io::{Read, Write};
 use std::net::TcpStream;
 
 use noex_testkit::free_port;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use crate::deploy::api_server::ApiServer;
 use crate::deploy::manifest::{Manifest, readme_commands};
@@ -64,8 +64,70 @@ fn contract_c73_the_commands_of_the_readme_keep_the_pods_and_open_the_dashboard(
     server.run(&script("Scale"));
     assert_eq!(upgrade(&server, "deploy/postgres", "a:2"), "5 a:2");
 
+    server.run(&script("A proxy beside the node"));
+    assert_eq!(deployed(&server), "5 a:2");
+    the_proxy_starts_before_the_node_and_stops_after_it(&server);
+    server.run(&script("Istio's ambient mode"));
+    a_drain_evicts_pods_that_crash_but_not_the_last_one_that_is_ready(&server);
+
     server.run(&script("Change the secret"));
     open_the_dashboard(&server);
+}
+
+/// Kubernetes keeps this order for an init container that always restarts, and for no other one.
+fn the_proxy_starts_before_the_node_and_stops_after_it(server: &ApiServer) {
+    let pod = server.run("kubectl get sts counters -o jsonpath={.spec.template.spec}");
+    let pod: Value = serde_json::from_str(&pod).unwrap();
+    assert_eq!(pod["containers"].as_array().unwrap().len(), 1);
+    let proxy = &pod["initContainers"][0];
+    assert_eq!(proxy["restartPolicy"], "Always");
+
+    let arguments = proxy["args"].as_array().unwrap();
+    let probed = &proxy["startupProbe"]["httpGet"]["port"];
+    assert!(arguments.contains(&json!(format!("--http-port={probed}"))));
+    assert!(arguments.contains(&json!("--port=5432")));
+    let mut variables = pod["containers"][0]["env"].as_array().unwrap().iter();
+    let store = variables.find(|it| it["name"] == "NOEX_STORE").unwrap();
+    let url = store["value"].as_str().unwrap();
+    assert!(url.contains("@127.0.0.1:5432/"), "{url}");
+}
+
+/// The test writes what the kubelet and the controller of the budget would report.
+fn a_drain_evicts_pods_that_crash_but_not_the_last_one_that_is_ready(server: &ApiServer) {
+    let set_status = |object: &str, status: Value| {
+        let patch = json!({ "status": status });
+        server.run(&format!(
+            "kubectl patch {object} --subresource=status --type=merge --patch='{patch}'"
+        ));
+    };
+    server.run("kubectl create serviceaccount default");
+    for (pod, is_ready) in [("ready", "True"), ("crashing", "False")] {
+        server.run(&format!("kubectl run {pod} --image=c -l app=counters"));
+        let conditions = json!([{ "type": "Ready", "status": is_ready }]);
+        let status = json!({ "phase": "Running", "conditions": conditions });
+        set_status(&format!("pod/{pod}"), status);
+    }
+    let two_of_three_crash = json!({
+        "observedGeneration": 1,
+        "expectedPods": 3,
+        "desiredHealthy": 2,
+        "currentHealthy": 1,
+        "disruptionsAllowed": 0,
+    });
+    set_status("pdb/counters", two_of_three_crash);
+
+    let evict = |pod: &str| {
+        let eviction =
+            json!({ "apiVersion": "policy/v1", "kind": "Eviction", "metadata": { "name": pod } });
+        let path = format!("/api/v1/namespaces/default/pods/{pod}/eviction");
+        server.run(&format!(
+            "echo '{eviction}' | kubectl create --raw {path} -f - 2>&1 || true"
+        ))
+    };
+    let answer = evict("ready");
+    assert!(answer.contains("disruption budget"), "{answer}");
+    let answer = evict("crashing");
+    assert!(answer.contains("Success"), "{answer}");
 }
 
 /// Starts a node with the token that a pod gets, and uses the token that the README reads.
