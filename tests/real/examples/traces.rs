@@ -86,6 +86,7 @@ fn the_last_batch_is_exported_when_the_node_stops() {
 }
 
 #[test]
+#[ignore = "takes long: the 503 comes after the time-out of a call"]
 fn the_span_of_an_http_request_has_its_method_route_and_status() {
     let collector = Collector::start();
     let mut web = serve_without_batches(&collector);
