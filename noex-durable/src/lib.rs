@@ -58,7 +58,7 @@ pub use jobs::{
 pub use leases::{Claim, LEAD_TIME, Leases};
 pub use noex_gen_server::durable::JobId;
 pub use noex_gen_server::durable::stored_cast_of;
-pub use records::{DueWork, NewerFormat, WorkStatus};
+pub use records::{DueWork, MakeRoom, NewerFormat, WorkStatus};
 pub use scans::{DueScan, DueServer, Scanner, Sought};
 pub use tools::{Adjustment, Operator, all_controls, job_settings};
 pub use tools::{

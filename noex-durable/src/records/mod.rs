@@ -23,6 +23,7 @@ mod newer_format;
 
 pub use newer_format::NewerFormat;
 pub use progress::{DueWork, WorkStatus};
+pub use waiters::MakeRoom;
 
 pub(crate) use shared::Records;
 

@@ -30,7 +30,7 @@ use super::own_jobs::{add_job, cancel_job};
 use super::post::{Aftermath, Post, PostShell, Prompt};
 use super::progress::{DueWork, WorkStatus};
 use super::state::{RecordState, Snapshot, Wait};
-use super::waiters::Waiters;
+use super::waiters::{MakeRoom, Waiters};
 use crate::backend::{Key, Row, StoreError, StoredTime, Version};
 use crate::blame::blame_message;
 use crate::conflicts::StoreServer;
@@ -247,6 +247,21 @@ impl Record {
         }
     }
 
+    /// Handles a [`MakeRoom`].
+    fn dismiss_waiters(&self) {
+        if let Some(waiters) = self.waiters.get()
+            && waiters.has_callers()
+        {
+            waiters.dismiss();
+            let Key { kind, key } = self.key();
+            report!(
+                target: LOG, warn, self.node(), EventKind::LimitReached, %kind, ?key,
+                "entity stopped to make room while a caller waits with `until`: the caller starts \
+                 it again after a pause; raise the limit of the host, or add nodes"
+            );
+        }
+    }
+
     /// Fails if the handler of a call with `until` has done more than reply.
     #[cold]
     fn check_only_read(&self, value: &dyn Storable, continues: bool) -> Result<(), ExitReason> {
@@ -388,6 +403,9 @@ impl Keeper for Record {
     ) -> Option<Prompted> {
         let prompted = if posted.is::<AlarmTimer>() {
             self.ring()
+        } else if posted.is::<MakeRoom>() {
+            self.dismiss_waiters();
+            Prompted::Nothing
         } else {
             PostShell(self).take_row(*posted.downcast_ref::<Prompt>()?, decode)
         };

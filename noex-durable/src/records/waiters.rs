@@ -7,12 +7,17 @@ use std::mem;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use noex_core::{LocalNode, Pid, ReplyTo, effects, task};
+use noex_core::{CallError, LocalNode, Pid, ReplyTo, effects, task};
 use noex_gen_server::durable::CommitMark;
 use parking_lot::Mutex;
 
 /// How often the callers that have gone away are forgotten.
 const SWEEP_INTERVAL: Duration = Duration::from_secs(10);
+
+/// Posted to an idle entity before it is asked to stop, because its host needs the room.
+#[derive(Debug)]
+#[expect(clippy::exhaustive_structs, reason = "noex-placement creates it")]
+pub struct MakeRoom;
 
 /// A server has this from its first waiter on.
 pub(super) struct Waiters {
@@ -62,6 +67,14 @@ impl Waiters {
         drop(state);
         for reply in replies {
             effects::immediately(|| reply.send(mark));
+        }
+    }
+
+    /// Tells all callers to pause, because their next read would stop another entity to make room.
+    pub(super) fn dismiss(&self) {
+        let replies = mem::take(&mut self.state.lock().replies);
+        for reply in replies {
+            effects::immediately(|| reply.fail(CallError::TooManyEntities));
         }
     }
 

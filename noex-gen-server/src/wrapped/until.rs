@@ -32,6 +32,9 @@ use crate::{Call, Dest, GenServer};
 const POLL_PAUSE_MIN: Duration = Duration::from_millis(10);
 const POLL_PAUSE_MAX: Duration = Duration::from_secs(1);
 
+/// The shortest pause after the entity was stopped to make room. The next read stops another one.
+const NO_ROOM_PAUSE_MIN: Duration = Duration::from_millis(250);
+
 /// A caller reads once in this time on average, so that many can't flood a server that keeps
 /// committing. It can save up the reads of the second time.
 const READ_INTERVAL: Duration = Duration::from_millis(10);
@@ -70,7 +73,8 @@ impl<S: GenServer, R: Send + 'static, D, F> Call<S, R, D, F> {
     /// reply. The handler must take `&self`, and only read.
     ///
     /// While nothing is committed, the wait costs no request to the store, and keeps an entity from
-    /// ending as idle.
+    /// ending as idle. A host at its limit can still stop the entity to make room. The caller then
+    /// pauses for up to a second before it starts the entity again.
     ///
     /// # Panics
     /// If the call has been polled.
@@ -221,17 +225,26 @@ impl<S: GenServer> Asker<'_, S> {
             // A wait must not undo a deletion.
             self.if_exists = true;
 
-            // If the wait fails, the next read shows whether the cause lasts.
-            mark = if has_state {
-                self.next_mark(mark).await.ok()
-            } else {
-                None
-            };
-            if mark.is_some() {
-                pause = POLL_PAUSE_MIN;
-            } else {
-                sleep(pause).await;
-                pause = POLL_PAUSE_MAX.min(2 * pause);
+            let seen = mark.take();
+            if has_state {
+                match self.next_mark(seen).await {
+                    Ok(next) => mark = Some(next),
+                    Err(CallError::Forwarded(cause)) if *cause == CallError::TooManyEntities => {
+                        pause = pause.max(NO_ROOM_PAUSE_MIN);
+                    }
+                    // The next read shows whether the cause lasts.
+                    Err(_) => {}
+                }
+            }
+            match (seen, mark) {
+                // The first mark does not show that the server stays.
+                (None, Some(_)) => {}
+                (Some((seen_pid, _)), Some((pid, _))) if seen_pid == pid => pause = POLL_PAUSE_MIN,
+                // No server has kept the wait, or the server has ended between two calls.
+                (_, None) | (Some(_), Some(_)) => {
+                    sleep(pause).await;
+                    pause = POLL_PAUSE_MAX.min(2 * pause);
+                }
             }
 
             let now = Instant::now();

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use noex_core::id::EncodedKey;
 use noex_core::mailbox::Info;
 use noex_core::{CallError, ExitReason, Pid};
-use noex_durable::Store;
+use noex_durable::{MakeRoom, Store};
 use noex_gen_server::moving::State;
 
 use super::entities::{Entities, Found, Later};
@@ -214,6 +214,7 @@ impl<'a> Entities<'a> {
             return false;
         };
         *self.common.next_search.lock() = None;
+        self.node.post(pid, Info::Other(Box::new(MakeRoom)));
         self.node.post(pid, Info::Stop(ExitReason::Normal))
     }
 

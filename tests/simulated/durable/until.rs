@@ -1,5 +1,6 @@
 //! `until`: a caller waits for a state.
 
+use std::cell::Cell;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -8,8 +9,9 @@ use futures_util::future::join_all;
 use noex::prelude::*;
 use noex::store::Store;
 use noex::testing::{self, TestCluster, cluster};
+use noex_core::EventKind;
 use noex_testkit::quick_or_thorough;
-use test_servers::lists::{millis, running, secs};
+use test_servers::lists::{events, millis, running, secs};
 use tokio::time::{Instant, sleep, timeout};
 
 /// Counts the calls of `value` on all nodes.
@@ -64,6 +66,44 @@ impl Gauge {
             _ => cx.commit(self).await,
         }
     }
+}
+
+/// Has a commit whenever it stops.
+#[derive(Serialize, Deserialize)]
+struct Gate {
+    is_open: bool,
+    stops: u64,
+}
+
+#[noex::server(entity, durable, protocol = "gate")]
+impl Gate {
+    const fn init(_key: u64) -> Self {
+        Self {
+            is_open: false,
+            stops: 0,
+        }
+    }
+
+    #[call]
+    const fn is_open(&self) -> bool {
+        self.is_open
+    }
+
+    #[call]
+    const fn open(&mut self) {
+        self.is_open = true;
+    }
+
+    #[terminate]
+    fn count_stop(&mut self, _reason: &ExitReason) {
+        self.stops += 1;
+        STOPS.set(STOPS.get() + 1);
+    }
+}
+
+thread_local! {
+    /// How often a gate has stopped. All nodes of a test run on one thread.
+    static STOPS: Cell<u64> = const { Cell::new(0) };
 }
 
 /// A durable server with a name, and without the macro.
@@ -346,4 +386,63 @@ async fn an_entity_knows_its_key_also_after_a_restart() {
         assert_eq!(net.run_on("b", tank.name()).await, Ok("tank".into()));
         sleep(secs(60)).await;
     }
+}
+
+/// Lets a caller wait for each of `count` gates, on a host with room for fewer. Returns how many
+/// gates have stopped in the first 5 s.
+async fn stops_while_waiting(caller: &str, count: u64, limit: usize) -> u64 {
+    let (net, _) = gauges(&[]).await;
+    net.run_on("a", Gate::host(()).limit(limit)).await.unwrap();
+    STOPS.set(0);
+    let wait = async |key| {
+        let gate = Gate::of(key);
+        gate.is_open().until(|is_open| *is_open).await.unwrap();
+        Instant::now()
+    };
+    let open = async |key| {
+        Gate::of(key).open().await.unwrap();
+        Instant::now()
+    };
+    let open_all = async {
+        sleep(secs(5)).await;
+        let stops = STOPS.get();
+        assert!(running(&net, "a") <= limit);
+        (stops, join_all((0..count).map(open)).await)
+    };
+
+    let both = async { tokio::join!(join_all((0..count).map(wait)), open_all) };
+    let (answered, (stops, opened)) = net.run_on(caller, both).await;
+    println!("measured: {stops} stops, {count} of {limit}");
+    assert!(events(&net, "a", EventKind::LimitReached) > 0);
+    for (answered, opened) in answered.into_iter().zip(opened) {
+        assert!(answered < opened + millis(1_500), "{:?}", answered - opened);
+    }
+    stops
+}
+
+#[tokio::test(start_paused = true)]
+async fn contract_c86_callers_back_off_if_their_entities_are_stopped_to_make_room() {
+    let stops = stops_while_waiting("a", 110, 100).await;
+    assert!(stops < 300, "{stops}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn callers_on_another_node_back_off_if_few_of_their_entities_fit() {
+    for (count, limit) in [(2, 1), (30, 3)] {
+        let stops = stops_while_waiting("b", count, limit).await;
+        assert!(stops < 25 * count, "{stops} of {count}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn entities_that_make_room_are_not_reported_if_no_caller_waits() {
+    let (net, _) = gauges(&[]).await;
+    net.run_on("a", Gate::host(()).limit(1)).await.unwrap();
+    for key in 0..3 {
+        let gate = Gate::of(key);
+        let wait = gate.is_open().until(|is_open| *is_open).timeout(secs(1));
+        assert_eq!(net.run_on("b", wait).await, Err(CallError::Timeout));
+        sleep(secs(1)).await;
+    }
+    assert_eq!(events(&net, "a", EventKind::LimitReached), 0);
 }
