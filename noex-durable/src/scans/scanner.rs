@@ -80,6 +80,14 @@ impl Scanner {
         DueScan::new(&self.leases, rows, self.due_by(node))
     }
 
+    /// In each round, wakes the servers that run on this node and have messages or timers due soon.
+    pub async fn wake_running(&self, node: &LocalNode, kind: &str, sought: &Sought) -> Infallible {
+        loop {
+            let mut pass = self.next_pass(node, kind, sought.clone()).await;
+            while let Some(_not_running) = pass.next_page().await {}
+        }
+    }
+
     /// From now on, wakes the named servers of this `kind` that have messages or timers due soon.
     pub(crate) fn add_named_kind(self: &Arc<Self>, node: &LocalNode, kind: &Arc<str>) {
         if !self.named_kinds.lock().insert(Arc::clone(kind)) {
@@ -90,10 +98,12 @@ impl Scanner {
         let own_node = node.clone();
         let kind = Arc::clone(kind);
         drop(task::spawn(node, async move {
+            // A message starts no named server.
+            let sought = Sought::MessagesOfNames;
             tokio::select! {
                 biased;
                 () = scanner.leases.closed() => {}
-                never = scanner.wake_named(&own_node, &kind) => match never {},
+                never = scanner.wake_running(&own_node, &kind, &sought) => match never {},
             }
         }));
     }
@@ -159,14 +169,6 @@ impl Scanner {
             if is_due && let Some(lease) = self.leases.lease() {
                 lease.wake(queue);
             }
-        }
-    }
-
-    async fn wake_named(&self, node: &LocalNode, kind: &str) -> Infallible {
-        loop {
-            let mut pass = self.next_pass(node, kind, Sought::MessagesOfNames).await;
-            // The pass wakes the servers that run here. A message starts no named server.
-            while let Some(_not_running) = pass.next_page().await {}
         }
     }
 

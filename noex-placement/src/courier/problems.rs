@@ -22,6 +22,8 @@ const REPORT_INTERVAL: Duration = Duration::from_secs(10);
 pub(crate) enum Problem {
     /// An entity was not started, because the node has reached its limit of entities.
     LimitReached,
+    /// Entities with alarms, messages or timers that are due have long been waiting for room.
+    WorkStalled,
     /// A cast was dropped for this reason.
     DroppedCast(&'static str),
     /// An entity was stopped, because another node now owns its slot.
@@ -97,6 +99,11 @@ impl Problems {
                 target: LOG, warn, node, unavailable, entity, count,
                 "entities not started: this node has reached its limit; raise the limit, add \
                  nodes, or set an idle time-out"
+            ),
+            Problem::WorkStalled => report!(
+                target: LOG, warn, node, unavailable, entity,
+                "entities not started for their timers, alarms or durable messages: busy entities \
+                 take up the limit of this node; end the handlers that hang, or raise the limit"
             ),
             Problem::DroppedCast(reason) => report!(
                 target: LOG, warn, node, unavailable, entity, count, reason,

@@ -12,6 +12,12 @@ const LOADING_MAX: usize = 128;
 /// back the alarms of other slots.
 const LOAD_TIME: Duration = Duration::from_secs(1);
 
+/// An entity that takes longer is *slow*. It may hang, so it leaves its part of the share to others.
+const WORK_TIME: Duration = Duration::from_secs(10);
+
+/// Alarms are stalled if none of those that wait has started for this long.
+const STALL_TIME: Duration = Duration::from_secs(30);
+
 /// How many idle entities are stopped at least, when there is no room. Calls take some of it.
 const REFUSALS_MIN: usize = 16;
 
@@ -43,14 +49,20 @@ pub(super) enum Progress {
 }
 
 pub(super) struct AlarmPacer<P> {
-    /// How many entities may be started and not done. The rest of the limit is left to calls.
+    /// How many entities may be started and not done, without the slow ones.
     share: usize,
+    /// The same, with the slow ones. The rest of the limit is left to calls.
+    total_max: usize,
     /// The alarms whose entities are not started yet.
     waiting: VecDeque<Alarm>,
     loading: BTreeMap<EncodedKey, Started<P>>,
     loaded: BTreeMap<EncodedKey, Started<P>>,
+    /// How many of `loaded` were slow at the last look.
+    slow: usize,
     failed: BTreeMap<EncodedKey, Failure>,
     pause: Duration,
+    /// Since when alarms wait without any start.
+    blocked_since: Option<Instant>,
 }
 
 struct Alarm {
@@ -75,11 +87,14 @@ impl<P> AlarmPacer<P> {
     pub(super) fn new(limit: usize) -> Self {
         Self {
             share: (limit / 2).max(1),
+            total_max: (limit - limit.div_ceil(10)).max(1),
             waiting: VecDeque::new(),
             loading: BTreeMap::new(),
             loaded: BTreeMap::new(),
+            slow: 0,
             failed: BTreeMap::new(),
             pause: PAUSE_MIN,
+            blocked_since: None,
         }
     }
 
@@ -145,10 +160,15 @@ impl<P> AlarmPacer<P> {
             self.waiting.push_front(alarm);
         }
         debug_assert!(
-            self.loading.len() + self.loaded.len() <= self.share,
-            "entities with unfinished alarms stay within their share of the limit"
+            self.loading.len() + self.loaded.len() <= self.total_max,
+            "entities with unfinished alarms leave a part of the limit to calls"
         );
 
+        if started > 0 || self.waiting.is_empty() {
+            self.blocked_since = None;
+        } else {
+            self.blocked_since.get_or_insert(now);
+        }
         self.pause = if started == 0 {
             PAUSE_MAX.min(self.pause * 3 / 2)
         } else {
@@ -161,9 +181,16 @@ impl<P> AlarmPacer<P> {
         }
     }
 
+    /// Returns `true` if alarms wait, and there has been no room for any of them for a long time.
+    pub(super) fn is_stalled(&self, now: Instant) -> bool {
+        self.blocked_since
+            .is_some_and(|since| now >= since + STALL_TIME)
+    }
+
     /// Returns how many more entities may start now.
     fn room(&self) -> usize {
-        let unused = self.share - self.loading.len() - self.loaded.len();
+        let allowed = self.total_max.min(self.share + self.slow);
+        let unused = allowed.saturating_sub(self.loading.len() + self.loaded.len());
         unused.min(LOADING_MAX - self.loading.len())
     }
 
@@ -189,6 +216,9 @@ impl<P> AlarmPacer<P> {
                     false
                 }
             });
+
+        let is_slow = |started: &&Started<P>| now >= started.at + WORK_TIME;
+        self.slow = self.loaded.values().filter(is_slow).count();
     }
 }
 

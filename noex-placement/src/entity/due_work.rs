@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 
 use noex_core::id::EncodedKey;
-use noex_core::{LocalNode, task};
+use noex_core::{LocalNode, Pid, task};
 use noex_durable::backend::StoredTime;
 use noex_durable::{Blame, DueWork, Sought, Store, WorkStatus};
 use tokio::task::JoinHandle;
@@ -20,7 +20,7 @@ use super::slots::TableRef;
 use super::table::Table;
 use super::wake_ups::start_with_wake_up;
 use crate::clock::now;
-use crate::courier::SLOTS;
+use crate::courier::{Problem, SLOTS};
 
 /// What entities are started for. Each has a task of its own, so that a backlog of one does not
 /// delay the other.
@@ -70,19 +70,31 @@ async fn start_due(table: TableRef, store: Store, purpose: Purpose, limit: usize
         }
     };
 
+    let scanner = store.scanner();
     loop {
-        let mut scan = store
-            .scanner()
-            .next_pass(node, common.name, sought.clone())
-            .await;
+        let mut scan = scanner.next_pass(node, common.name, sought.clone()).await;
         pacer.begin_scan(look, now());
-        while let Some(page) = scan.next_page().await {
-            for server in page {
-                pacer.add(server.key, server.due.as_millis(), now());
+        let pass = async {
+            while let Some(page) = scan.next_page().await {
+                for server in page {
+                    pacer.add(server.key, server.due.as_millis(), now());
+                }
+                while let Some(pause) = pacer.advance(start, look, now()) {
+                    if pacer.is_stalled(now()) {
+                        table.entities().courier.count(node, Problem::WorkStalled);
+                    }
+                    sleep(pause).await;
+                }
             }
-            while let Some(pause) = pacer.advance(start, look, now()) {
-                sleep(pause).await;
-            }
+        };
+
+        // A pass can wait for room without end. Running entities need none, but only a scan tells
+        // them of a timer that was far ahead.
+        let waking = scanner.wake_running(node, common.name, &sought);
+        tokio::select! {
+            biased;
+            () = pass => {}
+            never = waking, if purpose == Purpose::Messages => match never {},
         }
     }
 }
@@ -122,13 +134,14 @@ impl StartedEntity {
     /// Returns how far the entity has come with the work that is `due` at this time.
     fn progress(&self, table: &TableRef, store: &Store, purpose: Purpose, due: u64) -> Progress {
         let pid = self.process.pid();
+        let due = StoredTime::from_millis(due);
+        let work = match purpose {
+            Purpose::Alarms => DueWork::Alarm(due),
+            Purpose::Messages => DueWork::Messages(due),
+        };
+        let status_of = |pid| store.status_of(table.entities().common.name, &self.key, pid, work);
         if table.node.is_alive(pid) {
-            let due = StoredTime::from_millis(due);
-            let work = match purpose {
-                Purpose::Alarms => DueWork::Alarm(due),
-                Purpose::Messages => DueWork::Messages(due),
-            };
-            return match store.status_of(table.entities().common.name, &self.key, pid, work) {
+            return match status_of(pid) {
                 WorkStatus::Loading => Progress::Loading,
                 WorkStatus::Pending => Progress::Loaded,
                 WorkStatus::Done => Progress::Done,
@@ -142,9 +155,18 @@ impl StartedEntity {
         // A message that fails has a delay of its own, which must not hold back others.
         let has_own_delay = purpose == Purpose::Messages && self.process.has_taken_message();
         if reason.is_orderly() || Blame::of(&reason) == Blame::Eviction || has_own_delay {
-            Progress::Done
-        } else {
-            Progress::Failed
+            return Progress::Done;
         }
+        // An `init` that exceeds its time limit runs again in a new process, which keeps the place.
+        match self.successor(table) {
+            Some(next) if status_of(next) == WorkStatus::Loading => Progress::Loaded,
+            Some(_) | None => Progress::Failed,
+        }
+    }
+
+    fn successor(&self, table: &TableRef) -> Option<Pid> {
+        let keys = &table.table().seats;
+        let id = key::id_of_encoded((keys.kind.protocol_id)(), self.key.clone());
+        keys.slot(id.slot).lock().processes.pid(&self.key)
     }
 }

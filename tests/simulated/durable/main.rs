@@ -19,6 +19,7 @@ mod commits;
 mod request_ids;
 mod until;
 mod alarms;
+mod hanging;
 mod messages;
 mod values;
 mod migrations;
