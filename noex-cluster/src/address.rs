@@ -4,6 +4,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, TcpListener};
 use std::{fs, io};
 
 use noex_core::{NodeIdError, report};
+use socket2::SockRef;
 use thiserror::Error;
 
 use crate::config::{ConfigError, ValidConfig};
@@ -40,6 +41,29 @@ fn listen_at(host: &str, port: u16) -> Result<TcpListener, BindError> {
         },
         source,
     })
+}
+
+/// Warns if `host`, which the node advertises, is an IP address that can't lead to `listener`.
+pub(crate) fn check_advertised(listener: &TcpListener, host: &str) {
+    let (Ok(bound), Ok(advertised)) = (listener.local_addr(), host.parse::<IpAddr>()) else {
+        return;
+    };
+    let listen = bound.ip().to_canonical();
+    let advertised = advertised.to_canonical();
+    let is_same_family = listen.is_ipv4() == advertised.is_ipv4();
+    let is_heard = if listen.is_unspecified() {
+        let hears_both = listen.is_ipv6() && matches!(SockRef::from(listener).only_v6(), Ok(false));
+        is_same_family || hears_both
+    } else {
+        is_same_family && listen.is_loopback() == advertised.is_loopback()
+    };
+    if !is_heard {
+        report!(
+            warn, EventKind::BadSetting, %listen, %advertised,
+            "the node does not listen at the address that it advertises: other nodes can only \
+             dial it through a proxy; correct `listen` or `advertise`, or set `behind_proxy`"
+        );
+    }
 }
 
 /// Addresses that only the default routes lead to. They are reserved for documentation.

@@ -354,6 +354,9 @@ impl Cluster {
             Some(Advertise { host, port: given }) => (host, given.unwrap_or(port)),
             None => (address::own_host(&config.listen, seeds), port),
         };
+        if !config.behind_proxy {
+            address::check_advertised(&listener, &host);
+        }
         let node_id = NodeId::new(&config.name, &host, port)?;
         Ok(BoundCluster {
             config,

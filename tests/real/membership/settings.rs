@@ -58,3 +58,32 @@ async fn a_setting_that_is_probably_a_mistake_is_named_in_a_warning() {
     node.logged(&["WARN", "NOEX_STOER", "NOEX_STORE"]).await;
     node.logged(&["WARN", "cluster name has", "shop\\r"]).await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_advertised_address_at_which_the_node_does_not_listen_is_named_in_a_warning() {
+    for (listen, advertise, behind_proxy, warnings) in [
+        ("127.0.0.1", "::1", "false", 1),
+        ("0.0.0.0", "[::1]:4369", "false", 1),
+        ("::1", "127.0.0.1", "false", 1),
+        ("127.0.0.1", "192.0.2.1", "false", 1),
+        ("127.0.0.1", "::1", "true", 0),
+        ("127.0.0.1", "localhost", "false", 0),
+        ("127.0.0.1", "::ffff:127.0.0.1", "false", 0),
+        ("0.0.0.0", "127.0.0.1", "false", 0),
+        ("::", "::1", "false", 0),
+    ] {
+        if listen.contains(':') && std::net::TcpListener::bind("[::1]:0").is_err() {
+            // This machine has no IPv6.
+            continue;
+        }
+        let node = Plan::new("a")
+            .log("info")
+            .variable("NOEX_LISTEN", listen)
+            .variable("NOEX_ADVERTISE", advertise)
+            .variable("NOEX_BEHIND_PROXY", behind_proxy)
+            .start();
+        node.logged(&["INFO", "running"]).await;
+        let logged = node.logged_times(&["WARN", "does not listen", "event=bad_setting"]);
+        assert_eq!(logged, warnings, "{listen} {advertise}");
+    }
+}
