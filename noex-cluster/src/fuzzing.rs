@@ -326,6 +326,7 @@ impl Lane {
                 }
             }
             Frame::Unknown { kind } => self.act(kind)?,
+            Frame::KeepAlive { .. } => self.act(129)?,
             Frame::Control(_) | Frame::LaneEnd | Frame::Goodbye | Frame::Verdict(_) => {
                 self.queue.end();
             }

@@ -166,7 +166,7 @@ kinds! {
     SuspiciousConnection = "suspicious_connection",
     /// Another node runs a version of noex that this node does not understand.
     IncompatibleNode = "incompatible_node",
-    /// This node can't accept connections, or another part of its networking has failed.
+    /// This node can't accept connections, a connection is silent, or other networking has failed.
     NetworkFailed = "network_failed",
     /// A message, a node, a monitor or a session was refused or closed at a limit.
     LimitReached = "limit_reached",

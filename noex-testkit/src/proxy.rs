@@ -28,6 +28,8 @@ pub enum Cut {
     FromProcess(u32),
     /// The connections that were opened before this instant.
     OpenedBefore(Instant),
+    /// The connection with this number. They are counted from 0.
+    Number(usize),
 }
 
 /// Forwards a port on loopback to another one. Dropping this closes its connections.
@@ -53,7 +55,8 @@ impl Proxy {
         let task = tokio::spawn(async move {
             let mut connections = JoinSet::new();
             while let Ok((client, _)) = listener.accept().await {
-                connections.spawn(forward(client, server, delay, rx.clone()));
+                let number = connections.len();
+                connections.spawn(forward(client, number, server, delay, rx.clone()));
             }
         });
         Self { port, cut, task }
@@ -73,6 +76,7 @@ impl Drop for Proxy {
 
 async fn forward(
     mut client: TcpStream,
+    number: usize,
     server: u16,
     delay: Duration,
     mut cut: watch::Receiver<Cut>,
@@ -103,6 +107,7 @@ async fn forward(
             Cut::All => true,
             Cut::FromProcess(pid) => has_socket(pid, client_port, proxy_port),
             Cut::OpenedBefore(time) => opened < time,
+            Cut::Number(cut) => cut == number,
         };
         tokio::select! {
             biased;

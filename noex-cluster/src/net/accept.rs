@@ -148,6 +148,7 @@ impl Acceptor {
             node: peer.node.clone(),
             address,
             versions: peer.versions,
+            has_keep_alive: peer.has_keep_alive(),
             warnings: Arc::clone(&self.broken),
         };
         let greeting = Greeting {

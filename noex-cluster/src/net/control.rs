@@ -1,7 +1,7 @@
 //! `Control`: the control connection of a session, on the cluster's own thread.
 
 use std::io;
-use std::time::Duration;
+use std::sync::Arc;
 
 use bytes::BytesMut;
 use noex_core::report;
@@ -11,6 +11,7 @@ use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 
 use super::driver_event::DriverEvent;
+use super::keep_alive::{KeepAlive, Ticks};
 use super::stream::{Ending, FrameSource, SecureReader, SecureStream, SecureWriter, StreamError};
 use crate::proto::membership::{Message, SessionId, Stream};
 use crate::proto::wire::{Frame, SessionEnds, encode_frame};
@@ -46,25 +47,22 @@ pub(super) struct ControlContext {
     pub(super) ends: SessionEnds,
     /// Where to report received messages.
     pub(super) events: mpsc::Sender<DriverEvent>,
-    /// How long the peer's host may be silent before the connection is closed.
-    pub(super) silence: Duration,
+    /// Shared with the lane.
+    pub(super) keep_alive: Arc<KeepAlive>,
 }
 
 impl Control {
     /// Reads and writes `stream` on the current runtime.
     pub(super) fn start(stream: SecureStream, context: ControlContext) -> Self {
-        if let Err(error) = stream.set_tcp_timeouts(context.silence) {
-            tracing::debug!(%error, "can't set TCP time-outs: a lost peer is detected late");
-        }
+        let [read_ticks, write_ticks] = context.keep_alive.start(&stream, Stream::Control);
         let SecureStream { reader, writer } = stream;
         let (frames, queue) = mpsc::channel(QUEUE_LENGTH);
         let runtime = Handle::current();
-        let ends = context.ends;
         Self {
             frames: Some(frames),
             ending: reader.ending(),
-            reader: spawn_on(&runtime, read(reader, context)),
-            writer: spawn_on(&runtime, write(writer, queue, ends)),
+            reader: spawn_on(&runtime, read(reader, read_ticks, context.clone())),
+            writer: spawn_on(&runtime, write(writer, queue, write_ticks, context)),
         }
     }
 
@@ -123,48 +121,60 @@ impl Drop for Control {
     }
 }
 
-async fn write(mut writer: SecureWriter, mut queue: mpsc::Receiver<Frame>, ends: SessionEnds) {
+async fn write(
+    writer: SecureWriter,
+    queue: mpsc::Receiver<Frame>,
+    ticks: Ticks,
+    context: ControlContext,
+) {
     // Only log the error: the reader also notices that the connection is broken, and reports that
     // to the driver.
-    if let Err(error) = write_all(&mut writer, &mut queue, ends).await {
-        tracing::debug!(peer = %ends.remote, %error, "writing to the control connection failed");
+    if let Err(error) = write_all(writer, queue, ticks, &context).await {
+        let peer = context.ends.remote;
+        tracing::debug!(%peer, %error, "writing to the control connection failed");
     }
 }
 
 async fn write_all(
-    writer: &mut SecureWriter,
-    queue: &mut mpsc::Receiver<Frame>,
-    ends: SessionEnds,
+    mut writer: SecureWriter,
+    mut queue: mpsc::Receiver<Frame>,
+    mut ticks: Ticks,
+    context: &ControlContext,
 ) -> io::Result<()> {
     let mut encoded = BytesMut::new();
-    while let Some(frame) = queue.recv().await {
+    loop {
+        let frame = tokio::select! {
+            biased;
+            () = ticks.next() => {
+                let is_lane_late = context.keep_alive.is_lane_late();
+                Frame::KeepAlive { is_lane_late }
+            }
+            queued = queue.recv() => match queued {
+                Some(frame) => frame,
+                None => return writer.shutdown().await,
+            },
+        };
         encoded.clear();
-        encode_frame(&frame, ends, &mut encoded).map_err(io::Error::other)?;
+        encode_frame(&frame, context.ends, &mut encoded).map_err(io::Error::other)?;
         if frame == Frame::Goodbye {
             return writer.write_last(&encoded).await;
         }
         writer.write(&encoded).await?;
     }
-    writer.shutdown().await
 }
 
-async fn read(mut reader: SecureReader, context: ControlContext) {
-    let ControlContext {
-        session,
-        ends,
-        events,
-        ..
-    } = context;
-    let error = match read_all(&mut reader, session, &events).await {
+async fn read(reader: SecureReader, ticks: Ticks, context: ControlContext) {
+    let error = match read_all(reader, ticks, &context).await {
         Ok(()) => StreamError::Closed,
         Err(error) => error,
     };
-    tracing::debug!(peer = %ends.remote, %error, "control connection closed");
+    tracing::debug!(peer = %context.ends.remote, %error, "control connection closed");
     // This fails only if the driver has ended. Then the event no longer matters.
     drop(
-        events
+        context
+            .events
             .send(DriverEvent::Closed {
-                session,
+                session: context.session,
                 stream: Stream::Control,
             })
             .await,
@@ -173,12 +183,35 @@ async fn read(mut reader: SecureReader, context: ControlContext) {
 
 /// Reports received messages until the connection or the driver ends.
 async fn read_all(
-    reader: &mut SecureReader,
-    session: SessionId,
-    events: &mpsc::Sender<DriverEvent>,
+    mut reader: SecureReader,
+    mut ticks: Ticks,
+    context: &ControlContext,
 ) -> Result<(), StreamError> {
+    let ControlContext {
+        session,
+        events,
+        keep_alive,
+        ..
+    } = context;
+    let session = *session;
     loop {
+        let mut frames = Vec::new();
         while let Some(frame) = reader.take()? {
+            frames.push(frame);
+        }
+
+        // A node whose runtime is blocked still writes keep-alive frames, so they are no sign of
+        // life. All other bytes are, also those of an incomplete frame.
+        let is_keep_alive = |frame: &Frame| matches!(frame, Frame::KeepAlive { .. });
+        let is_heard = frames.is_empty() || !frames.iter().all(is_keep_alive);
+        if is_heard && events.send(DriverEvent::Heard { session }).await.is_err() {
+            return Ok(());
+        }
+
+        for frame in frames {
+            if frame == (Frame::KeepAlive { is_lane_late: true }) {
+                keep_alive.set_peer_late();
+            }
             let Some(event) = event_of(session, frame)? else {
                 continue;
             };
@@ -194,7 +227,10 @@ async fn read_all(
             }
         }
 
-        if !reader.fill().await? || events.send(DriverEvent::Heard { session }).await.is_err() {
+        if !keep_alive
+            .fill(&mut reader, &mut ticks, Stream::Control)
+            .await?
+        {
             return Ok(());
         }
     }
@@ -211,7 +247,7 @@ fn event_of(session: SessionId, frame: Frame) -> Result<Option<DriverEvent>, Str
             }
         },
         Frame::Goodbye => Ok(Some(DriverEvent::Goodbye { session })),
-        Frame::Unknown { .. } => Ok(None),
+        Frame::KeepAlive { .. } | Frame::Unknown { .. } => Ok(None),
         Frame::Signal { .. } | Frame::Flow(_) | Frame::LaneEnd | Frame::Verdict(_) => {
             Err(StreamError::Unexpected)
         }

@@ -325,6 +325,7 @@ impl Dialer {
             node: dialled.peer.node.clone(),
             address,
             versions: dialled.peer.versions,
+            has_keep_alive: dialled.peer.has_keep_alive(),
             warnings: Arc::clone(&self.broken),
         };
 

@@ -19,6 +19,7 @@ use super::dialer::Dialer;
 use super::driver_event::{DriverEvent, Greeting};
 use super::identity::Identity;
 use super::initial_sync::InitialSync;
+use super::keep_alive::KeepAlive;
 use super::lane::{Lane, LaneContext, LaneQueue};
 use super::operator_log;
 use super::operator_log::OperatorLog;
@@ -73,8 +74,8 @@ pub(super) struct LaneSettings {
     pub(super) runtime: Handle,
     /// How long an accepted session waits for its lane.
     pub(super) timeout: Duration,
-    /// How long the host of a peer may be silent before its control connection is closed.
-    pub(super) silence: Duration,
+    pub(super) heartbeat_interval: Duration,
+    pub(super) miss_threshold: u32,
 }
 
 /// A dial in progress.
@@ -241,8 +242,8 @@ impl Driver {
             } => {
                 self.dials.remove(&dial);
                 let session = self.next_session();
-                let mut streams = Session::new(greeting);
-                streams.control = Some(self.start_control(session, *control, &streams.greeting));
+                let mut streams = self.new_session(greeting);
+                streams.control = Some(self.start_control(session, *control, &streams));
                 streams.lane_stream = Some(lane);
                 self.sessions.insert(session, streams);
                 self.opened(session, Via::Dial(dial));
@@ -296,6 +297,11 @@ impl Driver {
             incarnation: greeting.incarnation,
             via,
         });
+    }
+
+    fn new_session(&self, greeting: Greeting) -> Session {
+        let keep_alive = KeepAlive::new(self.lanes.heartbeat_interval, self.lanes.miss_threshold);
+        Session::new(greeting, Arc::new(keep_alive))
     }
 
     fn next_session(&mut self) -> SessionId {
@@ -398,9 +404,9 @@ impl Driver {
         &self,
         session: SessionId,
         stream: SecureStream,
-        greeting: &Greeting,
+        streams: &Session,
     ) -> Control {
-        let ends = self.identity.ends(greeting.peer.creation);
+        let ends = self.identity.ends(streams.greeting.peer.creation);
         let events = self.dialer.events.clone();
         Control::start(
             stream,
@@ -408,7 +414,7 @@ impl Driver {
                 session,
                 ends,
                 events,
-                silence: self.lanes.silence,
+                keep_alive: Arc::clone(&streams.keep_alive),
             },
         )
     }
@@ -424,7 +430,7 @@ impl Driver {
             Ok(()) => {
                 let events = self.dialer.events.clone();
                 let timeout = self.lanes.timeout;
-                let mut streams = Session::new(greeting);
+                let mut streams = self.new_session(greeting);
                 streams.task = Some(AbortOnDrop(spawn_on(&Handle::current(), async move {
                     tokio::time::sleep(timeout).await;
                     // This fails only if the driver has ended. Then the event no longer matters.
@@ -445,14 +451,10 @@ impl Driver {
     }
 
     pub(super) fn accepted(&mut self, session: SessionId, control: SecureStream) {
-        let Some(greeting) = self
-            .sessions
-            .get(&session)
-            .map(|streams| streams.greeting.clone())
-        else {
+        let Some(streams) = self.sessions.get(&session) else {
             return;
         };
-        let control = self.start_control(session, control, &greeting);
+        let control = self.start_control(session, control, streams);
         if let Some(streams) = self.sessions.get_mut(&session) {
             streams.control = Some(control);
         }
@@ -553,6 +555,7 @@ impl Driver {
             ends,
             session,
             events,
+            keep_alive: Arc::clone(&streams.keep_alive),
         };
         let lane = Lane::start(&self.lanes.runtime, *stream, Arc::clone(&queue), context);
         streams.lane = Some((lane, queue));

@@ -9,6 +9,7 @@ mod identity;
 mod rate_limiter;
 mod tcp_timeouts;
 mod stream;
+mod keep_alive;
 mod driver_event;
 mod lane;
 mod control;

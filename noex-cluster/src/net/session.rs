@@ -10,6 +10,7 @@ use tokio::time::timeout;
 
 use super::control::Control;
 use super::driver_event::Greeting;
+use super::keep_alive::KeepAlive;
 use super::lane::{Lane, LaneQueue};
 use super::stream::SecureStream;
 
@@ -30,6 +31,7 @@ pub(super) struct Session {
     /// A background task: either the timer for the lane of an accepted session, or the task that
     /// sends the goodbye.
     pub(super) task: Option<AbortOnDrop>,
+    pub(super) keep_alive: Arc<KeepAlive>,
     is_leaving: bool,
     is_closing_idle: bool,
 }
@@ -46,13 +48,14 @@ impl Drop for AbortOnDrop {
 
 impl Session {
     /// Creates a session without streams.
-    pub(super) const fn new(greeting: Greeting) -> Self {
+    pub(super) const fn new(greeting: Greeting, keep_alive: Arc<KeepAlive>) -> Self {
         Self {
             greeting,
             control: None,
             lane_stream: None,
             lane: None,
             task: None,
+            keep_alive,
             is_leaving: false,
             is_closing_idle: false,
         }

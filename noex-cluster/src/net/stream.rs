@@ -6,7 +6,6 @@ use std::mem::MaybeUninit;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use noex_core::{Encoded, NodeId, Pid, report};
@@ -18,7 +17,6 @@ use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::time::Instant;
 
 use super::rate_limiter::RateLimiter;
-use super::tcp_timeouts::set_tcp_timeouts;
 use crate::proto::flow::FlowError;
 use crate::proto::handshake::{
     Channel, FirstMessage, HandshakeError, Opener, RecordError, Sealer, SupportedVersions,
@@ -61,7 +59,7 @@ pub(super) struct SecureReader {
     /// The number of bytes that were decrypted so far.
     pub(super) received_bytes: u64,
     frames: FrameReader,
-    origin: Origin,
+    pub(super) origin: Origin,
     ending: Ending,
 }
 
@@ -86,6 +84,8 @@ pub(super) struct Origin {
     pub(super) address: SocketAddr,
     /// The lowest and the highest version of the wire format that the peer supports.
     pub(super) versions: (u16, u16),
+    /// Whether the peer writes keep-alive frames.
+    pub(super) has_keep_alive: bool,
     /// Rate-limits warnings about sessions that broke.
     pub(super) warnings: Arc<RateLimiter<NodeId>>,
 }
@@ -247,9 +247,8 @@ impl PlainStream {
 }
 
 impl SecureStream {
-    /// Sets how long the peer's host may be silent before the connection is closed.
-    pub(super) fn set_tcp_timeouts(&self, timeout: Duration) -> io::Result<()> {
-        set_tcp_timeouts(&SockRef::from(self.writer.half.as_ref()), timeout)
+    pub(super) fn socket(&self) -> SockRef<'_> {
+        SockRef::from(self.writer.half.as_ref())
     }
 
     /// Moves the socket from the runtime that has polled it so far to the current one.

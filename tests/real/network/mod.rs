@@ -10,6 +10,7 @@ mod splits;
 mod sparse;
 mod pairs;
 mod resets;
+pub(crate) mod dead_connections;
 mod losses;
 mod placement;
 mod advertising;

@@ -8,6 +8,7 @@ mod schema;
 mod cluster;
 mod upgrade;
 mod refusal;
+mod idle_session;
 mod interfaces;
 mod tools;
 mod auxiliary;

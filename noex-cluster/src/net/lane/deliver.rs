@@ -61,7 +61,7 @@ pub(crate) fn deliver(
                 None => continue,
             },
             Some(Frame::LaneEnd) => return Ok(None),
-            Some(Frame::Unknown { .. }) => continue,
+            Some(Frame::KeepAlive { .. } | Frame::Unknown { .. }) => continue,
             Some(Frame::Control(_) | Frame::Goodbye | Frame::Verdict(_)) => {
                 return Err(StreamError::Unexpected);
             }

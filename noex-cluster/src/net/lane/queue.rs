@@ -76,7 +76,7 @@ struct State {
     is_ending: bool,
     is_writer_waiting: bool,
     since_write: SinceWrite,
-    /// A counter that increases whenever something is queued or received. Used to detect idle
+    /// A counter that increases whenever a signal is queued or received. Used to detect idle
     /// lanes.
     uses: u64,
     sent_bytes: u64,
@@ -250,7 +250,7 @@ impl LaneQueue {
     pub(crate) fn received(&self, signals: usize, total: u64) {
         self.returns.check_window(self.limits.message_size_max);
         let mut state = self.state.lock();
-        state.uses += 1;
+        state.uses += signals as u64;
         state.received_bytes = total;
         state.since_write.received += signals as u64;
     }

@@ -1,7 +1,9 @@
 //! `Lane`: the tasks that write and read a lane.
 
 use std::io;
+use std::pin::pin;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use bytes::BytesMut;
@@ -18,6 +20,7 @@ use super::queue::{LaneQueue, Work};
 use super::shortage::report_shortages;
 use super::spinner::{Spinner, has_idle_worker};
 use crate::net::driver_event::DriverEvent;
+use crate::net::keep_alive::{KeepAlive, Ticks};
 use crate::net::session::AbortOnDrop;
 use crate::net::stream::{SecureReader, SecureStream, SecureWriter, StreamError};
 use crate::proto::membership::{SessionId, Stream};
@@ -47,6 +50,8 @@ pub(in crate::net) struct LaneContext {
     pub(in crate::net) session: SessionId,
     /// Where to report the lane's end.
     pub(in crate::net) events: mpsc::Sender<DriverEvent>,
+    /// Shared with the control connection.
+    pub(in crate::net) keep_alive: Arc<KeepAlive>,
 }
 
 impl Lane {
@@ -83,12 +88,16 @@ async fn run(stream: SecureStream, queue: Arc<LaneQueue>, gate: Arc<Gate>, conte
     let _reports = AbortOnDrop(spawn_on(&Handle::current(), reports));
 
     let ended = match stream.move_to_current_runtime() {
-        Ok(SecureStream { reader, writer }) => {
+        Ok(stream) => {
+            let [read_ticks, write_ticks] = context.keep_alive.start(&stream, Stream::Lane);
+            let SecureStream { reader, writer } = stream;
             #[cfg(any(target_os = "linux", target_os = "android"))]
             writer.limit_unsent_bytes();
             let mut inflow = Inflow::open(Arc::clone(&queue));
-            let mut writing = Writing::start(writer, &queue, context.ends);
-            let reading = read_to_end(reader, &mut inflow, &gate, &queue, &context);
+            let keep_alive = Arc::clone(&context.keep_alive);
+            let writing = write_and_keep_alive(writer, write_ticks, Arc::clone(&queue), keep_alive);
+            let mut writing = Writing(spawn_on(&Handle::current(), writing));
+            let reading = read_to_end(reader, read_ticks, &mut inflow, &gate, &queue, &context);
             tokio::select! {
                 ended = both(reading, writing.ended()) => ended,
                 () = queue.overflowed() => Err(StreamError::Overflow),
@@ -129,13 +138,6 @@ async fn both(
 struct Writing(JoinHandle<io::Result<()>>);
 
 impl Writing {
-    fn start(writer: SecureWriter, queue: &Arc<LaneQueue>, ends: SessionEnds) -> Self {
-        Self(spawn_on(
-            &Handle::current(),
-            write(writer, Arc::clone(queue), ends),
-        ))
-    }
-
     async fn ended(&mut self) -> Result<(), StreamError> {
         Ok((&mut self.0).await.map_err(io::Error::other)??)
     }
@@ -152,12 +154,35 @@ async fn report(events: &mpsc::Sender<DriverEvent>, event: DriverEvent) {
     drop(events.send(event).await);
 }
 
+/// Writes the lane, and asks for a keep-alive frame at each tick. The ticks belong to the writer's
+/// task, so that they show whether it runs, also while it waits for room in the socket.
+async fn write_and_keep_alive(
+    writer: SecureWriter,
+    mut ticks: Ticks,
+    queue: Arc<LaneQueue>,
+    keep_alive: Arc<KeepAlive>,
+) -> io::Result<()> {
+    let is_due = AtomicBool::new(false);
+    let mut writing = pin!(write(writer, &queue, &is_due));
+    loop {
+        tokio::select! {
+            biased;
+            () = ticks.next() => {}
+            ended = &mut writing => return ended,
+        }
+        keep_alive.lane_ticked();
+        is_due.store(true, Ordering::Relaxed);
+        queue.returns.wake.notify_one();
+    }
+}
+
 /// Writes the queued signals and the returned credit, until the lane ends.
 async fn write(
     mut writer: SecureWriter,
-    queue: Arc<LaneQueue>,
-    ends: SessionEnds,
+    queue: &LaneQueue,
+    is_keep_alive_due: &AtomicBool,
 ) -> io::Result<()> {
+    let ends = queue.ends;
     let mut batch = Batch::default();
     let mut spinner = Spinner::default();
     let runtime = Handle::current().metrics();
@@ -170,7 +195,14 @@ async fn write(
                 // Yield before starting the timer: the credit of a call is usually followed at once
                 // by its reply, and then no timer is needed.
                 yield_now().await;
-                let _only_credit = timeout(CREDIT_DELAY, until_write(&queue)).await;
+                let _only_credit = timeout(CREDIT_DELAY, until_write(queue)).await;
+            }
+            Work::Wait if is_keep_alive_due.load(Ordering::Relaxed) => {
+                is_keep_alive_due.store(false, Ordering::Relaxed);
+                let frame = Frame::KeepAlive {
+                    is_lane_late: false,
+                };
+                encode_frame(&frame, ends, &mut batch.tail).map_err(io::Error::other)?;
             }
             Work::Wait => {
                 queue.changed().await;
@@ -204,6 +236,7 @@ async fn until_write(queue: &LaneQueue) {
 /// Delivers the received signals until the peer ends the lane, and reports this end.
 async fn read_to_end(
     mut reader: SecureReader,
+    mut ticks: Ticks,
     inflow: &mut Inflow,
     gate: &Gate,
     queue: &LaneQueue,
@@ -229,7 +262,11 @@ async fn read_to_end(
             yield_at = reader.received_bytes + READ_SLICE;
             yield_now().await;
         }
-        if !reader.fill().await? {
+        let keep_alive = &context.keep_alive;
+        if !keep_alive
+            .fill(&mut reader, &mut ticks, Stream::Lane)
+            .await?
+        {
             return Err(StreamError::Closed);
         }
     }

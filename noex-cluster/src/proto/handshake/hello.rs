@@ -7,7 +7,7 @@ use rmp_serde::Deserializer;
 use serde::{Deserialize, Serialize};
 
 use super::error::HandshakeError;
-use super::supported_versions::{REQUIRED, SupportedVersions};
+use super::supported_versions::{REQUIRED, SINCE_0_1_4, SupportedVersions};
 
 /// The maximum nesting depth of a hello. This version needs less, but later ones may add fields
 /// that are nested more deeply.
@@ -76,6 +76,11 @@ impl Hello {
         let mut decoder = Deserializer::from_read_ref(bytes);
         decoder.set_max_depth(DEPTH_MAX);
         Self::deserialize(&mut decoder).map_err(|_details_are_noise| HandshakeError::BadMessage)
+    }
+
+    /// Whether the node writes keep-alive frames.
+    pub(crate) const fn has_keep_alive(&self) -> bool {
+        self.capabilities & SINCE_0_1_4 != 0
     }
 
     /// The version of the wire format to use with `peer`, after a handshake of version `handshake`.

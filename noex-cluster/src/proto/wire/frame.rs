@@ -19,6 +19,7 @@ const VERDICT: u8 = 1;
 const CONTROL: u8 = 2;
 const LANE_END: u8 = 3;
 const GOODBYE: u8 = 4;
+const KEEP_ALIVE: u8 = 129;
 /// Frames of this kind or a higher one are optional: a reader skips those that it does not know.
 const OPTIONAL: u8 = 128;
 
@@ -43,6 +44,11 @@ pub(crate) enum Frame {
     LaneEnd,
     /// The sender ends the session on purpose.
     Goodbye,
+    /// Shows that the connection still delivers.
+    KeepAlive {
+        /// Whether the sender's runtime is too busy to write the lane.
+        is_lane_late: bool,
+    },
     /// The acceptor's decision about the session or lane.
     Verdict(Verdict),
     /// An optional frame that this version does not know. It is never written.
@@ -172,6 +178,9 @@ impl FrameReader {
                 }
                 Ok(Frame::Signal { to, signal })
             }
+            KEEP_ALIVE => Ok(Frame::KeepAlive {
+                is_lane_late: body.into_rest().starts_with(&[1]),
+            }),
             OPTIONAL.. => Ok(Frame::Unknown { kind }),
             _ => take_flow(kind, body, self.ends).map(Frame::Flow),
         }
@@ -196,6 +205,10 @@ pub(crate) fn encode_frame(
         }),
         Frame::LaneEnd => put_frame(LANE_END, out, |_out| Ok(())),
         Frame::Goodbye => put_frame(GOODBYE, out, |_out| Ok(())),
+        Frame::KeepAlive { is_lane_late } => put_frame(KEEP_ALIVE, out, |out| {
+            out.put_u8(u8::from(*is_lane_late));
+            Ok(())
+        }),
         Frame::Verdict(verdict) => put_frame(VERDICT, out, |out| {
             put_verdict(out, verdict);
             Ok(())

@@ -160,7 +160,7 @@ fn a_payload_is_cut_out_without_copying() {
 
 #[test]
 fn an_unknown_kind_is_skipped_only_if_it_is_optional() {
-    for kind in 129..=u8::MAX {
+    for kind in 130..=u8::MAX {
         let mut plain = raw(kind, b"whatever");
         plain.unsplit(write(&Frame::Goodbye));
         assert_eq!(read(&mut plain), Ok(Some(Frame::Unknown { kind })));
@@ -565,6 +565,7 @@ fn frame() -> impl Strategy<Value = Frame> {
         1 => payload().prop_map(Frame::Control),
         1 => Just(Frame::LaneEnd),
         1 => Just(Frame::Goodbye),
+        1 => any::<bool>().prop_map(|is_lane_late| Frame::KeepAlive { is_lane_late }),
         1 => any::<u64>().prop_map(|session| Frame::Verdict(Verdict::Accepted { session })),
         1 => refusal().prop_map(|refusal| Frame::Verdict(Verdict::Refused(refusal))),
     ]

@@ -1,0 +1,129 @@
+//! `KeepAlive`: keeps firewalls and proxies from forgetting the connections of a session, and
+//! notices a connection that no longer delivers.
+//!
+//! Both nodes write a frame to both connections in each heartbeat interval. A lane is written on
+//! the application's runtime, which may be too busy for that. The frames on the control connection
+//! then say so, and the peer keeps waiting.
+
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use noex_core::report;
+use parking_lot::Mutex;
+use tokio::time::{Instant, Interval, MissedTickBehavior, interval_at};
+
+use super::stream::{SecureReader, SecureStream, StreamError};
+use super::tcp_timeouts::set_tcp_timeouts;
+use crate::proto::membership::Stream;
+
+/// How many intervals a connection may be silent beyond the miss threshold. With them, a node that
+/// is silent as a whole is usually down before its connections count as dead.
+const EXTRA_MISSES: u32 = 2;
+
+/// What the tasks of a session share about its keep-alive frames.
+#[derive(Debug)]
+pub(super) struct KeepAlive {
+    interval: Duration,
+    miss_threshold: u32,
+    /// When the writer of the lane last found that a frame was due.
+    lane_ticked_at: Mutex<Instant>,
+    /// Whether the peer has reported since the last check that its writer of the lane is late.
+    is_peer_late: AtomicBool,
+}
+
+/// The times at which one task writes a keep-alive frame, or checks that something has arrived.
+/// `None` if the peer's release has no such frames. It gets none either, because the operating
+/// system only probes a connection without unacknowledged data.
+#[derive(Debug)]
+pub(super) struct Ticks(Option<Interval>);
+
+impl Ticks {
+    /// Waits for the next tick.
+    ///
+    /// # Cancel safety
+    /// No tick is lost when the future is dropped.
+    pub(super) async fn next(&mut self) {
+        match &mut self.0 {
+            Some(interval) => _ = interval.tick().await,
+            None => std::future::pending().await,
+        }
+    }
+}
+
+impl KeepAlive {
+    pub(super) fn new(interval: Duration, miss_threshold: u32) -> Self {
+        Self {
+            interval,
+            miss_threshold,
+            lane_ticked_at: Mutex::new(Instant::now()),
+            is_peer_late: AtomicBool::new(false),
+        }
+    }
+
+    /// Sets the TCP time-outs of a connection. Returns the ticks for its reader and for its writer,
+    /// on the current runtime.
+    pub(super) fn start(&self, connection: &SecureStream, stream: Stream) -> [Ticks; 2] {
+        let timeout = self.interval * self.miss_threshold;
+        if let Err(error) = set_tcp_timeouts(&connection.socket(), timeout, stream) {
+            tracing::debug!(%error, "can't set TCP time-outs: a lost peer is detected late");
+        }
+
+        let ticks = || {
+            if !connection.reader.origin.has_keep_alive {
+                return Ticks(None);
+            }
+            let mut interval = interval_at(Instant::now() + self.interval, self.interval);
+            // A pause of this node counts as one interval, because it says nothing about the peer.
+            interval.set_missed_tick_behavior(MissedTickBehavior::Delay);
+            Ticks(Some(interval))
+        };
+        [ticks(), ticks()]
+    }
+
+    /// Records that the writer of the lane runs.
+    pub(super) fn lane_ticked(&self) {
+        *self.lane_ticked_at.lock() = Instant::now();
+    }
+
+    /// Returns `true` if the runtime has not run the writer of the lane in time.
+    pub(super) fn is_lane_late(&self) -> bool {
+        self.lane_ticked_at.lock().elapsed() > self.interval * 3 / 2
+    }
+
+    /// Records that the silence of the lane is caused by the peer's runtime.
+    pub(super) fn set_peer_late(&self) {
+        self.is_peer_late.store(true, Ordering::Relaxed);
+    }
+
+    /// Like [`SecureReader::fill`], but fails if the connection is dead.
+    ///
+    /// A runtime polls its sockets whenever it checks its timers. So a tick only counts if there
+    /// was nothing to read, however busy this node is.
+    pub(super) async fn fill(
+        &self,
+        reader: &mut SecureReader,
+        ticks: &mut Ticks,
+        stream: Stream,
+    ) -> Result<bool, StreamError> {
+        let mut misses = 0;
+        while misses < self.miss_threshold + EXTRA_MISSES {
+            tokio::select! {
+                biased;
+                filled = reader.fill() => return filled,
+                () = ticks.next() => misses += 1,
+            }
+            if stream == Stream::Lane && self.is_peer_late.swap(false, Ordering::Relaxed) {
+                misses = 0;
+            }
+        }
+
+        let node = &reader.origin.node;
+        let address = reader.origin.address;
+        report!(
+            warn, EventKind::NetworkFailed, %node, %address, connection = ?stream,
+            "connection is silent: closing its session; if the node is still up, check the \
+             firewalls and proxies on the way to it"
+        );
+        Err(StreamError::Io(std::io::ErrorKind::TimedOut.into()))
+    }
+}
