@@ -348,15 +348,15 @@ fn config(keywords: &Keywords) -> Result<Config, String> {
     if let Some(millis) = positive("tcp_user_timeout")? {
         config.tcp_user_timeout(Duration::from_millis(millis.into()));
     }
-    if let Some(seconds) = positive("keepalives_idle")? {
-        config.keepalives_idle(Duration::from_secs(seconds.into()));
-    }
-    if let Some(seconds) = positive("keepalives_interval")? {
-        config.keepalives_interval(Duration::from_secs(seconds.into()));
-    }
-    if let Some(count) = positive("keepalives_count")? {
-        config.keepalives_retries(count);
-    }
+
+    // These are the times that a direct connection sets on the server. The server's probes don't
+    // pass a pooler, and don't tell this end that the connection is dead.
+    let idle = positive("keepalives_idle")?.unwrap_or(5);
+    let interval = positive("keepalives_interval")?.unwrap_or(1);
+    config
+        .keepalives_idle(Duration::from_secs(idle.into()))
+        .keepalives_interval(Duration::from_secs(interval.into()))
+        .keepalives_retries(positive("keepalives_count")?.unwrap_or(5));
     Ok(config)
 }
 

@@ -90,3 +90,21 @@ async fn each_request_checks_the_store(server: &PostgresServer, pooler: &PgBounc
     })
     .await;
 }
+
+/// A pooler does not pass on the keep-alive probes of the server.
+#[tokio::test]
+#[ignore = "needs PostgreSQL and PgBouncer"]
+async fn contract_c86_idle_connections_to_a_pooler_are_probed_within_seconds() {
+    let server = PostgresServer::new().await;
+    let pooler = PgBouncer::start(&server, 1).await;
+    let _store = noex_store::open(&pooler.url()).await.unwrap();
+    let filter = format!("dport = :{}", pooler.port);
+    eventually("each connection has a short timer", async || {
+        let mut ss = std::process::Command::new("ss");
+        ss.args(["-tnoHO", "state", "established", &filter]);
+        let sockets = String::from_utf8(ss.output().unwrap().stdout).unwrap();
+        let is_probed = |line: &str| line.contains("keepalive") && !line.contains("min");
+        !sockets.is_empty() && sockets.lines().all(is_probed)
+    })
+    .await;
+}
