@@ -26,7 +26,8 @@ use parking_lot::Mutex;
 
 use crate::call::{CallGuard, ReplyAddress};
 use crate::process::{
-    AnyProcess, Contained, Process, Scope, Unanswered, catch, set_unanswered_error,
+    AnyProcess, Contained, Process, Scope, Unanswered, catch, current_pid, fail_after_end,
+    fail_unanswered, set_unanswered_error,
 };
 use crate::{CallError, ExitReason, task, trace};
 
@@ -363,7 +364,7 @@ impl Effects {
             match effect {
                 Effect::Cast(cast) => self.send_cast(cast),
                 Effect::Other(send) | Effect::Notice(send) => {
-                    self.as_process(&CallError::ReplyDropped, send.into_inner());
+                    self.as_process(send.into_inner());
                 }
             }
         }
@@ -415,20 +416,26 @@ impl Effects {
     }
 
     fn poll_cast(&self, cast: &mut Cast, cx: &mut Context<'_>) -> Poll<()> {
-        self.as_process(&CallError::ReplyDropped, || cast.as_mut().poll(cx))
+        self.as_process(|| cast.as_mut().poll(cx))
             .unwrap_or(Poll::Ready(()))
     }
 
-    /// Runs `work` with the process as the sender. If `work` drops a reply handle, its call fails
-    /// with `error`. Returns `None` if the destructor of a message panics.
-    fn as_process<T>(&self, error: &CallError, work: impl FnOnce() -> T) -> Option<T> {
+    /// Runs `work` with the process as the sender, and fails the calls whose reply handle it drops.
+    /// Returns `None` if the destructor of a message panics.
+    fn as_process<T>(&self, work: impl FnOnce() -> T) -> Option<T> {
+        let (result, unanswered) = self.run_in_scope(work);
+        for call in unanswered {
+            call.fail(CallError::ReplyDropped);
+        }
+        result
+    }
+
+    /// Like [`as_process`](Self::as_process), but returns the calls instead of failing them.
+    fn run_in_scope<T>(&self, work: impl FnOnce() -> T) -> (Option<T>, Vec<Unanswered>) {
         let mut scope = Scope::Process(Arc::clone(&self.process));
         // A later handler can send the effects of earlier ones, which have their own traces.
         let (result, unanswered) = scope.run(|| catch(|| trace::outside(|| immediately(work))));
-        for call in unanswered.into_iter().flatten() {
-            call.fail(error.clone());
-        }
-        result.ok()
+        (result.ok(), unanswered.unwrap_or_default())
     }
 }
 
@@ -440,7 +447,20 @@ impl Drop for Effects {
                 Some(reason) => *reason,
                 None => ExitReason::error(self.unreleased_text),
             };
-            self.as_process(&CallError::Exited(reason), || drop(state));
+            let (_, calls) = self.run_in_scope(|| drop(state));
+            let pid = self.process.pid();
+            if !self.process.node().is_alive(pid) {
+                return fail_after_end(&self.process, calls, &reason);
+            }
+            for call in calls {
+                let error = CallError::Exited(reason.clone());
+                if current_pid() == Some(pid) {
+                    // The process is ending, and fails the call when its names are free.
+                    fail_unanswered(Unanswered::WithError(Box::new((call, error))));
+                } else {
+                    call.fail(error);
+                }
+            }
         }
     }
 }

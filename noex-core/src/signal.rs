@@ -113,7 +113,8 @@ pub enum Signal {
         /// The monitor's number.
         monitor: MonitorRef,
     },
-    /// The monitored process `pid` ended.
+    /// The monitored process `pid` ended. If the target is a node, that node frees the names of
+    /// `pid`, and `monitor` is the version of the names on the sender's node.
     Down {
         /// The process that ended.
         pid: Pid,

@@ -6,6 +6,7 @@ use std::future::Future;
 use std::sync::{Arc, OnceLock};
 
 use noex_core::mailbox::Info;
+use noex_core::node::ExitHook;
 use noex_core::{Creation, LocalNode, NameError, PeerEvent, Pid, WeakNode};
 use noex_gen_server::{GenServer, StartError};
 use parking_lot::{Mutex, MutexGuard};
@@ -118,8 +119,8 @@ impl Registry {
     }
 
     /// Registers a cluster-wide name for a process of this node. The name is released when the
-    /// process or the node ends. This node releases it before reporting the end of the process;
-    /// other nodes release it when the update reaches them.
+    /// process or the node ends. Each node releases it before it reports the end of the process
+    /// to a monitor, a link or a caller, and otherwise when the update reaches it.
     ///
     /// The current holder is replaced if its node is known to be down.
     ///
@@ -383,8 +384,7 @@ impl Registry {
 
     /// Called when the registry's process, `server`, starts.
     pub(crate) fn server_started(self: &Arc<Self>, node: &LocalNode, server: Pid) {
-        let registry = Arc::clone(self);
-        node.set_exit_hook(move |node, pid| registry.process_ended(node, pid));
+        node.set_exit_hook(Arc::clone(self) as _);
         let peers = node.monitor_nodes(server);
         let up: Vec<Creation> = peers.iter().map(|peer| peer.creation).collect();
         let mut driver = self.driver.lock();
@@ -393,13 +393,6 @@ impl Registry {
         }
         for input in driver.initial_inputs(node, &up) {
             self.handle_locked(&mut driver, node, input);
-        }
-    }
-
-    /// Releases the names and memberships of a process of this node that has ended.
-    fn process_ended(&self, node: &LocalNode, pid: Pid) {
-        if self.published.is_watched(pid) {
-            self.handle(node, Input::ProcessEnded { pid });
         }
     }
 
@@ -490,6 +483,22 @@ impl Registry {
             self.rescheduled.notify_one();
         }
         refused_by
+    }
+}
+
+impl ExitHook for Registry {
+    fn process_ended(&self, node: &LocalNode, pid: Pid) {
+        if self.published.is_watched(pid) {
+            self.handle(node, Input::ProcessEnded { pid });
+        }
+    }
+
+    fn version(&self) -> u64 {
+        self.driver.lock().machine().local_version()
+    }
+
+    fn remote_process_ended(&self, node: &LocalNode, pid: Pid, version: u64) {
+        self.handle(node, Input::RemoteProcessEnded { pid, version });
     }
 }
 

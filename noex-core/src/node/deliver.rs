@@ -95,6 +95,8 @@ impl LocalNode {
             } => {
                 if let Target::Process(watcher) = to {
                     self.down(*watcher, &Down::new(pid, monitor, reason));
+                } else if *to == Target::Node(self.creation()) && pid.creation() == from {
+                    self.deliver_end_notice(pid, monitor);
                 }
             }
             Signal::Stop { reason } => {
@@ -226,6 +228,9 @@ impl LocalNode {
         };
 
         let pid = missing_pid(to);
+        if reason == ExitReason::NoProcess {
+            self.announce_end(pid, [from.creation()]);
+        }
         self.notify(
             from,
             Signal::Down {
@@ -243,6 +248,9 @@ impl LocalNode {
             Some(_) | None => ExitReason::NoProcess,
         };
         if let Target::Process(to) = to {
+            if reason == ExitReason::NoProcess {
+                self.announce_end(*to, [from.creation()]);
+            }
             self.notify(
                 from,
                 Signal::Exit {

@@ -16,6 +16,7 @@ use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
 use super::dropped_casts::DroppedCasts;
+use super::exit_hook::ExitHook;
 use super::keyed_table::KeyedTables;
 use super::lease::Lease;
 use super::observe::Observers;
@@ -72,9 +73,6 @@ pub(super) const NODE_SERIAL: u64 = 0;
 #[derive(Clone)]
 pub struct LocalNode(Arc<Inner>);
 
-/// Called when a process of this node ends.
-type ExitHook = Box<dyn Fn(&LocalNode, Pid) + Send + Sync>;
-
 // The alignment keeps the fields out of the cache line of the `Arc`'s reference count, which all
 // threads write to.
 #[repr(align(64))]
@@ -103,7 +101,7 @@ pub(super) struct Inner {
     event_log: EventLog,
     skipped: SkipCounters,
     pub(super) extensions: Extensions,
-    exit_hook: OnceLock<ExitHook>,
+    pub(super) exit_hook: OnceLock<Arc<dyn ExitHook>>,
     inbound: InboundCalls,
     deadlines: Arc<Deadlines>,
     deadlock_reports: DeadlockReports,
@@ -410,14 +408,10 @@ impl LocalNode {
         self.0.extensions.insert(value);
     }
 
-    /// Sets a function that is called with the pid of each process of this node that ends. At that
-    /// time, the process no longer [runs](Self::is_alive), but its links, its monitors and
-    /// [`ended`](Self::ended) have not reported it yet. The function must not block.
-    ///
-    /// A node has one exit hook: later calls have no effect.
+    /// Sets the hook that is told of the ends of processes. Later calls have no effect.
     #[doc(hidden)]
-    pub fn set_exit_hook(&self, hook: impl Fn(&Self, Pid) + Send + Sync + 'static) {
-        self.0.exit_hook.get_or_init(|| Box::new(hook));
+    pub fn set_exit_hook(&self, hook: Arc<dyn ExitHook>) {
+        self.0.exit_hook.get_or_init(|| hook);
     }
 
     /// Returns `true` if both handles refer to the same node.
@@ -521,6 +515,7 @@ impl LocalNode {
         Pid::new(self.0.creation, NODE_SERIAL)
     }
 
+    /// Removes a process whose names are [free](Self::free_names), and reports its end.
     pub(crate) fn process_ended(&self, process: &dyn AnyProcess, reason: &ExitReason) {
         trace_ended(process, reason);
         let pid = process.pid();
@@ -530,7 +525,7 @@ impl LocalNode {
         self.0.processes.remove(&pid.serial());
         self.0.timers.forget(pid);
         if let Some(hook) = self.0.exit_hook.get() {
-            hook(self, pid);
+            hook.process_ended(self, pid);
         }
         self.notify_exit(pid, relations, reason);
         process.end(reason).notify(reason);

@@ -4,6 +4,7 @@ mod peer_quotas;
 mod calls;
 mod deliver;
 mod dropped_casts;
+mod exit_hook;
 mod keyed_table;
 mod lease;
 mod local_node;
@@ -19,6 +20,8 @@ mod skipped_time;
 mod timers;
 
 pub use deliver::Delivery;
+#[doc(hidden)]
+pub use exit_hook::ExitHook;
 pub use keyed_table::{EntityCall, EntityTable};
 pub use local_node::{LocalNode, WeakNode};
 pub use names::NameError;

@@ -58,6 +58,7 @@ impl LocalNode {
         } else if self.process(process).is_none() {
             // If the process ended in between, it may have sent its exit signal before this `Link`.
             // Send another exit signal.
+            self.announce_end(process, [other.creation()]);
             let signal = Signal::Exit {
                 from: process,
                 reason: ExitReason::NoProcess,
@@ -165,18 +166,24 @@ impl LocalNode {
     }
 
     /// Frees the names of a process that has ended.
-    pub(super) fn free_names(&self, pid: Pid, relations: &Mutex<Relations>) {
+    pub(crate) fn free_names(&self, pid: Pid, relations: &Mutex<Relations>) {
         let names = relations.lock().end_names();
         for name in names {
             self.inner()
                 .names
                 .remove_if(&*name, |_, holder| *holder == pid);
         }
+        if let Some(hook) = self.inner().exit_hook.get() {
+            hook.process_ended(self, pid);
+        }
     }
 
     /// Notifies all processes that have a relation with `pid` of its exit.
     pub(super) fn notify_exit(&self, pid: Pid, relations: &Mutex<Relations>, reason: &ExitReason) {
         let notifications = relations.lock().end();
+        let watchers = notifications.watchers.iter().map(|(watcher, _)| watcher);
+        let observers = watchers.chain(&notifications.links);
+        self.announce_end(pid, observers.map(|observer| observer.creation()));
 
         for (watcher, monitor) in notifications.watchers {
             self.notify(

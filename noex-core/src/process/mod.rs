@@ -31,6 +31,7 @@ pub(crate) use contained::{Clear, drop_silently};
 pub(crate) use panic::install_hook;
 pub use panic::{catch, catch_future, note_panic};
 pub(crate) use relations::{ExitEffect, Relations};
+pub(crate) use run::fail_after_end;
 pub(crate) use scope::{
     Scope, Unanswered, bind_thread, current_node, current_process_addr, discard, enter_node,
     fail_unanswered, is_current_node, set_unanswered_error, with_current_node,

@@ -228,8 +228,8 @@ pub(super) fn fail_all(unanswered: Vec<Unanswered>) {
     }
 }
 
-/// Cleans up after a process that ends, in this order: drops the state, closes the mailbox, fails
-/// open calls with the exit reason, frees the names, and only then notifies links and monitors.
+/// Cleans up after a process that ends, in this order: drops the state, closes the mailbox, frees
+/// the names, fails open calls with the exit reason, and only then notifies links and monitors.
 #[inline(never)]
 fn finish(
     process: &Arc<dyn AnyProcess>,
@@ -251,8 +251,26 @@ fn finish(
         (ExitReason::Normal, Some(panic)) => ExitReason::Panic(panic),
         (reason, _) => reason,
     };
-    for call in unanswered.into_iter().chain(late).flatten() {
+    let node = process.node();
+    node.free_names(process.pid(), process.relations());
+    for calls in [unanswered, late].into_iter().flatten() {
+        fail_after_end(process, calls, &reason);
+    }
+    node.process_ended(&**process, &reason);
+}
+
+/// Fails calls to a process that has ended, and whose names are free.
+pub(crate) fn fail_after_end(
+    process: &Arc<dyn AnyProcess>,
+    calls: Vec<Unanswered>,
+    reason: &ExitReason,
+) {
+    let callers = calls.iter().filter_map(Unanswered::remote_node);
+    process.node().announce_end(process.pid(), callers);
+    // As signals of the process, the errors can't overtake that notice.
+    let mut scope = Scope::Process(Arc::clone(process));
+    let _inside = scope.enter();
+    for call in calls {
         call.fail(CallError::Exited(reason.clone()));
     }
-    process.node().process_ended(&**process, &reason);
 }

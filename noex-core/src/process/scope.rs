@@ -10,7 +10,7 @@ use std::time::Duration;
 use super::contained::{Clear, drop_and_log};
 use super::{AnyProcess, Process};
 use crate::call::{CallError, LocalReplier, RemoteReplier};
-use crate::id::{EncodedKey, Pid};
+use crate::id::{Creation, EncodedKey, Pid};
 use crate::node::{LocalNode, node_of_runtime};
 
 /// A call that was left without a reply, because its reply handle was dropped.
@@ -31,6 +31,15 @@ impl Unanswered {
                 let (call, own_error) = *parts;
                 call.fail(own_error);
             }
+        }
+    }
+
+    /// Returns the node of the caller, unless the call was never encoded.
+    pub(super) fn remote_node(&self) -> Option<Creation> {
+        match self {
+            Self::Local(_) => None,
+            Self::Remote(remote) => Some(remote.address().node),
+            Self::WithError(parts) => parts.0.remote_node(),
         }
     }
 }

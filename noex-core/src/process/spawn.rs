@@ -233,6 +233,7 @@ impl LocalNode {
     #[cold]
     fn end_unstarted(&self, process: &dyn AnyProcess, panic: Panic) {
         process.close();
+        self.free_names(process.pid(), process.relations());
         self.process_ended(process, &ExitReason::Panic(panic));
     }
 

@@ -3,11 +3,11 @@
 use std::future::{Future, Ready};
 use std::pin::Pin;
 use std::sync::Arc;
-use std::sync::mpsc::channel;
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
 use noex_core::mailbox::{Incoming, Info};
+use noex_core::node::{Ended, ExitHook};
 use noex_core::process::{Process, Receiver, SpawnOptions};
 use noex_core::task::spawn_on;
 use noex_core::{
@@ -276,20 +276,39 @@ async fn contract_c57_a_local_name_is_gone_with_its_process() {
     assert!(node.names().is_empty());
 }
 
+/// Records for each call whether the process runs, and whether its end was reported.
+struct Hook {
+    ended: Mutex<Ended>,
+    calls: Mutex<Vec<(bool, Poll<ExitReason>)>>,
+}
+
+impl ExitHook for Hook {
+    fn process_ended(&self, node: &LocalNode, pid: Pid) {
+        let mut cx = Context::from_waker(Waker::noop());
+        let reported = Pin::new(&mut *self.ended.lock()).poll(&mut cx);
+        self.calls.lock().push((node.is_alive(pid), reported));
+    }
+
+    fn version(&self) -> u64 {
+        0
+    }
+
+    fn remote_process_ended(&self, _node: &LocalNode, _pid: Pid, _version: u64) {}
+}
+
 #[tokio::test]
 async fn the_exit_hook_is_called_before_the_end_of_a_process_is_reported() {
     let (_net, nodes) = Net::of(1);
     let node = &nodes[0];
     let (process, _) = listener(node);
-    let ended = Mutex::new(Some(node.ended(process.pid())));
-    let (tx, calls) = channel();
-    node.set_exit_hook(move |node, pid| {
-        let mut ended = ended.lock().take().expect("only one process ends");
-        let reported = Pin::new(&mut ended).poll(&mut Context::from_waker(Waker::noop()));
-        tx.send((pid, node.is_alive(pid), reported)).unwrap();
+    let hook = Arc::new(Hook {
+        ended: Mutex::new(node.ended(process.pid())),
+        calls: Mutex::default(),
     });
+    node.set_exit_hook(Arc::clone(&hook) as _);
     end(node, &process, ExitReason::Shutdown).await;
-    assert_eq!(calls.try_recv(), Ok((process.pid(), false, Poll::Pending)));
+    let expected = [(true, Poll::Pending), (false, Poll::Pending)];
+    assert_eq!(*hook.calls.lock(), expected);
 }
 
 #[tokio::test]

@@ -51,6 +51,15 @@ impl Entry {
         }
     }
 
+    /// Returns the process that a look-up finds through this entry, if any.
+    pub(crate) fn process(&self) -> Option<Pid> {
+        match self {
+            Self::Claim { claim, .. } => claim.process(),
+            Self::Member { pid, .. } => Some(*pid),
+            Self::Rank { .. } => None,
+        }
+    }
+
     pub(crate) fn origin(&self) -> Creation {
         self.owner().creation()
     }

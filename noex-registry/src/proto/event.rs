@@ -95,6 +95,8 @@ pub(crate) enum Input {
     UnwatchGroup { group: Arc<str>, watcher: Pid },
     /// A process of this node ended.
     ProcessEnded { pid: Pid },
+    /// A process of another node ended, and has no entries in this version of that node's entries.
+    RemoteProcessEnded { pid: Pid, version: u64 },
     /// A node is up.
     NodeUp { node: Creation },
     /// A node is down.

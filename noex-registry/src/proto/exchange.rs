@@ -1,8 +1,9 @@
 //! Pure: how the machine handles messages from other registries, and fetches what it missed.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
-use noex_core::Creation;
+use noex_core::{Creation, Pid};
 
 use super::entry::{Entry, Key};
 use super::event::{Now, Output};
@@ -10,6 +11,7 @@ use super::machine::Machine;
 use super::message::{
     Answer, Change, Confirm, Delta, Fetch, Message, State, Summary, Unregister, Versions,
 };
+use super::node_pid::is_node_pid;
 use super::origins::Part;
 use super::sharing::Sharing;
 use super::versions::sum_of;
@@ -61,6 +63,20 @@ impl Machine {
             }
             Message::Confirmed(Confirm { version, .. }) => self.confirmed(from, version),
             Message::Answer(Answer { round, version }) => self.answered(from, round, version),
+        }
+    }
+
+    /// Removes the entries of a process of another node, before the delta that does so has arrived.
+    pub(super) fn remote_process_ended(&mut self, pid: Pid, version: u64, now: Now) {
+        let origin = pid.creation();
+        if origin == self.me || is_node_pid(pid) {
+            return;
+        }
+        // The node is up, because it has a session. That input may still be on its way.
+        self.origins.up(origin, now.at);
+        self.origins.process_ended(pid, version);
+        for entry in self.table.entries_of_process(pid) {
+            self.insert_ended(&entry);
         }
     }
 
@@ -223,8 +239,26 @@ impl Machine {
         if let Entry::Claim { claim, .. } = entry {
             self.clock.update(claim.history.since());
         }
-        if self.table.insert(entry) {
+        if entry
+            .process()
+            .is_some_and(|pid| self.origins.has_ended(pid))
+        {
+            self.insert_ended(entry);
+        } else if self.table.insert(entry) {
             self.publish(&entry.key());
+        }
+    }
+
+    /// Changes an entry of another node as that node has done when the entry's process ended.
+    fn insert_ended(&mut self, entry: &Entry) {
+        if let Entry::Claim { name, claim } = entry
+            && let Some(host) = claim.host
+        {
+            let name = Arc::clone(name);
+            let claim = claim.with_pid(host);
+            self.insert(entry.origin(), &Entry::Claim { name, claim });
+        } else {
+            self.remove(&entry.key(), entry.origin());
         }
     }
 

@@ -162,6 +162,9 @@ impl Machine {
             }
             Input::UnwatchGroup { group, watcher } => self.unwatch_group(&group, watcher),
             Input::ProcessEnded { pid } => self.process_ended(pid),
+            Input::RemoteProcessEnded { pid, version } => {
+                self.remote_process_ended(pid, version, now);
+            }
             Input::NodeUp { node } => self.node_up(node, now),
             Input::NodeDown { node } => self.node_down(node, now),
             Input::Neighbours {
@@ -251,7 +254,6 @@ impl Machine {
         self.table.claim(name, self.me).is_some()
     }
 
-    #[cfg(test)]
     pub(crate) const fn local_version(&self) -> u64 {
         self.local.version()
     }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use noex_core::Creation;
+use noex_core::{Creation, Pid};
 
 use super::entry::Key;
 use super::message::{Delta, State};
@@ -44,6 +44,9 @@ struct Origin {
     /// The version for which the origin has requested a confirmation, until that confirmation is
     /// sent.
     unconfirmed: Option<u64>,
+    /// Processes that are known to have ended, each with a version in which it has no entries. The
+    /// earlier versions can still arrive, and must not bring the entries back.
+    ended: BTreeMap<Pid, u64>,
 }
 
 /// The result of adding one part of a node's state to the parts received earlier.
@@ -73,6 +76,7 @@ impl Origins {
             ahead: BTreeMap::new(),
             parts: None,
             unconfirmed: None,
+            ended: BTreeMap::new(),
         });
     }
 
@@ -190,6 +194,21 @@ impl Origins {
         if is_new { Some(ready) } else { None }
     }
 
+    /// Records that a process has ended, and has no entries in this version of its node.
+    pub(crate) fn process_ended(&mut self, pid: Pid, version: u64) {
+        if let Some(origin) = self.known.get_mut(&pid.creation())
+            && origin.version < version
+        {
+            origin.ended.insert(pid, version);
+        }
+    }
+
+    /// Returns `true` if entries of this process are outdated, because it has ended.
+    pub(crate) fn has_ended(&self, pid: Pid) -> bool {
+        let origin = self.known.get(&pid.creation());
+        origin.is_some_and(|origin| origin.ended.contains_key(&pid))
+    }
+
     /// Records that `origin` wants a confirmation as soon as this node knows `version` of its
     /// entries.
     pub(crate) fn request_confirmation(&mut self, origin: Creation, version: u64) {
@@ -255,6 +274,13 @@ impl Origins {
 impl Origin {
     /// Removes and returns the deltas that follow the known version without a gap.
     fn take_ready(&mut self) -> Vec<Delta> {
+        // Do this before the version rises, because the returned deltas are not applied yet.
+        while let Some(first) = self.ended.first_entry()
+            && *first.get() <= self.version
+        {
+            first.remove();
+        }
+
         let mut ready = Vec::new();
         self.ahead.retain(|_, delta| delta.after > self.version);
         while let Some(delta) = self.ahead.remove(&self.version) {

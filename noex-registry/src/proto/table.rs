@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 use std::sync::Arc;
 
-use noex_core::Creation;
+use noex_core::{Creation, Pid};
 
 use super::claim::{Claim, winner};
 use super::entry::{Entry, Key};
@@ -22,6 +22,8 @@ pub(crate) struct Table {
     /// The keys of each node's entries. Group memberships are stored only here, because the key of
     /// a membership already contains its group and its pid.
     origins: BTreeMap<Creation, BTreeSet<Key>>,
+    /// The keys of the entries that lead to each process.
+    processes: BTreeSet<(Pid, Key)>,
     /// The rank of each node. Nodes with the rank `RANK_MAX` are omitted.
     ranks: BTreeMap<Creation, u32>,
 }
@@ -39,6 +41,15 @@ impl Table {
     /// Inserts an entry, replacing any entry of the same node with the same key. Returns `true` if
     /// there is a change to publish.
     pub(crate) fn insert(&mut self, entry: &Entry) -> bool {
+        let key = entry.key();
+        let replaced = self.entry(&key, entry.origin());
+        if let Some(pid) = replaced.as_ref().and_then(Entry::process) {
+            self.processes.remove(&(pid, key.clone()));
+        }
+        if let Some(pid) = entry.process() {
+            self.processes.insert((pid, key));
+        }
+
         match entry {
             Entry::Claim { name, claim } => self.insert_claim(name, *claim),
             Entry::Member { .. } => self.insert_key(entry.origin(), entry.key()),
@@ -59,6 +70,9 @@ impl Table {
             self.origins.remove(&origin);
         }
         let entry = self.entry(key, origin);
+        if let Some(pid) = entry.as_ref().and_then(Entry::process) {
+            self.processes.remove(&(pid, key.clone()));
+        }
         match key {
             Key::Name(name) => self.remove_claim(name, origin),
             Key::Member { .. } => {}
@@ -134,6 +148,15 @@ impl Table {
         let keys = self.origins.get(&origin).into_iter();
         keys.flat_map(move |keys| keys.range::<Key, _>((after, Bound::Unbounded)))
             .filter_map(move |key| self.entry(key, origin))
+    }
+
+    /// Returns the entries that lead to a process.
+    pub(crate) fn entries_of_process(&self, pid: Pid) -> Vec<Entry> {
+        self.processes
+            .range((pid, Key::Rank)..)
+            .take_while(|(other, _)| *other == pid)
+            .filter_map(|(_, key)| self.entry(key, pid.creation()))
+            .collect()
     }
 
     /// Returns the entry of the node `origin` with this key, if it exists.

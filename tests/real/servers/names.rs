@@ -268,3 +268,24 @@ async fn all_have_registered(node: &Node, others: &[&str], count: usize) {
     })
     .await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn contract_c86_a_name_is_free_when_its_holder_has_stopped_or_failed_a_call() {
+    let mesh = Mesh::start(["b"]).await;
+    let _inside = mesh.enter();
+    for round in 0..40 {
+        let name = format!("session-{round}");
+        let start = |reply| ProbeCall::Start(name.clone(), reply);
+        let remote = ask("probe-b", start).await.unwrap();
+        Probe::stop(remote).await.unwrap();
+        let local = Probe::start(()).name(Global(name.clone())).await.unwrap();
+
+        let panic = |reply| ProbeCall::Panic("on purpose".into(), reply);
+        let failed = Probe::call(local.pid(), panic).await;
+        assert!(matches!(
+            failed,
+            Err(CallError::Exited(ExitReason::Panic(_)))
+        ));
+        assert_eq!(mesh.registry().whereis(&name), None);
+    }
+}

@@ -19,6 +19,7 @@
 mod supervisors;
 mod asking;
 mod remote_start;
+mod ended_names;
 
 mod scenarios;
 mod check;
