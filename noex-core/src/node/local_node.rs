@@ -519,15 +519,12 @@ impl LocalNode {
     pub(crate) fn process_ended(&self, process: &dyn AnyProcess, reason: &ExitReason) {
         trace_ended(process, reason);
         let pid = process.pid();
-        let relations = process.relations();
-        // Free the names first, so that a name never refers to a process that is not in the table.
-        self.free_names(pid, relations);
         self.0.processes.remove(&pid.serial());
         self.0.timers.forget(pid);
         if let Some(hook) = self.0.exit_hook.get() {
             hook.process_ended(self, pid);
         }
-        self.notify_exit(pid, relations, reason);
+        self.notify_exit(pid, process.relations(), reason);
         process.end(reason).notify(reason);
     }
 }
