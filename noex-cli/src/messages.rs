@@ -198,7 +198,7 @@ pub(crate) struct Line<'a> {
     parked: bool,
     /// The time of the next attempt after a failure.
     #[serde(skip_serializing_if = "Option::is_none")]
-    retry_at: Option<u64>,
+    retry_at: Option<StoredTime>,
     failures: u32,
     error: Option<&'a str>,
     cast: Value,
@@ -217,9 +217,8 @@ struct JobFields {
 impl<'a> Line<'a> {
     pub(crate) fn with_last_run(receiver: &'a Key, message: &'a Message) -> Self {
         let time = WaitingMessage::new(receiver, message).last_run;
-        let time = time.and_then(|time| time.duration_since(SystemTime::UNIX_EPOCH).ok());
         Self {
-            last_run: time.map(StoredTime::floor),
+            last_run: time.and_then(stored_time),
             ..Self::new(receiver, message)
         }
     }
@@ -227,7 +226,6 @@ impl<'a> Line<'a> {
     pub(crate) fn new(receiver: &'a Key, message: &'a Message) -> Self {
         let data = json::of(&stored_cast_of(&message.data));
         let waiting = WaitingMessage::new(receiver, message);
-        let is_retried = matches!(waiting.status, MessageStatus::RetryAt(_));
 
         let mut steps = Vec::new();
         for (name, value) in steps_of(message) {
@@ -249,10 +247,9 @@ impl<'a> Line<'a> {
             last_run: None,
             since: message.since.as_millis(),
             parked: message.due.is_parked(),
-            retry_at: if is_retried {
-                Some(message.due.time().as_millis())
-            } else {
-                None
+            retry_at: match waiting.status {
+                MessageStatus::RetryAt(time) => stored_time(time),
+                _ => None,
             },
             failures: waiting.failures,
             error: message.error.as_deref(),
@@ -265,4 +262,9 @@ impl<'a> Line<'a> {
             }),
         }
     }
+}
+
+fn stored_time(time: SystemTime) -> Option<StoredTime> {
+    let time = time.duration_since(SystemTime::UNIX_EPOCH).ok()?;
+    Some(StoredTime::floor(time))
 }

@@ -47,6 +47,11 @@ impl NextAttempt {
         self.0 > stored!(last_filed) && self.0 < Self::LATEST.0
     }
 
+    /// Returns `true` if the row is due, and this value does not say since when.
+    pub(crate) fn is_mark(self) -> bool {
+        self <= Self::HASTENED || self.is_filed()
+    }
+
     pub(crate) fn is_filed(self) -> bool {
         Self::FILED.contains(&self)
     }

@@ -52,7 +52,8 @@ pub enum MessageStatus {
     /// It has not failed. It waits for its receiver, for an earlier message of its sender, or for
     /// the time of its timer. Its handler may be running.
     Waiting,
-    /// It has failed, and is tried again from this time on.
+    /// It has failed, and is tried again from this time on. If an operator has ended its delay, or it
+    /// only waits for the turn of its key, this is its [`since`](WaitingMessage::since).
     RetryAt(SystemTime),
     /// It is not tried until an operator retries it. If it has no failures, an operator has parked
     /// it.
@@ -78,9 +79,8 @@ impl MessageStatus {
     }
 }
 
-/// A filed job is due, but does not say since when.
 fn retry_time(row: &Message) -> StoredTime {
-    if row.due.is_filed() {
+    if row.due.is_mark() {
         row.since
     } else {
         row.due.time()
