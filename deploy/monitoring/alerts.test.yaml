@@ -97,6 +97,18 @@ tests:
               runbook: docs/guide/troubleshooting.md#a-job-fails
       - { eval_time: 16m, alertname: NoexJobsFail, exp_alerts: [] }
 
+  # One job in a hundred of `order.mail` gives up. The only job of `order.pay` does so in minute 10.
+  - interval: 1m
+    input_series:
+      - { series: 'noex_jobs_ended_total{job="shop",instance="a",function="order.mail",outcome="done"}', values: 0+99x30 }
+      - { series: 'noex_jobs_ended_total{job="shop",instance="b",function="order.mail",outcome="gave_up"}', values: 0+1x30 }
+      - { series: 'noex_jobs_ended_total{job="shop",instance="a",function="order.pay",outcome="done"}', values: 7x30 }
+      - { series: 'noex_jobs_ended_total{job="shop",instance="b",function="order.pay",outcome="gave_up"}', values: 0x9 1x20 }
+    promql_expr_test:
+      - { eval_time: 9m, expr: 'count(ALERTS{alertname="NoexJobsGiveUp"})', exp_samples: [] }
+      - { eval_time: 10m, expr: 'count(ALERTS{alertname="NoexJobsGiveUp",alertstate="firing"})', exp_samples: [{ value: 1 }] }
+      - { eval_time: 26m, expr: 'count(ALERTS{alertname="NoexJobsGiveUp"})', exp_samples: [] }
+
   # In minute 10, the only node with a function crashes. Its jobs stay stored as running.
   - interval: 1m
     input_series:

@@ -295,6 +295,16 @@ groups:
           summary: 'Jobs of {{ $labels.function }} fail{{ with $labels.step }} in the step {{ . }}{{ end }}: {{ $labels.error }}'
           runbook: docs/guide/troubleshooting.md#a-job-fails
 
+      # It adds up the nodes, so it also fires if jobs are too rare for `NoexJobsFail`.
+      - alert: NoexJobsGiveUp
+        expr: |
+          sum by (job, function) (increase(noex_jobs_ended_total{outcome="gave_up"}[15m]))
+            / sum by (job, function) (increase(noex_jobs_ended_total[15m])) > 0.05
+        labels: { severity: warning }
+        annotations:
+          summary: 'More than 5 % of the jobs of {{ $labels.function }} give up'
+          runbook: docs/guide/troubleshooting.md#a-job-fails
+
       - alert: NoexJobsParked
         expr: max by (job, function) (noex_store_jobs{status="parked"}) > 0
         for: 1m

@@ -51,6 +51,7 @@ pub use blame::{Blame, Eviction, OUTSIDE_CAUSES};
 pub use conflicts::{ClusterName, Conflicts, JoinScope, Joiner, States};
 pub use jobs::{Attempt, JobFunction, JobQueue, Jobs, StepType, StepWitness};
 pub use jobs::{Controls, Failing, JobActivity, JobKey, KeyShape, Summary, key_text};
+pub use jobs::{Ends, GivenUp};
 pub use jobs::{Urgency, VACATE_TIME, Vacate};
 pub use jobs::{
     has_queue, job_function_of, job_host_name, job_kind, job_queue_name, with_first_steps,

@@ -11,7 +11,9 @@ use noex_gen_server::durable::JobId;
 
 use super::JobError;
 use super::changes::{Effect, Reason};
+use super::ends::{Ends, GivenUp, RecentEnds};
 use super::error_group::{error_group, split_step};
+use super::queue::DISCARDED;
 use crate::backend::StoredTime;
 
 /// Ends and failures are counted in periods of this length, for as long as the window.
@@ -42,6 +44,7 @@ pub(crate) struct Activity {
     /// When a queue has read that the function is paused, unless one has read otherwise since.
     pub(super) paused_at: Option<StoredTime>,
     totals: Counts,
+    ends: RecentEnds,
     periods: VecDeque<(u64, Counts)>,
     /// The jobs that have failed, and have had no success since.
     failed: BTreeMap<JobId, Failed>,
@@ -94,8 +97,14 @@ pub struct JobActivity {
     pub failed: u64,
     /// The jobs that end in a second.
     pub end_rate: f32,
+    /// Those of them that give up.
+    pub gave_up_rate: f32,
     /// The attempts that fail in a second.
     pub failure_rate: f32,
+    /// The jobs of the last hour, without those that an operator has discarded.
+    pub ends: Ends,
+    /// The last ones of them that have given up.
+    pub given_up: Vec<GivenUp>,
     /// Set while most jobs fail.
     pub failing: Option<Failing>,
     /// Whether an operator has paused the function. Then it does not count as failing.
@@ -122,6 +131,7 @@ impl Activity {
             Effect::Finish(job, _) => {
                 counts = self.handle_success(job.id);
                 counts.done = 1;
+                self.ends.handle_done(now);
             }
             Effect::Advance(job) if self.failed.contains_key(&job.id) => {
                 counts = self.handle_success(job.id);
@@ -138,6 +148,9 @@ impl Activity {
                     );
                 }
                 counts.gave_up = 1;
+                if cause != DISCARDED {
+                    self.ends.handle_given_up(job, cause, now);
+                }
             }
             Effect::Keep { job, reason } if *reason == Reason::Failure => {
                 let error = job.error.clone().unwrap_or_default();
@@ -199,7 +212,10 @@ impl Activity {
             gave_up: self.totals.gave_up,
             failed: self.totals.failed_attempts,
             end_rate: rate(latest.done + latest.gave_up),
+            gave_up_rate: rate(latest.gave_up),
             failure_rate: rate(latest.failed_attempts),
+            ends: self.ends.report(now),
+            given_up: self.ends.given_up.clone().into(),
             failing: (is_failing && !is_paused).then(|| self.most_common_error()),
             is_paused,
         }
@@ -390,6 +406,27 @@ mod tests {
             failing_seconds(1, |_, second| (600..610).contains(&second)),
             [0; 0]
         );
+    }
+
+    #[test]
+    fn the_jobs_that_gave_up_are_counted_for_an_hour_unless_they_were_discarded() {
+        let at = |minute: u64| StoredTime::from_millis(minute * 60_000);
+        let give_up = |cause: &str| Effect::Abandon(job(0).into(), JobError::GaveUp(cause.into()));
+        let mut activity = Activity::default();
+        activity.handle(&give_up("down"), at(1));
+        activity.handle(&Effect::Finish(job(0), None), at(2));
+        for minute in 10..30 {
+            activity.handle(&give_up("no card 7"), at(minute));
+        }
+        activity.handle(&give_up(DISCARDED), at(30));
+
+        let JobActivity { ends, given_up, .. } = activity.report(0, at(50));
+        assert_eq!((ends.done, ends.gave_up, ends.streak), (1, 21, 20));
+        assert_eq!((ends.streak_since, &*ends.error), (at(10), "no card #"));
+        assert_eq!((given_up.len(), given_up[0].time), (10, at(29)));
+        assert_eq!(activity.report(0, at(80)).ends.gave_up, 9);
+        let JobActivity { ends, given_up, .. } = activity.report(0, at(90));
+        assert_eq!((ends.gave_up, ends.streak, given_up.len()), (0, 0, 0));
     }
 
     #[test]

@@ -6,8 +6,11 @@ const BYTES_MAX: usize = 200;
 /// A short number after one of these words tells the cause, and not the case.
 const BEFORE_CODES: [&str; 5] = ["status", "code", "error", "errno", "http"];
 
-/// Replaces the words of `error` that have a digit or an `@` with `#`, except for status codes.
-/// Applying it to its own result changes nothing.
+/// In the errors of noex itself, a limit follows these words. It is the same for all jobs.
+const BEFORE_LIMITS: [&str; 3] = ["no step within ", "no step for ", "has not ended within "];
+
+/// Replaces the words of `error` that have a digit or an `@` with `#`, except for status codes and
+/// time limits. Applying it to its own result changes nothing.
 pub(crate) fn error_group(error: &str) -> String {
     let (step, cause) = split_step(error);
     let mut group = String::new();
@@ -51,6 +54,7 @@ fn masked(mut text: &str, is_name: bool) -> String {
         match (numbers.next(), numbers.next()) {
             _ if word.contains('@') => masked.push('#'),
             (None, _) => masked.push_str(word),
+            _ if BEFORE_LIMITS.iter().any(|words| masked.ends_with(words)) => masked.push_str(word),
             (Some(number), None) if is_name => masked.push_str(&word.replacen(number, "#", 1)),
             (Some(number), None) if is_code(previous, word, number) => masked.push_str(word),
             (Some(_), _) => masked.push('#'),
@@ -83,6 +87,15 @@ mod tests {
             ("refused (os error 111)", "refused (os error 111)"),
             ("error 9b2d-11ef at 10.0.0.1:80", "error # at #:#"),
             ("Custom(\"timeout\")", "Custom(\"timeout\")"),
+            (
+                "it has stored no step within 1.5s",
+                "it has stored no step within 1.5s",
+            ),
+            (
+                "it has stored no step for 23 hours",
+                "it has stored no step for 23 hours",
+            ),
+            ("no answer within 1234ms", "no answer within #"),
             ("two\nlines", "two lines"),
             (&long, &long[..200]),
             (&"x".repeat(900), &"x".repeat(400)),

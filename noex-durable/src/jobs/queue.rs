@@ -36,7 +36,7 @@ use crate::messages::{has_reached_a_limit, stored_cause};
 /// For how long the rows of a page are used. An operator may have parked them since.
 const PAGE_TIME: Duration = Duration::from_secs(1);
 
-const DISCARDED: &str = "an operator has discarded it";
+pub(super) const DISCARDED: &str = "an operator has discarded it";
 
 /// The values of `due` that a page can have.
 pub(super) type Times = RangeInclusive<NextAttempt>;

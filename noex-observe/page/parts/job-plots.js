@@ -8,11 +8,17 @@ import { Line } from './chart.js';
 const FIGURES = [
   { name: 'waiting', label: 'Waiting', format: short },
   { name: 'running', label: 'Running', format: short },
-  { name: 'end_rate', label: 'Ends per second', format: rate },
+  { name: 'done_rate', label: 'Done per second', format: rate },
+  { name: 'gave_up', label: 'Gave up, last hour', format: short, tone: 'warning' },
   { name: 'failure_rate', label: 'Failures per second', format: rate, tone: 'warning' },
   { name: 'retried', label: 'Waiting for a retry', format: short, tone: 'warning' },
   { name: 'oldest', label: 'Age of the oldest', format: (age) => (age > 0 ? span(age) : '–') },
 ];
+
+export const withDoneRate = (point) => ({
+  ...point,
+  done_rate: Math.max(0, point.end_rate - (point.gave_up_rate ?? 0)),
+});
 
 // Returns the points of one figure for a `Line`. An idle function has no `figures`.
 export function pointsOf(times, figures, name) {

@@ -1,13 +1,17 @@
 // A job in the store.
 
 import { usePage } from '../data.js';
-import { count, plural, span } from '../format.js';
+import { count, moment, plural, span } from '../format.js';
 import { html } from '../html.js';
+import { useState } from '../render.js';
 import { EntityLink, Link } from './common.js';
 import { JobBars } from './job-bars.js';
 
 // The kinds of jobs begin with this, and so do the names of the supervisors of their queues.
 const PREFIX = 'noex.job:';
+
+// How many of the jobs that gave up are shown at first.
+const GIVEN_UP_FIRST = 4;
 
 export const isOfJobs = (name) => Boolean(name?.startsWith(PREFIX));
 export const functionOf = (kind) => kind.slice(PREFIX.length);
@@ -57,4 +61,32 @@ export function Job(props) {
       </div>
       ${children}
     </article>`;
+}
+
+// The last jobs of a function that have given up. The page of the owner has their attempts.
+export function GivenUp({ kind }) {
+  const page = usePage();
+  const [limit, setLimit] = useState(GIVEN_UP_FIRST);
+  const jobs = (page.moment.given_up ?? []).filter((it) => it.kind === kind);
+  if (jobs.length === 0) return null;
+  jobs.sort((a, b) => b.time - a.time);
+  return html`
+    <section class="card groups given-up" aria-label="Jobs that gave up">
+      <h3>The last jobs that gave up</h3>
+      <ol>
+        ${jobs.slice(0, limit).map(
+          ({ job, time, owner, error }) => html`
+          <li key=${job}>
+            <time>${moment(time, page.now)}</time>
+            <${EntityLink} server=${owner} />
+            <code>${error}</code>
+            <small>${job}</small>
+          </li>`,
+        )}
+      </ol>
+      ${
+        jobs.length > limit &&
+        html`<button class="link" onClick=${() => setLimit(Infinity)}>Show more</button>`
+      }
+    </section>`;
 }

@@ -9,8 +9,8 @@ import { Line } from '../parts/chart.js';
 import { Choice, Empty, Filter, Link, Mark, SignInTo } from '../parts/common.js';
 import { JobControls, summaryOf } from '../parts/job-controls.js';
 import { Errors, Keys } from '../parts/job-groups.js';
-import { JobPlots, pointsOf } from '../parts/job-plots.js';
-import { functionOf, isOfJobs } from '../parts/jobs.js';
+import { JobPlots, pointsOf, withDoneRate } from '../parts/job-plots.js';
+import { GivenUp, functionOf, isOfJobs } from '../parts/jobs.js';
 import { Waiting } from '../parts/waiting.js';
 
 // A node records the figures about this often.
@@ -46,11 +46,13 @@ export function Jobs() {
     (backlog ?? []).map((it) => it.kind),
   ];
   const problemOf = (kind) => moment.problems.find(({ subject }) => subject.child === kind);
+  const figuresOf = (kind) =>
+    route.at ? functions[kind] : withLatest(functions[kind], backlog, kind);
   const rows = [...new Set(names.flat())].sort().map((kind) => ({
     kind,
     ...backlog?.find((it) => it.kind === kind),
     isFailing: problemOf(kind)?.title.endsWith('fail'),
-    figures: route.at ? functions[kind] : withLatest(functions[kind], backlog, kind),
+    figures: figuresOf(kind)?.map(withDoneRate),
     note: summaryOf(controls[kind]) || (problemOf(kind)?.title.endsWith('paused') && 'paused'),
   }));
   const worst = rows.find((it) => it.parked > 0) ?? rows.find((it) => it.isFailing);
@@ -75,6 +77,7 @@ export function Jobs() {
       <${Choice} label="Period" options=${PERIODS} value=${period} onChange=${setPeriod} />
     </header>
     <${JobPlots} times=${times} ...${rows.find((it) => it.kind === kind)} />
+    <${GivenUp} key=${kind} kind=${kind} />
     ${
       isAllowed
         ? html`<${Details} key=${kind} controls=${controls[kind]} ...${shared} />`
@@ -119,8 +122,9 @@ const Functions = ({ rows, times, chosen }) => html`
       <thead><tr>
         <th>Jobs of</th><th class="number">Waiting</th><th class="number">Running</th>
         <th class="number">Retried</th><th class="number">Parked</th>
-        <th class="number medium">Oldest</th><th class="number medium">Ends/s</th>
-        <th class="wide share"><span class="hidden">Ends over time</span></th>
+        <th class="number medium" title="In the last hour">Gave up</th>
+        <th class="number medium">Oldest</th><th class="number medium">Done/s</th>
+        <th class="wide share"><span class="hidden">Done over time</span></th>
       </tr></thead>
       <tbody>
         ${rows.map(
@@ -147,8 +151,9 @@ function Counts({ kind, note, isFailing, isOpen, times, figures, ...counts }) {
       <td class="number">${count(running)}</td>
       <td class="number">${count(retried)}</td>
       <td class="number">${parked > 0 && html`<${Mark} level="failure" /> `}${count(parked)}</td>
+      <td class="number medium gave-up">${count(figures?.at(-1).gave_up ?? 0)}</td>
       <td class="number medium">${waiting > 0 ? span(oldest) : '–'}</td>
-      <td class="number medium">${rate(figures?.at(-1).end_rate ?? 0)}</td>
-      <td class="wide"><${Line} points=${pointsOf(times, figures, 'end_rate')} /></td>
+      <td class="number medium">${rate(figures?.at(-1).done_rate ?? 0)}</td>
+      <td class="wide"><${Line} points=${pointsOf(times, figures, 'done_rate')} /></td>
     </tr>`;
 }

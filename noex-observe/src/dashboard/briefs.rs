@@ -7,6 +7,7 @@
 use std::collections::BTreeMap;
 
 use noex_core::NodeId;
+use noex_durable::Ends;
 use serde::{Deserialize, Serialize};
 
 use super::job_history::JobRates;
@@ -34,6 +35,8 @@ pub(crate) struct Brief {
     pub(super) versions: Option<Versions>,
     /// The rates of each kind of jobs that has had a recent end or failure.
     pub(super) jobs: BTreeMap<String, JobRates>,
+    /// How the jobs of each kind have ended in the last hour.
+    pub(super) ends: BTreeMap<String, Ends>,
     /// The number of nodes that have forwarded this brief.
     pub(super) hops: u8,
 }

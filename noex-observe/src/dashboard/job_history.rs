@@ -13,11 +13,12 @@ use super::report::{Millis, millis};
 /// The most points of a plot.
 const POINTS_MAX: usize = 180;
 
-/// The jobs that end in a second, and the attempts that fail.
+/// The jobs that end in a second, those of them that give up, and the attempts that fail.
 #[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub(super) struct JobRates {
     pub(super) end_rate: f32,
+    pub(super) gave_up_rate: f32,
     pub(super) failure_rate: f32,
 }
 
@@ -25,7 +26,7 @@ pub(super) struct JobRates {
 #[derive(Debug, Default)]
 pub(super) struct JobPoint(BTreeMap<String, JobFigures>);
 
-/// Each job counts in one of the four numbers.
+/// Each stored job counts in one of the first four numbers.
 #[derive(Debug, Clone, Copy, Default, Serialize)]
 pub(super) struct JobFigures {
     waiting: u64,
@@ -33,6 +34,8 @@ pub(super) struct JobFigures {
     retried: u64,
     parked: u64,
     oldest: Millis,
+    /// The jobs that have given up in the hour before.
+    gave_up: u64,
     #[serde(flatten)]
     rates: JobRates,
 }
@@ -49,15 +52,22 @@ impl JobPoint {
                     retried: jobs.retried,
                     parked: jobs.parked,
                     oldest: millis(jobs.oldest),
-                    rates: JobRates::default(),
+                    ..JobFigures::default()
                 };
                 kinds.insert(jobs.kind.clone(), figures);
             }
         }
-        for (kind, rates) in briefs.flat_map(|brief| &brief.jobs) {
-            let sum = &mut kinds.entry(kind.clone()).or_default().rates;
-            sum.end_rate += rates.end_rate;
-            sum.failure_rate += rates.failure_rate;
+        for brief in briefs {
+            for (kind, rates) in &brief.jobs {
+                let sum = &mut kinds.entry(kind.clone()).or_default().rates;
+                sum.end_rate += rates.end_rate;
+                sum.gave_up_rate += rates.gave_up_rate;
+                sum.failure_rate += rates.failure_rate;
+            }
+            for (kind, ends) in brief.ends.iter().filter(|(_, ends)| ends.gave_up > 0) {
+                let sum = &mut kinds.entry(kind.clone()).or_default().gave_up;
+                *sum = sum.saturating_add(ends.gave_up);
+            }
         }
         Self(kinds)
     }

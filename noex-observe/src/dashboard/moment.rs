@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 
 use noex_core::NodeId;
 use serde::Serialize;
+use serde_json::Value;
 
 use super::briefs::{Brief, Figures};
 use super::calls::CallRow;
@@ -37,6 +38,7 @@ pub(super) struct Moment<'a> {
     troubled_placement: Option<String>,
     calls: Vec<CallRow>,
     events: Vec<NodeEvent<'a>>,
+    given_up: Vec<&'a Value>,
 }
 
 #[derive(Debug, Serialize)]
@@ -129,6 +131,7 @@ impl<'a> Moment<'a> {
             placement,
             calls: calls(parts),
             events,
+            given_up: parts.values().flat_map(|part| &part.given_up).collect(),
         }
     }
 }
@@ -154,6 +157,7 @@ fn summarize<'a>(
 ) -> (Figures, Vec<Problem>) {
     let mut figures = Figures::default();
     let mut problems = problems::of_members(members, *time);
+    let mut ends = BTreeMap::<_, Vec<_>>::new();
     for member in members
         .iter()
         .filter(|member| member.state == MemberState::Up)
@@ -161,9 +165,15 @@ fn summarize<'a>(
         if let Some(brief) = brief_of(&member.id) {
             figures = figures.plus(brief.figures);
             problems.extend_from_slice(&brief.problems);
+            for (kind, of_node) in &brief.ends {
+                ends.entry(kind).or_default().push((&member.id, of_node));
+            }
         } else {
             figures.processes = figures.processes.saturating_add(member.processes);
         }
+    }
+    for (kind, ends) in ends {
+        problems::add_given_up(&mut problems, kind, &ends);
     }
     (figures, problems::rank(problems.into_iter()))
 }
@@ -224,6 +234,8 @@ fn calls(parts: &BTreeMap<NodeId, Report>) -> Vec<CallRow> {
 mod tests {
     use std::sync::Arc;
 
+    use noex_durable::backend::StoredTime;
+
     use super::*;
 
     fn id(number: usize) -> NodeId {
@@ -262,6 +274,55 @@ mod tests {
     fn a_moment_counts_the_problems_that_nodes_have_left_out() {
         let more = Moment::new(&id(1), &report(), &BTreeMap::new()).more_problems;
         assert_eq!(more, 12);
+    }
+
+    /// Returns the texts of the problems, after jobs have ended on three nodes in turn, one in 30 s.
+    fn after_jobs(are_done: &[bool]) -> Vec<String> {
+        let mut briefs = vec![Brief::default(); 3];
+        for (number, is_done) in are_done.iter().enumerate() {
+            let kinds = &mut briefs[number % 3].ends;
+            let ends = kinds.entry("noex.job:order.pay".into()).or_default();
+            let now = StoredTime::from_millis(30_000 * (number as u64 + 1));
+            if *is_done {
+                (ends.done, ends.done_at, ends.streak) = (ends.done + 1, now, 0);
+            } else {
+                (ends.gave_up, ends.gave_up_at) = (ends.gave_up + 1, now);
+                ends.streak += 1;
+            }
+        }
+        let report = Report {
+            members: (0..3).map(|number| Member::up(id(number), 0, 1)).collect(),
+            briefs: Arc::new((0..3).map(id).zip(briefs).collect()),
+            ..Report::default()
+        };
+        let (_, problems) = summarize_known(&id(9), &report);
+        let text = |problem| serde_json::to_value(problem).unwrap()["text"].to_string();
+        problems.iter().map(text).collect()
+    }
+
+    #[test]
+    fn rare_jobs_that_give_up_on_several_nodes_are_one_problem_until_one_is_done() {
+        assert!(after_jobs(&[false])[0].contains("A job has given up"));
+        for count in 3..=15 {
+            let mut jobs = [vec![true; 50], vec![false; count]].concat();
+            let [text] = &after_jobs(&jobs)[..] else {
+                panic!("{count}")
+            };
+            assert!(
+                text.contains(&format!("{count} jobs have given up")),
+                "{text}"
+            );
+            jobs.push(true);
+            assert_eq!(after_jobs(&jobs), [""; 0]);
+        }
+    }
+
+    #[test]
+    fn a_few_jobs_that_give_up_among_healthy_ones_are_no_problem() {
+        let jobs = Vec::from_iter((1..100).map(|number| number % 10 > 0));
+        for count in 0..jobs.len() {
+            assert_eq!(after_jobs(&jobs[..count]), [""; 0]);
+        }
     }
 
     #[test]

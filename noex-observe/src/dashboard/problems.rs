@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use noex_core::{EventKind, NodeId};
-use noex_durable::{Backlog, Failing, JobActivity, job_function_of};
+use noex_durable::{Backlog, Ends, Failing, JobActivity, job_function_of};
 use serde::{Deserialize, Serialize};
 
 use super::calls::CallRow;
@@ -39,6 +39,9 @@ const DOWN_TIME: Millis = 10 * MINUTE;
 
 /// A child is reported as a problem after this many restarts within [`EVENT_TIME`].
 const RESTARTS_MIN: usize = 3;
+
+/// A function fails if this many of its jobs give up in a row.
+const STREAK_MIN: u64 = 3;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
@@ -204,6 +207,49 @@ pub(super) fn of_members(members: &[Member], now: Millis) -> Vec<Problem> {
         }
     }
     problems
+}
+
+/// Adds the number of jobs that gave up to the problems of their function, or adds such a problem.
+/// If jobs are rare, no node sees enough of them by itself.
+pub(super) fn add_given_up(problems: &mut Vec<Problem>, kind: &str, nodes: &[(&NodeId, &Ends)]) {
+    let mut all = Ends::default();
+    for (_, ends) in nodes {
+        all.done = all.done.saturating_add(ends.done);
+        all.gave_up = all.gave_up.saturating_add(ends.gave_up);
+        all.done_at = all.done_at.max(ends.done_at);
+    }
+    let count = match all.gave_up {
+        0 => return,
+        1 => "A job has given up in the last hour.".to_owned(),
+        count => format!("{count} jobs have given up in the last hour."),
+    };
+    let subject = Subject::Child(kind.into());
+    let mut is_known = false;
+    for problem in problems.iter_mut().filter(|known| known.subject == subject) {
+        problem.text = format!("{} {count}", problem.text);
+        is_known = true;
+    }
+
+    let mut failing = nodes.to_vec();
+    failing.retain(|(_, ends)| ends.gave_up > 0 && ends.gave_up_at > all.done_at);
+    failing.sort_by_key(|(_, ends)| ends.gave_up_at);
+    let Some((node, last)) = failing.last().filter(|_| !is_known) else {
+        return;
+    };
+    let mut since = last.streak_since;
+    for (_, ends) in &failing {
+        all.streak = all.streak.saturating_add(ends.streak);
+        since = since.min(ends.streak_since);
+    }
+    if all.streak >= STREAK_MIN || all.gave_up > all.done {
+        let title = format!("Jobs of {} fail", job_function_of(kind).unwrap_or(kind));
+        let text = format!("{count} The last error is “{}”.", last.error);
+        problems.push(Problem {
+            since: since.max(all.done_at).as_millis(),
+            node: Some((*node).clone()),
+            ..Problem::new(Level::Warning, subject, title, text)
+        });
+    }
 }
 
 /// Sorts the problems, and removes duplicates. Failures come before warnings.
@@ -379,8 +425,9 @@ fn of_jobs(functions: &[&Backlog]) -> Option<Problem> {
 /// that all releases can decode.
 fn of_function(kind: &str, activity: &JobActivity, backlog: &[Backlog]) -> Option<Problem> {
     let function = job_function_of(kind)?;
-    let has_jobs = |known: &Backlog| known.kind == kind && known.waiting > 0;
-    let (state, text) = match &activity.failing {
+    let stored = backlog.iter().find(|known| known.kind == kind);
+    let waiting = stored.map_or(0, |known| known.waiting);
+    let (state, mut text) = match &activity.failing {
         Some(Failing {
             step: Some(step),
             error,
@@ -390,12 +437,17 @@ fn of_function(kind: &str, activity: &JobActivity, backlog: &[Backlog]) -> Optio
             format!("Most often, the step “{step}” fails with “{error}”."),
         ),
         Some(Failing { error, .. }) => ("fail", format!("Most often, they fail with “{error}”.")),
-        None if activity.is_paused && backlog.iter().any(has_jobs) => (
+        None if activity.is_paused && waiting > 0 => (
             "are paused",
             "They wait until an operator resumes the function.".into(),
         ),
         None => return None,
     };
+    match waiting {
+        0 => {}
+        1 => text += " A job has not ended yet.",
+        count => text += &format!(" {count} jobs have not ended yet."),
+    }
     let title = format!("Jobs of {function} {state}");
     Some(Problem::new(
         Level::Warning,

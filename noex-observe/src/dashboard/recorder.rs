@@ -9,9 +9,10 @@ use noex_cluster::ClusterEvent;
 use noex_core::EventKind;
 use noex_durable::{JobActivity, Store};
 use noex_gen_server::call_stats;
+use serde_json::json;
 use tokio::time::{Instant, sleep, sleep_until};
 
-use super::briefs::{self, Figures};
+use super::briefs::{self, Brief, Figures};
 use super::calls::{CallRow, CallWindow};
 use super::history::Entry;
 use super::inventory::Inventory;
@@ -22,6 +23,7 @@ use super::problems::{self, Level, Subject};
 use super::recording::Recording;
 use super::report::{Connection, Report, millis};
 use super::server::{Request, ask};
+use super::stored::address;
 use super::timeline::{Incident, Point};
 use super::versions::Versions;
 use crate::metrics::resident_memory;
@@ -188,26 +190,7 @@ impl Recorder {
         report.brief.versions = Some(Versions::of(node));
 
         let activity = state.job_activity();
-        for (
-            kind,
-            JobActivity {
-                end_rate,
-                failure_rate,
-                ..
-            },
-        ) in &activity
-        {
-            if end_rate + failure_rate > 0.0 {
-                let (end_rate, failure_rate) = (*end_rate, *failure_rate);
-                report.brief.jobs.insert(
-                    kind.to_string(),
-                    JobRates {
-                        end_rate,
-                        failure_rate,
-                    },
-                );
-            }
-        }
+        add_jobs(&mut report, &activity);
 
         let delay = *state.runtime_delay.lock();
         let before = recording.latest.borrow();
@@ -332,6 +315,29 @@ impl Recorder {
             size,
             value,
         });
+    }
+}
+
+fn add_jobs(report: &mut Report, functions: &[(Arc<str>, JobActivity)]) {
+    let Brief { jobs, ends, .. } = &mut report.brief;
+    for (kind, activity) in functions {
+        if activity.end_rate + activity.failure_rate > 0.0 {
+            let rates = JobRates {
+                end_rate: activity.end_rate,
+                gave_up_rate: activity.gave_up_rate,
+                failure_rate: activity.failure_rate,
+            };
+            jobs.insert(kind.to_string(), rates);
+        }
+        if activity.ends.done + activity.ends.gave_up > 0 {
+            ends.insert(kind.to_string(), activity.ends.clone());
+        }
+        for job in &activity.given_up {
+            report.given_up.push(json!({
+                "kind": &**kind, "time": job.time, "job": job.job, "error": job.error,
+                "owner": address(&job.owner.kind, &job.owner.key),
+            }));
+        }
     }
 }
 

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use noex_core::NodeId;
 use serde::{Deserialize, Serialize};
+use serde_json::Value;
 
 use super::briefs::Brief;
 use super::calls::CallRow;
@@ -34,6 +35,8 @@ pub(crate) struct Report {
     pub(super) calls: Arc<[CallRow]>,
     /// The latest events, the newest first.
     pub(super) events: Arc<[EventRow]>,
+    /// The last jobs of each function that have given up.
+    pub(super) given_up: Vec<Value>,
     /// All nodes of the cluster, as this node sees them. Not sent to other nodes.
     pub(super) members: Arc<[Member]>,
     /// The latest summaries received from other nodes. Not sent to other nodes.
@@ -50,6 +53,7 @@ pub(crate) enum View {
     Placement,
     Calls,
     Events,
+    Jobs,
     /// Only nodes, key figures and problems. Unknown view names also map to this variant, which
     /// covers the views that need none of the lists.
     #[default]
@@ -90,6 +94,7 @@ impl Report {
             View::Placement => part.placement = Arc::clone(&self.placement),
             View::Calls => part.calls = Arc::clone(&self.calls),
             View::Events => part.events = Arc::clone(&self.events),
+            View::Jobs => part.given_up.clone_from(&self.given_up),
         }
         part
     }

@@ -4,3 +4,4 @@ mod shop;
 mod terminal;
 mod page;
 mod rows;
+mod giving_up;

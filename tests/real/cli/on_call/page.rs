@@ -19,7 +19,7 @@ fn find(browser: &Browser, key: &str) {
 }
 
 /// Checks that the page has no markup of a user, and fits a phone.
-fn check_layout(browser: &Browser) {
+pub(super) fn check_layout(browser: &Browser) {
     let size = json!({ "width": 390, "height": 800, "deviceScaleFactor": 1, "mobile": false });
     browser.send("Emulation.setDeviceMetricsOverride", &size);
     browser.until("innerWidth === 390 && !pick('main img', '')");

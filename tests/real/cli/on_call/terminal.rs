@@ -16,7 +16,7 @@ use crate::cli::parked_tools::send;
 use crate::cli::program::{assert_fails, command, copy, file_url, noex};
 
 /// Returns the exit code and all output.
-fn run(arguments: &[&str]) -> (i32, String) {
+pub(super) fn run(arguments: &[&str]) -> (i32, String) {
     let output = tokio::task::block_in_place(|| command(arguments).output().unwrap());
     let text = String::from_utf8([output.stdout, output.stderr].concat());
     (output.status.code().unwrap(), text.unwrap())
