@@ -114,7 +114,7 @@ fn store_command() -> Command {
     let kind = Arg::new("KIND").help("The protocol name of the servers");
     let key = Arg::new("KEY")
         .allow_negative_numbers(true)
-        .help("The key as `list` prints it; text needs no quotes");
+        .help("The key as any tool prints it; text needs no quotes");
     let one_kind = kind.clone().required(true);
 
     let change = |name: &'static str, about: &'static str, all: &'static str| {

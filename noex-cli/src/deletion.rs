@@ -26,7 +26,7 @@ pub(crate) fn run(store: &str, kind: &str, key: &str, is_confirmed: bool) -> Out
     }
     let runtime = Builder::new_current_thread().enable_all().build()?;
     let before = runtime.block_on(Box::pin(async {
-        dossier::find(&*noex_store::open_to_read(store).await?, kind, key).await
+        dossier::find(&*noex_store::open_to_read(store).await?, kind, key, true).await
     }))?;
     let Some(before) = before else {
         writeln!(stderr(), "noex: {NOTHING}")?;

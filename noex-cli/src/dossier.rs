@@ -9,9 +9,9 @@ use noex_durable::{Dossier, Extent, KeyPattern, trail_of, with_first_steps};
 use serde::Serialize;
 use serde_json::{Value, json};
 
+use crate::json;
 use crate::messages::{self, Line, warn_of_unknown_kind};
 use crate::states::{self, Outcome, run};
-use crate::{json, message_filter};
 
 pub(crate) const NOTHING: &str = "nothing is stored for this key";
 
@@ -28,7 +28,7 @@ struct Event {
 /// Prints a line with the state, and then one for each entry, timer, message and job.
 pub(crate) fn show(store: &str, kind: &str, key: &str) -> Outcome<ExitCode> {
     run(store, NOTHING, async |rows, out| {
-        let Some(dossier) = find(rows, kind, key).await? else {
+        let Some(dossier) = find(rows, kind, key, false).await? else {
             return Ok(false);
         };
         let Dossier { key, details, .. } = &dossier;
@@ -54,15 +54,21 @@ pub(crate) fn show(store: &str, kind: &str, key: &str) -> Outcome<ExitCode> {
 }
 
 /// Returns the dossier of the key that is written as `text`, unless it is empty.
-pub(crate) async fn find(rows: &dyn Rows, kind: &str, text: &str) -> Outcome<Option<Dossier>> {
-    for key in KeyPattern::written(text, message_filter::print).readings() {
+pub(crate) async fn find(
+    rows: &dyn Rows,
+    kind: &str,
+    text: &str,
+    to_change: bool,
+) -> Outcome<Option<Dossier>> {
+    let pattern = KeyPattern::written(text);
+    for key in pattern.readings() {
         let (kind, key) = (kind.into(), key.clone());
         let dossier = read(rows, Key { kind, key }).await?;
         if !dossier.is_empty() {
             return Ok(Some(dossier));
         }
     }
-    if let Some(row) = states::find(rows, kind, text).await? {
+    if let Some(row) = states::find(rows, kind, &pattern, to_change).await? {
         return Ok(Some(read(rows, row.key).await?));
     }
     warn_of_unknown_kind(rows, Some(kind)).await?;

@@ -33,7 +33,7 @@ pub(crate) fn commands(store: &Arg) -> [Command; 5] {
     let key = Arg::new("key")
         .long("key")
         .allow_hyphen_values(true)
-        .help("Only the jobs with this key of `per`, as JSON; text needs no quotes");
+        .help("Only the jobs with this key of `per`, as any tool prints it; text needs no quotes");
     let each_key = Arg::new("each-key")
         .long("each-key")
         .action(ArgAction::SetTrue)

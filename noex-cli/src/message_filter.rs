@@ -3,10 +3,7 @@
 use std::str::FromStr;
 
 use clap::{Arg, ArgAction, ArgMatches};
-use noex_core::id::EncodedKey;
 use noex_durable::{JobId, KeyPattern, MessageFilter};
-
-use crate::json;
 
 const VALUES: [&str; 7] = [
     "receiver",
@@ -69,13 +66,13 @@ pub(crate) fn parse(kind: &str, given: &ArgMatches) -> MessageFilter {
     let mut filter = MessageFilter::new(kind);
 
     if let Some(key) = text("receiver") {
-        filter = filter.written_receiver(KeyPattern::written(key, print));
+        filter = filter.written_receiver(KeyPattern::written(key));
     }
     if let Some(kind) = text("sender") {
         filter = filter.sender_kind(kind);
     }
     if let Some(key) = text("sender-key") {
-        filter = filter.written_sender(KeyPattern::written(key, print));
+        filter = filter.written_sender(KeyPattern::written(key));
     }
     if let Some(name) = text("timer") {
         filter = filter.timer(name);
@@ -100,8 +97,4 @@ pub(crate) fn parse(kind: &str, given: &ArgMatches) -> MessageFilter {
         filter = filter.job(*id);
     }
     filter
-}
-
-pub(crate) fn print(key: &EncodedKey) -> String {
-    json::of(&key.0).to_string()
 }

@@ -3,15 +3,14 @@
 use std::io::{Write, stderr};
 use std::process::ExitCode;
 
-use noex_core::codec::encode_value;
-use noex_durable::Details;
 use noex_durable::backend::auxiliary_tables::{LogPosition, LogRead, PAGE_ROWS};
 use noex_durable::backend::pages::Rows;
 use noex_durable::backend::{Key, NO_LEASE, Row};
+use noex_durable::{Details, KeyPattern};
 use serde::Serialize;
 use serde_json::{Value, json};
 
-use crate::states::{NO_STATE, Outcome, find, readings, run};
+use crate::states::{NO_STATE, Outcome, find, run};
 use crate::text::harmless;
 use crate::{json, messages, states};
 
@@ -73,13 +72,14 @@ pub(crate) fn log(store: &str, kind: &str, key: &str) -> Outcome<ExitCode> {
 /// Returns the key that `text` stands for, and its state. Messages can wait for a server that has
 /// no state.
 async fn locate(rows: &dyn Rows, kind: &str, text: &str) -> Outcome<Option<(Key, Option<Row>)>> {
-    if let Some(row) = find(rows, kind, text).await? {
+    let pattern = KeyPattern::written(text);
+    if let Some(row) = find(rows, kind, &pattern, false).await? {
         return Ok(Some((row.key.clone(), Some(row))));
     }
-    for bytes in readings(text).flat_map(|reading| encode_value(&reading)) {
+    for reading in pattern.readings() {
         let key = Key {
             kind: kind.into(),
-            key: bytes[..].into(),
+            key: reading.clone(),
         };
         let details = Details::read(rows.auxiliary(), &key, None).await;
         if details.is_ok_and(|details| !details.is_empty()) {

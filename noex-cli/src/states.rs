@@ -4,10 +4,10 @@ use std::error::Error;
 use std::io::{self, BufWriter, ErrorKind, StdoutLock, Write, stderr, stdout};
 use std::process::ExitCode;
 
-use noex_core::codec::encode_value;
+use noex_core::id::EncodedKey;
 use noex_durable::backend::pages::{Pages, Rows};
 use noex_durable::backend::{Key, Row, StateInfo, StoredTime};
-use noex_durable::job_function_of;
+use noex_durable::{KeyPattern, job_function_of};
 use serde::Serialize;
 use serde_json::Value;
 use tokio::runtime::Builder;
@@ -103,46 +103,59 @@ async fn kinds(rows: &dyn Rows, wanted: Option<String>) -> Outcome<Vec<String>> 
     Ok(kinds)
 }
 
-/// Returns the keys that `text` can stand for: its value as JSON, and then the text itself.
-pub(crate) fn readings(text: &str) -> impl Iterator<Item = Value> {
-    serde_json::from_str(text).into_iter().chain([text.into()])
-}
-
-/// Returns the state with the key that is written as `text`.
-pub(crate) async fn find(rows: &dyn Rows, kind: &str, text: &str) -> Outcome<Option<Row>> {
+/// Returns the state with this `key`. Unless it is found `to_change` it, the order of the fields of a
+/// struct may be guessed.
+pub(crate) async fn find(
+    rows: &dyn Rows,
+    kind: &str,
+    key: &KeyPattern,
+    to_change: bool,
+) -> Outcome<Option<Row>> {
     if kinds(rows, Some(kind.into())).await?.is_empty() {
         return Ok(None);
     }
-    for key in readings(text) {
-        if let Some(row) = find_key(rows, kind, &key).await? {
-            return Ok(Some(row));
+    let read = async |keys: Vec<EncodedKey>| -> Outcome<Vec<Row>> {
+        let mut found = Vec::new();
+        for key in keys {
+            let kind = kind.into();
+            found.extend(rows.read_existing(&[Key { kind, key }]).await?);
         }
-    }
-    Ok(None)
-}
-
-async fn find_key(rows: &dyn Rows, kind: &str, wanted: &Value) -> Outcome<Option<Row>> {
-    let read = async |key| -> Outcome<Option<Row>> {
-        let kind = kind.into();
-        Ok(rows.read_existing(&[Key { kind, key }]).await?.pop())
+        Ok(found)
     };
-    if let Ok(bytes) = encode_value(wanted)
-        && json::of(&bytes) == *wanted
-        && let Some(row) = read(bytes[..].into()).await?
-    {
+    // Text that is JSON only stands for itself if no key has its value.
+    let text = key.to_string();
+    let is_json = serde_json::from_str::<Value>(&text).is_ok();
+    let is_literal = |key: &EncodedKey| is_json && json::of(&key.0) == text;
+    let (literal, readings): (Vec<_>, Vec<_>) =
+        key.readings().iter().cloned().partition(is_literal);
+    if let Some(row) = read(readings).await?.into_iter().next() {
         return Ok(Some(row));
     }
-    // JSON does not tell the bytes of every key, such as the width of a float.
     let mut pages = Pages::new(kind);
     while let Some(page) = pages.next_listed(rows).await? {
-        if let Some(state) = page
-            .into_iter()
-            .find(|state| json::of(&state.key.0) == *wanted)
-        {
-            return read(state.key).await;
+        let mut keys = page.into_iter().map(|state| state.key);
+        if let Some(stored) = keys.find(|stored| key.matches(stored) && !is_literal(stored)) {
+            return Ok(read(vec![stored]).await?.pop());
         }
     }
-    Ok(None)
+    if let Some(row) = read(literal).await?.pop() {
+        return Ok(Some(row));
+    }
+
+    let mut found = read(key.guesses()).await?;
+    if found.is_empty() {
+        return Ok(None);
+    }
+    let keys = Vec::from_iter(found.iter().map(|row| format!("{:?}", row.key.key)));
+    let hint = format!(
+        "a stored key has no names of fields; this may be {}",
+        keys.join(" or ")
+    );
+    if to_change || found.len() > 1 {
+        return Err(format!("{hint}; give the key in that form").into());
+    }
+    let _the_state_matters_more = writeln!(stderr(), "noex: {hint}");
+    Ok(found.pop())
 }
 
 pub(crate) struct Output {

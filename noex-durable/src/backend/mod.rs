@@ -24,6 +24,7 @@ pub mod pages;
 mod replacing;
 mod usage;
 mod json;
+mod written_key;
 
 pub use interface::{
     Answer, Backend, BackendError, Beat, Blocker, Commit, DueRows, Insert, Key, NO_LEASE, Outcome,
@@ -45,3 +46,4 @@ pub(crate) use last_run::{last_run_in, with_last_run};
 pub(crate) use numbers::ceil_millis;
 pub(crate) use replacing::{Replaced, replace_all};
 pub(crate) use row_kind::JobState;
+pub(crate) use written_key::{Arrays, WrittenKey, bytes_of, with_uuid};

@@ -4,12 +4,13 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use noex_core::codec::{decode_value, encode_value};
+use noex_core::id::EncodedKey;
 use noex_gen_server::durable::Rate;
 use serde::{Deserialize, Serialize};
 
 use super::JobFunction;
-use super::job_key::KeyShape;
-use crate::backend::Row;
+use super::job_key::{JobKey, KeyShape};
+use crate::backend::{Arrays, Row, WrittenKey};
 
 /// Each queue that has jobs reads the row once a second.
 const BYTES_MAX: usize = 256 << 10;
@@ -22,7 +23,7 @@ pub struct Controls {
     pub(crate) declared: Declared,
     pub(crate) function: Setting,
     pub(crate) each_key: Setting,
-    /// The keys are JSON.
+    /// The keys are JSON, in any form that a tool prints.
     pub(crate) keys: BTreeMap<String, Setting>,
 }
 
@@ -52,6 +53,14 @@ pub(crate) struct Setting {
     pub(crate) rate: Option<Rate>,
 }
 
+/// Finds a key among others that may have another form. Only one side of a comparison is read as an
+/// array, because two objects with different names can have the same values.
+struct Forms<'a> {
+    as_written: BTreeMap<EncodedKey, &'a str>,
+    with_arrays: BTreeMap<EncodedKey, &'a str>,
+    arrays: Arrays,
+}
+
 impl Controls {
     /// A damaged row has no settings, and is replaced when the first queue starts.
     pub(crate) fn decode(row: &Row) -> Self {
@@ -64,6 +73,37 @@ impl Controls {
         let is_other = name(&self.declared) != name(&new);
         self.declared = new;
         is_other && (!self.keys.is_empty() || self.each_key != Setting::default())
+    }
+
+    /// Returns those of `keys` that are paused in any form.
+    #[must_use]
+    pub fn paused_among<'a>(&self, keys: &[&'a str]) -> Vec<&'a str> {
+        let paused = self.keys.iter().filter(|(_, setting)| setting.is_paused);
+        let paused = Forms::of(paused.map(|(key, _)| &**key), Arrays::Certain);
+        let mut keys = keys.to_vec();
+        keys.retain(|key| paused.find(key).is_some());
+        keys
+    }
+
+    /// Returns the form in which `key` has a setting.
+    pub(crate) fn stored_form<'a>(&'a self, key: &'a str, arrays: Arrays) -> Option<&'a str> {
+        if self.keys.contains_key(key) {
+            return Some(key);
+        }
+        Forms::of(self.keys.keys().map(String::as_str), arrays).find(key)
+    }
+
+    /// Returns the settings of keys, also under the texts that their jobs have.
+    pub(crate) fn keys_for(&self, key_type: JobKey) -> BTreeMap<String, Setting> {
+        let mut keys = self.keys.clone();
+        for (stored, other) in &self.keys {
+            if let Some(key) = key_type.of_setting(stored) {
+                let setting = keys.entry(key).or_default();
+                setting.is_paused |= other.is_paused;
+                *setting = setting.over(*other);
+            }
+        }
+        keys
     }
 
     /// Returns the row that follows the `old` one.
@@ -80,6 +120,37 @@ impl Controls {
             data: Some(data),
             ..Row::deleted(old.key.clone(), old.version.next())
         })
+    }
+}
+
+impl<'a> Forms<'a> {
+    fn of(keys: impl Iterator<Item = &'a str> + Clone, arrays: Arrays) -> Self {
+        let index = |arrays| {
+            let entries = |key| Self::readings(key, arrays).map(move |reading| (reading, key));
+            keys.clone().flat_map(entries).collect()
+        };
+        Self {
+            as_written: index(Arrays::Never),
+            with_arrays: index(arrays),
+            arrays,
+        }
+    }
+
+    fn find(&self, key: &str) -> Option<&'a str> {
+        let find = |index: &BTreeMap<_, &'a str>, arrays| {
+            Self::readings(key, arrays).find_map(|reading| index.get(&reading).copied())
+        };
+        let found = find(&self.with_arrays, Arrays::Never)
+            .or_else(|| find(&self.as_written, self.arrays))?;
+        // These are two texts, and not two forms, even if they show the same bytes.
+        let squeezed = |text: &str| text.replace(' ', "").to_lowercase();
+        let is_other = found != key && key.contains('"') && squeezed(found) == squeezed(key);
+        if is_other { None } else { Some(found) }
+    }
+
+    fn readings(key: &str, arrays: Arrays) -> std::vec::IntoIter<EncodedKey> {
+        let readings = WrittenKey::parse(key).map(|key| key.readings(arrays));
+        readings.unwrap_or_default().into_iter()
     }
 }
 

@@ -11,8 +11,8 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::row::JobRow;
-use crate::backend::Lane;
 use crate::backend::auxiliary::Message;
+use crate::backend::{Arrays, Lane, WrittenKey, json_of, with_uuid};
 
 /// The key of the jobs of one function.
 #[derive(Debug, Clone, Copy)]
@@ -20,6 +20,8 @@ use crate::backend::auxiliary::Message;
 pub struct JobKey {
     /// Takes the arguments and the key of the owner. Returns `None` if they can't be decoded.
     pub text: fn(&[u8], &EncodedKey) -> Option<String>,
+    /// Does the same for the key itself.
+    pub text_of_key: fn(&EncodedKey) -> Option<String>,
     /// Describes its type.
     pub shape: fn() -> KeyShape,
 }
@@ -55,6 +57,28 @@ impl JobKey {
         let owner = Lane::key_of_sender(&job.owner);
         catch(|| (self.text)(&job.data.stored, &owner)).ok()?
     }
+
+    /// Returns the text that the jobs of a setting have, if a tool has stored another form. Only the
+    /// type can convert between the forms.
+    pub(crate) fn of_setting(self, stored: &str) -> Option<String> {
+        let key = WrittenKey::parse(stored)?;
+        let text_of = |bytes: EncodedKey| catch(|| (self.text_of_key)(&bytes)).ok()?;
+        let texts = Vec::from_iter(key.readings(Arrays::Never).into_iter().filter_map(text_of));
+        if texts.iter().any(|text| text == stored) {
+            None
+        } else if key.0.is_string() {
+            // The type is no text, but it may take the letters for its bytes.
+            texts.last().cloned()
+        } else {
+            texts.first().cloned()
+        }
+    }
+
+    /// The field `text_of_key` for keys of the type `K`.
+    #[must_use]
+    pub fn text_of<K: Serialize + DeserializeOwned>(key: &EncodedKey) -> Option<String> {
+        key_text(&key.decode::<K>().ok()?)
+    }
 }
 
 /// Returns `key` as JSON. Equal keys have the same text in each program.
@@ -77,7 +101,8 @@ impl KeyShape {
         let takes = |json| catch(|| serde_json::from_str::<K>(json).is_ok()).unwrap_or(false);
         let text = catch(|| K::deserialize(StrDeserializer::new("a b")).err());
         match (["1", "\"a b\"", "null", "0.5"].map(takes), text) {
-            ([true, false, false, false], _) => Self::Number,
+            // The tools print a number of 128 bits as bytes.
+            ([true, false, false, false], _) if !takes("18446744073709551616") => Self::Number,
             ([false, true, false, false], _)
             | ([false, false, false, false], Ok(Some(Refusal::Value))) => Self::Text,
             (_, Ok(Some(Refusal::Variant(names)))) => {
@@ -89,10 +114,10 @@ impl KeyShape {
 
     /// Returns the key that a person means. Text needs no quotes.
     pub(crate) fn read(&self, written: &str) -> String {
-        let value = match serde_json::from_str(written) {
-            Ok(value @ Value::String(_)) => value,
-            Ok(value) if *self != Self::Text => value,
-            Ok(_) | Err(_) => written.into(),
+        let json = serde_json::from_str(written).ok();
+        let value = match json.or_else(|| self.read_debug(written)).map(with_uuid) {
+            Some(value) if value.is_string() || *self != Self::Text => value,
+            Some(_) | None => written.into(),
         };
         key_text(&value).expect("it is JSON")
     }
@@ -108,6 +133,15 @@ impl KeyShape {
             _ => return Ok(()),
         };
         Err(format!("its key is {expected}, but {key} is not"))
+    }
+
+    /// Reads the form of the dashboard and the log, unless it can be text or the name of a variant.
+    fn read_debug(&self, written: &str) -> Option<Value> {
+        if written.starts_with("0x") || written == "None" && *self != Self::Other {
+            return None;
+        }
+        let readings = WrittenKey::parse(written)?.readings(Arrays::Never);
+        Some(json_of(&readings.first()?.0))
     }
 }
 

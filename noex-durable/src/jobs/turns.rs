@@ -104,8 +104,8 @@ impl Turns {
         let declared = Setting::new(self.per.limit, self.per.rate);
         self.usual = controls.each_key.over(declared);
         let before = mem::take(&mut self.unusual);
-        for (key, setting) in &controls.keys {
-            let key = KeyHash::of(self.per.name, key);
+        for (key, setting) in controls.keys_for(self.key_of) {
+            let key = KeyHash::of(self.per.name, &key);
             let setting = setting.over(self.usual);
             self.unusual.insert(key, setting);
             // Its stored turn may be too late for its new rate.

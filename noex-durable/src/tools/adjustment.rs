@@ -7,7 +7,7 @@ use std::time::Duration;
 use serde::Deserialize;
 use tokio::time::{Instant, sleep};
 
-use crate::backend::{Backend, LeaseId, StoreError};
+use crate::backend::{Arrays, Backend, LeaseId, StoreError};
 use crate::jobs::{CONTROLS_TIME, Controls, Setting, read_controls, write_controls};
 
 /// For how long a change is tried again, because the row is missing or others write it.
@@ -81,7 +81,7 @@ impl Adjustment {
         Ok(())
     }
 
-    fn change(&self, controls: &mut Controls) -> Result<(), String> {
+    pub(super) fn change(&self, controls: &mut Controls) -> Result<(), String> {
         let has_limits = self.limit.is_some() || self.rate.is_some();
         if self.limit == Some(0) {
             return Err("a limit can't be zero; pause it instead".into());
@@ -119,9 +119,12 @@ impl Adjustment {
 
     fn stored_key(&self, key: &str, only_removes: bool, all: &Controls) -> Result<String, String> {
         // It may be from a release with another `per`.
-        let mut forms = [key.into(), serde_json::Value::from(key).to_string()].into_iter();
-        if only_removes && let Some(key) = forms.find(|key| all.keys.contains_key(key)) {
-            return Ok(key);
+        let mut forms = vec![key.to_owned()];
+        if !key.starts_with('"') && !matches!(key, "null" | "None") {
+            forms.push(serde_json::Value::from(key).to_string());
+        }
+        if only_removes && let Some(key) = forms.iter().find(|key| all.keys.contains_key(*key)) {
+            return Ok(key.clone());
         }
         let shape = &all.declared.per.as_ref().ok_or(NO_KEYS)?.shape;
         let key = if self.is_key_exact {
@@ -130,6 +133,14 @@ impl Adjustment {
             shape.read(key)
         };
         shape.check(&key)?;
+        if let Some(stored) = all.stored_form(&key, Arrays::Certain) {
+            return Ok(stored.into());
+        }
+        if only_removes && let Some(stored) = all.stored_form(&key, Arrays::Always) {
+            return Err(format!(
+                "{key} has no setting, but {stored} has; if that is the same key, give that form"
+            ));
+        }
         Ok(key)
     }
 }

@@ -10,7 +10,7 @@ use serde_json::Value;
 
 use super::waiting::MessageStatus;
 use crate::backend::auxiliary::Message;
-use crate::backend::{JobLane, Key, Lane, StoredTime, json_of};
+use crate::backend::{JobLane, Key, Lane, StoredTime, json_of, with_uuid};
 use crate::jobs::{Controls, error_group};
 
 /// With more groups than this, the smaller half is forgotten.
@@ -130,21 +130,5 @@ impl Criterion {
             }
         };
         Some(with_uuid(key).to_string())
-    }
-}
-
-/// A UUID is stored as its bytes, but is text in JSON.
-fn with_uuid(key: Value) -> Value {
-    match key["$bytes"].as_str() {
-        Some(hex) if hex.len() == 32 && hex.is_ascii() => [
-            &hex[..8],
-            &hex[8..12],
-            &hex[12..16],
-            &hex[16..20],
-            &hex[20..],
-        ]
-        .join("-")
-        .into(),
-        Some(_) | None => key,
     }
 }

@@ -1,13 +1,11 @@
-//! Pure: `KeyPattern`, the key of a receiver or a sender in a filter.
+//! Pure: `KeyPattern`, a key that a tool looks for.
 
 use std::fmt;
 
-use bytes::Bytes;
 use noex_core::id::EncodedKey;
-use noex_core::key::KeyCodec;
 use serde_json::Value;
 
-use super::message_ref::bytes_of;
+use crate::backend::{Arrays, WrittenKey, json_of};
 
 /// A key as a program or a person has given it. This is not part of the public API.
 #[derive(Debug, Clone)]
@@ -15,26 +13,18 @@ pub struct KeyPattern {
     /// The stored keys that it stands for, the most likely one first.
     pub(super) readings: Vec<EncodedKey>,
     text: String,
-    /// How a tool prints keys. A key such as a UUID can only be recognized by its printed form.
-    print: Option<fn(&EncodedKey) -> String>,
+    /// What the text says, unless a program has given the key.
+    value: Option<Value>,
 }
 
 impl KeyPattern {
-    /// Matches the key that `text` is as JSON, the text itself, the bytes of a UUID, and the keys
-    /// that `print` turns into it.
+    /// Matches the keys that any tool prints as `text`. Text needs no quotes.
     #[must_use]
-    pub fn written(text: &str, print: fn(&EncodedKey) -> String) -> Self {
-        let mut values = Vec::from_iter(serde_json::from_str::<Value>(text));
-        values.push(text.into());
-        // A value that can't be a key matches nothing.
-        let readings = values
-            .iter()
-            .flat_map(|value| KeyCodec::UNTYPED.encode(value));
-        let bytes = bytes_in(text).and_then(|bytes| KeyCodec::UNTYPED.encode(&bytes).ok());
+    pub fn written(text: &str) -> Self {
         Self {
-            readings: readings.chain(bytes).collect(),
+            readings: readings(text, Arrays::Certain),
             text: text.into(),
-            print: Some(print),
+            value: Some(serde_json::from_str(text).unwrap_or_else(|_not_json| text.into())),
         }
     }
 
@@ -44,20 +34,33 @@ impl KeyPattern {
         &self.readings
     }
 
+    /// Returns the further keys that it can stand for, if it is a struct whose fields could be
+    /// swapped. At most one of them is meant, so nothing may be changed for them.
+    #[must_use]
+    pub fn guesses(&self) -> Vec<EncodedKey> {
+        let mut guesses = readings(&self.text, Arrays::Always);
+        guesses.retain(|key| !self.readings.contains(key));
+        guesses
+    }
+
+    /// Also recognizes the keys whose printed forms don't tell their bytes.
+    #[must_use]
+    pub fn matches(&self, key: &EncodedKey) -> bool {
+        let is_printed =
+            |value: &Value| json_of(&key.0) == *value || format!("{key:?}") == self.text;
+        self.readings.contains(key) || self.value.as_ref().is_some_and(is_printed)
+    }
+
     pub(super) fn exact(key: EncodedKey) -> Self {
         Self {
             text: format!("{key:?}"),
             readings: vec![key],
-            print: None,
+            value: None,
         }
     }
 
     pub(super) const fn is_exact(&self) -> bool {
-        self.print.is_none()
-    }
-
-    pub(super) fn matches(&self, key: &EncodedKey) -> bool {
-        self.readings.contains(key) || self.print.is_some_and(|print| print(key) == self.text)
+        self.value.is_none()
     }
 }
 
@@ -67,13 +70,15 @@ impl fmt::Display for KeyPattern {
     }
 }
 
-/// Reads a UUID, or bytes that are written like `0x01ff`.
-fn bytes_in(text: &str) -> Option<Bytes> {
-    let groups = Vec::from_iter(text.split('-').map(str::len));
-    let hex = match text.strip_prefix("0x") {
-        Some(hex) => hex.to_owned(),
-        None if groups == [8, 4, 4, 4, 12] => text.replace('-', ""),
-        None => return None,
-    };
-    bytes_of(&hex).map(Into::into)
+fn readings(text: &str, arrays: Arrays) -> Vec<EncodedKey> {
+    let forms = WrittenKey::parse(text)
+        .into_iter()
+        .chain([WrittenKey(text.into())]);
+    let mut keys = Vec::new();
+    for key in forms.flat_map(|form| form.readings(arrays)) {
+        if !keys.contains(&key) {
+            keys.push(key);
+        }
+    }
+    keys
 }

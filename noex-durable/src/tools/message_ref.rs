@@ -6,6 +6,7 @@ use std::fmt;
 use noex_core::id::EncodedKey;
 
 use crate::backend::auxiliary::{MessageId, MessageNumber};
+use crate::backend::bytes_of;
 
 /// Identifies a message among those of one kind. Its text is the key of the receiver and the lane in
 /// hexadecimal, and the number, separated by dots. Values sort like the rows of a list.
@@ -68,17 +69,4 @@ impl fmt::Display for MessageRef {
         }
         write!(f, "{}", id.number.to_stored())
     }
-}
-
-pub(super) fn bytes_of(hex: &str) -> Option<Vec<u8>> {
-    let mut bytes = Vec::new();
-    for pair in hex.as_bytes().chunks(2) {
-        let &[high, low] = pair else {
-            return None;
-        };
-        let high = char::from(high).to_digit(16)?;
-        let low = char::from(low).to_digit(16)?;
-        bytes.push(u8::try_from(high * 16 + low).ok()?);
-    }
-    Some(bytes)
 }

@@ -25,6 +25,8 @@ mod job_groups;
 mod timers;
 mod dossier;
 mod operator;
+#[cfg(test)]
+mod key_tests;
 
 pub use adjustment::Adjustment;
 pub use backlog::Backlog;

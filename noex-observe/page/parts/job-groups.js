@@ -69,7 +69,7 @@ export function Keys({ kind, controls, version, onChange }) {
     onChange();
   };
   const row = (key, group) => {
-    const isPaused = controls?.keys[key]?.paused;
+    const isPaused = found.paused.has(key);
     const toOwner = { view: 'entity', kind: null, error: null, find: `${owner} ${key}` };
     return html`
       ${isOwner ? html`<${Link} to=${toOwner}><code>${key}</code><//>` : html`<code>${key}</code>`}
@@ -131,15 +131,17 @@ function useGroups(kind, by, version) {
     const countOnce = async (isFirst) => {
       const began = performance.now();
       const all = new Map();
+      const paused = new Set();
       let after = null;
       try {
         do {
           const part = await get('job-groups', { kind, by, after });
           if (part.problem) throw new Error(part.problem);
           part.groups.forEach(([name, group]) => all.set(name, plus(all.get(name), group)));
+          part.paused?.forEach((name) => paused.add(name));
           after = part.next;
           if (isActive && (isFirst || !after))
-            setFound({ ...largest(all), isPartial: Boolean(after) });
+            setFound({ ...largest(all), paused, isPartial: Boolean(after) });
         } while (after && isActive);
       } catch (error) {
         if (isActive) setFound({ problem: describe(error) });

@@ -37,8 +37,8 @@ export function Found({ text }) {
     return html`
       <${Empty} title="Nothing ${is_cut ? 'was found' : 'is stored'} for this key">
         ${is_cut && 'The store has too many jobs to search them all here. '}
-        Write the whole key, such as 1234 or ann, perhaps after the exact name of its type. A struct
-        or a tuple is written as JSON.
+        Write the whole key, such as 1234 or ann, perhaps after the exact name of its type. For a
+        struct or a tuple, copy it from a list or from the log.
       <//>`;
   }
   return html`

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use noex_core::id::EncodedKey;
 use noex_durable::backend::{Key, StoredTime};
-use noex_durable::{Details, KeyPattern, Shown, all_controls, encode_key, job_function_of};
+use noex_durable::{Details, KeyPattern, Shown, all_controls, job_function_of};
 use noex_durable::{StateInfo, Store};
 use noex_gen_server::StoreError;
 use serde::Deserialize;
@@ -12,7 +12,6 @@ use serde::de::IgnoredAny;
 use serde_json::{Value, json};
 
 use super::messages;
-use super::waiting::print;
 
 const PAGE_SIZE: usize = 50;
 
@@ -56,23 +55,13 @@ impl Lookup {
         }
     }
 
-    /// Returns the keys to try: an entered key as a string, and then as JSON, for keys such as
-    /// numbers and tuples.
+    /// Returns the keys to try. A change only takes an `id`, so they can include guesses.
     pub(super) fn keys(&self) -> Vec<EncodedKey> {
         if let Some(id) = &self.id {
             return vec![key_of(id)];
         }
-        let mut readings = vec![json!(self.key)];
-        if let Ok(parsed) = serde_json::from_str(&self.key) {
-            readings.push(parsed);
-        }
-        let mut keys = Vec::from_iter(readings.iter().flat_map(encode_key));
-        for key in KeyPattern::written(&self.key, print).readings() {
-            if !keys.contains(key) {
-                keys.push(key.clone());
-            }
-        }
-        keys
+        let pattern = KeyPattern::written(&self.key);
+        [pattern.readings(), &pattern.guesses()].concat()
     }
 }
 
@@ -176,7 +165,7 @@ fn row(
 
 /// Returns what a link to the page of a server needs.
 pub(super) fn address(kind: &str, key: &EncodedKey) -> Value {
-    json!({ "kind": kind, "id": id_of(key), "key": print(key) })
+    json!({ "kind": kind, "id": id_of(key), "key": format!("{key:?}") })
 }
 
 fn id_of(key: &EncodedKey) -> String {

@@ -6,7 +6,6 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use noex_core::id::EncodedKey;
 use noex_core::{EventKind, LocalNode, report};
 use noex_durable::backend::StoredTime;
 use noex_durable::{
@@ -98,13 +97,13 @@ impl Conditions {
         }
 
         if let Some(key) = &self.receiver {
-            filter = filter.written_receiver(KeyPattern::written(key, print));
+            filter = filter.written_receiver(KeyPattern::written(key));
         }
         if let Some(kind) = &self.sender {
             filter = filter.sender_kind(kind);
         }
         if let Some(key) = &self.sender_key {
-            filter = filter.written_sender(KeyPattern::written(key, print));
+            filter = filter.written_sender(KeyPattern::written(key));
         }
         if let Some(name) = &self.timer {
             filter = filter.timer(name);
@@ -183,11 +182,13 @@ pub(super) async fn groups(store: Store, grouping: Grouping) -> Result<Value, St
     let deadline = Instant::now() + SCAN_TIME;
     let mut filter = MessageFilter::new(&grouping.kind);
     let mut groups = JobGroups::by_error();
+    let mut controls = None;
     match grouping.by {
         Criterion::Error => filter = filter.failed(),
         Criterion::Key => {
-            let controls = BTreeMap::from_iter(all_controls(&store.rows()).await?);
-            groups = JobGroups::by_key(controls.get(&grouping.kind));
+            controls =
+                BTreeMap::from_iter(all_controls(&store.rows()).await?).remove(&grouping.kind);
+            groups = JobGroups::by_key(controls.as_ref());
         }
     }
 
@@ -200,7 +201,10 @@ pub(super) async fn groups(store: Store, grouping: Grouping) -> Result<Value, St
         }
     }
     let next = pages.rest().map(|position| position.to_string());
-    Ok(json!({ "groups": groups.take_largest(GROUPS_MAX), "next": next }))
+    let groups = groups.take_largest(GROUPS_MAX);
+    let names = Vec::from_iter(groups.iter().map(|(name, _)| &**name));
+    let paused = controls.unwrap_or_default().paused_among(&names);
+    Ok(json!({ "groups": groups, "paused": paused, "next": next }))
 }
 
 /// Returns the next timers of a kind, in the order in which they ring.
@@ -244,8 +248,4 @@ pub(super) async fn change(
         Change::RetryNow => store.retry_messages_now(filter).await,
         Change::Discard => store.discard_messages(filter).await,
     }
-}
-
-pub(super) fn print(key: &EncodedKey) -> String {
-    format!("{key:?}")
 }

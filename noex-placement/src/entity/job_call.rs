@@ -106,6 +106,7 @@ pub const fn job_function<C: JobCall>(options: JobOptions) -> JobFunction {
                 let (call, _trace) = decode_stored::<C>(stored).ok()?;
                 key_text(&call.key(owner.decode().ok()?))
             },
+            text_of_key: JobKey::text_of::<C::Key>,
             shape: KeyShape::of::<C::Key>,
         },
         run: |attempt| Box::pin(run::<C>(attempt)),

@@ -7,5 +7,6 @@ pub(crate) mod parked_tools;
 mod bad_message_tools;
 mod job_tools;
 mod job_settings;
+mod keys;
 mod on_call;
 mod terminal;
