@@ -190,6 +190,7 @@ impl BoundCluster {
             keys: RwLock::new(Arc::new(config.keys.clone())),
             cluster_name: config.cluster_name.clone(),
             versions: config.versions,
+            heartbeat_interval: config.heartbeat_interval,
         });
 
         // Read the clock before the thread starts, so that the uptime includes all the time that

@@ -57,6 +57,7 @@ static NODE: LazyLock<Node> = LazyLock::new(|| Node {
         capabilities: SupportedVersions::CURRENT.capabilities,
         uptime: Duration::ZERO,
         process_count: 0,
+        keep_alive: None,
     },
 });
 

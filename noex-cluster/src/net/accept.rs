@@ -148,13 +148,13 @@ impl Acceptor {
             node: peer.node.clone(),
             address,
             versions: peer.versions,
-            has_keep_alive: peer.has_keep_alive(),
             warnings: Arc::clone(&self.broken),
         };
         let greeting = Greeting {
             peer: Peer::new(peer.node, peer.creation),
             key: peer_key,
             incarnation: peer.incarnation,
+            keep_alive: peer.keep_alive,
             stats: NodeStats {
                 process_count: peer.process_count,
                 uptime: peer.uptime,

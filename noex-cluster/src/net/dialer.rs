@@ -325,7 +325,6 @@ impl Dialer {
             node: dialled.peer.node.clone(),
             address,
             versions: dialled.peer.versions,
-            has_keep_alive: dialled.peer.has_keep_alive(),
             warnings: Arc::clone(&self.broken),
         };
 
@@ -452,6 +451,7 @@ fn greeting_of(dialled: &Dialled) -> Greeting {
         peer,
         key: dialled.peer_key,
         incarnation: dialled.peer.incarnation,
+        keep_alive: dialled.peer.keep_alive,
         stats: NodeStats {
             process_count: dialled.peer.process_count,
             uptime: dialled.peer.uptime,

@@ -74,7 +74,6 @@ pub(super) struct LaneSettings {
     pub(super) runtime: Handle,
     /// How long an accepted session waits for its lane.
     pub(super) timeout: Duration,
-    pub(super) heartbeat_interval: Duration,
     pub(super) miss_threshold: u32,
 }
 
@@ -300,7 +299,8 @@ impl Driver {
     }
 
     fn new_session(&self, greeting: Greeting) -> Session {
-        let keep_alive = KeepAlive::new(self.lanes.heartbeat_interval, self.lanes.miss_threshold);
+        let interval = self.identity.heartbeat_interval;
+        let keep_alive = KeepAlive::new(interval, self.lanes.miss_threshold, greeting.keep_alive);
         Session::new(greeting, Arc::new(keep_alive))
     }
 

@@ -1,6 +1,7 @@
 //! `DriverEvent`: what other tasks report to the driver.
 
 use std::net::SocketAddr;
+use std::time::Duration;
 
 use noex_core::Peer;
 use tokio::sync::oneshot;
@@ -83,6 +84,8 @@ pub(super) struct Greeting {
     /// The incarnation that this run of the node started with. A node raises its incarnation to
     /// refute a report that it is down.
     pub(super) incarnation: u64,
+    /// How often the peer expects a keep-alive frame, if it does.
+    pub(super) keep_alive: Option<Duration>,
     /// The statistics that the peer sent.
     pub(super) stats: NodeStats,
 }

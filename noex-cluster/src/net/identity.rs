@@ -1,7 +1,7 @@
 //! `Identity`: what a node tells about itself in a handshake.
 
 use std::sync::Arc;
-use std::time::SystemTime;
+use std::time::{Duration, SystemTime};
 
 use noex_core::{Creation, LocalNode, NodeId, Peer};
 use parking_lot::RwLock;
@@ -31,6 +31,7 @@ pub(crate) struct Identity {
     pub(crate) cluster_name: String,
     /// The protocol versions that the node supports.
     pub(crate) versions: SupportedVersions,
+    pub(crate) heartbeat_interval: Duration,
 }
 
 impl Identity {
@@ -82,6 +83,7 @@ impl Identity {
             capabilities,
             uptime: stats.uptime,
             process_count: stats.process_count,
+            keep_alive: Some(self.heartbeat_interval),
         }
     }
 

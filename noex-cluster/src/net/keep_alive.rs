@@ -1,9 +1,9 @@
 //! `KeepAlive`: keeps firewalls and proxies from forgetting the connections of a session, and
 //! notices a connection that no longer delivers.
 //!
-//! Both nodes write a frame to both connections in each heartbeat interval. A lane is written on
-//! the application's runtime, which may be too busy for that. The frames on the control connection
-//! then say so, and the peer keeps waiting.
+//! Both nodes write a frame to both connections in the shorter one of their heartbeat intervals. A
+//! lane is written on the application's runtime, which may be too busy for that. The frames on the
+//! control connection then say so, and the peer keeps waiting.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -20,11 +20,16 @@ use crate::proto::membership::Stream;
 /// is silent as a whole is usually down before its connections count as dead.
 const EXTRA_MISSES: u32 = 2;
 
+/// A peer can't ask for frames more often than this.
+const WRITE_INTERVAL_MIN: Duration = Duration::from_millis(1);
+
 /// What the tasks of a session share about its keep-alive frames.
 #[derive(Debug)]
 pub(super) struct KeepAlive {
     interval: Duration,
     miss_threshold: u32,
+    /// `None` if the peer's release has no keep-alive frames.
+    write_interval: Option<Duration>,
     /// When the writer of the lane last found that a frame was due.
     lane_ticked_at: Mutex<Instant>,
     /// Whether the peer has reported since the last check that its writer of the lane is late.
@@ -51,10 +56,11 @@ impl Ticks {
 }
 
 impl KeepAlive {
-    pub(super) fn new(interval: Duration, miss_threshold: u32) -> Self {
+    pub(super) fn new(interval: Duration, miss_threshold: u32, wanted: Option<Duration>) -> Self {
         Self {
             interval,
             miss_threshold,
+            write_interval: wanted.map(|wanted| wanted.min(interval).max(WRITE_INTERVAL_MIN)),
             lane_ticked_at: Mutex::new(Instant::now()),
             is_peer_late: AtomicBool::new(false),
         }
@@ -68,16 +74,15 @@ impl KeepAlive {
             tracing::debug!(%error, "can't set TCP time-outs: a lost peer is detected late");
         }
 
-        let ticks = || {
-            if !connection.reader.origin.has_keep_alive {
-                return Ticks(None);
-            }
-            let mut interval = interval_at(Instant::now() + self.interval, self.interval);
-            // A pause of this node counts as one interval, because it says nothing about the peer.
-            interval.set_missed_tick_behavior(MissedTickBehavior::Delay);
-            Ticks(Some(interval))
+        let Some(write_interval) = self.write_interval else {
+            return [Ticks(None), Ticks(None)];
         };
-        [ticks(), ticks()]
+        [self.interval, write_interval].map(|period| {
+            let mut ticks = interval_at(Instant::now() + period, period);
+            // A pause of this node counts as one interval, because it says nothing about the peer.
+            ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+            Ticks(Some(ticks))
+        })
     }
 
     /// Records that the writer of the lane runs.
@@ -87,7 +92,9 @@ impl KeepAlive {
 
     /// Returns `true` if the runtime has not run the writer of the lane in time.
     pub(super) fn is_lane_late(&self) -> bool {
-        self.lane_ticked_at.lock().elapsed() > self.interval * 3 / 2
+        let elapsed = self.lane_ticked_at.lock().elapsed();
+        self.write_interval
+            .is_some_and(|interval| elapsed > interval * 3 / 2)
     }
 
     /// Records that the silence of the lane is caused by the peer's runtime.

@@ -84,8 +84,6 @@ pub(super) struct Origin {
     pub(super) address: SocketAddr,
     /// The lowest and the highest version of the wire format that the peer supports.
     pub(super) versions: (u16, u16),
-    /// Whether the peer writes keep-alive frames.
-    pub(super) has_keep_alive: bool,
     /// Rate-limits warnings about sessions that broke.
     pub(super) warnings: Arc<RateLimiter<NodeId>>,
 }

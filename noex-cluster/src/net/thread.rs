@@ -239,7 +239,6 @@ async fn drive(parts: ThreadParts, commands: Commands, listener: TcpListener) {
         lanes: LaneSettings {
             runtime,
             timeout: HANDSHAKE_TIMEOUT,
-            heartbeat_interval: config.heartbeat_interval,
             miss_threshold: config.miss_threshold,
         },
         sessions: BTreeMap::new(),

@@ -130,6 +130,19 @@ async fn contract_c86_each_connection_that_dies_behind_a_proxy_is_replaced() {
     }
 }
 
+#[tokio::test]
+#[ignore = "takes long: waits until connections would count as dead"]
+async fn contract_c86_a_node_with_a_longer_heartbeat_interval_keeps_its_session() {
+    let mesh = Mesh::start_with(config("t"), [Plan::new("b").interval(4 * LONG)]).await;
+    let _inside = mesh.enter();
+    let pid = known(&mesh, "probe-b").await;
+
+    let lost = mesh.local().ended(pid);
+    sleep(LONG).await;
+    ask("probe-b", ProbeCall::Where).await;
+    assert_eq!(lost.now_or_never(), None);
+}
+
 /// Keeps the runtime busy for `time`, with a task that is always ready.
 async fn spin(time: Duration) {
     let began = Instant::now();

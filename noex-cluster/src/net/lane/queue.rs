@@ -391,12 +391,11 @@ impl LaneQueue {
     /// Appends the frames for the next write to `out`. Returns how many of them probably answer
     /// a signal of the peer.
     pub(crate) fn take(&self, out: &mut Batch) -> u64 {
-        let before = out.size();
         self.returns
             .take(self.limits.message_size_max, &mut out.tail);
         let mut state = self.state.lock();
         state.scheduler.take(out);
-        state.sent_bytes += (out.size() - before) as u64;
+        state.sent_bytes += out.size() as u64;
         if state.scheduler.load().replies <= self.congested_size() / 2 {
             self.returns.set_congested(false);
         }

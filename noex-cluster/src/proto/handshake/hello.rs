@@ -7,7 +7,7 @@ use rmp_serde::Deserializer;
 use serde::{Deserialize, Serialize};
 
 use super::error::HandshakeError;
-use super::supported_versions::{REQUIRED, SINCE_0_1_4, SupportedVersions};
+use super::supported_versions::{REQUIRED, SupportedVersions};
 
 /// The maximum nesting depth of a hello. This version needs less, but later ones may add fields
 /// that are nested more deeply.
@@ -44,6 +44,9 @@ pub(crate) struct Hello {
     /// The number of processes on the node.
     #[serde(default)]
     pub(crate) process_count: u64,
+    /// How often the node expects a keep-alive frame. `None` if it neither writes nor expects any.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) keep_alive: Option<Duration>,
 }
 
 /// What a connection is for.
@@ -76,11 +79,6 @@ impl Hello {
         let mut decoder = Deserializer::from_read_ref(bytes);
         decoder.set_max_depth(DEPTH_MAX);
         Self::deserialize(&mut decoder).map_err(|_details_are_noise| HandshakeError::BadMessage)
-    }
-
-    /// Whether the node writes keep-alive frames.
-    pub(crate) const fn has_keep_alive(&self) -> bool {
-        self.capabilities & SINCE_0_1_4 != 0
     }
 
     /// The version of the wire format to use with `peer`, after a handshake of version `handshake`.
@@ -122,6 +120,7 @@ mod tests {
             capabilities: 7,
             uptime: Duration::from_millis(1500),
             process_count: 7,
+            keep_alive: Some(Duration::from_secs(5)),
         }
     }
 

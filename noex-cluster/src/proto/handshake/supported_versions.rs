@@ -20,7 +20,7 @@ const SINCE_0_1_2: u64 = 2;
 const SINCE_0_1_3: u64 = 4;
 
 /// The capability bit of release 0.1.4 and later ones, by which the next release can refuse 0.1.3.
-pub(super) const SINCE_0_1_4: u64 = 8;
+const SINCE_0_1_4: u64 = 8;
 
 /// The capabilities of the previous release. A peer that lacks one is refused.
 pub(super) const REQUIRED: u64 = FLOW_CONTROL | SINCE_0_1_2 | SINCE_0_1_3;

@@ -25,6 +25,7 @@ fn hello(bits: u64) -> Hello {
         capabilities: SupportedVersions::CURRENT.capabilities,
         uptime: Duration::from_secs(bits),
         process_count: bits,
+        keep_alive: None,
     }
 }
 
@@ -170,6 +171,7 @@ fn the_longest_names_fit_a_handshake_message() {
         capabilities: u64::MAX,
         uptime: Duration::MAX,
         process_count: u64::MAX,
+        keep_alive: Some(Duration::MAX),
     };
     let own = StaticKey::generate();
     let keys = keyring(&["s"]);

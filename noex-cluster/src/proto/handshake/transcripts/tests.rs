@@ -63,6 +63,7 @@ fn hello(node: &str, creation: Creation) -> Hello {
         capabilities: 7,
         uptime: Duration::from_millis(1_500),
         process_count: 3,
+        keep_alive: None,
     }
 }
 
