@@ -232,7 +232,7 @@ impl Driver {
                     published.watch(pid);
                     // If the process ended before it was watched, the exit hook ignored its exit.
                     // Report the exit here instead.
-                    if !node.is_alive(pid) {
+                    if !node.set_known(pid) {
                         self.replica
                             .handle_input(Input::ProcessEnded { pid }, now(node));
                     }

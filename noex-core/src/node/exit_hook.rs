@@ -25,6 +25,17 @@ pub trait ExitHook: Send + Sync + 'static {
 }
 
 impl LocalNode {
+    /// Records that other nodes may know `pid` by a name, so that its end needs a notice. Returns
+    /// `false` if the process is not running.
+    #[doc(hidden)]
+    pub fn set_known(&self, pid: Pid) -> bool {
+        let Some(process) = self.process(pid) else {
+            return false;
+        };
+        process.relations().lock().is_known = true;
+        true
+    }
+
     /// Sends an end notice for `pid`, a process of this node, to the other ones among `nodes`.
     pub(crate) fn announce_end(&self, pid: Pid, nodes: impl IntoIterator<Item = Creation>) {
         let Some(hook) = self.inner().exit_hook.get() else {

@@ -180,10 +180,15 @@ impl LocalNode {
 
     /// Notifies all processes that have a relation with `pid` of its exit.
     pub(super) fn notify_exit(&self, pid: Pid, relations: &Mutex<Relations>, reason: &ExitReason) {
-        let notifications = relations.lock().end();
-        let watchers = notifications.watchers.iter().map(|(watcher, _)| watcher);
-        let observers = watchers.chain(&notifications.links);
-        self.announce_end(pid, observers.map(|observer| observer.creation()));
+        let mut relations = relations.lock();
+        let notifications = relations.end();
+        let is_known = relations.is_known;
+        drop(relations);
+        if is_known {
+            let watchers = notifications.watchers.iter().map(|(watcher, _)| watcher);
+            let observers = watchers.chain(&notifications.links);
+            self.announce_end(pid, observers.map(|observer| observer.creation()));
+        }
 
         for (watcher, monitor) in notifications.watchers {
             self.notify(

@@ -22,10 +22,12 @@ pub(crate) struct Relations {
     /// `None` until the first relation is added.
     inner: Option<Box<Inner>>,
     trap_exit: bool,
+    /// Whether other nodes may know the process by a name, or as a member of a group.
+    pub(crate) is_known: bool,
     lifecycle: Lifecycle,
-    /// When the process was started, in milliseconds since the start of the node. Here it only takes
-    /// bytes that would be padding.
-    started: [u8; 6],
+    /// When the process was started, in milliseconds since the start of the node. That lasts for 34
+    /// years, and only takes bytes that would be padding.
+    started: [u8; 5],
 }
 
 #[derive(Debug, Default)]
@@ -91,13 +93,13 @@ impl Relations {
     pub(crate) fn since(uptime: Duration) -> Self {
         let mut relations = Self::default();
         let millis = uptime.as_millis().to_le_bytes();
-        relations.started.copy_from_slice(&millis[..6]);
+        relations.started.copy_from_slice(&millis[..5]);
         relations
     }
 
     pub(crate) fn started(&self) -> Duration {
         let mut millis = [0; 8];
-        millis[..6].copy_from_slice(&self.started);
+        millis[..5].copy_from_slice(&self.started);
         Duration::from_millis(u64::from_le_bytes(millis))
     }
 

@@ -265,8 +265,11 @@ pub(crate) fn fail_after_end(
     calls: Vec<Unanswered>,
     reason: &ExitReason,
 ) {
-    let callers = calls.iter().filter_map(Unanswered::remote_node);
-    process.node().announce_end(process.pid(), callers);
+    let is_known = process.relations().lock().is_known;
+    if is_known {
+        let callers = calls.iter().filter_map(Unanswered::remote_node);
+        process.node().announce_end(process.pid(), callers);
+    }
     // As signals of the process, the errors can't overtake that notice.
     let mut scope = Scope::Process(Arc::clone(process));
     let _inside = scope.enter();

@@ -90,7 +90,8 @@ impl State {
             names: self.name.into_iter().map(Arc::from).collect(),
         };
         Relations {
-            started: [0; 6],
+            started: [0; _],
+            is_known: false,
             inner: Some(Box::new(inner)),
             trap_exit: self.traps_exits,
             lifecycle: self.lifecycle,
