@@ -9,6 +9,7 @@ use std::{fmt, mem};
 use noex_core::{LocalNode, task};
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
+use tokio::time::Instant;
 
 use super::DueScan;
 use crate::backend::auxiliary::{JOB_KINDS, ReceiverSlot};
@@ -80,12 +81,13 @@ impl Scanner {
         DueScan::new(&self.leases, rows, self.due_by(node))
     }
 
-    /// In each round, wakes the servers that run on this node and have messages or timers due soon.
-    pub async fn wake_running(&self, node: &LocalNode, kind: &str, sought: &Sought) -> Infallible {
-        loop {
-            let mut pass = self.next_pass(node, kind, sought.clone()).await;
-            while let Some(_not_running) = pass.next_page().await {}
-        }
+    /// In the next round, wakes the servers that run on this node and have messages or timers due
+    /// soon. Returns how long it has taken to read them.
+    pub async fn wake_running(&self, node: &LocalNode, kind: &str, sought: &Sought) -> Duration {
+        let mut pass = self.next_pass(node, kind, sought.clone()).await;
+        let began = Instant::now();
+        while let Some(_not_running) = pass.next_page().await {}
+        began.elapsed()
     }
 
     /// From now on, wakes the named servers of this `kind` that have messages or timers due soon.
@@ -100,10 +102,12 @@ impl Scanner {
         drop(task::spawn(node, async move {
             // A message starts no named server.
             let sought = Sought::MessagesOfNames;
-            tokio::select! {
-                biased;
-                () = scanner.leases.closed() => {}
-                never = scanner.wake_running(&own_node, &kind, &sought) => match never {},
+            loop {
+                tokio::select! {
+                    biased;
+                    () = scanner.leases.closed() => return,
+                    _ = scanner.wake_running(&own_node, &kind, &sought) => {}
+                }
             }
         }));
     }

@@ -51,8 +51,10 @@ pub(super) enum Progress {
 pub(super) struct AlarmPacer<P> {
     /// How many entities may be started and not done, without the slow ones.
     share: usize,
-    /// The same, with the slow ones. The rest of the limit is left to calls.
+    /// The same, with the slow ones and the `others`. The rest of the limit is left to calls.
     total_max: usize,
+    /// How many entities the other pacer of the host has started, and are not done.
+    pub(super) others: usize,
     /// The alarms whose entities are not started yet.
     waiting: VecDeque<Alarm>,
     loading: BTreeMap<EncodedKey, Started<P>>,
@@ -88,6 +90,7 @@ impl<P> AlarmPacer<P> {
         Self {
             share: (limit / 2).max(1),
             total_max: (limit - limit.div_ceil(10)).max(1),
+            others: 0,
             waiting: VecDeque::new(),
             loading: BTreeMap::new(),
             loaded: BTreeMap::new(),
@@ -160,7 +163,7 @@ impl<P> AlarmPacer<P> {
             self.waiting.push_front(alarm);
         }
         debug_assert!(
-            self.loading.len() + self.loaded.len() <= self.total_max,
+            self.unfinished() <= self.total_max,
             "entities with unfinished alarms leave a part of the limit to calls"
         );
 
@@ -187,10 +190,18 @@ impl<P> AlarmPacer<P> {
             .is_some_and(|since| now >= since + STALL_TIME)
     }
 
+    pub(super) fn unfinished(&self) -> usize {
+        self.loading.len() + self.loaded.len()
+    }
+
     /// Returns how many more entities may start now.
     fn room(&self) -> usize {
-        let allowed = self.total_max.min(self.share + self.slow);
-        let unused = allowed.saturating_sub(self.loading.len() + self.loaded.len());
+        // Each pacer keeps a twentieth of the limit, whatever the other one has taken.
+        let left = self.total_max.saturating_sub(self.others);
+        let allowed = left
+            .max(self.share.div_ceil(10))
+            .min(self.share + self.slow);
+        let unused = allowed.saturating_sub(self.unfinished());
         unused.min(LOADING_MAX - self.loading.len())
     }
 

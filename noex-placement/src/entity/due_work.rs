@@ -1,8 +1,10 @@
 //! Starts durable entities shortly before their alarms, messages or timers are due. Once an entity
 //! is running, it keeps their times itself.
 
+use std::mem;
 use std::pin::pin;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::task::{Context, Poll, Waker};
 
 use noex_core::id::EncodedKey;
@@ -44,8 +46,10 @@ pub(super) fn start_scans(
     has_casts: bool,
     limit: usize,
 ) -> [JoinHandle<()>; 2] {
+    let unfinished = Arc::default();
     [Purpose::Alarms, Purpose::Messages].map(|purpose| {
-        let scan = start_due(table.clone(), store.clone(), purpose, limit);
+        let unfinished = Arc::clone(&unfinished);
+        let scan = start_due(table.clone(), store.clone(), purpose, limit, unfinished);
         task::spawn(&table.node, async move {
             if purpose == Purpose::Alarms || has_casts {
                 scan.await;
@@ -55,8 +59,15 @@ pub(super) fn start_scans(
 }
 
 /// After each round of the scan, starts the entities of this node's slots that have work due
-/// soon. The node runs at most `limit` entities. Runs until its task is aborted.
-async fn start_due(table: TableRef, store: Store, purpose: Purpose, limit: usize) {
+/// soon. The node runs at most `limit` entities. `unfinished` is the sum of both purposes. Runs until
+/// its task is aborted.
+async fn start_due(
+    table: TableRef,
+    store: Store,
+    purpose: Purpose,
+    limit: usize,
+    unfinished: Arc<AtomicUsize>,
+) {
     let node = &table.node;
     let common = table.entities().common;
     let mut pacer = AlarmPacer::new(limit);
@@ -70,16 +81,30 @@ async fn start_due(table: TableRef, store: Store, purpose: Purpose, limit: usize
         }
     };
 
+    let mut counted = 0;
+    let mut advance = |pacer: &mut AlarmPacer<StartedEntity>| {
+        pacer.others = unfinished.load(Ordering::Relaxed) - counted;
+        let pause = pacer.advance(start, look, now());
+        unfinished.fetch_add(pacer.unfinished(), Ordering::Relaxed);
+        unfinished.fetch_sub(
+            mem::replace(&mut counted, pacer.unfinished()),
+            Ordering::Relaxed,
+        );
+        pause
+    };
+
     let scanner = store.scanner();
     loop {
         let mut scan = scanner.next_pass(node, common.name, sought.clone()).await;
         pacer.begin_scan(look, now());
+        // A pass without a page must also update the sum.
+        advance(&mut pacer);
         let pass = async {
             while let Some(page) = scan.next_page().await {
                 for server in page {
                     pacer.add(server.key, server.due.as_millis(), now());
                 }
-                while let Some(pause) = pacer.advance(start, look, now()) {
+                while let Some(pause) = advance(&mut pacer) {
                     if pacer.is_stalled(now()) {
                         table.entities().courier.count(node, Problem::WorkStalled);
                     }
@@ -90,11 +115,16 @@ async fn start_due(table: TableRef, store: Store, purpose: Purpose, limit: usize
 
         // A pass can wait for room without end. Running entities need none, but only a scan tells
         // them of a timer that was far ahead.
-        let waking = scanner.wake_running(node, common.name, &sought);
+        let waking = async {
+            loop {
+                // A long backlog would otherwise keep the store busy.
+                sleep(10 * scanner.wake_running(node, common.name, &sought).await).await;
+            }
+        };
         tokio::select! {
             biased;
             () = pass => {}
-            never = waking, if purpose == Purpose::Messages => match never {},
+            () = waking, if purpose == Purpose::Messages => {}
         }
     }
 }

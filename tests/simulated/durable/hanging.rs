@@ -130,6 +130,23 @@ async fn all_ring(work: Work, count: u64, limit: usize) {
     assert_eq!(events(&net, "c", EventKind::EntityUnavailable), 0);
 }
 
+#[tokio::test(start_paused = true)]
+async fn timers_and_alarms_that_hang_together_leave_room_for_calls() {
+    let net = cluster(1).await;
+    net.open_store("a").await.unwrap();
+    host(&net, "b", Work::Timer, usize::MAX).await;
+    let work = |key| [Work::Timer, Work::Alarm][key as usize % 2];
+    let plan = async |key| Bell::of(key).plan(work(key), secs(10)).await;
+    for_keys(&net, "a", 80, plan).await;
+    net.stop("b").await;
+    host(&net, "c", Work::Timer, 40).await;
+    sleep(secs(60)).await;
+
+    assert!((36..=38).contains(&running(&net, "c")));
+    let call = async { Bell::of(RUNNING).plan(Work::Timer, secs(1)).await };
+    assert_eq!(net.run_on("a", call).await, Ok(()));
+}
+
 async fn only_stopped_ones_wait(work: Work, count: u64, limit: usize) {
     let (rung, net) = rung_beside(work, count, limit).await;
     assert_eq!(rung, [RUNNING], "{count} of {limit}: {work:?}");
