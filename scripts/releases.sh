@@ -77,7 +77,10 @@ make_package() {
     mkdir -p "$package/src"
     sed "s|\"NOEX|\"$noex|" "tests/releases/$release/manifest.toml" tests/releases/shared.toml \
         >"$package/Cargo.toml"
-    merge_lock_files "$noex/Cargo.lock" "$tree/Cargo.lock" >"$package/Cargo.lock"
+    # The examples of a release can need crates that the tree no longer has, and the other way round.
+    local other=$tree
+    [[ $noex != "$tree" ]] || other=$package/../source
+    merge_lock_files "$noex/Cargo.lock" "$other/Cargo.lock" >"$package/Cargo.lock"
     echo 'pub use noex; #[cfg(doctest)] mod guide; #[cfg(doctest)] mod readme;' \
         >"$package/src/lib.rs"
 }
