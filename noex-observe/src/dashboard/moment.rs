@@ -287,6 +287,9 @@ mod tests {
                 (ends.done, ends.done_at, ends.streak) = (ends.done + 1, now, 0);
             } else {
                 (ends.gave_up, ends.gave_up_at) = (ends.gave_up + 1, now);
+                if ends.streak == 0 {
+                    ends.streak_since = now;
+                }
                 ends.streak += 1;
             }
         }
@@ -315,6 +318,12 @@ mod tests {
             jobs.push(true);
             assert_eq!(after_jobs(&jobs), [""; 0]);
         }
+    }
+
+    #[test]
+    fn a_success_on_another_node_ends_a_streak() {
+        let jobs = [false, true, true, false, true, true, false];
+        assert_eq!(after_jobs(&jobs), [""; 0]);
     }
 
     #[test]

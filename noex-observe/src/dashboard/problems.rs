@@ -238,7 +238,10 @@ pub(super) fn add_given_up(problems: &mut Vec<Problem>, kind: &str, nodes: &[(&N
     };
     let mut since = last.streak_since;
     for (_, ends) in &failing {
-        all.streak = all.streak.saturating_add(ends.streak);
+        // Only the last job of a streak is known to have ended after a success elsewhere.
+        let is_whole = ends.streak_since >= all.done_at;
+        let streak = if is_whole { ends.streak } else { 1 };
+        all.streak = all.streak.saturating_add(streak);
         since = since.min(ends.streak_since);
     }
     if all.streak >= STREAK_MIN || all.gave_up > all.done {
