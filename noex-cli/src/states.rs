@@ -103,8 +103,8 @@ async fn kinds(rows: &dyn Rows, wanted: Option<String>) -> Outcome<Vec<String>> 
     Ok(kinds)
 }
 
-/// Returns the state with this `key`. Unless it is found `to_change` it, the order of the fields of a
-/// struct may be guessed.
+/// Returns the state with this `key`. Unless it is found `to_change` it, the order of the fields
+/// of a struct may be guessed.
 pub(crate) async fn find(
     rows: &dyn Rows,
     kind: &str,

@@ -25,8 +25,8 @@ const FIELDS_MAX: usize = 5;
 const LIST: [u8; 2] = [0x90, 0xdc];
 const MAP: [u8; 2] = [0x80, 0xde];
 
-/// A key as JSON with the tags of [`json_of`](super::json_of), and two more: `$entries` has the keys
-/// and the values of a map in turn, and `$fields` the contents of a variant.
+/// A key as JSON with the tags of [`json_of`](super::json_of), and two more: `$entries` has the
+/// keys and the values of a map in turn, and `$fields` the contents of a variant.
 #[derive(Debug, Clone)]
 pub(crate) struct WrittenKey(pub(crate) Value);
 
@@ -53,10 +53,11 @@ impl WrittenKey {
     /// Returns the bytes that the key can have, the most literal ones first.
     pub(crate) fn readings(&self, arrays: Arrays) -> Vec<EncodedKey> {
         let mut readings = encodings(&self.0, arrays);
-        if let Ok(number) = i128::deserialize(&self.0) {
-            readings.push(encode(&number));
-        }
-        // For a key of `per` that is text in JSON, the tools store other forms as text too.
+        // The bytes of a number of 128 bits are also those of a UUID.
+        let wide = i128::deserialize(&self.0).ok();
+        let wide = wide.filter(|_| arrays != Arrays::Certain);
+        readings.extend(wide.iter().map(encode));
+        // The tools store the key of a setting as text unless it is JSON.
         if let Some(Self(inner)) = self.0.as_str().and_then(Self::parse)
             && (inner.is_object() || inner.is_array())
         {
@@ -69,35 +70,48 @@ impl WrittenKey {
         }
         readings.iter().map(|bytes| bytes[..].into()).collect()
     }
+
+    /// Returns a test for other forms of the JSON `key`. Two spellings of the same bytes can be two
+    /// texts, and `"None"` can be one, so they only pass with `Arrays::Always`.
+    pub(crate) fn forms_of(key: &str, arrays: Arrays) -> impl Fn(&str) -> bool {
+        let read = move |text: &str| {
+            let key = Self::parse(text).unwrap_or_else(|| Self(text.into()));
+            [Arrays::Never, arrays].map(|arrays| key.readings(arrays))
+        };
+        let [plain, all] = read(key);
+        move |other| {
+            let [other_plain, other_all] = read(other);
+            let is_guess = arrays == Arrays::Always;
+            let is_alike = !is_guess && key.get(..1) == other.get(..1);
+            let count = if is_alike { 1 } else { usize::MAX };
+            // Objects with different names can have the same values, so one side is no array.
+            plain.iter().take(count).any(|it| other_all.contains(it))
+                || other_plain.iter().take(count).any(|it| all.contains(it))
+                || is_guess
+                    && [key, other]
+                        .iter()
+                        .all(|it| ["null", "\"None\""].contains(it))
+        }
+    }
 }
 
 /// A UUID is stored as its bytes, but is text in JSON.
 pub(crate) fn with_uuid(key: Value) -> Value {
     match key["$bytes"].as_str() {
-        Some(hex) if hex.len() == 32 && hex.is_ascii() => [
-            &hex[..8],
-            &hex[8..12],
-            &hex[12..16],
-            &hex[16..20],
-            &hex[20..],
-        ]
-        .join("-")
-        .into(),
+        Some(hex) if hex.len() == 32 && hex.is_ascii() => {
+            let groups = [0..8, 8..12, 12..16, 16..20, 20..32];
+            groups.map(|group| &hex[group]).join("-").into()
+        }
         Some(_) | None => key,
     }
 }
 
 pub(crate) fn bytes_of(hex: &str) -> Option<Vec<u8>> {
-    let mut bytes = Vec::new();
-    for pair in hex.as_bytes().chunks(2) {
-        let &[high, low] = pair else {
-            return None;
-        };
-        let high = char::from(high).to_digit(16)?;
-        let low = char::from(low).to_digit(16)?;
-        bytes.push(u8::try_from(high * 16 + low).ok()?);
-    }
-    Some(bytes)
+    let byte = |pair: &[u8]| {
+        let digit = |index: usize| char::from(*pair.get(index)?).to_digit(16);
+        u8::try_from(digit(0)? * 16 + digit(1)?).ok()
+    };
+    hex.as_bytes().chunks(2).map(byte).collect()
 }
 
 /// Rewrites the `Debug` form of an [`EncodedKey`]. Other text results in invalid JSON.
@@ -156,12 +170,10 @@ fn encodings(value: &Value, arrays: Arrays) -> Vec<Vec<u8>> {
     let mut all = match value {
         Value::Array(items) => joined(LIST, items.len(), &each(items)),
         Value::Object(fields) => match Vec::from_iter(fields)[..] {
-            [(tag, Value::Array(parts))] if tag == "$fields" && parts.len() == 1 => {
-                encodings(&parts[0], arrays)
-            }
-            [(tag, Value::Array(parts))] if tag == "$fields" => {
-                joined(LIST, parts.len(), &each(parts))
-            }
+            [(tag, Value::Array(parts))] if tag == "$fields" => match &parts[..] {
+                [only] => encodings(only, arrays),
+                _ => joined(LIST, parts.len(), &each(parts)),
+            },
             [(tag, Value::Array(parts))] if tag == "$entries" => {
                 joined(MAP, parts.len() / 2, &each(parts))
             }
@@ -211,11 +223,7 @@ fn of_object(fields: &Map<String, Value>, arrays: Arrays) -> Vec<Vec<u8>> {
     for entry in &entries {
         let mut longer = Vec::new();
         for order in &orders {
-            let first = if entries.len() > FIELDS_MAX {
-                order.len()
-            } else {
-                0
-            };
+            let first = order.len() * usize::from(entries.len() > FIELDS_MAX);
             for place in (first..=order.len()).rev() {
                 longer.push([&order[..place], &[entry], &order[place..]].concat());
             }
@@ -231,8 +239,11 @@ fn of_object(fields: &Map<String, Value>, arrays: Arrays) -> Vec<Vec<u8>> {
             let values = order.iter().map(|[_name, value]| value.clone());
             all.extend(joined(LIST, order.len(), &Vec::from_iter(values)));
         }
-        all.truncate(READINGS_MAX);
+        if all.len() >= READINGS_MAX {
+            break;
+        }
     }
+    all.truncate(READINGS_MAX);
     all
 }
 
@@ -245,10 +256,8 @@ fn joined([short, long]: [u8; 2], length: usize, parts: &[Vec<Vec<u8>>]) -> Vec<
     };
     for choices in parts {
         let mut longer = Vec::new();
-        for start in all
-            .iter()
-            .filter(|start| start.len() < EncodedKey::SIZE_MAX)
-        {
+        all.retain(|start| start.len() < EncodedKey::SIZE_MAX);
+        for start in &all {
             let room = READINGS_MAX - longer.len();
             let choices = choices.iter().take(room);
             longer.extend(choices.map(|choice| [&start[..], choice].concat()));

@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use noex_core::codec::{decode_value, encode_value};
-use noex_core::id::EncodedKey;
 use noex_gen_server::durable::Rate;
 use serde::{Deserialize, Serialize};
 
@@ -53,14 +52,6 @@ pub(crate) struct Setting {
     pub(crate) rate: Option<Rate>,
 }
 
-/// Finds a key among others that may have another form. Only one side of a comparison is read as an
-/// array, because two objects with different names can have the same values.
-struct Forms<'a> {
-    as_written: BTreeMap<EncodedKey, &'a str>,
-    with_arrays: BTreeMap<EncodedKey, &'a str>,
-    arrays: Arrays,
-}
-
 impl Controls {
     /// A damaged row has no settings, and is replaced when the first queue starts.
     pub(crate) fn decode(row: &Row) -> Self {
@@ -78,19 +69,24 @@ impl Controls {
     /// Returns those of `keys` that are paused in any form.
     #[must_use]
     pub fn paused_among<'a>(&self, keys: &[&'a str]) -> Vec<&'a str> {
-        let paused = self.keys.iter().filter(|(_, setting)| setting.is_paused);
-        let paused = Forms::of(paused.map(|(key, _)| &**key), Arrays::Certain);
         let mut keys = keys.to_vec();
-        keys.retain(|key| paused.find(key).is_some());
+        keys.retain(|key| {
+            self.forms_of(key, Arrays::Certain)
+                .any(|(_, set)| set.is_paused)
+        });
         keys
     }
 
-    /// Returns the form in which `key` has a setting.
-    pub(crate) fn stored_form<'a>(&'a self, key: &'a str, arrays: Arrays) -> Option<&'a str> {
-        if self.keys.contains_key(key) {
-            return Some(key);
-        }
-        Forms::of(self.keys.keys().map(String::as_str), arrays).find(key)
+    /// Returns the settings that `key` has in any form, or that it may have with `Arrays::Always`.
+    pub(crate) fn forms_of(
+        &self,
+        key: &str,
+        arrays: Arrays,
+    ) -> impl Iterator<Item = (&String, &Setting)> {
+        let is_text = matches!(&self.declared.per, Some(per) if per.shape == KeyShape::Text);
+        let is_form = WrittenKey::forms_of(key, arrays);
+        let all = self.keys.iter();
+        all.filter(move |(stored, _)| *stored == key || !is_text && is_form(stored))
     }
 
     /// Returns the settings of keys, also under the texts that their jobs have.
@@ -120,37 +116,6 @@ impl Controls {
             data: Some(data),
             ..Row::deleted(old.key.clone(), old.version.next())
         })
-    }
-}
-
-impl<'a> Forms<'a> {
-    fn of(keys: impl Iterator<Item = &'a str> + Clone, arrays: Arrays) -> Self {
-        let index = |arrays| {
-            let entries = |key| Self::readings(key, arrays).map(move |reading| (reading, key));
-            keys.clone().flat_map(entries).collect()
-        };
-        Self {
-            as_written: index(Arrays::Never),
-            with_arrays: index(arrays),
-            arrays,
-        }
-    }
-
-    fn find(&self, key: &str) -> Option<&'a str> {
-        let find = |index: &BTreeMap<_, &'a str>, arrays| {
-            Self::readings(key, arrays).find_map(|reading| index.get(&reading).copied())
-        };
-        let found = find(&self.with_arrays, Arrays::Never)
-            .or_else(|| find(&self.as_written, self.arrays))?;
-        // These are two texts, and not two forms, even if they show the same bytes.
-        let squeezed = |text: &str| text.replace(' ', "").to_lowercase();
-        let is_other = found != key && key.contains('"') && squeezed(found) == squeezed(key);
-        if is_other { None } else { Some(found) }
-    }
-
-    fn readings(key: &str, arrays: Arrays) -> std::vec::IntoIter<EncodedKey> {
-        let readings = WrittenKey::parse(key).map(|key| key.readings(arrays));
-        readings.unwrap_or_default().into_iter()
     }
 }
 

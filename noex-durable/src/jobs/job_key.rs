@@ -12,7 +12,11 @@ use serde_json::Value;
 
 use super::row::JobRow;
 use crate::backend::auxiliary::Message;
-use crate::backend::{Arrays, Lane, WrittenKey, json_of, with_uuid};
+use crate::backend::{Arrays, Lane, WrittenKey, json_of};
+
+/// A type that takes one of these, but not any text, has several texts for one value.
+const SPELLED: [&str; 3] = [UUID, "\"10.0.0.1\"", "\"::1\""];
+const UUID: &str = "\"00000000-0000-4000-8000-000000000000\"";
 
 /// The key of the jobs of one function.
 #[derive(Debug, Clone, Copy)]
@@ -58,20 +62,22 @@ impl JobKey {
         catch(|| (self.text)(&job.data.stored, &owner)).ok()?
     }
 
-    /// Returns the text that the jobs of a setting have, if a tool has stored another form. Only the
-    /// type can convert between the forms.
+    /// Returns the text that the jobs of a setting have, if a tool has stored another form. Only
+    /// the type can convert between the forms.
     pub(crate) fn of_setting(self, stored: &str) -> Option<String> {
         let key = WrittenKey::parse(stored)?;
-        let text_of = |bytes: EncodedKey| catch(|| (self.text_of_key)(&bytes)).ok()?;
-        let texts = Vec::from_iter(key.readings(Arrays::Never).into_iter().filter_map(text_of));
-        if texts.iter().any(|text| text == stored) {
-            None
-        } else if key.0.is_string() {
-            // The type is no text, but it may take the letters for its bytes.
-            texts.last().cloned()
-        } else {
-            texts.first().cloned()
+        let text_of = |bytes: &EncodedKey| catch(|| (self.text_of_key)(bytes)).ok()?;
+        if text_of(&rmp_serde::to_vec(&key.0).ok()?[..].into()).as_deref() == Some(stored) {
+            return None;
         }
+        let mut texts = Vec::from_iter(key.readings(Arrays::Never).iter().filter_map(text_of));
+        // The type is no text, but it may take the letters for its bytes.
+        if key.0.is_string() {
+            texts.reverse();
+        }
+        texts.extend((key.0 == "None").then(|| "null".into()));
+        let is_own = texts.iter().any(|text| text == stored);
+        texts.into_iter().next().filter(|_| !is_own)
     }
 
     /// The field `text_of_key` for keys of the type `K`.
@@ -100,9 +106,10 @@ impl KeyShape {
     pub fn of<K: DeserializeOwned>() -> Self {
         let takes = |json| catch(|| serde_json::from_str::<K>(json).is_ok()).unwrap_or(false);
         let text = catch(|| K::deserialize(StrDeserializer::new("a b")).err());
+        let has_spellings = SPELLED.into_iter().any(takes);
         match (["1", "\"a b\"", "null", "0.5"].map(takes), text) {
-            // The tools print a number of 128 bits as bytes.
-            ([true, false, false, false], _) if !takes("18446744073709551616") => Self::Number,
+            ([true, false, false, false], _) => Self::Number,
+            ([false, false, false, false], _) if has_spellings => Self::Other,
             ([false, true, false, false], _)
             | ([false, false, false, false], Ok(Some(Refusal::Value))) => Self::Text,
             (_, Ok(Some(Refusal::Variant(names)))) => {
@@ -115,7 +122,7 @@ impl KeyShape {
     /// Returns the key that a person means. Text needs no quotes.
     pub(crate) fn read(&self, written: &str) -> String {
         let json = serde_json::from_str(written).ok();
-        let value = match json.or_else(|| self.read_debug(written)).map(with_uuid) {
+        let value = match json.or_else(|| self.read_debug(written)) {
             Some(value) if value.is_string() || *self != Self::Text => value,
             Some(_) | None => written.into(),
         };
@@ -125,7 +132,10 @@ impl KeyShape {
     /// Fails with the cause if no job can have this `key`.
     pub(crate) fn check(&self, key: &str) -> Result<(), String> {
         let value = serde_json::from_str(key).unwrap_or(Value::Null);
+        // The tools print a number of 128 bits as bytes.
+        let is_wide = value["$bytes"].as_str().map(str::len) == Some(32);
         let expected = match (self, &value) {
+            (Self::Number, _) if is_wide || key.starts_with("[196,16,") => return Ok(()),
             (Self::Number, _) if !value.is_i64() && !value.is_u64() => "a whole number".into(),
             (Self::Text, _) if !value.is_string() => "text".into(),
             (Self::OneOf(names), Value::String(name)) if names.contains(name) => return Ok(()),
@@ -137,7 +147,8 @@ impl KeyShape {
 
     /// Reads the form of the dashboard and the log, unless it can be text or the name of a variant.
     fn read_debug(&self, written: &str) -> Option<Value> {
-        if written.starts_with("0x") || written == "None" && *self != Self::Other {
+        let may_be_text = matches!(self, Self::Text | Self::Other) || written == "None";
+        if may_be_text && !written.starts_with('"') {
             return None;
         }
         let readings = WrittenKey::parse(written)?.readings(Arrays::Never);
@@ -201,6 +212,7 @@ mod tests {
         let number = "its key is a whole number, but \"17\" is not";
         assert_eq!(read::<Tenant>("\"17\"").unwrap_err(), number);
         assert!(read::<Class>("urgent").unwrap_err().contains("\"Urgent\""));
+        assert!(read::<u128>("acme").is_err());
         assert!(KeyShape::Text.check("17").is_err());
     }
 

@@ -16,6 +16,7 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(20);
 
 const UNKNOWN: &str = "no node has hosted such a function; check its name, and the protocol name \
                        of its owner. A node of noex 0.1.2 does not count";
+const REMAINS: &str = "keeps its setting; if that is the same key, give that form too";
 const NO_KEYS: &str = "it has no keys; add `per(…)` to its `#[job]`";
 const NO_LIMITS: &str = "its jobs run on all nodes, so it can only be paused; add `limit`, `rate` \
                          or `per(…)` to its `#[job]`";
@@ -52,16 +53,16 @@ impl Adjustment {
     pub async fn apply(&self, backend: &dyn Backend, lease: LeaseId) -> Result<(), StoreError> {
         let refusal = |cause| StoreError::Refused(format!("{}: {cause}", self.kind.escape_debug()));
         let deadline = Instant::now() + PATIENCE;
-        loop {
+        let doubt = loop {
             let old = read_controls(backend, &self.kind).await?;
             // The queues of a type start a moment after its host.
             let is_known = old.data.is_some();
             if is_known {
                 let mut controls = Controls::decode(&old);
-                self.change(&mut controls).map_err(refusal)?;
+                let doubt = self.change(&mut controls).map_err(refusal)?;
                 let new = controls.encode(&old).map_err(refusal)?;
                 if new.data == old.data || write_controls(backend, lease, old, new).await? {
-                    break;
+                    break doubt;
                 }
             }
             if Instant::now() >= deadline {
@@ -73,15 +74,16 @@ impl Adjustment {
                 });
             }
             sleep(RETRY_INTERVAL).await;
-        }
+        };
 
         if self.paused == Some(true) {
             sleep(CONTROLS_TIME).await;
         }
-        Ok(())
+        doubt.map(refusal).map_or(Ok(()), Err)
     }
 
-    pub(super) fn change(&self, controls: &mut Controls) -> Result<(), String> {
+    /// Returns a hint if a setting remains that may be for the same key.
+    pub(super) fn change(&self, controls: &mut Controls) -> Result<Option<String>, String> {
         let has_limits = self.limit.is_some() || self.rate.is_some();
         if self.limit == Some(0) {
             return Err("a limit can't be zero; pause it instead".into());
@@ -96,52 +98,48 @@ impl Adjustment {
             return Err(NO_KEYS.into());
         }
 
-        let setting = match &self.key {
-            Some(key) => {
-                let only_removes = !has_limits && self.paused != Some(true);
-                let key = self.stored_key(key, only_removes, controls)?;
-                controls.keys.entry(key).or_default()
-            }
-            None if self.each_key => &mut controls.each_key,
-            None => &mut controls.function,
+        let rate = self.rate.as_deref().map(str::parse).transpose()?;
+        let change = |setting: &mut Setting| {
+            let kept = Some(*setting).filter(|_| !self.reset).unwrap_or_default();
+            let is_paused = self.paused.unwrap_or(setting.is_paused);
+            *setting = Setting::new(self.limit, rate).over(kept);
+            setting.is_paused = is_paused;
+            *setting
         };
-        if self.reset {
-            (setting.limit, setting.rate) = (None, None);
-        }
-        setting.is_paused = self.paused.unwrap_or(setting.is_paused);
-        setting.limit = self.limit.or(setting.limit);
-        if let Some(rate) = &self.rate {
-            setting.rate = Some(rate.parse()?);
+        let Some(key) = &self.key else {
+            let (each_key, function) = (&mut controls.each_key, &mut controls.function);
+            change(if self.each_key { each_key } else { function });
+            return Ok(None);
+        };
+
+        let only_removes = !has_limits && self.paused != Some(true);
+        let key = self.stored_key(key, only_removes, controls)?;
+        let forms = controls.forms_of(&key, Arrays::Certain);
+        for form in Vec::from_iter(forms.map(|(form, _)| form).chain([&key]).cloned()) {
+            change(controls.keys.entry(form).or_default());
         }
         controls.keys.retain(|_, key| *key != Setting::default());
-        Ok(())
+
+        let mut others = controls.forms_of(&key, Arrays::Always);
+        let other = others.find(|(_, old)| only_removes && change(&mut { **old }) != **old);
+        Ok(other.map(|(other, _)| format!("{key} is done, but {other} {REMAINS}")))
     }
 
     fn stored_key(&self, key: &str, only_removes: bool, all: &Controls) -> Result<String, String> {
+        let shape = all.declared.per.as_ref().map(|per| &per.shape);
+        let read = match shape {
+            Some(shape) if !self.is_key_exact => shape.read(key),
+            Some(_) | None => key.into(),
+        };
         // It may be from a release with another `per`.
-        let mut forms = vec![key.to_owned()];
-        if !key.starts_with('"') && !matches!(key, "null" | "None") {
+        let mut forms = vec![read.clone(), key.into()];
+        if !key.starts_with('"') && key != "null" {
             forms.push(serde_json::Value::from(key).to_string());
         }
         if only_removes && let Some(key) = forms.iter().find(|key| all.keys.contains_key(*key)) {
             return Ok(key.clone());
         }
-        let shape = &all.declared.per.as_ref().ok_or(NO_KEYS)?.shape;
-        let key = if self.is_key_exact {
-            key.into()
-        } else {
-            shape.read(key)
-        };
-        shape.check(&key)?;
-        if let Some(stored) = all.stored_form(&key, Arrays::Certain) {
-            return Ok(stored.into());
-        }
-        if only_removes && let Some(stored) = all.stored_form(&key, Arrays::Always) {
-            return Err(format!(
-                "{key} has no setting, but {stored} has; if that is the same key, give that form"
-            ));
-        }
-        Ok(key)
+        shape.ok_or(NO_KEYS)?.check(&read).map(|()| read)
     }
 }
 

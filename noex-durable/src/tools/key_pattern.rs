@@ -46,8 +46,8 @@ impl KeyPattern {
     /// Also recognizes the keys whose printed forms don't tell their bytes.
     #[must_use]
     pub fn matches(&self, key: &EncodedKey) -> bool {
-        let is_printed =
-            |value: &Value| json_of(&key.0) == *value || format!("{key:?}") == self.text;
+        let is_debug = || self.text != "None" && format!("{key:?}") == self.text;
+        let is_printed = |value: &Value| json_of(&key.0) == *value || is_debug();
         self.readings.contains(key) || self.value.as_ref().is_some_and(is_printed)
     }
 
@@ -71,9 +71,9 @@ impl fmt::Display for KeyPattern {
 }
 
 fn readings(text: &str, arrays: Arrays) -> Vec<EncodedKey> {
-    let forms = WrittenKey::parse(text)
-        .into_iter()
-        .chain([WrittenKey(text.into())]);
+    // An `Option<String>` can have the text `None`.
+    let parsed = WrittenKey::parse(text).filter(|_| text != "None" || arrays == Arrays::Always);
+    let forms = parsed.into_iter().chain([WrittenKey(text.into())]);
     let mut keys = Vec::new();
     for key in forms.flat_map(|form| form.readings(arrays)) {
         if !keys.contains(&key) {

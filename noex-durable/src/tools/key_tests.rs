@@ -9,6 +9,7 @@ use noex_core::Wire;
 use noex_core::codec::encode_state;
 use noex_core::id::EncodedKey;
 use noex_core::key::KeyCodec;
+use proptest::collection::vec;
 use proptest::prelude::*;
 use serde::de::{self, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
@@ -122,14 +123,16 @@ fn set_paused(controls: &mut Controls, key: &str, is_paused: bool) -> Result<(),
         paused: Some(is_paused),
         ..Adjustment::default()
     };
-    change.change(controls)
+    change.change(controls)?.map_or(Ok(()), Err)
 }
 
 /// Unless the order of its fields `is_certain`, a tool may guess or refuse, but is never silent.
 fn check<K: Wire + Eq + Debug>(key: &K, other: &K, is_certain: bool) {
     let encode = |key| KeyCodec::of::<K>().encode(key).unwrap();
     let stored = encode(key);
-    let forms = printed_forms(key, &stored);
+    let mut forms = printed_forms(key, &stored).to_vec();
+    let is_number = KeyShape::of::<K>() == KeyShape::Number;
+    forms.retain(|form| form != "None" && !(is_number && form.starts_with('"')));
     let key_type = JobKey {
         text: |_, _| None,
         text_of_key: JobKey::text_of::<K>,
@@ -145,7 +148,7 @@ fn check<K: Wire + Eq + Debug>(key: &K, other: &K, is_certain: bool) {
 
     for form in &forms {
         let pattern = KeyPattern::written(form);
-        let is_guessed = !is_certain && pattern.guesses().contains(&stored);
+        let is_guessed = (!is_certain || is_number) && pattern.guesses().contains(&stored);
         let is_key = |reading: &&EncodedKey| KeyCodec::of::<K>().check(reading).is_ok();
         let first = pattern.readings().iter().find(is_key);
         assert!(first == Some(&stored) || is_guessed, "{form} is {first:?}");
@@ -164,17 +167,78 @@ fn check<K: Wire + Eq + Debug>(key: &K, other: &K, is_certain: bool) {
         let listed = controls.keys.keys().next().unwrap();
         let pattern = KeyPattern::written(listed);
         assert!(
-            pattern.matches(&stored) || !is_certain,
+            pattern.matches(&stored) || !is_certain || is_number,
             "{form} is listed as {listed}"
         );
         for second in &forms {
             let mut controls = controls.clone();
             match set_paused(&mut controls, second, false) {
                 Ok(()) => assert_eq!(controls, declared, "{second} does not resume {form}"),
-                Err(cause) => assert!(!is_certain && cause.contains(listed), "{cause}"),
+                Err(cause) => {
+                    let are_texts =
+                        listed.starts_with('"') && KeyShape::of::<K>() == KeyShape::Other;
+                    assert!(
+                        (!is_certain || are_texts) && cause.contains(listed),
+                        "{cause}"
+                    );
+                }
             }
         }
     }
+}
+
+fn with_pauses<K: Wire>(keys: &[&str]) -> Controls {
+    let per = json!({ "name": "key", "shape": KeyShape::of::<K>(), "setting": {} });
+    let keys = BTreeMap::from_iter(keys.iter().map(|key| (key, json!({ "paused": true }))));
+    serde_json::from_value(json!({ "declared": { "per": per }, "keys": keys })).unwrap()
+}
+
+#[test]
+fn a_resume_removes_each_certain_form_of_a_key_and_names_another() {
+    let order = r#"{"number":9,"shop":"acme"}"#;
+    let mut controls = with_pauses::<Order<String>>(&[r#"["acme",9]"#, order]);
+    set_paused(&mut controls, order, false).unwrap();
+    assert!(controls.keys.is_empty());
+
+    let (array, chat) = (r#"["ann","bob"]"#, r#"{"from":"ann","to":"bob"}"#);
+    let mut controls = with_pauses::<Chat>(&[array, chat]);
+    assert!(
+        set_paused(&mut controls, chat, false)
+            .unwrap_err()
+            .contains(array)
+    );
+    assert_eq!(controls, with_pauses::<Chat>(&[array]));
+
+    let upper = r#""67E55044-10B1-426F-9247-BB680E5FE0C8""#;
+    let outcome = set_paused(
+        &mut with_pauses::<Uuid>(&[upper]),
+        &upper.to_lowercase(),
+        false,
+    );
+    assert!(outcome.unwrap_err().contains(upper));
+}
+
+#[test]
+fn a_text_key_is_only_itself() {
+    for (paused, other) in [
+        (r#""2001:db8::1""#, r#""2001:0db8::1""#),
+        (r#""User(1)""#, r#""{\"User\":1}""#),
+    ] {
+        let mut controls = with_pauses::<String>(&[paused]);
+        set_paused(&mut controls, other, false).unwrap();
+        assert_eq!(controls, with_pauses::<String>(&[paused]));
+    }
+    for text in ["None", "Acme(2)"] {
+        let mut controls = with_pauses::<Option<String>>(&[]);
+        set_paused(&mut controls, text, true).unwrap();
+        assert_eq!(
+            controls,
+            with_pauses::<Option<String>>(&[&format!("{text:?}")])
+        );
+    }
+    let nil = KeyCodec::UNTYPED.encode(&Value::Null).unwrap();
+    assert!(!KeyPattern::written("None").matches(&nil));
+    assert_eq!(KeyPattern::written("0").readings().len(), 2);
 }
 
 macro_rules! key_types {
@@ -197,8 +261,8 @@ key_types! {
     each_tool_accepts_an_option: proptest::option::of(text());
     each_tool_accepts_a_uuid: uuid();
     each_tool_accepts_an_ip_address: any::<IpAddr>();
-    each_tool_accepts_a_list_of_bytes: proptest::collection::vec(any::<u8>(), 0..20);
-    each_tool_accepts_a_byte_string: proptest::collection::vec(any::<u8>(), 0..20).prop_map(Bytes::from);
+    each_tool_accepts_a_list_of_bytes: vec(any::<u8>(), 0..20);
+    each_tool_accepts_a_byte_string: vec(any::<u8>(), 0..20).prop_map(Bytes::from);
     each_tool_accepts_a_tuple: (text(), any::<bool>(), uuid());
     each_tool_accepts_a_struct: order(text());
     each_tool_accepts_nested_structs: order(order(uuid()));
@@ -216,7 +280,9 @@ proptest! {
     }
 
     #[test]
-    fn any_text_can_be_read(text in "([\\[\\]{}():,\"\\\\u0x1a ]|\"\\$map\"|\"\\$bytes\"|None){0,12}") {
+    fn any_text_can_be_read(
+        text in "([\\[\\]{}():,\"\\\\u0x1a ]|\"\\$map\"|\"\\$bytes\"|None){0,12}"
+    ) {
         assert!(!KeyPattern::written(&text).readings().is_empty());
     }
 }

@@ -30,9 +30,9 @@ export function Found({ text }) {
   const { data, error, parameters } = useQuery('entities', { text });
   if (error) return html`<${Empty} title="The search has failed">${describe(error)}<//>`;
   if (!data || parameters.text !== text) return html`<p role="status">Searching…</p>`;
-  const { found, problem, is_cut } = data;
+  const { found, problem, is_cut, is_guess } = data;
   if (problem) return html`<${Empty} title="No stored states">${capital(problem)}.<//>`;
-  if (found.length === 1) return html`<${Server} key=${text} ...${found[0]} />`;
+  if (found.length === 1 && !is_guess) return html`<${Server} key=${text} ...${found[0]} />`;
   if (found.length === 0) {
     return html`
       <${Empty} title="Nothing ${is_cut ? 'was found' : 'is stored'} for this key">
@@ -41,8 +41,9 @@ export function Found({ text }) {
         struct or a tuple, copy it from a list or from the log.
       <//>`;
   }
+  const title = is_guess ? 'Which key is meant?' : `${plural(found.length, 'type')} have this key`;
   return html`
-    <header class="title"><h2>${plural(found.length, 'type')} have this key</h2></header>
+    <header class="title"><h2>${title}</h2></header>
     <div class="card list">
       <table><tbody>
         ${found.map((server) => html`<tr><td><${EntityLink} data-row server=${server} /></td></tr>`)}

@@ -5,7 +5,8 @@ use std::time::Duration;
 
 use noex_core::LocalNode;
 use noex_durable::backend::Key;
-use noex_durable::{Dossier, Extent, Operator, Shown, Store, job_function_of, with_first_steps};
+use noex_durable::{Dossier, Extent, KeyPattern, Operator, Shown, Store};
+use noex_durable::{job_function_of, with_first_steps};
 use noex_gen_server::StoreError;
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -38,22 +39,20 @@ pub(super) async fn find(
         .partition(|kind| job_function_of(kind).is_some());
     let text = search.text.trim();
 
-    let mut keys = Vec::new();
+    let (mut keys, mut certain) = (BTreeSet::new(), BTreeSet::new());
     for kind in &types {
         let rest = text
             .strip_prefix(&**kind)
             .and_then(|rest| rest.strip_prefix(' '));
         for text in [Some(text), rest].into_iter().flatten() {
-            let readings = Lookup::written(kind, text).keys().into_iter();
-            keys.extend(readings.map(|key| Key {
-                kind: kind.as_str().into(),
-                key,
-            }));
+            let pattern = KeyPattern::written(text);
+            certain.extend(pattern.readings().iter().cloned());
+            for key in [pattern.readings(), &pattern.guesses()].concat() {
+                let kind = kind.as_str().into();
+                keys.insert(Key { kind, key });
+            }
         }
     }
-
-    keys.sort();
-    keys.dedup();
 
     // Jobs can outlast their owner, but the search for them takes longer.
     let mut found = Vec::new();
@@ -78,8 +77,9 @@ pub(super) async fn find(
             }
         }
     }
+    let is_guess = found.iter().any(|key| !certain.contains(&key.key));
     let found = Vec::from_iter(found.iter().map(|key| address(&key.kind, &key.key)));
-    Ok(json!({ "found": found, "is_cut": is_cut }))
+    Ok(json!({ "found": found, "is_cut": is_cut, "is_guess": is_guess }))
 }
 
 pub(super) async fn read(

@@ -46,22 +46,12 @@ pub(super) struct Lookup {
 }
 
 impl Lookup {
-    pub(super) fn written(kind: &str, key: &str) -> Self {
-        Self {
-            kind: kind.into(),
-            id: None,
-            key: key.into(),
-            before: None,
-        }
-    }
-
-    /// Returns the keys to try. A change only takes an `id`, so they can include guesses.
+    /// Returns the keys to try.
     pub(super) fn keys(&self) -> Vec<EncodedKey> {
         if let Some(id) = &self.id {
             return vec![key_of(id)];
         }
-        let pattern = KeyPattern::written(&self.key);
-        [pattern.readings(), &pattern.guesses()].concat()
+        KeyPattern::written(&self.key).readings().to_vec()
     }
 }
 

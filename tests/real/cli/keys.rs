@@ -191,6 +191,11 @@ async fn fields_that_could_be_swapped_never_delete_another_entity() {
     let deleted = noex(&["store", "delete", &url, "chat", one, "--yes"]).await;
     assert_fails(deleted, r#"["cy", "ann"]"#);
     assert_eq!(store(&["list", &url]).await.len(), 3);
+
+    let (_node, address) = start(&url).await;
+    assert_eq!(get(address, "entities?text", one).await["is_guess"], true);
+    let state = get(address, "state?kind=chat&key", one).await;
+    assert_eq!(state["text"], "The store has no state with this key.");
 }
 
 #[tokio::test(flavor = "multi_thread")]
