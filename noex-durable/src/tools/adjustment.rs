@@ -120,8 +120,10 @@ impl Adjustment {
         }
         controls.keys.retain(|_, key| *key != Setting::default());
 
+        // A program names its key exactly, and gets no error for another one.
+        let can_doubt = only_removes && !self.is_key_exact;
         let mut others = controls.forms_of(&key, Arrays::Always);
-        let other = others.find(|(_, old)| only_removes && change(&mut { **old }) != **old);
+        let other = others.find(|(_, old)| can_doubt && change(&mut { **old }) != **old);
         Ok(other.map(|(other, _)| format!("{key} is done, but {other} {REMAINS}")))
     }
 

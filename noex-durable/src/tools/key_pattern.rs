@@ -28,6 +28,16 @@ impl KeyPattern {
         }
     }
 
+    /// Like [`written`](Self::written), for the dashboard, which shows a key without a value as `None`.
+    #[must_use]
+    pub fn shown(text: &str) -> Self {
+        let mut pattern = Self::written(text);
+        if text == "None" {
+            pattern.readings.extend(pattern.guesses());
+        }
+        pattern
+    }
+
     /// Returns the stored keys that it can stand for.
     #[must_use]
     pub fn readings(&self) -> &[EncodedKey] {

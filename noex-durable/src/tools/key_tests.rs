@@ -238,6 +238,7 @@ fn a_text_key_is_only_itself() {
     }
     let nil = KeyCodec::UNTYPED.encode(&Value::Null).unwrap();
     assert!(!KeyPattern::written("None").matches(&nil));
+    assert!(KeyPattern::shown("None").matches(&nil));
     assert_eq!(KeyPattern::written("0").readings().len(), 2);
 }
 

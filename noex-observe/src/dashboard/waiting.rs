@@ -97,13 +97,13 @@ impl Conditions {
         }
 
         if let Some(key) = &self.receiver {
-            filter = filter.written_receiver(KeyPattern::written(key));
+            filter = filter.written_receiver(KeyPattern::shown(key));
         }
         if let Some(kind) = &self.sender {
             filter = filter.sender_kind(kind);
         }
         if let Some(key) = &self.sender_key {
-            filter = filter.written_sender(KeyPattern::written(key));
+            filter = filter.written_sender(KeyPattern::shown(key));
         }
         if let Some(name) = &self.timer {
             filter = filter.timer(name);
