@@ -305,6 +305,7 @@ impl Node {
     ///    after the beginning are killed.
     /// 5. Pass the remaining entities and the messages that still wait to nodes that stay. An entity
     ///    that is still in a callback 15 s after the beginning is killed, and keeps its mailbox.
+    ///    Then wait until other nodes have the published values.
     /// 6. [Leave the cluster](Cluster::stop) (3 s).
     ///
     /// If the first step takes longer than 0.5 s, steps 2 and 3 have less time.
@@ -534,6 +535,20 @@ async fn stop_processes(
         .stop_processes_except(kept, PROCESS_TIMEOUT, left)
         .await;
     close_tables(node, budget, asked).await;
+
+    let limit = limits.publishing_timeout(asked.elapsed());
+    if let Some(registry) = Registry::of(node)
+        && kept.is_some()
+        && timeout(limit, registry.finish_publishing()).await.is_err()
+    {
+        report!(
+            warn,
+            node,
+            EventKind::UncleanStop,
+            "another node has not confirmed the last published values: its readers can miss them"
+        );
+    }
+
     let limit = limits.registry_timeout(asked.elapsed());
     killed + node.stop_processes(PROCESS_TIMEOUT, limit).await
 }

@@ -85,6 +85,11 @@ pub trait Router: fmt::Debug + Send + Sync + 'static {
         usize::MAX
     }
 
+    /// Returns how many bytes this node may use for messages from other nodes.
+    fn memory_budget(&self) -> usize {
+        usize::MAX
+    }
+
     /// Returns how long this node can be silent before other nodes consider it down.
     fn silence_max(&self) -> Duration {
         Duration::from_secs(5)

@@ -185,6 +185,12 @@ impl AfterHandover {
         self.processes_end.saturating_sub(elapsed)
     }
 
+    /// Returns how long other nodes have to confirm the last published values.
+    #[must_use]
+    pub fn publishing_timeout(self, elapsed: Duration) -> Duration {
+        self.processes_timeout(elapsed).max(REGISTRY_TIMEOUT_MIN)
+    }
+
     /// Returns how long the registry has: what the other processes have left, within bounds.
     #[must_use]
     pub fn registry_timeout(self, elapsed: Duration) -> Duration {

@@ -40,7 +40,7 @@ mod proto;
 
 mod global;
 mod group;
-mod subscription;
+mod publishing;
 mod old_names;
 
 pub use global::Global;
@@ -55,5 +55,5 @@ pub use items::Item;
 pub use proto::HostName;
 pub use proto::{ClaimHistory, GroupEvent, ItemEvent, ItemHolder};
 pub use published::Stats;
+pub use publishing::{Listener, Missed, Subscription};
 pub use registry::Registry;
-pub use subscription::Subscription;

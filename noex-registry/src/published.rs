@@ -3,15 +3,16 @@
 use std::collections::BTreeSet;
 use std::fmt;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use dashmap::{DashMap, DashSet};
-use noex_core::{Creation, Pid};
+use noex_core::{Creation, LocalNode, Pid};
 
-use crate::proto::GroupEvent;
+use crate::proto::{GroupEvent, is_node_pid};
+use crate::publishing::Relay;
 use crate::waiters::Waiters;
 
 /// The holders of names and the members of groups. A read takes the read lock of one shard.
-#[derive(Default)]
 pub(crate) struct Published {
     names: Table<PublishedName>,
     groups: Table<BTreeSet<Pid>>,
@@ -22,6 +23,8 @@ pub(crate) struct Published {
     name_waiters: Waiters,
     /// The tasks that wait for more members of a group.
     group_waiters: Waiters,
+    /// Gets the changes of the *hidden groups*, whose members are nodes instead of processes.
+    pub(crate) relay: Arc<Relay>,
 }
 
 /// The published information about a name, which callers use to find its holder.
@@ -51,7 +54,7 @@ impl PublishedName {
 /// A concurrent map by name. It uses a high-quality hash function, because users choose the names.
 type Table<V> = DashMap<Arc<str>, V, foldhash::quality::RandomState>;
 
-/// The number of names and groups.
+/// The numbers of names, groups and published values.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Stats {
@@ -61,9 +64,26 @@ pub struct Stats {
     pub local_registrations: usize,
     /// The number of groups that have members, on any node.
     pub groups: usize,
+    /// The number of listeners on this node.
+    pub listeners: usize,
+    /// The number of values that this node has published.
+    pub published: u64,
+    /// How often listeners of this node have got [`Missed`](crate::Missed).
+    pub missed: u64,
 }
 
 impl Published {
+    pub(crate) fn new(node: &LocalNode) -> Self {
+        Self {
+            names: Table::default(),
+            groups: Table::default(),
+            watched: DashSet::default(),
+            name_waiters: Waiters::default(),
+            group_waiters: Waiters::default(),
+            relay: Relay::new(node),
+        }
+    }
+
     pub(crate) fn set_holder(&self, name: &Arc<str>, holder: Option<Pid>, is_item: bool) {
         if holder.is_some() || is_item || self.names.contains_key(name) {
             self.change(name, |name| {
@@ -144,6 +164,9 @@ impl Published {
     }
 
     pub(crate) fn publish_group(&self, event: GroupEvent) {
+        if is_node_pid(event.pid()) {
+            return self.relay.handle_group(&event);
+        }
         match event {
             GroupEvent::Joined { group, pid } => {
                 let members = self.groups.entry(Arc::clone(&group));
@@ -192,6 +215,26 @@ impl Published {
         members.range(own).copied().collect()
     }
 
+    /// Returns the members on `node` that get published values.
+    pub(crate) fn receivers_of(&self, group: &str, node: Creation) -> Vec<Pid> {
+        self.members_of(group, node)
+    }
+
+    /// Returns the newest of these members on each node, sorted.
+    pub(crate) fn last_receivers(&self, group: &str) -> Vec<Pid> {
+        let Some(members) = self.groups.get(group) else {
+            return Vec::new();
+        };
+        let mut found = Vec::new();
+        let mut next = members.last();
+        while let Some(last) = next {
+            found.push(*last);
+            next = members.range(..Pid::new(last.creation(), 0)).next_back();
+        }
+        found.reverse();
+        found
+    }
+
     pub(crate) fn groups(&self) -> Vec<Arc<str>> {
         let groups = self.groups.iter();
         let mut groups: Vec<_> = groups.map(|entry| Arc::clone(entry.key())).collect();
@@ -210,6 +253,9 @@ impl Published {
             registrations,
             local_registrations,
             groups: self.groups.len(),
+            listeners: self.relay.listeners(),
+            published: self.relay.published.load(Ordering::Relaxed),
+            missed: self.relay.missed.load(Ordering::Relaxed),
         }
     }
 }

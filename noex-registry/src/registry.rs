@@ -190,6 +190,15 @@ impl Registry {
         self.handle_now(Input::ReleaseAll);
     }
 
+    /// Waits until other nodes have the values that this node has published, and refuses later
+    /// ones. The caller should apply a time-out.
+    #[doc(hidden)]
+    pub async fn finish_publishing(&self) {
+        if let Some(node) = self.node.upgrade() {
+            self.published.relay.finish(&node).await;
+        }
+    }
+
     /// Adds a process of this node to a group, until it leaves or ends. A process that joins
     /// several times is a single member, and has to leave the same number of times.
     ///
@@ -363,7 +372,7 @@ impl Registry {
         Self {
             node: node.downgrade(),
             creation: node.creation(),
-            published: Published::default(),
+            published: Published::new(node),
             driver: Mutex::new(Driver::new(node)),
             rescheduled: Notify::new(),
             router: OnceLock::new(),

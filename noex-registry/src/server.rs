@@ -13,6 +13,7 @@ use tokio::time::sleep_until;
 use crate::Registry;
 use crate::driver::neighbours_of;
 use crate::proto::{Envelope, Input};
+use crate::publishing::Relay;
 
 /// The local name of the registry on every node.
 pub(crate) const NAME: &str = "noex.registry";
@@ -22,6 +23,7 @@ pub(crate) const NAME: &str = "noex.registry";
 pub(crate) struct RegistryServer {
     registry: Arc<Registry>,
     timer: AbortHandle,
+    relay: AbortHandle,
 }
 
 /// The call type of a server that accepts no calls. Code on the same node reads from [`Registry`]
@@ -42,13 +44,20 @@ impl GenServer for RegistryServer {
     type Cast = Envelope;
 
     async fn init(registry: Arc<Registry>, cx: &mut Context<Self>) -> Result<Self, ExitReason> {
+        registry.published().relay.open(cx.node(), &registry);
         registry.server_started(cx.node(), cx.pid());
         // Attach the registry to the node. This can't race with another registry process, because
         // this server already owns the unique local name.
         cx.node().extend(Arc::clone(&registry));
         let timer = run_timer(Arc::clone(&registry), cx.node().downgrade(), cx.pid());
         let timer = task::spawn_on(&Handle::current(), timer).abort_handle();
-        Ok(Self { registry, timer })
+        let relay = Relay::run(Arc::clone(&registry));
+        let relay = task::spawn_on(&Handle::current(), relay).abort_handle();
+        Ok(Self {
+            registry,
+            timer,
+            relay,
+        })
     }
 
     async fn handle_call(&mut self, call: Never, _cx: &mut Context<Self>) -> Flow {
@@ -101,9 +110,13 @@ impl RegistryServer {
                 node: peer.creation,
             },
             Info::Node(PeerEvent::NeighboursChanged) => neighbours_of(node),
-            Info::Node(PeerEvent::Down { peer, .. }) => Input::NodeDown {
-                node: peer.creation,
-            },
+            Info::Node(PeerEvent::Down { peer, .. }) => {
+                // Listeners that reload after the gap must not find the entries of that node.
+                let down = peer.creation;
+                self.registry.handle(node, Input::NodeDown { node: down });
+                let relay = &self.registry.published().relay;
+                return relay.handle_down(node, &self.registry, down);
+            }
             Info::Other(other) if other.is::<Input>() => {
                 *other.downcast().expect("the type was checked")
             }
@@ -131,6 +144,8 @@ impl RegistryServer {
 impl Drop for RegistryServer {
     fn drop(&mut self) {
         self.timer.abort();
+        self.relay.abort();
+        self.registry.published().relay.close();
     }
 }
 

@@ -338,6 +338,10 @@ impl Router for ClusterRouter {
         self.limits.message_size_max
     }
 
+    fn memory_budget(&self) -> usize {
+        self.limits.memory_budget
+    }
+
     fn silence_max(&self) -> Duration {
         self.limits.silence_max
     }

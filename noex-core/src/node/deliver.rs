@@ -106,6 +106,9 @@ impl LocalNode {
                 self.deliver_probe(from, &payload);
             }
             Signal::Flood { from, payload } => {
+                if self.handle_flood(from, to, &payload) {
+                    return;
+                }
                 if !process.is_some_and(|process| process.post_flood(from, payload)) {
                     self.inner().dead_letters.fetch_add(1, Ordering::Relaxed);
                     tracing::debug!(

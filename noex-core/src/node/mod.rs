@@ -5,6 +5,7 @@ mod calls;
 mod deliver;
 mod dropped_casts;
 mod exit_hook;
+mod flood_handler;
 mod keyed_table;
 mod lease;
 mod local_node;
@@ -22,6 +23,8 @@ mod timers;
 pub use deliver::Delivery;
 #[doc(hidden)]
 pub use exit_hook::ExitHook;
+#[doc(hidden)]
+pub use flood_handler::FloodHandler;
 pub use keyed_table::{EntityCall, EntityTable};
 pub use local_node::{LocalNode, WeakNode};
 pub use names::NameError;

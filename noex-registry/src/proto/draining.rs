@@ -42,8 +42,8 @@ impl Machine {
                     self.add_local(Entry::Claim { name, claim });
                 }
             }
-            Key::Member { .. } => self.release_local(key),
-            Key::Rank => {}
+            Key::Member { .. } if !key.is_hidden() => self.release_local(key),
+            Key::Member { .. } | Key::Rank => {}
         }
     }
 

@@ -7,6 +7,7 @@ use noex_core::{Creation, Pid};
 use serde::{Deserialize, Serialize};
 
 use super::claim::{Claim, is_valid_name};
+use super::node_pid::is_node_pid;
 
 /// A claim to a name, a group membership, or the rank of a node. Each entry belongs to the node
 /// that announces it.
@@ -28,6 +29,13 @@ pub(crate) enum Key {
     Rank,
     Name(Arc<str>),
     Member { group: Arc<str>, pid: Pid },
+}
+
+impl Key {
+    /// Returns `true` for a node's own membership in a hidden group, which it keeps while it stops.
+    pub(crate) const fn is_hidden(&self) -> bool {
+        matches!(self, Self::Member { pid, .. } if is_node_pid(*pid))
+    }
 }
 
 impl Entry {

@@ -19,7 +19,7 @@ use super::message::{Message, Unregister};
 use super::message_budget::MessageBudget;
 use super::name_handoff::NameHandoff;
 use super::neighbours::Neighbours;
-use super::node_pid::node_pid;
+use super::node_pid::{is_node_pid, node_pid};
 use super::origins::Origins;
 use super::rank::RANK_MAX;
 use super::sharing::Sharing;
@@ -341,7 +341,7 @@ impl Machine {
     }
 
     fn join(&mut self, group: Arc<str>, pid: Pid) {
-        if self.is_draining {
+        if self.is_draining && !is_node_pid(pid) {
             return;
         }
         let entry = Entry::Member { group, pid };
@@ -570,7 +570,9 @@ impl Machine {
     /// Removes all entries of a process of this node.
     fn release_all_of(&mut self, pid: Pid) {
         for key in self.local.keys_of(pid) {
-            self.release_local(&key);
+            if !key.is_hidden() {
+                self.release_local(&key);
+            }
         }
     }
 

@@ -1,30 +1,33 @@
 //! `Subscription`: the values that are published to a group, as a stream.
 
 use std::pin::Pin;
+use std::sync::Arc;
 use std::task::{self, Poll};
 use std::time::Duration;
 
 use futures_core::Stream;
 use noex_core::mailbox::Info;
-use noex_core::{ExitReason, LocalNode, Pid, Wire};
-use noex_gen_server::{CastError, Context, Flow, GenServer, StartError};
+use noex_core::{ExitReason, LocalNode, Pid, Wire, codec};
+use noex_gen_server::{Context, Flow, GenServer, StartError};
 use tokio::sync::mpsc;
 use tokio::time::timeout;
 
+use super::relay::Relay;
+use super::shared_value::report_undecodable;
+use super::subscribers::Parcel;
+use super::topics::ANNOUNCE_TIMEOUT;
 use crate::server::Never;
 use crate::{Group, Registry};
 
-/// How long `subscribe` waits at most for the other nodes to learn of a new subscription.
-const ANNOUNCE_TIMEOUT: Duration = Duration::from_millis(500);
-
 /// The maximum number of unread values. If this limit is reached and no value is read for
 /// [`READ_TIMEOUT`], the subscription ends.
-const UNREAD_MAX: usize = 256;
+pub(super) const UNREAD_MAX: usize = 256;
 const READ_TIMEOUT: Duration = Duration::from_secs(1);
 
 impl<N: AsRef<str>> Group<N> {
     /// Returns a stream of the values that are [published](Self::publish) to this group from now
-    /// on. This is for code outside of servers, such as the handler of a WebSocket.
+    /// on. A subscription is a member of the group, and is not told of gaps. Prefer
+    /// [`listen`](Self::listen), which is, and needs far less memory.
     ///
     /// Waits until the connected nodes know of the subscription, but at most 0.5 s.
     ///
@@ -35,21 +38,13 @@ impl<N: AsRef<str>> Group<N> {
         let node = LocalNode::current().ok_or(StartError::NoNode)?;
         let (tx, values) = mpsc::channel(UNREAD_MAX);
         let group = Group(self.0.as_ref().to_owned());
-        let pid = Subscriber::start(tx).name(group).await?.pid();
+        let start = Subscriber::start((tx, self.0.as_ref().into()));
+        let pid = start.name(group).await?.pid();
         let subscription = Subscription { node, pid, values };
         if let Some(registry) = Registry::of(&subscription.node) {
             let _unconfirmed = timeout(ANNOUNCE_TIMEOUT, registry.announce_entries()).await;
         }
         Ok(subscription)
-    }
-
-    /// Sends `value` to all [subscriptions](Self::subscribe) of this group, on all nodes. Returns
-    /// the members for which the value could not be queued, each with the error.
-    ///
-    /// # Delivery
-    /// Each subscription gets the value with the same guarantees as [`GenServer::cast`].
-    pub fn publish<T: Wire + Clone>(&self, value: &T) -> Vec<(Pid, CastError<T>)> {
-        Subscriber::cast_many(self.members(), || value.clone())
     }
 }
 
@@ -89,17 +84,31 @@ impl<T> Drop for Subscription<T> {
     }
 }
 
-/// The server that joins the group on behalf of a subscription, and forwards the casts that it
-/// receives to that subscription.
-struct Subscriber<T>(mpsc::Sender<T>);
+/// The server that joins the group on behalf of a subscription, and forwards values to it. Those
+/// from the relays of other nodes arrive in parcels, and all others as casts.
+pub(super) struct Subscriber<T> {
+    tx: mpsc::Sender<T>,
+    group: Arc<str>,
+    pid: Pid,
+    relay: Arc<Relay>,
+}
 
 impl<T: Wire> GenServer for Subscriber<T> {
-    type Args = mpsc::Sender<T>;
+    type Args = (mpsc::Sender<T>, Arc<str>);
     type Call = Never;
     type Cast = T;
 
-    async fn init(tx: Self::Args, _cx: &mut Context<Self>) -> Result<Self, ExitReason> {
-        Ok(Self(tx))
+    async fn init((tx, group): Self::Args, cx: &mut Context<Self>) -> Result<Self, ExitReason> {
+        let registry = Registry::of(cx.node()).expect("the process has joined a group");
+        let relay = Arc::clone(&registry.published().relay);
+        let pid = cx.pid();
+        relay.subscribers.lock().add(Arc::clone(&group), pid);
+        Ok(Self {
+            tx,
+            group,
+            pid,
+            relay,
+        })
     }
 
     async fn handle_call(&mut self, call: Never, _cx: &mut Context<Self>) -> Flow {
@@ -107,13 +116,45 @@ impl<T: Wire> GenServer for Subscriber<T> {
     }
 
     async fn handle_cast(&mut self, value: T, _cx: &mut Context<Self>) -> Flow {
-        match self.0.send_timeout(value, READ_TIMEOUT).await {
+        match self.tx.send_timeout(value, READ_TIMEOUT).await {
             Ok(()) => Flow::Continue,
             Err(_unread_or_dropped) => Flow::Stop(ExitReason::Normal),
         }
     }
 
+    async fn handle_info(&mut self, info: Info, cx: &mut Context<Self>) -> Flow {
+        let Info::Other(other) = info else {
+            return Flow::Continue;
+        };
+        let Ok(mut parcel) = other.downcast::<Parcel>() else {
+            return Flow::Continue;
+        };
+
+        while let Some(value) = parcel.next_for(self.pid) {
+            let decoded = match codec::decode_value(&value.bytes) {
+                Ok(decoded) => decoded,
+                Err(error) => {
+                    report_undecodable(cx.node(), &value.group, &error);
+                    continue;
+                }
+            };
+            if let Err(refused) = self.tx.try_send(decoded) {
+                // One handler waits only once, so that a slow reader is no slow handler.
+                cx.node().post_urgent(self.pid, Info::Other(parcel));
+                return self.handle_cast(refused.into_inner(), cx).await;
+            }
+        }
+        Flow::Continue
+    }
+
     fn protocol() -> &'static str {
         "noex.subscriber"
+    }
+}
+
+impl<T> Drop for Subscriber<T> {
+    fn drop(&mut self) {
+        let group = Arc::clone(&self.group);
+        self.relay.subscribers.lock().remove(group, self.pid);
     }
 }

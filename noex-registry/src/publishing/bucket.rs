@@ -1,0 +1,37 @@
+//! Pure: `Bucket`, a share of all names of groups, for which a node announces that it has listeners.
+
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+
+/// The hidden group of the nodes that have a relay. Its name sorts before all others, so a node
+/// that fetches entries learns of the relay before any subscription.
+pub(super) const RELAYS: &str = "\0";
+
+/// Begins the name of a bucket's hidden group.
+const PREFIX: &str = "\0noex.listeners:";
+
+const BUCKETS: u32 = 4_096;
+
+/// A share of all names of groups. All releases must compute the same one for a name.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(super) struct Bucket(u16);
+
+impl Bucket {
+    /// Hashes the name with the 32 bits of FNV-1a, and folds the result.
+    pub(super) fn of(group: &str) -> Self {
+        let mut hash: u32 = 0x811c_9dc5;
+        for byte in group.bytes() {
+            hash = (hash ^ u32::from(byte)).wrapping_mul(0x0100_0193);
+        }
+        Self(((hash ^ (hash >> 12)) % BUCKETS) as u16)
+    }
+
+    pub(super) fn from_hidden_group(name: &str) -> Option<Self> {
+        name.strip_prefix(PREFIX)?.parse().ok().map(Self)
+    }
+
+    pub(super) fn hidden_group(self) -> Arc<str> {
+        format!("{PREFIX}{}", self.0).into()
+    }
+}

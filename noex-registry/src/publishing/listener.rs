@@ -1,0 +1,196 @@
+//! `Listener`: the values that are published to a group, and the gaps between them, as a stream.
+
+use std::fmt;
+use std::future::poll_fn;
+use std::marker::PhantomData;
+use std::pin::Pin;
+use std::sync::atomic::Ordering;
+use std::sync::{Arc, Weak};
+use std::task::{Context, Poll, ready};
+
+use futures_core::Stream;
+use noex_core::Wire;
+use noex_gen_server::StartError;
+use thiserror::Error;
+use tokio::task::coop;
+use tokio::time::timeout_at;
+
+use super::bucket::Bucket;
+use super::relay::Relay;
+use super::shared_value::SharedValue;
+use super::topic::{Cursor, Topic};
+use super::topics::Added;
+use crate::Group;
+use crate::global::current_registry;
+use crate::proto::is_valid_name;
+
+/// After this many values, a listener takes the lock of its topic, so that they can be dropped.
+const MARK_DISTANCE_MAX: u64 = 64;
+
+impl<N: AsRef<str>> Group<N> {
+    /// Returns a stream of the values that are [published](Self::publish) to this group from now
+    /// on. A listener is neither a process nor a member of the group, so a node can have millions.
+    ///
+    /// The first listener of a group may wait for the connected nodes, but at most 0.5 s.
+    ///
+    /// # Errors
+    /// [`StartError::InvalidName`] if the group's name is not 1 to 255 bytes long,
+    /// [`StartError::NoNode`] outside of a running node.
+    ///
+    /// # Examples
+    /// ```
+    /// use noex::prelude::*;
+    /// use noex::registry::Missed;
+    ///
+    /// # #[tokio::main(flavor = "current_thread")]
+    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    /// let node = Node::start_local().await;
+    /// let mut prices = Group("prices").listen::<u32>().await?;
+    /// Group("prices").publish(&120_u32);
+    /// node.stop().await;
+    ///
+    /// while let Some(price) = prices.recv().await {
+    ///     match price {
+    ///         Ok(price) => println!("{price}"),
+    ///         Err(Missed) => println!("ask for the current price"),
+    ///     }
+    /// }
+    /// # Ok(())
+    /// # }
+    /// ```
+    pub async fn listen<T: Wire + Clone>(&self) -> Result<Listener<T>, StartError> {
+        Ok(Listener {
+            reader: Reader::open(self.0.as_ref()).await?,
+            value: PhantomData,
+        })
+    }
+}
+
+/// Tells a [`Listener`] that it may have missed values. Load the current state, and go on reading.
+///
+/// It arrives before any later value of the same publisher. The causes are a listener or a network
+/// that is far too slow, a value that can't be encoded or decoded, a partition, and a crash.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
+#[error("published values may have been missed")]
+#[expect(clippy::exhaustive_structs, reason = "programs match `Err(Missed)`")]
+pub struct Missed;
+
+/// A [`Stream`] of the values that are published to a group. Created by [`Group::listen`].
+///
+/// A listener that is not read delays no other one. The stream only ends when its node stops.
+pub struct Listener<T> {
+    reader: Reader,
+    value: PhantomData<fn() -> T>,
+}
+
+impl<T: Wire + Clone> Listener<T> {
+    /// Waits for the next value or gap. Returns `None` at the end of the stream.
+    ///
+    /// # Cancel safety
+    /// No value is lost if the future is dropped.
+    pub async fn recv(&mut self) -> Option<Result<T, Missed>> {
+        poll_fn(|cx| Pin::new(&mut *self).poll_next(cx)).await
+    }
+}
+
+impl<T: Wire + Clone> Stream for Listener<T> {
+    type Item = Result<T, Missed>;
+
+    fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
+        let Some(shared) = ready!(self.reader.poll_next(cx)) else {
+            return Poll::Ready(None);
+        };
+        let Reader { relay, topic, .. } = &self.reader;
+        let value = shared.read(&relay.node, &topic.group);
+        if value.is_none() {
+            relay.missed.fetch_add(1, Ordering::Relaxed);
+        }
+        Poll::Ready(Some(value.ok_or(Missed)))
+    }
+}
+
+impl<T> fmt::Debug for Listener<T> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "Listener({:?})", self.reader.topic.group)
+    }
+}
+
+/// The part of a listener that does not depend on its type.
+struct Reader {
+    relay: Arc<Relay>,
+    topic: Arc<Topic>,
+    cursor: Cursor,
+    /// The value at the cursor, if the one before it has shown it.
+    next: Weak<SharedValue>,
+}
+
+impl Reader {
+    async fn open(group: &str) -> Result<Self, StartError> {
+        if !is_valid_name(group) {
+            return Err(StartError::InvalidName);
+        }
+        let Ok((node, registry)) = current_registry() else {
+            return Err(StartError::NoNode);
+        };
+        let relay = &registry.published().relay;
+
+        loop {
+            let wait = {
+                let mut topics = relay.topics.lock();
+                if topics.is_closed {
+                    return Err(StartError::NoNode);
+                }
+                match topics.add_listener(group) {
+                    Added::Listener(topic, cursor) => {
+                        return Ok(Self {
+                            relay: Arc::clone(relay),
+                            topic,
+                            cursor,
+                            next: Weak::new(),
+                        });
+                    }
+                    Added::Bucket => None,
+                    // Boxed, because the task of each listener would keep room for the timer.
+                    Added::NotYet(confirmed, deadline) => {
+                        Some(Box::pin(timeout_at(deadline, confirmed.notified_owned())))
+                    }
+                }
+            };
+            match wait {
+                // A node that learns of the bucket later reports a gap.
+                Some(wait) => wait.await.unwrap_or_default(),
+                None => relay.announce(&node, &registry, Bucket::of(group)),
+            }
+        }
+    }
+
+    #[inline]
+    fn poll_next(&mut self, cx: &mut Context<'_>) -> Poll<Option<Arc<SharedValue>>> {
+        let budget = ready!(coop::poll_proceed(cx));
+        let value = if self.cursor.next - self.cursor.mark < MARK_DISTANCE_MAX
+            && let Some(value) = self.next.upgrade()
+            && !value.is_gap()
+        {
+            self.cursor.next += 1;
+            Some(value)
+        } else {
+            let usage = &self.relay.usage;
+            ready!(self.topic.poll_next(&mut self.cursor, cx.waker(), usage))
+        };
+
+        let next = value.as_ref().and_then(|value| value.next.get());
+        self.next = next.cloned().unwrap_or_default();
+        budget.made_progress();
+        Poll::Ready(value)
+    }
+}
+
+impl Drop for Reader {
+    fn drop(&mut self) {
+        self.topic
+            .remove_listener(&mut self.cursor, &self.relay.usage);
+        if self.relay.topics.lock().remove_listener(&self.topic.group) {
+            self.relay.has_work.notify_one();
+        }
+    }
+}

@@ -1,0 +1,34 @@
+//! Publishing: one copy of a value for each node that wants it, which the readers there share.
+//!
+//! ```text
+//!   publish ─► Peers ─► Outbox ══ batches ══► Inbox ─┬─► Topic ─► each Listener
+//!      │                  ▲                     │    └─► Subscribers ─► each Subscription
+//!      │                  ╚═════ answers ═══════╝
+//!      └─► the Topic and the subscriptions of this node
+//! ```
+//!
+//! `docs/design/publishing.md` has the rules and their reasons.
+
+mod publish;
+mod listener;
+mod subscription;
+mod relay;
+
+mod bucket;
+mod message;
+mod outbox;
+mod inbox;
+mod peers;
+
+mod topics;
+mod topic;
+mod shared_value;
+mod subscribers;
+
+#[cfg(test)]
+mod tests;
+
+pub use listener::{Listener, Missed};
+pub use subscription::Subscription;
+
+pub(crate) use relay::Relay;

@@ -1,0 +1,303 @@
+//! Pure: `Peers`, which decides what each other node gets, and when listeners have a gap.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::sync::Arc;
+use std::time::Instant;
+
+use bytes::Bytes;
+use noex_core::{CallError, Creation, Pid};
+
+use super::bucket::Bucket;
+use super::inbox::Inbox;
+use super::message::{Audience, BEHIND_MAX, Item, Message, Notice, Value};
+use super::outbox::Outbox;
+
+/// For how many nodes that are down the inbox is kept.
+const FORMER_MAX: usize = 4_096;
+
+/// The limits of a node, in bytes.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Limits {
+    pub(super) value: usize,
+    pub(super) outbox: usize,
+    /// For the unread values of all listeners, and again for those of all subscriptions.
+    pub(super) unread: usize,
+}
+
+impl Limits {
+    pub(super) fn new(message_size_max: usize, memory_budget: usize) -> Self {
+        let unread = (memory_budget / 4).clamp(16 << 20, 64 << 20);
+        Self {
+            value: message_size_max,
+            outbox: unread / 2,
+            unread,
+        }
+    }
+}
+
+/// What the readers of this node must learn, in this order.
+#[derive(Debug)]
+pub(super) enum Output {
+    /// Values of one group.
+    Values(Vec<Value>),
+    /// A value of this group was too large, or has lost a part.
+    Dropped(Arc<str>),
+    Gap(Bucket),
+    GapInAll,
+    /// All nodes that were asked send the values of this bucket.
+    Confirmed(Bucket),
+}
+
+/// The other nodes that are up and have a relay.
+#[derive(Debug, Default)]
+pub(super) struct Peers {
+    peers: BTreeMap<Creation, Peer>,
+    /// A node that was down may not have noticed that, and can then repeat its batches.
+    former: VecDeque<(Creation, Inbox)>,
+    /// The buckets that this node has ever published to.
+    published: BTreeSet<Bucket>,
+    /// For the new buckets of this node, the nodes that have not confirmed them yet.
+    asked: BTreeMap<Bucket, BTreeSet<Creation>>,
+    /// All outboxes share it, so the numbers still rise when an outbox is replaced.
+    counter: u64,
+    is_closed: bool,
+}
+
+#[derive(Debug, Default)]
+struct Peer {
+    outbox: Outbox,
+    inbox: Inbox,
+    /// The buckets in which it has listeners.
+    buckets: BTreeSet<Bucket>,
+    has_said_farewell: bool,
+}
+
+impl Peers {
+    pub(super) fn add(&mut self, node: Creation) {
+        self.peer(node);
+    }
+
+    pub(super) fn remove(&mut self, node: Creation) -> Vec<Output> {
+        let Some(mut peer) = self.peers.remove(&node) else {
+            return vec![Output::GapInAll];
+        };
+
+        let mut outputs = Vec::new();
+        if !peer.has_said_farewell {
+            outputs.push(Output::GapInAll);
+        }
+        for bucket in Vec::from_iter(self.asked.keys().copied()) {
+            outputs.extend(self.confirm(node, bucket));
+        }
+
+        peer.inbox.drop_parts();
+        self.former.push_front((node, peer.inbox));
+        self.former.truncate(FORMER_MAX);
+        outputs
+    }
+
+    /// Records that `node` has listeners, which may have existed for some time.
+    pub(super) fn add_bucket(&mut self, node: Creation, bucket: Bucket) {
+        let was_published = self.published.contains(&bucket);
+        let peer = self.peer(node);
+        if peer.buckets.insert(bucket) && was_published {
+            peer.outbox.push_notice(Notice::Gap(bucket));
+        }
+    }
+
+    pub(super) fn remove_bucket(&mut self, node: Creation, bucket: Bucket) {
+        if let Some(peer) = self.peers.get_mut(&node) {
+            peer.buckets.remove(&bucket);
+        }
+    }
+
+    /// Asks nodes to confirm a new bucket of this node. Returns `false` if none of them can.
+    pub(super) fn ask(&mut self, nodes: &[Creation], bucket: Bucket) -> bool {
+        for node in nodes {
+            if let Some(peer) = self.peers.get_mut(node)
+                && !peer.has_said_farewell
+            {
+                peer.outbox.push_notice(Notice::Listen(bucket));
+                self.asked.entry(bucket).or_default().insert(*node);
+            }
+        }
+        self.asked.contains_key(&bucket)
+    }
+
+    /// Queues a value for the nodes with an audience or with listeners. Without `bytes`, the
+    /// listeners get a gap. Returns the nodes that get a gap because their outbox is full.
+    pub(super) fn publish(
+        &mut self,
+        group: &Arc<str>,
+        bytes: Option<&Bytes>,
+        mut audiences: BTreeMap<Creation, Audience>,
+        limits: Limits,
+    ) -> Vec<Creation> {
+        let bucket = Bucket::of(group);
+        self.published.insert(bucket);
+
+        let mut full = Vec::new();
+        for (node, peer) in &mut self.peers {
+            let audience = audiences.remove(node);
+            if audience.is_none() && (self.is_closed || !peer.buckets.contains(&bucket)) {
+                continue;
+            }
+
+            // A value that was admitted for subscriptions is not dropped any more.
+            let has_room = audience.is_some() || peer.outbox.size() < limits.outbox;
+            match bytes {
+                Some(bytes) if has_room => peer.outbox.push_value(Value {
+                    group: Arc::clone(group),
+                    bytes: bytes.clone(),
+                    audience,
+                }),
+                Some(_) | None => peer.outbox.push_notice(Notice::Gap(bucket)),
+            }
+            if !has_room {
+                full.push(*node);
+            }
+        }
+        full
+    }
+
+    /// Refuses later values, and tells the nodes that may have listeners that nothing follows.
+    pub(super) fn say_farewell(&mut self, connected: &[Creation]) {
+        self.is_closed = true;
+        for (node, peer) in &mut self.peers {
+            if peer.buckets.is_empty() && !connected.contains(node) {
+                continue;
+            }
+            // It can have listeners that this node has not learned of yet.
+            for unsent in self.published.difference(&peer.buckets) {
+                peer.outbox.push_notice(Notice::Gap(*unsent));
+            }
+            peer.outbox.push_notice(Notice::Farewell);
+        }
+    }
+
+    pub(super) fn handle_message(
+        &mut self,
+        from: Creation,
+        message: Message,
+        limits: Limits,
+    ) -> Vec<Output> {
+        let mut outputs = Vec::new();
+        let peer = self.peer(from);
+        match message {
+            Message::Probe(number) => peer.inbox.handle_probe(number),
+            Message::Answer(answer) => peer.outbox.handle_answer(answer),
+            Message::Batch(batch) => {
+                if peer.inbox.accept(&batch) {
+                    for item in batch.items.iter().cloned() {
+                        self.handle_item(from, item, limits, &mut outputs);
+                    }
+                }
+            }
+        }
+        outputs
+    }
+
+    pub(super) fn poll_messages(&mut self, now: Instant) -> Vec<(Creation, Message)> {
+        let mut messages = Vec::new();
+        for (node, peer) in &mut self.peers {
+            if let Some(answer) = peer.inbox.poll_answer() {
+                messages.push((*node, Message::Answer(answer)));
+            }
+            while let Some(message) = peer.outbox.poll_message(&mut self.counter, now) {
+                messages.push((*node, message));
+            }
+        }
+        messages
+    }
+
+    pub(super) fn poll_timeout(&self) -> Option<Instant> {
+        let peers = self.peers.values();
+        peers.filter_map(|peer| peer.outbox.poll_timeout()).min()
+    }
+
+    /// Decides which subscriptions of a node get a value. `last` is the group's newest member
+    /// there. Returns `None` if that node has no outbox here.
+    pub(super) fn admit(&self, last: Pid, limits: Limits) -> Option<Result<Audience, CallError>> {
+        let outbox = &self.peers.get(&last.creation())?.outbox;
+        if self.is_closed {
+            return Some(Err(CallError::NoNode));
+        }
+        if outbox.size() >= limits.outbox || outbox.behind().has_more {
+            return Some(Err(CallError::Full));
+        }
+        let behind = outbox.behind().named.iter();
+        Some(Ok(Audience {
+            last: last.serial(),
+            except: behind.take(BEHIND_MAX).copied().collect(),
+        }))
+    }
+
+    pub(super) fn contains(&self, node: Creation) -> bool {
+        self.peers.contains_key(&node)
+    }
+
+    pub(super) fn have_listeners(&self, bucket: Bucket) -> bool {
+        let mut peers = self.peers.values();
+        peers.any(|peer| peer.buckets.contains(&bucket))
+    }
+
+    /// Returns `true` if this node can stop. It does not wait for a node without known readers, so
+    /// a frozen node delays no program that does not publish or listen.
+    pub(super) fn are_served(&self) -> bool {
+        self.peers.values().all(|peer| {
+            let has_readers = !peer.buckets.is_empty() || peer.outbox.has_values();
+            let is_awaited = has_readers && !peer.has_said_farewell && peer.outbox.size() > 0;
+            !is_awaited && !peer.outbox.can_add_batch()
+        })
+    }
+
+    fn handle_item(&mut self, from: Creation, item: Item, limits: Limits, out: &mut Vec<Output>) {
+        let peer = self.peer(from);
+        match item {
+            Item::Part { offset, bytes } => {
+                // A failure shows again at the end of the value, which names its group.
+                peer.inbox.add_part(offset, &bytes, limits.value);
+            }
+            Item::Value { offset, value } => {
+                let Some(bytes) = peer.inbox.join(offset, value.bytes, limits.value) else {
+                    return out.push(Output::Dropped(value.group));
+                };
+                let value = Value { bytes, ..value };
+                match out.last_mut() {
+                    Some(Output::Values(run)) if run[0].group == value.group => run.push(value),
+                    _ => out.push(Output::Values(vec![value])),
+                }
+            }
+            Item::Notice(Notice::Gap(bucket)) => out.push(Output::Gap(bucket)),
+            Item::Notice(Notice::Listen(bucket)) => {
+                // The confirmation follows the gap, so the new listener does not see that.
+                self.add_bucket(from, bucket);
+                self.peer(from).outbox.push_notice(Notice::Confirm(bucket));
+            }
+            Item::Notice(Notice::Confirm(bucket)) => out.extend(self.confirm(from, bucket)),
+            Item::Notice(Notice::Farewell) => peer.has_said_farewell = true,
+        }
+    }
+
+    fn confirm(&mut self, node: Creation, bucket: Bucket) -> Option<Output> {
+        let missing = self.asked.get_mut(&bucket)?;
+        missing.remove(&node);
+        if !missing.is_empty() {
+            return None;
+        }
+        self.asked.remove(&bucket);
+        Some(Output::Confirmed(bucket))
+    }
+
+    fn peer(&mut self, node: Creation) -> &mut Peer {
+        self.peers.entry(node).or_insert_with(|| {
+            let mut peer = Peer::default();
+            if let Some(index) = self.former.iter().position(|(former, _)| *former == node)
+                && let Some((_, inbox)) = self.former.remove(index)
+            {
+                peer.inbox = inbox;
+            }
+            peer
+        })
+    }
+}

@@ -1,0 +1,252 @@
+//! `Group::publish`, and the two steps of a `Publication`.
+//!
+//! The first step decides for which subscriptions a value is accepted. The second one sends it. In
+//! a durable server, the commit lies between them.
+
+use std::collections::BTreeMap;
+use std::mem;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use bytes::Bytes;
+use noex_core::{CallError, Creation, EventKind, LocalNode, Pid, Wire, effects, report};
+use noex_gen_server::{CastError, GenServer};
+use tokio::sync::watch;
+
+use super::bucket::Bucket;
+use super::message::Audience;
+use super::relay::{Relay, limits_of};
+use super::shared_value::{AnyValue, BoxedValue, SharedValue};
+use super::subscription::Subscriber;
+use crate::Group;
+use crate::global::current_registry;
+use crate::proto::is_valid_name;
+use crate::published::Published;
+
+impl<N: AsRef<str>> Group<N> {
+    /// Sends `value` to the [listeners](Self::listen) and [subscriptions](Self::subscribe) of this
+    /// group, on all nodes. Never waits.
+    ///
+    /// Returns the subscriptions for which the value could not be queued, each with the error. A
+    /// listener is not returned: it gets [`Missed`](crate::Missed) instead.
+    ///
+    /// # Delivery
+    /// At most once, and in the order in which this node has published. Each other node gets one
+    /// copy, which is kept until it has arrived or that node is down. In a handler of a durable
+    /// server, the value is sent when the state is stored.
+    pub fn publish<T: Wire + Clone>(&self, value: &T) -> Vec<(Pid, CastError<T>)> {
+        let rest = publish_any(self.0.as_ref(), value);
+        let mut failures = Subscriber::cast_many(rest.direct, || value.clone());
+        for (pid, error) in rest.refused {
+            let index = failures.partition_point(|(other, _)| *other < pid);
+            failures.insert(index, (pid, cast_error(value.clone(), error)));
+        }
+        failures
+    }
+}
+
+fn cast_error<T>(value: T, error: CallError) -> CastError<T> {
+    if error == CallError::Full {
+        CastError::Full(value)
+    } else {
+        CastError::Other(value, error)
+    }
+}
+
+/// The members that a publication does not reach.
+#[derive(Default)]
+struct Rest {
+    /// Those of this node and of nodes without a relay. Each needs a cast.
+    direct: Vec<Pid>,
+    refused: Vec<(Pid, CallError)>,
+}
+
+fn publish_any(group: &str, value: &dyn AnyValue) -> Rest {
+    let Ok((node, registry)) = current_registry() else {
+        return Rest::default();
+    };
+    if !is_valid_name(group) {
+        return Rest::default();
+    }
+    let mut publication = Publication {
+        node,
+        relay: Arc::clone(&registry.published().relay),
+        group: group.into(),
+        encoded: None,
+        audiences: BTreeMap::new(),
+    };
+
+    let has_room = !effects::are_held() || effects::has_room();
+    let rest = publication.admit(value, registry.published(), has_room);
+    if effects::are_held() {
+        let held = Held {
+            value: if has_room { Some(value.boxed()) } else { None },
+            _unsent: publication.relay.held.subscribe(),
+            publication,
+            is_sent: false,
+        };
+        effects::hold(Box::new(|| held.release()));
+    } else {
+        publication.send(value);
+    }
+    rest
+}
+
+/// One value on its way to the outboxes, and to the listeners of this node.
+struct Publication {
+    node: LocalNode,
+    relay: Arc<Relay>,
+    group: Arc<str>,
+    /// `None` until another node needs the value.
+    encoded: Option<Result<Bytes, CallError>>,
+    audiences: BTreeMap<Creation, Audience>,
+}
+
+impl Publication {
+    fn admit(&mut self, value: &dyn AnyValue, published: &Published, has_room: bool) -> Rest {
+        let mut rest = Rest::default();
+        for last in published.last_receivers(&self.group) {
+            let node = last.creation();
+            let admitted = self.relay.peers.lock().admit(last, limits_of(&self.node));
+            let admitted = match admitted {
+                None => {
+                    rest.direct
+                        .extend(published.receivers_of(&self.group, node));
+                    continue;
+                }
+                Some(Ok(_)) if !has_room => Err(CallError::Full),
+                Some(Ok(audience)) => self.encode(value).map(|_| audience),
+                Some(Err(error)) => Err(error),
+            };
+
+            match admitted {
+                Ok(audience) if audience.except.is_empty() => {
+                    self.audiences.insert(node, audience);
+                }
+                Ok(audience) => self.admit_some(node, audience, published, &mut rest),
+                Err(error) => {
+                    for pid in published.receivers_of(&self.group, node) {
+                        rest.refused.push((pid, error.clone()));
+                    }
+                }
+            }
+        }
+        rest
+    }
+
+    /// Admits the value for a node on which some subscriptions, of any group, are far behind.
+    fn admit_some(&mut self, node: Creation, mut to: Audience, all: &Published, rest: &mut Rest) {
+        let behind = mem::take(&mut to.except);
+        let members = all.receivers_of(&self.group, node);
+        for pid in &members {
+            if behind.contains(&pid.serial()) {
+                to.except.insert(pid.serial());
+                rest.refused.push((*pid, CallError::Full));
+            }
+        }
+        if to.except.len() < members.len() {
+            self.audiences.insert(node, to);
+        }
+    }
+
+    fn send(&mut self, value: &dyn AnyValue) {
+        self.relay.published.fetch_add(1, Ordering::Relaxed);
+        self.send_to_peers(Some(value));
+
+        let topic = self.relay.topics.lock().find(&self.group);
+        if let Some(topic) = topic {
+            let bytes = self.encoded.take().and_then(Result::ok);
+            let value = SharedValue::local(value, bytes);
+            self.relay.append(&self.node, &topic, vec![value]);
+        }
+    }
+
+    /// Sends the value, or else a gap.
+    fn send_to_peers(&mut self, value: Option<&dyn AnyValue>) {
+        let relay = Arc::clone(&self.relay);
+        let audiences = mem::take(&mut self.audiences);
+        let mut peers = relay.peers.lock();
+        let is_needed = !audiences.is_empty() || peers.have_listeners(Bucket::of(&self.group));
+
+        let mut bytes = None;
+        if is_needed && let Some(value) = value {
+            // Encoding runs code of the user, and can take long.
+            drop(peers);
+            match self.encode(value) {
+                Ok(encoded) => bytes = Some(encoded),
+                Err(CallError::LocalOnly) => return,
+                Err(error) => report!(
+                    warn, self.node, EventKind::BadMessage, group = %self.group, %error,
+                    "published value can't be sent: the listeners of other nodes get Missed"
+                ),
+            }
+            peers = relay.peers.lock();
+        }
+        let full = peers.publish(
+            &self.group,
+            bytes.as_ref(),
+            audiences,
+            limits_of(&self.node),
+        );
+        drop(peers);
+
+        if is_needed {
+            relay.has_work.notify_one();
+        }
+        for other in full {
+            report!(
+                warn,
+                self.node,
+                EventKind::LimitReached,
+                node = self.node.node_of(other),
+                "too many published values wait for another node: its listeners get Missed; \
+                 publish less, or check that node and the network"
+            );
+        }
+    }
+
+    fn encode(&mut self, value: &dyn AnyValue) -> Result<Bytes, CallError> {
+        let encode = || {
+            let bytes = value.encode(&self.node)?;
+            let size = bytes.len();
+            let limit = limits_of(&self.node).value;
+            if size > limit {
+                return Err(CallError::TooLarge { size, limit });
+            }
+            Ok(bytes)
+        };
+        self.encoded.get_or_insert_with(encode).clone()
+    }
+}
+
+/// A publication that waits for the commit of a durable server.
+struct Held {
+    publication: Publication,
+    /// `None` if the handler holds too many effects.
+    value: Option<BoxedValue>,
+    is_sent: bool,
+    _unsent: watch::Receiver<()>,
+}
+
+impl Held {
+    fn release(mut self) {
+        if let Some(value) = &self.value {
+            self.publication.send(&***value);
+            self.is_sent = true;
+        }
+    }
+}
+
+/// A commit that was not confirmed can still be stored, so its value is a gap.
+impl Drop for Held {
+    fn drop(&mut self) {
+        if !self.is_sent {
+            self.publication.send_to_peers(None);
+            let Publication {
+                node, relay, group, ..
+            } = &self.publication;
+            let topic = relay.topics.lock().find(group);
+            relay.append_gaps(node, topic);
+        }
+    }
+}

@@ -1,0 +1,306 @@
+//! `Relay`: the shell of publishing. It connects [`Peers`] with the network and with the readers.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use noex_core::mailbox::Info;
+use noex_core::node::FloodHandler;
+use noex_core::stop_budget::HELD_TIMEOUT;
+use noex_core::{Creation, EventKind, LocalNode, WeakNode, codec, report};
+use parking_lot::Mutex;
+use tokio::sync::{Notify, watch};
+use tokio::time::{Instant, timeout, timeout_at};
+
+use super::bucket::{Bucket, RELAYS};
+use super::message::{Message, Value};
+use super::peers::{Limits, Output, Peers};
+use super::shared_value::SharedValue;
+use super::subscribers::Subscribers;
+use super::topic::{Topic, Usage};
+use super::topics::Topics;
+use crate::proto::Input;
+use crate::{GroupEvent, Registry};
+
+/// The name to which relays send their messages.
+const NAME: &str = "noex.relay";
+
+/// Sends and receives the published values of a node.
+///
+/// No code holds two of these locks. The lock of the registry's driver may be held before them.
+pub(crate) struct Relay {
+    pub(super) node: WeakNode,
+    pub(super) peers: Mutex<Peers>,
+    pub(super) topics: Mutex<Topics>,
+    pub(super) subscribers: Mutex<Subscribers>,
+    pub(super) usage: Usage,
+    /// [`Usage::appended`] when old values were last dropped.
+    swept_at: AtomicU64,
+    /// Wakes [`run`](Self::run).
+    pub(super) has_work: Notify,
+    has_worked: Notify,
+    /// Has a receiver for each value that waits for a commit.
+    pub(super) held: watch::Sender<()>,
+    pub(crate) published: AtomicU64,
+    pub(crate) missed: AtomicU64,
+}
+
+impl Relay {
+    pub(crate) fn new(node: &LocalNode) -> Arc<Self> {
+        Arc::new(Self {
+            node: node.downgrade(),
+            peers: Mutex::default(),
+            topics: Mutex::default(),
+            subscribers: Mutex::default(),
+            usage: Usage::default(),
+            swept_at: AtomicU64::new(0),
+            has_work: Notify::new(),
+            has_worked: Notify::new(),
+            held: watch::Sender::new(()),
+            published: AtomicU64::new(0),
+            missed: AtomicU64::new(0),
+        })
+    }
+
+    /// Begins to receive, and shows other nodes that this one has a relay.
+    pub(crate) fn open(&self, node: &LocalNode, registry: &Registry) {
+        self.topics.lock().is_closed = false;
+        node.extend(Arc::new(FloodHandler::new(NAME, receive)));
+        let group = RELAYS.into();
+        let pid = node.pid();
+        registry.handle(node, Input::Join { group, pid });
+    }
+
+    /// Ends the listeners.
+    pub(crate) fn close(&self) {
+        self.topics.lock().is_closed = true;
+        for topic in self.all_topics() {
+            topic.close();
+        }
+    }
+
+    /// Sends all messages, and leaves idle buckets. Values that are published until this task has
+    /// its next turn share a batch.
+    pub(crate) async fn run(registry: Arc<Registry>) {
+        let relay = &registry.published().relay;
+        while let Some(node) = relay.node.upgrade() {
+            let probe_at = relay.send(&node);
+            let check_at = relay.leave_idle_buckets(&node, &registry);
+            relay.has_worked.notify_waiters();
+            drop(node);
+
+            let work = relay.has_work.notified();
+            match probe_at.into_iter().chain(check_at).min() {
+                Some(deadline) => timeout_at(deadline, work).await.unwrap_or_default(),
+                None => work.await,
+            }
+        }
+    }
+
+    /// Waits until other nodes have the last values of this one, and know that none follows.
+    pub(crate) async fn finish(&self, node: &LocalNode) {
+        // Without a farewell, the listeners of a value that is still held learn of the gap.
+        if timeout(HELD_TIMEOUT, self.held.closed()).await.is_ok() {
+            let connected = node.router().connected();
+            self.peers.lock().say_farewell(&connected);
+            self.has_work.notify_one();
+        }
+        loop {
+            let worked = self.has_worked.notified();
+            if self.peers.lock().are_served() {
+                return;
+            }
+            worked.await;
+        }
+    }
+
+    /// Handles a change of a hidden group, whose members are nodes.
+    pub(crate) fn handle_group(&self, event: &GroupEvent) {
+        let other = event.pid().creation();
+        if self
+            .node
+            .upgrade()
+            .is_none_or(|own| own.creation() == other)
+        {
+            return;
+        }
+        let mut peers = self.peers.lock();
+        match (event, Bucket::from_hidden_group(event.group())) {
+            (GroupEvent::Joined { .. }, Some(bucket)) => peers.add_bucket(other, bucket),
+            (GroupEvent::Left { .. }, Some(bucket)) => peers.remove_bucket(other, bucket),
+            (GroupEvent::Joined { .. }, None) => return peers.add(other),
+            (GroupEvent::Left { .. }, None) => return,
+        }
+        self.has_work.notify_one();
+    }
+
+    pub(crate) fn handle_down(&self, node: &LocalNode, registry: &Registry, other: Creation) {
+        let outputs = self.peers.lock().remove(other);
+        self.perform(node, registry, outputs);
+    }
+
+    pub(crate) fn listeners(&self) -> usize {
+        self.topics.lock().listeners
+    }
+
+    /// Tells all nodes of a new bucket, and asks the connected ones to confirm it.
+    pub(super) fn announce(&self, node: &LocalNode, registry: &Registry, bucket: Bucket) {
+        let group = bucket.hidden_group();
+        let pid = node.pid();
+        registry.handle(node, Input::Join { group, pid });
+
+        let connected = node.router().connected();
+        if !self.peers.lock().ask(&connected, bucket) {
+            self.topics.lock().confirm(bucket);
+        }
+        self.has_work.notify_one();
+
+        for peer in node.peers() {
+            let lacks_relay = || !self.peers.lock().contains(peer.creation);
+            // The second look is for entries that have arrived meanwhile.
+            if lacks_relay() && registry.knows_entries_of(peer.creation) && lacks_relay() {
+                report!(
+                    warn, node, EventKind::IncompatibleNode, node = %peer.id,
+                    "listeners get no values that this other node publishes: upgrade it"
+                );
+            }
+        }
+    }
+
+    /// Adds values to a topic. If too many are unread, drops the old ones of all topics.
+    pub(super) fn append(&self, node: &LocalNode, topic: &Topic, values: Vec<Arc<SharedValue>>) {
+        topic.append(values, &self.usage);
+
+        // A sweep visits each topic, so it waits until it can free an eighth of the limit.
+        let limit = limits_of(node).unread;
+        let appended = self.usage.appended.load(Ordering::Relaxed);
+        let next_sweep = self.swept_at.load(Ordering::Relaxed) + limit as u64 / 8;
+        if self.usage.unread.load(Ordering::Relaxed) <= limit || appended < next_sweep {
+            return;
+        }
+        self.swept_at.store(appended, Ordering::Relaxed);
+        for topic in self.all_topics() {
+            if topic.drop_until(appended.saturating_sub(limit as u64), &self.usage) {
+                tracing::debug!(group = ?topic.group, "a listener is too slow, and gets Missed");
+            }
+        }
+    }
+
+    pub(super) fn append_gaps(&self, node: &LocalNode, to: impl IntoIterator<Item = Arc<Topic>>) {
+        for topic in to {
+            self.append(node, &topic, vec![SharedValue::gap()]);
+        }
+    }
+
+    /// Returns when the next probe is due.
+    fn send(&self, node: &LocalNode) -> Option<Instant> {
+        let mut peers = self.peers.lock();
+        let messages = peers.poll_messages(Instant::now().into_std());
+        let probe_at = peers.poll_timeout();
+        drop(peers);
+
+        for (to, mut message) in messages {
+            if let Message::Answer(answer) = &mut message {
+                answer.behind = self.subscribers.lock().behind(limits_of(node).unread);
+            }
+            let payload = rmp_serde::to_vec_named(&message).expect("plain data can be encoded");
+            node.flood(&[to], NAME, &payload.into());
+        }
+        probe_at.map(Instant::from_std)
+    }
+
+    /// Returns when to call this again.
+    fn leave_idle_buckets(&self, node: &LocalNode, registry: &Registry) -> Option<Instant> {
+        let idle = self.topics.lock().take_idle(Instant::now());
+        for bucket in idle {
+            // Joins are counted, so a new listener can join again before this.
+            let group = bucket.hidden_group();
+            let pid = node.pid();
+            registry.handle(node, Input::Leave { group, pid });
+        }
+        self.topics.lock().check_at
+    }
+
+    fn perform(&self, node: &LocalNode, registry: &Registry, outputs: Vec<Output>) {
+        for output in outputs {
+            match output {
+                Output::Values(values) => self.deliver(node, registry, values),
+                Output::Dropped(group) => {
+                    report!(
+                        warn, node, EventKind::LimitReached, %group,
+                        "published value dropped: it is larger than message_size_max, or its \
+                         sender was down while it arrived"
+                    );
+                    let topic = self.topics.lock().find(&group);
+                    self.append_gaps(node, topic);
+                }
+                Output::Gap(bucket) => {
+                    let topics = self.topics.lock().of_bucket(bucket);
+                    self.append_gaps(node, topics);
+                }
+                Output::GapInAll => self.append_gaps(node, self.all_topics()),
+                Output::Confirmed(bucket) => self.topics.lock().confirm(bucket),
+            }
+        }
+        self.has_work.notify_one();
+    }
+
+    /// Passes values of one group to its listeners and subscriptions.
+    fn deliver(&self, node: &LocalNode, registry: &Registry, values: Vec<Value>) {
+        let group = &values[0].group;
+        let topic = self.topics.lock().find(group);
+        if let Some(topic) = topic {
+            let shared = |value: &Value| SharedValue::encoded(value.bytes.clone());
+            self.append(node, &topic, values.iter().map(shared).collect());
+        }
+        if values.iter().all(|value| value.audience.is_none()) {
+            return;
+        }
+
+        let mut members = registry.published().receivers_of(group, node.creation());
+        let mut subscribers = self.subscribers.lock();
+        if members.is_empty() {
+            // A node that stops empties its groups, but still delivers what was accepted before.
+            members = subscribers.of_group(group, node.creation());
+        }
+        let parcels = subscribers.share(values, members, limits_of(node).unread);
+        drop(subscribers);
+        for (pid, parcel) in parcels {
+            node.post(pid, Info::Other(Box::new(parcel)));
+        }
+    }
+
+    fn all_topics(&self) -> Vec<Arc<Topic>> {
+        self.topics.lock().all()
+    }
+}
+
+/// Handles a message of another relay, in the task that reads their session.
+fn receive(node: &LocalNode, from: Creation, payload: &[u8]) {
+    let Some(registry) = Registry::of(node) else {
+        return;
+    };
+    let message = match codec::decode_value(payload) {
+        Ok(message) => message,
+        Err(error) => {
+            return report!(
+                warn, node, EventKind::IncompatibleNode, node = node.node_of(from), %error,
+                "published values dropped: their batch can't be decoded; check that both nodes \
+                 use compatible versions of noex"
+            );
+        }
+    };
+
+    let relay = &registry.published().relay;
+    let mut peers = relay.peers.lock();
+    // No event would remove a node that is already down.
+    if peers.contains(from) || node.node_of(from).is_some() {
+        let outputs = peers.handle_message(from, message, limits_of(node));
+        drop(peers);
+        relay.perform(node, &registry, outputs);
+    }
+}
+
+pub(super) fn limits_of(node: &LocalNode) -> Limits {
+    let router = node.router();
+    Limits::new(router.message_size_max(), router.memory_budget())
+}

@@ -1,0 +1,212 @@
+//! `Topic`: the values of one group that some listener of this node has not read yet.
+//!
+//! Values have rising indices. Each listener has a *mark* at or shortly before its next value, and
+//! the values before the first mark are dropped. So no step takes longer with more listeners,
+//! except for waking them.
+
+use std::collections::VecDeque;
+use std::mem;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use std::task::{Poll, Waker};
+
+use parking_lot::{Mutex, MutexGuard};
+use slab::Slab;
+
+use super::shared_value::SharedValue;
+
+/// The sizes of the values in all topics of a node.
+#[derive(Debug, Default)]
+pub(super) struct Usage {
+    /// Of all values so far. It is the clock by which a value gets old.
+    pub(super) appended: AtomicU64,
+    pub(super) unread: AtomicUsize,
+}
+
+pub(super) struct Topic {
+    pub(super) group: Box<str>,
+    queue: Mutex<Queue>,
+}
+
+#[derive(Default)]
+struct Queue {
+    /// The index of the first entry.
+    first: u64,
+    entries: VecDeque<Entry>,
+    marks_at_end: u32,
+    is_closed: bool,
+    /// The listeners that wait at the end. Each new entry takes all of them.
+    wakers: Slab<Waker>,
+}
+
+struct Entry {
+    value: Arc<SharedValue>,
+    /// [`Usage::appended`] after this value.
+    appended: u64,
+    marks: u32,
+}
+
+/// The place of one listener.
+#[derive(Debug)]
+pub(super) struct Cursor {
+    pub(super) next: u64,
+    pub(super) mark: u64,
+    /// The key of its waker, which is valid while the mark is at the end.
+    waker: Option<u32>,
+}
+
+impl Topic {
+    pub(super) fn new(group: &str) -> Arc<Self> {
+        Arc::new(Self {
+            group: group.into(),
+            queue: Mutex::default(),
+        })
+    }
+
+    pub(super) fn add_listener(&self) -> Cursor {
+        let mut queue = self.queue.lock();
+        queue.marks_at_end += 1;
+        Cursor {
+            next: queue.end(),
+            mark: queue.end(),
+            waker: None,
+        }
+    }
+
+    pub(super) fn remove_listener(&self, cursor: &mut Cursor, usage: &Usage) {
+        let mut queue = self.queue.lock();
+        let _waker = queue.remove_mark(cursor);
+        trim(queue, 0, usage);
+    }
+
+    pub(super) fn has_listeners(&self) -> bool {
+        let queue = self.queue.lock();
+        queue.marks_at_end > 0 || !queue.entries.is_empty()
+    }
+
+    pub(super) fn append(&self, values: Vec<Arc<SharedValue>>, usage: &Usage) {
+        let mut queue = self.queue.lock();
+        for value in values {
+            if let Some(last) = queue.entries.back() {
+                last.value.next.get_or_init(|| Arc::downgrade(&value));
+            }
+            usage.unread.fetch_add(value.size, Ordering::Relaxed);
+            let size = value.size as u64;
+            let entry = Entry {
+                value,
+                appended: usage.appended.fetch_add(size, Ordering::Relaxed) + size,
+                marks: mem::take(&mut queue.marks_at_end),
+            };
+            queue.entries.push_back(entry);
+        }
+
+        let wakers = mem::take(&mut queue.wakers);
+        trim(queue, 0, usage);
+        for (_, waker) in wakers {
+            waker.wake();
+        }
+    }
+
+    /// Lets the listeners end when they have read all values.
+    pub(super) fn close(&self) {
+        let mut queue = self.queue.lock();
+        queue.is_closed = true;
+        let wakers = mem::take(&mut queue.wakers);
+        drop(queue);
+        for (_, waker) in wakers {
+            waker.wake();
+        }
+    }
+
+    /// Drops the values up to this reading of [`Usage::appended`], although they are unread.
+    /// Returns `false` if there was none.
+    pub(super) fn drop_until(&self, appended: u64, usage: &Usage) -> bool {
+        trim(self.queue.lock(), appended, usage)
+    }
+
+    /// Advances the cursor and its mark. Dropped values and gaps in a row count as one gap.
+    pub(super) fn poll_next(
+        &self,
+        cursor: &mut Cursor,
+        waker: &Waker,
+        usage: &Usage,
+    ) -> Poll<Option<Arc<SharedValue>>> {
+        let mut queue = self.queue.lock();
+        let _waker = queue.remove_mark(cursor);
+
+        let wanted = cursor.next;
+        cursor.next = wanted.max(queue.first);
+        while queue.at(cursor.next).is_some_and(|at| at.value.is_gap()) {
+            cursor.next += 1;
+        }
+
+        let polled = if cursor.next > wanted {
+            Poll::Ready(Some(SharedValue::gap()))
+        } else if let Some(entry) = queue.at(cursor.next) {
+            cursor.next += 1;
+            Poll::Ready(Some(Arc::clone(&entry.value)))
+        } else if queue.is_closed {
+            Poll::Ready(None)
+        } else {
+            if queue.wakers.capacity() == 0 {
+                let listeners = queue.marks_at_end as usize + 1;
+                queue.wakers.reserve_exact(listeners);
+            }
+            cursor.waker = u32::try_from(queue.wakers.insert(waker.clone())).ok();
+            Poll::Pending
+        };
+
+        cursor.mark = cursor.next;
+        *queue.marks_at(cursor.mark) += 1;
+        trim(queue, 0, usage);
+        polled
+    }
+}
+
+impl Queue {
+    /// Returns the waker, so that it can be dropped without the lock.
+    fn remove_mark(&mut self, cursor: &mut Cursor) -> Option<Waker> {
+        *self.marks_at(cursor.mark) -= 1;
+        let key = cursor.waker.take()?;
+        if cursor.mark < self.end() {
+            return None;
+        }
+        self.wakers.try_remove(key as usize)
+    }
+
+    /// The marks at dropped values count for the first value.
+    fn marks_at(&mut self, index: u64) -> &mut u32 {
+        let offset = index.saturating_sub(self.first);
+        match self.entries.get_mut(offset as usize) {
+            Some(entry) => &mut entry.marks,
+            None => &mut self.marks_at_end,
+        }
+    }
+
+    fn at(&self, index: u64) -> Option<&Entry> {
+        self.entries.get((index - self.first) as usize)
+    }
+
+    fn end(&self) -> u64 {
+        self.first + self.entries.len() as u64
+    }
+}
+
+/// Drops the values that are read, and those up to `appended`. Returns `false` if there was none.
+fn trim(mut queue: MutexGuard<'_, Queue>, appended: u64, usage: &Usage) -> bool {
+    let can_go = |entry: &mut Entry| entry.marks == 0 || entry.appended <= appended;
+    let mut dropped = Vec::new();
+    while let Some(entry) = queue.entries.pop_front_if(can_go) {
+        queue.first += 1;
+        *queue.marks_at(0) += entry.marks;
+        usage.unread.fetch_sub(entry.value.size, Ordering::Relaxed);
+        dropped.push(entry.value);
+    }
+    if queue.entries.len() <= queue.entries.capacity() / 8 {
+        queue.entries.shrink_to_fit();
+    }
+
+    // The destructors of users' values run without the lock.
+    drop(queue);
+    !dropped.is_empty()
+}
