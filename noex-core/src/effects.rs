@@ -81,7 +81,7 @@ pub fn hold(send: Box<dyn FnOnce() + Send>) {
 }
 
 /// Like [`hold`], for code that only observes the release. It does not count as [`Effects::held`].
-pub(crate) fn notify(notice: Box<dyn FnOnce() + Send>) {
+pub fn notify(notice: Box<dyn FnOnce() + Send>) {
     let notice = Effect::Notice(Contained::new(notice));
     with_current(|effects| effects.state.lock().current.push(notice));
 }

@@ -470,6 +470,20 @@ async fn registry(out: &mut Exposition, node: &LocalNode) {
     );
     out.metric("noex_groups", "Groups that have members.")
         .value(stats.groups);
+
+    let publishing = stats.publishing;
+    out.metric("noex_listeners", "Listeners on this node.")
+        .value(publishing.listeners);
+    out.metric(
+        "noex_published_values_total",
+        "Values that this node has published.",
+    )
+    .value(publishing.published);
+    out.metric(
+        "noex_listener_gaps_total",
+        "How often listeners on this node have got Missed.",
+    )
+    .value(publishing.gaps);
 }
 
 fn placement(

@@ -55,5 +55,5 @@ pub use items::Item;
 pub use proto::HostName;
 pub use proto::{ClaimHistory, GroupEvent, ItemEvent, ItemHolder};
 pub use published::Stats;
-pub use publishing::{Listener, Missed, Subscription};
+pub use publishing::{Listener, Missed, PublishingStats, Subscription};
 pub use registry::Registry;

@@ -3,13 +3,12 @@
 use std::collections::BTreeSet;
 use std::fmt;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 
 use dashmap::{DashMap, DashSet};
 use noex_core::{Creation, LocalNode, Pid};
 
 use crate::proto::{GroupEvent, is_node_pid};
-use crate::publishing::Relay;
+use crate::publishing::{PublishingStats, Relay};
 use crate::waiters::Waiters;
 
 /// The holders of names and the members of groups. A read takes the read lock of one shard.
@@ -64,12 +63,8 @@ pub struct Stats {
     pub local_registrations: usize,
     /// The number of groups that have members, on any node.
     pub groups: usize,
-    /// The number of listeners on this node.
-    pub listeners: usize,
-    /// The number of values that this node has published.
-    pub published: u64,
-    /// How often listeners of this node have got [`Missed`](crate::Missed).
-    pub missed: u64,
+    /// What this node publishes and listens to.
+    pub publishing: PublishingStats,
 }
 
 impl Published {
@@ -253,9 +248,7 @@ impl Published {
             registrations,
             local_registrations,
             groups: self.groups.len(),
-            listeners: self.relay.listeners(),
-            published: self.relay.published.load(Ordering::Relaxed),
-            missed: self.relay.missed.load(Ordering::Relaxed),
+            publishing: self.relay.stats(),
         }
     }
 }

@@ -1,7 +1,7 @@
-// Call statistics for each message type: rates, durations and errors.
+// Call statistics for each message type: rates, durations and errors. Below them, publishing.
 
 import { matches, sum, usePage } from '../data.js';
-import { millis, rate, words } from '../format.js';
+import { count, millis, rate, words } from '../format.js';
 import { html } from '../html.js';
 import { go, toView } from '../route.js';
 import { position } from '../parts/chart.js';
@@ -53,6 +53,35 @@ export function Calls() {
         </tbody>
       </table>
       ${rows.length === 0 && html`<${Empty} title="No calls found" />`}
+    </div>
+    <${Publishing} nodes=${moment.nodes} />`;
+}
+
+function Publishing({ nodes }) {
+  const rows = nodes
+    .map(({ id, lists }) => ({ id, ...lists?.publishing }))
+    .filter(({ listeners, published, gaps }) => listeners || published || gaps);
+  if (rows.length === 0) return null;
+  return html`
+    <div class="toolbar"><p>Publishing, since the start of each node</p></div>
+    <div class="card list publishing">
+      <table>
+        <thead><tr>
+          <th>Node</th><th class="number">Published</th>
+          <th class="number">Listeners</th><th class="number">Gaps</th>
+        </tr></thead>
+        <tbody>
+          ${rows.map(
+            ({ id, published, listeners, gaps }) => html`
+            <tr key=${id}>
+              <td class="wrap">${id}</td>
+              <td class="number">${count(published)}</td>
+              <td class="number">${count(listeners)}</td>
+              <td class="number">${count(gaps)}</td>
+            </tr>`,
+          )}
+        </tbody>
+      </table>
     </div>`;
 }
 

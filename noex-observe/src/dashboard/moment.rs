@@ -4,6 +4,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use noex_core::NodeId;
+use noex_registry::PublishingStats;
 use serde::Serialize;
 use serde_json::Value;
 
@@ -58,6 +59,8 @@ struct Lists<'a> {
     connections: &'a [Connection],
     processes: &'a [Process],
     tree: &'a [Branch],
+    #[serde(skip_serializing_if = "Option::is_none")]
+    publishing: Option<PublishingStats>,
 }
 
 #[derive(Debug, Serialize)]
@@ -105,6 +108,7 @@ impl<'a> Moment<'a> {
                     connections: &part.connections,
                     processes: &part.processes,
                     tree: &part.tree,
+                    publishing: part.publishing,
                 }),
             }
         });

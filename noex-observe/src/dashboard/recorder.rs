@@ -9,6 +9,7 @@ use noex_cluster::ClusterEvent;
 use noex_core::EventKind;
 use noex_durable::{JobActivity, Store};
 use noex_gen_server::call_stats;
+use noex_registry::Registry;
 use serde_json::json;
 use tokio::time::{Instant, sleep, sleep_until};
 
@@ -181,6 +182,7 @@ impl Recorder {
             tree: inventory.tree,
             placement: inventory.placement,
             calls: self.calls.advance(call_stats::read(), node.uptime()).into(),
+            publishing: Registry::of(node).map(|registry| registry.publishing_stats()),
             members: self.members.list(own, &state.cluster.nodes(), time).into(),
             events: Arc::clone(&recording.events.lock().rows),
             briefs: Arc::clone(&recording.briefs.lock()),

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use noex_core::NodeId;
+use noex_registry::PublishingStats;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
@@ -33,6 +34,7 @@ pub(crate) struct Report {
     pub(super) tree: Arc<[Branch]>,
     pub(super) placement: Arc<[Placement]>,
     pub(super) calls: Arc<[CallRow]>,
+    pub(super) publishing: Option<PublishingStats>,
     /// The latest events, the newest first.
     pub(super) events: Arc<[EventRow]>,
     /// The last jobs of each function that have given up.
@@ -92,7 +94,10 @@ impl Report {
             View::Processes => part.processes = Arc::clone(&self.processes),
             View::Tree => part.tree = Arc::clone(&self.tree),
             View::Placement => part.placement = Arc::clone(&self.placement),
-            View::Calls => part.calls = Arc::clone(&self.calls),
+            View::Calls => {
+                part.calls = Arc::clone(&self.calls);
+                part.publishing = self.publishing;
+            }
             View::Events => part.events = Arc::clone(&self.events),
             View::Jobs => part.given_up.clone_from(&self.given_up),
         }

@@ -51,8 +51,8 @@ pub(super) struct Answer {
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(super) struct Behind {
     pub(super) named: BTreeSet<u64>,
-    /// There are more than [`BEHIND_MAX`], so all subscriptions count as behind.
-    pub(super) has_more: bool,
+    /// The buckets of those beyond [`BEHIND_MAX`]. All subscriptions in them count as behind.
+    pub(super) buckets: BTreeSet<Bucket>,
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -117,10 +117,10 @@ pub(super) struct Audience {
 pub(super) enum Notice {
     /// The receiver may not have got all values of this bucket.
     Gap(Bucket),
-    /// The sender has its first listener in this bucket, and waits for `Confirm`.
-    Listen(Bucket),
-    /// The receiver gets all later values of this bucket.
-    Confirm(Bucket),
+    /// The sender waits for `Confirm`. With a bucket, it has its first listener there.
+    Ask(Option<Bucket>),
+    /// Follows all earlier values and gaps. The receiver gets all later values of the bucket.
+    Confirm(Option<Bucket>),
     /// The sender stops, and has sent a value or a gap for all that it has published.
     Farewell,
 }

@@ -13,9 +13,11 @@ mod publish;
 mod listener;
 mod subscription;
 mod relay;
+mod stats;
 
 mod bucket;
 mod message;
+mod limits;
 mod outbox;
 mod inbox;
 mod peers;
@@ -29,6 +31,7 @@ mod subscribers;
 mod tests;
 
 pub use listener::{Listener, Missed};
+pub use stats::PublishingStats;
 pub use subscription::Subscription;
 
 pub(crate) use relay::Relay;

@@ -8,12 +8,10 @@ use std::collections::{BTreeSet, VecDeque};
 use std::mem;
 use std::time::{Duration, Instant};
 
+use super::limits::Limits;
 use super::message::{
     Answer, BATCH_SIZE_MAX, Batch, Behind, Item, Message, Notice, PART_SIZE_MAX, Value,
 };
-
-/// How many batches can be on their way. They need no credit, so this is their only limit.
-const UNANSWERED_MAX: usize = 16;
 
 /// How long the outbox waits for an answer before it asks. Only the answer to a probe makes it
 /// repeat batches, so a slow link carries none of them twice.
@@ -68,8 +66,13 @@ impl Outbox {
     }
 
     /// Returns the next batch or probe. `counter` is the last number that this node has used.
-    pub(super) fn poll_message(&mut self, counter: &mut u64, now: Instant) -> Option<Message> {
-        if self.can_add_batch() {
+    pub(super) fn poll_message(
+        &mut self,
+        counter: &mut u64,
+        limits: Limits,
+        now: Instant,
+    ) -> Option<Message> {
+        if self.can_add_batch(limits) {
             *counter += 1;
             self.add_batch(*counter);
         }
@@ -103,9 +106,9 @@ impl Outbox {
         &self.behind
     }
 
-    pub(super) fn can_add_batch(&self) -> bool {
+    pub(super) fn can_add_batch(&self, limits: Limits) -> bool {
         let has_items = !self.queue.is_empty() || !self.notices.is_empty();
-        has_items && self.unanswered.len() < UNANSWERED_MAX
+        has_items && self.unanswered.len() < limits.batches
     }
 
     pub(super) fn has_values(&self) -> bool {

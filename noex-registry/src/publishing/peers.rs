@@ -1,6 +1,7 @@
 //! Pure: `Peers`, which decides what each other node gets, and when listeners have a gap.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::mem;
 use std::sync::Arc;
 use std::time::Instant;
 
@@ -9,31 +10,12 @@ use noex_core::{CallError, Creation, Pid};
 
 use super::bucket::Bucket;
 use super::inbox::Inbox;
+use super::limits::Limits;
 use super::message::{Audience, BEHIND_MAX, Item, Message, Notice, Value};
 use super::outbox::Outbox;
 
 /// For how many nodes that are down the inbox is kept.
 const FORMER_MAX: usize = 4_096;
-
-/// The limits of a node, in bytes.
-#[derive(Debug, Clone, Copy)]
-pub(super) struct Limits {
-    pub(super) value: usize,
-    pub(super) outbox: usize,
-    /// For the unread values of all listeners, and again for those of all subscriptions.
-    pub(super) unread: usize,
-}
-
-impl Limits {
-    pub(super) fn new(message_size_max: usize, memory_budget: usize) -> Self {
-        let unread = (memory_budget / 4).clamp(16 << 20, 64 << 20);
-        Self {
-            value: message_size_max,
-            outbox: unread / 2,
-            unread,
-        }
-    }
-}
 
 /// What the readers of this node must learn, in this order.
 #[derive(Debug)]
@@ -44,8 +26,9 @@ pub(super) enum Output {
     Dropped(Arc<str>),
     Gap(Bucket),
     GapInAll,
-    /// All nodes that were asked send the values of this bucket.
-    Confirmed(Bucket),
+    /// To be passed to [`Peers::confirm`] when the earlier outputs have taken effect. Otherwise the
+    /// confirmation of a third node could overtake them.
+    Confirm(Creation, Option<Bucket>),
 }
 
 /// The other nodes that are up and have a relay.
@@ -56,8 +39,8 @@ pub(super) struct Peers {
     former: VecDeque<(Creation, Inbox)>,
     /// The buckets that this node has ever published to.
     published: BTreeSet<Bucket>,
-    /// For the new buckets of this node, the nodes that have not confirmed them yet.
-    asked: BTreeMap<Bucket, BTreeSet<Creation>>,
+    /// For each [`Notice::Ask`], the nodes that have not confirmed it yet.
+    asked: BTreeMap<Option<Bucket>, BTreeSet<Creation>>,
     /// All outboxes share it, so the numbers still rise when an outbox is replaced.
     counter: u64,
     is_closed: bool,
@@ -70,6 +53,20 @@ struct Peer {
     /// The buckets in which it has listeners.
     buckets: BTreeSet<Bucket>,
     has_said_farewell: bool,
+    has_got_farewell: bool,
+}
+
+impl Peer {
+    fn say_farewell(&mut self, published: &BTreeSet<Bucket>) {
+        if mem::replace(&mut self.has_got_farewell, true) {
+            return;
+        }
+        // It can have listeners that this node has not learned of yet.
+        for unsent in published.difference(&self.buckets) {
+            self.outbox.push_notice(Notice::Gap(*unsent));
+        }
+        self.outbox.push_notice(Notice::Farewell);
+    }
 }
 
 impl Peers {
@@ -86,8 +83,8 @@ impl Peers {
         if !peer.has_said_farewell {
             outputs.push(Output::GapInAll);
         }
-        for bucket in Vec::from_iter(self.asked.keys().copied()) {
-            outputs.extend(self.confirm(node, bucket));
+        for bucket in self.asked.keys() {
+            outputs.push(Output::Confirm(node, *bucket));
         }
 
         peer.inbox.drop_parts();
@@ -103,6 +100,9 @@ impl Peers {
         if peer.buckets.insert(bucket) && was_published {
             peer.outbox.push_notice(Notice::Gap(bucket));
         }
+        if self.is_closed {
+            self.say_farewell(&[]);
+        }
     }
 
     pub(super) fn remove_bucket(&mut self, node: Creation, bucket: Bucket) {
@@ -111,17 +111,30 @@ impl Peers {
         }
     }
 
-    /// Asks nodes to confirm a new bucket of this node. Returns `false` if none of them can.
-    pub(super) fn ask(&mut self, nodes: &[Creation], bucket: Bucket) -> bool {
+    /// Sends [`Notice::Ask`] to these nodes. Returns `false` if none of them can.
+    pub(super) fn ask(&mut self, nodes: &[Creation], bucket: Option<Bucket>) -> bool {
         for node in nodes {
             if let Some(peer) = self.peers.get_mut(node)
                 && !peer.has_said_farewell
             {
-                peer.outbox.push_notice(Notice::Listen(bucket));
+                peer.outbox.push_notice(Notice::Ask(bucket));
                 self.asked.entry(bucket).or_default().insert(*node);
             }
         }
-        self.asked.contains_key(&bucket)
+        self.is_asking(bucket)
+    }
+
+    /// Returns `true` if this was the last confirmation that was missing.
+    pub(super) fn confirm(&mut self, node: Creation, bucket: Option<Bucket>) -> bool {
+        let Some(missing) = self.asked.get_mut(&bucket) else {
+            return false;
+        };
+        missing.remove(&node);
+        if !missing.is_empty() {
+            return false;
+        }
+        self.asked.remove(&bucket);
+        true
     }
 
     /// Queues a value for the nodes with an audience or with listeners. Without `bytes`, the
@@ -164,14 +177,9 @@ impl Peers {
     pub(super) fn say_farewell(&mut self, connected: &[Creation]) {
         self.is_closed = true;
         for (node, peer) in &mut self.peers {
-            if peer.buckets.is_empty() && !connected.contains(node) {
-                continue;
+            if !peer.buckets.is_empty() || connected.contains(node) {
+                peer.say_farewell(&self.published);
             }
-            // It can have listeners that this node has not learned of yet.
-            for unsent in self.published.difference(&peer.buckets) {
-                peer.outbox.push_notice(Notice::Gap(*unsent));
-            }
-            peer.outbox.push_notice(Notice::Farewell);
         }
     }
 
@@ -197,13 +205,17 @@ impl Peers {
         outputs
     }
 
-    pub(super) fn poll_messages(&mut self, now: Instant) -> Vec<(Creation, Message)> {
+    pub(super) fn poll_messages(
+        &mut self,
+        limits: Limits,
+        now: Instant,
+    ) -> Vec<(Creation, Message)> {
         let mut messages = Vec::new();
         for (node, peer) in &mut self.peers {
             if let Some(answer) = peer.inbox.poll_answer() {
                 messages.push((*node, Message::Answer(answer)));
             }
-            while let Some(message) = peer.outbox.poll_message(&mut self.counter, now) {
+            while let Some(message) = peer.outbox.poll_message(&mut self.counter, limits, now) {
                 messages.push((*node, message));
             }
         }
@@ -217,12 +229,17 @@ impl Peers {
 
     /// Decides which subscriptions of a node get a value. `last` is the group's newest member
     /// there. Returns `None` if that node has no outbox here.
-    pub(super) fn admit(&self, last: Pid, limits: Limits) -> Option<Result<Audience, CallError>> {
+    pub(super) fn admit(
+        &self,
+        group: &str,
+        last: Pid,
+        limits: Limits,
+    ) -> Option<Result<Audience, CallError>> {
         let outbox = &self.peers.get(&last.creation())?.outbox;
         if self.is_closed {
             return Some(Err(CallError::NoNode));
         }
-        if outbox.size() >= limits.outbox || outbox.behind().has_more {
+        if outbox.size() >= limits.outbox || outbox.behind().buckets.contains(&Bucket::of(group)) {
             return Some(Err(CallError::Full));
         }
         let behind = outbox.behind().named.iter();
@@ -230,6 +247,14 @@ impl Peers {
             last: last.serial(),
             except: behind.take(BEHIND_MAX).copied().collect(),
         }))
+    }
+
+    pub(super) fn is_asking(&self, bucket: Option<Bucket>) -> bool {
+        self.asked.contains_key(&bucket)
+    }
+
+    pub(super) const fn is_closed(&self) -> bool {
+        self.is_closed
     }
 
     pub(super) fn contains(&self, node: Creation) -> bool {
@@ -243,11 +268,11 @@ impl Peers {
 
     /// Returns `true` if this node can stop. It does not wait for a node without known readers, so
     /// a frozen node delays no program that does not publish or listen.
-    pub(super) fn are_served(&self) -> bool {
+    pub(super) fn are_served(&self, limits: Limits) -> bool {
         self.peers.values().all(|peer| {
             let has_readers = !peer.buckets.is_empty() || peer.outbox.has_values();
             let is_awaited = has_readers && !peer.has_said_farewell && peer.outbox.size() > 0;
-            !is_awaited && !peer.outbox.can_add_batch()
+            !is_awaited && !peer.outbox.can_add_batch(limits)
         })
     }
 
@@ -269,24 +294,16 @@ impl Peers {
                 }
             }
             Item::Notice(Notice::Gap(bucket)) => out.push(Output::Gap(bucket)),
-            Item::Notice(Notice::Listen(bucket)) => {
+            Item::Notice(Notice::Ask(bucket)) => {
                 // The confirmation follows the gap, so the new listener does not see that.
-                self.add_bucket(from, bucket);
+                if let Some(bucket) = bucket {
+                    self.add_bucket(from, bucket);
+                }
                 self.peer(from).outbox.push_notice(Notice::Confirm(bucket));
             }
-            Item::Notice(Notice::Confirm(bucket)) => out.extend(self.confirm(from, bucket)),
+            Item::Notice(Notice::Confirm(bucket)) => out.push(Output::Confirm(from, bucket)),
             Item::Notice(Notice::Farewell) => peer.has_said_farewell = true,
         }
-    }
-
-    fn confirm(&mut self, node: Creation, bucket: Bucket) -> Option<Output> {
-        let missing = self.asked.get_mut(&bucket)?;
-        missing.remove(&node);
-        if !missing.is_empty() {
-            return None;
-        }
-        self.asked.remove(&bucket);
-        Some(Output::Confirmed(bucket))
     }
 
     fn peer(&mut self, node: Creation) -> &mut Peer {

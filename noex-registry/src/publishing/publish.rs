@@ -23,6 +23,10 @@ use crate::global::current_registry;
 use crate::proto::is_valid_name;
 use crate::published::Published;
 
+/// While more bytes than these are unread, a value is encoded just to learn its size. Otherwise a
+/// stalled listener could keep gigabytes of large values.
+const GUESSED_MAX: usize = 1 << 20;
+
 impl<N: AsRef<str>> Group<N> {
     /// Sends `value` to the [listeners](Self::listen) and [subscriptions](Self::subscribe) of this
     /// group, on all nodes. Never waits.
@@ -79,13 +83,19 @@ fn publish_any(group: &str, value: &dyn AnyValue) -> Rest {
     let has_room = !effects::are_held() || effects::has_room();
     let rest = publication.admit(value, registry.published(), has_room);
     if effects::are_held() {
+        // Without readers, a handler that publishes still counts as one that only reads.
+        let hold = if publication.has_readers() {
+            effects::hold
+        } else {
+            effects::notify
+        };
         let held = Held {
             value: if has_room { Some(value.boxed()) } else { None },
             _unsent: publication.relay.held.subscribe(),
             publication,
             is_sent: false,
         };
-        effects::hold(Box::new(|| held.release()));
+        hold(Box::new(|| held.release()));
     } else {
         publication.send(value);
     }
@@ -107,7 +117,11 @@ impl Publication {
         let mut rest = Rest::default();
         for last in published.last_receivers(&self.group) {
             let node = last.creation();
-            let admitted = self.relay.peers.lock().admit(last, limits_of(&self.node));
+            let admitted = self
+                .relay
+                .peers
+                .lock()
+                .admit(&self.group, last, limits_of(&self.node));
             let admitted = match admitted {
                 None => {
                     rest.direct
@@ -149,13 +163,27 @@ impl Publication {
         }
     }
 
+    fn has_readers(&self) -> bool {
+        let is_read_here = self.relay.topics.lock().find(&self.group).is_some();
+        is_read_here
+            || !self.audiences.is_empty()
+            || self
+                .relay
+                .peers
+                .lock()
+                .have_listeners(Bucket::of(&self.group))
+    }
+
     fn send(&mut self, value: &dyn AnyValue) {
         self.relay.published.fetch_add(1, Ordering::Relaxed);
         self.send_to_peers(Some(value));
 
         let topic = self.relay.topics.lock().find(&self.group);
         if let Some(topic) = topic {
-            let bytes = self.encoded.take().and_then(Result::ok);
+            let mut bytes = self.encoded.take().and_then(Result::ok);
+            if bytes.is_none() && self.relay.usage.unread.load(Ordering::Relaxed) > GUESSED_MAX {
+                bytes = value.encode(&self.node).ok();
+            }
             let value = SharedValue::local(value, bytes);
             self.relay.append(&self.node, &topic, vec![value]);
         }
@@ -188,8 +216,15 @@ impl Publication {
             audiences,
             limits_of(&self.node),
         );
+        let is_late = peers.is_closed();
         drop(peers);
 
+        if is_needed && is_late {
+            report!(
+                warn, self.node, EventKind::UncleanStop, group = %self.group,
+                "value published after the servers have stopped: other nodes don't get it"
+            );
+        }
         if is_needed {
             relay.has_work.notify_one();
         }

@@ -12,8 +12,9 @@ use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, timeout, timeout_at};
 
 use super::bucket::{Bucket, RELAYS};
+use super::limits::Limits;
 use super::message::{Message, Value};
-use super::peers::{Limits, Output, Peers};
+use super::peers::{Output, Peers};
 use super::shared_value::SharedValue;
 use super::subscribers::Subscribers;
 use super::topic::{Topic, Usage};
@@ -40,8 +41,8 @@ pub(crate) struct Relay {
     has_worked: Notify,
     /// Has a receiver for each value that waits for a commit.
     pub(super) held: watch::Sender<()>,
-    pub(crate) published: AtomicU64,
-    pub(crate) missed: AtomicU64,
+    pub(super) published: AtomicU64,
+    pub(super) missed: AtomicU64,
 }
 
 impl Relay {
@@ -104,13 +105,20 @@ impl Relay {
             self.peers.lock().say_farewell(&connected);
             self.has_work.notify_one();
         }
-        loop {
-            let worked = self.has_worked.notified();
-            if self.peers.lock().are_served() {
-                return;
-            }
-            worked.await;
+        self.wait_until(|peers| peers.are_served(limits_of(node)))
+            .await;
+    }
+
+    /// Waits for the values that other nodes have accepted for the subscriptions of this one.
+    pub(crate) async fn drain(&self) {
+        if !self.subscribers.lock().is_empty()
+            && let Some(node) = self.node.upgrade()
+        {
+            let connected = node.router().connected();
+            self.peers.lock().ask(&connected, None);
+            self.has_work.notify_one();
         }
+        self.wait_until(|peers| !peers.is_asking(None)).await;
     }
 
     /// Handles a change of a hidden group, whose members are nodes.
@@ -138,10 +146,6 @@ impl Relay {
         self.perform(node, registry, outputs);
     }
 
-    pub(crate) fn listeners(&self) -> usize {
-        self.topics.lock().listeners
-    }
-
     /// Tells all nodes of a new bucket, and asks the connected ones to confirm it.
     pub(super) fn announce(&self, node: &LocalNode, registry: &Registry, bucket: Bucket) {
         let group = bucket.hidden_group();
@@ -149,7 +153,7 @@ impl Relay {
         registry.handle(node, Input::Join { group, pid });
 
         let connected = node.router().connected();
-        if !self.peers.lock().ask(&connected, bucket) {
+        if !self.peers.lock().ask(&connected, Some(bucket)) {
             self.topics.lock().confirm(bucket);
         }
         self.has_work.notify_one();
@@ -191,10 +195,20 @@ impl Relay {
         }
     }
 
+    async fn wait_until(&self, is_done: impl Fn(&Peers) -> bool) {
+        loop {
+            let worked = self.has_worked.notified();
+            if is_done(&self.peers.lock()) {
+                return;
+            }
+            worked.await;
+        }
+    }
+
     /// Returns when the next probe is due.
     fn send(&self, node: &LocalNode) -> Option<Instant> {
         let mut peers = self.peers.lock();
-        let messages = peers.poll_messages(Instant::now().into_std());
+        let messages = peers.poll_messages(limits_of(node), Instant::now().into_std());
         let probe_at = peers.poll_timeout();
         drop(peers);
 
@@ -238,7 +252,12 @@ impl Relay {
                     self.append_gaps(node, topics);
                 }
                 Output::GapInAll => self.append_gaps(node, self.all_topics()),
-                Output::Confirmed(bucket) => self.topics.lock().confirm(bucket),
+                Output::Confirm(from, bucket) => {
+                    let is_confirmed = self.peers.lock().confirm(from, bucket);
+                    if is_confirmed && let Some(bucket) = bucket {
+                        self.topics.lock().confirm(bucket);
+                    }
+                }
             }
         }
         self.has_work.notify_one();

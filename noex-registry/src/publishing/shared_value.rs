@@ -63,7 +63,7 @@ impl SharedValue {
 
     pub(super) fn local(value: &dyn AnyValue, bytes: Option<Bytes>) -> Arc<Self> {
         let size = match &bytes {
-            Some(bytes) => OVERHEAD + bytes.len(),
+            Some(bytes) => UNKNOWN_SIZE.max(OVERHEAD + bytes.len()),
             None => UNKNOWN_SIZE,
         };
         let typed = vec![(<dyn Any>::type_id(value), Some(value.boxed()))];

@@ -7,20 +7,29 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use noex_core::{Creation, Pid};
 
+use super::bucket::Bucket;
 use super::message::{BEHIND_MAX, Behind, Value};
-use super::subscription::UNREAD_MAX;
+
+/// The memory that a parcel takes in a mailbox.
+const PARCEL_SIZE: usize = 128;
+
+/// A backlog may always have this size, which is more than one node has on its way.
+const BACKLOG_SIZE_MIN: usize = 2 << 20;
+
+/// A backlog may always have this many parcels.
+const BACKLOG_COUNT_MIN: usize = 1_024;
 
 #[derive(Default)]
 pub(super) struct Subscribers {
     backlogs: BTreeMap<Pid, Arc<Backlog>>,
     by_group: BTreeSet<(Arc<str>, Pid)>,
     /// The subscriptions that were far behind when they got their last values.
-    behind: BTreeSet<Pid>,
-    /// The size of all runs that some subscription has not read.
+    behind: BTreeMap<Pid, Bucket>,
+    /// The size of all parcels and their runs.
     unread: Arc<AtomicUsize>,
 }
 
-/// The values in the mailbox of one subscription.
+/// The parcels in the mailbox of one subscription.
 #[derive(Default)]
 struct Backlog {
     count: AtomicUsize,
@@ -66,17 +75,18 @@ impl Subscribers {
             unread: Arc::clone(&self.unread),
         });
         self.unread.fetch_add(run.size, Ordering::Relaxed);
-        let size_max = self.backlog_size_max(unread_max);
+        let room = self.room(unread_max);
 
         let mut parcels = Vec::new();
         for pid in members {
             if let Some(backlog) = self.backlogs.get(&pid)
                 && let Some(next) = run.values.iter().position(|value| value.is_for(pid))
             {
-                backlog.count.fetch_add(run.values.len(), Ordering::Relaxed);
+                self.unread.fetch_add(PARCEL_SIZE, Ordering::Relaxed);
+                backlog.count.fetch_add(1, Ordering::Relaxed);
                 backlog.size.fetch_add(run.size, Ordering::Relaxed);
-                if backlog.is_over(size_max) {
-                    self.behind.insert(pid);
+                if backlog.is_over(room) {
+                    self.behind.insert(pid, Bucket::of(&run.values[next].group));
                 }
                 let run = Arc::clone(&run);
                 let backlog = Arc::clone(backlog);
@@ -87,14 +97,18 @@ impl Subscribers {
     }
 
     pub(super) fn behind(&mut self, unread_max: usize) -> Behind {
-        let size_max = self.backlog_size_max(unread_max);
+        let room = self.room(unread_max);
         self.behind
-            .retain(|pid| self.backlogs[pid].is_over(size_max));
-        let serials = self.behind.iter().map(|pid| pid.serial());
+            .retain(|pid, _| self.backlogs[pid].is_over(room));
+        let serials = self.behind.keys().map(|pid| pid.serial());
         Behind {
             named: serials.take(BEHIND_MAX).collect(),
-            has_more: self.behind.len() > BEHIND_MAX,
+            buckets: self.behind.values().skip(BEHIND_MAX).copied().collect(),
         }
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.backlogs.is_empty()
     }
 
     /// Returns the subscriptions that were made for a group, even if they are members no more.
@@ -104,16 +118,17 @@ impl Subscribers {
         found.map(|(_, pid)| *pid).collect()
     }
 
-    /// A backlog may be as large as the free room. So slow readers leave room for the others.
-    fn backlog_size_max(&self, unread_max: usize) -> usize {
+    fn room(&self, unread_max: usize) -> usize {
         unread_max.saturating_sub(self.unread.load(Ordering::Relaxed))
     }
 }
 
 impl Backlog {
-    fn is_over(&self, size_max: usize) -> bool {
-        self.count.load(Ordering::Relaxed) > UNREAD_MAX
-            && self.size.load(Ordering::Relaxed) > size_max
+    /// A backlog may be as large as the free room. So slow readers leave room for the others.
+    fn is_over(&self, room: usize) -> bool {
+        let size = self.size.load(Ordering::Relaxed);
+        let count = self.count.load(Ordering::Relaxed);
+        size > room && (size > BACKLOG_SIZE_MIN || count > BACKLOG_COUNT_MIN)
     }
 }
 
@@ -132,7 +147,8 @@ impl Parcel {
 impl Drop for Parcel {
     fn drop(&mut self) {
         let Backlog { count, size } = &*self.backlog;
-        count.fetch_sub(self.run.values.len(), Ordering::Relaxed);
+        self.run.unread.fetch_sub(PARCEL_SIZE, Ordering::Relaxed);
+        count.fetch_sub(1, Ordering::Relaxed);
         size.fetch_sub(self.run.size, Ordering::Relaxed);
     }
 }

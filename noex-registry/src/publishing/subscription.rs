@@ -21,7 +21,7 @@ use crate::{Group, Registry};
 
 /// The maximum number of unread values. If this limit is reached and no value is read for
 /// [`READ_TIMEOUT`], the subscription ends.
-pub(super) const UNREAD_MAX: usize = 256;
+const UNREAD_MAX: usize = 256;
 const READ_TIMEOUT: Duration = Duration::from_secs(1);
 
 impl<N: AsRef<str>> Group<N> {

@@ -1,1 +1,211 @@
-//! Tests.
+//! Two `Peers` with a link that the test controls.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use bytes::Bytes;
+use noex_core::{Creation, Pid, codec};
+
+use super::bucket::Bucket;
+use super::limits::Limits;
+use super::message::{Answer, Audience, BEHIND_MAX, Message, PART_SIZE_MAX, Value};
+use super::peers::{Output, Peers};
+use super::subscribers::Subscribers;
+
+const SENDER: Creation = Creation::from_bits(1);
+const RECEIVER: Creation = Creation::from_bits(2);
+const LIMITS: Limits = Limits {
+    value: 200_000,
+    outbox: 1 << 20,
+    unread: 0,
+    batches: 16,
+};
+
+struct Pair {
+    sender: Peers,
+    receiver: Peers,
+    now: std::time::Instant,
+}
+
+impl Pair {
+    fn new() -> Self {
+        let mut sender = Peers::default();
+        sender.add_bucket(RECEIVER, Bucket::of("news"));
+        Self {
+            sender,
+            receiver: Peers::default(),
+            now: tokio::time::Instant::now().into_std(),
+        }
+    }
+
+    fn publish(&mut self, group: &str, size: usize) {
+        let bytes = Bytes::from(vec![0; size]);
+        self.sender
+            .publish(&group.into(), Some(&bytes), BTreeMap::new(), LIMITS);
+    }
+
+    /// Returns what the sender sends a second later.
+    fn send(&mut self) -> Vec<Message> {
+        self.now += Duration::from_secs(1);
+        let messages = self.sender.poll_messages(LIMITS, self.now);
+        messages.into_iter().map(|(_, message)| message).collect()
+    }
+
+    /// Returns the size of each value that arrives, and `None` for each gap.
+    fn receive(&mut self, messages: &[Message]) -> Vec<Option<usize>> {
+        let mut arrived = Vec::new();
+        for message in messages {
+            let bytes = rmp_serde::to_vec_named(message).unwrap();
+            assert!(bytes.len() <= 64 << 10);
+            let message = codec::decode_value(&bytes).unwrap();
+            for output in self.receiver.handle_message(SENDER, message, LIMITS) {
+                match output {
+                    Output::Values(all) => arrived.extend(all.iter().map(|v| Some(v.bytes.len()))),
+                    _ => arrived.push(None),
+                }
+            }
+        }
+        for (_, answer) in self.receiver.poll_messages(LIMITS, self.now) {
+            self.sender.handle_message(RECEIVER, answer, LIMITS);
+        }
+        arrived
+    }
+
+    fn exchange(&mut self) -> Vec<Option<usize>> {
+        let messages = self.send();
+        self.receive(&messages)
+    }
+}
+
+#[test]
+fn the_bucket_of_a_name_never_changes() {
+    // FNV-1a of "a" is 0xe40c292c.
+    assert_eq!(&*Bucket::of("a").hidden_group(), "\0noex.listeners:2542");
+}
+
+#[test]
+fn a_slow_link_carries_a_batch_once() {
+    let mut pair = Pair::new();
+    pair.publish("news", 1);
+    let waiting = [pair.send(), pair.send(), pair.send()].concat();
+    assert!(matches!(
+        waiting[..],
+        [Message::Batch(_), Message::Probe(_), Message::Probe(_)]
+    ));
+    assert_eq!(pair.receive(&waiting), [Some(1)]);
+    assert!(pair.send().is_empty());
+    assert_eq!(pair.sender.poll_timeout(), None);
+}
+
+#[test]
+fn a_batch_waits_for_a_lost_one_before_it() {
+    let mut pair = Pair::new();
+    pair.publish("news", 1);
+    pair.send();
+    pair.publish("news", 2);
+    assert_eq!(pair.exchange(), []);
+    assert_eq!(pair.exchange(), [Some(1), Some(2)]);
+}
+
+#[test]
+fn a_repeated_batch_is_dropped_even_after_its_sender_was_down() {
+    let mut pair = Pair::new();
+    pair.publish("news", 1);
+    let batch = pair.send();
+    assert_eq!(pair.receive(&batch), [Some(1)]);
+    pair.receiver.remove(SENDER);
+    assert_eq!(pair.receive(&batch), []);
+}
+
+#[test]
+fn a_sender_that_has_dropped_its_outbox_reports_the_gap_and_goes_on() {
+    let mut pair = Pair::new();
+    pair.publish("news", 150_000);
+    let parts = pair.send();
+    assert_eq!(pair.receive(&parts[..1]), []);
+    pair.sender.remove(RECEIVER);
+    pair.sender.add_bucket(RECEIVER, Bucket::of("news"));
+    pair.publish("news", 100_000);
+    assert_eq!(pair.exchange(), [None, Some(100_000)]);
+}
+
+#[test]
+fn a_value_over_the_limit_of_its_receiver_blocks_no_later_one() {
+    let mut pair = Pair::new();
+    pair.publish("news", LIMITS.value + 1);
+    pair.publish("news", LIMITS.value);
+    assert_eq!(pair.exchange(), [None, Some(LIMITS.value)]);
+}
+
+#[test]
+fn the_largest_item_fits_into_the_smallest_message() {
+    let mut pair = Pair::new();
+    let audience = Audience {
+        last: u64::MAX,
+        except: (0..u64::MAX).rev().take(BEHIND_MAX).collect(),
+    };
+    let bytes = Bytes::from(vec![0; PART_SIZE_MAX]);
+    let group = "x".repeat(255).into();
+    pair.sender
+        .publish(&group, Some(&bytes), [(RECEIVER, audience)].into(), LIMITS);
+    assert_eq!(pair.exchange(), [Some(PART_SIZE_MAX)]);
+}
+
+#[test]
+fn a_farewell_names_what_was_published_but_not_sent() {
+    let mut pair = Pair::new();
+    pair.publish("news", 1);
+    pair.publish("unknown", 2);
+    pair.sender.say_farewell(&[]);
+    pair.publish("news", 3);
+    assert!(!pair.sender.are_served(LIMITS));
+    assert_eq!(pair.exchange(), [Some(1), None]);
+    assert!(pair.sender.are_served(LIMITS));
+    assert!(pair.receiver.remove(SENDER).is_empty());
+}
+
+#[test]
+fn a_node_that_begins_to_listen_after_the_farewell_gets_it_too() {
+    let mut pair = Pair::new();
+    pair.sender.remove(RECEIVER);
+    pair.sender.say_farewell(&[]);
+    pair.sender.add_bucket(RECEIVER, Bucket::of("news"));
+    assert_eq!(pair.exchange(), []);
+    assert!(pair.receiver.remove(SENDER).is_empty());
+}
+
+#[test]
+fn more_slow_subscriptions_than_an_answer_can_name_leave_other_groups_alone() {
+    let mut subscribers = Subscribers::default();
+    let slow = Vec::from_iter((1..2_000).map(|serial| Pid::new(RECEIVER, serial)));
+    for pid in &slow {
+        subscribers.add("news".into(), *pid);
+    }
+    let value = Value {
+        group: "news".into(),
+        bytes: vec![0; 3 << 20].into(),
+        audience: Some(Audience {
+            last: 2_000,
+            except: [].into(),
+        }),
+    };
+    let parcels = subscribers.share(vec![value], slow, LIMITS.unread);
+
+    let mut pair = Pair::new();
+    let answer = Answer {
+        batch: 0,
+        probe: 0,
+        behind: subscribers.behind(LIMITS.unread),
+    };
+    pair.sender
+        .handle_message(RECEIVER, Message::Answer(answer), LIMITS);
+    let admit = |group| {
+        pair.sender
+            .admit(group, Pid::new(RECEIVER, 2_000), LIMITS)
+            .unwrap()
+    };
+    assert!(admit("news").is_err() && admit("other").is_ok());
+
+    drop(parcels);
+    assert!(subscribers.behind(LIMITS.unread).named.is_empty());
+}

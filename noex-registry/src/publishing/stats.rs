@@ -1,0 +1,40 @@
+//! `PublishingStats`: the counts of one node, for the metrics and the dashboard.
+
+use std::sync::atomic::Ordering;
+
+use serde::{Deserialize, Serialize};
+
+use super::relay::Relay;
+use crate::Registry;
+
+/// What one node publishes and listens to.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct PublishingStats {
+    /// The number of listeners.
+    pub listeners: usize,
+    /// The number of values that were published.
+    pub published: u64,
+    /// How often listeners have got [`Missed`](crate::Missed).
+    pub gaps: u64,
+}
+
+impl Registry {
+    /// Returns a part of the [`stats`](Self::stats), without the time that counting names takes.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn publishing_stats(&self) -> PublishingStats {
+        self.published().relay.stats()
+    }
+}
+
+impl Relay {
+    pub(crate) fn stats(&self) -> PublishingStats {
+        PublishingStats {
+            listeners: self.topics.lock().listeners,
+            published: self.published.load(Ordering::Relaxed),
+            gaps: self.missed.load(Ordering::Relaxed),
+        }
+    }
+}
