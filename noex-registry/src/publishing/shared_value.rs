@@ -80,7 +80,7 @@ impl SharedValue {
         let wanted = TypeId::of::<T>();
         let index = match forms.typed.iter().position(|(id, _)| *id == wanted) {
             Some(index) => index,
-            None => forms.add(wanted, decode::<T>, &node.upgrade()?, group),
+            None => forms.add(wanted, decode::<T>, node, group),
         };
         let (_, value) = &forms.typed[index];
         let value: &dyn Any = &***value.as_ref()?;
@@ -100,13 +100,20 @@ type Decode = fn(&[u8]) -> Result<BoxedValue, CallError>;
 
 impl Forms {
     /// Decodes the value for its first listener of a type, and returns the index of the result.
-    fn add(&mut self, id: TypeId, decode: Decode, node: &LocalNode, group: &str) -> usize {
+    fn add(&mut self, id: TypeId, decode: Decode, node: &WeakNode, group: &str) -> usize {
+        // A listener can read its last values after its node is gone.
+        let node = node.upgrade();
         let decoded = match (&self.bytes, self.typed.first()) {
             (Some(bytes), _) => decode(bytes),
-            (None, Some((_, Some(value)))) => value.encode(node).and_then(|bytes| decode(&bytes)),
+            (None, Some((_, Some(value)))) => match &node {
+                Some(node) => value.encode(node).and_then(|bytes| decode(&bytes)),
+                None => Err(CallError::NoNode),
+            },
             (None, _) => unreachable!("a value has bytes, or was published on this node"),
         };
-        if let Err(error) = &decoded {
+        if let Err(error) = &decoded
+            && let Some(node) = &node
+        {
             report_undecodable(node, group, error);
         }
         self.typed.push((id, decoded.ok()));

@@ -86,6 +86,9 @@ impl Topic {
 
     pub(super) fn append(&self, values: Vec<Arc<SharedValue>>, usage: &Usage) {
         let mut queue = self.queue.lock();
+        if queue.is_closed {
+            return;
+        }
         for value in values {
             if let Some(last) = queue.entries.back() {
                 last.value.next.get_or_init(|| Arc::downgrade(&value));
