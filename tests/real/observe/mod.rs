@@ -7,6 +7,7 @@ mod nginx;
 mod dashboard_proxy;
 mod dashboard_text;
 mod dashboard_versions;
+mod publishing;
 mod logging;
 mod full_disk;
 mod alerts;

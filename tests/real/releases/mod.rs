@@ -9,6 +9,7 @@ mod cluster;
 mod upgrade;
 mod refusal;
 mod idle_session;
+mod publishing;
 mod interfaces;
 mod tools;
 mod auxiliary;

@@ -19,6 +19,8 @@ mod diaries;
 mod tenants;
 #[path = "load.rs"]
 mod load;
+#[path = "echo.rs"]
+mod echo;
 #[path = "exactly_once.rs"]
 mod exactly_once;
 
@@ -46,6 +48,7 @@ pub(crate) async fn main() -> Result<(), Box<dyn Error>> {
             "write-diaries" => diaries::write().await?,
             "write-from-outside" => diaries::write_from_outside().await?,
             "use-diaries" => diaries::check().await?,
+            "echo" => echo::serve().await?,
             "serve" => load::serve().await?,
             other if other.starts_with("tenants-") => tenants::run(other).await?,
             other => auxiliary::run(other).await?,

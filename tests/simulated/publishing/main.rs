@@ -1,0 +1,10 @@
+//! Publishing, on the simulated nodes of `noex::testing`.
+
+#![expect(clippy::unwrap_used, reason = "test helpers may panic, like tests")]
+
+mod support;
+mod listeners;
+mod gaps;
+mod subscriptions;
+mod servers;
+mod schedules;
