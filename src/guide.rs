@@ -44,6 +44,9 @@ mod supervision {}
 #[doc = include_str!("../docs/guide/across-nodes.md")]
 mod across_nodes {}
 
+#[doc = include_str!("../docs/guide/publishing.md")]
+mod publishing {}
+
 #[doc = include_str!("../docs/guide/guarantees.md")]
 mod guarantees {}
 

@@ -11,7 +11,7 @@ use axum::{Json, Router};
 use futures_util::{StreamExt, stream};
 use noex::HttpStatus;
 use noex::prelude::*;
-use noex::registry::Subscription;
+use noex::registry::{Listener, Missed};
 use tokio::net::TcpListener;
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::timeout;
@@ -73,7 +73,7 @@ async fn live(Path(name): Path<Name>) -> Result<impl IntoResponse, Failure> {
     let Ok(permit) = VIEWERS.try_acquire() else {
         return Err((StatusCode::SERVICE_UNAVAILABLE, "too many viewers".into()));
     };
-    let updates = viewers(&name).subscribe().await.map_err(failure)?;
+    let updates = viewers(&name).listen().await.map_err(failure)?;
     let room = Room::of(name);
     let first = room.view().await.map_err(failure)?;
     let viewer = Viewer {
@@ -91,7 +91,7 @@ async fn live(Path(name): Path<Name>) -> Result<impl IntoResponse, Failure> {
 /// Follows a room for one browser.
 struct Viewer {
     room: EntityRef<Room>,
-    updates: Subscription<View>,
+    updates: Listener<View>,
     /// The number of bids in the last view.
     bid_count: u32,
     _permit: SemaphorePermit<'static>,
@@ -102,9 +102,9 @@ impl Viewer {
         loop {
             let view = match timeout(REFRESH_INTERVAL, self.updates.recv()).await {
                 Ok(None) => return None,
-                Ok(Some(view)) if view.bid_count > self.bid_count => Some(view),
-                // An update without a new bid can be outdated, so ask the room.
-                Ok(Some(_)) | Err(_) => self.room.view().await.ok(),
+                Ok(Some(Ok(view))) if view.bid_count > self.bid_count => Some(view),
+                // An update without a new bid can be outdated. Ask the room, as after a gap.
+                Ok(Some(Ok(_) | Err(Missed))) | Err(_) => self.room.view().await.ok(),
             };
             if let Some(view) = view {
                 self.bid_count = view.bid_count;
