@@ -53,6 +53,9 @@ pub(super) struct AlarmPacer<P> {
     share: usize,
     /// The same, with the slow ones and the `others`. The rest of the limit is left to calls.
     total_max: usize,
+    /// How many it may have in spite of the `others`: a twentieth of the limit, but not the last
+    /// place. With a limit of 1 or 2 it is one, or healthy work of one pacer would block the other.
+    reserve: usize,
     /// How many entities the other pacer of the host has started, and are not done.
     pub(super) others: usize,
     /// The alarms whose entities are not started yet.
@@ -87,9 +90,14 @@ struct Failure {
 impl<P> AlarmPacer<P> {
     /// Creates the pacer of a host that runs at most `limit` entities.
     pub(super) fn new(limit: usize) -> Self {
+        let total_max = (limit - limit.div_ceil(10)).max(1);
         Self {
             share: (limit / 2).max(1),
-            total_max: (limit - limit.div_ceil(10)).max(1),
+            total_max,
+            reserve: (limit / 2)
+                .div_ceil(10)
+                .max(1)
+                .min(limit.max(3) - 1 - total_max),
             others: 0,
             waiting: VecDeque::new(),
             loading: BTreeMap::new(),
@@ -196,11 +204,8 @@ impl<P> AlarmPacer<P> {
 
     /// Returns how many more entities may start now.
     fn room(&self) -> usize {
-        // Each pacer keeps a twentieth of the limit, whatever the other one has taken.
         let left = self.total_max.saturating_sub(self.others);
-        let allowed = left
-            .max(self.share.div_ceil(10))
-            .min(self.share + self.slow);
+        let allowed = left.max(self.reserve).min(self.share + self.slow);
         let unused = allowed.saturating_sub(self.unfinished());
         unused.min(LOADING_MAX - self.loading.len())
     }
@@ -280,6 +285,17 @@ mod tests {
         let steps = [Loading, Loading, Loaded, Loaded, Done];
         let counts = steps.map(|progress| starts(&mut pacer, progress, now));
         assert_eq!(counts, [128, 0, 122, 0, 128]);
+    }
+
+    #[test]
+    fn the_reserve_of_a_pacer_leaves_a_place_for_calls() {
+        for limit in 1..=100 {
+            let mut pacer = pacer(limit, 100);
+            pacer.others = pacer.total_max;
+            let count = starts(&mut pacer, Progress::Loaded, now());
+            assert!(pacer.others + count < limit.max(3), "{limit}");
+            assert_eq!(count == 0, (3..=10).contains(&limit), "{limit}");
+        }
     }
 
     #[test]
