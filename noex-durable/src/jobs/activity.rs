@@ -422,6 +422,7 @@ mod tests {
 
         let JobActivity { ends, given_up, .. } = activity.report(0, at(50));
         assert_eq!((ends.done, ends.gave_up, ends.streak), (1, 21, 20));
+        assert_eq!(ends.gave_up_at, [29, 28, 27].map(at));
         assert_eq!((ends.streak_since, &*ends.error), (at(10), "no card #"));
         assert_eq!((given_up.len(), given_up[0].time), (10, at(29)));
         assert_eq!(activity.report(0, at(80)).ends.gave_up, 9);

@@ -43,9 +43,9 @@ pub struct Ends {
     pub done_at: StoredTime,
     /// How many have given up.
     pub gave_up: u64,
-    /// When the last of them has.
-    pub gave_up_at: StoredTime,
-    /// The group of its error.
+    /// When the last three of them have, the latest first.
+    pub gave_up_at: [StoredTime; 3],
+    /// The group of the last error.
     pub error: String,
     /// How many have given up since the last one was done.
     pub streak: u64,
@@ -76,7 +76,8 @@ impl RecentEnds {
 
     pub(super) fn handle_given_up(&mut self, job: &Abandoned, cause: &str, now: StoredTime) {
         self.period(now).gave_up += 1;
-        self.ends.gave_up_at = now;
+        self.ends.gave_up_at.rotate_right(1);
+        self.ends.gave_up_at[0] = now;
         self.ends.error = error_group(cause);
         if self.ends.streak == 0 {
             self.ends.streak_since = now;

@@ -282,15 +282,20 @@ mod tests {
 
     /// Returns the texts of the problems, after jobs have ended on three nodes in turn, one in 30 s.
     fn after_jobs(are_done: &[bool]) -> Vec<String> {
+        after_jobs_on(|number| number % 3, are_done)
+    }
+
+    fn after_jobs_on(node_of: impl Fn(usize) -> usize, are_done: &[bool]) -> Vec<String> {
         let mut briefs = vec![Brief::default(); 3];
         for (number, is_done) in are_done.iter().enumerate() {
-            let kinds = &mut briefs[number % 3].ends;
+            let kinds = &mut briefs[node_of(number)].ends;
             let ends = kinds.entry("noex.job:order.pay".into()).or_default();
             let now = StoredTime::from_millis(30_000 * (number as u64 + 1));
             if *is_done {
                 (ends.done, ends.done_at, ends.streak) = (ends.done + 1, now, 0);
             } else {
-                (ends.gave_up, ends.gave_up_at) = (ends.gave_up + 1, now);
+                ends.gave_up += 1;
+                ends.gave_up_at = [now, ends.gave_up_at[0], ends.gave_up_at[1]];
                 if ends.streak == 0 {
                     ends.streak_since = now;
                 }
@@ -328,6 +333,15 @@ mod tests {
     fn a_success_on_another_node_ends_a_streak() {
         let jobs = [false, true, true, false, true, true, false];
         assert_eq!(after_jobs(&jobs), [""; 0]);
+    }
+
+    #[test]
+    fn a_streak_begins_again_after_a_success_on_another_node() {
+        for (count, problems) in [(2, 0), (3, 1)] {
+            let jobs = [vec![false], vec![true; 9], vec![false; count]].concat();
+            let node_of = |number: usize| usize::from(jobs[number]);
+            assert_eq!(after_jobs_on(node_of, &jobs).len(), problems);
+        }
     }
 
     #[test]

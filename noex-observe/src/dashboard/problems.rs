@@ -40,7 +40,7 @@ const DOWN_TIME: Millis = 10 * MINUTE;
 /// A child is reported as a problem after this many restarts within [`EVENT_TIME`].
 const RESTARTS_MIN: usize = 3;
 
-/// A function fails if this many of its jobs give up in a row.
+/// A function fails if this many of its jobs give up in a row. [`Ends`] has as many times.
 const STREAK_MIN: u64 = 3;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -231,17 +231,15 @@ pub(super) fn add_given_up(problems: &mut Vec<Problem>, kind: &str, nodes: &[(&N
     }
 
     let mut failing = nodes.to_vec();
-    failing.retain(|(_, ends)| ends.gave_up > 0 && ends.gave_up_at > all.done_at);
+    failing.retain(|(_, ends)| ends.gave_up > 0 && ends.gave_up_at[0] > all.done_at);
     failing.sort_by_key(|(_, ends)| ends.gave_up_at);
     let Some((node, last)) = failing.last().filter(|_| !is_known) else {
         return;
     };
     let mut since = last.streak_since;
     for (_, ends) in &failing {
-        // Only the last job of a streak is known to have ended after a success elsewhere.
-        let is_whole = ends.streak_since >= all.done_at;
-        let streak = if is_whole { ends.streak } else { 1 };
-        all.streak = all.streak.saturating_add(streak);
+        let times = ends.gave_up_at.iter();
+        all.streak += times.filter(|time| **time > all.done_at).count() as u64;
         since = since.min(ends.streak_since);
     }
     if all.streak >= STREAK_MIN || all.gave_up > all.done {
