@@ -72,7 +72,7 @@ pub(crate) fn parse(name: &str, given: &ArgMatches) -> Adjustment {
     Adjustment {
         kind: text("KIND").expect("it is required"),
         key: text("key"),
-        is_key_exact: false,
+        key_encodings: None,
         each_key: matches!(name, "set" | "reset") && given.get_flag("each-key"),
         reset: name == "reset",
         paused: matches!(name, "pause" | "resume").then_some(name == "pause"),

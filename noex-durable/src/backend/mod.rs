@@ -46,4 +46,4 @@ pub(crate) use last_run::{last_run_in, with_last_run};
 pub(crate) use numbers::ceil_millis;
 pub(crate) use replacing::{Replaced, replace_all};
 pub(crate) use row_kind::JobState;
-pub(crate) use written_key::{Arrays, WrittenKey, bytes_of, with_uuid};
+pub(crate) use written_key::{Arrays, Forms, WrittenKey, bytes_of, with_uuid};

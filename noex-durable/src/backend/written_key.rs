@@ -41,6 +41,15 @@ pub(crate) enum Arrays {
     Always,
 }
 
+/// The readings of a key, to compare it with others.
+pub(crate) struct Forms<'a> {
+    text: &'a str,
+    is_guess: bool,
+    /// Those with `Arrays::Never`.
+    pub(crate) plain: Vec<EncodedKey>,
+    all: Vec<EncodedKey>,
+}
+
 impl WrittenKey {
     /// Returns `None` for text without quotes.
     pub(crate) fn parse(text: &str) -> Option<Self> {
@@ -70,28 +79,31 @@ impl WrittenKey {
         }
         readings.iter().map(|bytes| bytes[..].into()).collect()
     }
+}
 
-    /// Returns a test for other forms of the JSON `key`. Two spellings of the same bytes can be two
-    /// texts, and `"None"` can be one, so they only pass with `Arrays::Always`.
-    pub(crate) fn forms_of(key: &str, arrays: Arrays) -> impl Fn(&str) -> bool {
-        let read = move |text: &str| {
-            let key = Self::parse(text).unwrap_or_else(|| Self(text.into()));
-            [Arrays::Never, arrays].map(|arrays| key.readings(arrays))
-        };
-        let [plain, all] = read(key);
-        move |other| {
-            let [other_plain, other_all] = read(other);
-            let is_guess = arrays == Arrays::Always;
-            let is_alike = !is_guess && key.get(..1) == other.get(..1);
-            let count = if is_alike { 1 } else { usize::MAX };
-            // Objects with different names can have the same values, so one side is no array.
-            plain.iter().take(count).any(|it| other_all.contains(it))
-                || other_plain.iter().take(count).any(|it| all.contains(it))
-                || is_guess
-                    && [key, other]
-                        .iter()
-                        .all(|it| ["null", "\"None\""].contains(it))
+impl<'a> Forms<'a> {
+    pub(crate) fn of(text: &'a str, arrays: Arrays) -> Self {
+        let key = WrittenKey::parse(text).unwrap_or_else(|| WrittenKey(text.into()));
+        Self {
+            text,
+            is_guess: arrays == Arrays::Always,
+            plain: key.readings(Arrays::Never),
+            all: key.readings(arrays),
         }
+    }
+
+    /// Two spellings of the same bytes can be two texts, and `"None"` can be one, so they only pass
+    /// with `Arrays::Always`.
+    pub(crate) fn is_same_key(&self, other: &Self) -> bool {
+        let is_alike = !self.is_guess && self.text.get(..1) == other.text.get(..1);
+        let count = if is_alike { 1 } else { usize::MAX };
+        let is_none = |key: &Self| ["null", "\"None\""].contains(&key.text);
+        // Objects with different names can have the same values, so one side is no array.
+        let is_in = |a: &Self, b: &Self| a.plain.iter().take(count).any(|it| b.all.contains(it));
+        self.text == other.text
+            || is_in(self, other)
+            || is_in(other, self)
+            || self.is_guess && is_none(self) && is_none(other)
     }
 }
 

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use super::JobFunction;
 use super::job_key::{JobKey, KeyShape};
-use crate::backend::{Arrays, Row, WrittenKey};
+use crate::backend::{Arrays, Forms, Row};
 
 /// Each queue that has jobs reads the row once a second.
 const BYTES_MAX: usize = 256 << 10;
@@ -70,23 +70,30 @@ impl Controls {
     #[must_use]
     pub fn paused_among<'a>(&self, keys: &[&'a str]) -> Vec<&'a str> {
         let mut keys = keys.to_vec();
+        if self.has_text_keys() {
+            keys.retain(|key| self.keys.get(*key).is_some_and(|set| set.is_paused));
+            return keys;
+        }
+        let paused = self.keys.iter().filter(|(_, setting)| setting.is_paused);
+        let paused = Vec::from_iter(paused.map(|(key, _)| Forms::of(key, Arrays::Certain)));
         keys.retain(|key| {
-            self.forms_of(key, Arrays::Certain)
-                .any(|(_, set)| set.is_paused)
+            let key = Forms::of(key, Arrays::Certain);
+            paused.iter().any(|other| key.is_same_key(other))
         });
         keys
     }
 
-    /// Returns the settings that `key` has in any form, or that it may have with `Arrays::Always`.
-    pub(crate) fn forms_of(
-        &self,
-        key: &str,
-        arrays: Arrays,
-    ) -> impl Iterator<Item = (&String, &Setting)> {
-        let is_text = matches!(&self.declared.per, Some(per) if per.shape == KeyShape::Text);
-        let is_form = WrittenKey::forms_of(key, arrays);
-        let all = self.keys.iter();
-        all.filter(move |(stored, _)| *stored == key || !is_text && is_form(stored))
+    /// Returns the stored forms of `key`, or those that may be with `Arrays::Always`. `encodings`
+    /// are what its type has made of it, if that is known.
+    pub(crate) fn forms_of(&self, key: &str, encodings: &[Vec<u8>], arrays: Arrays) -> Vec<String> {
+        let forms = Forms::of(key, arrays);
+        let is_form = |stored: &str| {
+            let other = Forms::of(stored, arrays);
+            let is_reading = |bytes: &Vec<u8>| other.plain.contains(&bytes[..].into());
+            forms.is_same_key(&other) || encodings.iter().any(is_reading)
+        };
+        let is_key = |stored: &&String| *stored == key || !self.has_text_keys() && is_form(stored);
+        self.keys.keys().filter(is_key).cloned().collect()
     }
 
     /// Returns the settings of keys, also under the texts that their jobs have.
@@ -116,6 +123,10 @@ impl Controls {
             data: Some(data),
             ..Row::deleted(old.key.clone(), old.version.next())
         })
+    }
+
+    fn has_text_keys(&self) -> bool {
+        matches!(&self.declared.per, Some(per) if per.shape == KeyShape::Text)
     }
 }
 

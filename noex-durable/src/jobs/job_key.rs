@@ -12,7 +12,7 @@ use serde_json::Value;
 
 use super::row::JobRow;
 use crate::backend::auxiliary::Message;
-use crate::backend::{Arrays, Lane, WrittenKey, json_of};
+use crate::backend::{Arrays, Forms, Lane, WrittenKey, json_of};
 
 /// A type that takes one of these, but not any text, has several texts for one value.
 const SPELLED: [&str; 3] = [UUID, "\"10.0.0.1\"", "\"::1\""];
@@ -26,6 +26,8 @@ pub struct JobKey {
     pub text: fn(&[u8], &EncodedKey) -> Option<String>,
     /// Does the same for the key itself.
     pub text_of_key: fn(&EncodedKey) -> Option<String>,
+    /// Does the same for its JSON.
+    pub text_of_json: fn(&str) -> Option<String>,
     /// Describes its type.
     pub shape: fn() -> KeyShape,
 }
@@ -80,6 +82,21 @@ impl JobKey {
         texts.into_iter().next().filter(|_| !is_own)
     }
 
+    /// Returns `true` if a job can have the key of a setting.
+    pub(crate) fn fits(self, stored: &str) -> bool {
+        let is_key =
+            |bytes: &EncodedKey| matches!(catch(|| (self.text_of_key)(bytes)), Ok(Some(_)));
+        matches!(catch(|| (self.text_of_json)(stored)), Ok(Some(text)) if text == stored)
+            || Forms::of(stored, Arrays::Never).plain.iter().any(is_key)
+            || self.of_setting(stored).is_some()
+    }
+
+    /// The field `text_of_json` for keys of the type `K`.
+    #[must_use]
+    pub fn text_of_json<K: Serialize + DeserializeOwned>(json: &str) -> Option<String> {
+        key_text(&serde_json::from_str::<K>(json).ok()?)
+    }
+
     /// The field `text_of_key` for keys of the type `K`.
     #[must_use]
     pub fn text_of<K: Serialize + DeserializeOwned>(key: &EncodedKey) -> Option<String> {
@@ -110,6 +127,8 @@ impl KeyShape {
         match (["1", "\"a b\"", "null", "0.5"].map(takes), text) {
             ([true, false, false, false], _) => Self::Number,
             ([false, false, false, false], _) if has_spellings => Self::Other,
+            // A byte string also takes any text.
+            _ if takes("[255]") && !takes("[256]") => Self::Other,
             ([false, true, false, false], _)
             | ([false, false, false, false], Ok(Some(Refusal::Value))) => Self::Text,
             (_, Ok(Some(Refusal::Variant(names)))) => {
@@ -135,7 +154,9 @@ impl KeyShape {
         // The tools print a number of 128 bits as bytes.
         let is_wide = value["$bytes"].as_str().map(str::len) == Some(32);
         let expected = match (self, &value) {
-            (Self::Number, _) if is_wide || key.starts_with("[196,16,") => return Ok(()),
+            (Self::Number, _) if is_wide || key.replace(' ', "").starts_with("[196,16,") => {
+                return Ok(());
+            }
             (Self::Number, _) if !value.is_i64() && !value.is_u64() => "a whole number".into(),
             (Self::Text, _) if !value.is_string() => "text".into(),
             (Self::OneOf(names), Value::String(name)) if names.contains(name) => return Ok(()),

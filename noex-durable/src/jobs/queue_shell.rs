@@ -17,10 +17,11 @@ use tokio::time::{Instant, sleep_until};
 use super::JobFunction;
 use super::attempt::{Attempt, Event};
 use super::changes::Effect;
+use super::controls::Controls;
 use super::places::Places;
 use super::queue::Queue;
 use super::queue_rows::{Activities, QueueRows};
-use super::reporting::report_interrupted;
+use super::reporting::{report_interrupted, report_unfit_key};
 use super::row::JobRow;
 use super::setback::Turn;
 use super::turn_rows::{all_turn_rows, only};
@@ -306,6 +307,12 @@ impl Shell {
         });
         if self.queue.poll_controls(pages.is_some(), now) {
             let controls = self.rows.controls().await?;
+            if self.queue.turns.is_some() && self.queue.controls_version != Some(controls.version) {
+                let mut keys = Controls::decode(&controls).keys.into_keys();
+                if let Some(key) = keys.find(|key| !self.function.key.fits(key)) {
+                    report_unfit_key(&self.rows.lease().node, self.rows.key(), &key);
+                }
+            }
             let process = self.rows.lease().node.process_summary(self.pid);
             let is_suspended = process.is_some_and(|process| process.status == Status::Suspended);
             self.queue.handle_controls(&controls, is_suspended);

@@ -47,6 +47,15 @@ pub(super) fn report_other_keys(node: &LocalNode, queue: &Key) {
     );
 }
 
+pub(super) fn report_unfit_key(node: &LocalNode, queue: &Key, key: &str) {
+    let kind = &queue.kind;
+    report!(
+        target: LOG, warn, node, EventKind::BadSetting, %kind, %key,
+        "key does not fit the type of `per`: its pause or limit holds back no job; check \
+         `noex store settings`"
+    );
+}
+
 pub(super) fn report_interrupted(queue: &Key, count: usize) {
     tracing::info!(
         target: LOG, kind = %Escaped(&queue.kind), count,

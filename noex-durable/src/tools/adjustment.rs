@@ -4,11 +4,11 @@
 use std::fmt;
 use std::time::Duration;
 
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep};
 
 use crate::backend::{Arrays, Backend, LeaseId, StoreError};
-use crate::jobs::{CONTROLS_TIME, Controls, Setting, read_controls, write_controls};
+use crate::jobs::{CONTROLS_TIME, Controls, Setting, key_text, read_controls, write_controls};
 
 /// For how long a change is tried again, because the row is missing or others write it.
 const PATIENCE: Duration = Duration::from_secs(5);
@@ -30,9 +30,9 @@ pub struct Adjustment {
     pub kind: String,
     /// The only key that it is for.
     pub key: Option<String>,
-    /// Whether `key` is JSON, and not what a person has typed.
+    /// The MessagePack of a program's `key`, which is then JSON. It is `None` for a person's.
     #[serde(skip)]
-    pub is_key_exact: bool,
+    pub key_encodings: Option<Vec<Vec<u8>>>,
     /// Whether it is for each key without a setting of its own.
     pub each_key: bool,
     /// Whether the limit and the rate are first removed.
@@ -46,6 +46,14 @@ pub struct Adjustment {
 }
 
 impl Adjustment {
+    /// Selects a program's key. Unlike its JSON, its encodings have the order of its fields.
+    pub(super) fn set_key(&mut self, key: &impl Serialize) {
+        self.key = Some(key_text(key).unwrap_or_default());
+        // A key that can't be encoded has only its JSON.
+        let encodings = [rmp_serde::to_vec(key), rmp_serde::to_vec_named(key)];
+        self.key_encodings = Some(encodings.into_iter().flatten().collect());
+    }
+
     /// Stores the change. After a pause, waits until each queue knows of it.
     ///
     /// # Errors
@@ -114,23 +122,33 @@ impl Adjustment {
 
         let only_removes = !has_limits && self.paused != Some(true);
         let key = self.stored_key(key, only_removes, controls)?;
-        let forms = controls.forms_of(&key, Arrays::Certain);
-        for form in Vec::from_iter(forms.map(|(form, _)| form).chain([&key]).cloned()) {
+        let encodings = self.key_encodings.as_deref().unwrap_or_default();
+        let forms = controls.forms_of(&key, encodings, Arrays::Certain);
+        for form in forms.into_iter().chain([key.clone()]) {
             change(controls.keys.entry(form).or_default());
         }
         controls.keys.retain(|_, key| *key != Setting::default());
 
         // A program names its key exactly, and gets no error for another one.
-        let can_doubt = only_removes && !self.is_key_exact;
-        let mut others = controls.forms_of(&key, Arrays::Always);
-        let other = others.find(|(_, old)| can_doubt && change(&mut { **old }) != **old);
-        Ok(other.map(|(other, _)| format!("{key} is done, but {other} {REMAINS}")))
+        if self.key_encodings.is_some() {
+            return Ok(None);
+        }
+        for other in controls.forms_of(&key, &[], Arrays::Always) {
+            let mut old = controls.keys[&other];
+            let new = change(&mut { old });
+            // A pause holds in any form, and so does a limit that the other form lacks.
+            old.is_paused |= new.is_paused;
+            if old.over(new) != new {
+                return Ok(Some(format!("{key} is done, but {other} {REMAINS}")));
+            }
+        }
+        Ok(None)
     }
 
     fn stored_key(&self, key: &str, only_removes: bool, all: &Controls) -> Result<String, String> {
         let shape = all.declared.per.as_ref().map(|per| &per.shape);
         let read = match shape {
-            Some(shape) if !self.is_key_exact => shape.read(key),
+            Some(shape) if self.key_encodings.is_none() => shape.read(key),
             Some(_) | None => key.into(),
         };
         // It may be from a release with another `per`.

@@ -7,7 +7,7 @@ use serde::Serialize;
 use super::Adjustment;
 use crate::backend::pages::Rows;
 use crate::backend::{BackendError, Key, Row, StoreError};
-use crate::jobs::{Controls, Setting, job_function_of, job_kind, key_text};
+use crate::jobs::{Controls, Setting, job_function_of, job_kind};
 use crate::store::Store;
 
 /// The log target of the other lines about jobs.
@@ -74,7 +74,6 @@ impl Store {
     pub fn job_control(&self, owner: &str, function: &str) -> JobControl {
         let target = Adjustment {
             kind: job_kind(owner, function),
-            is_key_exact: true,
             ..Adjustment::default()
         };
         let store = self.clone();
@@ -108,7 +107,7 @@ impl JobControl {
     /// Selects the jobs with this `key`, if the function has `per`.
     pub fn key(&self, key: impl Serialize) -> Self {
         let mut control = self.clone();
-        control.target.key = Some(key_text(&key).unwrap_or_default());
+        control.target.set_key(&key);
         control
     }
 

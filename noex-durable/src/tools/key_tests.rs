@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::fmt::{self, Debug};
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 
 use bytes::Bytes;
 use noex_core::Wire;
@@ -126,6 +126,24 @@ fn set_paused(controls: &mut Controls, key: &str, is_paused: bool) -> Result<(),
     change.change(controls)?.map_or(Ok(()), Err)
 }
 
+fn resume_in_code(controls: &mut Controls, key: &impl Serialize) {
+    let mut change = Adjustment {
+        paused: Some(false),
+        ..Adjustment::default()
+    };
+    change.set_key(key);
+    assert_eq!(change.change(controls), Ok(None));
+}
+
+fn key_type<K: Wire>() -> JobKey {
+    JobKey {
+        text: |_, _| None,
+        text_of_key: JobKey::text_of::<K>,
+        text_of_json: JobKey::text_of_json::<K>,
+        shape: KeyShape::of::<K>,
+    }
+}
+
 /// Unless the order of its fields `is_certain`, a tool may guess or refuse, but is never silent.
 fn check<K: Wire + Eq + Debug>(key: &K, other: &K, is_certain: bool) {
     let encode = |key| KeyCodec::of::<K>().encode(key).unwrap();
@@ -133,11 +151,7 @@ fn check<K: Wire + Eq + Debug>(key: &K, other: &K, is_certain: bool) {
     let mut forms = printed_forms(key, &stored).to_vec();
     let is_number = KeyShape::of::<K>() == KeyShape::Number;
     forms.retain(|form| form != "None" && !(is_number && form.starts_with('"')));
-    let key_type = JobKey {
-        text: |_, _| None,
-        text_of_key: JobKey::text_of::<K>,
-        shape: KeyShape::of::<K>,
-    };
+    let key_type = key_type::<K>();
     let per = json!({ "name": "key", "shape": KeyShape::of::<K>(), "setting": {} });
     let declared: Controls = serde_json::from_value(json!({ "declared": { "per": per } })).unwrap();
     let is_paused = |controls: &Controls, key| {
@@ -158,6 +172,7 @@ fn check<K: Wire + Eq + Debug>(key: &K, other: &K, is_certain: bool) {
         assert!(is_paused(&controls, key), "{form}: {controls:?}");
         if key != other {
             assert!(!is_paused(&controls, other), "{form} pauses {other:?}");
+            resume_in_code(&mut controls, other);
             for other in printed_forms(other, &encode(other)) {
                 let _may_be_refused = set_paused(&mut controls, &other, false);
                 assert!(is_paused(&controls, key), "{other} resumes {form}");
@@ -165,11 +180,15 @@ fn check<K: Wire + Eq + Debug>(key: &K, other: &K, is_certain: bool) {
         }
 
         let listed = controls.keys.keys().next().unwrap();
+        assert!(key_type.fits(listed), "{listed}");
         let pattern = KeyPattern::written(listed);
         assert!(
             pattern.matches(&stored) || !is_certain || is_number,
             "{form} is listed as {listed}"
         );
+        let mut resumed = controls.clone();
+        resume_in_code(&mut resumed, key);
+        assert_eq!(resumed, declared, "a program does not resume {form}");
         for second in &forms {
             let mut controls = controls.clone();
             match set_paused(&mut controls, second, false) {
@@ -216,6 +235,48 @@ fn a_resume_removes_each_certain_form_of_a_key_and_names_another() {
         false,
     );
     assert!(outcome.unwrap_err().contains(upper));
+}
+
+#[test]
+fn a_program_resumes_the_array_of_its_key_and_no_other() {
+    let swapped = r#"["bob","ann"]"#;
+    let mut controls = with_pauses::<Chat>(&[r#"["ann","bob"]"#, swapped]);
+    let [to, from] = ["ann", "bob"].map(String::from);
+    resume_in_code(&mut controls, &Chat { to, from });
+    assert_eq!(controls, with_pauses::<Chat>(&[swapped]));
+}
+
+#[test]
+fn a_limit_names_a_form_that_has_another_limit() {
+    let (array, chat) = (r#"["ann","bob"]"#, r#"{"from":"bob","to":"ann"}"#);
+    let mut controls = with_pauses::<Chat>(&[array]);
+    let mut doubt = |key: &str, limit| {
+        let change = Adjustment {
+            key: Some(key.into()),
+            limit: Some(limit),
+            ..Adjustment::default()
+        };
+        change.change(&mut controls).unwrap()
+    };
+    assert_eq!(doubt(chat, 2), None);
+    assert!(doubt(array, 5).unwrap().contains(chat));
+    assert_eq!(doubt(chat, 5), None);
+}
+
+#[test]
+fn a_group_is_paused_by_a_pause_in_another_form() {
+    let groups = [r#"["acme",9]"#, r#"["acme",8]"#];
+    let mut controls = with_pauses::<Order<String>>(&[r#"{"number":9,"shop":"acme"}"#]);
+    controls.keys.entry(groups[1].into()).or_default().limit = Some(1);
+    assert_eq!(controls.paused_among(&groups), groups[..1]);
+}
+
+#[test]
+fn a_key_fits_only_if_a_job_can_have_it() {
+    for key in [r#"["acme"]"#, r#"{"number":9,"shpo":"acme"}"#] {
+        assert!(!key_type::<Order<String>>().fits(key), "{key}");
+    }
+    assert!(key_type::<SocketAddr>().fits(r#""10.0.0.1:80""#));
 }
 
 #[test]

@@ -107,6 +107,7 @@ pub const fn job_function<C: JobCall>(options: JobOptions) -> JobFunction {
                 key_text(&call.key(owner.decode().ok()?))
             },
             text_of_key: JobKey::text_of::<C::Key>,
+            text_of_json: JobKey::text_of_json::<C::Key>,
             shape: KeyShape::of::<C::Key>,
         },
         run: |attempt| Box::pin(run::<C>(attempt)),
