@@ -181,7 +181,7 @@ fn reply(size: usize) -> Signal {
 #[test]
 fn contract_c63_a_blocked_receiver_holds_half_of_the_credit_that_is_left() {
     let [mut a, mut b] = pair();
-    assert_eq!([1, 2, 3].map(|to| a.flood(to, 896)), [2_049, 1_024, 512]);
+    assert_eq!([1, 2, 3].map(|to| a.flood(to, 896)), [2_049, 1_024, 341]);
     let mailboxes = b.receive_all(&mut a);
     a.receive_all(&mut b);
     assert_eq!(a.flood(1, 896), 0, "the messages are not handled yet");
@@ -358,6 +358,20 @@ fn contract_c67_a_receiver_without_a_backlog_has_credit_beside_a_thousand_blocke
             assert_eq!(numbers(&b.receive_all(&mut a)), [number]);
             a.receive_all(&mut b);
         }
+    }
+}
+
+#[test]
+fn contract_c87_a_burst_fits_beside_as_many_stalled_receivers_as_the_guide_says() {
+    for (window, size, burst) in [(4, 10_000, 5), (16, 10_000, 10), (120, 50_000, 20)] {
+        let [a, _b] = pair();
+        a.queue.resize_windows(window * MIB);
+        let stalled = (window * MIB / (4 * burst * (size + 128))) as u64;
+        assert!(stalled >= 20);
+        let is_accepted = |to: &u64| a.push(*to, a.message(1, 0, size)).is_ok();
+        while (1..=stalled).filter(is_accepted).count() > 0 {}
+        let accepted = a.flood(0, size);
+        assert!(accepted >= burst, "{accepted} in {window} MiB");
     }
 }
 

@@ -45,8 +45,10 @@ impl Demand {
     /// Returns how many bytes of a window of this `size` must be free to meet the demand.
     ///
     /// - A receiver holds no more than what is free. So the first blocked receiver holds half of
-    ///   the window, the next one a quarter, and the third an eighth.
-    /// - Of the next sixteenth, a receiver holds no more than 1/16 of what is free.
+    ///   the window, and the next one a quarter.
+    /// - It leaves half of what it holds, in addition to the last eighth. So after receivers have
+    ///   blocked together, another one still gets a third of what each of them holds.
+    /// - Of the second to last sixteenth, a receiver holds no more than 1/16 of what is free.
     /// - The last sixteenth is for receivers that hold nothing. A message takes no more than 1/8 of
     ///   what is free, so that larger messages always leave room for smaller ones.
     #[inline]
@@ -55,7 +57,7 @@ impl Demand {
         match self {
             Self::First { cost } => cost.saturating_mul(8).min(last),
             Self::More { held } => {
-                let floor = last + held.saturating_mul(16).min(last);
+                let floor = last + held.saturating_mul(16).min(last) + held / 2;
                 held.max(floor)
             }
         }
