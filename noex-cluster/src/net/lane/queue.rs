@@ -396,6 +396,11 @@ impl LaneQueue {
         let mut state = self.state.lock();
         state.scheduler.take(out);
         state.sent_bytes += out.size() as u64;
+        if state.scheduler.load().messages == 0
+            && let Some(shortage) = &mut state.shortage
+        {
+            shortage.handle_all_written();
+        }
         if state.scheduler.load().replies <= self.congested_size() / 2 {
             self.returns.set_congested(false);
         }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use noex_core::{EventKind, LocalNode, Target, report};
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
 use super::queue::LaneQueue;
 use crate::proto::flow::Window;
@@ -15,10 +15,21 @@ const FIRST_REPORT_DELAY: Duration = Duration::from_secs(1);
 /// The time between two warnings about one peer.
 const REPORT_INTERVAL: Duration = Duration::from_mins(1);
 
+/// Why a limit was reached.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Cause {
+    /// Most messages with credit were not written at this time.
+    Unsent(Instant),
+    /// They were written soon afterwards.
+    Burst,
+    Receiver,
+    Replies,
+}
+
 /// A limit in bytes that holds up signals to a peer.
 #[derive(Debug)]
 pub(super) struct Shortage {
-    cause: &'static str,
+    pub(super) cause: Cause,
     /// The receiver that holds the largest part of the window.
     receiver: Option<Target>,
     used_bytes: usize,
@@ -34,9 +45,9 @@ impl Shortage {
     pub(super) fn of_window<W>(window: &Window<W>, unsent: usize) -> Self {
         Self {
             cause: if unsent > window.used() / 2 {
-                "the network is too slow, or that node is frozen"
+                Cause::Unsent(Instant::now())
             } else {
-                "the receiver is slower than its senders"
+                Cause::Receiver
             },
             receiver: window.largest_holder().cloned(),
             ..Self::of_queue(window.used(), window.size())
@@ -46,12 +57,19 @@ impl Shortage {
     /// Describes the queue of the signals that need no credit.
     pub(super) const fn of_queue(used_bytes: usize, limit_bytes: usize) -> Self {
         Self {
-            cause: "that node reads replies too slowly for send_queue_size_max",
+            cause: Cause::Replies,
             receiver: None,
             used_bytes,
             limit_bytes,
             refused: 0,
             waiting: 0,
+        }
+    }
+
+    /// Records that all queued messages are written. Before that, a burst looks like a slow network.
+    pub(super) fn handle_all_written(&mut self) {
+        if matches!(self.cause, Cause::Unsent(since) if since.elapsed() < FIRST_REPORT_DELAY) {
+            self.cause = Cause::Burst;
         }
     }
 
@@ -64,6 +82,12 @@ impl Shortage {
             refused,
             waiting,
         } = self;
+        let cause = match cause {
+            Cause::Unsent(_) => "the network is too slow, or that node is frozen",
+            Cause::Burst => "a burst did not fit into the window: see memory_budget on that node",
+            Cause::Receiver => "the receiver is slower than its senders",
+            Cause::Replies => "that node reads replies too slowly for send_queue_size_max",
+        };
         let (pid, name, key) = match receiver {
             Some(Target::Process(pid)) => (Some(pid), None, None),
             Some(Target::Named { name, .. }) => (None, Some(name), None),

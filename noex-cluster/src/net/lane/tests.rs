@@ -18,6 +18,7 @@ use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 
 use super::queue::Work;
+use super::shortage::Cause;
 use super::{Budget, Inflow, LaneQueue, Limits};
 use crate::proto::flow::{FlowError, WINDOW_MIN};
 use crate::proto::wire::{
@@ -372,6 +373,23 @@ fn contract_c87_a_burst_fits_beside_as_many_stalled_receivers_as_the_guide_says(
         while (1..=stalled).filter(is_accepted).count() > 0 {}
         let accepted = a.flood(0, size);
         assert!(accepted >= burst, "{accepted} in {window} MiB");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn refused_casts_are_blamed_on_the_network_only_if_it_is_slow() {
+    for (delay, is_burst) in [(Duration::ZERO, true), (Duration::from_secs(2), false)] {
+        let [mut a, mut b] = pair();
+        assert!((1..600).any(|to| a.push(to, a.message(1, 0, 60_000)).is_err()));
+        let refused_at = tokio::time::Instant::now();
+        tokio::time::advance(delay).await;
+        b.receive_all(&mut a);
+        let expected = if is_burst {
+            Cause::Burst
+        } else {
+            Cause::Unsent(refused_at)
+        };
+        assert_eq!(a.queue.take_shortage().unwrap().cause, expected);
     }
 }
 
