@@ -160,6 +160,11 @@ impl Driver {
         (request, confirmed)
     }
 
+    /// Forgets a request. Returns `false` if it was confirmed.
+    pub(crate) fn remove_request(&mut self, request: u64) -> bool {
+        self.unconfirmed.remove(&request).is_some()
+    }
+
     /// Returns a [`Notify`] that is notified when this node knows all names and groups of the
     /// cluster that it joins.
     pub(crate) fn synced(&self) -> Arc<Notify> {
@@ -223,6 +228,9 @@ impl Driver {
                 }
                 Output::Synced => self.synced.notify_one(),
                 Output::PublishGroup(event) => published.publish_group(event),
+                Output::PublishValue { group, pid, value } => {
+                    published.set_value(&group, pid, value)
+                }
                 Output::NotifyWatcher { watcher, event } => notify_watcher(node, watcher, event),
                 Output::NotifyHost { host, event } => {
                     node.post(host, Info::Other(Box::new(event)));

@@ -6,6 +6,8 @@ use noex_core::{CallError, LocalNode, NameError, Pid};
 use noex_gen_server::Name;
 
 use crate::global::{current_registry, registry_of};
+use crate::proto::Input;
+use crate::registry::registry_ended;
 
 /// A group of processes on any nodes of the cluster, like `pg` in Erlang/OTP.
 ///
@@ -133,6 +135,32 @@ impl<N: AsRef<str>> Group<N> {
     pub async fn wait_for_members(self, count: usize) -> Result<Vec<Pid>, CallError> {
         let (_, registry) = current_registry()?;
         Ok(registry.wait_for_members(self.0.as_ref(), count).await)
+    }
+
+    /// Waits until every node that is up now knows the joins, leaves and values of the current node
+    /// so far, or is down. After that, a message to the group from any of them finds these members.
+    ///
+    /// A node that is up but can't be reached is asked again until it answers. Use
+    /// [`tokio::time::timeout`] to limit the wait. Returns at once outside of a node, and when the
+    /// current node has stopped.
+    ///
+    /// # Cancel safety
+    /// If the future is dropped, the other nodes still learn of the changes.
+    pub async fn announced(&self) {
+        let Ok((node, registry)) = current_registry() else {
+            return;
+        };
+        // This runs under the registry's lock, so the registry learns of each of these nodes' ends.
+        let ask_all = |_connected, request| Input::AnnounceHandover {
+            items: Vec::new(),
+            asked: node.peers().iter().map(|peer| peer.creation).collect(),
+            request,
+        };
+        tokio::select! {
+            biased;
+            () = registry.confirmed(ask_all) => {}
+            _ = registry_ended(&node) => {}
+        }
     }
 
     /// Returns the members on all nodes, sorted and without duplicates.

@@ -2,11 +2,15 @@
 
 use std::collections::BTreeSet;
 use std::fmt;
+use std::ops::{RangeBounds, RangeInclusive};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
+use bytes::Bytes;
 use dashmap::{DashMap, DashSet};
 use noex_core::{Creation, LocalNode, Pid};
 
+use crate::presence::Roster;
 use crate::proto::{GroupEvent, is_node_pid};
 use crate::publishing::{PublishingStats, Relay};
 use crate::waiters::Waiters;
@@ -14,7 +18,9 @@ use crate::waiters::Waiters;
 /// The holders of names and the members of groups. A read takes the read lock of one shard.
 pub(crate) struct Published {
     names: Table<PublishedName>,
-    groups: Table<BTreeSet<Pid>>,
+    groups: Table<Members>,
+    /// Numbers the changes of all rosters.
+    value_changes: AtomicU64,
     /// The local processes that have an entry or watch a group. When one of them ends, the machine
     /// must be told.
     watched: DashSet<Pid, foldhash::fast::RandomState>,
@@ -22,8 +28,33 @@ pub(crate) struct Published {
     name_waiters: Waiters,
     /// The tasks that wait for more members of a group.
     group_waiters: Waiters,
+    /// The tasks that wait for a change of a roster.
+    pub(crate) value_waiters: Waiters,
     /// Gets the changes of the *hidden groups*, whose members are nodes instead of processes.
     pub(crate) relay: Arc<Relay>,
+}
+
+/// The members of a group. Those with values are kept apart, so that publishing never visits them.
+#[derive(Default)]
+struct Members {
+    receivers: BTreeSet<Pid>,
+    roster: Option<Box<Roster>>,
+}
+
+impl Members {
+    fn has_value(&self, pid: Pid) -> bool {
+        let roster = self.roster.as_ref();
+        roster.is_some_and(|roster| roster.values.contains_key(&pid))
+    }
+
+    fn sorted(&self, range: impl RangeBounds<Pid> + Clone) -> Vec<Pid> {
+        let mut members: Vec<Pid> = self.receivers.range(range.clone()).copied().collect();
+        if let Some(roster) = &self.roster {
+            members.extend(roster.values.range(range).map(|(pid, _)| *pid));
+            members.sort();
+        }
+        members
+    }
 }
 
 /// The published information about a name, which callers use to find its holder.
@@ -72,9 +103,11 @@ impl Published {
         Self {
             names: Table::default(),
             groups: Table::default(),
+            value_changes: AtomicU64::new(0),
             watched: DashSet::default(),
             name_waiters: Waiters::default(),
             group_waiters: Waiters::default(),
+            value_waiters: Waiters::default(),
             relay: Relay::new(node),
         }
     }
@@ -164,17 +197,51 @@ impl Published {
         }
         match event {
             GroupEvent::Joined { group, pid } => {
-                let members = self.groups.entry(Arc::clone(&group));
-                members.or_default().insert(pid);
+                let mut members = self.groups.entry(Arc::clone(&group)).or_default();
+                if !members.has_value(pid) {
+                    members.receivers.insert(pid);
+                }
+                drop(members);
                 self.group_waiters.notify(&group);
             }
             GroupEvent::Left { group, pid } => {
+                let mut had_value = false;
                 self.groups.remove_if_mut(&group, |_, members| {
-                    members.remove(&pid);
-                    members.is_empty()
+                    had_value = !members.receivers.remove(&pid);
+                    if had_value {
+                        self.change_roster(members, pid, None);
+                    }
+                    members.receivers.is_empty() && members.roster.is_none()
                 });
+                if had_value {
+                    self.value_waiters.notify(&group);
+                }
             }
         }
+    }
+
+    pub(crate) fn set_value(&self, group: &Arc<str>, pid: Pid, value: Bytes) {
+        let mut members = self.groups.entry(Arc::clone(group)).or_default();
+        members.receivers.remove(&pid);
+        self.change_roster(&mut members, pid, Some(value));
+        drop(members);
+        self.value_waiters.notify(group);
+    }
+
+    fn change_roster(&self, members: &mut Members, pid: Pid, value: Option<Bytes>) {
+        let number = self.value_changes.fetch_add(1, Ordering::Relaxed);
+        let roster = members.roster.get_or_insert_default();
+        roster.change(number, pid, value);
+        if roster.values.is_empty() {
+            members.roster = None;
+        }
+    }
+
+    /// Calls `read` under the lock of the group's shard.
+    pub(crate) fn read_roster<T>(&self, group: &str, read: impl FnOnce(&Roster) -> T) -> T {
+        let members = self.groups.get(group);
+        let roster = members.as_ref().and_then(|found| found.roster.as_deref());
+        read(roster.unwrap_or(&Roster::default()))
     }
 
     pub(crate) fn holder(&self, name: &str) -> Option<Pid> {
@@ -191,12 +258,12 @@ impl Published {
 
     pub(crate) fn is_member(&self, group: &str, pid: Pid) -> bool {
         let members = self.groups.get(group);
-        members.is_some_and(|members| members.contains(&pid))
+        members.is_some_and(|members| members.receivers.contains(&pid) || members.has_value(pid))
     }
 
     pub(crate) fn members(&self, group: &str) -> Vec<Pid> {
         match self.groups.get(group) {
-            Some(members) => members.iter().copied().collect(),
+            Some(members) => members.sorted(..),
             None => Vec::new(),
         }
     }
@@ -206,13 +273,15 @@ impl Published {
         let Some(members) = self.groups.get(group) else {
             return Vec::new();
         };
-        let own = Pid::new(node, 0)..=Pid::new(node, u64::MAX);
-        members.range(own).copied().collect()
+        members.sorted(pids_of(node))
     }
 
     /// Returns the members on `node` that get published values.
     pub(crate) fn receivers_of(&self, group: &str, node: Creation) -> Vec<Pid> {
-        self.members_of(group, node)
+        match self.groups.get(group) {
+            Some(members) => members.receivers.range(pids_of(node)).copied().collect(),
+            None => Vec::new(),
+        }
     }
 
     /// Returns the newest of these members on each node, sorted.
@@ -220,6 +289,7 @@ impl Published {
         let Some(members) = self.groups.get(group) else {
             return Vec::new();
         };
+        let members = &members.receivers;
         let mut found = Vec::new();
         let mut next = members.last();
         while let Some(last) = next {
@@ -251,6 +321,10 @@ impl Published {
             publishing: self.relay.stats(),
         }
     }
+}
+
+const fn pids_of(node: Creation) -> RangeInclusive<Pid> {
+    Pid::new(node, 0)..=Pid::new(node, u64::MAX)
 }
 
 impl fmt::Debug for Published {

@@ -6,8 +6,8 @@ use std::future::Future;
 use std::sync::{Arc, OnceLock};
 
 use noex_core::mailbox::Info;
-use noex_core::node::ExitHook;
-use noex_core::{Creation, LocalNode, NameError, PeerEvent, Pid, WeakNode};
+use noex_core::node::{Ended, ExitHook};
+use noex_core::{Creation, LocalNode, NameError, PeerEvent, Pid, Target, WeakNode};
 use noex_gen_server::{GenServer, StartError};
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::Notify;
@@ -430,9 +430,15 @@ impl Registry {
             return;
         };
         let asked = node.router().connected().into_iter().collect();
-        let (request, confirmed) = self.driver.lock().request_confirmation();
-        self.handle(&node, input(asked, request));
+        // With one lock, the machine gets the requests in the order of their numbers.
+        let (request, confirmed) = {
+            let mut driver = self.driver.lock();
+            let (request, confirmed) = driver.request_confirmation();
+            self.handle_locked(&mut driver, &node, input(asked, request));
+            (request, confirmed)
+        };
         drop(node);
+        let _guard = RequestGuard(self, request);
         confirmed.notified().await;
     }
 
@@ -509,6 +515,27 @@ impl ExitHook for Registry {
 
     fn remote_process_ended(&self, node: &LocalNode, pid: Pid, version: u64) {
         self.handle(node, Input::RemoteProcessEnded { pid, version });
+    }
+}
+
+/// Waits until the registry's process has ended, which is the last one of a node that stops.
+pub(crate) fn registry_ended(node: &LocalNode) -> Ended {
+    node.ended(Target::Named {
+        node: node.creation(),
+        name: NAME.into(),
+    })
+}
+
+/// A guard that cancels the request with this number, unless it was confirmed.
+struct RequestGuard<'a>(&'a Registry, u64);
+
+impl Drop for RequestGuard<'_> {
+    fn drop(&mut self) {
+        let Self(registry, request) = *self;
+        let is_pending = registry.driver.lock().remove_request(request);
+        if is_pending {
+            registry.handle_now(Input::CancelRequest { request });
+        }
     }
 }
 

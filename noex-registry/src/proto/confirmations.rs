@@ -1,69 +1,120 @@
 //! Pure: `Confirmations`, the requests that other nodes have not confirmed yet.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
+use std::mem;
+use std::time::{Duration, Instant};
 
 use noex_core::Creation;
 
-/// Pending requests that ask other nodes to confirm that they know the current entries of this
-/// node.
-#[derive(Debug, Default)]
-pub(crate) struct Confirmations(Vec<Confirmation>);
+/// How often a question is repeated. It or its answer can be lost with a session, and a node
+/// ignores it until it considers the sender up.
+const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
-#[derive(Debug)]
-struct Confirmation {
-    request: u64,
-    /// The version of the entries that the other nodes have to know. `None` until they are asked.
-    version: Option<u64>,
-    missing: BTreeSet<Creation>,
+/// Pending requests that ask other nodes to confirm that they know the current entries of this
+/// node. A later request has a higher number, so an answer only visits those that it confirms.
+#[derive(Debug, Default)]
+pub(crate) struct Confirmations {
+    /// The requests that were not sent yet, with their nodes.
+    unasked: BTreeMap<u64, BTreeSet<Creation>>,
+    /// For each node, the requests that it has not confirmed, with the version that it has to know.
+    asked: BTreeMap<Creation, BTreeMap<u64, u64>>,
+    /// For each of these requests, the number of its nodes.
+    missing: BTreeMap<u64, usize>,
+    complete: Vec<u64>,
+    retry_at: Option<Instant>,
 }
 
 impl Confirmations {
     /// Adds a request. The nodes are asked when the changes are sent.
-    pub(super) fn add(&mut self, request: u64, missing: BTreeSet<Creation>) {
-        self.0.push(Confirmation {
-            request,
-            version: None,
-            missing,
+    pub(super) fn add(&mut self, request: u64, nodes: BTreeSet<Creation>) {
+        self.unasked.insert(request, nodes);
+    }
+
+    pub(super) fn cancel(&mut self, request: u64) {
+        self.unasked.remove(&request);
+        self.missing.remove(&request);
+        self.asked.retain(|_, requests| {
+            requests.remove(&request);
+            !requests.is_empty()
         });
     }
 
     /// Records that the nodes [to ask](Self::to_ask) were asked about this version.
     pub(super) fn set_asked(&mut self, version: u64) {
-        for confirmation in &mut self.0 {
-            confirmation.version.get_or_insert(version);
+        for (request, nodes) in mem::take(&mut self.unasked) {
+            self.set_missing(request, nodes.len());
+            for node in nodes {
+                self.asked.entry(node).or_default().insert(request, version);
+            }
         }
     }
 
     /// Stops waiting for a node.
     pub(super) fn forget(&mut self, node: Creation) {
-        for confirmation in &mut self.0 {
-            confirmation.missing.remove(&node);
+        for nodes in self.unasked.values_mut() {
+            nodes.remove(&node);
         }
+        self.confirm(node, u64::MAX);
     }
 
     /// Records that the node `of` knows this node's entries up to `version`.
     pub(super) fn confirm(&mut self, of: Creation, version: u64) {
-        for confirmation in &mut self.0 {
-            if confirmation.version.is_some_and(|asked| version >= asked) {
-                confirmation.missing.remove(&of);
-            }
+        let mut requests = self.asked.remove(&of).unwrap_or_default();
+        while let Some(first) = requests.first_entry()
+            && *first.get() <= version
+        {
+            let (request, _) = first.remove_entry();
+            self.set_missing(request, self.missing[&request] - 1);
+        }
+        if !requests.is_empty() {
+            self.asked.insert(of, requests);
         }
     }
 
     /// Removes the requests that all nodes have confirmed, and returns their numbers.
-    pub(super) fn take_complete(&mut self) -> impl Iterator<Item = u64> {
-        self.0
-            .extract_if(.., |pending| pending.missing.is_empty())
-            .map(|confirmation| confirmation.request)
+    pub(super) fn take_complete(&mut self) -> Vec<u64> {
+        mem::take(&mut self.complete)
+    }
+
+    /// Returns the nodes to ask again now, each with the version, and sets the next deadline.
+    pub(super) fn take_due(&mut self, now: Instant) -> Vec<(Creation, u64)> {
+        if self.asked.is_empty() {
+            self.retry_at = None;
+            return Vec::new();
+        }
+        if now < *self.retry_at.get_or_insert(now + RETRY_INTERVAL) {
+            return Vec::new();
+        }
+        self.retry_at = Some(now + RETRY_INTERVAL);
+        self.asked
+            .iter()
+            .filter_map(|(node, requests)| Some((*node, *requests.values().next_back()?)))
+            .collect()
     }
 
     /// Returns the nodes of the requests that were not sent yet.
     pub(super) fn to_ask(&self) -> BTreeSet<Creation> {
-        self.0
-            .iter()
-            .filter(|pending| pending.version.is_none())
-            .flat_map(|pending| &pending.missing)
-            .copied()
-            .collect()
+        self.unasked.values().flatten().copied().collect()
+    }
+
+    pub(super) fn has_unasked(&self) -> bool {
+        !self.unasked.is_empty()
+    }
+
+    pub(super) fn has_unanswered(&self) -> bool {
+        !self.asked.is_empty()
+    }
+
+    pub(super) const fn deadline(&self) -> Option<Instant> {
+        self.retry_at
+    }
+
+    fn set_missing(&mut self, request: u64, count: usize) {
+        if count == 0 {
+            self.missing.remove(&request);
+            self.complete.push(request);
+        } else {
+            self.missing.insert(request, count);
+        }
     }
 }

@@ -3,6 +3,7 @@
 
 use std::sync::Arc;
 
+use bytes::Bytes;
 use noex_core::{Creation, Pid};
 use serde::{Deserialize, Serialize};
 
@@ -16,7 +17,13 @@ pub(crate) enum Entry {
     /// A claim to a name. Only one process can own the name.
     Claim { name: Arc<str>, claim: Claim },
     /// A membership in a group. Each member has an entry of its own.
-    Member { group: Arc<str>, pid: Pid },
+    Member {
+        group: Arc<str>,
+        pid: Pid,
+        /// The encoded value of a member that has entered.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        value: Option<Bytes>,
+    },
     /// The rank of a node, which decides name conflicts. `node` is a pid of that node with the
     /// serial number 0, which no process has. A node without this entry has the highest rank.
     Rank { node: Pid, rank: u32 },
@@ -42,7 +49,7 @@ impl Entry {
     pub(crate) fn key(&self) -> Key {
         match self {
             Self::Claim { name, .. } => Key::Name(Arc::clone(name)),
-            Self::Member { group, pid } => Key::Member {
+            Self::Member { group, pid, .. } => Key::Member {
                 group: Arc::clone(group),
                 pid: *pid,
             },

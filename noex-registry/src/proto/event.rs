@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use bytes::Bytes;
 use noex_core::{Creation, Pid};
 
 use super::claim::ClaimHistory;
@@ -32,6 +33,20 @@ pub(crate) enum Input {
     Join { group: Arc<str>, pid: Pid },
     /// A process of this node leaves a group, which undoes one `Join`.
     Leave { group: Arc<str>, pid: Pid },
+    /// A new process of this node joins a group with a value.
+    Enter {
+        group: Arc<str>,
+        pid: Pid,
+        value: Bytes,
+    },
+    /// A process that has entered a group changes its value.
+    SetValue {
+        group: Arc<str>,
+        pid: Pid,
+        value: Bytes,
+    },
+    /// The caller no longer waits for the confirmations of this request.
+    CancelRequest { request: u64 },
     /// This node is stopping: offer the names of its processes to other nodes, and remove the
     /// processes from all groups. The nodes in `asked` have to confirm these changes.
     Drain {
@@ -140,6 +155,12 @@ pub(crate) enum Output {
     Synced,
     /// Publish a change of a group.
     PublishGroup(GroupEvent),
+    /// Publish the value of a member.
+    PublishValue {
+        group: Arc<str>,
+        pid: Pid,
+        value: Bytes,
+    },
     /// Post a change of a group to a process of this node.
     NotifyWatcher { watcher: Pid, event: GroupEvent },
     /// Post a change of an item to a host of this node.

@@ -7,6 +7,7 @@ use noex_core::{Creation, Pid};
 
 use super::entry::{Entry, Key};
 use super::event::{Now, Output};
+use super::local_entries::Urgency;
 use super::machine::Machine;
 use super::message::{
     Answer, Change, Confirm, Delta, Fetch, Message, State, Summary, Unregister, Versions,
@@ -146,6 +147,11 @@ impl Machine {
     /// Handles a new change in the entries of another node. It is forwarded to the neighbours even
     /// if it can't be applied yet.
     fn handle_delta(&mut self, from: Creation, delta: Delta, now: Now) {
+        let mut entries = delta.changes.iter().filter_map(Change::entry);
+        if entries.any(Entry::is_stripped_marker) {
+            // It counts as lost. Usually, another neighbour sends a complete copy.
+            return;
+        }
         self.send_delta(self.neighbours.except(Some(from)), &delta);
         let origin = delta.origin;
         for delta in self.origins.take_delta(delta, now.at) {
@@ -155,6 +161,9 @@ impl Machine {
     }
 
     fn handle_state(&mut self, from: Creation, part: State, now: Now) {
+        if from != part.origin && part.entries.iter().any(Entry::is_stripped_marker) {
+            return self.send_fetch(part.origin, part.origin, None);
+        }
         let state = match self.origins.take_part(part, now.at) {
             Some(Part::Complete(state)) => state,
             Some(Part::More { origin, last }) => return self.send_fetch(from, origin, Some(last)),
@@ -243,8 +252,10 @@ impl Machine {
             .process()
             .is_some_and(|pid| self.origins.has_ended(pid))
         {
-            self.insert_ended(entry);
-        } else if self.table.insert(entry) {
+            return self.insert_ended(entry);
+        }
+        self.publish_value(entry);
+        if self.table.insert(entry) {
             self.publish(&entry.key());
         }
     }
@@ -264,12 +275,16 @@ impl Machine {
 
     /// Answers a fetch, unless the requested entries are unknown here.
     pub(super) fn send_state(&mut self, to: Creation, origin: Creation, after: Option<Key>) {
+        if origin == self.me && self.local.urgency(self.budget) == Some(Urgency::Member) {
+            // Otherwise the next delta would repeat joins and leaves that this state contains.
+            self.send_changes();
+        }
         let Some((_, version)) = self.versions().find(|(known, _)| *known == origin) else {
             return;
         };
         let mut budget = self.budget;
         let mut left = self.table.entries_of(origin, after.as_ref()).peekable();
-        let entries = std::iter::from_fn(|| left.next_if(|entry| budget.takes(entry.name())));
+        let entries = std::iter::from_fn(|| left.next_if(|entry| budget.takes(entry.size())));
         let entries = entries.collect();
         let has_more = left.peek().is_some();
         drop(left);

@@ -8,6 +8,7 @@ use super::entry::{Entry, Key};
 use super::item_name::SlotName;
 use super::message::{Change, Delta};
 use super::message_budget::MessageBudget;
+use super::node_pid::is_node_pid;
 
 /// The entries of this node's processes.
 #[derive(Debug)]
@@ -19,8 +20,17 @@ pub(crate) struct LocalEntries {
     entries: BTreeMap<Pid, BTreeMap<Key, u64>>,
     /// The changes that have not been sent in a delta yet.
     changes: Vec<Change>,
-    /// Whether one of these changes is not that of a slot.
-    has_other_changes: bool,
+    /// The total size of these changes, and the highest urgency among them.
+    size: usize,
+    urgency: Option<Urgency>,
+}
+
+/// How soon a change has to be sent.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Urgency {
+    Slot,
+    Member,
+    Immediate,
 }
 
 impl LocalEntries {
@@ -30,7 +40,8 @@ impl LocalEntries {
             version: 0,
             entries: BTreeMap::new(),
             changes: Vec::new(),
-            has_other_changes: false,
+            size: 0,
+            urgency: None,
         }
     }
 
@@ -42,7 +53,7 @@ impl LocalEntries {
 
     pub(crate) fn add(&mut self, entry: Entry) {
         let entries = self.entries.entry(entry.owner()).or_default();
-        entries.insert(entry.key(), 1);
+        entries.entry(entry.key()).or_insert(1);
         self.record(Change::Held(entry));
     }
 
@@ -81,20 +92,30 @@ impl LocalEntries {
     /// of the unsent changes as fit in a message.
     pub(crate) fn poll_delta(&mut self, mut budget: MessageBudget) -> Option<Delta> {
         if self.changes.is_empty() {
-            self.has_other_changes = false;
+            self.size = 0;
+            self.urgency = None;
             return None;
         }
         let changes = self.changes.iter();
         let part = changes
-            .take_while(|change| budget.takes(change.name()))
+            .take_while(|change| budget.takes(change.size()))
             .count();
+        let mut changes: Vec<Change> = self.changes.drain(..part).collect();
+        if changes
+            .iter()
+            .filter_map(Change::entry)
+            .any(|entry| entry.value().is_some())
+        {
+            changes.push(Change::Held(Entry::marker(self.me)));
+        }
+
         let before = self.version;
         self.version += 1;
         Some(Delta {
             origin: self.me,
             before,
             after: self.version,
-            changes: self.changes.drain(..part).collect(),
+            changes,
         })
     }
 
@@ -102,9 +123,19 @@ impl LocalEntries {
         self.version
     }
 
-    /// Returns `true` if there are changes to send, and all of them are changes of slots.
-    pub(crate) const fn has_only_slot_changes(&self) -> bool {
-        !self.changes.is_empty() && !self.has_other_changes
+    /// Returns the version after the next delta, or the current one if nothing has changed.
+    pub(crate) fn next_version(&self) -> u64 {
+        self.version + u64::from(!self.changes.is_empty())
+    }
+
+    /// Returns how soon the changes have to be sent, if there are any. Changes of members only
+    /// wait while all fit into one delta, so that an end notice can name its version.
+    pub(crate) fn urgency(&self, budget: MessageBudget) -> Option<Urgency> {
+        let is_full = !budget.has_room(self.changes.len(), self.size);
+        if is_full && self.urgency == Some(Urgency::Member) {
+            return Some(Urgency::Immediate);
+        }
+        self.urgency
     }
 
     pub(crate) fn has_entries(&self, pid: Pid) -> bool {
@@ -127,9 +158,17 @@ impl LocalEntries {
     }
 
     fn record(&mut self, change: Change) {
-        if SlotName::parse(change.name()).is_none() {
-            self.has_other_changes = true;
-        }
+        let urgency = match &change {
+            Change::Held(Entry::Member { pid, .. }) | Change::Released(Key::Member { pid, .. })
+                if !is_node_pid(*pid) =>
+            {
+                Urgency::Member
+            }
+            _ if SlotName::parse(change.name()).is_some() => Urgency::Slot,
+            _ => Urgency::Immediate,
+        };
+        self.urgency = self.urgency.max(Some(urgency));
+        self.size += change.size();
         self.changes.push(change);
     }
 

@@ -60,8 +60,11 @@ pub(crate) struct Machine {
     pub(super) pauses: u64,
     /// The limits on the number and total size of the entries in one message.
     pub(super) budget: MessageBudget,
-    /// When the collected changes of slots are sent.
+    /// When the collected changes are sent.
     pub(super) send_at: Option<Instant>,
+    /// The length of the [streak](super::sending), and when it ends unless it is continued.
+    pub(super) streak: u32,
+    pub(super) streak_end: Instant,
     compare_at: Instant,
     pub(super) outputs: VecDeque<Output>,
 }
@@ -86,6 +89,8 @@ impl Machine {
             pauses: 0,
             budget: MessageBudget::default(),
             send_at: None,
+            streak: 0,
+            streak_end: now.at,
             compare_at: now.at + COMPARE_INTERVAL,
             outputs: VecDeque::new(),
         }
@@ -110,6 +115,7 @@ impl Machine {
         self.notify_hosts();
         self.send_or_collect_changes(now.at);
         self.advance_asking(now.at);
+        self.repeat_requests(now.at);
     }
 
     fn apply_input(&mut self, input: Input, now: Now) {
@@ -118,6 +124,9 @@ impl Machine {
             Input::Unregister { name } => self.unregister(name),
             Input::Join { group, pid } => self.join(group, pid),
             Input::Leave { group, pid } => self.leave(group, pid),
+            Input::Enter { group, pid, value } => self.enter(group, pid, value),
+            Input::SetValue { group, pid, value } => self.set_value(group, pid, value),
+            Input::CancelRequest { request } => self.confirmations.cancel(request),
             Input::Drain { asked, request } => self.drain(asked, request),
             Input::ClaimItem {
                 item,
@@ -194,6 +203,7 @@ impl Machine {
             self.retry_fetch(origin, attempts);
         }
         self.repeat_questions(now.at);
+        self.repeat_requests(now.at);
         for (to, versions) in self.neighbours.take_announcements(now.at) {
             self.send_versions(to, versions, None);
         }
@@ -224,6 +234,7 @@ impl Machine {
             self.neighbours.deadline(),
             self.name_handoff.deadline(),
             self.asking.deadline(),
+            self.confirmations.deadline(),
         ];
         others.into_iter().flatten().chain([self.compare_at]).min()
     }
@@ -254,8 +265,9 @@ impl Machine {
         self.table.claim(name, self.me).is_some()
     }
 
-    pub(crate) const fn local_version(&self) -> u64 {
-        self.local.version()
+    /// Returns the version of this node's entries, including the collected changes.
+    pub(crate) fn local_version(&self) -> u64 {
+        self.local.next_version()
     }
 
     /// Returns the items that start with `prefix` and have a holder.
@@ -344,7 +356,8 @@ impl Machine {
         if self.is_draining && !is_node_pid(pid) {
             return;
         }
-        let entry = Entry::Member { group, pid };
+        let value = None;
+        let entry = Entry::Member { group, pid, value };
         if !self.local.increment_count(pid, &entry.key()) {
             self.add_local(entry);
         }

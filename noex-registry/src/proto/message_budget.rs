@@ -1,5 +1,7 @@
 //! Pure: how many entries fit into one message.
 
+use bytes::Bytes;
+
 use super::entry::{Entry, Key};
 use super::message::Change;
 
@@ -7,7 +9,7 @@ use super::message::Change;
 /// many entries take about 2 MiB.
 pub(crate) const PART_SIZE: usize = 4_096;
 
-/// The maximum encoded size of an entry or a change, in bytes, without its name.
+/// The maximum encoded size of an entry or a change, in bytes, without its name and value.
 const OVERHEAD_MAX: usize = 266;
 
 /// The default number of bytes for the entries of a message: half of the smallest message size
@@ -31,18 +33,23 @@ impl MessageBudget {
         }
     }
 
-    /// Reserves space for an entry or change with this name. Returns `false` if it does not fit.
+    /// Reserves space for an entry or change of this size. Returns `false` if it does not fit.
     /// The first entry is always accepted, so that a message is never empty, however low the limit
     /// is.
-    pub(crate) fn takes(&mut self, name: &str) -> bool {
+    pub(crate) fn takes(&mut self, size: usize) -> bool {
         let is_first = self.entries == PART_SIZE;
-        let left = self.bytes.checked_sub(OVERHEAD_MAX + name.len());
+        let left = self.bytes.checked_sub(size);
         if self.entries == 0 || (left.is_none() && !is_first) {
             return false;
         }
         self.entries -= 1;
         self.bytes = left.unwrap_or(0);
         true
+    }
+
+    /// Returns `true` if this many entries with this total size fit.
+    pub(crate) const fn has_room(self, entries: usize, size: usize) -> bool {
+        entries <= self.entries && size <= self.bytes
     }
 }
 
@@ -57,6 +64,11 @@ impl Default for MessageBudget {
 }
 
 impl Entry {
+    /// Returns an upper bound of the encoded size.
+    pub(crate) fn size(&self) -> usize {
+        OVERHEAD_MAX + self.name().len() + self.value().map_or(0, Bytes::len)
+    }
+
     /// Returns the claimed name or the group's name. Returns an empty string for a rank.
     pub(crate) fn name(&self) -> &str {
         match self {
@@ -68,6 +80,14 @@ impl Entry {
 }
 
 impl Change {
+    /// Returns an upper bound of the encoded size.
+    pub(crate) fn size(&self) -> usize {
+        match self {
+            Self::Held(entry) => entry.size(),
+            Self::Released(_) => OVERHEAD_MAX + self.name().len(),
+        }
+    }
+
     /// Returns the name or group that this change affects. Returns an empty string for a rank.
     pub(crate) fn name(&self) -> &str {
         match self {
@@ -99,7 +119,11 @@ mod tests {
             name: name.clone(),
             claim,
         };
-        let member = Entry::Member { group: name, pid };
+        let member = Entry::Member {
+            group: name,
+            pid,
+            value: Some(vec![0xff; 1_024].into()),
+        };
         let changes = [
             Change::Released(member.key()),
             Change::Held(member),
@@ -110,7 +134,7 @@ mod tests {
             // Add the worst case: the handover count and the stamp's counter can each take up to
             // four more bytes than they do here.
             let size = bytes.len() + 4 + 4;
-            assert!(size <= OVERHEAD_MAX + change.name().len(), "{size}");
+            assert!(size <= change.size(), "{size}");
         }
     }
 
@@ -118,7 +142,7 @@ mod tests {
     fn as_many_fit_as_the_limit_for_messages_allows() {
         let fitting = |limit| {
             let mut budget = MessageBudget::of(limit);
-            (0..).take_while(|_| budget.takes("a")).count()
+            (0..).take_while(|_| budget.takes(OVERHEAD_MAX + 1)).count()
         };
         assert_eq!(fitting(0), 1);
         assert_eq!(fitting(64 << 10), (32 << 10) / (OVERHEAD_MAX + 1));

@@ -37,6 +37,7 @@ mod sending;
 mod exchange;
 mod initial_sync;
 mod draining;
+mod values;
 mod items;
 mod asking;
 mod reservation;

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 use std::sync::Arc;
 
+use bytes::Bytes;
 use noex_core::{Creation, Pid};
 
 use super::claim::{Claim, winner};
@@ -22,6 +23,8 @@ pub(crate) struct Table {
     /// The keys of each node's entries. Group memberships are stored only here, because the key of
     /// a membership already contains its group and its pid.
     origins: BTreeMap<Creation, BTreeSet<Key>>,
+    /// The values of the members that have one.
+    values: BTreeMap<Key, Bytes>,
     /// The keys of the entries that lead to each process.
     processes: BTreeSet<(Pid, Key)>,
     /// The rank of each node. Nodes with the rank `RANK_MAX` are omitted.
@@ -39,12 +42,15 @@ pub(crate) struct Standing {
 
 impl Table {
     /// Inserts an entry, replacing any entry of the same node with the same key. Returns `true` if
-    /// there is a change to publish.
+    /// there is a change to publish, other than that of a value.
     pub(crate) fn insert(&mut self, entry: &Entry) -> bool {
         let key = entry.key();
         let replaced = self.entry(&key, entry.origin());
         if let Some(pid) = replaced.as_ref().and_then(Entry::process) {
             self.processes.remove(&(pid, key.clone()));
+        }
+        if let Some(value) = entry.value() {
+            self.values.insert(key.clone(), value.clone());
         }
         if let Some(pid) = entry.process() {
             self.processes.insert((pid, key));
@@ -75,7 +81,9 @@ impl Table {
         }
         match key {
             Key::Name(name) => self.remove_claim(name, origin),
-            Key::Member { .. } => {}
+            Key::Member { .. } => {
+                self.values.remove(key);
+            }
             Key::Rank => {
                 self.ranks.remove(&origin);
             }
@@ -88,6 +96,10 @@ impl Table {
         self.origins
             .get(&origin)
             .is_some_and(|keys| keys.contains(key))
+    }
+
+    pub(crate) fn value(&self, key: &Key) -> Option<&Bytes> {
+        self.values.get(key)
     }
 
     /// Returns the claim of the node `origin` to the name.
@@ -169,6 +181,7 @@ impl Table {
             Key::Member { group, pid } => Entry::Member {
                 group: Arc::clone(group),
                 pid: *pid,
+                value: self.value(key).cloned(),
             },
             Key::Rank => Entry::Rank {
                 node: node_pid(origin),

@@ -13,6 +13,7 @@ use super::entry::{Entry, Key};
 use super::message::{
     Change, Confirm, Delta, Fetch, Message, State, Summary, Unregister, Versions,
 };
+use super::message_budget::MessageBudget;
 use super::rank::RANK_MAX;
 use super::versions::sum_of;
 use super::{
@@ -232,7 +233,8 @@ fn entries(claims: &[(&str, Claim)]) -> Vec<Entry> {
 
 fn member(group: &str, pid: Pid) -> Entry {
     let group = group.into();
-    Entry::Member { group, pid }
+    let value = None;
+    Entry::Member { group, pid, value }
 }
 
 fn joined(node: u64, before: u64, group: &str, pid: Pid) -> Message {
@@ -1214,6 +1216,147 @@ fn messages_survive_the_wire() {
     }
 }
 
+// ---- streaks and values ----
+
+fn floods(outputs: Vec<Output>) -> Vec<Message> {
+    let flooded = |output| match output {
+        Output::Flood { message, .. } => Some(message),
+        _ => None,
+    };
+    outputs.into_iter().filter_map(flooded).collect()
+}
+
+fn ask_node_2(node: &mut Node, request: u64) -> Vec<Output> {
+    let asked = [creation(2)].into();
+    node.input(Input::AnnounceHandover {
+        items: Vec::new(),
+        asked,
+        request,
+    })
+}
+
+fn enter(node: &mut Node, serial: u64) -> Vec<Output> {
+    node.input(Input::Enter {
+        group: "g".into(),
+        pid: Pid::new(node.me, serial),
+        value: vec![0xff; 1_024].into(),
+    })
+}
+
+fn own_state(node: &mut Node) -> Message {
+    let origin = node.me;
+    let after = None;
+    match node.message(Message::Fetch(Fetch { origin, after })).pop() {
+        Some(Output::Send { message, .. }) => message,
+        other => panic!("{other:?}"),
+    }
+}
+
+#[test]
+fn contract_c87_a_streak_of_joins_and_questions_is_collected_and_a_lone_join_is_not() {
+    let count = quick_or_thorough(1_000, 50_000);
+    let mut node = Node::with_peers(1, &[2]);
+    let mut outputs = Vec::new();
+    for serial in 1..=count {
+        outputs.extend(node.join("g", pid(1, serial)));
+        outputs.extend(ask_node_2(&mut node, serial));
+    }
+    outputs.extend(node.advance(Duration::from_millis(1)));
+    outputs.retain(|output| !matches!(output, Output::Watch { .. }));
+    assert!(outputs.len() < 40, "{}", outputs.len());
+    let version = node.machine.local_version();
+    assert_eq!(node.message(confirmed(version)).len() as u64, count);
+    assert_eq!(floods(node.join("h", pid(1, 1))).len(), 1);
+}
+
+#[test]
+fn a_caller_that_awaits_each_confirmation_waits_for_no_timer() {
+    let mut node = Node::with_peers(1, &[2]);
+    for request in 1..50 {
+        node.join("g", pid(1, request));
+        ask_node_2(&mut node, request);
+        assert_eq!(
+            node.message(confirmed(request)),
+            [Output::Confirmed { request }]
+        );
+    }
+}
+
+#[test]
+fn a_question_is_repeated_until_its_request_is_cancelled() {
+    let mut node = Node::with_peers(1, &[2]);
+    let question = ask_node_2(&mut node, 0);
+    assert_eq!(node.advance(Duration::from_secs(1)), question);
+    node.input(Input::CancelRequest { request: 0 });
+    assert_eq!(node.advance(Duration::from_secs(1)), []);
+    assert_eq!(node.message(confirmed(0)), []);
+}
+
+#[test]
+fn contract_c87_a_collected_join_does_not_bring_back_a_process_that_was_seen_to_end() {
+    for count in [20, 500] {
+        let mut node = Node::with_peers(2, &[1]);
+        node.machine.budget = MessageBudget::default();
+        let mut outputs = Vec::new();
+        for serial in 1..=count {
+            outputs.extend(node.join("g", pid(2, serial)));
+        }
+        let ended = pid(2, count);
+        outputs.extend(node.input(Input::ProcessEnded { pid: ended }));
+        let version = node.machine.local_version();
+        outputs.extend(node.advance(Duration::from_millis(1)));
+
+        let mut other = Node::with_peers(1, &[2]);
+        other.watch("g", pid(1, 1));
+        other.input(Input::RemoteProcessEnded {
+            pid: ended,
+            version,
+        });
+        let events = floods(outputs)
+            .into_iter()
+            .flat_map(|delta| other.message(delta));
+        assert_eq!(events.count() as u64, count - 1);
+    }
+}
+
+#[test]
+fn deltas_and_states_with_values_fit_into_the_smallest_messages() {
+    let mut node = Node::with_peers(1, &[2]);
+    node.machine.budget = MessageBudget::of(64 << 10);
+    let mut messages = floods(
+        (1..200)
+            .flat_map(|serial| enter(&mut node, serial))
+            .collect(),
+    );
+    messages.push(own_state(&mut node));
+    for message in messages {
+        assert!(rmp_serde::to_vec_named(&message).unwrap().len() < 33 << 10);
+    }
+}
+
+/// Returns a message as an older release passes it on, which does not know the field `value`.
+fn stripped(message: &Message) -> Message {
+    let mut bytes = rmp_serde::to_vec_named(message).unwrap();
+    while let Some(at) = bytes.windows(5).position(|name| name == b"value") {
+        bytes[at] = b'_';
+    }
+    noex_core::codec::decode_value(&bytes).unwrap()
+}
+
+#[test]
+fn contract_c87_entries_that_an_older_node_has_stripped_of_values_are_not_used() {
+    let mut origin = Node::with_peers(2, &[1]);
+    let delta = floods(enter(&mut origin, 1)).remove(0);
+    let state = own_state(&mut origin);
+    for (message, reaction) in [(delta, vec![]), (state, vec![fetch(2, 2)])] {
+        let mut node = Node::with_peers(1, &[2, 3]);
+        assert_eq!(node.message_from(3, stripped(&message)), reaction);
+        assert!(node.members("g").is_empty() && node.passed_on.is_empty());
+        let outputs = node.message(message);
+        assert!(matches!(outputs[..], [Output::PublishValue { .. }]));
+    }
+}
+
 // ---- draining ----
 
 fn drain(node: &mut Node, asked: &[u64]) -> Vec<Output> {
@@ -1728,6 +1871,7 @@ impl Simulation {
                 | Output::CheckReachable { .. }
                 | Output::RoundEnded
                 | Output::PublishGroup(_)
+                | Output::PublishValue { .. }
                 | Output::NotifyWatcher { .. }
                 | Output::Refused { .. }
                 | Output::Watch { .. }

@@ -217,6 +217,7 @@ impl Graph {
                 | Output::Confirmed { .. }
                 | Output::NotifyHost { .. }
                 | Output::PublishGroup(_)
+                | Output::PublishValue { .. }
                 | Output::NotifyWatcher { .. }
                 | Output::Refused { .. }
                 | Output::CheckReachable { .. }

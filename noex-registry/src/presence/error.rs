@@ -1,0 +1,27 @@
+//! `PresenceError`: why `enter`, `set` or `watch` has failed.
+
+use noex_core::CallError;
+use thiserror::Error;
+
+/// The reason why a group was not entered or watched, or a value not set. Nothing has changed.
+#[derive(Debug, Clone, PartialEq, Eq, Error)]
+#[non_exhaustive]
+pub enum PresenceError {
+    /// The name of the group has the wrong length.
+    #[error("invalid name: a name has 1 to 255 bytes")]
+    InvalidName,
+    /// There is no current node, as in [`CallError::NoNode`], or it has stopped.
+    #[error("no current node")]
+    NoNode,
+    /// The encoded value is larger than 1 KiB.
+    #[error("the value has {size} bytes, and the limit is {limit}")]
+    TooLarge {
+        /// The size of the encoded value in bytes.
+        size: usize,
+        /// The maximum size in bytes.
+        limit: usize,
+    },
+    /// The value can't be encoded, or could not be decoded again.
+    #[error(transparent)]
+    Codec(CallError),
+}

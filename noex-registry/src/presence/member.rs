@@ -1,0 +1,154 @@
+//! `Presence`: a member of a group that has a value.
+
+use std::marker::PhantomData;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use noex_core::codec::{check_state, encode_state};
+use noex_core::mailbox::Info;
+use noex_core::{ExitReason, LocalNode, Pid, Wire, effects};
+use noex_gen_server::{Context, Flow, GenServer};
+use tokio::time::timeout;
+
+use super::PresenceError;
+use crate::global::current_registry;
+use crate::proto::{Input, is_valid_name};
+use crate::server::Never;
+use crate::{Group, Registry};
+
+/// How long `enter` waits at most for the other nodes.
+const ANNOUNCE_TIMEOUT: Duration = Duration::from_millis(500);
+
+/// Every node stores every value.
+const VALUE_SIZE_MAX: usize = 1 << 10;
+
+impl<N: AsRef<str>> Group<N> {
+    /// Adds a new member with this value to the group, until the result is dropped. All nodes can
+    /// [list](Self::values) and [watch](Self::watch) the values. The member gets no messages.
+    ///
+    /// # Delivery
+    /// The member exists at once, also in the handler of a durable server. This method then waits
+    /// until the connected nodes know of it, but at most 0.5 s. While this node hands over its names
+    /// in a stop, the call succeeds but adds no member.
+    ///
+    /// # Errors
+    /// [`PresenceError`], for example if the encoded value is larger than 1 KiB.
+    ///
+    /// # Cancel safety
+    /// If the future is dropped, the member leaves.
+    pub async fn enter<T: Wire>(&self, value: &T) -> Result<Presence<T>, PresenceError> {
+        let (node, registry) = registry_for(self.0.as_ref())?;
+        let value = encode(value)?;
+        let Ok(member) = Member::start(()).on(&node).await else {
+            return Err(PresenceError::NoNode);
+        };
+
+        let pid = member.pid();
+        let group: Arc<str> = self.0.as_ref().into();
+        let presence = Presence {
+            registry: Arc::clone(&registry),
+            group: Arc::clone(&group),
+            pid,
+            value: PhantomData,
+        };
+        registry.handle(&node, Input::Enter { group, pid, value });
+        let _unconfirmed = timeout(ANNOUNCE_TIMEOUT, registry.announce_entries()).await;
+        Ok(presence)
+    }
+}
+
+/// A member of a group that has a value. Created by [`Group::enter`]. Dropping it leaves the group.
+#[derive(Debug)]
+#[must_use = "the member leaves when this is dropped"]
+pub struct Presence<T> {
+    registry: Arc<Registry>,
+    group: Arc<str>,
+    pid: Pid,
+    value: PhantomData<fn(T)>,
+}
+
+impl<T: Wire> Presence<T> {
+    /// Replaces the member's value. Does nothing if the member has left because its node stops.
+    ///
+    /// # Delivery
+    /// The value changes at once on this node, and on other nodes when they learn of it. In the
+    /// handler of a durable server, it changes after the commit, as a cast leaves after it.
+    ///
+    /// # Errors
+    /// [`PresenceError::TooLarge`] or [`PresenceError::Codec`]. The member keeps its value.
+    pub fn set(&self, value: &T) -> Result<(), PresenceError> {
+        let input = Input::SetValue {
+            group: Arc::clone(&self.group),
+            pid: self.pid,
+            value: encode(value)?,
+        };
+        if effects::are_held() {
+            let registry = Arc::clone(&self.registry);
+            effects::hold(Box::new(move || registry.handle_now(input)));
+        } else {
+            self.registry.handle_now(input);
+        }
+        Ok(())
+    }
+
+    /// Returns the pid with which the member is listed.
+    #[must_use]
+    pub const fn pid(&self) -> Pid {
+        self.pid
+    }
+}
+
+impl<T> Drop for Presence<T> {
+    fn drop(&mut self) {
+        self.registry.leave(&self.group, self.pid);
+        if let Some(node) = self.registry.node() {
+            node.post(self.pid, Info::Stop(ExitReason::Normal));
+        }
+    }
+}
+
+/// Checks the name of a group, and returns the current node with its registry.
+pub(super) fn registry_for(group: &str) -> Result<(LocalNode, Arc<Registry>), PresenceError> {
+    if !is_valid_name(group) {
+        return Err(PresenceError::InvalidName);
+    }
+    current_registry().or(Err(PresenceError::NoNode))
+}
+
+fn encode<T: Wire>(value: &T) -> Result<Bytes, PresenceError> {
+    let bytes = encode_state(value).map_err(PresenceError::Codec)?;
+    let size = bytes.len();
+    let limit = VALUE_SIZE_MAX;
+    if size > limit {
+        return Err(PresenceError::TooLarge { size, limit });
+    }
+    check_state::<T>(&bytes).map_err(PresenceError::Codec)?;
+    // The copy has no spare capacity.
+    Ok(Bytes::copy_from_slice(&bytes))
+}
+
+/// The process of a [`Presence`], so that its pid can be monitored like that of any member.
+struct Member;
+
+impl GenServer for Member {
+    type Args = ();
+    type Call = Never;
+    type Cast = Never;
+
+    async fn init((): (), _cx: &mut Context<Self>) -> Result<Self, ExitReason> {
+        Ok(Self)
+    }
+
+    async fn handle_call(&mut self, call: Never, _cx: &mut Context<Self>) -> Flow {
+        match call {}
+    }
+
+    async fn handle_cast(&mut self, cast: Never, _cx: &mut Context<Self>) -> Flow {
+        match cast {}
+    }
+
+    fn protocol() -> &'static str {
+        "noex.presence"
+    }
+}

@@ -1,0 +1,166 @@
+//! `PresenceWatcher`: the values of a group's members, as a stream of changes.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::future::poll_fn;
+use std::marker::PhantomData;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::task::{Context, Poll, ready};
+
+use bytes::Bytes;
+use futures_core::Stream;
+use noex_core::codec::decode_state;
+use noex_core::node::Ended;
+use noex_core::{EventKind, Pid, Wire, report};
+
+use super::member::registry_for;
+use super::{PresenceError, Roster};
+use crate::registry::registry_ended;
+use crate::{Group, Registry};
+
+impl<N: AsRef<str>> Group<N> {
+    /// Returns the members that have [entered](Self::enter) on any node with their values, sorted
+    /// by pid. A member whose value is not a `T` is left out, with a warning in the log.
+    #[must_use]
+    pub fn values<T: Wire>(&self) -> Vec<(Pid, T)> {
+        let group = self.0.as_ref();
+        let Ok((_, registry)) = registry_for(group) else {
+            return Vec::new();
+        };
+        let published = registry.published();
+        let values = published.read_roster(group, |roster| roster.values.clone());
+        let decoded = |(pid, bytes): (Pid, Bytes)| Some((pid, decode(group, &bytes)?));
+        values.into_iter().filter_map(decoded).collect()
+    }
+
+    /// Returns a stream that yields the [`values`](Self::values), and then their changes.
+    ///
+    /// # Errors
+    /// [`PresenceError::InvalidName`] or [`PresenceError::NoNode`].
+    pub fn watch<T: Wire>(&self) -> Result<PresenceWatcher<T>, PresenceError> {
+        let (node, registry) = registry_for(self.0.as_ref())?;
+        Ok(PresenceWatcher {
+            registry,
+            group: self.0.as_ref().into(),
+            known: BTreeMap::new(),
+            seen: None,
+            changed: None,
+            ended: Some(registry_ended(&node)),
+            value: PhantomData,
+        })
+    }
+}
+
+/// A [`Stream`] of the changes of a group's values. Created by [`Group::watch`].
+///
+/// The first item lists all members, and can be empty. Each later one lists the members that differ
+/// from the items before it, sorted by pid. `None` means that the member is gone, or that its value
+/// is no longer a `T`. Nothing is queued: a slow watcher skips states. The stream ends when its node
+/// stops.
+pub struct PresenceWatcher<T> {
+    registry: Arc<Registry>,
+    group: Arc<str>,
+    /// The sum of all items so far, and the number of the last change in it.
+    known: BTreeMap<Pid, Bytes>,
+    seen: Option<u64>,
+    /// Completes after the next change. `None` before the first item.
+    changed: Option<Pin<Box<dyn Future<Output = ()> + Send + Sync>>>,
+    /// `None` after the end of the stream.
+    ended: Option<Ended>,
+    value: PhantomData<fn() -> T>,
+}
+
+impl<T: Wire> PresenceWatcher<T> {
+    /// Waits for the next changes. Returns `None` at the end of the stream.
+    ///
+    /// # Cancel safety
+    /// No change is lost if the future is dropped.
+    pub async fn recv(&mut self) -> Option<Vec<(Pid, Option<T>)>> {
+        poll_fn(|cx| Pin::new(&mut *self).poll_next(cx)).await
+    }
+
+    fn take_changes(&mut self) -> Vec<(Pid, Option<T>)> {
+        let published = self.registry.published();
+        let (seen, current) = published.read_roster(&self.group, |roster| {
+            let current = roster.changed_since(self.seen, &self.known);
+            (roster.last_change(), current)
+        });
+        self.seen = seen;
+
+        let mut changes = Vec::new();
+        for (pid, bytes) in BTreeMap::from_iter(current) {
+            if self.known.get(&pid) == bytes.as_ref() {
+                continue;
+            }
+            if let Some(bytes) = bytes
+                && let Some(value) = decode(&self.group, &bytes)
+            {
+                self.known.insert(pid, bytes);
+                changes.push((pid, Some(value)));
+            } else if self.known.remove(&pid).is_some() {
+                changes.push((pid, None));
+            }
+        }
+        changes
+    }
+}
+
+impl<T: Wire> Stream for PresenceWatcher<T> {
+    type Item = Vec<(Pid, Option<T>)>;
+
+    fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
+        let Some(ended) = &mut self.ended else {
+            return Poll::Ready(None);
+        };
+        if Pin::new(ended).poll(cx).is_ready() {
+            self.ended = None;
+            return Poll::Ready(None);
+        }
+
+        loop {
+            let is_first = self.changed.is_none();
+            if let Some(changed) = &mut self.changed {
+                ready!(changed.as_mut().poll(cx));
+            }
+            let changes = self.take_changes();
+            let registry = Arc::clone(&self.registry);
+            let next = next_change(registry, Arc::clone(&self.group), self.seen);
+            self.changed = Some(Box::pin(next));
+            if is_first || !changes.is_empty() {
+                return Poll::Ready(Some(changes));
+            }
+        }
+    }
+}
+
+impl<T> fmt::Debug for PresenceWatcher<T> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "PresenceWatcher({:?})", self.group)
+    }
+}
+
+async fn next_change(registry: Arc<Registry>, group: Arc<str>, seen: Option<u64>) {
+    // A watcher of a busy group must not keep its thread from other tasks.
+    tokio::task::consume_budget().await;
+    let published = registry.published();
+    let find = || {
+        let last = published.read_roster(&group, Roster::last_change);
+        if last == seen { None } else { Some(()) }
+    };
+    published.value_waiters.wait_for(&group, find).await;
+}
+
+fn decode<T: Wire>(group: &str, bytes: &[u8]) -> Option<T> {
+    match decode_state(bytes) {
+        Ok(value) => Some(value),
+        Err(error) => {
+            report!(
+                warn, EventKind::BadMessage, key = group, %error,
+                "member of a group left out: its value can't be decoded; check that all nodes use \
+                 compatible types"
+            );
+            None
+        }
+    }
+}
