@@ -636,7 +636,10 @@ pub mod process {
 
 /// Names and groups that the whole cluster knows.
 pub mod registry {
-    pub use noex_registry::{Global, Group, GroupEvent, Listener, Missed, Registry, Subscription};
+    pub use noex_registry::{
+        Global, Group, GroupEvent, Listener, Missed, Presence, PresenceError, PresenceWatcher,
+        Registry, Subscription,
+    };
 }
 
 /// Supervisors, the specifications of their children, and applications.

@@ -41,6 +41,7 @@ mod proto;
 mod global;
 mod group;
 mod publishing;
+mod presence;
 mod old_names;
 
 pub use global::Global;
@@ -51,6 +52,7 @@ pub use item_observer::ItemObserver;
 #[doc(hidden)]
 pub use item_router::{Detour, ItemRouter};
 pub use items::Item;
+pub use presence::{Presence, PresenceError, PresenceWatcher};
 #[doc(hidden)]
 pub use proto::HostName;
 pub use proto::{ClaimHistory, GroupEvent, ItemEvent, ItemHolder};
