@@ -1218,14 +1218,6 @@ fn messages_survive_the_wire() {
 
 // ---- streaks and values ----
 
-fn floods(outputs: Vec<Output>) -> Vec<Message> {
-    let flooded = |output| match output {
-        Output::Flood { message, .. } => Some(message),
-        _ => None,
-    };
-    outputs.into_iter().filter_map(flooded).collect()
-}
-
 fn ask_node_2(node: &mut Node, request: u64) -> Vec<Output> {
     let asked = [creation(2)].into();
     node.input(Input::AnnounceHandover {
@@ -1266,7 +1258,7 @@ fn contract_c87_a_streak_of_joins_and_questions_is_collected_and_a_lone_join_is_
     assert!(outputs.len() < 40, "{}", outputs.len());
     let version = node.machine.local_version();
     assert_eq!(node.message(confirmed(version)).len() as u64, count);
-    assert_eq!(floods(node.join("h", pid(1, 1))).len(), 1);
+    assert_eq!(floods(&node.join("h", pid(1, 1))).len(), 1);
 }
 
 #[test]
@@ -1312,7 +1304,7 @@ fn contract_c87_a_collected_join_does_not_bring_back_a_process_that_was_seen_to_
             pid: ended,
             version,
         });
-        let events = floods(outputs)
+        let events = floods(&outputs)
             .into_iter()
             .flat_map(|delta| other.message(delta));
         assert_eq!(events.count() as u64, count - 1);
@@ -1323,11 +1315,8 @@ fn contract_c87_a_collected_join_does_not_bring_back_a_process_that_was_seen_to_
 fn deltas_and_states_with_values_fit_into_the_smallest_messages() {
     let mut node = Node::with_peers(1, &[2]);
     node.machine.budget = MessageBudget::of(64 << 10);
-    let mut messages = floods(
-        (1..200)
-            .flat_map(|serial| enter(&mut node, serial))
-            .collect(),
-    );
+    let outputs = Vec::from_iter((1..200).flat_map(|serial| enter(&mut node, serial)));
+    let mut messages = floods(&outputs);
     messages.push(own_state(&mut node));
     for message in messages {
         assert!(rmp_serde::to_vec_named(&message).unwrap().len() < 33 << 10);
@@ -1346,7 +1335,7 @@ fn stripped(message: &Message) -> Message {
 #[test]
 fn contract_c87_entries_that_an_older_node_has_stripped_of_values_are_not_used() {
     let mut origin = Node::with_peers(2, &[1]);
-    let delta = floods(enter(&mut origin, 1)).remove(0);
+    let delta = floods(&enter(&mut origin, 1)).remove(0);
     let state = own_state(&mut origin);
     for (message, reaction) in [(delta, vec![]), (state, vec![fetch(2, 2)])] {
         let mut node = Node::with_peers(1, &[2, 3]);
