@@ -12,7 +12,7 @@ use bytes::Bytes;
 use futures_core::Stream;
 use noex_core::codec::decode_state;
 use noex_core::node::Ended;
-use noex_core::{EventKind, Pid, Wire, report};
+use noex_core::{Pid, Wire, report};
 
 use super::member::registry_for;
 use super::{PresenceError, Roster};
