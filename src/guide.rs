@@ -38,6 +38,9 @@ mod servers {}
 #[doc = include_str!("../docs/guide/names.md")]
 mod names {}
 
+#[doc = include_str!("../docs/guide/presence.md")]
+mod presence {}
+
 #[doc = include_str!("../docs/guide/supervision.md")]
 mod supervision {}
 
