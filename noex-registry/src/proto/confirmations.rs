@@ -86,10 +86,15 @@ impl Confirmations {
             return Vec::new();
         }
         self.retry_at = Some(now + RETRY_INTERVAL);
-        self.asked
-            .iter()
-            .filter_map(|(node, requests)| Some((*node, *requests.values().next_back()?)))
-            .collect()
+
+        // A node only remembers the last question. If it always lags, it can answer just the oldest.
+        let mut due = Vec::new();
+        for (node, requests) in &self.asked {
+            let mut questions = requests.values().map(|version| (*node, *version));
+            due.extend(questions.next());
+            due.extend(questions.next_back());
+        }
+        due
     }
 
     /// Returns the nodes of the requests that were not sent yet.

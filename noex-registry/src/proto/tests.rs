@@ -1275,6 +1275,17 @@ fn a_caller_that_awaits_each_confirmation_waits_for_no_timer() {
 }
 
 #[test]
+fn a_node_that_lags_is_asked_again_for_the_oldest_request_and_the_newest() {
+    let mut node = Node::with_peers(1, &[2]);
+    for request in 1..=3 {
+        node.join("g", pid(1, request));
+        ask_node_2(&mut node, request);
+    }
+    let questions = [1, 3].map(|version| send(2, Message::Confirm(Confirm::new(version))));
+    assert_eq!(node.advance(Duration::from_secs(1)), questions);
+}
+
+#[test]
 fn a_question_is_repeated_until_its_request_is_cancelled() {
     let mut node = Node::with_peers(1, &[2]);
     let question = ask_node_2(&mut node, 0);
