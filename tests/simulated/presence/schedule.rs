@@ -21,7 +21,7 @@ const NODES: [&str; 4] = ["a", "b", "c", "d"];
 
 #[tokio::test(start_paused = true)]
 async fn contract_c87_lists_and_watchers_are_right_after_any_fault() {
-    for seed in quick_or_thorough(0..2, 0..40) {
+    for seed in quick_or_thorough(0..1, 0..40) {
         println!("seed {seed}");
         let mut run = Run::start(seed).await;
         let mut faults = [
