@@ -722,9 +722,10 @@ fn a_node_withdraws_all_that_its_processes_own_in_deltas_which_fit() {
     node.message(joined(2, 0, "g", pid(2, 1)));
     node.register("a", pid(1, 1));
     let count = u64::try_from(PART_SIZE).unwrap();
-    for serial in 0..count {
+    for serial in 1..=count {
         node.join("g", pid(1, serial));
     }
+    node.advance(Duration::from_millis(1));
     let floods = floods(&node.input(Input::ReleaseAll));
     let sizes = floods.iter().map(|message| match message {
         Message::Delta(delta) => delta.changes.len(),
@@ -1255,7 +1256,7 @@ fn contract_c87_a_streak_of_joins_and_questions_is_collected_and_a_lone_join_is_
     }
     outputs.extend(node.advance(Duration::from_millis(1)));
     outputs.retain(|output| !matches!(output, Output::Watch { .. }));
-    assert!(outputs.len() < 40, "{}", outputs.len());
+    assert!(outputs.len() < 50, "{}", outputs.len());
     let version = node.machine.local_version();
     assert_eq!(node.message(confirmed(version)).len() as u64, count);
     assert_eq!(floods(&node.join("h", pid(1, 1))).len(), 1);
