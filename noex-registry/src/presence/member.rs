@@ -2,7 +2,6 @@
 
 use std::marker::PhantomData;
 use std::sync::Arc;
-use std::time::Duration;
 
 use bytes::Bytes;
 use noex_core::codec::{check_state, encode_state};
@@ -14,11 +13,9 @@ use tokio::time::timeout;
 use super::PresenceError;
 use crate::global::current_registry;
 use crate::proto::{Input, is_valid_name};
+use crate::publishing::ANNOUNCE_TIMEOUT;
 use crate::server::Never;
 use crate::{Group, Registry};
-
-/// How long `enter` waits at most for the other nodes.
-const ANNOUNCE_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// Every node stores every value.
 const VALUE_SIZE_MAX: usize = 1 << 10;

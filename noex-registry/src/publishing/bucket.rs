@@ -18,12 +18,8 @@ const BUCKETS: u32 = 4_096;
 pub(super) struct Bucket(u16);
 
 impl Bucket {
-    /// Hashes the name with the 32 bits of FNV-1a, and folds the result.
     pub(super) fn of(group: &str) -> Self {
-        let mut hash: u32 = 0x811c_9dc5;
-        for byte in group.bytes() {
-            hash = (hash ^ u32::from(byte)).wrapping_mul(0x0100_0193);
-        }
+        let hash = hash_of(group);
         Self(((hash ^ (hash >> 12)) % BUCKETS) as u16)
     }
 
@@ -31,7 +27,20 @@ impl Bucket {
         name.strip_prefix(PREFIX)?.parse().ok().map(Self)
     }
 
+    pub(super) fn index(self) -> usize {
+        self.0.into()
+    }
+
     pub(super) fn hidden_group(self) -> Arc<str> {
         format!("{PREFIX}{}", self.0).into()
     }
+}
+
+/// FNV-1a, with 32 bits.
+pub(super) fn hash_of(group: &str) -> u32 {
+    let mut hash: u32 = 0x811c_9dc5;
+    for byte in group.bytes() {
+        hash = (hash ^ u32::from(byte)).wrapping_mul(0x0100_0193);
+    }
+    hash
 }

@@ -13,7 +13,6 @@ use noex_core::Wire;
 use noex_gen_server::StartError;
 use thiserror::Error;
 use tokio::task::coop;
-use tokio::time::timeout_at;
 
 use super::bucket::Bucket;
 use super::relay::Relay;
@@ -135,31 +134,19 @@ impl Reader {
         let relay = &registry.published().relay;
 
         loop {
-            let wait = {
-                let mut topics = relay.topics.lock();
-                if topics.is_closed {
-                    return Err(StartError::NoNode);
+            let added = relay.topics.lock().add_listener(group);
+            match added {
+                Added::Listener(topic, cursor) => {
+                    return Ok(Self {
+                        relay: Arc::clone(relay),
+                        topic,
+                        cursor,
+                        next: Weak::new(),
+                    });
                 }
-                match topics.add_listener(group) {
-                    Added::Listener(topic, cursor) => {
-                        return Ok(Self {
-                            relay: Arc::clone(relay),
-                            topic,
-                            cursor,
-                            next: Weak::new(),
-                        });
-                    }
-                    Added::Bucket => None,
-                    // Boxed, because the task of each listener would keep room for the timer.
-                    Added::NotYet(confirmed, deadline) => {
-                        Some(Box::pin(timeout_at(deadline, confirmed.notified_owned())))
-                    }
-                }
-            };
-            match wait {
-                // A node that learns of the bucket later reports a gap.
-                Some(wait) => wait.await.unwrap_or_default(),
-                None => relay.announce(&node, &registry, Bucket::of(group)),
+                Added::Bucket => relay.announce(&node, &registry, Bucket::of(group)),
+                Added::NotYet(confirmed) => confirmed.await,
+                Added::Closed => return Err(StartError::NoNode),
             }
         }
     }
@@ -189,7 +176,7 @@ impl Drop for Reader {
     fn drop(&mut self) {
         self.topic
             .remove_listener(&mut self.cursor, &self.relay.usage);
-        if self.relay.topics.lock().remove_listener(&self.topic.group) {
+        if self.relay.topics.lock().remove_listener(&self.topic) {
             self.relay.has_work.notify_one();
         }
     }

@@ -35,3 +35,4 @@ pub use stats::PublishingStats;
 pub use subscription::Subscription;
 
 pub(crate) use relay::Relay;
+pub(crate) use topics::ANNOUNCE_TIMEOUT;

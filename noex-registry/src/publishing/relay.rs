@@ -73,7 +73,7 @@ impl Relay {
 
     /// Ends the listeners.
     pub(crate) fn close(&self) {
-        self.topics.lock().is_closed = true;
+        self.topics.lock().close();
         for topic in self.all_topics() {
             topic.close();
         }
@@ -85,7 +85,7 @@ impl Relay {
         let relay = &registry.published().relay;
         while let Some(node) = relay.node.upgrade() {
             let probe_at = relay.send(&node);
-            let check_at = relay.leave_idle_buckets(&node, &registry);
+            let check_at = relay.check_buckets(&node, &registry);
             relay.has_worked.notify_waiters();
             drop(node);
 
@@ -223,15 +223,15 @@ impl Relay {
     }
 
     /// Returns when to call this again.
-    fn leave_idle_buckets(&self, node: &LocalNode, registry: &Registry) -> Option<Instant> {
-        let idle = self.topics.lock().take_idle(Instant::now());
+    fn check_buckets(&self, node: &LocalNode, registry: &Registry) -> Option<Instant> {
+        let idle = self.topics.lock().handle_timeout(Instant::now());
         for bucket in idle {
             // Joins are counted, so a new listener can join again before this.
             let group = bucket.hidden_group();
             let pid = node.pid();
             registry.handle(node, Input::Leave { group, pid });
         }
-        self.topics.lock().check_at
+        self.topics.lock().poll_timeout()
     }
 
     fn perform(&self, node: &LocalNode, registry: &Registry, outputs: Vec<Output>) {

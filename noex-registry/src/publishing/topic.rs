@@ -32,7 +32,12 @@ pub(super) struct Topic {
 struct Queue {
     /// The index of the first entry.
     first: u64,
-    entries: VecDeque<Entry>,
+    /// `None` if all values are read.
+    #[expect(
+        clippy::box_collection,
+        reason = "most topics are idle, and get a fifth smaller"
+    )]
+    entries: Option<Box<VecDeque<Entry>>>,
     marks_at_end: u32,
     is_closed: bool,
     /// The listeners that wait at the end. Each new entry takes all of them.
@@ -81,7 +86,7 @@ impl Topic {
 
     pub(super) fn has_listeners(&self) -> bool {
         let queue = self.queue.lock();
-        queue.marks_at_end > 0 || !queue.entries.is_empty()
+        queue.marks_at_end > 0 || queue.entries.is_some()
     }
 
     pub(super) fn append(&self, values: Vec<Arc<SharedValue>>, usage: &Usage) {
@@ -90,17 +95,19 @@ impl Topic {
             return;
         }
         for value in values {
-            if let Some(last) = queue.entries.back() {
+            let marks = mem::take(&mut queue.marks_at_end);
+            let entries = queue.entries.get_or_insert_default();
+            if let Some(last) = entries.back() {
                 last.value.next.get_or_init(|| Arc::downgrade(&value));
             }
             usage.unread.fetch_add(value.size, Ordering::Relaxed);
             let size = value.size as u64;
-            let entry = Entry {
+            let appended = usage.appended.fetch_add(size, Ordering::Relaxed) + size;
+            entries.push_back(Entry {
                 value,
-                appended: usage.appended.fetch_add(size, Ordering::Relaxed) + size,
-                marks: mem::take(&mut queue.marks_at_end),
-            };
-            queue.entries.push_back(entry);
+                appended,
+                marks,
+            });
         }
 
         let wakers = mem::take(&mut queue.wakers);
@@ -180,18 +187,19 @@ impl Queue {
     /// The marks at dropped values count for the first value.
     fn marks_at(&mut self, index: u64) -> &mut u32 {
         let offset = index.saturating_sub(self.first);
-        match self.entries.get_mut(offset as usize) {
+        let entries = self.entries.as_mut();
+        match entries.and_then(|entries| entries.get_mut(offset as usize)) {
             Some(entry) => &mut entry.marks,
             None => &mut self.marks_at_end,
         }
     }
 
     fn at(&self, index: u64) -> Option<&Entry> {
-        self.entries.get((index - self.first) as usize)
+        self.entries.as_ref()?.get((index - self.first) as usize)
     }
 
     fn end(&self) -> u64 {
-        self.first + self.entries.len() as u64
+        self.first + self.entries.as_ref().map_or(0, |entries| entries.len()) as u64
     }
 }
 
@@ -199,14 +207,18 @@ impl Queue {
 fn trim(mut queue: MutexGuard<'_, Queue>, appended: u64, usage: &Usage) -> bool {
     let can_go = |entry: &mut Entry| entry.marks == 0 || entry.appended <= appended;
     let mut dropped = Vec::new();
-    while let Some(entry) = queue.entries.pop_front_if(can_go) {
+    while let Some(entries) = &mut queue.entries
+        && let Some(entry) = entries.pop_front_if(can_go)
+    {
         queue.first += 1;
         *queue.marks_at(0) += entry.marks;
         usage.unread.fetch_sub(entry.value.size, Ordering::Relaxed);
         dropped.push(entry.value);
     }
-    if queue.entries.len() <= queue.entries.capacity() / 8 {
-        queue.entries.shrink_to_fit();
+    match &mut queue.entries {
+        Some(entries) if entries.is_empty() => queue.entries = None,
+        Some(entries) if entries.len() <= entries.capacity() / 8 => entries.shrink_to_fit(),
+        Some(_) | None => {}
     }
 
     // The destructors of users' values run without the lock.

@@ -1,39 +1,40 @@
 //! `Topics`: the groups that have listeners on this node, by their buckets.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::sync::Notify;
+use tokio::sync::futures::OwnedNotified;
 use tokio::time::Instant;
 
-use super::bucket::Bucket;
+use super::bucket::{Bucket, hash_of};
 use super::topic::{Cursor, Topic};
 
-/// How long `listen` and `subscribe` wait at most for the other nodes.
-pub(super) const ANNOUNCE_TIMEOUT: Duration = Duration::from_millis(500);
+/// How long `listen`, `subscribe` and `enter` wait at most for the other nodes.
+pub(crate) const ANNOUNCE_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// How long a bucket without listeners stays announced, so that a reconnect changes no entry.
 const IDLE_TIME: Duration = Duration::from_mins(1);
 
-/// The least time between two searches for idle buckets.
-const IDLE_CHECK_INTERVAL: Duration = Duration::from_secs(1);
-
 #[derive(Default)]
 pub(super) struct Topics {
-    buckets: BTreeMap<Bucket, Announced>,
-    /// When the next bucket may have been idle for long enough.
-    pub(super) check_at: Option<Instant>,
+    /// By the index of the bucket.
+    buckets: Vec<Option<Announced>>,
+    /// When the new buckets count as confirmed. A node that learns of one later reports a gap.
+    deadlines: VecDeque<(Instant, Bucket)>,
+    /// When the buckets without topics are left.
+    idle: BTreeSet<(Instant, Bucket)>,
     pub(super) listeners: usize,
     pub(super) is_closed: bool,
 }
 
 /// A bucket whose hidden group this node has joined.
 struct Announced {
-    /// Sorted by their groups.
-    topics: Vec<Arc<Topic>>,
-    /// When the bucket was added, or has lost its last topic.
-    since: Instant,
+    /// With the hash of each group, so that a search reads the name of only one topic.
+    topics: Vec<(u32, Arc<Topic>)>,
+    /// Its time in [`Topics::idle`], while it has no topics.
+    leave_at: Instant,
     /// Exists until the connected nodes have confirmed the bucket.
     confirmed: Option<Arc<Notify>>,
 }
@@ -43,113 +44,135 @@ pub(super) enum Added {
     Listener(Arc<Topic>, Cursor),
     /// The caller must announce the bucket, and try again.
     Bucket,
-    /// The caller must wait for the confirmation or the deadline, and try again.
-    NotYet(Arc<Notify>, Instant),
+    /// The caller must wait for this, and try again.
+    NotYet(OwnedNotified),
+    Closed,
 }
 
 impl Topics {
     pub(super) fn add_listener(&mut self, group: &str) -> Added {
-        let Some(bucket) = self.buckets.get_mut(&Bucket::of(group)) else {
-            let bucket = Announced {
-                topics: Vec::new(),
-                since: Instant::now(),
-                confirmed: Some(Arc::default()),
-            };
-            self.check_at.get_or_insert(bucket.since + IDLE_TIME);
-            self.buckets.insert(Bucket::of(group), bucket);
+        if self.is_closed {
+            return Added::Closed;
+        }
+        let bucket = Bucket::of(group);
+        let Some(Some(announced)) = self.buckets.get_mut(bucket.index()) else {
+            self.add_bucket(bucket);
             return Added::Bucket;
         };
-        let deadline = bucket.since + ANNOUNCE_TIMEOUT;
-        if let Some(confirmed) = &bucket.confirmed
-            && Instant::now() < deadline
-        {
-            return Added::NotYet(Arc::clone(confirmed), deadline);
+        if let Some(confirmed) = &announced.confirmed {
+            return Added::NotYet(Arc::clone(confirmed).notified_owned());
         }
-        bucket.confirmed = None;
 
-        let index = match bucket.search(group) {
-            Ok(index) => index,
-            Err(index) => {
-                bucket.topics.insert(index, Topic::new(group));
-                index
-            }
-        };
+        if announced.topics.is_empty() {
+            self.idle.remove(&(announced.leave_at, bucket));
+        }
+        let index = announced.position(group).unwrap_or(announced.topics.len());
+        if index == announced.topics.len() {
+            announced.topics.push((hash_of(group), Topic::new(group)));
+        }
         self.listeners += 1;
-        let topic = &bucket.topics[index];
+        let (_, topic) = &announced.topics[index];
         Added::Listener(Arc::clone(topic), topic.add_listener())
     }
 
     /// Call this after the listener has left its topic. Returns `true` if the bucket is now idle.
-    pub(super) fn remove_listener(&mut self, group: &str) -> bool {
+    pub(super) fn remove_listener(&mut self, topic: &Arc<Topic>) -> bool {
         self.listeners -= 1;
-        let Some(bucket) = self.buckets.get_mut(&Bucket::of(group)) else {
-            return false;
-        };
-        if let Ok(index) = bucket.search(group)
-            && !bucket.topics[index].has_listeners()
+        let bucket = Bucket::of(&topic.group);
+        // Another listener may have removed the topic at the same time.
+        if !topic.has_listeners()
+            && let Some(Some(announced)) = self.buckets.get_mut(bucket.index())
+            && !announced.topics.is_empty()
         {
-            bucket.topics.remove(index);
+            announced
+                .topics
+                .retain(|(_, other)| !Arc::ptr_eq(other, topic));
+            if announced.topics.is_empty() {
+                announced.leave_at = Instant::now() + IDLE_TIME;
+                return self.idle.insert((announced.leave_at, bucket));
+            }
         }
-        if !bucket.topics.is_empty() {
-            return false;
-        }
-        bucket.since = Instant::now();
-        self.check_at.get_or_insert(bucket.since + IDLE_TIME);
-        true
+        false
     }
 
     pub(super) fn confirm(&mut self, bucket: Bucket) {
-        if let Some(bucket) = self.buckets.get_mut(&bucket)
-            && let Some(confirmed) = bucket.confirmed.take()
+        if let Some(Some(announced)) = self.buckets.get_mut(bucket.index())
+            && let Some(confirmed) = announced.confirmed.take()
         {
             confirmed.notify_waiters();
         }
     }
 
-    /// Removes and returns the buckets that have been idle for long enough.
-    pub(super) fn take_idle(&mut self, now: Instant) -> Vec<Bucket> {
-        if self.check_at.is_none_or(|at| now < at) {
-            return Vec::new();
+    /// Refuses new listeners, also those that wait.
+    pub(super) fn close(&mut self) {
+        self.is_closed = true;
+        while let Some((_, bucket)) = self.deadlines.pop_front() {
+            self.confirm(bucket);
         }
-        let is_due = |_: &Bucket, bucket: &mut Announced| bucket.end().is_some_and(|at| at <= now);
-        let due = self.buckets.extract_if(.., is_due);
-        let due = due.map(|(bucket, _)| bucket).collect();
+    }
 
-        let next = self.buckets.values().filter_map(Announced::end).min();
-        self.check_at = next.map(|at| at.max(now + IDLE_CHECK_INTERVAL));
-        due
+    /// Ends the waits that are due. Returns the buckets that the node must leave.
+    pub(super) fn handle_timeout(&mut self, now: Instant) -> Vec<Bucket> {
+        while let Some((_, bucket)) = self.deadlines.pop_front_if(|(at, _)| *at <= now) {
+            self.confirm(bucket);
+        }
+        let mut left = Vec::new();
+        while let Some((at, bucket)) = self.idle.first().copied()
+            && at <= now
+        {
+            self.idle.pop_first();
+            self.buckets[bucket.index()] = None;
+            left.push(bucket);
+        }
+        left
+    }
+
+    pub(super) fn poll_timeout(&self) -> Option<Instant> {
+        let next = self.deadlines.front().into_iter().chain(self.idle.first());
+        next.map(|(at, _)| *at).min()
     }
 
     pub(super) fn find(&self, group: &str) -> Option<Arc<Topic>> {
-        let bucket = self.buckets.get(&Bucket::of(group))?;
-        Some(Arc::clone(&bucket.topics[bucket.search(group).ok()?]))
+        let announced = self.buckets.get(Bucket::of(group).index())?.as_ref()?;
+        let (_, topic) = &announced.topics[announced.position(group)?];
+        Some(Arc::clone(topic))
     }
 
     pub(super) fn of_bucket(&self, bucket: Bucket) -> Vec<Arc<Topic>> {
-        match self.buckets.get(&bucket) {
-            Some(bucket) => bucket.topics.clone(),
-            None => Vec::new(),
+        match self.buckets.get(bucket.index()) {
+            Some(Some(announced)) => announced.topics().collect(),
+            Some(None) | None => Vec::new(),
         }
     }
 
     pub(super) fn all(&self) -> Vec<Arc<Topic>> {
-        let buckets = self.buckets.values();
-        buckets.flat_map(|bucket| &bucket.topics).cloned().collect()
+        let announced = self.buckets.iter().flatten();
+        announced.flat_map(Announced::topics).collect()
+    }
+
+    fn add_bucket(&mut self, bucket: Bucket) {
+        if self.buckets.len() <= bucket.index() {
+            self.buckets.resize_with(bucket.index() + 1, || None);
+        }
+        let now = Instant::now();
+        self.deadlines.push_back((now + ANNOUNCE_TIMEOUT, bucket));
+        self.idle.insert((now + IDLE_TIME, bucket));
+        self.buckets[bucket.index()] = Some(Announced {
+            topics: Vec::new(),
+            leave_at: now + IDLE_TIME,
+            confirmed: Some(Arc::default()),
+        });
     }
 }
 
 impl Announced {
-    fn search(&self, group: &str) -> Result<usize, usize> {
-        self.topics
-            .binary_search_by_key(&group, |topic| &*topic.group)
+    fn position(&self, group: &str) -> Option<usize> {
+        let wanted = hash_of(group);
+        let mut topics = self.topics.iter();
+        topics.position(|(hash, topic)| *hash == wanted && *topic.group == *group)
     }
 
-    /// Returns when the node leaves the bucket, if it is idle.
-    fn end(&self) -> Option<Instant> {
-        if self.topics.is_empty() {
-            Some(self.since + IDLE_TIME)
-        } else {
-            None
-        }
+    fn topics(&self) -> impl Iterator<Item = Arc<Topic>> {
+        self.topics.iter().map(|(_, topic)| Arc::clone(topic))
     }
 }
