@@ -9,7 +9,7 @@ use noex_core::codec::NodeLocal;
 use noex_core::mailbox::Info;
 use noex_core::{Pid, Wire, report};
 use noex_durable::{JobFunction, StepType, StepWitness};
-use noex_gen_server::{Context, Flow, GenServer, Migration, ReplyTo, StateCodec};
+use noex_gen_server::{Context, Flow, GenServer, Migration, ReplyTo, StateCodec, unnoticed};
 use serde::de::Error as _;
 use serde::{Deserializer, Serialize, Serializer};
 
@@ -178,6 +178,7 @@ pub type ReplyOf<A, B, const IS_FLOW: bool> = <(A, B) as Pair<IS_FLOW>>::Reply;
 
 /// Drops an info message for which the server has no handler.
 pub fn unhandled<S: GenServer>(cx: &Context<S>, info: &Info) -> Flow {
+    unnoticed::dropped_info(cx);
     report_unhandled(cx.pid(), type_name::<S>(), info);
     Flow::Continue
 }

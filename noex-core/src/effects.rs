@@ -86,6 +86,15 @@ pub fn notify(notice: Box<dyn FnOnce() + Send>) {
     with_current(|effects| effects.state.lock().current.push(notice));
 }
 
+/// Like [`hold`] if effects [`are_held`]. Otherwise runs `send` at once.
+pub fn hold_or_run(send: impl FnOnce() + Send + 'static) {
+    if are_held() {
+        hold(Box::new(send));
+    } else {
+        send();
+    }
+}
+
 /// Like [`hold`], for a cast. If sending the cast has to wait, later casts and calls wait too, but
 /// replies don't.
 pub fn hold_cast(send: Pin<Box<dyn Future<Output = ()> + Send>>) {

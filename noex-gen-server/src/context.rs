@@ -119,6 +119,10 @@ impl<S: GenServer> Context<S> {
         (&self.process, &mut self.deadline, &self.pending_work)
     }
 
+    pub(crate) const fn lazy_work(&self) -> &LazyWork {
+        &self.pending_work
+    }
+
     pub(crate) fn pending_work(&self) -> &PendingWork {
         self.pending_work.get_or_create()
     }
@@ -280,11 +284,7 @@ impl<S: GenServer> Context<S> {
                 tracing::debug!(process = %pid, %error, "could not send an exit signal");
             }
         };
-        if effects::are_held() {
-            effects::hold(Box::new(exit));
-        } else {
-            exit();
-        }
+        effects::hold_or_run(exit);
     }
 
     /// Returns the other nodes that are up now. From now on,

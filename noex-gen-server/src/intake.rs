@@ -16,6 +16,7 @@ use crate::entity::{AnyEntity, answer_locate};
 use crate::moving::StopRequest;
 use crate::pending_work::{Due, LazyWork, Message};
 use crate::request::protocol_of;
+use crate::task::Turn;
 use crate::traced::Traced;
 use crate::wrapped::{self, COMMIT_WAIT, Envelope, READING};
 
@@ -141,6 +142,10 @@ impl<'a> Intake<'a> {
         {
             return next;
         }
+        let posted = match posted.downcast::<Turn>() {
+            Ok(turn) => return self.take_stream_turn(turn),
+            Err(other) => other,
+        };
         match posted.downcast::<StopRequest>() {
             Ok(request) => {
                 self.work.get_or_create().set_asked_to_stop();
@@ -148,6 +153,21 @@ impl<'a> Intake<'a> {
             }
             Err(other) => Next::Info(Info::Other(other), None),
         }
+    }
+
+    /// Takes the item of an attached stream, or lets the stream go on. Only the item is a message.
+    fn take_stream_turn(&self, mut turn: Box<Turn>) -> Next {
+        if let Some(item) = turn.item.take() {
+            self.work.get_or_create().keep_turn(turn);
+            return Next::Info(Info::Other(item), None);
+        }
+
+        self.work.keep_idle_timer();
+        if self.is_durable {
+            self.keeper().change(Change::ReadOnly);
+        }
+        turn.grant();
+        Next::Nothing
     }
 
     /// Passes a posted value to the keeper, which says whether the alarm, a message or a timer is due.

@@ -70,6 +70,8 @@ pub mod task;
 mod timers;
 mod traced;
 #[doc(hidden)]
+pub mod unnoticed;
+#[doc(hidden)]
 pub mod unplaced;
 #[doc(hidden)]
 pub mod versions;

@@ -7,6 +7,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use noex_core::mailbox::Info;
 use noex_core::process::Contained;
 use noex_core::trace::Step;
 use noex_core::{LocalNode, Pid, TimerRef, TraceContext};
@@ -17,7 +18,7 @@ use tokio::time::Instant;
 use crate::GenServer;
 use crate::durable::Keeper;
 use crate::ending::Seat;
-use crate::task::OwnTasks;
+use crate::task::{OwnTasks, Turn};
 use crate::traced::Traced;
 
 /// Work that a server has scheduled for itself: timers, values for `handle_continue`, the idle
@@ -44,6 +45,8 @@ struct State {
     is_asked_to_stop: bool,
     /// Only set for a distributed child.
     seat: Option<Seat>,
+    /// The turn of the stream whose item is being handled.
+    turn: Option<Box<Turn>>,
 }
 
 /// The message that a timer delivers to its server.
@@ -151,6 +154,7 @@ impl Default for PendingWork {
             hibernate: false,
             is_asked_to_stop: false,
             seat: None,
+            turn: None,
         };
         Self {
             pending: AtomicBool::new(false),
@@ -240,6 +244,16 @@ impl PendingWork {
         self.state.lock().is_asked_to_stop
     }
 
+    pub(crate) fn keep_turn(&self, turn: Box<Turn>) {
+        self.state.lock().turn = Some(turn);
+        self.pending.store(true, Ordering::Relaxed);
+    }
+
+    /// Returns the name of its type while the first item of a stream is being handled.
+    pub(crate) fn first_item_type(&self) -> Option<&'static str> {
+        self.state.lock().turn.as_ref()?.item_type
+    }
+
     pub(crate) fn set_seat(&self, seat: Seat) {
         self.state.lock().seat = Some(seat);
     }
@@ -272,6 +286,9 @@ impl PendingWork {
         let mut state = self.state.lock();
         if !state.continuations.is_empty() {
             return false;
+        }
+        if let Some(turn) = state.turn.take() {
+            node.post(owner, Info::Other(turn));
         }
         if let Some(idle) = &mut state.idle
             && std::mem::replace(&mut idle.is_message, true)

@@ -11,7 +11,7 @@ use noex_core::{ExitReason, Pid, ReplyTo, Wire, report};
 use crate::call_stats::{count_refused_cast, variant_name};
 use crate::{
     Accepted, At, Call, CallMany, CastError, CastWait, Context, Dest, Start, StateCodec, Stop,
-    casts,
+    casts, unnoticed,
 };
 
 /// A server: a process that owns a state and handles one message after the other.
@@ -165,6 +165,7 @@ pub trait GenServer: Sized + Send + 'static {
         info: Info,
         cx: &mut Context<Self>,
     ) -> impl Future<Output = Flow> + Send {
+        unnoticed::dropped_info(cx);
         report_dropped_info(cx.pid(), type_name::<Self>(), &info);
         // Keep this future free of captures, because every server reserves space for the largest
         // future of its handlers.

@@ -198,11 +198,7 @@ pub(super) fn answer_encoded(remote: RemoteReplier, answer: Result<Bytes, CallEr
         (Some(Replier::Remote(remote)), Err(error)) => remote.fail(error),
         (Some(Replier::Local(_)) | None, _) => {}
     };
-    if effects::are_held() {
-        effects::hold(Box::new(send));
-    } else {
-        send();
-    }
+    effects::hold_or_run(send);
 }
 
 impl<R: Send + 'static> Drop for ReplyTo<R> {

@@ -6,7 +6,7 @@ use noex_core::mailbox::Info;
 use noex_core::{ExitReason, Wire, report};
 
 use super::OnThread;
-use crate::{Context, Flow, GenServer, Start};
+use crate::{Context, Flow, GenServer, Start, unnoticed};
 
 /// The [`Context`] of a [`BlockingServer`]: monitors, links, timers and more.
 pub type BlockingContext<B> = Context<OnThread<B>>;
@@ -82,6 +82,7 @@ pub trait BlockingServer: Sized + 'static {
 
     /// See [`GenServer::handle_info`].
     fn handle_info(&mut self, info: Info, cx: &mut BlockingContext<Self>) -> Flow {
+        unnoticed::dropped_info(cx);
         let pid = cx.pid();
         tracing::debug!(
             %pid, server = type_name::<Self>(), ?info,

@@ -3,9 +3,11 @@
 mod stream;
 mod task_ref;
 mod own_tasks;
+mod attached;
 
 pub use stream::TaskStream;
 pub use stream::{await_many, yield_many};
 pub use task_ref::{Task, TaskRef};
 
+pub(crate) use attached::Turn;
 pub(crate) use own_tasks::OwnTasks;

@@ -1,0 +1,84 @@
+//! Streams whose items go to the `#[info]` methods of a server.
+
+use std::any::{Any, type_name};
+use std::future::poll_fn;
+use std::pin::pin;
+
+use futures_core::Stream;
+use noex_core::mailbox::Info;
+use noex_core::{LocalNode, Pid, effects};
+use tokio::sync::oneshot;
+
+use crate::{Context, GenServer};
+
+/// Streams.
+impl<S: GenServer> Context<S> {
+    /// Passes each item of `stream` to the `#[info]` method that takes its type, as an
+    /// [`Info::Other`]. Returns the pid of the task that reads the stream.
+    ///
+    /// - **The server sets the pace.** The stream is first polled after the running handler, and
+    ///   again after each item was handled. In a durable server, it also waits for their commits.
+    ///   Items take turns with other messages, and a full mailbox does not refuse them. A stream
+    ///   takes at most one place in the mailbox.
+    /// - **The task is one of [`spawn`](Self::spawn).** It drops the stream when the server ends or
+    ///   moves, and [`exit`](Self::exit) cancels it. An item that it has already taken still arrives
+    ///   after `exit`.
+    /// - **The end of the stream does not end the server.** To learn of it, [`monitor`](Self::monitor)
+    ///   the pid in the same handler. The `Down` comes after the last item, with the reason `Normal`,
+    ///   or with the panic of the stream.
+    ///
+    /// # Delivery
+    /// At most once, in order. If the server ends or moves, at most one item is taken from the stream
+    /// and not handled.
+    ///
+    /// # Examples
+    /// See "Streams" in `noex::guide`.
+    pub fn attach<T: Any + Send>(&self, stream: impl Stream<Item = T> + Send + 'static) -> Pid {
+        let node = self.node().clone();
+        let server = self.pid();
+        self.spawn(async move {
+            let mut stream = pin!(stream);
+            let mut item_type = Some(type_name::<T>());
+            let mut granted = Turn::request(&node, server, None, None);
+            while granted.await.is_ok()
+                && let Some(item) = poll_fn(|cx| stream.as_mut().poll_next(cx)).await
+            {
+                granted = Turn::request(&node, server, Some(Box::new(item)), item_type.take());
+            }
+        })
+    }
+}
+
+/// An item of a stream, and the request to take the next one. After the item was handled, the request
+/// is queued again, so that the messages that have arrived meanwhile come first.
+pub(crate) struct Turn {
+    pub(crate) item: Option<Box<dyn Any + Send>>,
+    /// For the warning that no handler takes the items. Only the first item has it.
+    pub(crate) item_type: Option<&'static str>,
+    tx: oneshot::Sender<()>,
+}
+
+impl Turn {
+    fn request(
+        node: &LocalNode,
+        server: Pid,
+        item: Option<Box<dyn Any + Send>>,
+        item_type: Option<&'static str>,
+    ) -> oneshot::Receiver<()> {
+        let (tx, granted) = oneshot::channel();
+        let turn = Self {
+            item,
+            item_type,
+            tx,
+        };
+        node.post(server, Info::Other(Box::new(turn)));
+        granted
+    }
+
+    pub(crate) fn grant(self) {
+        effects::hold_or_run(move || {
+            // This only fails if the task has been ended.
+            let _ended: Result<(), ()> = self.tx.send(());
+        });
+    }
+}

@@ -1,0 +1,5 @@
+//! What a program with actors on one node needs.
+
+#![expect(clippy::unwrap_used, reason = "test helpers may panic, like tests")]
+
+mod streams;
