@@ -1,4 +1,4 @@
-//! Converts the error of `init` to an exit reason that includes the causes of the error.
+//! Converts the error of `init` or of a handler to an exit reason that includes its causes.
 //!
 //! The error only has to implement `Display`. Generated code calls `exit_reason(error).reason()`,
 //! and the compiler picks the first `reason` method whose bounds the type meets: that of
@@ -11,7 +11,7 @@ use std::ops::Deref;
 
 use noex_core::ExitReason;
 
-/// Wraps the error of `init`.
+/// Wraps the error of `init` or of a handler.
 pub const fn exit_reason<E: Display + 'static>(error: E) -> InitError<E> {
     InitError(BoxedError(TextError(error)))
 }

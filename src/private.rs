@@ -176,6 +176,28 @@ impl<A, B> Pair<false> for (A, B) {
 /// The reply of a call that returns `(A, B)`: `A` if `B` is [`Flow`], and otherwise the pair.
 pub type ReplyOf<A, B, const IS_FLOW: bool> = <(A, B) as Pair<IS_FLOW>>::Reply;
 
+/// What a handler without a reply can return in an `Ok`.
+#[diagnostic::on_unimplemented(
+    message = "this message has no reply, so its handler can't return `{Self}`",
+    label = "return `Result<(), _>` or `Result<Flow, _>`, or make this a #[call]"
+)]
+pub trait NoReply: Sized {
+    /// Returns what the server does next.
+    fn into_flow(self) -> Flow {
+        Flow::Continue
+    }
+}
+
+#[diagnostic::do_not_recommend]
+impl NoReply for () {}
+
+#[diagnostic::do_not_recommend]
+impl NoReply for Flow {
+    fn into_flow(self) -> Flow {
+        self
+    }
+}
+
 /// Drops an info message for which the server has no handler.
 pub fn unhandled<S: GenServer>(cx: &Context<S>, info: &Info) -> Flow {
     unnoticed::dropped_info(cx);

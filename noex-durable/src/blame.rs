@@ -91,6 +91,7 @@ impl fmt::Display for Eviction {
     }
 }
 
+#[diagnostic::do_not_recommend]
 impl From<Eviction> for ExitReason {
     fn from(eviction: Eviction) -> Self {
         Self::error(eviction)

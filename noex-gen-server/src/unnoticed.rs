@@ -2,14 +2,29 @@
 
 use std::any::type_name;
 
-use noex_core::{Pid, report};
+use noex_core::{ExitReason, Pid, report};
 
 use crate::pending_work::LazyWork;
-use crate::{Context, GenServer};
+use crate::{Context, Flow, GenServer};
 
 /// Warns if the notification that no handler takes is the item of an attached stream.
 pub fn dropped_info<S: GenServer>(cx: &Context<S>) {
     report_item(cx.pid(), type_name::<S>(), cx.lazy_work());
+}
+
+/// Stops a server whose handler has returned an error. Logs it, unless a parent or a host is told.
+pub fn failed<S: GenServer>(cx: &Context<S>, reason: ExitReason) -> Flow {
+    if !reason.is_orderly() && cx.parent().is_none() && cx.process().encoded_key().is_none() {
+        report_failure(cx.pid(), type_name::<S>(), &reason.to_string());
+    }
+    Flow::Stop(reason)
+}
+
+fn report_failure(pid: Pid, server: &str, reason: &str) {
+    report!(
+        warn, EventKind::ChildFailed, %pid, server, reason,
+        "handler returned an error: the server ends, and has no supervisor to restart it"
+    );
 }
 
 fn report_item(pid: Pid, server: &str, work: &LazyWork) {

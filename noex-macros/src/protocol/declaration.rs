@@ -163,6 +163,11 @@ fn method(item: &TraitItem) -> syn::Result<Handler> {
     if let Outcome::Flow = handler.outcome {
         return Err(Error::new_spanned(&method.sig.output, NO_FLOW));
     }
+    if let Outcome::Fallible(_) = handler.outcome {
+        let hint = "a cast has no reply: remove the return type; the handler of the server can \
+                    still return a `Result`";
+        return Err(Error::new_spanned(&method.sig.output, hint));
+    }
     Ok(handler)
 }
 

@@ -222,7 +222,7 @@ fn arm(server: &Server, handler: &Handler) -> TokenStream {
                 #flow
             }
         }
-        Outcome::Nothing | Outcome::Flow | Outcome::DeferredReply { .. } => {
+        Outcome::Nothing | Outcome::Flow | Outcome::Fallible(_) | Outcome::DeferredReply { .. } => {
             flow_of(handler, &handled)
         }
     };
@@ -261,6 +261,21 @@ fn flow_of(handler: &Handler, handled: &TokenStream) -> TokenStream {
         | Outcome::DeferredReply {
             gives_flow: true, ..
         } => handled.clone(),
+        Outcome::Fallible(span) => {
+            let cx = local("cx");
+            let value = Ident::new("__value", *span);
+            quote_spanned! { *span=>
+                match #handled {
+                    ::core::result::Result::Ok(#value) => {
+                        __noex::__private::NoReply::into_flow(#value)
+                    }
+                    ::core::result::Result::Err(#value) => __noex::__private::failed(
+                        #cx,
+                        __noex::__private::exit_reason(#value).reason(),
+                    ),
+                }
+            }
+        }
         Outcome::Nothing
         | Outcome::DeferredReply { .. }
         | Outcome::Reply(_)

@@ -145,9 +145,11 @@ impl Handler {
     pub(crate) fn caller_inputs(&self) -> impl Iterator<Item = &Input> {
         let taken = match &self.outcome {
             Outcome::DeferredReply { field, .. } => Some(field),
-            Outcome::Nothing | Outcome::Flow | Outcome::Reply(_) | Outcome::ReplyAndFlow { .. } => {
-                None
-            }
+            Outcome::Nothing
+            | Outcome::Flow
+            | Outcome::Fallible(_)
+            | Outcome::Reply(_)
+            | Outcome::ReplyAndFlow { .. } => None,
         };
         self.inputs
             .iter()
@@ -183,7 +185,10 @@ impl Handler {
     pub(crate) fn added_reply_field(&self) -> Option<Ident> {
         match self.outcome {
             Outcome::Reply(_) | Outcome::ReplyAndFlow { .. } => Some(self.reply_field()),
-            Outcome::Nothing | Outcome::Flow | Outcome::DeferredReply { .. } => None,
+            Outcome::Nothing
+            | Outcome::Flow
+            | Outcome::Fallible(_)
+            | Outcome::DeferredReply { .. } => None,
         }
     }
 

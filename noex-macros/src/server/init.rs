@@ -5,7 +5,7 @@ use quote::{ToTokens, quote};
 use syn::{Error, ImplItemFn, ReturnType, Type};
 
 use super::handler::{Input, Inputs, Kind};
-use super::owned_type::{self, Usage, last_segment};
+use super::owned_type::{self, Usage, is_result, last_segment};
 
 /// The parsed `init` function.
 pub(crate) struct Init {
@@ -58,7 +58,7 @@ fn is_fallible(function: &ImplItemFn, ty: &Type) -> syn::Result<bool> {
     };
     match last_segment(output) {
         _ if is_same_type(output, ty) => Ok(false),
-        Some((name, _)) if name.ends_with("Result") => Ok(true),
+        _ if is_result(output) => Ok(true),
         Some((name, _)) if name == "Self" => Ok(false),
         _ => Err(Error::new_spanned(output, hint)),
     }

@@ -1,11 +1,12 @@
 //! `Outcome`: the result of a handler.
 
-use proc_macro2::Ident;
+use proc_macro2::{Ident, Span};
+use syn::spanned::Spanned;
 use syn::{Error, ReturnType, Signature, Type, parse2};
 
 use super::flow;
 use super::handler::{Inputs, Kind};
-use super::owned_type::{self, Usage, is_flow, replace_self_type, reply_to_argument};
+use super::owned_type::{self, Usage, is_flow, is_result, replace_self_type, reply_to_argument};
 
 /// The result of a handler. In its types, `Self` is replaced with the type of the server.
 pub(crate) enum Outcome {
@@ -13,6 +14,8 @@ pub(crate) enum Outcome {
     Nothing,
     /// `Flow`.
     Flow,
+    /// A `Result` with nothing or `Flow`. An error ends the server.
+    Fallible(Span),
     /// The reply. The server continues.
     Reply(Type),
     /// A pair whose second type is named `Flow`. If this is a type of the user, `reply` is the
@@ -43,6 +46,9 @@ impl Outcome {
             Kind::Cast | Kind::Info | Kind::Continue | Kind::Terminate => match output {
                 None => Ok(Self::Nothing),
                 Some(output) if is_flow(output) && kind != Kind::Terminate => Ok(Self::Flow),
+                Some(output) if is_result(output) && kind != Kind::Terminate => {
+                    Ok(Self::Fallible(output.span()))
+                }
                 Some(output) => Err(Error::new_spanned(output, without_reply(kind))),
             },
         }
@@ -54,7 +60,7 @@ impl Outcome {
             Self::Reply(reply)
             | Self::ReplyAndFlow { reply, .. }
             | Self::DeferredReply { reply, .. } => Some(reply),
-            Self::Nothing | Self::Flow => None,
+            Self::Nothing | Self::Flow | Self::Fallible(_) => None,
         }
     }
 
@@ -110,10 +116,12 @@ fn is_unit(ty: &Type) -> bool {
 
 const fn without_reply(kind: Kind) -> &'static str {
     match kind {
-        Kind::Cast => "a cast has no reply: make this a #[call], or return nothing or `Flow`",
+        Kind::Cast => {
+            "a cast has no reply: make this a #[call], or return nothing, `Flow` or a `Result`"
+        }
         Kind::Terminate => "a #[terminate] handler can't return a value: remove the return type",
         Kind::Call | Kind::Info | Kind::Continue => {
-            "this message has no reply: return nothing or `Flow`"
+            "this message has no reply: return nothing, `Flow` or a `Result`"
         }
     }
 }

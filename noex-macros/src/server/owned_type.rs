@@ -166,6 +166,11 @@ pub(crate) fn is_flow(ty: &Type) -> bool {
     last_segment(ty).is_some_and(|(name, types)| name == "Flow" && types.is_empty())
 }
 
+/// Returns `true` if the type is named like a `Result` or an alias of it, such as `AppResult`.
+pub(crate) fn is_result(ty: &Type) -> bool {
+    last_segment(ty).is_some_and(|(name, _)| name.ends_with("Result"))
+}
+
 /// Returns `ty` for use outside of the impl block, where `Self` is another type.
 pub(crate) fn replace_self_type(ty: &Type, server: &Type) -> syn::Result<Type> {
     parse2(replace_self(ty.to_token_stream(), server))
