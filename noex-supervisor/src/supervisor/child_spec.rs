@@ -1,12 +1,13 @@
 //! `ChildSpec`: how to start, restart and stop a child.
 
+use std::error::Error;
 use std::fmt;
-use std::future::{Future, ready};
+use std::future::{Future, pending, ready};
 use std::pin::Pin;
 use std::sync::Arc;
 
 use noex_core::process::{Contained, catch};
-use noex_core::{CallError, ExitReason, LocalNode, Pid};
+use noex_core::{CallError, ExitReason, LocalNode, Pid, current_pid};
 use noex_durable::Claim;
 use noex_gen_server::durable::format_of;
 use noex_gen_server::ending::Seat;
@@ -14,6 +15,7 @@ use noex_gen_server::moving::State;
 use noex_gen_server::task::Task;
 use noex_gen_server::{GenServer, Name, Start, StartError};
 use noex_registry::Item;
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use tokio::sync::oneshot;
 
@@ -113,7 +115,8 @@ pub struct ChildSpec {
 impl ChildSpec {
     /// Describes a worker. `start` is called for each start and restart, and returns the server to
     /// start. By default, the worker is permanent, and has 5 s for its shutdown. If it is
-    /// temporary, the closure is dropped as soon as the worker has started.
+    /// temporary, the closure is dropped as soon as the worker has started. To give the worker a
+    /// value that can't be cloned, use [`temporary`](Self::temporary).
     ///
     /// The supervisor waits until the worker's `init` has returned. If `init` can hang, set a
     /// [`Start::timeout`](noex_gen_server::Start::timeout).
@@ -121,8 +124,43 @@ impl ChildSpec {
         id: impl Into<Arc<str>>,
         start: impl Fn() -> Start<S> + Send + Sync + 'static,
     ) -> Self {
+        Self::of_server(id.into(), move || catch_panic(&start))
+    }
+
+    /// Describes a [temporary](Restart::Temporary) worker. It is started once, so its arguments need
+    /// not be `Clone`. A second start fails, whether by a clone of the specification, by another
+    /// [`restart`](Self::restart) setting, or after the worker has waited for its name.
+    ///
+    /// # Examples
+    /// ```
+    /// use noex::prelude::*;
+    /// # use std::net::TcpStream;
+    /// # struct Connection(TcpStream);
+    /// # #[noex::server]
+    /// # impl Connection {
+    /// #     fn init(socket: TcpStream) -> Self { Self(socket) }
+    /// # }
+    ///
+    /// fn child(socket: TcpStream) -> ChildSpec {
+    ///     ChildSpec::temporary("connection", Connection::start(socket))
+    /// }
+    /// ```
+    pub fn temporary<S: GenServer>(id: impl Into<Arc<str>>, start: Start<S>) -> Self {
+        const USED: &str = "a child from `ChildSpec::temporary` starts once: use `ChildSpec::new`";
+        let start = Mutex::new(Some(start));
+        let take = move || match start.lock().take() {
+            Some(start) => Ok(start),
+            None => Err(StartError::Init(ExitReason::error(USED))),
+        };
+        Self::of_server(id.into(), take).restart(Restart::Temporary)
+    }
+
+    fn of_server<S: GenServer>(
+        id: ChildId,
+        start: impl Fn() -> Result<Start<S>, StartError> + Send + Sync + 'static,
+    ) -> Self {
         let begin = move |parent, placed: Option<Placed>| -> StartFuture {
-            match catch_panic(&start) {
+            match start() {
                 Ok(start) => {
                     let mut start = start.link_with(parent);
                     if let Some(placed) = placed {
@@ -141,13 +179,14 @@ impl ChildSpec {
 
         Self {
             movable: const { &Movable::of::<S>() }.as_ref(),
-            ..Self::with_start(id.into(), begin)
+            ..Self::with_start(id, begin)
         }
     }
 
     /// Describes a [task](Task). `make` is called for each start and restart, and returns the
     /// future that the task runs. By default, the task is temporary, and has 5 s for its shutdown.
-    /// The supervisor does not wait for the task, and drops its result.
+    /// The supervisor does not wait for the task, and drops its result. For a task that can fail, use
+    /// [`try_task`](Self::try_task).
     ///
     /// # Examples
     /// ```
@@ -166,6 +205,43 @@ impl ChildSpec {
             Box::pin(ready(spawned.map_err(FailedStart::Other)))
         };
         Self::with_start(id.into(), begin).restart(Restart::Temporary)
+    }
+
+    /// Like [`task`](Self::task), for a task that can fail. Its error, with the causes, becomes its
+    /// exit reason, which the supervisor logs. By default, the task is
+    /// [transient](Restart::Transient): it is restarted after an error or a panic.
+    ///
+    /// # Examples
+    /// ```
+    /// use noex::prelude::*;
+    ///
+    /// async fn accept() -> std::io::Result<()> {
+    ///     # Ok(())
+    ///     // …
+    /// }
+    ///
+    /// let builder = Supervisor::builder().child(ChildSpec::try_task("acceptor", accept));
+    /// # drop(builder);
+    /// ```
+    pub fn try_task<F, E>(
+        id: impl Into<Arc<str>>,
+        make: impl Fn() -> F + Send + Sync + 'static,
+    ) -> Self
+    where
+        F: Future<Output = Result<(), E>> + Send + 'static,
+        E: Into<Box<dyn Error + Send + Sync>>,
+    {
+        let make = move || {
+            let work = make();
+            async move {
+                let error = match work.await {
+                    Ok(()) => return,
+                    Err(error) => error.into(),
+                };
+                end_task(error).await;
+            }
+        };
+        Self::task(id, make).restart(Restart::Transient)
     }
 
     pub(super) fn with_start(
@@ -315,6 +391,17 @@ fn spawn_task(
     }
     let _task_has_ended = go.send(());
     Ok(pid)
+}
+
+/// Ends the running task with `error` as its exit reason.
+async fn end_task(error: Box<dyn Error + Send + Sync>) {
+    let reason = match error.downcast::<ExitReason>() {
+        Ok(reason) => *reason,
+        Err(error) => ExitReason::with_causes(&*error),
+    };
+    let node = LocalNode::current().expect("a task has a node");
+    node.end_process(current_pid().expect("a task is a process"), reason);
+    pending::<()>().await;
 }
 
 fn with_placement<S: GenServer>(start: Start<S>, placed: Placed) -> Start<S> {
