@@ -65,6 +65,7 @@ mod server_process;
 mod server_ref;
 mod start;
 mod stop;
+mod stop_on_drop;
 pub mod state_machine;
 pub mod task;
 mod timers;
@@ -103,6 +104,7 @@ pub use server::GenServer;
 pub use server_ref::ServerRef;
 pub use start::{Name, Start};
 pub use stop::Stop;
+pub use stop_on_drop::StopOnDrop;
 #[doc(inline)]
 pub use versions::{Migration, StateCodec};
 pub use wrapped::{CallIfExists, CallOnce, Until};

@@ -14,7 +14,8 @@ use crate::{Call, CastError, CastWait, GenServer, Request, Stop};
 /// A pid with the type of its server. Cheap to clone, and serialized as the pid.
 ///
 /// A reference does not keep its server alive. Calls to a server that has ended fail with
-/// [`CallError::NoProcess`](noex_core::CallError::NoProcess).
+/// [`CallError::NoProcess`](noex_core::CallError::NoProcess). Nor does dropping it stop the server;
+/// [`StopOnDrop`](crate::StopOnDrop) does.
 ///
 /// # Examples
 /// ```

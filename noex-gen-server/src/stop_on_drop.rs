@@ -1,0 +1,103 @@
+//! `StopOnDrop`: a reference that owns its server.
+
+use std::fmt;
+use std::ops::Deref;
+use std::sync::Arc;
+
+use noex_core::{ExitReason, LocalNode, Pid, Signal, Target, effects};
+
+use crate::{GenServer, ServerRef};
+
+/// A reference that stops its server when the last of its clones is dropped. It dereferences to a
+/// [`ServerRef`], whose clones don't keep the server running.
+///
+/// As after [`stop`](ServerRef::stop), the server handles its waiting messages, runs `terminate`, and
+/// ends with [`ExitReason::Normal`]. The drop does not wait for that. A server on another node keeps
+/// running if that node can't be reached, or if this one crashes.
+///
+/// # Examples
+/// ```
+/// use noex::gen_server::StopOnDrop;
+/// use noex::prelude::*;
+/// # struct Cache;
+/// # #[noex::server]
+/// # impl Cache { fn init() -> Self { Self } }
+///
+/// # #[tokio::main(flavor = "current_thread")]
+/// # async fn main() -> Result<(), StartError> {
+/// # let _node = Node::start_local().await;
+/// let cache = StopOnDrop::new(Cache::start(()).await?);
+/// let ended = cache.ended();
+/// drop(cache);
+/// assert_eq!(ended.await, ExitReason::Normal);
+/// # Ok(())
+/// # }
+/// ```
+#[must_use = "the server stops when this is dropped"]
+pub struct StopOnDrop<S: GenServer> {
+    server: ServerRef<S>,
+    /// `None` if there is no node from which the server could be reached.
+    stopper: Option<Arc<Stopper>>,
+}
+
+impl<S: GenServer> StopOnDrop<S> {
+    /// Becomes the owner of `server`.
+    pub fn new(server: ServerRef<S>) -> Self {
+        let node = match server.process() {
+            Some(process) => Some(process.node().clone()),
+            None => LocalNode::current(),
+        };
+        let pid = server.pid();
+        let stopper = node.map(|node| Arc::new(Stopper { node, pid }));
+        Self { server, stopper }
+    }
+}
+
+impl<S: GenServer> Deref for StopOnDrop<S> {
+    type Target = ServerRef<S>;
+
+    fn deref(&self) -> &ServerRef<S> {
+        &self.server
+    }
+}
+
+impl<S: GenServer> Clone for StopOnDrop<S> {
+    fn clone(&self) -> Self {
+        Self {
+            server: self.server.clone(),
+            stopper: self.stopper.clone(),
+        }
+    }
+}
+
+impl<S: GenServer> Drop for StopOnDrop<S> {
+    fn drop(&mut self) {
+        // The request follows the casts that a durable owner holds. If these are discarded, so is
+        // the closure, which stops the server too.
+        let stopper = self.stopper.take();
+        effects::hold_or_run(move || drop(stopper));
+    }
+}
+
+impl<S: GenServer> fmt::Debug for StopOnDrop<S> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "StopOnDrop({})", self.pid())
+    }
+}
+
+struct Stopper {
+    node: LocalNode,
+    pid: Pid,
+}
+
+impl Drop for Stopper {
+    fn drop(&mut self) {
+        let reason = ExitReason::Normal;
+        if let Err(error) = self
+            .node
+            .send(&Target::Process(self.pid), Signal::Stop { reason })
+        {
+            tracing::debug!(pid = %self.pid, %error, "could not stop a server that has no owner");
+        }
+    }
+}
