@@ -97,7 +97,7 @@ pub use http_status::HttpStatus;
 pub use inspect::Inspect;
 pub use key::HasKey;
 pub use noex_core::{CallError, ReplyTo, Retry, TimerRef};
-pub use protocols::{Accepted, Accepts, Protocol, ProtocolCall, ProtocolRef};
+pub use protocols::{Accepted, Accepts, Protocol, ProtocolCall, ProtocolCastWait, ProtocolRef};
 pub use request::{Request, TracedRequest};
 pub use server::Flow;
 pub use server::GenServer;

@@ -13,10 +13,11 @@ mod protocol;
 mod protocol_target;
 mod protocol_ref;
 mod call;
+mod cast_wait;
 
 pub use call::ProtocolCall;
-pub use protocol::Accepted;
-pub use protocol::{Accepts, Protocol};
+pub use cast_wait::ProtocolCastWait;
+pub use protocol::{Accepted, Accepts, Protocol};
 pub use protocol_ref::ProtocolRef;
 
 pub(crate) use protocol::Decoder;

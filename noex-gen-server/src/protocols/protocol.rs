@@ -5,9 +5,10 @@ use std::fmt;
 use noex_core::call::Inbound;
 use noex_core::{CallError, Wire};
 
+use super::protocol_ref::Remote;
 use super::protocol_target;
 use crate::GenServer;
-use crate::request::{protocol_id, protocol_of};
+use crate::request::protocol_of;
 use crate::traced::Work;
 
 /// A set of messages that servers of several types accept. `#[noex::protocol]` implements it for a
@@ -47,6 +48,14 @@ pub trait Protocol: 'static {
     type Cast: Wire;
     /// The name that identifies the protocol on the wire. Messages carry a hash of it.
     const NAME: &'static str;
+
+    /// Whether the path of the type, which has its parameters, replaces [`NAME`](Self::NAME).
+    #[doc(hidden)]
+    const IS_GENERIC: bool = false;
+
+    /// Whether no message of this protocol can leave its node.
+    #[doc(hidden)]
+    const IS_LOCAL_PROTOCOL: bool = false;
 }
 
 /// A server that accepts the messages of the protocol `P`, by converting them to its own.
@@ -133,7 +142,7 @@ pub trait Accepts<P: Protocol + ?Sized>: GenServer {
 /// }
 /// ```
 pub struct Accepted<S: GenServer> {
-    number: u64,
+    number: fn() -> u64,
     call: fn(Inbound) -> Result<S::Call, CallError>,
     cast: fn(Inbound) -> Result<S::Cast, CallError>,
     register: fn(),
@@ -147,7 +156,7 @@ impl<S: GenServer> Accepted<S> {
         S: Accepts<P>,
     {
         Self {
-            number: const { protocol_id(P::NAME) },
+            number: protocol_of::<Remote<P>>,
             call: |inbound| inbound.decode().map(S::wrap_call),
             cast: |inbound| inbound.decode().map(S::wrap_cast),
             register: protocol_target::register::<P, S>,
@@ -166,7 +175,7 @@ impl<S: GenServer> Accepted<S> {
 
 impl<S: GenServer> fmt::Debug for Accepted<S> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "Accepted({:016x})", self.number)
+        write!(f, "Accepted({:016x})", (self.number)())
     }
 }
 
@@ -185,7 +194,7 @@ impl<S: GenServer> Decoder<S> {
         }
         let mut others = S::protocols();
         while let [other, rest @ ..] = others {
-            if other.number == number {
+            if (other.number)() == number {
                 return Some(Self::Accepted(other));
             }
             others = rest;

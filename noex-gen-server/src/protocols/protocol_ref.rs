@@ -1,5 +1,6 @@
 //! `ProtocolRef`: a pid with the protocol that its server accepts.
 
+use std::any::type_name;
 use std::convert::Infallible;
 use std::fmt;
 use std::hash::{Hash, Hasher};
@@ -7,18 +8,18 @@ use std::marker::PhantomData;
 use std::sync::Arc;
 
 use noex_core::process::is_across_test_network;
-use noex_core::{CallError, ExitReason, LocalNode, Pid, ReplyTo, effects};
+use noex_core::{CallError, ExitReason, LocalNode, NodeLocal, Pid, ReplyTo, effects};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::protocol_target::ProtocolTarget;
-use super::{Accepts, Protocol, ProtocolCall, protocol_target};
+use super::{Accepts, Protocol, ProtocolCall, ProtocolCastWait, protocol_target};
 use crate::call_stats::count_refused_cast;
-use crate::casts::send_routed;
+use crate::casts::{TIMEOUT_DEFAULT, send_routed};
 use crate::request::protocol_id;
 use crate::{CastError, Context, Flow, GenServer, ServerRef, Whereis};
 
 /// A pid with the protocol that its server accepts. Does not depend on the type of the server.
-/// Cheap to clone, and serialized as the pid.
+/// Cheap to clone, and serialized as the pid. A reference from [`at`](Self::at) has a name instead.
 ///
 /// # Examples
 /// ```
@@ -67,17 +68,23 @@ use crate::{CastError, Context, Flow, GenServer, ServerRef, Whereis};
 /// accepts the protocol. If the process is not found, because it has ended or there was no [current
 /// node](LocalNode::current), each call looks it up again.
 pub struct ProtocolRef<P: Protocol + ?Sized> {
-    pid: Pid,
+    to: Referent,
     /// The server, if it runs on this node.
     target: Option<Arc<dyn ProtocolTarget<P>>>,
-    protocol: PhantomData<fn(&P)>,
+}
+
+/// What a reference refers to.
+#[derive(Clone)]
+enum Referent {
+    Process(Pid),
+    Name(Arc<dyn Whereis + Send + Sync>),
 }
 
 /// The place where the server of a reference runs.
 pub(super) enum ProtocolAddress<P: Protocol + ?Sized> {
     Local(Arc<dyn ProtocolTarget<P>>),
     /// The server is on another node. Contains the current node, which sends the messages to it.
-    Remote(LocalNode),
+    Remote(LocalNode, Pid),
 }
 
 impl<P: Protocol + ?Sized> ProtocolRef<P> {
@@ -91,7 +98,8 @@ impl<P: Protocol + ?Sized> ProtocolRef<P> {
 
     /// Creates a reference to the server that has the `name` now. Like
     /// [`from_pid`](Self::from_pid), this does not check the protocol. The reference keeps pointing
-    /// to this server, even if another one gets the name later.
+    /// to this server, even if another one gets the name later. To follow the name, use
+    /// [`at`](Self::at).
     ///
     /// # Errors
     /// [`CallError::NoProcess`] if no process has the name, [`CallError::NoNode`] if there is no
@@ -102,10 +110,29 @@ impl<P: Protocol + ?Sized> ProtocolRef<P> {
         Ok(Self::from_pid(holder))
     }
 
-    /// Returns the pid of the server.
+    /// Creates a reference that looks `name` up for each message, so that it also reaches a server
+    /// that was restarted. While no process has the name, messages fail with
+    /// [`CallError::NoProcess`], also during a move to another node.
+    ///
+    /// Such a reference has no [`pid`](Self::pid), and only equals its clones. Like a
+    /// [`NodeLocal`] value, it can't be stored or sent to another node: send the name instead.
     #[must_use]
+    pub fn at(name: impl Whereis + Send + Sync + 'static) -> Self {
+        let to = Referent::Name(Arc::new(name));
+        Self { to, target: None }
+    }
+
+    /// Returns the pid of the server.
+    ///
+    /// # Panics
+    /// If the reference [follows a name](Self::at).
+    #[must_use]
+    #[expect(clippy::panic, reason = "any pid would be wrong after a restart")]
     pub const fn pid(&self) -> Pid {
-        self.pid
+        match self.to {
+            Referent::Process(pid) => pid,
+            Referent::Name(_) => panic!("a reference from `at` has no pid: use `named`"),
+        }
     }
 
     /// Sends the request that `make` builds and waits for its reply. The call times out after 5 s,
@@ -140,8 +167,8 @@ impl<P: Protocol + ?Sized> ProtocolRef<P> {
                     found = target;
                     &found
                 }
-                Ok(ProtocolAddress::Remote(_)) => {
-                    return send_routed::<Remote<P>>(&self.pid, message);
+                Ok(ProtocolAddress::Remote(_, pid)) => {
+                    return send_routed::<Remote<P>>(&pid, message);
                 }
                 Err(error) => return Err(CastError::of(message, error)),
             },
@@ -153,31 +180,51 @@ impl<P: Protocol + ?Sized> ProtocolRef<P> {
         target.cast(message)
     }
 
-    fn new(pid: Pid, target: Option<Arc<dyn ProtocolTarget<P>>>) -> Self {
-        Self {
-            pid,
-            target,
-            protocol: PhantomData,
+    /// Like [`cast`](Self::cast), but waits while the mailbox of the server is full; see
+    /// [`GenServer::cast_wait`].
+    pub const fn cast_wait(&self, message: P::Cast) -> ProtocolCastWait<'_, P> {
+        ProtocolCastWait {
+            to: self,
+            timeout: TIMEOUT_DEFAULT,
+            message: Some(message),
+            waiting: None,
         }
+    }
+
+    fn new(pid: Pid, target: Option<Arc<dyn ProtocolTarget<P>>>) -> Self {
+        let to = Referent::Process(pid);
+        Self { to, target }
     }
 
     /// Returns the server's process if it is local and has already been looked up.
     pub(super) fn as_local(&self) -> Option<&Arc<dyn ProtocolTarget<P>>> {
         self.target
             .as_ref()
-            .filter(|target| !is_across_test_network(|| target.node()))
+            .filter(|target| P::IS_LOCAL_PROTOCOL || !is_across_test_network(|| target.node()))
     }
 
     /// Looks up where the server runs.
     pub(super) fn resolve(&self) -> Result<ProtocolAddress<P>, CallError> {
-        let node = LocalNode::current().ok_or(CallError::NoNode)?;
-        if self.pid.creation() != node.creation() {
-            return Ok(ProtocolAddress::Remote(node));
+        if let Some(target) = self.as_local() {
+            return Ok(ProtocolAddress::Local(Arc::clone(target)));
         }
-        match protocol_target::find(&node, self.pid) {
+        let node = LocalNode::current().ok_or(CallError::NoNode)?;
+        let pid = self.current_pid().ok_or(CallError::NoProcess)?;
+        if pid.creation() != node.creation() {
+            return Ok(ProtocolAddress::Remote(node, pid));
+        }
+        match protocol_target::find(&node, pid) {
             Some(target) => Ok(ProtocolAddress::Local(target)),
-            None if node.is_alive(self.pid) => Err(CallError::WrongServer),
+            None if node.is_alive(pid) => Err(CallError::WrongServer),
             None => Err(CallError::NoProcess),
+        }
+    }
+
+    /// Returns the process that a message would go to now.
+    pub(super) fn current_pid(&self) -> Option<Pid> {
+        match &self.to {
+            Referent::Process(pid) => Some(*pid),
+            Referent::Name(name) => name.whereis(&LocalNode::current()?),
         }
     }
 }
@@ -191,7 +238,11 @@ impl<P: Protocol + ?Sized> GenServer for Remote<P> {
     type Call = P::Call;
     type Cast = P::Cast;
 
-    const PROTOCOL_ID: Option<u64> = Some(protocol_id(P::NAME));
+    const PROTOCOL_ID: Option<u64> = if P::IS_GENERIC {
+        None
+    } else {
+        Some(protocol_id(P::NAME))
+    };
     const COUNT_REFUSED_CAST: fn() = count_refused_cast::<P>;
 
     async fn init(never: Infallible, _cx: &mut Context<Self>) -> Result<Self, ExitReason> {
@@ -203,7 +254,11 @@ impl<P: Protocol + ?Sized> GenServer for Remote<P> {
     }
 
     fn protocol() -> &'static str {
-        P::NAME
+        if P::IS_GENERIC {
+            type_name::<P>()
+        } else {
+            P::NAME
+        }
     }
 }
 
@@ -222,13 +277,20 @@ impl<P: Protocol + ?Sized, S: Accepts<P>> From<ServerRef<S>> for ProtocolRef<P> 
 
 impl<P: Protocol + ?Sized> Clone for ProtocolRef<P> {
     fn clone(&self) -> Self {
-        Self::new(self.pid, self.target.clone())
+        Self {
+            to: self.to.clone(),
+            target: self.target.clone(),
+        }
     }
 }
 
 impl<P: Protocol + ?Sized> PartialEq for ProtocolRef<P> {
     fn eq(&self, other: &Self) -> bool {
-        self.pid == other.pid
+        match (&self.to, &other.to) {
+            (Referent::Process(one), Referent::Process(other)) => one == other,
+            (Referent::Name(one), Referent::Name(other)) => Arc::ptr_eq(one, other),
+            (Referent::Process(_) | Referent::Name(_), _) => false,
+        }
     }
 }
 
@@ -236,19 +298,28 @@ impl<P: Protocol + ?Sized> Eq for ProtocolRef<P> {}
 
 impl<P: Protocol + ?Sized> Hash for ProtocolRef<P> {
     fn hash<H: Hasher>(&self, state: &mut H) {
-        self.pid.hash(state);
+        match &self.to {
+            Referent::Process(pid) => pid.hash(state),
+            Referent::Name(name) => Arc::as_ptr(name).cast::<()>().hash(state),
+        }
     }
 }
 
 impl<P: Protocol + ?Sized> fmt::Debug for ProtocolRef<P> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "ProtocolRef({})", self.pid)
+        match self.to {
+            Referent::Process(pid) => write!(f, "ProtocolRef({pid})"),
+            Referent::Name(_) => f.write_str("ProtocolRef(a name)"),
+        }
     }
 }
 
 impl<P: Protocol + ?Sized> Serialize for ProtocolRef<P> {
     fn serialize<Z: Serializer>(&self, serializer: Z) -> Result<Z::Ok, Z::Error> {
-        self.pid.serialize(serializer)
+        match self.to {
+            Referent::Process(pid) => pid.serialize(serializer),
+            Referent::Name(_) => NodeLocal(()).serialize(serializer),
+        }
     }
 }
 

@@ -3,6 +3,7 @@
 use std::any::{Any, TypeId};
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use noex_core::call::{CallEdge, CallGuard};
 use noex_core::process::Process;
@@ -11,7 +12,11 @@ use parking_lot::RwLock;
 
 use super::{Accepts, Protocol};
 use crate::calls::{self, AnyUnqueued, Unqueued};
+use crate::durable::BoxFuture;
 use crate::{CastError, Request, ServerRef, casts};
+
+/// A cast of the type `C` that waits for room.
+pub(super) type WaitingCast<C> = BoxFuture<'static, Result<(), CastError<C>>>;
 
 /// A server of this node that accepts the protocol `P`, independent of its type. Messages are
 /// queued as messages of the server's own type, without encoding or boxing them.
@@ -29,6 +34,7 @@ pub(super) trait ProtocolTarget<P: Protocol + ?Sized>: Send + Sync {
     fn cast(&self, cast: P::Cast) -> Result<(), CastError<P::Cast>>;
     /// Holds a cast sent by a durable server until the sender's state is stored.
     fn hold_cast(self: Arc<Self>, cast: P::Cast) -> Result<(), CastError<P::Cast>>;
+    fn cast_wait(self: Arc<Self>, cast: P::Cast, timeout: Duration) -> WaitingCast<P::Cast>;
 }
 
 impl<P: Protocol + ?Sized, S: Accepts<P>> ProtocolTarget<P> for Process<Request<S>> {
@@ -58,6 +64,11 @@ impl<P: Protocol + ?Sized, S: Accepts<P>> ProtocolTarget<P> for Process<Request<
 
     fn hold_cast(self: Arc<Self>, cast: P::Cast) -> Result<(), CastError<P::Cast>> {
         S::cast(ServerRef::local(self), S::wrap_cast(cast)).map_err(unwrap_error::<P, S>)
+    }
+
+    fn cast_wait(self: Arc<Self>, cast: P::Cast, timeout: Duration) -> WaitingCast<P::Cast> {
+        let waiting = S::cast_wait(ServerRef::local(self), S::wrap_cast(cast)).timeout(timeout);
+        Box::pin(async move { waiting.await.map_err(unwrap_error::<P, S>) })
     }
 }
 

@@ -21,6 +21,11 @@ pub(super) fn expand(declaration: &Declaration, item: &ItemTrait) -> TokenStream
         Visibility::Public(_) => quote! { #[macro_export] },
         _ => TokenStream::new(),
     };
+    let arguments = if declaration.local {
+        quote! { local }
+    } else {
+        TokenStream::new()
+    };
 
     quote! {
         #[doc(hidden)]
@@ -29,7 +34,9 @@ pub(super) fn expand(declaration: &Declaration, item: &ItemTrait) -> TokenStream
         macro_rules! #carrier {
             // The server passes the path of noex, which can differ from crate to crate.
             ({ $($noex:tt)* } $($server:tt)*) => {
-                $($noex)*::__private::implement! { crate = $($noex)*, { #item } $($server)* }
+                $($noex)*::__private::implement! {
+                    crate = $($noex)*, { #arguments } { #item } $($server)*
+                }
             };
         }
         #[doc(hidden)]

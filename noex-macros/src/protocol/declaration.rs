@@ -1,14 +1,15 @@
 //! `Declaration`: the parsed trait.
 
 use proc_macro2::{Ident, TokenStream, TokenTree};
-use quote::{ToTokens, format_ident};
+use quote::{ToTokens, format_ident, quote};
 use syn::parse::{Parse, ParseStream};
 use syn::{
-    Attribute, Error, FnArg, Generics, ItemTrait, LitStr, Signature, Token, TraitItem, TraitItemFn,
-    Visibility, parse_quote,
+    Attribute, Error, FnArg, GenericParam, Generics, ItemTrait, LitStr, Signature, Token,
+    TraitItem, TraitItemFn, Visibility, parse_quote,
 };
 
 use crate::conditions::is_removed;
+use crate::server::block::combine;
 use crate::server::handler::{Handler, Kind};
 use crate::server::outcome::Outcome;
 use crate::server::owned_type::is_context;
@@ -23,30 +24,36 @@ pub(super) const NO_FLOW: &str = "a protocol can't decide whether a server stops
 pub(super) struct Arguments {
     /// The name of the protocol on the wire.
     pub(super) name: Option<LitStr>,
+    /// The keyword `local`: messages stay on their node.
+    pub(super) local: bool,
 }
 
 impl Parse for Arguments {
     fn parse(input: ParseStream<'_>) -> syn::Result<Self> {
-        if input.is_empty() {
-            return Ok(Self::default());
-        }
-        let hint = "expected `name = \"store\"`, the name of the protocol on the wire, \
+        let hint = "expected `local`, `name = \"store\"` (the name of the protocol on the wire), \
                     `crate = actors`, or no argument";
-        let key: Ident = input
-            .parse()
-            .map_err(|other| Error::new(other.span(), hint))?;
-        if key != "name" {
-            return Err(Error::new(key.span(), hint));
+        let with_hint = |other: Error| Error::new(other.span(), hint);
+
+        let mut arguments = Self::default();
+        while !input.is_empty() {
+            let key: Ident = input.parse().map_err(with_hint)?;
+            if key == "local" {
+                arguments.local = true;
+            } else if key == "name" {
+                input.parse::<Token![=]>()?;
+                let name: LitStr = input.parse().map_err(with_hint)?;
+                if name.value().is_empty() {
+                    return Err(Error::new(name.span(), hint));
+                }
+                arguments.name = Some(name);
+            } else {
+                return Err(Error::new(key.span(), hint));
+            }
+            if !input.is_empty() {
+                input.parse::<Token![,]>()?;
+            }
         }
-        input.parse::<Token![=]>()?;
-        let name: LitStr = input
-            .parse()
-            .map_err(|other| Error::new(other.span(), hint))?;
-        if name.value().is_empty() {
-            return Err(Error::new(name.span(), hint));
-        }
-        input.parse::<Option<Token![,]>>()?;
-        Ok(Self { name: Some(name) })
+        Ok(arguments)
     }
 }
 
@@ -55,6 +62,8 @@ pub(super) struct Declaration {
     pub(super) name: Ident,
     pub(super) vis: Visibility,
     pub(super) wire_name: Option<LitStr>,
+    pub(super) local: bool,
+    pub(super) generics: Generics,
     pub(super) handlers: Vec<Handler>,
 }
 
@@ -62,7 +71,7 @@ impl Declaration {
     /// Parses the trait. Returns all errors, and the methods without errors. If the trait itself
     /// can't be a protocol, there are no methods.
     pub(super) fn read(arguments: Arguments, item: &ItemTrait) -> (Self, Option<Error>) {
-        let mut errors: Vec<Error> = check_trait(item).err().into_iter().collect();
+        let mut errors: Vec<Error> = check_trait(item, &arguments).err().into_iter().collect();
         let is_protocol = errors.is_empty();
         let mut handlers = Vec::new();
         for item in &item.items {
@@ -71,31 +80,34 @@ impl Declaration {
             {
                 continue;
             }
-            match method(item) {
+            match method(item, arguments.local) {
                 Ok(handler) if is_protocol => handlers.push(handler),
                 Ok(_) => {}
                 Err(error) => errors.push(error),
             }
         }
 
+        let generics = if is_protocol {
+            bounded_generics(item, arguments.local)
+        } else {
+            Generics::default()
+        };
         let declaration = Self {
             name: item.ident.clone(),
             vis: item.vis.clone(),
             wire_name: arguments.name,
+            local: arguments.local,
+            generics,
             handlers,
         };
-        let errors = errors.into_iter().reduce(|mut all, error| {
-            all.combine(error);
-            all
-        });
-        (declaration, errors)
+        (declaration, combine(errors))
     }
 
-    /// Returns the messages of one kind.
-    pub(super) fn handlers(&self, kind: Kind) -> impl Iterator<Item = &Handler> {
-        self.handlers
-            .iter()
-            .filter(move |handler| handler.kind == kind)
+    /// Returns the type that names the protocol, such as `dyn Sink<T>`.
+    pub(super) fn ty(&self) -> TokenStream {
+        let name = &self.name;
+        let (_, types, _) = self.generics.split_for_impl();
+        quote! { dyn #name #types }
     }
 
     /// Returns the name of a generated type: `StoreCall`, `StoreCast` or `StoreRef`. Its span is
@@ -106,14 +118,18 @@ impl Declaration {
     }
 }
 
-/// Returns the trait without markers such as `#[call]`. If the trait has errors, its methods,
-/// supertraits and generics are removed as well, so that `dyn Store` is still a valid type.
-pub(super) fn without_markers(mut item: ItemTrait, is_sound: bool) -> ItemTrait {
+/// Returns the trait without markers such as `#[call]`. If the trait has errors, its methods and
+/// supertraits are removed as well, and it gets `generics`, so that `dyn Store` is still a valid type.
+pub(super) fn without_markers(
+    mut item: ItemTrait,
+    is_sound: bool,
+    generics: Generics,
+) -> ItemTrait {
     if !is_sound {
         item.items.clear();
         item.supertraits.clear();
         item.colon_token = None;
-        item.generics = Generics::default();
+        item.generics = generics;
     }
     for method in &mut item.items {
         if let TraitItem::Fn(method) = method {
@@ -127,10 +143,32 @@ pub(super) fn without_markers(mut item: ItemTrait, is_sound: bool) -> ItemTrait 
     item
 }
 
-fn check_trait(item: &ItemTrait) -> syn::Result<()> {
-    if !item.generics.params.is_empty() || item.generics.where_clause.is_some() {
-        let hint = "a protocol can't be generic: remove the parameters, and use concrete types";
-        return Err(Error::new_spanned(&item.generics, hint));
+/// Returns the generics of the trait, with the bounds that each type in a message needs.
+fn bounded_generics(item: &ItemTrait, local: bool) -> Generics {
+    let mut generics = item.generics.clone();
+    for parameter in item.generics.type_params() {
+        let name = &parameter.ident;
+        generics.make_where_clause().predicates.push(if local {
+            parse_quote!(#name: ::core::marker::Send + 'static)
+        } else {
+            parse_quote!(#name: __noex::Wire)
+        });
+    }
+    generics
+}
+
+fn check_trait(item: &ItemTrait, arguments: &Arguments) -> syn::Result<()> {
+    for parameter in &item.generics.params {
+        if !matches!(parameter, GenericParam::Type(ty) if ty.default.is_none()) {
+            let hint = "a protocol can only have type parameters without defaults: write \
+                        `trait Sink<T>`";
+            return Err(Error::new_spanned(parameter, hint));
+        }
+        if let Some(name) = &arguments.name {
+            let hint = "a generic protocol can't set `name`, because each of its concrete types \
+                        needs a different one: remove `name`";
+            return Err(Error::new(name.span(), hint));
+        }
     }
     if !item.supertraits.is_empty() {
         let hint = "a protocol can't have supertraits: remove them; a server can accept several \
@@ -144,7 +182,7 @@ fn check_trait(item: &ItemTrait) -> syn::Result<()> {
     Ok(())
 }
 
-fn method(item: &TraitItem) -> syn::Result<Handler> {
+fn method(item: &TraitItem, local: bool) -> syn::Result<Handler> {
     let TraitItem::Fn(method) = item else {
         let hint = "a protocol can only contain messages: write \
                     `#[call] fn get(&self, key: String) -> u64;` or \
@@ -154,7 +192,7 @@ fn method(item: &TraitItem) -> syn::Result<Handler> {
     check_attributes(&method.attrs)?;
     check_form(method)?;
     let self_type = parse_quote!(Self);
-    let Some(handler) = Handler::read(&method.attrs, &method.sig, &self_type, false)? else {
+    let Some(handler) = Handler::read(&method.attrs, &method.sig, &self_type, local)? else {
         let hint = "a message of a protocol needs an attribute: write `#[call]` if it has a reply, \
                     or `#[cast]` if it has none";
         return Err(Error::new(method.sig.ident.span(), hint));

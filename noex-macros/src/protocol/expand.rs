@@ -32,7 +32,7 @@ pub(crate) fn expand(arguments: TokenStream, item: &TokenStream) -> TokenStream 
     let messages = messages::expand(&declaration);
     let reference = reference::expand(&declaration);
     let carrier = carrier::expand(&declaration, &item);
-    let item = without_markers(item, is_sound);
+    let item = without_markers(item, is_sound, declaration.generics);
     let module = imports();
     quote! { #(#errors)* #item #messages #reference #carrier #module }
 }

@@ -6,9 +6,10 @@ use syn::parse::{Parse, ParseStream};
 use syn::spanned::Spanned;
 use syn::{Error, ItemImpl, ItemTrait, Path, braced, parse2};
 
-use super::declaration::{Arguments, Declaration};
+use super::declaration::Declaration;
 use crate::server::block::{Server, functions};
 use crate::server::handler::{Handler, Kind};
+use crate::server::messages::reply_type;
 use crate::server::owned_type::type_source;
 
 /// The input of `implement!`, which the carrier macro of the trait provides.
@@ -27,13 +28,14 @@ impl Parse for Parts {
             braced!(content in input);
             content.parse()
         };
+        let protocol_arguments = parse2(group()?)?;
         let item: ItemTrait = parse2(group()?)?;
         let path = parse2(group()?)?;
         let arguments = parse2(group()?)?;
         let block = group()?;
         let block: ItemImpl = parse2(block)?;
         // Ignore errors in the trait, because `#[noex::protocol]` reports them.
-        let (declaration, _errors) = Declaration::read(Arguments::default(), &item);
+        let (declaration, _errors) = Declaration::read(protocol_arguments, &item);
         Ok(Self {
             declaration,
             path,
@@ -139,12 +141,23 @@ impl Parts {
             );
             return Err(Error::new(handler.name.span(), hint));
         }
+        if handler.added_reply_field().is_some()
+            && message.added_reply_field().is_some()
+            && self.server.local != self.declaration.local
+        {
+            let hint = format!(
+                "`{protocol}` has the call `{name}`, so the protocol and this server must both be \
+                 `local`, or neither: write `#[noex::protocol(local)]` and `#[noex::server(local)]`"
+            );
+            return Err(Error::new(handler.name.span(), hint));
+        }
 
         Ok(handler)
     }
 
     fn wrap(&self, pairs: &[Pair<'_>], kind: Kind) -> TokenStream {
-        let given = local("__Given");
+        let path = &self.path;
+        let given = quote! { __Given::<dyn #path> };
         let message = local("message");
         let assoc = match kind {
             Kind::Cast => quote! { Cast },
@@ -165,7 +178,7 @@ impl Parts {
                         quote_spanned! { ty.span()=> __noex::__private::same::<_, #ty>(#name) }
                     })
                     .collect();
-                let replies = handler.outcome.reply().map(|ty| {
+                let replies = reply_type(handler, self.server.local).map(|ty| {
                     let reply = with_span(&reply, ty.span());
                     quote_spanned! { ty.span()=> __noex::__private::same_reply::<_, #ty>(#reply) }
                 });
@@ -176,15 +189,20 @@ impl Parts {
             },
         );
 
-        let path = &self.path;
+        let unused = if self.declaration.generics.params.is_empty() {
+            TokenStream::new()
+        } else {
+            quote! { #given::__Unused(#message, _) => match #message {} }
+        };
         quote! {
-            type #given = <dyn #path as __noex::gen_server::Protocol>::#assoc;
-            match #message { #(#arms,)* }
+            type __Given<P> = <P as __noex::gen_server::Protocol>::#assoc;
+            match #message { #(#arms,)* #unused }
         }
     }
 
     fn unwrap(&self, pairs: &[Pair<'_>]) -> TokenStream {
-        let given = local("__Given");
+        let path = &self.path;
+        let given = quote! { __Given::<dyn #path> };
         let own = self.server.messages(Kind::Cast);
         let casts = pairs.iter().filter(|pair| pair.message.kind == Kind::Cast);
         let arms = casts.map(|Pair { message, handler }| {
@@ -199,10 +217,9 @@ impl Parts {
             let unwrapped = message.message(&given, &inputs, &reply);
             quote! { #pattern => ::core::option::Option::Some(#unwrapped) }
         });
-        let path = &self.path;
         let message = local("message");
         quote! {
-            type #given = <dyn #path as __noex::gen_server::Protocol>::Cast;
+            type __Given<P> = <P as __noex::gen_server::Protocol>::Cast;
             match #message { #(#arms,)* _ => ::core::option::Option::None }
         }
     }

@@ -2,14 +2,12 @@
 
 use proc_macro2::TokenStream;
 use quote::quote;
-use syn::Generics;
 
 use super::declaration::{Declaration, NO_FLOW};
 use crate::server::block::Server;
 use crate::server::flow::refuse;
 use crate::server::handler::Kind;
-use crate::server::message_serde::MessageSerde;
-use crate::server::messages::{checks, variant};
+use crate::server::messages::{checks, enum_of};
 use crate::server::outcome::Outcome;
 use crate::server::owned_type::is_flow;
 
@@ -30,7 +28,12 @@ pub(super) fn expand(declaration: &Declaration) -> TokenStream {
         },
     };
 
-    let checks = checks(&declaration.handlers, &Generics::default());
+    let is_local = declaration.local;
+    let checks = if is_local {
+        TokenStream::new()
+    } else {
+        checks(&declaration.handlers, &declaration.generics)
+    };
     let flows = declaration
         .handlers
         .iter()
@@ -40,16 +43,23 @@ pub(super) fn expand(declaration: &Declaration) -> TokenStream {
             _ => None,
         });
 
+    let protocol = declaration.ty();
+    let (parameters, types, clause) = declaration.generics.split_for_impl();
+    let is_generic = !declaration.generics.params.is_empty();
+    let allow_attribute = Server::allow_attribute();
     quote! {
         #(#flows)*
         #call_enum
         #cast_enum
-        const _: () = { #checks };
+        #allow_attribute
+        const _: () = { fn __check #parameters() #clause { #checks } };
         #[automatically_derived]
-        impl __noex::gen_server::Protocol for dyn #name {
-            type Call = #calls;
-            type Cast = #casts;
+        impl #parameters __noex::gen_server::Protocol for #protocol #clause {
+            type Call = #calls #types;
+            type Cast = #casts #types;
             const NAME: &'static str = #wire_name;
+            const IS_GENERIC: ::core::primitive::bool = #is_generic;
+            const IS_LOCAL_PROTOCOL: ::core::primitive::bool = #is_local;
         }
     }
 }
@@ -61,20 +71,9 @@ fn message_enum(declaration: &Declaration, kind: Kind, doc: &str) -> TokenStream
         Kind::Cast => declaration.named("Cast"),
         Kind::Call | Kind::Info | Kind::Continue | Kind::Terminate => declaration.named("Call"),
     };
-    let generics = Generics::default();
-    let serde = MessageSerde::new(&name, &generics, declaration.handlers(kind));
-    let variants = declaration
-        .handlers(kind)
-        .map(|handler| variant(handler, false, serde.is_derived()));
     let vis = &declaration.vis;
-    let allow_attribute = Server::allow_attribute();
-    let derives = serde.derives();
-    let impls = serde.impls();
-    quote! {
-        #[doc = #doc]
-        #derives
-        #allow_attribute
-        #vis enum #name { #(#variants,)* }
-        #impls
-    }
+    let head = quote! { #[doc = #doc] #vis };
+    let generics = &declaration.generics;
+    let handlers = &declaration.handlers;
+    enum_of(&head, &name, generics, handlers, kind, declaration.local)
 }

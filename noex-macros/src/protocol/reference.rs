@@ -5,7 +5,8 @@ use quote::quote;
 
 use super::declaration::Declaration;
 use crate::server::block::Server;
-use crate::server::handler::{Handler, Kind};
+use crate::server::handler::Handler;
+use crate::server::messages::{has_wrapped_reply, reply_type};
 
 /// Generates `StoreRef`.
 pub(super) fn expand(declaration: &Declaration) -> TokenStream {
@@ -23,19 +24,17 @@ pub(super) fn expand(declaration: &Declaration) -> TokenStream {
          clone, and serialized as the pid. It wraps a `noex::gen_server::ProtocolRef<dyn {protocol}>`, and has \
          one method for each message of the protocol."
     );
-    let conversions = conversions(declaration, &name);
+    let traits = traits(declaration, &name);
+    let ty = declaration.ty();
+    let (parameters, types, clause) = declaration.generics.split_for_impl();
     quote! {
         #[doc = #doc]
-        #[derive(
-            ::core::clone::Clone, ::core::fmt::Debug, ::core::cmp::PartialEq, ::core::cmp::Eq,
-            ::core::hash::Hash, __noex::__private::serde::Serialize,
-            __noex::__private::serde::Deserialize
-        )]
-        #[serde(crate = "__noex::__private::serde", transparent)]
+        #[derive(__noex::__private::serde::Serialize, __noex::__private::serde::Deserialize)]
+        #[serde(crate = "__noex::__private::serde", transparent, bound = "")]
         #allow_attribute
-        #vis struct #name(__noex::gen_server::ProtocolRef<dyn #protocol>);
+        #vis struct #name #parameters(__noex::gen_server::ProtocolRef<#ty>) #clause;
         #allow_attribute
-        impl #name {
+        impl #parameters #name #types #clause {
             #(#methods)*
 
             /// Creates a reference to the server `pid`, here or on another node. The protocol is
@@ -54,13 +53,23 @@ pub(super) fn expand(declaration: &Declaration) -> TokenStream {
             ) -> ::core::result::Result<Self, __noex::CallError> {
                 __noex::gen_server::ProtocolRef::named(name).map(Self)
             }
+
+            /// Creates a reference that looks `name` up for each message, so that it also reaches a
+            /// server that was restarted. It has no pid, and can't leave its node.
+            #[must_use]
+            pub fn at(
+                name: impl __noex::gen_server::Whereis
+                    + ::core::marker::Send + ::core::marker::Sync + 'static,
+            ) -> Self {
+                Self(__noex::gen_server::ProtocolRef::at(name))
+            }
         }
-        #conversions
+        #traits
     }
 }
 
 fn method(declaration: &Declaration, handler: &Handler) -> TokenStream {
-    let protocol = &declaration.name;
+    let protocol = declaration.ty();
     let name = &handler.name;
     let calls = declaration.named("Call");
     let casts = declaration.named("Cast");
@@ -70,70 +79,82 @@ fn method(declaration: &Declaration, handler: &Handler) -> TokenStream {
     let docs = handler.documentation();
     let head = quote! { #docs pub fn #name(&self, #(#names: #types),*) };
 
-    let reply = if handler.kind == Kind::Call {
-        handler.outcome.reply()
-    } else {
-        None
-    };
-    let Some(reply) = reply else {
+    let (_, types, _) = declaration.generics.split_for_impl();
+    let Some(reply) = reply_type(handler, declaration.local) else {
         let message = handler.message(&casts, &names, &handle);
         return quote! {
-            #head -> ::core::result::Result<(), __noex::CastError<#casts>> {
+            #head -> ::core::result::Result<(), __noex::CastError<#casts #types>> {
                 self.0.cast(#message)
             }
         };
     };
 
+    let is_wrapped = has_wrapped_reply(handler, declaration.local);
     let message = handler.message(&calls, &names, &handle);
     quote! {
         #head -> __noex::gen_server::ProtocolCall<
             '_,
-            dyn #protocol,
+            #protocol,
             #reply,
-            impl ::core::ops::FnOnce(__noex::ReplyTo<#reply>) -> #calls + ::core::marker::Send,
+            impl ::core::ops::FnOnce(__noex::ReplyTo<#reply>) -> #calls #types
+                + ::core::marker::Send,
+            #is_wrapped,
         > {
-            self.0.call(move |#handle| #message)
+            __noex::gen_server::ProtocolCall::new(&self.0, move |#handle| #message)
         }
     }
 }
 
-fn conversions(declaration: &Declaration, name: &Ident) -> TokenStream {
-    let protocol = &declaration.name;
-    let general = quote! { __noex::gen_server::ProtocolRef<dyn #protocol> };
+/// Generates the standard traits and the conversions. Derives would require these traits of the type
+/// parameters too.
+fn traits(declaration: &Declaration, name: &Ident) -> TokenStream {
+    let protocol = declaration.ty();
+    let (parameters, types, clause) = declaration.generics.split_for_impl();
+    let list = &declaration.generics.params;
+    let general = quote! { __noex::gen_server::ProtocolRef<#protocol> };
     let from = quote! { ::core::convert::From };
+    let head = quote! { #[automatically_derived] impl #parameters };
+    let server_head = quote! {
+        #[automatically_derived] impl<__S: __noex::gen_server::Accepts<#protocol>, #list>
+    };
+    let own = quote! { #name #types #clause };
+
     quote! {
-        #[automatically_derived]
-        impl<__S: __noex::gen_server::Accepts<dyn #protocol>> #from<&__noex::ServerRef<__S>> for #name {
-            fn from(server: &__noex::ServerRef<__S>) -> Self {
-                Self(#from::from(server))
+        #head ::core::clone::Clone for #own {
+            fn clone(&self) -> Self { Self(::core::clone::Clone::clone(&self.0)) }
+        }
+        #head ::core::fmt::Debug for #own {
+            fn fmt(&self, __f: &mut ::core::fmt::Formatter<'_>) -> ::core::fmt::Result {
+                __f.debug_tuple(::core::stringify!(#name)).field(&self.0).finish()
             }
         }
-        #[automatically_derived]
-        impl<__S: __noex::gen_server::Accepts<dyn #protocol>> #from<__noex::ServerRef<__S>> for #name {
-            fn from(server: __noex::ServerRef<__S>) -> Self {
-                Self(#from::from(server))
+        #head ::core::cmp::PartialEq for #own {
+            fn eq(&self, __other: &Self) -> ::core::primitive::bool { self.0 == __other.0 }
+        }
+        #head ::core::cmp::Eq for #own {}
+        #head ::core::hash::Hash for #own {
+            fn hash<__H: ::core::hash::Hasher>(&self, __state: &mut __H) {
+                ::core::hash::Hash::hash(&self.0, __state);
             }
         }
-        #[automatically_derived]
-        impl #from<#general> for #name {
-            fn from(general: #general) -> Self {
-                Self(general)
-            }
+
+        #server_head #from<&__noex::ServerRef<__S>> for #own {
+            fn from(server: &__noex::ServerRef<__S>) -> Self { Self(#from::from(server)) }
         }
-        #[automatically_derived]
-        impl #from<#name> for #general {
-            fn from(reference: #name) -> Self {
-                reference.0
-            }
+        #server_head #from<__noex::ServerRef<__S>> for #own {
+            fn from(server: __noex::ServerRef<__S>) -> Self { Self(#from::from(server)) }
         }
-        /// Gives access to the methods of `ProtocolRef`, such as `pid` and `call`.
-        #[automatically_derived]
-        impl ::core::ops::Deref for #name {
+        #head #from<#general> for #own {
+            fn from(general: #general) -> Self { Self(general) }
+        }
+        #head #from<#name #types> for #general #clause {
+            fn from(reference: #name #types) -> Self { reference.0 }
+        }
+        /// Gives access to the methods of `ProtocolRef`, such as `pid` and `cast_wait`.
+        #head ::core::ops::Deref for #own {
             type Target = #general;
 
-            fn deref(&self) -> &Self::Target {
-                &self.0
-            }
+            fn deref(&self) -> &Self::Target { &self.0 }
         }
     }
 }

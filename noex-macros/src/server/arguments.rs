@@ -135,7 +135,7 @@ fn protocols(key: &Ident, input: ParseStream<'_>) -> syn::Result<Punctuated<Path
     if content.is_empty() {
         return Err(Error::new(key.span(), hint));
     }
-    content.parse_terminated(Path::parse_mod_style, Token![,])
+    content.parse_terminated(Path::parse, Token![,])
 }
 
 fn protocol(input: ParseStream<'_>) -> syn::Result<LitStr> {

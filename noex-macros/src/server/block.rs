@@ -76,11 +76,6 @@ impl Server {
                         needs a different name: remove `protocol`";
             errors.push(Error::new(protocol.span(), hint));
         }
-        if local && let Some(protocol) = implements.first() {
-            let hint = "a local server can't implement a protocol, because messages of a protocol \
-                        can come from other nodes: remove `local` or `implements`";
-            errors.push(Error::new_spanned(protocol, hint));
-        }
 
         let functions = || functions(block);
         let init = match functions().find(|function| function.sig.ident == "init") {
@@ -250,7 +245,8 @@ pub(super) fn name_of(block: &ItemImpl) -> syn::Result<Ident> {
     Ok(last.ident.clone())
 }
 
-fn combine(errors: Vec<Error>) -> Option<Error> {
+/// Returns one error that reports all of `errors`.
+pub(crate) fn combine(errors: Vec<Error>) -> Option<Error> {
     errors.into_iter().reduce(|mut all, error| {
         all.combine(error);
         all

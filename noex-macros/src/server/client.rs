@@ -6,8 +6,7 @@ use syn::ext::IdentExt;
 
 use super::block::Server;
 use super::handler::{Handler, Kind};
-use super::messages::reply_type;
-use super::outcome::Outcome;
+use super::messages::{has_wrapped_reply, reply_type};
 
 /// Generates `trait CounterClient`, and implements it for references to the server, `Global` names,
 /// and `At`.
@@ -65,7 +64,6 @@ fn method(server: &Server, handler: &Handler) -> TokenStream {
     let ty = &server.ty;
     let enumeration = server.messages(handler.kind);
     let (_, types, _) = server.generics.split_for_impl();
-    let is_deferred = matches!(handler.outcome, Outcome::DeferredReply { .. });
     let docs = handler.documentation();
 
     let handle = Ident::new("handle", Span::mixed_site());
@@ -85,7 +83,7 @@ fn method(server: &Server, handler: &Handler) -> TokenStream {
                 )
             };
             match handler.outcome.reply() {
-                Some(reply) if server.local && !is_deferred => quote! {
+                Some(reply) if has_wrapped_reply(handler, server.local) => quote! {
                     #head -> __noex::gen_server::LocalCall<#ty, #reply, &Self, #make> {
                         ::core::convert::From::from(#call)
                     }

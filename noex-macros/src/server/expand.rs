@@ -32,10 +32,11 @@ pub(crate) fn expand(arguments: &TokenStream, item: &TokenStream) -> TokenStream
             let casts = casts::expand(&server);
             // Each protocol has a macro of the same name, which generates `impl Accepts` for this
             // server.
-            let carriers = server
-                .implements
-                .iter()
-                .map(|path| quote! { #path! { {__noex} {#path} {#arguments} {#item} } });
+            let carriers = server.implements.iter().map(|path| {
+                let root = &path.leading_colon;
+                let names = path.segments.iter().map(|segment| &segment.ident);
+                quote! { #root #(#names)::*! { {__noex} {#path} {#arguments} {#item} } }
+            });
             let flow = flow::checks(&server);
             let registration = registration::expand(&server);
             let history = history::expand(&server);

@@ -160,7 +160,7 @@ impl Handler {
     /// values, the result is a pattern.
     pub(crate) fn message(
         &self,
-        enumeration: &Ident,
+        enumeration: &impl ToTokens,
         given: &[impl ToTokens],
         reply: &impl ToTokens,
     ) -> TokenStream {

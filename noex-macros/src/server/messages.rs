@@ -38,28 +38,52 @@ pub(crate) fn expand(server: &Server) -> TokenStream {
 /// Returns the type of the reply in the message, which local servers wrap in `NodeLocal`.
 pub(crate) fn reply_type(handler: &Handler, local: bool) -> Option<TokenStream> {
     let reply = handler.outcome.reply()?;
-    let is_wrapped = local && !matches!(handler.outcome, Outcome::DeferredReply { .. });
-    Some(if is_wrapped {
+    Some(if has_wrapped_reply(handler, local) {
         quote! { __noex::gen_server::NodeLocal<#reply> }
     } else {
         quote! { #reply }
     })
 }
 
-fn message_enum(server: &Server, kind: Kind, doc: &str) -> TokenStream {
-    let name = server.messages(kind);
-    let vis = &server.vis;
-    let generics = &server.generics;
-    let clause = &server.generics.where_clause;
-    let serde = MessageSerde::new(&name, generics, server.handlers(kind));
-    let is_serializable = !server.local && kind != Kind::Continue;
-    let is_derived = is_serializable && serde.is_derived();
-    let variants = server
-        .handlers(kind)
-        .map(|handler| variant(handler, server.local, is_derived));
+/// Returns `true` if generated code wraps the reply of the handler in `NodeLocal`.
+pub(crate) fn has_wrapped_reply(handler: &Handler, local: bool) -> bool {
+    local && handler.added_reply_field().is_some()
+}
 
-    let unused = if server.has_types() {
-        unused_variant(server, is_derived)
+fn message_enum(server: &Server, kind: Kind, doc: &str) -> TokenStream {
+    // `non_exhaustive` is written as a raw identifier, so that serde does not recognise it.
+    // Otherwise the code that serde derives for a `remote` enum would need `Debug`.
+    let vis = &server.vis;
+    let head = quote! { #[doc = #doc] #[r#non_exhaustive] #vis };
+    let name = server.messages(kind);
+    enum_of(
+        &head,
+        &name,
+        &server.generics,
+        &server.handlers,
+        kind,
+        server.local,
+    )
+}
+
+/// Generates an enum with the messages of one `kind`. `head` is its attributes and its visibility.
+pub(crate) fn enum_of(
+    head: &TokenStream,
+    name: &Ident,
+    generics: &Generics,
+    handlers: &[Handler],
+    kind: Kind,
+    local: bool,
+) -> TokenStream {
+    let handlers = handlers.iter().filter(|handler| handler.kind == kind);
+    let clause = &generics.where_clause;
+    let serde = MessageSerde::new(name, generics, handlers.clone());
+    let is_serializable = !local && kind != Kind::Continue;
+    let is_derived = is_serializable && serde.is_derived();
+    let variants = handlers.map(|handler| variant(handler, local, is_derived));
+
+    let unused = if generics.type_params().next().is_some() {
+        unused_variant(generics, is_derived)
     } else {
         TokenStream::new()
     };
@@ -71,18 +95,14 @@ fn message_enum(server: &Server, kind: Kind, doc: &str) -> TokenStream {
     };
     let impls = match kind {
         Kind::Continue => None,
-        _ if server.local => Some(impl_local_serde(generics, &name)),
+        _ if local => Some(impl_local_serde(generics, name)),
         _ => Some(serde.impls()),
     };
 
-    // `non_exhaustive` is written as a raw identifier, so that serde does not recognise it.
-    // Otherwise the code that serde derives for a `remote` enum would need `Debug`.
     quote! {
-        #[doc = #doc]
         #derives
         #allow_attribute
-        #[r#non_exhaustive]
-        #vis enum #name #generics #clause {
+        #head enum #name #generics #clause {
             #(#variants,)*
             #unused
         }
@@ -91,7 +111,7 @@ fn message_enum(server: &Server, kind: Kind, doc: &str) -> TokenStream {
 }
 
 /// Generates the variant for one message, with the attributes of serde if its enum `is_derived`.
-pub(crate) fn variant(handler: &Handler, local: bool, is_derived: bool) -> TokenStream {
+pub(super) fn variant(handler: &Handler, local: bool, is_derived: bool) -> TokenStream {
     let Handler {
         variant, inputs, ..
     } = handler;
@@ -147,11 +167,8 @@ pub(crate) fn variant(handler: &Handler, local: bool, is_derived: bool) -> Token
 
 /// Generates a variant that can't be constructed. It uses all type parameters of the server,
 /// because the compiler rejects unused ones, and it is possible that no message uses them.
-fn unused_variant(server: &Server, is_derived: bool) -> TokenStream {
-    let types = server
-        .generics
-        .type_params()
-        .map(|parameter| &parameter.ident);
+fn unused_variant(generics: &Generics, is_derived: bool) -> TokenStream {
+    let types = generics.type_params().map(|parameter| &parameter.ident);
     let skip = if is_derived {
         quote! { #[serde(skip)] }
     } else {
