@@ -6,7 +6,8 @@ use noex_core::mailbox::Info;
 use noex_core::{ExitReason, Wire, report};
 
 use super::OnThread;
-use crate::{Context, Flow, GenServer, Start, unnoticed};
+use crate::call_stats::variant_name;
+use crate::{Accepted, Context, Flow, GenServer, Protocol, Start, unnoticed};
 
 /// The [`Context`] of a [`BlockingServer`]: monitors, links, timers and more.
 pub type BlockingContext<B> = Context<OnThread<B>>;
@@ -14,6 +15,8 @@ pub type BlockingContext<B> = Context<OnThread<B>>;
 /// A server with its own thread, on which its callbacks can block or compute for a long time. Other
 /// processes use it like any [`GenServer`]: references, calls, names, links, timers, stopping and
 /// supervision are the same. The state never leaves its thread, so it need not be `Send`.
+///
+/// `#[noex::server(blocking)]` implements this trait.
 ///
 /// Use it for a database without an async client, a device or a solver, but not for large numbers
 /// of servers, because each one needs a thread. When a server is killed, other processes see it end
@@ -59,6 +62,13 @@ pub trait BlockingServer: Sized + 'static {
     type Call: Wire;
     /// The casts that the server handles, see [`GenServer::Cast`].
     type Cast: Wire;
+
+    #[doc(hidden)]
+    const IS_LOCAL: bool = false;
+    #[doc(hidden)]
+    const MUTATING_CALLS: &'static [&'static str] = &[];
+    #[doc(hidden)]
+    const HAS_TERMINATE: bool = false;
 
     /// Creates the state, on the new thread.
     ///
@@ -123,6 +133,16 @@ pub trait BlockingServer: Sized + 'static {
         type_name::<Self>()
     }
 
+    #[doc(hidden)]
+    fn call_name(call: &Self::Call) -> &'static str {
+        variant_name(call)
+    }
+
+    #[doc(hidden)]
+    fn protocols() -> &'static [Accepted<OnThread<Self>>] {
+        &[]
+    }
+
     /// See [`GenServer::start`]. To call the server by name or pid, use `OnThread::<B>::call`.
     fn start(args: Self::Args) -> Start<OnThread<Self>> {
         <OnThread<Self> as GenServer>::start(args)
@@ -132,4 +152,13 @@ pub trait BlockingServer: Sized + 'static {
     fn start_link(args: Self::Args) -> Start<OnThread<Self>> {
         <OnThread<Self> as GenServer>::start_link(args)
     }
+}
+
+/// Like [`Accepts`](crate::Accepts). A program can't implement that for an [`OnThread`] if the protocol
+/// is from another crate.
+#[doc(hidden)]
+pub trait AcceptsOnThread<P: Protocol + ?Sized>: BlockingServer {
+    fn wrap_call(call: P::Call) -> Self::Call;
+    fn wrap_cast(cast: P::Cast) -> Self::Cast;
+    fn unwrap_cast(cast: Self::Cast) -> Option<P::Cast>;
 }

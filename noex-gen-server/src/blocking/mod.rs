@@ -5,6 +5,6 @@ mod call;
 mod server;
 mod thread;
 
-pub use blocking_server::{BlockingContext, BlockingServer};
+pub use blocking_server::{AcceptsOnThread, BlockingContext, BlockingServer};
 pub use call::{call, call_detailed, call_within, cast};
 pub use server::OnThread;

@@ -11,8 +11,8 @@ use noex_core::{ExitReason, Panic, ReplyTo};
 use tokio::sync::oneshot;
 
 use super::thread::{Job, JobResult, QueuedJob, start};
-use super::{BlockingContext, BlockingServer};
-use crate::{Flow, GenServer};
+use super::{AcceptsOnThread, BlockingContext, BlockingServer};
+use crate::{Accepted, Accepts, Flow, GenServer, Protocol};
 
 /// The server that runs a [`BlockingServer`]. Started by [`BlockingServer::start`].
 ///
@@ -53,6 +53,10 @@ impl<B: BlockingServer> GenServer for OnThread<B> {
     type Args = B::Args;
     type Call = B::Call;
     type Cast = B::Cast;
+
+    const IS_LOCAL: bool = B::IS_LOCAL;
+    const MUTATING_CALLS: &'static [&'static str] = B::MUTATING_CALLS;
+    const HAS_TERMINATE: bool = B::HAS_TERMINATE;
 
     async fn init(args: B::Args, cx: &mut BlockingContext<B>) -> Result<Self, ExitReason> {
         let thread = start(cx.clone_for_thread())?;
@@ -108,6 +112,29 @@ impl<B: BlockingServer> GenServer for OnThread<B> {
 
     fn protocol() -> &'static str {
         B::protocol()
+    }
+
+    fn call_name(call: &B::Call) -> &'static str {
+        B::call_name(call)
+    }
+
+    fn protocols() -> &'static [Accepted<Self>] {
+        B::protocols()
+    }
+}
+
+#[diagnostic::do_not_recommend]
+impl<P: Protocol + ?Sized, B: AcceptsOnThread<P>> Accepts<P> for OnThread<B> {
+    fn wrap_call(call: P::Call) -> B::Call {
+        B::wrap_call(call)
+    }
+
+    fn wrap_cast(cast: P::Cast) -> B::Cast {
+        B::wrap_cast(cast)
+    }
+
+    fn unwrap_cast(cast: B::Cast) -> Option<P::Cast> {
+        B::unwrap_cast(cast)
     }
 }
 

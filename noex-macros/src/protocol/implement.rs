@@ -75,12 +75,17 @@ pub(crate) fn implement(input: TokenStream) -> TokenStream {
     let message = local("message");
     let (parameters, _, clause) = parts.server.generics.split_for_impl();
     let allow_attribute = Server::allow_attribute();
+    let accepts = if parts.server.blocking {
+        quote! { __noex::blocking::AcceptsOnThread }
+    } else {
+        quote! { __noex::gen_server::Accepts }
+    };
     quote! {
         #(#errors)*
         #[automatically_derived]
         #allow_attribute
         #[allow(unreachable_patterns)]
-        impl #parameters __noex::gen_server::Accepts<dyn #path> for #ty #clause {
+        impl #parameters #accepts<dyn #path> for #ty #clause {
             fn wrap_call(#message: <dyn #path as __noex::gen_server::Protocol>::Call) -> Self::Call {
                 #wrap_call
             }

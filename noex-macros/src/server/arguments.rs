@@ -9,6 +9,8 @@ use syn::{Error, Expr, Ident, LitStr, Path, Token, Type, Visibility, parenthesiz
 pub(crate) struct Arguments {
     /// The keyword `local`: messages stay on this node, so they don't have to be serializable.
     pub(crate) local: bool,
+    /// The keyword `blocking`: the server has a thread of its own.
+    pub(crate) blocking: bool,
     /// The keyword `debug`, which makes `describe` return the `Debug` output of the state.
     pub(crate) debug: Option<Ident>,
     /// The keyword `entity`: there is one server for each key.
@@ -37,6 +39,7 @@ impl Parse for Arguments {
     fn parse(input: ParseStream<'_>) -> syn::Result<Self> {
         let mut arguments = Self {
             local: false,
+            blocking: false,
             debug: None,
             entity: None,
             idle_timeout: None,
@@ -54,6 +57,7 @@ impl Parse for Arguments {
             let key: Ident = input.parse()?;
             match key.to_string().as_str() {
                 "local" => arguments.local = true,
+                "blocking" => arguments.blocking = true,
                 "debug" => arguments.debug = Some(key),
                 "entity" => arguments.entity = Some(key),
                 "movable" => arguments.movable = Some(key),
@@ -84,8 +88,8 @@ impl Parse for Arguments {
                     arguments.vis = input.parse()?;
                 }
                 _ => {
-                    let hint = "unknown argument; write `local`, `debug`, `entity`, `movable`, \
-                                `durable`, `format = 1`, `log = Entry`, \
+                    let hint = "unknown argument; write `local`, `blocking`, `debug`, `entity`, \
+                                `movable`, `durable`, `format = 1`, `log = Entry`, \
                                 `idle_timeout = Duration::from_secs(60)`, \
                                 `message_timeout = Duration::from_secs(60)`, \
                                 `protocol = \"name\"`, `implements(Store)`, \

@@ -8,6 +8,7 @@ use syn::{
 };
 
 use super::arguments::Arguments;
+use super::blocking;
 use super::handler::{Handler, Kind};
 use super::history::History;
 use super::init::Init;
@@ -30,6 +31,7 @@ pub(crate) struct Server {
     pub(crate) generics: Generics,
     pub(crate) vis: Visibility,
     pub(crate) local: bool,
+    pub(crate) blocking: bool,
     pub(crate) debug: Option<Ident>,
     pub(crate) entity: Option<Ident>,
     pub(crate) idle_timeout: Option<Expr>,
@@ -56,6 +58,9 @@ impl Server {
         let migrations = migration::read_all(&arguments, block, &mut errors);
         let history = History::read(&arguments, block, &mut errors);
         let jobs = jobs::read_all(&arguments, block, &mut errors);
+        if arguments.blocking {
+            blocking::check(&arguments, block, &mut errors);
+        }
 
         let Arguments {
             local,
@@ -115,6 +120,7 @@ impl Server {
                 debug,
                 entity,
                 idle_timeout,
+                blocking: arguments.blocking,
                 message_timeout: arguments.message_timeout,
                 movable: arguments.movable,
                 durable: arguments.durable,
@@ -130,6 +136,16 @@ impl Server {
             }),
             (_, Some(errors)) => Err(errors),
             (None, None) => unreachable!("an invalid `init` adds an error"),
+        }
+    }
+
+    /// Returns the type that implements `GenServer`.
+    pub(crate) fn process_type(&self) -> TokenStream {
+        let ty = &self.ty;
+        if self.blocking {
+            quote! { __noex::blocking::OnThread<#ty> }
+        } else {
+            quote! { #ty }
         }
     }
 

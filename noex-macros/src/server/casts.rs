@@ -46,6 +46,9 @@ pub(crate) fn expand(server: &Server) -> TokenStream {
 
 /// Generates `HAS_CASTS`. For a server without casts, the store is not scanned for messages.
 pub(crate) fn has_casts(server: &Server) -> TokenStream {
+    if server.blocking {
+        return TokenStream::new();
+    }
     let has_casts = server.handlers(Kind::Cast).next().is_some();
     quote! { const HAS_CASTS: ::core::primitive::bool = #has_casts; }
 }

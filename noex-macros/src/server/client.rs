@@ -15,7 +15,7 @@ use super::messages::{has_wrapped_reply, reply_type};
 /// have the methods of all servers in scope.
 pub(crate) fn expand(server: &Server) -> TokenStream {
     let name = server.client();
-    let ty = &server.ty;
+    let ty = server.process_type();
     let vis = &server.vis;
     let generics = &server.generics;
     let clause = &server.generics.where_clause;
@@ -61,7 +61,7 @@ pub(crate) fn expand(server: &Server) -> TokenStream {
 
 fn method(server: &Server, handler: &Handler) -> TokenStream {
     let name = &handler.name;
-    let ty = &server.ty;
+    let ty = server.process_type();
     let enumeration = server.messages(handler.kind);
     let (_, types, _) = server.generics.split_for_impl();
     let docs = handler.documentation();

@@ -39,10 +39,15 @@ pub(crate) fn expand(server: &Server) -> TokenStream {
 
     let allow_attribute = Server::allow_attribute();
     let is_local = server.local;
+    let server_trait = if server.blocking {
+        quote! { __noex::blocking::BlockingServer }
+    } else {
+        quote! { __noex::GenServer }
+    };
     quote! {
         #[automatically_derived]
         #allow_attribute
-        impl #parameters __noex::GenServer for #ty #clause {
+        impl #parameters #server_trait for #ty #clause {
             type Args = #arguments;
             type Call = #calls #types;
             type Cast = #casts #types;
@@ -55,6 +60,17 @@ pub(crate) fn expand(server: &Server) -> TokenStream {
 /// Returns an identifier for the generated code that can't conflict with the user's names.
 fn local(name: &str) -> Ident {
     Ident::new(name, Span::mixed_site())
+}
+
+/// Generates the signature of a callback without its result. `cx` follows the `inputs`.
+fn callback(server: &Server, name: &str, inputs: &TokenStream) -> TokenStream {
+    let name = format_ident!("{name}");
+    let cx = local("cx");
+    if server.blocking {
+        quote! { fn #name(#inputs, #cx: &mut __noex::blocking::BlockingContext<Self>) }
+    } else {
+        quote! { async fn #name(#inputs, #cx: &mut __noex::Context<Self>) }
+    }
 }
 
 fn init(server: &Server) -> TokenStream {
@@ -85,11 +101,9 @@ fn init(server: &Server) -> TokenStream {
     };
 
     let continues = first_continuation(server);
+    let head = callback(server, "init", &quote! { #arguments: Self::Args });
     quote! {
-        async fn init(
-            #arguments: Self::Args,
-            #cx: &mut __noex::Context<Self>,
-        ) -> ::core::result::Result<Self, __noex::ExitReason> {
+        #head -> ::core::result::Result<Self, __noex::ExitReason> {
             let #pattern = #arguments;
             #continues
             #made
@@ -136,12 +150,11 @@ fn handle_messages(server: &Server, kind: Kind) -> TokenStream {
     }
 
     let (method, ty) = if is_call {
-        (format_ident!("handle_call"), quote! { Self::Call })
+        ("handle_call", quote! { Self::Call })
     } else {
-        (format_ident!("handle_cast"), quote! { Self::Cast })
+        ("handle_cast", quote! { Self::Cast })
     };
 
-    let cx = local("cx");
     let message = local("message");
     let checks = if is_call && !server.local {
         checks(&server.handlers, &server.generics)
@@ -151,12 +164,9 @@ fn handle_messages(server: &Server, kind: Kind) -> TokenStream {
     let arms = server.handlers(kind).map(|handler| arm(server, handler));
     let never = unused_arm(server, kind);
 
+    let head = callback(server, method, &quote! { &mut self, #message: #ty });
     quote! {
-        async fn #method(
-            &mut self,
-            #message: #ty,
-            #cx: &mut __noex::Context<Self>,
-        ) -> __noex::Flow {
+        #head -> __noex::Flow {
             use __noex::__private::NoMessage as _;
             #checks
             match #message { #(#arms)* #never }
@@ -321,12 +331,13 @@ fn handle_info(server: &Server) -> TokenStream {
         .filter(|handler| is_named_info(handler))
         .map(|handler| arm(handler, "any_info_as"));
 
+    let head = callback(
+        server,
+        "handle_info",
+        &quote! { &mut self, #info: __noex::Info },
+    );
     quote! {
-        async fn handle_info(
-            &mut self,
-            #info: __noex::Info,
-            #cx: &mut __noex::Context<Self>,
-        ) -> __noex::Flow {
+        #head -> __noex::Flow {
             #(#typed)*
             #(#others)*
             __noex::__private::unhandled(#cx, &#info)
@@ -353,12 +364,14 @@ fn handle_continue(server: &Server) -> TokenStream {
         .map(|handler| arm(server, handler));
     let never = unused_arm(server, Kind::Continue);
 
+    let boxed = quote! { ::std::boxed::Box<dyn ::core::any::Any + ::core::marker::Send> };
+    let head = callback(
+        server,
+        "handle_continue",
+        &quote! { &mut self, #value: #boxed },
+    );
     quote! {
-        async fn handle_continue(
-            &mut self,
-            #value: ::std::boxed::Box<dyn ::core::any::Any + ::core::marker::Send>,
-            #cx: &mut __noex::Context<Self>,
-        ) -> __noex::Flow {
+        #head -> __noex::Flow {
             let #message: #enumeration #types = match #value.downcast() {
                 ::core::result::Result::Ok(#message) => *#message,
                 ::core::result::Result::Err(_) => {
@@ -384,17 +397,17 @@ fn terminate(server: &Server) -> TokenStream {
     let Some(handler) = server.handlers(Kind::Terminate).next() else {
         return TokenStream::new();
     };
-    let cx = local("cx");
     let reason = local("reason");
     let reasons = vec![reason.clone(); handler.inputs.len()];
     let handled = handled(handler, &reasons);
+    let head = callback(
+        server,
+        "terminate",
+        &quote! { &mut self, #reason: &__noex::ExitReason },
+    );
     quote! {
         const HAS_TERMINATE: ::core::primitive::bool = true;
-        async fn terminate(
-            &mut self,
-            #reason: &__noex::ExitReason,
-            #cx: &mut __noex::Context<Self>,
-        ) {
+        #head {
             #handled
         }
     }
@@ -428,8 +441,9 @@ fn protocols(server: &Server) -> TokenStream {
     let accepted = server.implements.iter().map(
         |path| quote_spanned! { path.span()=> __noex::gen_server::Accepted::of::<dyn #path>() },
     );
+    let process = server.process_type();
     quote! {
-        fn protocols() -> &'static [__noex::gen_server::Accepted<Self>] {
+        fn protocols() -> &'static [__noex::gen_server::Accepted<#process>] {
             const { &[#(#accepted),*] }
         }
     }

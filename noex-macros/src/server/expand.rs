@@ -8,12 +8,13 @@ use super::arguments::Arguments;
 use super::block::Server;
 use super::handler::Kind;
 use super::{
-    casts, client, dispatch, entity, flow, history, jobs, messages, migration, registration, stub,
+    blocking, casts, client, dispatch, entity, flow, history, jobs, messages, migration,
+    registration, stub,
 };
 
 /// Returns the expansion, or the errors and a stub of the server.
 pub(crate) fn expand(arguments: &TokenStream, item: &TokenStream) -> TokenStream {
-    let block = match impl_block(item.clone()) {
+    let mut block = match impl_block(item.clone()) {
         Ok(block) => block,
         Err(error) => {
             let error = error.to_compile_error();
@@ -27,7 +28,11 @@ pub(crate) fn expand(arguments: &TokenStream, item: &TokenStream) -> TokenStream
     let generated = match server {
         Ok((entity, server)) => {
             let messages = messages::expand(&server);
-            let client = client::expand(&server);
+            let mut client = client::expand(&server);
+            if server.blocking {
+                client.extend(blocking::functions_of_type(&server));
+                blocking::adapt_contexts(&mut block);
+            }
             let dispatch = dispatch::expand(&server);
             let casts = casts::expand(&server);
             // Each protocol has a macro of the same name, which generates `impl Accepts` for this

@@ -26,6 +26,7 @@ pub(crate) mod messages;
 pub(crate) mod message_serde;
 mod dispatch;
 mod client;
+mod blocking;
 mod casts;
 mod entity;
 mod jobs;

@@ -158,7 +158,8 @@ pub(crate) fn is_context(ty: &Type) -> bool {
         return false;
     };
     !is_static(reference)
-        && last_segment(&reference.elem).is_some_and(|(name, _)| name == "Context")
+        && last_segment(&reference.elem)
+            .is_some_and(|(name, _)| name == "Context" || name == "BlockingContext")
 }
 
 /// Returns `true` if the type is named `Flow`, and can be that of noex.
