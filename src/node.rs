@@ -52,7 +52,7 @@ const PROGRESS_INTERVAL: Duration = Duration::from_secs(3);
 ///
 /// The node is the [current](Self::current) one for all code on the tokio runtime that started it.
 /// A program can run several nodes. If they share a runtime, a node is the current one only in its
-/// own processes, and while it is [entered](Self::enter).
+/// own processes, [`within`](Self::within) it, and while it is [entered](Self::enter).
 ///
 /// # Examples
 /// ```
@@ -116,11 +116,22 @@ impl Node {
     ///
     /// It has no port, no configuration and no other nodes. Everything that works within one node
     /// works, including [`Global`](crate::Global) names and groups.
-    #[expect(clippy::missing_panics_doc, reason = "a new node has no other servers")]
     pub async fn start_local() -> Self {
+        Self::start_alone(LocalNode::start).await
+    }
+
+    /// Like [`start_local`](Self::start_local), for a library that uses noex inside.
+    ///
+    /// This node is only the current one in its own processes, [`within`](Self::within) it, and while
+    /// it is [entered](Self::enter). So a node of the program stays the current one of the runtime.
+    pub async fn start_private() -> Self {
+        Self::start_alone(LocalNode::start_private).await
+    }
+
+    async fn start_alone(start: fn(NodeId) -> LocalNode) -> Self {
         let id = NodeId::new("local", "localhost", 1).expect("this id is valid");
-        let local = LocalNode::start(id);
-        let registry = start_servers(&local).await;
+        let local = start(id);
+        let registry = task::within(&local, start_servers(&local)).await;
         Self::new(local.clone(), registry, Cluster::alone(&local))
     }
 
@@ -185,10 +196,17 @@ impl Node {
     }
 
     /// Makes this the current node of the thread until the guard is dropped. This is needed on
-    /// threads outside of its tokio runtime, and if the runtime has several nodes.
+    /// threads outside of its tokio runtime, and if the runtime has several nodes. In async code, use
+    /// [`within`](Self::within).
     #[must_use = "the node is current while the guard lives"]
     pub fn enter(&self) -> EnterGuard {
         self.0.local.enter()
+    }
+
+    /// Runs `future` with this node as the current one. Unlike the guard of [`enter`](Self::enter),
+    /// this does not affect other tasks while the future waits.
+    pub async fn within<F: IntoFuture>(&self, future: F) -> F::Output {
+        task::within(self.local(), async { future.await }).await
     }
 
     /// Returns the identity of this node.

@@ -201,7 +201,8 @@ impl<S: GenServer> Context<S> {
         ServerRef::local(Arc::clone(&self.process))
     }
 
-    /// Returns the node on which the server runs.
+    /// Returns the part of the server's node that runs its processes. For the `Node` itself, with its
+    /// registry and its cluster, call `Node::current()`.
     #[must_use]
     pub fn node(&self) -> &LocalNode {
         self.process.node()

@@ -129,12 +129,25 @@ impl LocalNode {
         Self::start_controlled(id, Creation::random(), TestControl::default())
     }
 
+    /// Like [`start`](Self::start), for a node that does not count as one of its runtime.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn start_private(id: NodeId) -> Self {
+        Self::new(id, Creation::random(), TestControl::default())
+    }
+
     /// Starts a node that tests can control through `test_control`.
     pub(crate) fn start_controlled(
         id: NodeId,
         creation: Creation,
         test_control: TestControl,
     ) -> Self {
+        let node = Self::new(id, creation, test_control);
+        runtimes::add(&node);
+        node
+    }
+
+    fn new(id: NodeId, creation: Creation, test_control: TestControl) -> Self {
         install_hook();
         let runtime = Handle::current();
 
@@ -181,8 +194,6 @@ impl LocalNode {
         let weak = node.downgrade();
         // The task ends by itself, after the node is dropped and its last call is over.
         drop(node.spawn_task(Box::pin(async move { sweep.run(weak).await })));
-
-        runtimes::add(&node);
         node
     }
 
