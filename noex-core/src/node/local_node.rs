@@ -112,7 +112,7 @@ pub(super) struct Inner {
 
 impl Drop for Inner {
     fn drop(&mut self) {
-        runtimes::remove(&self.runtime, self.creation);
+        runtimes::remove(self);
         self.timers_task.abort();
         self.deadlines.close();
     }

@@ -1,14 +1,17 @@
 //! The nodes of each tokio runtime, for code that belongs to no process and has entered no node.
 
+use std::ptr;
+
 use parking_lot::RwLock;
 use tokio::runtime::{Handle, Id};
 
+use super::local_node::Inner;
 use super::{LocalNode, WeakNode};
-use crate::id::Creation;
 
 struct Started {
     runtime: Id,
-    creation: Creation,
+    /// Identifies the node. Its creation does not, because test clusters with one seed repeat it.
+    address: usize,
     node: WeakNode,
 }
 
@@ -18,17 +21,15 @@ static STARTED: RwLock<Vec<Started>> = RwLock::new(Vec::new());
 pub(super) fn add(node: &LocalNode) {
     STARTED.write().push(Started {
         runtime: node.runtime().id(),
-        creation: node.creation(),
+        address: ptr::from_ref(node.inner()).addr(),
         node: node.downgrade(),
     });
 }
 
-/// Removes a node, if it was not removed before. Also compares the runtime, because nodes of
-/// different tests can have the same creation.
-pub(super) fn remove(runtime: &Handle, node: Creation) {
-    let runtime = runtime.id();
-    let is_other = |started: &Started| started.runtime != runtime || started.creation != node;
-    STARTED.write().retain(is_other);
+/// Removes a node, if it was not removed before.
+pub(super) fn remove(node: &Inner) {
+    let address = ptr::from_ref(node).addr();
+    STARTED.write().retain(|started| started.address != address);
 }
 
 /// Returns the node of the runtime that this code runs in. Returns `None` if the runtime has no

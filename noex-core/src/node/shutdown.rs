@@ -69,7 +69,7 @@ impl LocalNode {
     pub async fn stop_processes(&self, each: Duration, total: Duration) -> usize {
         let killed = self.stop_processes_except(None, each, total).await;
         self.flush_log();
-        runtimes::remove(self.runtime(), self.creation());
+        runtimes::remove(self.inner());
         killed
     }
 
@@ -138,7 +138,7 @@ impl LocalNode {
     /// [`current`](Self::current) no longer finds this node through its tokio runtime.
     #[doc(hidden)]
     pub fn kill_processes(&self) {
-        runtimes::remove(self.runtime(), self.creation());
+        runtimes::remove(self.inner());
         for table in self.all_tables() {
             table.abandon(self);
         }
