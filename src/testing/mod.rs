@@ -6,6 +6,8 @@
 //! connections, and freeze or kill nodes. With tokio's [paused clock], a test that simulates
 //! minutes takes milliseconds.
 //!
+//! [`node`] is the set-up for a test of one server.
+//!
 //! [`explore`] searches for the crashes, delays and failures under which a program with durable
 //! servers goes wrong. [`crash_at_each_commit`] only crashes, but at every commit.
 //!
@@ -113,7 +115,7 @@ mod explore;
 pub use crash_test::crash_at_each_commit;
 pub use delivered::delivered;
 pub use explore::{Explore, Explored, Transaction, explore, quiet, request};
-pub use test_cluster::{TestCluster, cluster, cluster_with_seed};
+pub use test_cluster::{TestCluster, cluster, cluster_with_seed, node};
 
 #[doc(hidden)]
 pub use crate::simulated_store::{Fate, Interceptor};

@@ -33,6 +33,20 @@ const REST_TIME: Duration = Duration::from_millis(500);
 /// The names and groups that a node knows, with their processes.
 type Known = Vec<(Arc<str>, Vec<Pid>)>;
 
+/// Starts one node, "a", with a store in memory. It is the current node of the test for as long as
+/// the result is kept and has no other node, so the test needs no [`run_on`](TestCluster::run_on).
+///
+/// # Examples
+/// See "Testing in depth" in [the guide](crate::guide).
+#[expect(clippy::missing_panics_doc, reason = "a new store has no faults")]
+#[must_use = "the node ends when this is dropped: write `let _node = …`"]
+pub async fn node() -> TestCluster {
+    let net = TestCluster::new(SEED_DEFAULT);
+    net.start("a").await;
+    net.open_store("a").await.expect("a new store opens");
+    net
+}
+
 /// Starts a cluster of `size` nodes, which know each other. They are named "a", "b", "c" and so on.
 pub async fn cluster(size: usize) -> TestCluster {
     cluster_with_seed(size, SEED_DEFAULT).await
@@ -43,16 +57,7 @@ pub async fn cluster(size: usize) -> TestCluster {
 /// To find bugs that depend on the order of events, run a test with many seeds. Print each seed, so
 /// that you can repeat the run that fails.
 pub async fn cluster_with_seed(size: usize, seed: u64) -> TestCluster {
-    let rest = Rest::default();
-    let network = Arc::new(Network::new(seed));
-    let store = SimulatedStore::new(seed, rest.clone(), network.clock(NO_NODE));
-    let net = TestCluster {
-        _rest_guard: RestGuard::start(rest.clone(), &network, store.clone()),
-        network,
-        nodes: Mutex::default(),
-        store,
-        rest,
-    };
+    let net = TestCluster::new(seed);
     for index in 0..size {
         net.start(&name(index)).await;
     }
@@ -86,6 +91,19 @@ pub struct TestCluster {
 }
 
 impl TestCluster {
+    fn new(seed: u64) -> Self {
+        let rest = Rest::default();
+        let network = Arc::new(Network::new(seed));
+        let store = SimulatedStore::new(seed, rest.clone(), network.clock(NO_NODE));
+        Self {
+            _rest_guard: RestGuard::start(rest.clone(), &network, store.clone()),
+            network,
+            nodes: Mutex::default(),
+            store,
+            rest,
+        }
+    }
+
     /// Runs `future` on the node `name`, which is the [current](Node::current) node of its code.
     ///
     /// While the node is frozen, the future waits.
