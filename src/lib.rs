@@ -618,8 +618,8 @@ pub mod gen_server {
     pub use noex_gen_server::{
         Accepted, Accepts, Address, At, Call, CallError, CallFailure, CallIfExists, CallMany,
         CallManyOutcome, CallOnce, CastError, CastWait, Context, Dest, Detailed, Flow, GenServer,
-        HasKey, Inspect, Migration, Name, Protocol, ProtocolCall, ProtocolRef, ReplyTo, Retry,
-        ServerRef, Start, StartError, StateCodec, Stop, Until, Whereis,
+        HasKey, Inspect, Migration, Name, Protocol, ProtocolCall, ProtocolCastWait, ProtocolRef,
+        ReplyTo, Retry, ServerRef, Start, StartError, StateCodec, Stop, StopOnDrop, Until, Whereis,
     };
 }
 
@@ -701,10 +701,10 @@ pub mod prelude {
 pub mod __private {
     pub use crate::init_error::{BoxedError, InitError, TextError, exit_reason};
     pub use crate::private::{
-        ForThen, IsCast, JobFunctions, Module, NoMessage, NoStepType, OtherType, Pair, Probe,
-        ReplyOf, SameAs, SameReply, any_info_as, convert_back, debug_text, durable_codec, for_then,
-        info_as, is_message, name_program, own_info_as, refuse_decode, refuse_encode, require_send,
-        same, same_reply, state_codec, unhandled, unhandled_continue,
+        ForThen, IsCast, JobFunctions, Module, NoMessage, NoReply, NoStepType, OtherType, Pair,
+        Probe, ReplyOf, SameAs, SameReply, any_info_as, convert_back, debug_text, durable_codec,
+        for_then, info_as, is_message, name_program, own_info_as, refuse_decode, refuse_encode,
+        require_send, same, same_reply, state_codec, unhandled, unhandled_continue,
     };
     pub use crate::run::{run, run_with_logging};
     pub use crate::store_check::{DurableType, JobsOfType};
@@ -713,6 +713,7 @@ pub mod __private {
     pub use noex_core::key::KeyCodec;
     pub use noex_durable::{JobFunction, StepType, StepWitness};
     pub use noex_gen_server::durable::{JobOptions, NewJob, Per, Rate};
+    pub use noex_gen_server::unnoticed::failed;
     pub use noex_macros::implement;
     #[cfg(feature = "entities")]
     pub use noex_placement::entity::{JobCall, JobResult, job_function};
