@@ -1,4 +1,4 @@
-//! `implements` together with `local`, and `implements` without a protocol.
+//! A local server for a call that is not local, and `implements` without a protocol.
 
 #![allow(unused)]
 

@@ -1,11 +1,12 @@
-//! Protocols with a type parameter, a supertrait, an associated type, or an unknown argument.
+//! Protocols with a const parameter, a supertrait, an associated type, an unknown argument, a name
+//! for several types, or a cast that returns a `Result`.
 
 #![allow(unused)]
 
 use noex::prelude::*;
 
 #[noex::protocol]
-trait Store<T> {
+trait Store<const N: usize> {
     #[call]
     fn get(&self, key: String) -> u64;
 }
@@ -18,10 +19,22 @@ trait Audited: Send {
     fn done(&self) -> u64;
 }
 
-#[noex::protocol(local)]
+#[noex::protocol(remote)]
 trait Counter {
     #[call]
     fn count(&self) -> u64;
+}
+
+#[noex::protocol(name = "sink")]
+trait Sink<T> {
+    #[cast]
+    fn put(&mut self, item: T);
+}
+
+#[noex::protocol]
+trait Writer<T> {
+    #[cast]
+    fn write(&mut self, item: T) -> std::io::Result<()>;
 }
 
 fn main() {}

@@ -3,3 +3,8 @@
 #![expect(clippy::unwrap_used, reason = "test helpers may panic, like tests")]
 
 mod streams;
+mod errors;
+mod owners;
+mod recipients;
+mod blocking;
+mod nodes;
