@@ -11,6 +11,7 @@ mod cluster;
 mod import;
 mod load;
 mod orders;
+mod pipeline;
 mod scheduler;
 mod task_queue;
 mod collector;

@@ -1,0 +1,32 @@
+//! The example `pipeline`.
+
+use rustix::process::Signal;
+
+use crate::examples::support::{Example, command, poll};
+
+#[test]
+fn contract_c88_a_pipeline_loses_no_item_when_its_source_ends() {
+    let mut pipeline = Example::spawn(command("pipeline").arg("500"));
+    pipeline.wait_for_success();
+    assert_eq!(printed(&pipeline), Vec::from_iter(1..=500));
+    assert!(pipeline.output().contains("492 = [2, 2, 3, 41]"));
+}
+
+#[test]
+fn contract_c88_a_pipeline_loses_no_item_when_it_is_stopped() {
+    let mut pipeline = Example::spawn(&mut command("pipeline"));
+    poll(|| printed(&pipeline).get(100).copied());
+    pipeline.signal(Signal::INT);
+    pipeline.wait_for_success();
+    let count = pipeline.logged("numbers read")[0]["count"]
+        .as_u64()
+        .unwrap();
+    assert_eq!(printed(&pipeline), Vec::from_iter(1..=count));
+}
+
+fn printed(pipeline: &Example) -> Vec<u64> {
+    let number = |line: &str| line.split_once(" = ")?.0.parse().ok();
+    let mut numbers = Vec::from_iter(pipeline.output().lines().filter_map(number));
+    numbers.sort_unstable();
+    numbers
+}
