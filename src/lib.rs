@@ -339,6 +339,10 @@ pub use noex_macros::main;
 /// Methods and parameters can have [`#[serde(…)]`](macro@server#changing-a-message). Those of the
 /// trait apply to the messages of the protocol, and those of a handler to the server's own.
 ///
+/// The trait can have type parameters, which get the bound [`Wire`], or `Send + 'static` with `local`.
+/// A server then declares `implements(Sink<u64>)`. Such a protocol has no `name`: other nodes know it
+/// by its path and those of its types.
+///
 /// # Calls through a reference
 ///
 /// Calls through a protocol reference have the same time-outs as all other calls, and fail with
@@ -347,6 +351,8 @@ pub use noex_macros::main;
 ///
 /// # Arguments
 ///
+/// - `local`: messages stay on their node, and can contain anything that is `Send`. If the protocol
+///   has calls, its servers must be `local` too.
 /// - `name = "store"`: the name of the protocol on the wire, instead of the path of the trait. Set
 ///   it to keep the protocol compatible when the trait moves to another module.
 /// - `crate = actors`: the path of this crate, if the dependency is renamed or re-exported.
@@ -436,6 +442,10 @@ pub use noex_macros::protocol;
 ///   parameters also runs right after `init`, and after a move. It returns nothing or [`Flow`].
 /// - `#[terminate]` runs last; see [`GenServer::terminate`]. It can take `reason: &ExitReason`.
 ///
+/// `#[cast]`, `#[info]` and `#[continue_]` handlers can also return `Result<(), E>` or
+/// `Result<Flow, E>`, with the same errors as `init`. An `Err` is a [`Flow::Stop`] with the error and
+/// its causes. So a durable server still commits the handler's changes.
+///
 /// A durable server can also have `#[view] fn view(&self) -> Summary`, which returns what
 /// [queries](store::HasView) see of its state. A durable entity can have functions with `#[job]`; see
 /// [`job`].
@@ -464,6 +474,9 @@ pub use noex_macros::protocol;
 ///   another node fails with [`CallError::LocalOnly`]. A handler that replies later takes a
 ///   `ReplyTo<NodeLocal<R>>`. If only one field must stay on the node, wrap it in [`NodeLocal`]
 ///   instead.
+/// - `blocking`: the server has [a thread of its own](blocking::BlockingServer). Its handlers are not
+///   async, and its state need not be `Send`. Its references are `ServerRef<OnThread<Counter>>`, and
+///   within the block, a parameter `&mut Context<Self>` is a [`blocking::BlockingContext`].
 /// - `entity`: there is [a server for each key](entity). The first parameter of `init` is the key.
 ///   The others are passed to [`host`](entity::Entity::host).
 /// - `idle_timeout = Duration::from_secs(60)`: an entity stops after this time without a message.
