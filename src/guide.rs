@@ -35,6 +35,12 @@ mod in_production {}
 #[doc = include_str!("../docs/guide/servers.md")]
 mod servers {}
 
+#[doc = include_str!("../docs/guide/streams.md")]
+mod streams {}
+
+#[doc = include_str!("../docs/guide/in-an-existing-program.md")]
+mod in_an_existing_program {}
+
 #[doc = include_str!("../docs/guide/names.md")]
 mod names {}
 
