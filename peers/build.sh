@@ -18,6 +18,8 @@ build_tools() {
     if [ "$1" = remote ]; then
         build_rust harness pacer
         build_rust delayed-link delayed-link
+    elif [ "$1" = chat ]; then
+        build_rust fanout chat
     fi
 }
 
@@ -43,7 +45,7 @@ build_peer() {
     if [ "$1" = restate-peer ]; then
         return
     elif [ "$1" = erlang-peer ]; then
-        build_erlang
+        build_erlang "$2"
     elif [ "$2" = -remote ] && grep -q '^remote = ' "$1/Cargo.toml"; then
         build_rust "$1" "$1$2" remote
     else
@@ -66,10 +68,11 @@ has_erlang() {
         [ "$release" -ge 25 ]
 }
 
+# Takes the suffix of the program.
 build_erlang() {
     mkdir -p "$bins/ebin"
     erlc -o "$bins/ebin" erlang-peer/*.erl
-    cp erlang-peer/main.escript "$bins/erlang-peer-remote"
+    cp erlang-peer/main.escript "$bins/erlang-peer$1"
     create_certificates "$bins/tls"
 }
 

@@ -13,10 +13,17 @@ main(Arguments) ->
     Flags = Transport ++ tuning(Figure) ++ flags(),
     Server = start_node(server, Flags),
     Client = start_node(client, ["-dist_listen", "false" | Flags]),
-    {ok, Counter} = peer:call(Server, counter, start, []),
-    Results = peer:call(Client, workloads, measure, [Figure, Counter, Scale], infinity),
+    Results = measure(Figure, Server, Client, Scale),
     [io:format("~s\tS2\t~s~s\t~.3f\t~s~n", [Name, Figure, Suffix, float(Value), Unit])
      || {Suffix, Value, Unit} <- Results].
+
+measure("F" ++ _ = Figure, Server, Client, Scale) ->
+    [{ok, _} = peer:call(Peer, relay, start, []) || Peer <- [Server, Client]],
+    Other = peer:call(Server, erlang, node, []),
+    peer:call(Client, fanout, measure, [Figure, Other, Scale], infinity);
+measure(Figure, Server, Client, Scale) ->
+    {ok, Counter} = peer:call(Server, counter, start, []),
+    peer:call(Client, workloads, measure, [Figure, Counter, Scale], infinity).
 
 start_node(Name, Flags) ->
     {ok, Peer, _Node} = peer:start(#{name => Name, host => "127.0.0.1", longnames => true,
@@ -38,6 +45,7 @@ beside_script(Name) ->
 
 %% A larger send buffer (KiB) makes small casts faster, but delays calls during large casts.
 tuning("R3." ++ _) -> ["+zdbbl", "32768"];
+tuning("F1." ++ _) -> ["+zdbbl", "32768"];
 tuning(_) -> [].
 
 flags() ->

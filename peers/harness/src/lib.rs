@@ -11,7 +11,10 @@ mod remote;
 mod server_process;
 
 pub use local::{Local, local_main};
-pub use measure::{arg, emit, pct, rss_bytes, scaled, timed, tokio_builder, tokio_rt, wanted};
+pub use measure::{
+    arg, emit, pct, processor_time, rss_bytes, rss_bytes_of, scaled, timed, tokio_builder,
+    tokio_rt, wanted,
+};
 #[cfg(feature = "remote")]
 pub use remote::{Remote, remote_main};
 #[cfg(feature = "remote")]

@@ -11,15 +11,18 @@ pub fn emit(peer: &str, rt: &str, fig: &str, value: f64, unit: &str) {
 }
 
 pub fn rss_bytes() -> u64 {
-    let s = std::fs::read_to_string("/proc/self/statm").unwrap();
+    rss_bytes_of(std::process::id())
+}
+
+pub fn rss_bytes_of(id: u32) -> u64 {
+    let s = std::fs::read_to_string(format!("/proc/{id}/statm")).unwrap();
     let pages: u64 = s.split_whitespace().nth(1).unwrap().parse().unwrap();
     pages * 4096
 }
 
 /// The user and system time of the current threads of a process. `/proc/ID/stat` would be too
 /// coarse for a low rate: it has steps of 10 ms.
-#[cfg(feature = "remote")]
-pub(crate) fn processor_time(id: u32) -> std::time::Duration {
+pub fn processor_time(id: u32) -> std::time::Duration {
     let threads = std::fs::read_dir(format!("/proc/{id}/task")).expect("the process exists");
     let times = threads.map(|thread| {
         let path = thread.expect("the process exists").path().join("schedstat");

@@ -6,7 +6,12 @@ use std::collections::BTreeMap;
 use std::io::Read;
 
 /// The floor of each suite that has one.
-const FLOORS: [&str; 3] = ["floor:tokio-unbounded", "floor:tcp-mux", "floor:stateless"];
+const FLOORS: [&str; 4] = [
+    "floor:tokio-unbounded",
+    "floor:tcp-mux",
+    "floor:stateless",
+    "floor:broadcast",
+];
 
 /// The values of all rounds, by peer and runtime.
 type Values = BTreeMap<(String, String), Vec<f64>>;

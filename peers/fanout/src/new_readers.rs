@@ -1,0 +1,74 @@
+//! F2: many tasks each become a reader at once, while another node is connected.
+//!
+//! The tasks exist before, and the time ends when the other node knows what it needs to. They
+//! return their readers and end, so the memory is that of the readers alone.
+
+use std::sync::Arc;
+use std::time::Instant;
+
+use fanout::{Requests, Worker, answer};
+use futures_util::FutureExt;
+use tokio::sync::Barrier;
+use tokio::task::unconstrained;
+
+use crate::peer::{Peer, Role};
+use crate::report;
+
+pub async fn run<P: Peer>(role: Role, count: u64, topics: u64) {
+    let peer = Arc::new(P::start(role).await);
+    let Role::First(addr) = role else {
+        peer.settled().await;
+        let mut requests = Requests::open();
+        while let Some(()) = requests.recv().await {
+            answer(allocated_bytes());
+        }
+        return;
+    };
+    let mut worker = Worker::start(addr);
+    peer.settled().await;
+    let other_before: f64 = worker.ask(()).await;
+    let before = allocated_bytes();
+
+    let barrier = Arc::new(Barrier::new(count as usize));
+    let mut tasks = Vec::new();
+    for number in 0..count {
+        let peer = Arc::clone(&peer);
+        let barrier = Arc::clone(&barrier);
+        let topic = format!("topic/{}", number % topics);
+        tasks.push(tokio::spawn(async move {
+            let ready_at = Instant::now();
+            barrier.wait().await;
+            (ready_at, peer.reader(&topic).await)
+        }));
+    }
+
+    // The time begins when the last task is ready.
+    let mut start = None;
+    let mut readers = Vec::with_capacity(tasks.len());
+    for task in tasks {
+        let (ready_at, reader) = task.await.expect("the task does not panic");
+        start = start.max(Some(ready_at));
+        readers.push(reader);
+    }
+    peer.settled().await;
+    let seconds = start.expect("there is a task").elapsed().as_secs_f64();
+    report(P::NAME, "", count as f64 / seconds, "readers/s");
+
+    // A reader may allocate when it first waits.
+    for reader in &mut readers {
+        assert!(unconstrained(P::recv(reader)).now_or_never().is_none());
+    }
+    let other = worker.ask::<f64>(()).await - other_before;
+    let each = (allocated_bytes() - before) / count as f64;
+    report(P::NAME, ".memory_each", each, "B");
+    report(P::NAME, ".memory_other_node", other / 1e3, "kB");
+    std::mem::forget(readers);
+}
+
+/// Returns the size of the blocks in use, with the overhead of the allocator. The resident size
+/// would also include the tasks that have ended.
+fn allocated_bytes() -> f64 {
+    // SAFETY: The function has no arguments, and locks what it reads.
+    let statistics = unsafe { libc::mallinfo2() };
+    (statistics.uordblks + statistics.hblkhd) as f64
+}
