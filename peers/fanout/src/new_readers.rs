@@ -1,15 +1,15 @@
 //! F2: many tasks each become a reader at once, while another node is connected.
 //!
-//! The tasks exist before, and the time ends when the other node knows what it needs to. They
-//! return their readers and end, so the memory is that of the readers alone.
+//! The tasks exist before, and the time ends when the other node knows what it needs to. Then
+//! they end, so the memory is that of the readers alone.
 
 use std::sync::Arc;
 use std::time::Instant;
 
 use fanout::{Requests, Worker, answer};
 use futures_util::FutureExt;
-use tokio::sync::Barrier;
-use tokio::task::unconstrained;
+use tokio::sync::{Barrier, mpsc};
+use tokio::task::{JoinSet, unconstrained};
 
 use crate::peer::{Peer, Role};
 use crate::report;
@@ -30,29 +30,34 @@ pub async fn run<P: Peer>(role: Role, count: u64, topics: u64) {
     let before = allocated_bytes();
 
     let barrier = Arc::new(Barrier::new(count as usize));
-    let mut tasks = Vec::new();
+    let (tx, mut rx) = mpsc::unbounded_channel();
+    let mut tasks = JoinSet::new();
     for number in 0..count {
         let peer = Arc::clone(&peer);
         let barrier = Arc::clone(&barrier);
         let topic = format!("topic/{}", number % topics);
-        tasks.push(tokio::spawn(async move {
+        let tx = tx.clone();
+        tasks.spawn(async move {
             let ready_at = Instant::now();
             barrier.wait().await;
-            (ready_at, peer.reader(&topic).await)
-        }));
+            let reader = peer.reader(&topic).await;
+            tx.send((ready_at, reader)).expect("the workload waits");
+            std::future::pending::<()>().await;
+        });
     }
 
     // The time begins when the last task is ready.
     let mut start = None;
     let mut readers = Vec::with_capacity(tasks.len());
-    for task in tasks {
-        let (ready_at, reader) = task.await.expect("the task does not panic");
+    for _ in 0..count {
+        let (ready_at, reader) = rx.recv().await.expect("the tasks run");
         start = start.max(Some(ready_at));
         readers.push(reader);
     }
     peer.settled().await;
     let seconds = start.expect("there is a task").elapsed().as_secs_f64();
     report(P::NAME, "", count as f64 / seconds, "readers/s");
+    tasks.shutdown().await;
 
     // A reader may allocate when it first waits.
     for reader in &mut readers {
@@ -62,6 +67,8 @@ pub async fn run<P: Peer>(role: Role, count: u64, topics: u64) {
     let each = (allocated_bytes() - before) / count as f64;
     report(P::NAME, ".memory_each", each, "B");
     report(P::NAME, ".memory_other_node", other / 1e3, "kB");
+
+    // The process ends now, and dropping the readers would only delay that.
     std::mem::forget(readers);
 }
 

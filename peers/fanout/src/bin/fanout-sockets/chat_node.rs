@@ -33,7 +33,7 @@ impl ChatNode {
             .env("NOEX_SECRET", "a secret that is only used for benchmarks")
             .env("HTTP_ADDR", http_addr.to_string())
             .env("CHAT_ADDR", "127.0.0.1:0")
-            .env("RUST_LOG", "info")
+            .env("RUST_LOG", "warn,chat=info")
             .env("TOKIO_WORKER_THREADS", "2")
             .stderr(Stdio::piped())
             .kill_on_drop(true)
