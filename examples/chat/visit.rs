@@ -23,6 +23,7 @@ const RELOAD_DELAY_MAX: Duration = Duration::from_secs(2);
 
 /// Serves a client in a task of its own, until its connection ends.
 pub(crate) async fn spawn(client: impl Client, connections: &TaskSupervisor) {
+    // The future is large, and each future around it would otherwise reserve room for it again.
     let connection = Box::pin(serve(client));
     let task = async move {
         if let Err(error) = connection.await {
@@ -82,6 +83,7 @@ impl<'a, C: Client> Visit<'a, C> {
             };
             self.member = Some(group.enter(&person).await?);
         }
+        // Each watcher keeps the whole list, so this suits rooms of up to some hundred people.
         let mut people = group.watch::<Person>()?;
 
         let joined = Event::Joined {
