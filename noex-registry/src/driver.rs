@@ -229,7 +229,7 @@ impl Driver {
                 Output::Synced => self.synced.notify_one(),
                 Output::PublishGroup(event) => published.publish_group(event),
                 Output::PublishValue { group, pid, value } => {
-                    published.set_value(&group, pid, value)
+                    published.set_value(&group, pid, value);
                 }
                 Output::NotifyWatcher { watcher, event } => notify_watcher(node, watcher, event),
                 Output::NotifyHost { host, event } => {

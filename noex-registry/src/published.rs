@@ -241,7 +241,8 @@ impl Published {
     pub(crate) fn read_roster<T>(&self, group: &str, read: impl FnOnce(&Roster) -> T) -> T {
         let members = self.groups.get(group);
         let roster = members.as_ref().and_then(|found| found.roster.as_deref());
-        read(roster.unwrap_or(&Roster::default()))
+        let empty = Roster::default();
+        read(roster.unwrap_or(&empty))
     }
 
     pub(crate) fn holder(&self, name: &str) -> Option<Pid> {
