@@ -1,7 +1,7 @@
 //! The two ways to read a group of noex, with its defaults.
 
 use noex::prelude::*;
-use noex::registry::{Listener, Missed, Subscription};
+use noex::registry::{Listener, Subscription};
 
 use crate::node;
 use crate::peer::{Peer, Role, Value};
@@ -30,9 +30,9 @@ impl Peer for Listen {
 
     async fn recv(reader: &mut Self::Reader) -> Option<Value> {
         loop {
-            match reader.recv().await? {
-                Ok(value) => return Some(value),
-                Err(Missed) => {}
+            // After `Missed`, the workload finds that values are lost.
+            if let Ok(value) = reader.recv().await? {
+                return Some(value);
             }
         }
     }
