@@ -254,7 +254,9 @@ impl Machine {
         {
             return self.insert_ended(entry);
         }
-        self.publish_value(entry);
+        if entry.value().is_some() && entry.value() != self.table.value(&entry.key()) {
+            self.publish_value(entry);
+        }
         if self.table.insert(entry) {
             self.publish(&entry.key());
         }

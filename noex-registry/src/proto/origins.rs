@@ -19,6 +19,10 @@ const RETRY_MAX: Duration = Duration::from_secs(32);
 /// The maximum number of deltas that are kept for each node while an earlier one is missing.
 const AHEAD_MAX: usize = 64;
 
+/// The same while its entries are fetched. If the deltas of that time did not fit, the fetched
+/// state would end in the next gap.
+const AHEAD_MAX_IN_FETCH: usize = 2_048;
+
 /// How long this node waits for the entries of a node that has just come up, before it claims items
 /// that appear to be free. This is longer than it takes to compare versions and fetch the entries.
 const ARRIVAL_MAX: Duration = Duration::from_millis(500);
@@ -116,8 +120,12 @@ impl Origins {
     /// the version by more than 1 is also ignored, because it would make later deltas look
     /// outdated.
     pub(crate) fn is_new(&self, delta: &Delta) -> bool {
+        let ahead_max = match self.fetches.get(&delta.origin) {
+            Some(fetch) if fetch.attempts > 0 => AHEAD_MAX_IN_FETCH,
+            Some(_) | None => AHEAD_MAX,
+        };
         self.known.get(&delta.origin).is_some_and(|origin| {
-            let has_room = delta.before == origin.version || origin.ahead.len() < AHEAD_MAX;
+            let has_room = delta.before == origin.version || origin.ahead.len() < ahead_max;
             let is_kept = origin.ahead.contains_key(&delta.before);
             let is_next = delta.before.checked_add(1) == Some(delta.after);
             is_next && delta.after > origin.version && has_room && !is_kept
