@@ -2,7 +2,8 @@
 //! for other nodes.
 
 use std::fmt;
-use std::pin::Pin;
+use std::future::poll_fn;
+use std::pin::{Pin, pin};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
@@ -13,7 +14,7 @@ use noex_core::process::EnterGuard;
 use noex_core::stop_budget::{
     AfterHandover, HELD_TIMEOUT, NAMES_TIMEOUT, PROCESS_TIMEOUT, StopBudget,
 };
-use noex_core::{EventKind, ExitReason, LocalNode, NodeId, report, task};
+use noex_core::{EventKind, ExitReason, LocalNode, NodeId, effects, report, task};
 use noex_durable::Store;
 #[cfg(feature = "cluster")]
 use noex_durable::{ClusterName, JoinScope, Joiner};
@@ -205,8 +206,16 @@ impl Node {
 
     /// Runs `future` with this node as the current one. Unlike the guard of [`enter`](Self::enter),
     /// this does not affect other tasks while the future waits.
+    ///
+    /// If a durable handler of another node calls this, the casts don't wait for its commit.
     pub async fn within<F: IntoFuture>(&self, future: F) -> F::Output {
-        task::within(self.local(), async { future.await }).await
+        let is_other = LocalNode::current().is_some_and(|node| node.pid() != self.local().pid());
+        let mut future = pin!(task::within(self.local(), async { future.await }));
+        if is_other {
+            // A cast that waited for the caller's commit would be looked up on the caller's node.
+            return poll_fn(|cx| effects::immediately(|| future.as_mut().poll(cx))).await;
+        }
+        future.await
     }
 
     /// Returns the identity of this node.
