@@ -210,7 +210,7 @@ where
     }
 
     fn explain(&mut self, error: CallError) -> CallFailure {
-        let pid = self.to.current_pid();
+        let pid = ProtocolRef::current_pid(self.to);
         let to = pid.map(Addressee::of_pid).unwrap_or_default();
         let unsent = self.parts.unsent_name(variant_name);
         self.exchange.explain(error, &Named::of::<P>(), to, unsent)

@@ -125,13 +125,14 @@ impl<P: Protocol + ?Sized> ProtocolRef<P> {
     /// Returns the pid of the server.
     ///
     /// # Panics
-    /// If the reference [follows a name](Self::at).
+    /// If the reference [follows a name](Self::at). For any reference, there is
+    /// [`current_pid`](Self::current_pid).
     #[must_use]
     #[expect(clippy::panic, reason = "any pid would be wrong after a restart")]
     pub const fn pid(&self) -> Pid {
         match self.to {
             Referent::Process(pid) => pid,
-            Referent::Name(_) => panic!("a reference from `at` has no pid: use `named`"),
+            Referent::Name(_) => panic!("a reference from `at` has no pid: use `current_pid`"),
         }
     }
 
@@ -209,7 +210,7 @@ impl<P: Protocol + ?Sized> ProtocolRef<P> {
             return Ok(ProtocolAddress::Local(Arc::clone(target)));
         }
         let node = LocalNode::current().ok_or(CallError::NoNode)?;
-        let pid = self.current_pid().ok_or(CallError::NoProcess)?;
+        let pid = Self::current_pid(self).ok_or(CallError::NoProcess)?;
         if pid.creation() != node.creation() {
             return Ok(ProtocolAddress::Remote(node, pid));
         }
@@ -220,9 +221,12 @@ impl<P: Protocol + ?Sized> ProtocolRef<P> {
         }
     }
 
-    /// Returns the process that a message would go to now.
-    pub(super) fn current_pid(&self) -> Option<Pid> {
-        match &self.to {
+    /// Returns the process that a message would go to now, or `None` if no process has the name.
+    ///
+    /// This is no method, so that it can't hide a message with the same name.
+    #[must_use]
+    pub fn current_pid(this: &Self) -> Option<Pid> {
+        match &this.to {
             Referent::Process(pid) => Some(*pid),
             Referent::Name(name) => name.whereis(&LocalNode::current()?),
         }
