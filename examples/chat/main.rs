@@ -47,9 +47,16 @@ type Failure = Box<dyn Error + Send + Sync>;
 async fn main() -> Result<(), Box<dyn Error>> {
     Room::host(()).limit(ROOMS_MAX).await?;
     let connections = TaskSupervisor::new("connections").max_children(CONNECTIONS_MAX);
-    let supervisor = Supervisor::builder().child(connections.child_spec());
-    supervisor.start().await?;
+    let root = Supervisor::builder()
+        .child(connections.child_spec())
+        .child(ChildSpec::try_task("acceptor", move || {
+            accept(connections.clone())
+        }));
+    Ok(run_application(root).await?)
+}
 
+/// If this fails, for example because a port is taken, the supervisor logs the error.
+async fn accept(connections: TaskSupervisor) -> io::Result<()> {
     let browsers = match env::var("HTTP_ADDR") {
         Ok(addr) => bind(&[&addr]).await?,
         // Another node on this machine may have the usual port.
@@ -63,6 +70,7 @@ async fn main() -> Result<(), Box<dyn Error>> {
     tokio::select! {
         result = web::serve(browsers, connections.clone()) => result?,
         () = terminal::serve(terminals, connections) => {}
+        () = shutdown_signal() => {}
     }
     Ok(())
 }
