@@ -298,3 +298,30 @@ impl Origin {
         ready
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_deltas_of_a_busy_node_follow_its_fetched_state_without_a_gap() {
+        let origin = Creation::from_bits(1);
+        let now = tokio::time::Instant::now().into_std();
+        let mut origins = Origins::default();
+        origins.up(origin, now);
+        origins.fetch_started(origin, now);
+        for before in 1..500 {
+            let delta = Delta {
+                origin,
+                before,
+                after: before + 1,
+                changes: Vec::new(),
+            };
+            assert!(origins.is_new(&delta));
+            origins.take_delta(delta, now);
+        }
+        origins.take_state(origin, 100);
+        assert_eq!(origins.version(origin), Some(500));
+        assert_eq!(origins.deadline(), None);
+    }
+}

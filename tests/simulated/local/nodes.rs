@@ -20,6 +20,11 @@ impl Visits {
         self.0
     }
 
+    #[cast]
+    fn add(&mut self) {
+        self.0 += 1;
+    }
+
     #[call]
     fn node_pid(&self) -> Pid {
         Node::current().unwrap().local().pid()
@@ -160,4 +165,32 @@ async fn a_private_node_stores_and_stops_without_being_current() {
         assert!(Node::current().is_none());
         node.stop().await;
     }
+}
+
+/// A durable server of the program that uses a library.
+#[derive(Serialize, Deserialize)]
+struct Customer(#[serde(skip)] Option<Node>, u32);
+
+#[noex::server(entity, durable, protocol = "customer")]
+impl Customer {
+    fn init(_number: u8, library: Node) -> Self {
+        Self(Some(library), 0)
+    }
+
+    #[call]
+    async fn visit(&mut self) {
+        self.1 += 1;
+        let library = self.0.clone().unwrap();
+        library.within(async { Visits::of(1).add().unwrap() }).await;
+    }
+}
+
+#[tokio::test]
+async fn a_cast_within_a_library_arrives_if_a_durable_handler_makes_it() {
+    let _program = testing::node().await;
+    let library = Node::start_private().await;
+    library.within(Visits::host(())).await.unwrap();
+    Customer::host(library.clone()).await.unwrap();
+    Customer::of(1).visit().await.unwrap();
+    assert_eq!(library.within(Visits::of(1).count()).await, Ok(2));
 }
