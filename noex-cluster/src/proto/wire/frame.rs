@@ -164,7 +164,7 @@ impl FrameReader {
     }
 
     #[inline(always)]
-    fn decode(&mut self, kind: u8, body: Body<'_>) -> Result<Frame, WireError> {
+    fn decode(&mut self, kind: u8, mut body: Body<'_>) -> Result<Frame, WireError> {
         let trace = self.trace.take();
         match kind {
             VERDICT => take_verdict(body).map(Frame::Verdict),
@@ -179,7 +179,7 @@ impl FrameReader {
                 Ok(Frame::Signal { to, signal })
             }
             KEEP_ALIVE => Ok(Frame::KeepAlive {
-                is_lane_late: body.into_rest().starts_with(&[1]),
+                is_lane_late: body.take_u8()? == 1,
             }),
             OPTIONAL.. => Ok(Frame::Unknown { kind }),
             _ => take_flow(kind, body, self.ends).map(Frame::Flow),
