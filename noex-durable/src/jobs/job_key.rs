@@ -72,11 +72,12 @@ impl JobKey {
         if text_of(&rmp_serde::to_vec(&key.0).ok()?[..].into()).as_deref() == Some(stored) {
             return None;
         }
-        let mut texts = Vec::from_iter(key.readings(Arrays::Never).iter().filter_map(text_of));
-        // The type is no text, but it may take the letters for its bytes.
+        let mut readings = key.readings(Arrays::Never);
+        // The type is no text, but it may take the letters for its bytes. So that reading is last.
         if key.0.is_string() {
-            texts.reverse();
+            readings.rotate_left(1);
         }
+        let mut texts = Vec::from_iter(readings.iter().filter_map(text_of));
         texts.extend((key.0 == "None").then(|| "null".into()));
         let is_own = texts.iter().any(|text| text == stored);
         texts.into_iter().next().filter(|_| !is_own)

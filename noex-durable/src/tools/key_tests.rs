@@ -174,6 +174,10 @@ fn check<K: Wire + Eq + Debug>(key: &K, other: &K, is_certain: bool) {
             assert!(!is_paused(&controls, other), "{form} pauses {other:?}");
             resume_in_code(&mut controls, other);
             for other in printed_forms(other, &encode(other)) {
+                // Unquoted, it is documented to mean that text.
+                if other == "None" && form == "\"None\"" {
+                    continue;
+                }
                 let _may_be_refused = set_paused(&mut controls, &other, false);
                 assert!(is_paused(&controls, key), "{other} resumes {form}");
             }
@@ -313,6 +317,12 @@ macro_rules! key_types {
             }
         )*
     }};
+}
+
+#[test]
+fn a_text_within_a_key_is_not_taken_for_bytes() {
+    let key = |text: &str| (text.to_owned(), Uuid([0; 16]));
+    check(&key("0x41"), &key("other"), true);
 }
 
 key_types! {
