@@ -180,6 +180,7 @@ pub mod job;
 #[cfg(all(doc, not(doctest)))]
 noex_macros::guide!();
 mod local_call;
+mod local_protocol_call;
 #[cfg(feature = "logging")]
 pub mod logging;
 #[cfg(not(feature = "cluster"))]
@@ -626,6 +627,7 @@ pub mod entity {
 /// The types behind calls, casts, addresses and protocols.
 pub mod gen_server {
     pub use crate::local_call::LocalCall;
+    pub use crate::local_protocol_call::LocalProtocolCall;
     pub use noex_core::call::{Deadlock, DeadlockedProcess, Deadlocks, SkippedCalls};
     pub use noex_core::codec::{NodeLocal, Wire};
     pub use noex_gen_server::{

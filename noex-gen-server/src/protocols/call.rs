@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use noex_core::call::CallEdge;
 use noex_core::flow::Order;
-use noex_core::{CallError, NodeLocal, ReplyTo, Target, Wire, codec, effects};
+use noex_core::{CallError, ReplyTo, Target, Wire, codec, effects};
 use tokio::time::Instant;
 
 use super::protocol_ref::{ProtocolAddress, Remote};
@@ -21,8 +21,6 @@ use crate::request::protocol_of;
 
 /// A call to a server that accepts the protocol `P`. Created by [`ProtocolRef::call`]. The request
 /// is sent when the future is first polled.
-///
-/// `LOCAL` is `true` in the methods of a `local` protocol, which unwrap their [`NodeLocal`] replies.
 ///
 /// # Errors
 /// [`CallError`] says what happened, and whether the server may have handled the request.
@@ -47,23 +45,22 @@ use crate::request::protocol_of;
 /// }
 /// ```
 #[must_use = "a call does nothing unless it is awaited"]
-pub struct ProtocolCall<'a, P: Protocol + ?Sized, R, F, const LOCAL: bool = false> {
+pub struct ProtocolCall<'a, P: Protocol + ?Sized, R, F> {
     to: &'a ProtocolRef<P>,
     parts: Parts<R, F>,
     exchange: Exchange,
 }
 
 /// No field is ever pinned.
-impl<P: Protocol + ?Sized, R, F, const LOCAL: bool> Unpin for ProtocolCall<'_, P, R, F, LOCAL> {}
+impl<P: Protocol + ?Sized, R, F> Unpin for ProtocolCall<'_, P, R, F> {}
 
-impl<'a, P, R, F, const LOCAL: bool> ProtocolCall<'a, P, R, F, LOCAL>
+impl<'a, P, R, F> ProtocolCall<'a, P, R, F>
 where
     P: Protocol + ?Sized,
     R: Send + 'static,
     F: FnOnce(ReplyTo<R>) -> P::Call,
 {
-    #[doc(hidden)]
-    pub const fn new(to: &'a ProtocolRef<P>, make: F) -> Self {
+    pub(super) const fn new(to: &'a ProtocolRef<P>, make: F) -> Self {
         Self {
             to,
             parts: Parts::new(Some(make)),
@@ -95,17 +92,6 @@ where
     pub const fn fail_on_deadlock(mut self) -> Self {
         self.exchange.options.fail_on_deadlock();
         self
-    }
-
-    #[cfg_attr(not(debug_assertions), inline(always))]
-    fn poll_reply(&mut self, cx: &Context<'_>) -> Poll<Result<R, CallError>>
-    where
-        R: Wire,
-    {
-        let polled = poll_call(self.to, &mut self.parts, &mut self.exchange, cx);
-        let protocol = const { &Named::of::<P>() };
-        self.exchange
-            .finish(&polled, &mut self.parts.reply, protocol)
     }
 }
 
@@ -180,26 +166,15 @@ where
     type Output = Result<R, CallError>;
 
     fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
-        self.get_mut().poll_reply(cx)
+        let this = self.get_mut();
+        let polled = poll_call(this.to, &mut this.parts, &mut this.exchange, cx);
+        let protocol = const { &Named::of::<P>() };
+        this.exchange
+            .finish(&polled, &mut this.parts.reply, protocol)
     }
 }
 
-impl<P, R, F> Future for ProtocolCall<'_, P, NodeLocal<R>, F, true>
-where
-    P: Protocol + ?Sized,
-    R: Send + 'static,
-    F: FnOnce(ReplyTo<NodeLocal<R>>) -> P::Call,
-{
-    type Output = Result<R, CallError>;
-
-    fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
-        self.get_mut()
-            .poll_reply(cx)
-            .map_ok(|NodeLocal(reply)| reply)
-    }
-}
-
-impl<P, R, F, const LOCAL: bool> Explain for ProtocolCall<'_, P, R, F, LOCAL>
+impl<P, R, F> Explain for ProtocolCall<'_, P, R, F>
 where
     P: Protocol + ?Sized,
     R: Wire,
@@ -217,9 +192,7 @@ where
     }
 }
 
-impl<P: Protocol + ?Sized, R, F, const LOCAL: bool> fmt::Debug
-    for ProtocolCall<'_, P, R, F, LOCAL>
-{
+impl<P: Protocol + ?Sized, R, F> fmt::Debug for ProtocolCall<'_, P, R, F> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("ProtocolCall")
             .field("to", self.to)

@@ -89,19 +89,21 @@ fn method(declaration: &Declaration, handler: &Handler) -> TokenStream {
         };
     };
 
-    let is_wrapped = has_wrapped_reply(handler, declaration.local);
     let message = handler.message(&calls, &names, &handle);
+    let call = quote! { self.0.call(move |#handle| #message) };
+    let make = quote! {
+        impl ::core::ops::FnOnce(__noex::ReplyTo<#reply>) -> #calls #types + ::core::marker::Send
+    };
+    if has_wrapped_reply(handler, declaration.local) {
+        let unwrapped = handler.outcome.reply();
+        return quote! {
+            #head -> __noex::gen_server::LocalProtocolCall<'_, #protocol, #unwrapped, #make> {
+                __noex::gen_server::LocalProtocolCall::from(#call)
+            }
+        };
+    }
     quote! {
-        #head -> __noex::gen_server::ProtocolCall<
-            '_,
-            #protocol,
-            #reply,
-            impl ::core::ops::FnOnce(__noex::ReplyTo<#reply>) -> #calls #types
-                + ::core::marker::Send,
-            #is_wrapped,
-        > {
-            __noex::gen_server::ProtocolCall::new(&self.0, move |#handle| #message)
-        }
+        #head -> __noex::gen_server::ProtocolCall<'_, #protocol, #reply, #make> { #call }
     }
 }
 
