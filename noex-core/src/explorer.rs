@@ -6,88 +6,144 @@
 #![expect(
     clippy::exhaustive_enums,
     clippy::exhaustive_structs,
+    missing_debug_implementations,
     reason = "only the crates of noex use them"
 )]
 
-use std::cell::OnceCell;
+use std::cell::{Cell, OnceCell};
+use std::fmt::Display;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::task::Context;
 use std::time::Duration;
 
-use crate::id::Pid;
+use tokio::runtime::Handle;
 
-/// The effects of a handler on which the explorer acts.
-pub const COMMITS: &str = "commits before its end";
-pub const CONTINUES: &str = "leaves work to `#[continue_]`";
-pub const DELETES: &str = "deletes its state";
+use crate::call::{CallError, Deadlock};
+use crate::event::EventKind;
+use crate::exit::ExitReason;
+use crate::id::{EncodedKey, Pid};
+use crate::mailbox::Info;
+use crate::node::LocalNode;
 
-const IS_BUILT: bool = cfg!(feature = "testing");
+pub const IS_BUILT: bool = cfg!(feature = "testing");
+
+/// Whether any thread has had an explorer. Reading it is cheaper than asking the thread.
+static IS_USED: AtomicBool = AtomicBool::new(false);
 
 thread_local! {
     static EXPLORER: OnceCell<Arc<dyn Explorer>> = const { OnceCell::new() };
+    /// How many tasks noex has spawned in this thread, or has reported as foreign.
+    static KNOWN_TASKS: Cell<usize> = const { Cell::new(0) };
 }
 
-/// Each method is called in the task of the handler, the attempt or the caller that it is about.
+/// Each method is called in the task of the handler or the caller that it is about.
 pub trait Explorer {
-    /// The next handler is that of a stored message or timer with this `lane`.
-    fn row_taken(&self, lane: &[u8]);
+    /// A server has its process, and will run `init` or get its state.
+    fn server_starts(&self, server: Server<'_>);
 
-    /// A durable `server` begins a callback, such as `init` or `Place { count: 2 }`.
-    fn handler_begins(&self, pid: Pid, server: String, message: &str);
+    /// A process has ended. It has no `reason` if its node has crashed.
+    fn process_ends(&self, pid: Pid, reason: Option<&ExitReason>);
 
-    /// A durable server has ended its callback, if it has begun one.
+    /// A server begins a callback. A durable one has a `stored_name`, such as `order 1`. This
+    /// unwinds if the server must fail instead.
+    fn handler_begins(&self, pid: Pid, stored_name: Option<String>, callback: Callback<'_>);
+
+    /// Returns `true` if the handler that has just begun must wait. It is woken afterwards.
+    fn is_paused(&self, cx: &mut Context<'_>) -> bool;
+
+    /// A server has ended its callback, if it has begun one.
     fn handler_ends(&self, pid: Pid);
 
-    /// The running handler has an `effect`, such as `starts checkout`.
-    fn did(&self, effect: String);
+    /// The running handler has an `effect`.
+    fn did(&self, effect: Effect);
+
+    /// A message is about to be sent.
+    fn sends(&self, sent: Sent<'_>);
+
+    /// A call to this type of `server` has its reply, or an `error`.
+    fn call_ends(&self, server: &'static str, error: Option<&CallError>);
+
+    /// A cast to this type of `server` is refused.
+    fn cast_fails(&self, server: &'static str, error: &CallError);
+
+    /// A node has found calls that wait for each other.
+    fn finds_deadlock(&self, deadlock: &Deadlock);
+
+    /// A node logs an event.
+    fn logs(&self, node: &LocalNode, kind: EventKind, message: &dyn Display);
+
+    /// The running code has spawned a task that belongs to no node.
+    fn spawns_foreign_task(&self);
 
     /// A call with an id is about to be sent. Returns a delay for it.
     fn call_begins(&self, protocol: &str) -> Option<Duration>;
-
-    /// The function of a job is about to run. Returns a delay for it.
-    fn attempt_begins(&self, attempt: BegunAttempt) -> Option<Duration>;
-
-    /// The work of a step is about to run.
-    fn step_begins(&self, name: &str) -> Option<StepFault>;
-
-    /// The work of a step has ended with a value or a failure.
-    fn step_ends(&self, name: &str, outcome: Result<String, String>);
-
-    /// The attempt has ended. Returns the time to wait for the next one, instead of its back-off.
-    fn attempt_ends(&self, outcome: Option<Result<(), String>>) -> Option<Duration>;
 }
 
-/// An attempt of a job.
-#[derive(Debug, Clone)]
-pub struct BegunAttempt {
-    /// The id of the job.
-    pub job: String,
-    /// The kind under which the job is stored.
-    pub kind: Arc<str>,
-    /// The name of its function.
-    pub function: &'static str,
-    /// The entity that has started it, such as `order 1`.
-    pub owner: String,
-    /// The number of the attempt, counted from 1.
-    pub number: u32,
-    /// The option `attempts` of the function.
-    pub attempts: Option<u32>,
-    /// The option `give_up_after` of the function.
-    pub give_up_after: Option<Duration>,
+/// A server that starts.
+pub struct Server<'a> {
+    pub pid: Pid,
+    pub node: &'a LocalNode,
+    pub type_name: &'static str,
+    pub key: Option<&'a EncodedKey>,
+    pub is_durable: bool,
 }
 
-/// What happens to a step.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum StepFault {
-    /// Its work begins after this time, which does not count for the attempt's `timeout`.
-    Delay(Duration),
-    /// It fails without its work.
-    Refused,
-    /// It fails after its work.
-    ReplyLost,
+/// What a server runs.
+#[derive(Clone, Copy)]
+pub enum Callback<'a> {
+    /// That of a durable server. Another server is in `init` from its start.
+    Init,
+    /// It takes up a state that has moved or was stored.
+    Resume,
+    /// With the names of all calls of this server that take `&mut self`.
+    Call(Message<'a>, &'static [&'static str]),
+    Cast(Message<'a>),
+    Info(&'a Info),
+    Continue,
+    Terminate,
+}
+
+/// A call or a cast. Its functions run code of the user.
+#[derive(Clone, Copy)]
+pub struct Message<'a> {
+    pub name: &'a dyn Fn() -> &'static str,
+    /// Returns a text such as `Place { count: 2 }`.
+    pub text: &'a dyn Fn() -> String,
+}
+
+/// A message from the view of its sender.
+#[derive(Clone, Copy)]
+pub enum Sent<'a> {
+    /// With the type of its server, its name, and its time-out.
+    Call(&'static str, &'a dyn Fn() -> &'static str, Duration),
+    /// With the type of its server, and its name.
+    Cast(&'static str, &'static str),
+    /// A value for this group.
+    Value(&'a str),
+}
+
+/// What a handler does besides sending plain messages.
+pub enum Effect {
+    Commits,
+    Continues,
+    Deletes,
+    Spawns,
+    /// A plain timer with this delay.
+    SetsTimer(Duration),
+    /// One that is only told, such as `starts checkout`.
+    Other(String),
+}
+
+impl From<String> for Effect {
+    fn from(text: String) -> Self {
+        Self::Other(text)
+    }
 }
 
 /// Sets the explorer of this thread. Later calls have no effect.
 pub fn install(explorer: Arc<dyn Explorer>) {
+    IS_USED.store(true, Ordering::Relaxed);
     EXPLORER.with(|own| drop(own.set(explorer)));
 }
 
@@ -109,11 +165,68 @@ pub fn is_installed() -> bool {
 
 /// Reports an effect of the running handler.
 #[inline]
-pub fn did(effect: impl FnOnce() -> String) {
-    with(|explorer| explorer.did(effect()));
+pub fn did<E: Into<Effect>>(effect: impl FnOnce() -> E) {
+    with(|explorer| explorer.did(effect().into()));
 }
 
-fn current() -> Option<Arc<dyn Explorer>> {
+/// Reports a plain timer of the running handler.
+#[inline]
+pub fn sets_timer(delay: Duration) {
+    did(|| Effect::SetsTimer(delay));
+}
+
+/// See [`Explorer::is_paused`].
+#[inline]
+pub fn is_paused(cx: &mut Context<'_>) -> bool {
+    with(|explorer| explorer.is_paused(cx))
+}
+
+/// Returns the explorer of this thread.
+#[inline]
+#[must_use]
+pub fn current() -> Option<Arc<dyn Explorer>> {
+    if IS_BUILT && IS_USED.load(Ordering::Relaxed) {
+        of_thread()
+    } else {
+        None
+    }
+}
+
+#[cold]
+fn of_thread() -> Option<Arc<dyn Explorer>> {
     // Access fails while the thread exits.
     EXPLORER.try_with(|own| own.get().cloned()).ok()?
+}
+
+#[inline]
+pub(crate) fn count_own_task() {
+    with(|_| KNOWN_TASKS.set(KNOWN_TASKS.get() + 1));
+}
+
+/// Notices `tokio::spawn`, for which tokio has no hook. A run has one thread, so no task ends during
+/// a poll, and each further task of the runtime was spawned by the code that is polled.
+pub(crate) struct ForeignTasks(Option<usize>);
+
+impl ForeignTasks {
+    #[inline]
+    pub(crate) fn before_poll() -> Self {
+        Self(with(|_| unknown_tasks()))
+    }
+
+    #[inline]
+    pub(crate) fn after_poll(self) {
+        if let Some(before) = self.0
+            && let Some(after) = unknown_tasks()
+            && let count @ 1.. = after.wrapping_sub(before).cast_signed()
+        {
+            KNOWN_TASKS.set(KNOWN_TASKS.get() + count.cast_unsigned());
+            with(|explorer| explorer.spawns_foreign_task());
+        }
+    }
+}
+
+/// Only the difference of two results has a meaning.
+fn unknown_tasks() -> Option<usize> {
+    let alive = Handle::try_current().ok()?.metrics().num_alive_tasks();
+    Some(alive.wrapping_sub(KNOWN_TASKS.get()))
 }

@@ -34,6 +34,7 @@ pub(crate) fn spawn_controlled<T>(
 where
     T: Send + 'static,
 {
+    crate::explorer::count_own_task();
     runtime.spawn(control.wrap(future))
 }
 

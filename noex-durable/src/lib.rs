@@ -31,6 +31,8 @@ mod messages;
 mod conflicts;
 mod jobs;
 mod records;
+#[doc(hidden)]
+pub mod explorer;
 mod store;
 mod tools;
 

@@ -70,6 +70,7 @@ pub mod state_machine;
 pub mod task;
 mod timers;
 mod traced;
+mod explored;
 #[doc(hidden)]
 pub mod unnoticed;
 #[doc(hidden)]

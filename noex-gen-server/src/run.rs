@@ -6,6 +6,7 @@ use std::task::{self, Poll};
 use std::{mem, thread};
 
 use noex_core::call::ReplyTo;
+use noex_core::explorer::{self, Callback};
 use noex_core::inspect::MessageKind;
 use noex_core::mailbox::Incoming;
 use noex_core::process::{Contained, DroppedReplies, Inbox, Receiver, catch, catch_future};
@@ -104,6 +105,7 @@ impl<S: GenServer, O: ExitHook> ServerLoop<S, O> {
     pub(crate) fn new(receiver: Receiver<Request<S>>, hook: O) -> Self {
         let (process, inbox) = receiver.into_parts();
         let cx = Context::new(process);
+        cx.announce_start();
         Self { cx, inbox, hook }
     }
 
@@ -119,6 +121,7 @@ impl<S: GenServer, O: ExitHook> ServerLoop<S, O> {
     /// Calls `after_move` on a state that has moved here or was loaded from the store.
     pub(crate) fn resume(&mut self, state: S) -> S {
         let mut state = Contained::new(state);
+        self.cx.announce(Callback::Resume);
         state.after_move(&mut self.cx);
         state.into_inner()
     }
@@ -256,6 +259,9 @@ pub(crate) fn run_loop<S: GenServer, O: ExitHook>(
     let mut state = Contained::new(state);
     async move {
         let reason = loop {
+            if const { !is_durable::<S>() } {
+                server.cx.announce_end();
+            }
             let continues = server.cx.has_pending_work() && server.do_pending_work();
             if continues {
                 // Yield: a server that calls `continue_with` in each `handle_continue` would block
@@ -268,7 +274,7 @@ pub(crate) fn run_loop<S: GenServer, O: ExitHook>(
             // message in this future for as long as the handler runs.
             let handler = if continues && let Some(next) = server.cx.next_continuation() {
                 let cx = &mut server.cx;
-                cx.announce_callback("continue");
+                cx.announce(Callback::Continue);
                 match next.traced {
                     Some(traced) => HandlerFuture::traced(traced.run(
                         Work::Continue(next.value),
@@ -284,13 +290,13 @@ pub(crate) fn run_loop<S: GenServer, O: ExitHook>(
                 match next {
                     Some(Incoming::Message(Request::Cast(cast))) => {
                         server.cx.process().note_kind(MessageKind::Cast);
-                        server.cx.announce(&cast);
+                        server.cx.announce_cast(&cast);
                         HandlerFuture::of_cast(state.handle_cast(cast, &mut server.cx))
                     }
                     Some(Incoming::Message(Request::Call(call, guard)))
                         if admit(guard, &mut server.cx) =>
                     {
-                        server.cx.announce(&call);
+                        server.cx.announce_call(&call);
                         HandlerFuture::of_call(state.handle_call(call, &mut server.cx))
                     }
                     Some(Incoming::Message(Request::Call(..))) | None => HandlerFuture::NOTHING,
@@ -300,11 +306,11 @@ pub(crate) fn run_loop<S: GenServer, O: ExitHook>(
                         const { O::IDLE_TIMEOUT.is_some() },
                     ) {
                         Action::Call(call) => {
-                            server.cx.announce(&call);
+                            server.cx.announce_call(&call);
                             HandlerFuture::of_call(state.handle_call(call, &mut server.cx))
                         }
                         Action::Cast(cast) => {
-                            server.cx.announce(&cast);
+                            server.cx.announce_cast(&cast);
                             HandlerFuture::of_cast(state.handle_cast(cast, &mut server.cx))
                         }
                         Action::Traced(work, traced) => {
@@ -341,6 +347,9 @@ pub(crate) fn run_loop<S: GenServer, O: ExitHook>(
         // Keep the reply handles that the last handler has dropped without a reply until
         // `terminate` has run. Their calls then fail with the exit reason of the server.
         let _unanswered = DroppedReplies::take();
+        if const { S::HAS_TERMINATE && !is_durable::<S>() } {
+            server.cx.announce(Callback::Terminate);
+        }
         match catch_future(state.terminate(&reason, &mut server.cx)).await {
             Ok(()) => server.finish(state, *reason),
             Err(panic) => server.fail(state, ExitReason::Panic(panic)),
@@ -433,6 +442,9 @@ where
 
     #[inline]
     fn poll(self: Pin<&mut Self>, cx: &mut task::Context<'_>) -> Poll<Self::Output> {
+        if explorer::is_paused(cx) {
+            return Poll::Pending;
+        }
         let polled = catch(|| match self.project() {
             Running::Call { call } => call.poll(cx),
             Running::Cast { cast } => cast.poll(cx),

@@ -240,6 +240,13 @@ pub trait GenServer: Sized + Send + 'static {
         variant_name(call)
     }
 
+    /// The name of a cast in the story of a test. That of a `local` server can't be serialized.
+    #[doc(hidden)]
+    #[must_use]
+    fn __cast_name(cast: &Self::Cast) -> &'static str {
+        variant_name(cast)
+    }
+
     /// The protocols that the server [accepts](crate::Accepts) in addition to its own messages.
     ///
     /// # Examples

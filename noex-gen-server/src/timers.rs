@@ -3,6 +3,7 @@
 use std::any::Any;
 use std::time::Duration;
 
+use noex_core::explorer::Effect;
 use noex_core::{Pid, TimerRef, explorer};
 
 use crate::pending_work::Message;
@@ -57,7 +58,7 @@ const PERIOD_MAX: Duration = Duration::from_secs(365 * 24 * 3600);
 impl<S: GenServer> Context<S> {
     /// Casts `message` to the server itself after `delay`.
     pub fn cast_after(&self, delay: Duration, message: S::Cast) -> TimerRef {
-        explorer::did(|| "sets a plain timer".into());
+        explorer::sets_timer(delay);
         let message = Message::cast::<S>(message);
         self.pending_work()
             .start_once(self.node(), self.pid(), delay, message)
@@ -67,7 +68,7 @@ impl<S: GenServer> Context<S> {
     /// [`handle_info`](GenServer::handle_info) as an
     /// [`Info::Other`](noex_core::mailbox::Info::Other), as with OTP's `send_after`.
     pub fn send_after(&self, delay: Duration, message: impl Any + Send) -> TimerRef {
-        explorer::did(|| "sets a plain timer".into());
+        explorer::sets_timer(delay);
         let message = Message::Info(Box::new(message));
         self.pending_work()
             .start_once(self.node(), self.pid(), delay, message)
@@ -149,12 +150,12 @@ impl<S: GenServer> Context<S> {
     /// Passes `value` to [`handle_continue`](GenServer::handle_continue) before the next message is
     /// handled. Several values are handled in the order in which they were passed.
     pub fn continue_with(&self, value: impl Any + Send) {
-        explorer::did(|| explorer::CONTINUES.into());
+        explorer::did(|| Effect::Continues);
         self.pending_work().continue_with(Box::new(value));
     }
 
     fn every(&self, period: Duration, make: Box<dyn FnMut() -> Message + Send>) -> TimerRef {
-        explorer::did(|| "sets a plain timer".into());
+        explorer::sets_timer(period);
         let period = period.clamp(PERIOD_MIN, PERIOD_MAX);
         self.pending_work()
             .start_every(self.node(), self.pid(), period, make)

@@ -58,11 +58,11 @@ impl Traced {
     ) -> Pin<Box<impl Future<Output = Flow> + Send + use<'a, S>>> {
         let message = match &work {
             Work::Call(call) => {
-                cx.announce(call);
+                cx.announce_call(call);
                 catch_name(&|| S::call_name(call))
             }
             Work::Cast(cast) => {
-                cx.announce(cast);
+                cx.announce_cast(cast);
                 Ok(name_of_cast(variant_name(cast)))
             }
             Work::Info(info) => {

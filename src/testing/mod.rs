@@ -8,8 +8,8 @@
 //!
 //! [`node`] is the set-up for a test of one server.
 //!
-//! [`explore`] searches for the crashes, delays and failures under which a program with durable
-//! servers goes wrong. [`crash_at_each_commit`] only crashes, but at every commit.
+//! [`explore`] searches for the crashes, delays and failures under which a program goes wrong.
+//! [`crash_at_each_commit`] only crashes, but at every commit.
 //!
 //! This module needs the feature `testing`, which belongs in the `[dev-dependencies]`:
 //!
@@ -114,7 +114,7 @@ mod explore;
 
 pub use crash_test::crash_at_each_commit;
 pub use delivered::delivered;
-pub use explore::{Explore, Explored, Transaction, explore, quiet, request};
+pub use explore::{Explore, Explored, Fault, Transaction, explore, quiet, request};
 pub use test_cluster::{TestCluster, cluster, cluster_with_seed, node};
 
 #[doc(hidden)]

@@ -8,8 +8,8 @@ use super::cause::Cause;
 use super::line::{Argument, Line, Site};
 use crate::event::EventKind;
 use crate::node::{LocalNode, WeakNode};
-use crate::task;
 use crate::testing::TestControl;
+use crate::{explorer, task};
 
 /// How often a node with waiting repetitions checks whether they are due.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
@@ -47,6 +47,7 @@ pub fn report(
     }
 
     node.record_event(&line);
+    explorer::with(|explorer| explorer.logs(node, kind, &line.message()));
     let Some(cause) = Cause::of(&line) else {
         return line.write();
     };

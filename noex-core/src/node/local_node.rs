@@ -530,6 +530,10 @@ impl LocalNode {
     pub(crate) fn process_ended(&self, process: &dyn AnyProcess, reason: &ExitReason) {
         trace_ended(process, reason);
         let pid = process.pid();
+        if let Some(explorer) = crate::explorer::current() {
+            let is_crash = self.test_control().is_killed();
+            explorer.process_ends(pid, if is_crash { None } else { Some(reason) });
+        }
         self.0.processes.remove(&pid.serial());
         self.0.timers.forget(pid);
         if let Some(hook) = self.0.exit_hook.get() {

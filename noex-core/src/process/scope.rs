@@ -10,6 +10,7 @@ use std::time::Duration;
 use super::contained::{Clear, drop_and_log};
 use super::{AnyProcess, Process};
 use crate::call::{CallError, LocalReplier, RemoteReplier};
+use crate::explorer::ForeignTasks;
 use crate::id::{Creation, EncodedKey, Pid};
 use crate::node::{LocalNode, node_of_runtime};
 
@@ -93,7 +94,9 @@ impl Scope {
     /// reply.
     pub(crate) fn run<T>(&mut self, work: impl FnOnce() -> T) -> (T, Option<Vec<Unanswered>>) {
         let before = self.swap();
+        let tasks = ForeignTasks::before_poll();
         let done = work();
+        tasks.after_poll();
         let after = self.swap();
         if after <= before {
             return (done, None);

@@ -14,6 +14,7 @@ use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
 use super::Rest;
+use crate::explorer::ForeignTasks;
 use crate::id::{Creation, NodeId};
 use crate::node::{LocalNode, WeakNode};
 use crate::task::spawn_controlled;
@@ -336,6 +337,9 @@ impl<F: Future> Future for Controlled<F> {
             }
         }
         let future = this.future.as_pin_mut();
-        future.expect("only a kill drops the future").poll(cx)
+        let tasks = ForeignTasks::before_poll();
+        let polled = future.expect("only a kill drops the future").poll(cx);
+        tasks.after_poll();
+        polled
     }
 }

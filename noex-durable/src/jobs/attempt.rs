@@ -10,7 +10,6 @@ use std::time::Duration;
 use bytes::Bytes;
 use noex_core::codec::{check_state, encode_state, text_of};
 use noex_core::exit::Panic;
-use noex_core::explorer::{self, BegunAttempt, StepFault};
 use noex_core::id::EncodedKey;
 use noex_core::process::{Contained, catch_future};
 use noex_core::trace::{self, Handler, Scope, within};
@@ -32,6 +31,7 @@ use super::step_rows::Series;
 use super::steps::{Number, Start, Steps};
 use super::{Failure, JobFunction, StepId, Vacate};
 use crate::backend::{Key, Lane};
+use crate::explorer::{self, BegunAttempt, StepFault};
 use crate::leases::Lease;
 
 /// How often an attempt checks whether an overdue lease is renewed.

@@ -4,7 +4,7 @@ use std::any::TypeId;
 use std::hash::{Hash, Hasher};
 use std::mem::discriminant;
 
-use noex_core::{CallError, server_name};
+use noex_core::{CallError, explorer, server_name};
 use tokio::time::Instant;
 
 use super::counters::{Counters, is_enabled};
@@ -58,6 +58,9 @@ impl Meter {
 
     #[cfg_attr(not(debug_assertions), inline(always))]
     pub(crate) fn end(&self, server: &Named, error: Option<&CallError>) {
+        if let Some(explorer) = explorer::current() {
+            explorer.call_ends((server.name)(), error);
+        }
         if error.is_some() || self.timed.is_some() {
             self.record(server, error);
         }

@@ -5,6 +5,7 @@ use std::task::{Context, Poll, Waker, ready};
 
 use noex_core::call::{CallEdge, CallGuard, ReplyFuture};
 use noex_core::codec::Payload;
+use noex_core::explorer::{self, Sent};
 use noex_core::flow::{Order, Waiting};
 use noex_core::{CallError, Creation, Encoded, LocalNode, Wire};
 
@@ -110,6 +111,9 @@ impl Exchange {
         node: &LocalNode,
     ) {
         self.meter.begin(server, variant, name);
+        if let Some(explorer) = explorer::current() {
+            explorer.sends(Sent::Call((server.name)(), name, self.options.timeout()));
+        }
         if let Some(notes) = &mut self.notes {
             notes.built(name(), node);
         }

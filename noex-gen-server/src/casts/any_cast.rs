@@ -13,6 +13,7 @@ use super::Queueing;
 use crate::any_dest::{AnyDest, Erased};
 use crate::call_stats::variant_name;
 use crate::durable::is_durable;
+use crate::explored::announce_refused_cast;
 use crate::request::{Plain, protocol_of};
 use crate::unplaced::Unplaced;
 use crate::{Address, CastError, Dest, GenServer, Request};
@@ -153,6 +154,7 @@ impl<S: GenServer> Outgoing<S> {
 
     /// Returns the message to its sender.
     pub(super) fn refused(&mut self, error: CallError) -> CastError<S::Cast> {
+        announce_refused_cast(server_name::<S>(), &error);
         CastError::of(self.take(), error)
     }
 
@@ -176,7 +178,7 @@ impl<S: GenServer> Outgoing<S> {
     }
 
     #[inline]
-    fn message(&self) -> &S::Cast {
+    pub(super) fn message(&self) -> &S::Cast {
         match &self.message {
             Some(message) => message,
             None => unreachable!("the cast is not finished"),

@@ -6,10 +6,11 @@ use std::pin::Pin;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
-use noex_core::effects;
+use noex_core::{effects, explorer};
 
 use super::any_cast::Outgoing;
 use super::{Mode, Queueing, TIMEOUT_DEFAULT};
+use crate::explored::announce_sent_cast;
 use crate::{CastError, Dest, GenServer};
 
 /// A cast that waits while the mailbox of the server is full. Created by [`GenServer::cast_wait`].
@@ -54,6 +55,9 @@ impl<S: GenServer, D: Dest<S>> Future for CastWait<S, D> {
 
     fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
         let this = self.get_mut();
+        if explorer::is_installed() && !this.queueing.has_waited() {
+            announce_sent_cast::<S>(this.outgoing.message());
+        }
         // The fast path, for a local server that has room.
         if !effects::are_held()
             && !this.queueing.is_waiting()

@@ -1,13 +1,15 @@
 //! Sends a cast that does not wait for room.
 
+use noex_core::explorer::IS_BUILT;
 use noex_core::mailbox::PushError;
 use noex_core::process::Process;
-use noex_core::{CallError, LocalNode, Target, TraceContext, effects};
+use noex_core::{CallError, LocalNode, Target, TraceContext, effects, server_name};
 
 use super::any_cast::{Outgoing, Push, push_request};
 use super::{AnyCast, Mode, Place, into_cast};
 use crate::durable::hold_cast;
 use crate::entity::table_target;
+use crate::explored::{announce_refused_cast, announce_sent_cast};
 use crate::{Address, CastError, Dest, GenServer, Request};
 
 /// Queues `message` for the server at `to`. The error contains the message.
@@ -16,6 +18,7 @@ pub(crate) fn send<S: GenServer, D: Dest<S>>(
     to: &D,
     message: S::Cast,
 ) -> Result<(), CastError<S::Cast>> {
+    announce_sent_cast::<S>(&message);
     match to.as_local() {
         Some(process) if !effects::are_held() => push(process, message),
         _ => send_routed(to, message),
@@ -31,9 +34,16 @@ pub(crate) fn push<S: GenServer>(
         Ok(()) => Ok(()),
         Err(PushError::Full(request)) => {
             S::COUNT_REFUSED_CAST();
+            announce_refused_cast(server_name::<S>(), &CallError::Full);
             Err(CastError::Full(into_cast(request)))
         }
-        Err(PushError::Closed(request)) => Err(CastError::NoProcess(into_cast(request))),
+        Err(PushError::Closed(request)) => {
+            // The next process of an entity gets the cast.
+            if IS_BUILT && process.encoded_key().is_none() {
+                announce_refused_cast(server_name::<S>(), &CallError::NoProcess);
+            }
+            Err(CastError::NoProcess(into_cast(request)))
+        }
     }
 }
 

@@ -63,7 +63,7 @@ impl<S: GenServer> Context<S> {
     #[expect(clippy::panic, reason = "the handler must not continue")]
     pub fn commit(&self, state: &S) -> impl Future<Output = ()> + Send + use<'_, S> {
         let keeper = self.checked_keeper();
-        explorer::did(|| explorer::COMMITS.into());
+        explorer::did(|| explorer::Effect::Commits);
         if let Err(reason) = keeper.commit(state) {
             panic!("{reason}");
         }

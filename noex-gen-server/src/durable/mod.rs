@@ -17,7 +17,6 @@ mod start;
 mod new_server;
 mod stand_in;
 mod context;
-mod explored;
 mod held_cast;
 mod plain_casts;
 mod delivery;

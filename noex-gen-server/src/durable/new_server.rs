@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use noex_core::effects::Effects;
+use noex_core::explorer::Callback;
 use noex_core::process::Contained;
 use noex_core::{CallError, ExitReason};
 
@@ -102,7 +103,7 @@ impl<S: GenServer, O: ExitHook> NewServer for ServerLoop<S, O> {
 
     fn init(&mut self, args: AnyArgs) -> (Init<'_>, &dyn Interrupt) {
         let cx = &mut self.cx;
-        cx.announce_callback("init");
+        cx.announce(Callback::Init);
         let init = async move {
             match S::init(restore_args(args), cx).await {
                 Ok(state) => Ok(Box::new(state) as Box<dyn Storable>),

@@ -13,6 +13,7 @@ use parking_lot::RwLock;
 use super::{Accepts, Protocol};
 use crate::calls::{self, AnyUnqueued, Unqueued};
 use crate::durable::BoxFuture;
+use crate::explored::announce_sent_cast;
 use crate::{CastError, Request, ServerRef, casts};
 
 /// A cast of the type `C` that waits for room.
@@ -59,7 +60,9 @@ impl<P: Protocol + ?Sized, S: Accepts<P>> ProtocolTarget<P> for Process<Request<
     }
 
     fn cast(&self, cast: P::Cast) -> Result<(), CastError<P::Cast>> {
-        casts::push(self, S::wrap_cast(cast)).map_err(unwrap_error::<P, S>)
+        let cast = S::wrap_cast(cast);
+        announce_sent_cast::<S>(&cast);
+        casts::push(self, cast).map_err(unwrap_error::<P, S>)
     }
 
     fn hold_cast(self: Arc<Self>, cast: P::Cast) -> Result<(), CastError<P::Cast>> {

@@ -78,8 +78,8 @@ impl<S: GenServer> Context<S> {
             // This only fails if the task has been ended.
             let _ended: Result<(), ()> = go.send(());
         };
+        explorer::did(|| explorer::Effect::Spawns);
         if effects::are_held() {
-            explorer::did(|| "spawns a task".into());
             effects::hold(Box::new(begin));
         } else {
             begin();

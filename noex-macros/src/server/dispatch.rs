@@ -30,7 +30,8 @@ pub(crate) fn expand(server: &Server) -> TokenStream {
         describe(server).unwrap_or_default(),
         protocol(server).unwrap_or_default(),
         protocols(server),
-        call_name(server),
+        message_name(server, Kind::Call, "call_name"),
+        cast_name(server),
         mutating_calls(server),
         super::entity::key_codec(server),
         super::casts::has_casts(server),
@@ -174,20 +175,31 @@ fn handle_messages(server: &Server, kind: Kind) -> TokenStream {
     }
 }
 
-/// Generates `call_name`, so that the metrics show the names of the methods.
-fn call_name(server: &Server) -> TokenStream {
-    let call = local("call");
-    let enumeration = server.messages(Kind::Call);
-    let arms = server.handlers(Kind::Call).map(|handler| {
+/// Generates a `method` that returns the name of a message's handler, for metrics and stories.
+fn message_name(server: &Server, kind: Kind, method: &str) -> TokenStream {
+    let method = format_ident!("{method}");
+    let message = local("message");
+    let enumeration = server.messages(kind);
+    let (_, types, _) = server.generics.split_for_impl();
+    let arms = server.handlers(kind).map(|handler| {
         let variant = &handler.variant;
         let name = handler.name.to_string();
         quote! { #enumeration::#variant { .. } => #name, }
     });
-    let never = unused_arm(server, Kind::Call);
+    let never = unused_arm(server, kind);
     quote! {
-        fn call_name(#call: &Self::Call) -> &'static ::core::primitive::str {
-            match *#call { #(#arms)* #never }
+        fn #method(#message: &#enumeration #types) -> &'static ::core::primitive::str {
+            match *#message { #(#arms)* #never }
         }
+    }
+}
+
+/// Other servers get the names of their casts from serde.
+fn cast_name(server: &Server) -> TokenStream {
+    if server.local && !server.blocking {
+        message_name(server, Kind::Cast, "__cast_name")
+    } else {
+        TokenStream::new()
     }
 }
 

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
+use noex_core::explorer::{self, Sent};
 use noex_core::{CallError, Creation, EventKind, LocalNode, Pid, Wire, effects, report};
 use noex_gen_server::{CastError, GenServer};
 use tokio::sync::watch;
@@ -72,6 +73,7 @@ fn publish_any(group: &str, value: &dyn AnyValue) -> Rest {
     if !is_valid_name(group) {
         return Rest::default();
     }
+    explorer::with(|explorer| explorer.sends(Sent::Value(group)));
     let mut publication = Publication {
         node,
         relay: Arc::clone(&registry.published().relay),

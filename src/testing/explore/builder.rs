@@ -2,17 +2,21 @@
 
 use std::fmt;
 use std::future::{Ready, ready};
+use std::io::{Write, stderr};
 use std::pin::Pin;
+use std::thread;
 use std::time::Duration;
 
 use noex_core::setting::{clean, variable};
 
+use super::activity::Endless;
+use super::blind::BlindSpot;
+use super::fault::{Fault, Scope};
 use super::panics::install_hook;
 use super::plan::{Plan, TIME_MAX};
 use super::report::{End, Explored, REPEAT, Run};
 use super::run::{Program, Stage};
 use super::search::Search;
-use super::story::Story;
 
 /// The variable that sets the number of runs.
 const RUNS: &str = "NOEX_EXPLORE_RUNS";
@@ -22,12 +26,15 @@ const DELAY_MAX_DEFAULT: Duration = Duration::from_hours(12);
 
 /// Searches for faults under which `scenario` fails, and tells the story of the simplest such run.
 ///
-/// Each run has a new cluster, an empty store, and a new mock from `new_mock`. `host` runs on the
-/// node with the durable servers, and again whenever this node has crashed. `scenario` runs on
-/// another node, which has no faults. It makes calls, awaits [`quiet`](super::quiet), and checks
-/// what must hold on a bad day too. Give each call before `quiet` an id, or add `.once()`.
+/// Each run has a new cluster, an empty store, and a new mock from `new_mock`. `host` starts your
+/// servers on a node, and runs again whenever this node has crashed. `scenario` runs on another node,
+/// which never fails. It makes calls, awaits [`quiet`](super::quiet), and checks what must hold on a
+/// bad day too. A fault can fail any call before `quiet`: add `.once()` for a durable server, and
+/// try again for a plain one.
 ///
-/// The first run has no fault. Each later one has up to three of these:
+/// The first run has no fault, and each later one has up to three. Choose their kinds with
+/// [`faults`](Explore::faults). Without that, a scenario with a durable server or a mock's request
+/// only gets these:
 ///
 /// | what | can |
 /// |---|---|
@@ -50,12 +57,13 @@ const DELAY_MAX_DEFAULT: Duration = Duration::from_hours(12);
 /// # Panics
 /// Panics with a story if a run fails. That is if any code panics, such as an assertion in a
 /// handler or a mock; if a message or a job is parked; or if the work or the scenario does not end.
-/// Also panics if the scenario has nothing to disturb, or a variable is invalid.
+/// Also panics if the scenario has nothing to disturb, if the search was
+/// [blind](Explore::allow_blind_spots), or if a variable is invalid.
 ///
 /// # Examples
 /// ```
 /// use noex::prelude::*;
-/// use noex::testing;
+/// use noex::testing::{self, Fault};
 ///
 /// #[derive(Serialize, Deserialize)]
 /// struct Account(i64);
@@ -95,7 +103,7 @@ const DELAY_MAX_DEFAULT: Duration = Duration::from_hours(12);
 ///         testing::quiet().await;
 ///         assert_eq!(Account::of("bob").balance().await, Ok(5));
 ///     };
-///     testing::explore(|| (), host, scenario).runs(30).await;
+///     testing::explore(|| (), host, scenario).faults(Fault::COMMON).runs(20).await;
 /// }
 /// ```
 pub fn explore<'a, M: Clone + 'static>(
@@ -108,6 +116,9 @@ pub fn explore<'a, M: Clone + 'static>(
         runs: RUNS_DEFAULT,
         seed: 1,
         hosts: 1,
+        faults: None,
+        expected_panics: Vec::new(),
+        allows_blind_spots: false,
         delay_max: DELAY_MAX_DEFAULT,
     }
 }
@@ -119,6 +130,9 @@ pub struct Explore<'a> {
     runs: usize,
     seed: u64,
     hosts: usize,
+    faults: Option<Vec<Fault>>,
+    expected_panics: Vec<String>,
+    allows_blind_spots: bool,
     delay_max: Duration,
 }
 
@@ -127,6 +141,31 @@ trait Closures: Sync {
 }
 
 impl Explore<'_> {
+    /// Searches all servers, plain and durable, with these kinds of faults. [`Fault::COMMON`] suits
+    /// most tests, and `[Fault::Deploy]` checks that a deployment loses nothing. A deadlock fails a run.
+    ///
+    /// Without this method, a scenario that only has plain servers gets those of `COMMON` that its
+    /// [hosts](Self::hosts) allow.
+    pub fn faults(mut self, faults: impl IntoIterator<Item = Fault>) -> Self {
+        self.faults = Some(faults.into_iter().collect());
+        self
+    }
+
+    /// Lets a panic whose message contains `part` end only its server or task, as in production. It
+    /// need not happen. Call this once for each such panic.
+    pub fn expect_panic(mut self, part: &str) -> Self {
+        self.expected_panics.push(part.into());
+        self
+    }
+
+    /// Only prints a warning if a part of the program was out of the reach of the faults, such as work
+    /// after the last `quiet`, or a task from `tokio::spawn`. Otherwise that fails a search of
+    /// [all servers](Self::faults).
+    pub const fn allow_blind_spots(mut self) -> Self {
+        self.allows_blind_spots = true;
+        self
+    }
+
     /// Sets the number of runs. Default: 200. A pass prints how many single faults these have
     /// tried.
     ///
@@ -144,8 +183,8 @@ impl Explore<'_> {
         self
     }
 
-    /// Runs `host` on this many nodes. Default: 1. With more, a host can also stop for a
-    /// deployment, freeze, or lose its network. That finds few more mistakes, and takes longer.
+    /// Runs `host` on this many nodes. Default: 1, or 2 if one of the [faults](Self::faults) needs
+    /// that. With more than one, the default faults include deployments, freezes and splits.
     ///
     /// # Panics
     /// Panics if `count` is 0.
@@ -167,30 +206,55 @@ impl Explore<'_> {
     fn search(&self, stage: &mut Stage<'_>) -> Explored {
         let runs = setting(RUNS, "a number above 0", |text| text.parse().ok());
         let runs = runs.map_or(self.runs, std::num::NonZeroUsize::get);
-        let mut search = Search::new(self.seed, runs, self.delay_max, self.hosts > 1);
+        let mut search = Search::new(self.seed, runs, stage.scope.clone());
         let mut explored = Explored::default();
-        let mut usual = Story::default();
 
-        for number in 1..=runs {
-            let mut run = stage.perform(&search.next());
+        let usual = stage.rehearse(&search.next());
+        let fail = |mut run: Run, number: usize| -> ! {
+            let repeats = shrink(stage, &mut run);
+            let report = run.report(&format!("run {number}"), &usual.story, repeats);
+            panic!("{report}{}", list_of(&blind_spots(stage, &usual)));
+        };
+        if usual.cause().is_some() {
+            fail(usual.clone(), 1);
+        }
+        assert!(
+            !usual.sites.is_empty(),
+            "the scenario has nothing to disturb: before its last `quiet`, it must use a server \
+             that the closure `host` has started"
+        );
+        explored.add(&usual);
+        search.handle_passed(&usual.plan, &usual.sites, &usual.moments);
+
+        for number in 2..=runs {
+            let run = stage.perform(&search.next());
             explored.add(&run);
             match run.end {
                 End::Passed => search.handle_passed(&run.plan, &run.sites, &run.moments),
                 End::TooLong(time) => search.handle_too_long(time),
-                End::Failed(_) => {
-                    let repeats = shrink(stage, &mut run);
-                    panic!("{}", run.report(&format!("run {number}"), &usual, repeats));
-                }
+                End::Failed(_) => fail(run, number),
             }
-            if number == 1 {
-                assert!(
-                    !run.sites.is_empty(),
-                    "the scenario has nothing to disturb: it must use a durable server that `host` \
-                     hosts"
-                );
-                stage.usual = Some(run.cost);
-                usual = run.story;
-            }
+        }
+
+        let mut spots = blind_spots(stage, &usual);
+        if search.single_faults().1 == 0 {
+            spots.push(BlindSpot::NoFaultFits);
+        } else if search.misses_its_sites() {
+            spots.push(BlindSpot::FaultsMiss);
+        }
+        if !spots.is_empty() {
+            let text = format!("no run has failed{}", list_of(&spots));
+            assert!(
+                self.allows_blind_spots || !stage.scope.has_all_servers,
+                "{text}"
+            );
+            // Unlike `eprintln!`, this is not captured by `cargo test`.
+            let test = thread::current();
+            let _no_other_place = writeln!(
+                stderr(),
+                "\nwarning: in {}, {text}",
+                test.name().unwrap_or("a test")
+            );
         }
         explored.single_faults = search.single_faults();
         explored.too_long = search.too_long();
@@ -199,12 +263,9 @@ impl Explore<'_> {
 
     fn repeat(&self, stage: &mut Stage<'_>, plan: &Plan) -> Explored {
         // The limits and the end of the faults depend on this run. Its log lines would mislead.
-        let without_faults = Search::new(self.seed, 1, self.delay_max, self.hosts > 1).next();
+        let without_faults = Search::new(self.seed, 1, stage.scope.clone()).next();
         let no_log = tracing::subscriber::NoSubscriber::new();
-        let first = tracing::subscriber::with_default(no_log, || stage.perform(&without_faults));
-        if first.end == End::Passed {
-            stage.usual = Some(first.cost);
-        }
+        let first = tracing::subscriber::with_default(no_log, || stage.rehearse(&without_faults));
 
         stage.is_loud = true;
         let run = stage.perform(plan);
@@ -230,7 +291,9 @@ impl IntoFuture for Explore<'_> {
         install_hook();
         let mut stage = Stage {
             new_program: &|| self.closures.new_program(),
-            hosts: self.hosts,
+            scope: Scope::new(self.faults.as_deref(), self.hosts, self.delay_max),
+            expected_panics: &self.expected_panics,
+            endless: Endless::default(),
             usual: None,
             is_loud: false,
         };
@@ -254,11 +317,12 @@ impl fmt::Debug for Explore<'_> {
 /// Replaces a `run` that has failed with the simplest one that fails in the same way. Returns
 /// `false` if it does not repeat.
 fn shrink(stage: &Stage<'_>, run: &mut Run) -> bool {
+    // The texts of two runs can differ, for example in a random id.
+    let kind = run.cause().map(|cause| cause.kind.clone());
     let again = stage.perform(&run.plan);
-    if again.end != run.end || again.story != run.story {
+    if again.cause().map(|cause| &cause.kind) != kind.as_ref() || again.plan != run.plan {
         return false;
     }
-    let kind = run.cause().map(|cause| cause.kind.clone());
     loop {
         let mut runs = run
             .plan
@@ -270,6 +334,33 @@ fn shrink(stage: &Stage<'_>, run: &mut Run) -> bool {
             None => return true,
         }
     }
+}
+
+/// Returns what the faults could not reach, going by the run without them.
+fn blind_spots(stage: &Stage<'_>, usual: &Run) -> Vec<BlindSpot> {
+    let mut spots = Vec::from_iter(usual.sight.spots.iter().cloned());
+    let ends_nodes = stage
+        .scope
+        .faults
+        .iter()
+        .any(|fault| matches!(fault, Fault::Crash | Fault::Deploy));
+    spots.retain(|spot| ends_nodes || !matches!(spot, BlindSpot::ForeignTask(_)));
+    if usual.sight.has_far_timer()
+        && usual
+            .sight
+            .follows_real_clock(&stage.perform(&usual.plan).sight)
+    {
+        spots.push(BlindSpot::RealClock);
+    }
+    spots
+}
+
+fn list_of(spots: &[BlindSpot]) -> String {
+    if spots.is_empty() {
+        return String::new();
+    }
+    let lines = Vec::from_iter(spots.iter().map(ToString::to_string));
+    format!("\n\nThe search was blind:\n- {}", lines.join("\n- "))
 }
 
 fn setting<T>(name: &str, wanted: &str, parse: impl Fn(&str) -> Option<T>) -> Option<T> {

@@ -2,23 +2,38 @@
 
 use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::sync::atomic::AtomicUsize;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
-use noex_core::explorer::{self, BegunAttempt};
-use noex_core::{LocalNode, Pid};
+use noex_core::process::current_pid;
+use noex_core::{CallError, LocalNode, Pid};
+use noex_durable::explorer::BegunAttempt;
 use tokio::sync::{Notify, oneshot};
 use tokio::task;
 use tokio::time::Instant;
 
+use super::activity::{Action, Activity};
+use super::blind::Sight;
 use super::plan::{Harm, NodeFault, Plan};
 use super::report::{Cause, End};
+use super::run::Stage;
 use super::script::{Name, Script, Verdict};
+use super::servers::Servers;
 use super::site::Place;
-use super::story::{Line, Story, Weight};
+use super::story::{Line, Story, Weight, Who};
 
 /// The node of the scenario and of the mocks, and their actor in a story. It has no faults.
 pub(super) const CLIENT: &str = "client";
+
+/// The beginning of the protocol names of noex's own servers.
+pub(super) const OWN: &str = "noex.";
+
+/// After this time, a server that was gone, or those of such a node, can run again.
+pub(super) const RECOVERY_TIME: Duration = Duration::from_secs(5);
+
+/// Between two faults, an action of plain servers gets at most this many lines and sites.
+const REPEATS_MAX: usize = 100;
 
 thread_local! {
     static DIRECTOR: OnceCell<Arc<Director>> = const { OnceCell::new() };
@@ -34,6 +49,9 @@ pub(super) struct Director {
     pub(super) has_ended: Notify,
     /// Whether panics are printed.
     pub(super) is_loud: bool,
+    pub(super) expected_panics: Vec<String>,
+    /// How often all tasks have waited, so that the clock has jumped to the next timer.
+    pub(super) ticks: AtomicUsize,
 }
 
 #[derive(Default)]
@@ -42,6 +60,14 @@ pub(super) struct State {
     pub(super) start: Option<(Instant, LocalNode)>,
     pub(super) script: Script,
     pub(super) story: Story,
+    pub(super) hosts: Vec<String>,
+    pub(super) servers: Servers,
+    pub(super) activity: Activity,
+    pub(super) sight: Sight,
+    /// The lines of the story that count for the limits of a run.
+    pub(super) events: usize,
+    /// How often each action of plain servers has happened since the last fault or `quiet`.
+    pub(super) repeats: BTreeMap<Action, usize>,
     pub(super) moments: BTreeSet<Duration>,
     /// When the last line was added.
     pub(super) changed_at: Duration,
@@ -50,17 +76,17 @@ pub(super) struct State {
     pub(super) actors: HashMap<task::Id, Actor>,
     /// The stored row that the next handler gets.
     pub(super) taken_row: Option<String>,
-    /// The servers that are in a handler, since when, and the line of that handler.
-    pub(super) handlers: BTreeMap<Pid, (Duration, usize)>,
-    /// The actor and the action that the next commit of a server or a function stores.
-    pub(super) unstored: BTreeMap<String, (String, String)>,
+    /// The durable servers that are in a handler.
+    pub(super) handlers: BTreeMap<Pid, RunningHandler>,
+    /// What the next commit of a server or a function stores.
+    pub(super) unstored: BTreeMap<String, Unstored>,
     pub(super) deleted: BTreeSet<String>,
     /// Each step that has begun its work, as the id of its job and its own name.
     pub(super) begun_steps: BTreeSet<(String, String)>,
     /// The running steps that will lose their replies, by their actors and actions.
     pub(super) lost_steps: BTreeMap<(String, String), Harm>,
-    /// How many requests of mocks are on their way.
-    pub(super) requests: usize,
+    /// The requests of mocks that are on their way, and since when.
+    pub(super) requests: BTreeMap<usize, (Action, Duration)>,
 
     /// There is at most one, until its node runs again.
     pub(super) node_fault: Option<PendingNodeFault>,
@@ -73,14 +99,62 @@ pub(super) struct State {
     /// How many sites the script had at the end of the last `quiet`.
     pub(super) sites_before_quiet: Option<usize>,
     pub(super) scenario_polls: usize,
+
+    /// How many messages there were at the latest moment.
+    pub(super) turns: Option<(Instant, usize)>,
+    /// How many calls of the scenario have failed in a row, and since when.
+    pub(super) failed_calls: Option<(usize, Duration)>,
+    /// The last error that the scenario has got.
+    pub(super) last_error: Option<CallError>,
+    /// A deadlock that no call has ended yet, and when it was found.
+    pub(super) deadlock: Option<(String, Duration)>,
+}
+
+pub(super) struct RunningHandler {
+    pub(super) since: Duration,
+    pub(super) line: usize,
+    /// Whether it is a call that takes `&self`.
+    pub(super) is_reading: bool,
+}
+
+pub(super) struct Unstored {
+    pub(super) who: Who,
+    pub(super) action: String,
+    /// What the story calls it.
+    pub(super) text: String,
+    pub(super) has_change: bool,
+}
+
+impl Unstored {
+    pub(super) fn new(who: &Who, action: &str) -> Self {
+        Self {
+            who: who.clone(),
+            action: action.into(),
+            text: action.into(),
+            has_change: true,
+        }
+    }
 }
 
 #[derive(Debug, Clone)]
 pub(super) struct Actor {
-    pub(super) name: String,
+    pub(super) who: Who,
     /// The line to which its effects belong.
     pub(super) line: Option<usize>,
     pub(super) attempt: Option<BegunAttempt>,
+    /// Whether the last step of its attempt has failed.
+    pub(super) has_failed_step: bool,
+}
+
+impl Actor {
+    pub(super) const fn new(who: Who) -> Self {
+        Self {
+            who,
+            line: None,
+            attempt: None,
+            has_failed_step: false,
+        }
+    }
 }
 
 #[derive(Debug, Clone)]
@@ -93,17 +167,23 @@ pub(super) struct PendingNodeFault {
 }
 
 impl Director {
-    pub(super) fn new(plan: &Plan, is_loud: bool) -> Arc<Self> {
+    pub(super) fn new(plan: &Plan, stage: &Stage<'_>) -> Arc<Self> {
+        let mut state = State {
+            script: Script::new(plan.faults.clone(), stage.scope.has_all_servers),
+            hosts: stage.scope.host_names(),
+            ..State::default()
+        };
+        state.story.shows_nodes = stage.scope.has_all_servers || stage.scope.hosts > 1;
+        state.activity.endless = stage.endless.clone();
         Arc::new(Self {
-            state: Mutex::new(State {
-                script: Script::new(plan.faults.clone()),
-                ..State::default()
-            }),
+            state: Mutex::new(state),
             end: OnceLock::new(),
             changed: Notify::new(),
             has_node_fault: Notify::new(),
             has_ended: Notify::new(),
-            is_loud,
+            is_loud: stage.is_loud,
+            expected_panics: stage.expected_panics.to_vec(),
+            ticks: AtomicUsize::new(0),
         })
     }
 
@@ -116,7 +196,8 @@ impl Director {
     /// Makes this the director of the current thread.
     pub(super) fn enter(self: &Arc<Self>) {
         DIRECTOR.with(|own| drop(own.set(Arc::clone(self))));
-        explorer::install(Arc::<Self>::clone(self));
+        noex_core::explorer::install(Arc::<Self>::clone(self));
+        noex_durable::explorer::install(Arc::<Self>::clone(self));
     }
 
     /// A panic under the lock has already ended the run.
@@ -126,16 +207,22 @@ impl Director {
 
     /// Runs `work` while the scenario runs, and tells the waiting tasks what it has changed.
     pub(super) fn during_run<T: Default>(&self, work: impl FnOnce(&mut State) -> T) -> T {
-        let mut state = self.state();
-        if state.start.is_none() || self.end.get().is_some() {
+        if self.state().start.is_none() || self.end.get().is_some() {
             return T::default();
         }
+        let done = self.act(work);
+        self.changed.notify_one();
+        done
+    }
+
+    /// Runs `work`, and begins the fault of a node that it asks for.
+    pub(super) fn act<T>(&self, work: impl FnOnce(&mut State) -> T) -> T {
+        let mut state = self.state();
         let had_node_fault = state.node_fault.is_some();
         let done = work(&mut state);
         if state.node_fault.is_some() && !had_node_fault {
             self.has_node_fault.notify_one();
         }
-        self.changed.notify_one();
         done
     }
 
@@ -160,18 +247,15 @@ impl State {
 
     /// Returns what the running task is.
     pub(super) fn actor(&self) -> Actor {
-        if let Some(actor) = task::try_id().and_then(|id| self.actors.get(&id)) {
+        let plain =
+            current_pid().filter(|pid| self.script.has_all_servers && self.servers.is_plain(*pid));
+        let plain = plain.and_then(|pid| self.servers.actor(pid));
+        if let Some(actor) = plain.or_else(|| self.actors.get(&task::try_id()?)) {
             return actor.clone();
         }
-        let name = match current_node() {
-            Some(node) if node != CLIENT => "a task",
-            Some(_) | None => CLIENT,
-        };
-        Actor {
-            name: name.into(),
-            line: None,
-            attempt: None,
-        }
+        let node = current_node();
+        let name = if is_host(&node) { "a task" } else { CLIENT };
+        Actor::new(Who::new(name, node))
     }
 
     pub(super) fn set_actor(&mut self, actor: Actor) {
@@ -181,43 +265,89 @@ impl State {
     }
 
     /// Adds a line to the story, and returns its number.
-    pub(super) fn tell(
-        &mut self,
-        actor: &str,
-        action: &str,
-        text: String,
-        weight: Weight,
-    ) -> usize {
+    pub(super) fn tell(&mut self, who: &Who, action: &str, text: String, weight: Weight) -> usize {
         let at = self.now();
         self.changed_at = at;
         self.moments.insert(at);
-        self.story.add(Line {
-            at,
-            actor: actor.into(),
-            action: action.into(),
-            text,
-            effects: Vec::new(),
-            weight,
-        })
+        self.events += 1;
+        self.activity.add(who.does(action), at);
+        self.story.add(Line::new(at, who, action, text, weight))
     }
 
-    /// Handles a site of the current node at the time `at`. If a fault of the node strikes, this
-    /// also asks for that.
-    pub(super) fn meet(&mut self, name: Name<'_>, place: Place, at: Duration) -> Verdict {
-        let node = current_node().filter(|node| node != CLIENT && self.node_fault.is_none());
+    /// Returns `true` if plain servers are in the story by now.
+    pub(super) const fn tells_all(&self) -> bool {
+        self.script.has_all_servers && self.start.is_some()
+    }
+
+    /// Like `tell`, for what only a search of all servers knows, and may happen without end.
+    pub(super) fn note(&mut self, who: &Who, action: &str, text: String) -> Option<usize> {
+        if !self.admit(who, action) {
+            return None;
+        }
+        let line = Line::new(self.now(), who, action, text, Weight::Usual);
+        Some(self.story.add(line))
+    }
+
+    /// Counts such an action. Returns `true` if it gets a line or a site.
+    pub(super) fn admit(&mut self, who: &Who, action: &str) -> bool {
+        if !self.tells_all() {
+            return false;
+        }
+        let count = self.repeats.entry(who.does(action)).or_default();
+        *count += 1;
+        *count <= REPEATS_MAX
+    }
+
+    pub(super) fn see_timer(&mut self, delay: Duration) {
+        let real_time = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
+        self.sight
+            .handle_timer(self.now().saturating_add(delay), real_time);
+    }
+
+    pub(super) fn last_error_text(&self) -> String {
+        let error = self.last_error.as_ref();
+        error.map_or_else(String::new, |error| format!(". The last error: {error}"))
+    }
+
+    /// Handles a site of a server or a host, and returns the fault that strikes there.
+    pub(super) fn meet_at(&mut self, who: &Who, action: &str, place: Place) -> Option<Harm> {
+        let name = Name {
+            actor: &who.name,
+            action,
+            job: None,
+        };
+        self.meet(name, &who.node, place, self.now()).harm()
+    }
+
+    /// Handles a site of `node` at the time `at`. If a fault of the node strikes, this also asks for
+    /// that.
+    pub(super) fn meet(
+        &mut self,
+        name: Name<'_>,
+        node: &str,
+        place: Place,
+        at: Duration,
+    ) -> Verdict {
+        let can_suffer = is_host(node) || node == CLIENT && matches!(place, Place::Link(_));
+        let node = Some(node).filter(|_| can_suffer && self.node_fault.is_none());
         let verdict = self.script.meet(name, place, at, node.is_some());
         let Verdict::Struck(harm) = verdict else {
             return verdict;
         };
 
+        self.repeats.clear();
         self.extend_faults(at + harm.time());
         let (fault, is_told) = match harm {
             Harm::CrashBefore | Harm::CrashAfter => (NodeFault::Crash, true),
             Harm::Node(fault, _) => (fault, false),
+            Harm::Kill => {
+                self.recover_after(RECOVERY_TIME);
+                return verdict;
+            }
             Harm::Delay(_) | Harm::Fail(..) => return verdict,
         };
         self.node_fault = node.map(|node| PendingNodeFault {
-            node,
+            node: node.into(),
             fault,
             delay: harm.time(),
             is_told,
@@ -238,6 +368,11 @@ impl State {
     }
 }
 
-pub(super) fn current_node() -> Option<String> {
-    LocalNode::current().map(|node| node.id().name().to_owned())
+/// It is empty in a task that belongs to no node.
+pub(super) fn current_node() -> String {
+    LocalNode::current().map_or_else(String::new, |node| node.id().name().to_owned())
+}
+
+fn is_host(node: &str) -> bool {
+    !node.is_empty() && node != CLIENT
 }

@@ -6,10 +6,10 @@ use std::time::Duration;
 use noex_core::{LocalNode, task};
 use tokio::time::sleep;
 
-use super::director::Director;
+use super::director::{Director, State};
 use super::plan::{Failing, Harm};
 use super::site::Place;
-use super::story::Weight;
+use super::story::{Weight, Who};
 use crate::simulated_store::{Inserted, SimulatedStore};
 use crate::store::PreparedMessage;
 use crate::testing::rest_guard::OwnStore;
@@ -143,7 +143,7 @@ where
         Some(_) | None => None,
     };
 
-    director.state().requests += 1;
+    let number = director.state().begin_request(&actor, &what, harm);
     let running = task::spawn(&client, async move {
         let delay = harm.map_or(Duration::ZERO, Harm::time);
         if !delay.is_zero() {
@@ -157,7 +157,8 @@ where
         director.during_run(|state| state.tell(&actor, &what, text, weight));
         let value = work.await;
         director.during_run(|state| {
-            state.requests -= 1;
+            state.requests.remove(&number);
+            state.activity.add(actor.does(&what), state.now());
             state.changed_at = state.now();
         });
         value
@@ -172,12 +173,27 @@ where
     }
 }
 
-/// Returns the node of the scenario, the name of the caller, and the harm to its request.
-fn begin(director: &Director, what: &str) -> Option<(LocalNode, String, Option<Harm>)> {
+/// Returns the node of the scenario, the caller, and the harm to its request.
+fn begin(director: &Director, what: &str) -> Option<(LocalNode, Who, Option<Harm>)> {
     director.during_run(|state| {
         let actor = state.actor();
         let harm = state.disturb(&actor, what, Place::Request(actor.give_up_time()));
         let (_, client) = state.start.clone()?;
-        Some((client, actor.name, harm))
+        Some((client, actor.who, harm))
     })
+}
+
+impl State {
+    /// Returns the number of the request.
+    fn begin_request(&mut self, who: &Who, what: &str, harm: Option<Harm>) -> usize {
+        if let Some(harm) = harm.filter(|_| self.script.has_all_servers) {
+            self.recover_after(harm.time());
+        }
+        let number = self
+            .requests
+            .last_key_value()
+            .map_or(0, |(last, _)| last + 1);
+        self.requests.insert(number, (who.does(what), self.now()));
+        number
+    }
 }

@@ -5,9 +5,11 @@
 //!   Search ── a Plan ──► run ──► Director ◄── handlers, steps, commits, mocks
 //!      ▲                           │ Script: which fault strikes here?
 //!      └────── the Sites met ──────┤ Story:  what has happened?
+//!                                  │ Sight:  what can no fault reach?
 //!                                  └ Watch:  is all work done, or stuck?
 //! ```
 
+mod fault;
 mod plan;
 mod site;
 mod script;
@@ -15,8 +17,12 @@ mod search;
 mod story;
 mod words;
 mod report;
+mod activity;
+mod blind;
 mod director;
-mod hooks;
+mod servers;
+mod server_hooks;
+mod store_hooks;
 mod panics;
 mod watch;
 mod woken;
@@ -25,6 +31,7 @@ mod mocks;
 mod builder;
 
 pub use builder::{Explore, explore};
+pub use fault::Fault;
 pub use mocks::{Transaction, request};
 pub use report::Explored;
 pub use watch::quiet;

@@ -18,7 +18,10 @@ pub(super) fn install_hook() {
             };
             let message = info.payload_as_str().unwrap_or("a panic without a message");
             let place = info.location().map(ToString::to_string).unwrap_or_default();
-            director.fail(&place, format!("{message}\n  at {place}"));
+            let mut expected = director.expected_panics.iter();
+            if !expected.any(|part| message.contains(part)) {
+                director.fail(&place, format!("{message}\n  at {place}"));
+            }
 
             // Shrinking repeats the panic many times, and the report has it.
             if director.is_loud {

@@ -6,15 +6,18 @@ use std::time::Duration;
 /// No time in a plan is longer. It is far from where an `Instant` overflows.
 pub(super) const TIME_MAX: Duration = Duration::from_hours(24 * 365 * 10);
 
+/// A slow connection leads to one of this many nodes.
+pub(super) const LAGS_MAX: usize = 4;
+
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct Plan {
     /// Chooses the delays of the network and of the store.
     pub(super) seed: u64,
-    pub(super) faults: Vec<Fault>,
+    pub(super) faults: Vec<Strike>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Fault {
+pub(super) struct Strike {
     pub(super) point: Point,
     pub(super) harm: Harm,
 }
@@ -37,6 +40,8 @@ pub(super) enum Harm {
     CrashAfter,
     /// This happens to the node after this time.
     Node(NodeFault, Duration),
+    /// One server ends.
+    Kill,
     Delay(Duration),
     /// A request fails in this way, and the retries of the burst fail without an effect.
     Fail(Failing, Burst),
@@ -50,6 +55,8 @@ pub(super) enum NodeFault {
     /// It reaches neither the other nodes nor the store for some seconds.
     Split,
     Freeze,
+    /// Its messages to one of the other nodes wait for a moment.
+    Lag(usize),
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -74,7 +81,7 @@ impl Plan {
         let mut parts = text.split('-');
         Some(Self {
             seed: parts.next()?.parse().ok()?,
-            faults: parts.map(Fault::parse).collect::<Option<_>>()?,
+            faults: parts.map(Strike::parse).collect::<Option<_>>()?,
         })
     }
 
@@ -97,7 +104,7 @@ impl Plan {
     }
 }
 
-impl Fault {
+impl Strike {
     fn parse(text: &str) -> Option<Self> {
         let [label, nth, name, millis] = Vec::from_iter(text.split('.'))[..] else {
             return None;
@@ -118,6 +125,17 @@ impl Harm {
     /// How long the shortest delay of a stored row is. Receivers look for such rows each second.
     pub(super) const SHORT_DELAY: Duration = Duration::from_secs(2);
 
+    /// For how long the messages of a slow connection wait.
+    pub(super) const LAG: Duration = Duration::from_millis(400);
+
+    /// Returns `true` if a server or a node is gone for a while.
+    pub(super) const fn is_outage(self) -> bool {
+        !matches!(
+            self,
+            Self::Node(NodeFault::Lag(_), _) | Self::Delay(_) | Self::Fail(..)
+        )
+    }
+
     pub(super) const fn hits_node(self) -> bool {
         matches!(self, Self::CrashBefore | Self::CrashAfter | Self::Node(..))
     }
@@ -129,7 +147,7 @@ impl Harm {
             | Self::Delay(time)
             | Self::Fail(Failing::Late(time), _)
             | Self::Fail(_, Burst::RetryAfter(time)) => time,
-            Self::CrashBefore | Self::CrashAfter | Self::Fail(..) => Duration::ZERO,
+            Self::CrashBefore | Self::CrashAfter | Self::Kill | Self::Fail(..) => Duration::ZERO,
         }
     }
 
@@ -142,6 +160,8 @@ impl Harm {
             Self::Node(NodeFault::Deploy, _) => ("deploy", Burst::Once),
             Self::Node(NodeFault::Split, _) => ("split", Burst::Once),
             Self::Node(NodeFault::Freeze, _) => ("freeze", Burst::Once),
+            Self::Node(NodeFault::Lag(to), _) => return format!("lag{to}"),
+            Self::Kill => ("kill", Burst::Once),
             Self::Delay(_) => ("delay", Burst::Once),
             Self::Fail(Failing::Refused, burst) => ("fail", burst),
             Self::Fail(Failing::ReplyLost, burst) => ("lose", burst),
@@ -157,7 +177,13 @@ impl Harm {
 
     fn all(time: Duration) -> Vec<Self> {
         use NodeFault::{Crash, Deploy, Freeze, Split};
-        let mut all = vec![Self::CrashBefore, Self::CrashAfter, Self::Delay(time)];
+        let mut all = vec![
+            Self::CrashBefore,
+            Self::CrashAfter,
+            Self::Kill,
+            Self::Delay(time),
+        ];
+        all.extend((0..LAGS_MAX).map(|to| Self::Node(NodeFault::Lag(to), time)));
         all.extend([Crash, Deploy, Split, Freeze].map(|fault| Self::Node(fault, time)));
         for failing in [Failing::Refused, Failing::ReplyLost, Failing::Late(time)] {
             let bursts = [Burst::Once, Burst::Thrice, Burst::UntilGivenUp];
@@ -185,7 +211,9 @@ impl Harm {
                 }
                 milder
             }
-            Self::CrashBefore | Self::CrashAfter | Self::Node(..) | Self::Delay(_) => Vec::new(),
+            Self::CrashBefore | Self::CrashAfter | Self::Node(..) | Self::Kill | Self::Delay(_) => {
+                Vec::new()
+            }
         }
     }
 }
@@ -193,7 +221,7 @@ impl Harm {
 impl fmt::Display for Plan {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}", self.seed)?;
-        for Fault { point, harm } in &self.faults {
+        for Strike { point, harm } in &self.faults {
             let Point { label, nth } = point;
             let millis = harm.time().as_millis();
             write!(f, "-{label:x}.{nth}.{}.{millis}", harm.name())?;
@@ -212,7 +240,7 @@ mod tests {
         let harms = Harm::all(Duration::from_millis(1_500)).into_iter();
         let plan = Plan {
             seed: u64::MAX,
-            faults: harms.map(|harm| Fault { point, harm }).collect(),
+            faults: harms.map(|harm| Strike { point, harm }).collect(),
         };
         assert_eq!(Plan::parse(&plan.to_string()), Some(plan));
     }

@@ -3,7 +3,12 @@
 use std::fmt::{self, Write};
 use std::time::Duration;
 
-use super::plan::{Fault, Harm, Plan};
+use noex_core::CallError;
+use noex_core::log::Escaped;
+
+use super::activity::Endless;
+use super::blind::Sight;
+use super::plan::{Harm, Plan, Strike};
 use super::site::Site;
 use super::story::Story;
 use super::words::span;
@@ -11,11 +16,8 @@ use super::words::span;
 /// The variable that selects one run.
 pub(super) const REPEAT: &str = "NOEX_EXPLORE";
 
-/// The errors of a call that noex would have repeated with an id.
-const CALL_ERRORS: [&str; 3] = ["NoConnection", "NoProcess", "Exited("];
-
 /// What one run has done.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(super) struct Run {
     /// It has only the faults that have struck.
     pub(super) plan: Plan,
@@ -26,6 +28,11 @@ pub(super) struct Run {
     /// When something has happened or was due, in order.
     pub(super) moments: Vec<Duration>,
     pub(super) cost: Cost,
+    pub(super) sight: Sight,
+    pub(super) endless: Endless,
+    /// The error of the scenario's last call, if that has failed.
+    pub(super) last_error: Option<CallError>,
+    pub(super) has_durable_work: bool,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -60,6 +67,7 @@ pub(super) struct Cost {
 pub struct Explored {
     runs: usize,
     node_faults: usize,
+    kills: usize,
     delays: usize,
     failures: usize,
     runs_with_several: usize,
@@ -94,13 +102,17 @@ impl Run {
             let list = missing.join("; ");
             let _infallible = writeln!(text, "Without faults, this happens too: {list}.");
         }
-        let hits_node = self.plan.faults.iter().any(|fault| fault.harm.hits_node());
-        if hits_node && CALL_ERRORS.iter().any(|error| cause.contains(error)) {
-            text += "A crash can fail any call. With `.once()` or `.id(…)`, noex repeats it.\n";
-        }
-        if cause.contains("Timeout") {
-            text += "Work can be late by hours. Await `quiet` instead of `until`, or give `until` a \
-                     long `timeout`.\n";
+        if let Some(advice) = self.advice() {
+            let _infallible = writeln!(text, "{advice}");
+        } else if let Some(server) = &self.story.resumed
+            && !self.story.has_jobs
+        {
+            let _infallible = writeln!(
+                text,
+                "{} has started again without its fields with `#[serde(skip)]`, its plain \
+                 timers, tasks, monitors and groups.",
+                Escaped(server)
+            );
         }
 
         if repeats {
@@ -116,6 +128,30 @@ impl Run {
         }
         text
     }
+
+    /// Returns advice for a scenario that has not expected a call to fail.
+    fn advice(&self) -> Option<&'static str> {
+        use CallError::{Exited, NoConnection, NoProcess, Timeout};
+        let has_outage = self.plan.faults.iter().any(|fault| fault.harm.is_outage());
+        let error = self.last_error.as_ref()?;
+        if !self.has_durable_work {
+            let advice =
+                "A fault can fail any call before the last `quiet`. Try it again after a sleep.";
+            return has_outage
+                .then_some(advice)
+                .filter(|_| self.cost.quiets == 0);
+        }
+        match error {
+            NoConnection { .. } | NoProcess | Exited(_) if has_outage => {
+                Some("A crash can fail any call. With `.once()` or `.id(…)`, noex repeats it.")
+            }
+            Timeout => Some(
+                "Work can be late by hours. Await `quiet` instead of `until`, or give `until` a \
+                 long `timeout`.",
+            ),
+            _ => None,
+        }
+    }
 }
 
 impl Explored {
@@ -125,11 +161,12 @@ impl Explored {
             return;
         }
         self.runs_with_several += usize::from(run.plan.faults.len() > 1);
-        for Fault { harm, .. } in &run.plan.faults {
+        for Strike { harm, .. } in &run.plan.faults {
             match harm {
-                Harm::CrashBefore | Harm::CrashAfter | Harm::Node(..) => self.node_faults += 1,
-                Harm::Delay(_) => self.delays += 1,
                 Harm::Fail(..) => self.failures += 1,
+                Harm::Kill => self.kills += 1,
+                harm if harm.is_outage() => self.node_faults += 1,
+                _ => self.delays += 1,
             }
         }
     }
@@ -140,6 +177,7 @@ impl fmt::Display for Explored {
         let Self {
             runs,
             node_faults,
+            kills,
             delays,
             failures,
             runs_with_several,
@@ -152,6 +190,9 @@ impl fmt::Display for Explored {
             "{runs} run{plural} found no mistake, with {node_faults} faults of nodes, {delays} delays \
              and {failures} failures."
         )?;
+        if *kills > 0 {
+            write!(f, " They killed {kills} servers.")?;
+        }
         if *all > 0 {
             write!(
                 f,

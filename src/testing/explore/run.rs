@@ -8,22 +8,27 @@ use std::future::{pending, poll_fn};
 use std::mem;
 use std::pin::{Pin, pin};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::time::Duration;
 
 use noex_core::ExitReason;
 use noex_core::process::catch_future;
 use tokio::runtime;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, advance, sleep};
 
-use super::director::{CLIENT, Director, PendingNodeFault};
-use super::hooks::StoreHooks;
-use super::plan::{NodeFault, Plan};
+use super::activity::Endless;
+use super::blind::BlindSpot;
+use super::director::{CLIENT, Director, PendingNodeFault, RECOVERY_TIME};
+use super::fault::Scope;
+use super::plan::{Harm, NodeFault, Plan, TIME_MAX};
 use super::report::{Cost, End, Run};
-use super::story::Weight;
-use super::watch::{Watch, cost_of, quiet};
+use super::site::Place;
+use super::store_hooks::StoreHooks;
+use super::story::{Weight, Who};
+use super::watch::{TICKS_MAX, Watch, cost_of, quiet};
 use super::woken::only_when_woken;
-use super::words::harm_to_node;
+use super::words::{harm_to_node, span};
 use crate::testing::{TestCluster, cluster_with_seed};
 
 /// The futures of a debug build are large.
@@ -31,9 +36,6 @@ const STACK_SIZE: usize = 16 << 20;
 
 /// A split and a freeze last longer than a lease, and than the detection of a silent node.
 const OUTAGE_TIME: Duration = Duration::from_secs(7);
-
-/// After this time, the servers of a node that was gone can run again.
-const RECOVERY_TIME: Duration = Duration::from_secs(5);
 
 /// The user's closures, with the mock of one run.
 pub(super) trait Program {
@@ -43,7 +45,10 @@ pub(super) trait Program {
 
 pub(super) struct Stage<'a> {
     pub(super) new_program: &'a (dyn Fn() -> Box<dyn Program + 'a> + Sync),
-    pub(super) hosts: usize,
+    pub(super) scope: Scope,
+    pub(super) expected_panics: &'a [String],
+    /// What `quiet` does not wait for.
+    pub(super) endless: Endless,
     /// The cost of the run without faults, once it is known.
     pub(super) usual: Option<Cost>,
     /// Whether panics are printed.
@@ -51,9 +56,33 @@ pub(super) struct Stage<'a> {
 }
 
 impl Stage<'_> {
+    /// Performs the run without faults, from which the stage learns what is usual.
+    pub(super) fn rehearse(&mut self, plan: &Plan) -> Run {
+        let mut run = self.perform(plan);
+        if run.sites.is_empty() && !self.scope.has_all_servers {
+            self.scope.has_all_servers = true;
+            run = self.perform(plan);
+        }
+        if run.endless != self.endless {
+            self.endless = run.endless;
+            run = self.perform(plan);
+        }
+        if run.end == End::Passed {
+            self.usual = Some(run.cost);
+        }
+        run
+    }
+
     pub(super) fn perform(&self, plan: &Plan) -> Run {
+        let run = self.try_perform(plan, TICKS_MAX);
+        let run = run.or_else(|| self.try_perform(plan, usize::MAX));
+        run.expect("a run without a limit is not cut short")
+    }
+
+    /// Returns `None` if the scenario has slept for more than `ticks_max`.
+    fn try_perform(&self, plan: &Plan, ticks_max: usize) -> Option<Run> {
         let log = tracing::dispatcher::get_default(Clone::clone);
-        let run = || tracing::dispatcher::with_default(&log, || self.in_thread(plan));
+        let run = || tracing::dispatcher::with_default(&log, || self.in_thread(plan, ticks_max));
         thread::scope(|scope| {
             let builder = thread::Builder::new().name("explore".into());
             let thread = builder.stack_size(STACK_SIZE).spawn_scoped(scope, run);
@@ -62,61 +91,73 @@ impl Stage<'_> {
         })
     }
 
-    fn in_thread(&self, plan: &Plan) -> Run {
-        let director = Director::new(plan, self.is_loud);
+    fn in_thread(&self, plan: &Plan, ticks_max: usize) -> Option<Run> {
+        let director = Director::new(plan, self);
         director.enter();
 
         let for_blocking = Arc::clone(&director);
+        let for_ticks = Arc::clone(&director);
         let runtime = runtime::Builder::new_current_thread()
             .enable_all()
             .start_paused(true)
             .on_thread_start(move || for_blocking.enter())
+            .on_thread_park(move || _ = for_ticks.ticks.fetch_add(1, Ordering::Relaxed))
             .build()
             .expect("the system has room for a runtime");
 
         runtime.block_on(async {
             let net = cluster_with_seed(0, plan.seed).await;
-            let ended = catch_future(async {
-                let program = (self.new_program)();
-                tokio::select! {
-                    biased;
-                    () = director.has_ended.notified() => {}
-                    never = self.harm_nodes(&director, &net, &*program) => match never {},
-                    never = Watch::new(&director, &net, self.usual).run() => match never {},
-                    () = self.play(&director, &net, &*program) => {}
-                }
-            });
-            // The hook has reported the panic, unless the program has replaced it.
-            if let Err(panic) = Box::pin(ended).await {
+            let ended = Box::pin(catch_future(self.direct(&director, &net, plan, ticks_max))).await;
+            // The hook has reported the panic, unless it is expected, or the program has replaced the hook.
+            let run = ended.unwrap_or_else(|panic| {
                 director.fail("panic", ExitReason::Panic(panic).to_string());
-            }
-
-            let end = director.end(End::Passed).clone();
+                Some(take_run(&director, &net, plan))
+            });
             net.kill_all();
-            let mut state = director.state();
-            let cost = cost_of(&state, &net);
-            let state = mem::take(&mut *state);
-            Run {
-                plan: Plan {
-                    seed: plan.seed,
-                    faults: state.script.struck,
-                },
-                end,
-                story: state.story,
-                sites: state.script.sites,
-                moments: state.moments.into_iter().collect(),
-                cost,
-            }
+            run
         })
     }
 
-    async fn play(&self, director: &Arc<Director>, net: &TestCluster, program: &dyn Program) {
+    async fn direct(
+        &self,
+        director: &Arc<Director>,
+        net: &TestCluster,
+        plan: &Plan,
+        ticks_max: usize,
+    ) -> Option<Run> {
+        let program = (self.new_program)();
+        let is_woken = Arc::new(AtomicBool::new(false));
+        let mut play = Box::pin(self.play(director, net, &*program, Arc::clone(&is_woken)));
+        let stuck = tokio::select! {
+            biased;
+            () = director.has_ended.notified() => None,
+            never = self.harm_nodes(director, net, &*program) => match never {},
+            text = Watch::new(director, net, self.usual, ticks_max).run() => Some(text),
+            () = &mut play => None,
+        };
+        let Some(text) = stuck else {
+            // The destructor of a mock can have assertions.
+            drop(play);
+            drop(program);
+            return Some(take_run(director, net, plan));
+        };
+
+        // Only a jump of the clock shows whether the scenario waits for a timer of its own.
+        director.fail("endless", text);
+        let run = take_run(director, net, plan);
+        advance(TIME_MAX).await;
+        Some(run).filter(|_| !is_woken.load(Ordering::Acquire))
+    }
+
+    async fn play(
+        &self,
+        director: &Arc<Director>,
+        net: &TestCluster,
+        program: &dyn Program,
+        is_woken: Arc<AtomicBool>,
+    ) {
         start(net, CLIENT).await;
-        for number in 1..=self.hosts {
-            let name = match self.hosts {
-                1 => "host".into(),
-                _ => format!("host{number}"),
-            };
+        for name in self.scope.host_names() {
             start(net, &name).await;
             net.run_on(&name, program.host()).await;
         }
@@ -126,10 +167,14 @@ impl Stage<'_> {
         director.state().start = Some((Instant::now(), net.node(CLIENT).local().clone()));
         let mut scenario = pin!(net.run_on(CLIENT, program.scenario()));
         // Each poll of the scenario wakes the cluster, and counts as an event.
-        only_when_woken(poll_fn(|cx| {
-            director.state().scenario_polls += 1;
-            scenario.as_mut().poll(cx)
-        }))
+        only_when_woken(
+            is_woken,
+            poll_fn(|cx| {
+                director.count_turns(1);
+                director.state().scenario_polls += 1;
+                scenario.as_mut().poll(cx)
+            }),
+        )
         .await;
 
         // The run without faults only learns now which `quiet` was the last one.
@@ -138,6 +183,7 @@ impl Stage<'_> {
                 state.script.sites.truncate(count);
                 state.script.end();
             }
+            state.sight.handle_end();
             state.quiets
         });
         // Work that is left must end too. This is none of the scenario's own waits.
@@ -165,9 +211,15 @@ impl Stage<'_> {
             if !delay.is_zero() {
                 sleep(delay).await;
             }
+            if let NodeFault::Lag(index) = fault {
+                self.lag(director, net, &node, index).await;
+                continue;
+            }
             if !is_told {
                 let text = harm_to_node(fault).into();
-                director.during_run(|state| state.tell(&node, "", text, Weight::Fault));
+                director.during_run(|state| {
+                    state.tell(&Who::new(&node, &node), "", text, Weight::Fault)
+                });
             }
 
             match fault {
@@ -178,6 +230,7 @@ impl Stage<'_> {
                     net.cut_store(&node);
                 }
                 NodeFault::Freeze => net.freeze(&node, OUTAGE_TIME),
+                NodeFault::Lag(_) => {}
             }
             if matches!(fault, NodeFault::Crash | NodeFault::Deploy) {
                 start(net, &node).await;
@@ -192,6 +245,59 @@ impl Stage<'_> {
                 state.recover_after(RECOVERY_TIME);
             });
         }
+    }
+
+    /// Holds the messages from `node` to one of the other nodes for a moment.
+    async fn lag(&self, director: &Director, net: &TestCluster, node: &str, index: usize) {
+        let mut others = vec![CLIENT.to_owned()];
+        others.extend(self.scope.host_names());
+        others.retain(|other| other != node);
+        let to = &others[index % others.len()];
+        let text = format!("its messages to {to} are {} late", span(Harm::LAG));
+        director.during_run(|state| state.tell(&Who::new(node, node), "", text, Weight::Fault));
+
+        net.cut_one_way(node, to);
+        sleep(Harm::LAG).await;
+        net.heal();
+        director.during_run(|state| {
+            state.node_fault = None;
+            state.recover_after(Harm::LAG);
+        });
+    }
+}
+
+/// Ends the run, unless it has failed, and returns what it has done.
+fn take_run(director: &Director, net: &TestCluster, plan: &Plan) -> Run {
+    let end = director.end(End::Passed).clone();
+    let mut state = mem::take(&mut *director.state());
+    let cost = cost_of(&state, net);
+
+    let servers = &state.servers;
+    if !servers.has_durable_work {
+        match (state.script.has_all_servers, servers.has_plain_work) {
+            (false, true) => _ = state.sight.spots.insert(BlindSpot::PlainServers),
+            // The hosts can crash, but that would change nothing.
+            (true, false) => state
+                .script
+                .sites
+                .retain(|site| matches!(site.place, Place::Request(_))),
+            (false, false) | (true, true) => {}
+        }
+    }
+    Run {
+        plan: Plan {
+            seed: plan.seed,
+            faults: state.script.struck,
+        },
+        end,
+        story: state.story,
+        sites: state.script.sites,
+        moments: state.moments.into_iter().collect(),
+        cost,
+        sight: state.sight,
+        endless: state.activity.endless,
+        last_error: state.failed_calls.and(state.last_error),
+        has_durable_work: state.servers.has_durable_work,
     }
 }
 

@@ -3,8 +3,9 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use super::plan::{Burst, Failing, Fault, Harm, Point};
+use super::plan::{Burst, Failing, Harm, Point, Strike};
 use super::site::{Place, Site};
+use super::words::without_ids;
 
 /// Names a site in the user's words.
 #[derive(Debug, Clone, Copy)]
@@ -27,8 +28,8 @@ pub(super) enum Verdict {
 
 #[derive(Debug, Default)]
 pub(super) struct Script {
-    planned: Vec<Fault>,
-    pub(super) struck: Vec<Fault>,
+    planned: Vec<Strike>,
+    pub(super) struck: Vec<Strike>,
     /// The sites after the last fault that has struck.
     pub(super) sites: Vec<Site>,
     counts: BTreeMap<u32, u32>,
@@ -36,6 +37,8 @@ pub(super) struct Script {
     /// The delay of the next attempt, for each job that has one.
     pub(super) late_retries: BTreeMap<String, Duration>,
     has_ended: bool,
+    /// See [`Scope`](super::fault::Scope).
+    pub(super) has_all_servers: bool,
 }
 
 #[derive(Debug)]
@@ -47,9 +50,10 @@ struct OpenBurst {
 }
 
 impl Script {
-    pub(super) fn new(planned: Vec<Fault>) -> Self {
+    pub(super) fn new(planned: Vec<Strike>, has_all_servers: bool) -> Self {
         Self {
             planned,
+            has_all_servers,
             ..Self::default()
         }
     }
@@ -65,7 +69,16 @@ impl Script {
         if self.has_ended {
             return Verdict::Unharmed;
         }
-        let label = hash_of(name.actor, name.action, place);
+        let hash_of = |actor: &str, action: &str| {
+            if self.has_all_servers {
+                hash_of(&without_ids(actor), &without_ids(action), place)
+            } else {
+                hash_of(actor, action, place)
+            }
+        };
+        let label = hash_of(name.actor, name.action);
+        let kind = name.actor.split(' ').next().unwrap_or_default();
+        let class = hash_of(kind, name.action);
         if self.continues_burst(label, name.job) {
             return Verdict::InBurst;
         }
@@ -74,10 +87,8 @@ impl Script {
         *count += 1;
         let point = Point { label, nth: *count };
         let strikes =
-            |fault: &&Fault| fault.point == point && (is_ready || !fault.harm.hits_node());
+            |fault: &&Strike| fault.point == point && (is_ready || !fault.harm.hits_node());
         let Some(&fault) = self.planned.iter().find(strikes) else {
-            let kind = name.actor.split(' ').next().unwrap_or_default();
-            let class = hash_of(kind, name.action, place);
             self.sites.push(Site {
                 point,
                 class,
@@ -146,6 +157,12 @@ fn hash_of(actor: &str, action: &str, place: Place) -> u32 {
         Place::Step(_) => 4,
         Place::Request(_) => 5,
         Place::Call => 6,
+        Place::Node => 7,
+        Place::Process => 8,
+        Place::Message => 9,
+        Place::Start(_) => 10,
+        Place::Reply(_) => 11,
+        Place::Link(_) => 12,
     };
     let mut hash = 0x811c_9dc5_u32;
     for byte in actor.bytes().chain([place]).chain(action.bytes()) {

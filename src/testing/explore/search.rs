@@ -9,7 +9,8 @@ use std::time::Duration;
 
 use noex_core::testing::Rng;
 
-use super::plan::{Burst, Fault, Harm, Plan, Point};
+use super::fault::Scope;
+use super::plan::{Burst, Harm, Plan, Point, Strike};
 use super::site::{Setting, Site};
 
 const FAULTS_MAX: usize = 3;
@@ -23,11 +24,13 @@ const LENGTH_MIN: Duration = Duration::from_mins(1);
 /// How many candidates with several faults a class keeps.
 const CANDIDATES_MAX: usize = 16;
 
+/// So many faults can miss their sites by chance, because each run has other delays.
+const MISSES_MAX: usize = 8;
+
 pub(super) struct Search {
     rng: Rng,
     runs: usize,
-    delay_max: Duration,
-    has_many_hosts: bool,
+    scope: Scope,
     /// Longer faults are left out, because a run with one has taken too much work.
     length_max: Duration,
     classes: BTreeMap<Class, Candidates>,
@@ -38,6 +41,8 @@ pub(super) struct Search {
     /// Whether the last plan has one fault.
     is_single: bool,
     passed_singles: usize,
+    /// How many single faults have not found their site.
+    missed_singles: usize,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -65,23 +70,18 @@ struct Candidates {
 }
 
 impl Search {
-    pub(super) const fn new(
-        seed: u64,
-        runs: usize,
-        delay_max: Duration,
-        has_many_hosts: bool,
-    ) -> Self {
+    pub(super) const fn new(seed: u64, runs: usize, scope: Scope) -> Self {
         Self {
             rng: Rng::new(seed),
             runs,
-            delay_max,
-            has_many_hosts,
+            scope,
             length_max: Duration::MAX,
             classes: BTreeMap::new(),
             usual: BTreeSet::new(),
             count: 0,
             is_single: false,
             passed_singles: 0,
+            missed_singles: 0,
         }
     }
 
@@ -116,6 +116,7 @@ impl Search {
     /// after its last fault.
     pub(super) fn handle_passed(&mut self, plan: &Plan, sites: &[Site], moments: &[Duration]) {
         self.passed_singles += usize::from(self.is_single && !plan.faults.is_empty());
+        self.missed_singles += usize::from(self.is_single && plan.faults.is_empty());
         let is_first = self.count == 1;
         if is_first {
             self.usual = sites.iter().map(|site| site.point).collect();
@@ -124,11 +125,12 @@ impl Search {
         }
 
         let harms = || plan.faults.iter().map(|fault| fault.harm);
-        let has_room_for_node = harms().filter(|harm| harm.hits_node()).count() < NODE_FAULTS_MAX;
+        let has_room_for_node = harms().filter(|harm| harm.is_outage()).count() < NODE_FAULTS_MAX;
+        let scope = &self.scope.clone();
         let setting = Setting {
             moments,
-            delay_max: self.delay_max.saturating_sub(harms().map(delay_of).sum()),
-            has_many_hosts: self.has_many_hosts,
+            delay_max: scope.delay_max.saturating_sub(harms().map(delay_of).sum()),
+            scope,
         };
 
         for site in sites {
@@ -141,12 +143,12 @@ impl Search {
             };
             let choices = site.choices(&setting, &mut self.rng).into_iter();
             for (index, choice) in choices.enumerate() {
-                if choice.length > self.length_max || choice.harm.hits_node() && !has_room_for_node
+                if choice.length > self.length_max || choice.harm.is_outage() && !has_room_for_node
                 {
                     continue;
                 }
                 let mut plan = plan.clone();
-                plan.faults.push(Fault {
+                plan.faults.push(Strike {
                     point: site.point,
                     harm: choice.harm,
                 });
@@ -174,6 +176,11 @@ impl Search {
         let single = classes.filter(|(class, _)| class.group == Group::Single);
         let offered = single.map(|(_, candidates)| candidates.offered as usize);
         (self.passed_singles, offered.sum())
+    }
+
+    /// Returns `true` if the runs differ so much that most faults don't find their sites.
+    pub(super) const fn misses_its_sites(&self) -> bool {
+        self.missed_singles > MISSES_MAX + 2 * self.passed_singles
     }
 
     /// Returns the length from which faults are left out, if there is one.
@@ -230,7 +237,7 @@ mod tests {
         let mut sites = Vec::from_iter((1..1_000).map(|nth| site(1, nth)));
         sites.push(site(2, 1));
 
-        let mut search = Search::new(1, 200, Duration::MAX, false);
+        let mut search = Search::new(1, 200, Scope::new(None, 1, Duration::MAX));
         let first = search.next();
         search.handle_passed(&first, &sites, &[]);
         let faults = (0..6).flat_map(|_| search.next().faults);

@@ -4,7 +4,8 @@ use std::time::Duration;
 
 use noex_core::testing::Rng;
 
-use super::plan::{Burst, Failing, Harm, NodeFault, Point};
+use super::fault::{Fault, Scope};
+use super::plan::{Burst, Failing, Harm, LAGS_MAX, NodeFault, Point};
 
 /// A step or an attempt waits at most this long. After 23 hours, its job would be parked.
 const JOB_DELAY_MAX: Duration = Duration::from_hours(6);
@@ -17,6 +18,12 @@ const MOMENTS_MAX: usize = 3;
 
 /// These delays change the order of clients, and are far below the time-out of a call.
 const CLIENT_DELAYS: [Duration; 2] = [Duration::from_millis(20), Duration::from_millis(400)];
+
+/// How late a slow handler begins.
+const HANDLER_DELAYS: [Duration; 2] = [Duration::from_millis(50), Duration::from_millis(1_200)];
+
+/// No longer time-out is outlasted. After three such faults, a message is not yet taken for stuck.
+const TIMEOUT_MAX: Duration = Duration::from_mins(3);
 
 /// After this time, a handler's commit is stored, and its replies and casts are sent.
 const COMMIT_TIME: Duration = Duration::from_millis(30);
@@ -44,6 +51,20 @@ pub(super) enum Place {
     Request(Option<Duration>),
     /// A call of the scenario.
     Call,
+
+    // Only a search of all servers has the following ones.
+    /// A host, at another moment than the start of a handler.
+    Node,
+    /// A server that can be killed.
+    Process,
+    /// A plain server has taken a message, and can fail instead of handling it.
+    Message,
+    /// A handler can begin late, by at most this time.
+    Start(Duration),
+    /// A call with this time-out is about to be handled.
+    Reply(Duration),
+    /// A message leaves its node, and can be late by at most this time.
+    Link(Duration),
 }
 
 /// A harm that a site can suffer.
@@ -59,7 +80,7 @@ pub(super) struct Setting<'a> {
     /// When something has happened or was due in that run, in order.
     pub(super) moments: &'a [Duration],
     pub(super) delay_max: Duration,
-    pub(super) has_many_hosts: bool,
+    pub(super) scope: &'a Scope,
 }
 
 impl Site {
@@ -100,12 +121,27 @@ impl Site {
                 }
             }
             Place::Call => harms.extend(CLIENT_DELAYS.map(Harm::Delay)),
+            Place::Node => harms.push(Harm::Node(NodeFault::Crash, Duration::ZERO)),
+            Place::Process | Place::Message => harms.push(Harm::Kill),
+            Place::Start(slack) => {
+                harms.extend(HANDLER_DELAYS.map(Harm::Delay));
+                harms.retain(|harm| harm.time() <= slack.min(setting.delay_max));
+            }
+            Place::Reply(timeout) if timeout <= TIMEOUT_MAX => {
+                harms.push(Harm::Delay(Duration::from_secs(timeout.as_secs() + 1)))
+            }
+            Place::Link(slack) if Harm::LAG <= slack.min(setting.delay_max) => {
+                let others = 0..setting.scope.hosts.min(LAGS_MAX);
+                harms.extend(others.map(|to| Harm::Node(NodeFault::Lag(to), Duration::ZERO)));
+            }
+            Place::Reply(_) | Place::Link(_) => {}
         }
 
-        if setting.has_many_hosts && matches!(self.place, Place::Handler | Place::Step(_)) {
+        if matches!(self.place, Place::Handler | Place::Step(_) | Place::Node) {
             let faults = [NodeFault::Deploy, NodeFault::Split, NodeFault::Freeze];
             harms.extend(faults.map(|fault| Harm::Node(fault, Duration::ZERO)));
         }
+        harms.retain(|harm| setting.scope.faults.contains(&self.fault_of(*harm)));
 
         let choice = |harm: Harm| {
             let length = match harm {
@@ -115,6 +151,22 @@ impl Site {
             Choice { harm, length }
         };
         harms.into_iter().map(choice).collect()
+    }
+
+    const fn fault_of(&self, harm: Harm) -> Fault {
+        match (harm, self.place) {
+            (_, Place::Reply(_)) => Fault::Timeout,
+            (Harm::CrashBefore | Harm::CrashAfter | Harm::Node(NodeFault::Crash, _), _) => {
+                Fault::Crash
+            }
+            (Harm::Node(NodeFault::Deploy, _), _) => Fault::Deploy,
+            (Harm::Node(NodeFault::Split, _), _) => Fault::Split,
+            (Harm::Node(NodeFault::Freeze, _), _) => Fault::Freeze,
+            (Harm::Kill, _) => Fault::Kill,
+            (Harm::Node(NodeFault::Lag(_), _) | Harm::Delay(_), _)
+            | (Harm::Fail(..), Place::Commit) => Fault::Delay,
+            (Harm::Fail(..), _) => Fault::Failure,
+        }
     }
 
     /// Returns a short delay, those that pass later moments, and a random one between them.
@@ -174,7 +226,7 @@ mod tests {
         let setting = Setting {
             moments: &[0, 10, 11, 12, 70, 130, 190, 250, 9_999].map(Duration::from_secs),
             delay_max: Duration::from_hours(1),
-            has_many_hosts: false,
+            scope: &Scope::new(None, 1, Duration::MAX),
         };
         let choices = site.choices(&setting, &mut Rng::new(1));
         let seconds = Vec::from_iter(choices.iter().map(|choice| choice.length.as_secs()));

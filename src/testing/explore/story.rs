@@ -2,12 +2,13 @@
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
-use std::fmt::Write;
+use std::fmt::{self, Write};
 use std::time::Duration;
 
 use noex_core::log::Escaped;
 
-use super::words::clock_time;
+use super::activity::Action;
+use super::words::{clock_time, without_ids};
 
 /// How many lines a failure shows at most, and how many of those that are missing.
 const LINES_MAX: usize = 24;
@@ -15,6 +16,13 @@ const MISSING_MAX: usize = 3;
 
 /// How many effects a line lists.
 const EFFECTS_MAX: usize = 4;
+
+/// Equal lines are folded if less than this time lies between them.
+const FOLD_TIME: Duration = Duration::from_millis(500);
+
+/// Of an action with more lines than the first number, only the second number are shown.
+const FREQUENT: usize = 12;
+const FREQUENT_SHOWN: usize = 2;
 
 /// The column of the actors is no wider.
 const ACTOR_WIDTH_MAX: usize = 28;
@@ -24,17 +32,62 @@ pub(super) struct Story {
     lines: Vec<Line>,
     /// How many lines there were at the end of each `quiet`.
     quiets: Vec<usize>,
+    /// The number of each id, for each name that processes or jobs share.
+    numbers: BTreeMap<String, BTreeMap<String, usize>>,
+    /// The last server that has continued with a stored or moved state.
+    pub(super) resumed: Option<String>,
+    pub(super) has_jobs: bool,
+    pub(super) shows_nodes: bool,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct Who {
+    /// A server or a job, such as `order 1` or `checkout of order 1`.
+    pub(super) name: String,
+    /// Tells those with the same name apart. Counted from 1.
+    number: usize,
+    /// It is empty if the line happens in the store.
+    pub(super) node: String,
+}
+
+impl Who {
+    pub(super) fn new(name: impl Into<String>, node: impl Into<String>) -> Self {
+        Self {
+            name: name.into(),
+            number: 1,
+            node: node.into(),
+        }
+    }
+
+    /// Returns the name without a key or an owner.
+    pub(super) fn kind(&self) -> &str {
+        self.name.split(' ').next().unwrap_or_default()
+    }
+
+    pub(super) fn does(&self, action: &str) -> Action {
+        (self.kind().into(), action.into())
+    }
+}
+
+impl fmt::Display for Who {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.number {
+            1 => f.write_str(&self.name),
+            number => write!(f, "{} #{number}", self.name),
+        }
+    }
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Line {
     pub(super) at: Duration,
-    /// A server or a job, such as `order 1` or `checkout of order 1`.
-    pub(super) actor: String,
+    pub(super) who: Who,
     /// The text without arguments and results. It is compared between runs.
     pub(super) action: String,
     pub(super) text: String,
+    /// The first effects, and the number of the others.
     pub(super) effects: Vec<String>,
+    more_effects: usize,
     pub(super) weight: Weight,
 }
 
@@ -50,6 +103,7 @@ pub(super) enum Weight {
 struct Told<'a> {
     line: &'a Line,
     count: usize,
+    last_at: Duration,
     /// Whether the run without faults has it less often.
     is_unusual: bool,
 }
@@ -69,8 +123,12 @@ impl Story {
         &mut self.lines[number]
     }
 
-    pub(super) const fn len(&self) -> usize {
-        self.lines.len()
+    /// Gives `who` the number of the process or the job with this `id`.
+    pub(super) fn number(&mut self, who: Who, id: String) -> Who {
+        let ids = self.numbers.entry(who.name.clone()).or_default();
+        let next = ids.len() + 1;
+        let number = *ids.entry(id).or_insert(next);
+        Who { number, ..who }
     }
 
     /// Returns the lines that lead to the failure. `usual` is the story of the run without faults.
@@ -80,10 +138,16 @@ impl Story {
         for line in self.visible() {
             let is_unusual = !take_one(&mut left, line);
             match all.last_mut() {
-                Some(last) if last.line.is_repeated_by(line) => last.count += 1,
+                Some(last)
+                    if last.line.is_repeated_by(line) && line.at < last.last_at + FOLD_TIME =>
+                {
+                    last.count += 1;
+                    last.last_at = line.at;
+                }
                 Some(_) | None => all.push(Told {
                     line,
                     count: 1,
+                    last_at: line.at,
                     is_unusual,
                 }),
             }
@@ -92,7 +156,7 @@ impl Story {
         let shown = select(&all);
         let widths = shown
             .iter()
-            .map(|&index| all[index].line.actor.chars().count());
+            .map(|&index| all[index].line.who.to_string().chars().count());
         let width = widths.max().unwrap_or(0).min(ACTOR_WIDTH_MAX);
         let fault_count = self.visible().filter(|line| line.is_fault()).count();
 
@@ -103,7 +167,7 @@ impl Story {
                 let _infallible = writeln!(text, "{:>10}  ({} more)", "…", index - next);
             }
             next = index + 1;
-            all[index].write(&mut text, width, fault_count);
+            all[index].write(&mut text, width, self.shows_nodes, fault_count);
         }
         text
     }
@@ -116,7 +180,7 @@ impl Story {
         let compared = &usual.lines[..reached.copied().unwrap_or(0)];
         let mut missing = Vec::new();
         for line in compared.iter().filter(|line| line.is_visible()) {
-            let text = Escaped(format_args!("{}: {}", line.actor, line.action)).to_string();
+            let text = Escaped(format_args!("{}: {}", line.who.name, line.action)).to_string();
             if !own.contains_key(&line.name()) && !missing.contains(&text) {
                 missing.push(text);
             }
@@ -131,7 +195,7 @@ impl Story {
         self.lines.iter().filter(|line| line.is_visible())
     }
 
-    fn counts(&self) -> BTreeMap<(&str, &str), usize> {
+    fn counts(&self) -> BTreeMap<Action, usize> {
         let mut counts = BTreeMap::new();
         for line in self.visible() {
             *counts.entry(line.name()).or_default() += 1;
@@ -141,8 +205,28 @@ impl Story {
 }
 
 impl Line {
-    fn name(&self) -> (&str, &str) {
-        (&self.actor, &self.action)
+    pub(super) fn new(at: Duration, who: &Who, action: &str, text: String, weight: Weight) -> Self {
+        Self {
+            at,
+            who: who.clone(),
+            action: action.into(),
+            text,
+            effects: Vec::new(),
+            more_effects: 0,
+            weight,
+        }
+    }
+
+    pub(super) fn add_effect(&mut self, effect: String) {
+        if self.effects.len() < EFFECTS_MAX {
+            self.effects.push(effect);
+        } else {
+            self.more_effects += 1;
+        }
+    }
+
+    fn name(&self) -> Action {
+        (without_ids(&self.who.name), without_ids(&self.action))
     }
 
     fn is_visible(&self) -> bool {
@@ -154,28 +238,35 @@ impl Line {
     }
 
     fn is_repeated_by(&self, next: &Self) -> bool {
-        (&self.actor, &self.text, &self.effects) == (&next.actor, &next.text, &next.effects)
+        (&self.who, &self.text, &self.effects) == (&next.who, &next.text, &next.effects)
             && !next.is_fault()
     }
 
     /// Returns the server that the line is about. That of a job is its owner.
     fn server(&self) -> &str {
-        let owner = self.actor.split_once(" of ");
-        owner.map_or(&self.actor, |(_, owner)| owner)
+        let owner = self.who.name.split_once(" of ");
+        owner.map_or(&self.who.name, |(_, owner)| owner)
     }
 }
 
 impl Told<'_> {
-    fn write(&self, out: &mut String, width: usize, fault_count: usize) {
+    fn write(&self, out: &mut String, width: usize, shows_node: bool, fault_count: usize) {
         let line = self.line;
         let mut text = line.text.clone();
-        for effect in line.effects.iter().take(EFFECTS_MAX) {
+        for effect in &line.effects {
             let _infallible = write!(text, "; {effect}");
         }
-        if line.effects.len() > EFFECTS_MAX {
-            let _infallible = write!(text, "; and {} more", line.effects.len() - EFFECTS_MAX);
+        if line.more_effects > 0 {
+            let _infallible = write!(text, "; and {} more", line.more_effects);
         }
-        if self.count > 1 {
+        if self.last_at >= line.at + FOLD_TIME {
+            let _infallible = write!(
+                text,
+                " (until {}, {} times)",
+                clock_time(self.last_at),
+                self.count
+            );
+        } else if self.count > 1 {
             let _infallible = write!(text, " ({} times)", self.count);
         }
 
@@ -185,12 +276,23 @@ impl Told<'_> {
             (true, _) => "   <- a fault",
         };
         let at = clock_time(line.at);
-        let actor = Escaped(&line.actor).to_string();
-        let _infallible = writeln!(out, "{at:>10}  {actor:width$}  {}{mark}", Escaped(text));
+        let mut actor = Escaped(&line.who).to_string();
+        let mut node = String::new();
+        if shows_node {
+            node = format!("{:6}  ", line.who.node);
+            if actor == line.who.node {
+                actor.clear();
+            }
+        }
+        let _infallible = writeln!(
+            out,
+            "{at:>10}  {node}{actor:width$}  {}{mark}",
+            Escaped(text)
+        );
     }
 }
 
-fn take_one<'a>(counts: &mut BTreeMap<(&'a str, &'a str), usize>, line: &'a Line) -> bool {
+fn take_one(counts: &mut BTreeMap<Action, usize>, line: &Line) -> bool {
     match counts.get_mut(&line.name()) {
         Some(count @ 1..) => {
             *count -= 1;
@@ -219,6 +321,17 @@ fn select(all: &[Told<'_>]) -> Vec<usize> {
     };
     let mut shown = Vec::from_iter(0..all.len());
     shown.sort_by_cached_key(rank);
+
+    // The lines of an interval would leave no room for others.
+    let mut counts = BTreeMap::<Action, (usize, usize)>::new();
+    for Told { line, count, .. } in all {
+        counts.entry(line.name()).or_default().0 += count;
+    }
+    shown.retain(|index| {
+        let (total, kept) = counts.entry(all[*index].line.name()).or_default();
+        *kept += 1;
+        is_anchor(index) || *total <= FREQUENT || *kept <= FREQUENT_SHOWN
+    });
     shown.truncate(LINES_MAX);
     shown.sort_unstable();
     shown
@@ -229,14 +342,13 @@ mod tests {
     use super::*;
 
     fn line(actor: &str, text: &str, weight: Weight) -> Line {
-        Line {
-            at: Duration::ZERO,
-            actor: actor.into(),
-            action: text.into(),
-            text: text.into(),
-            effects: Vec::new(),
+        Line::new(
+            Duration::ZERO,
+            &Who::new(actor, "host"),
+            text,
+            text.into(),
             weight,
-        }
+        )
     }
 
     #[test]

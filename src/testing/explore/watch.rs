@@ -1,7 +1,7 @@
 //! `quiet`, and `Watch`, which decides when all work is done, and when it never will be.
 
 use std::collections::BTreeMap;
-use std::convert::Infallible;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use noex_durable::MessageSource;
@@ -10,22 +10,28 @@ use noex_durable::backend::auxiliary::{Message, MessageId};
 use tokio::sync::oneshot;
 use tokio::time::{sleep, timeout};
 
-use super::director::{Director, State};
+use super::activity::{SILENCE, STUCK_TIME};
+use super::director::{Director, RunningHandler, State};
 use super::plan::TIME_MAX;
 use super::report::{Cost, End};
 use super::words::{function_of, row_of, span};
 use crate::simulated_store::Work;
 use crate::testing::{TestCluster, delivered};
 
-/// The run is quiet when nothing has happened for this long. By then, casts have arrived.
-const SILENCE: Duration = Duration::from_millis(60);
-
 /// The limits for the time between two looks at the store.
 const INTERVAL_MIN: Duration = Duration::from_millis(30);
 const INTERVAL_MAX: Duration = Duration::from_hours(24);
 
-/// A handler, or a row that is due, is stuck after this time. A back-off is half as long.
-const STUCK_TIME: Duration = Duration::from_mins(10);
+/// By then, `fail_on_deadlock` has ended a deadlock.
+const DEADLOCK_TIME: Duration = Duration::from_secs(1);
+
+/// A scenario is stuck if the clock has jumped this often while it has only waited, or if this many
+/// of its calls have failed in a row. Both are counts, so a slow machine changes nothing.
+pub(super) const TICKS_MAX: usize = 100_000;
+const FAILED_CALLS_MAX: usize = 100;
+
+/// A scenario may be waiting for a durable timer that rings within this time.
+const HORIZON: Duration = Duration::from_hours(24 * 365);
 
 /// The limit of events in the run without faults, and how many more another run may have than five
 /// times those of that run.
@@ -45,7 +51,9 @@ const EXTRA_AWAKE_TIME: Duration = Duration::from_mins(15);
 /// In [`explore`](super::explore), faults go on while it waits, and it outlasts their delays. After
 /// the scenario's last `quiet`, there are no more faults. Elsewhere, it is [`delivered`].
 ///
-/// It does not wait for later timers, plain timers, or tasks: sleep for those.
+/// It does not wait for later timers, plain timers, or tasks: sleep for those. In a search of
+/// [all servers](super::Explore::faults), it waits for plain handlers, unless they go on for ten
+/// minutes, as those of an interval do.
 ///
 /// # Panics
 /// Outside of `explore`, as `delivered` does. In `explore`, the run fails instead if a message or a
@@ -59,7 +67,12 @@ pub async fn quiet() {
         state.moments.insert(state.now());
         state.changed_at = state.now();
         state.quiet_waiters.push(tx);
+        state.activity.wait_from(state.now());
+        if state.tells_all() {
+            state.disturb_hosts();
+        }
     });
+    director.kill_struck_servers();
     // Before the scenario has begun, there is nothing to wait for.
     let _is_early = rx.await;
 }
@@ -74,6 +87,9 @@ pub(super) struct Watch<'a> {
     /// The events during faults, which count towards no limit.
     excused: usize,
     events: usize,
+    /// The ticks at the last event.
+    ticks: usize,
+    ticks_max: usize,
 }
 
 impl<'a> Watch<'a> {
@@ -81,6 +97,7 @@ impl<'a> Watch<'a> {
         director: &'a Director,
         net: &'a TestCluster,
         usual: Option<Cost>,
+        ticks_max: usize,
     ) -> Self {
         Self {
             director,
@@ -89,19 +106,33 @@ impl<'a> Watch<'a> {
             fronts: BTreeMap::new(),
             excused: 0,
             events: 0,
+            ticks: 0,
+            ticks_max,
         }
     }
 
-    pub(super) async fn run(mut self) -> Infallible {
+    /// Returns the text of a failure if the scenario seems to wait for ever. It may only sleep.
+    pub(super) async fn run(mut self) -> String {
         loop {
             // The store calls the director under its own lock, so that one is taken first.
             let work = self.net.store.work();
             let (idle, is_quiet) = {
                 let state = &mut *self.director.state();
+                if let Some(text) = self.check_waiting(state, &work) {
+                    return text;
+                }
                 self.check_limits(state, &work);
                 self.check_stuck(state, &work);
                 let is_quiet = self.check_quiet(state, &work);
-                (state.now() - state.changed_at, is_quiet)
+                let mut changed_at = state.changed_at;
+                if state.tells_all()
+                    && !state.quiet_waiters.is_empty()
+                    && !state.is_recovering()
+                    && work.is_empty()
+                {
+                    changed_at = changed_at.max(state.activity.active_at);
+                }
+                (state.now() - changed_at, is_quiet)
             };
             if is_quiet {
                 self.net.store.end_delays();
@@ -127,12 +158,16 @@ impl<'a> Watch<'a> {
             }
         }
 
-        let is_busy = !work.is_empty() || !state.handlers.is_empty() || state.requests > 0;
-        let is_recovering = state.node_fault.is_some() || now < state.recovered_at;
-        if is_busy || is_recovering || now < state.changed_at + SILENCE {
+        if !work.is_empty() || state.is_recovering() {
+            state.activity.wait_from(now);
+            return false;
+        }
+        if state.is_busy() {
             return false;
         }
 
+        state.sight.handle_quiet();
+        state.repeats.clear();
         state.quiets += state.quiet_waiters.len();
         state.story.add_quiet();
         state.sites_before_quiet = Some(state.script.sites.len());
@@ -149,10 +184,15 @@ impl<'a> Watch<'a> {
 
     fn check_stuck(&mut self, state: &mut State, work: &[Work]) {
         let now = state.now();
-        for (since, line) in state.handlers.values() {
+        if let Some((text, since)) = &state.deadlock
+            && now > *since + DEADLOCK_TIME
+        {
+            self.director.fail("deadlock", text.clone());
+        }
+        for RunningHandler { since, line, .. } in state.handlers.values() {
             if now > *since + STUCK_TIME {
                 let line = state.story.line(*line);
-                let text = format!("`{}` of {} does not return", line.action, line.actor);
+                let text = format!("`{}` of {} does not return", line.action, line.who);
                 self.director.fail("handler", text);
             }
         }
@@ -185,10 +225,51 @@ impl<'a> Watch<'a> {
         self.fronts = fronts;
     }
 
+    /// Looks for a scenario that makes no progress, while other timers keep the clock from jumping to
+    /// the limit of the run.
+    fn check_waiting(&mut self, state: &State, work: &[Work]) -> Option<String> {
+        let now = state.now();
+        let ticks = self.director.ticks.load(Ordering::Relaxed);
+        if cost_of(state, self.net).events != self.events {
+            self.ticks = ticks;
+        }
+        let is_ticking = ticks - self.ticks > self.ticks_max;
+        let (began, ends) = state.fault_time;
+        if now < ends && is_ticking && state.tells_all() {
+            self.director.end(End::TooLong(now - began));
+        }
+
+        let has_timer = state.moments.range(now..now + HORIZON).any(|at| *at > now);
+        if now < ends || has_timer || !work.is_empty() || !state.quiet_waiters.is_empty() {
+            if now >= ends {
+                self.ticks = ticks;
+            }
+            return None;
+        }
+        if let Some((count, since)) = state.failed_calls
+            && count > FAILED_CALLS_MAX
+            && now > since.max(ends) + STUCK_TIME
+        {
+            let text = format!(
+                "all calls of the scenario have failed for {}",
+                span(now - since)
+            );
+            self.director
+                .fail("endless", text + &state.last_error_text());
+        }
+        is_ticking.then(|| match state.start {
+            Some(_) => format!(
+                "the scenario still waits after {}, and only plain timers run",
+                span(now)
+            ),
+            None => "`host` does not return".into(),
+        })
+    }
+
     fn check_limits(&mut self, state: &State, work: &[Work]) {
         let cost = cost_of(state, self.net);
         let (began, ends) = state.fault_time;
-        if cost.time < ends {
+        if cost.time < ends || state.tells_all() && state.is_recovering() {
             self.excused += cost.events - self.events;
         }
         self.events = cost.events;
@@ -213,11 +294,33 @@ impl<'a> Watch<'a> {
                     format!("the work has not ended after {time}: {what} is left")
                 }
                 None if state.quiet_waiters.is_empty() => {
-                    format!("the scenario still waits after {time}, and no work is left")
+                    let error = state.last_error_text();
+                    format!("the scenario still waits after {time}, and no work is left{error}")
                 }
                 None => format!("the work has not ended after {time}"),
             };
             self.director.fail("endless", text);
+        }
+    }
+}
+
+impl State {
+    fn is_recovering(&self) -> bool {
+        self.node_fault.is_some() || self.deadlock.is_some() || self.now() < self.recovered_at
+    }
+
+    /// Returns `true` if a handler or a request runs, or a cast may be on its way.
+    fn is_busy(&mut self) -> bool {
+        let now = self.now();
+        let mut running = Vec::from_iter(self.requests.values().cloned());
+        for handler in self.handlers.values() {
+            let line = self.story.line(handler.line);
+            running.push((line.who.does(&line.action), handler.since));
+        }
+        if self.script.has_all_servers {
+            self.activity.is_busy(running, now)
+        } else {
+            !running.is_empty() || now < self.changed_at + SILENCE
         }
     }
 }
@@ -227,7 +330,7 @@ pub(super) fn cost_of(state: &State, net: &TestCluster) -> Cost {
     Cost {
         time,
         awake: time.saturating_sub(net.rest.total()),
-        events: state.story.len() + state.scenario_polls,
+        events: state.events + state.scenario_polls,
         quiets: state.quiets,
     }
 }

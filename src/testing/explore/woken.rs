@@ -7,14 +7,15 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Context, Poll, Wake, Waker};
 
 struct Flag {
-    is_woken: AtomicBool,
+    is_woken: Arc<AtomicBool>,
     task: Waker,
 }
 
 /// Polls `future` only after its own wake-ups. It must stay in the task that first polls it.
-pub(super) async fn only_when_woken<F: Future>(future: F) -> F::Output {
+pub(super) async fn only_when_woken<F: Future>(is_woken: Arc<AtomicBool>, future: F) -> F::Output {
+    is_woken.store(true, Ordering::Release);
     let flag = Arc::new(Flag {
-        is_woken: AtomicBool::new(true),
+        is_woken,
         task: poll_fn(|cx| Poll::Ready(cx.waker().clone())).await,
     });
     let waker = Waker::from(Arc::clone(&flag));

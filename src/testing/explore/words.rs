@@ -6,6 +6,47 @@ use noex_durable::{MessageSource, job_function_of};
 
 use super::plan::{Burst, Failing, Harm, NodeFault};
 
+/// The crates of noex that have servers, without their prefix.
+const OWN_CRATES: [&str; 7] = [
+    "cluster",
+    "durable",
+    "gen_server",
+    "observe",
+    "placement",
+    "registry",
+    "supervisor",
+];
+
+/// A word of this length with a digit is taken for a random id.
+const ID_SIZE_MIN: usize = 16;
+
+/// Returns the short name of a server's type, unless it is a server of noex.
+pub(super) fn type_of_user(type_name: &str) -> Option<&str> {
+    let (path, inner) = type_name.split_once('<').unwrap_or((type_name, ""));
+    let name = path.rsplit("::").next()?.trim_end_matches('>');
+    let own_crate = path.split("::").next()?.strip_prefix("noex_");
+    if !own_crate.is_some_and(|name| OWN_CRATES.contains(&name)) {
+        return Some(name);
+    }
+    match name {
+        "Agent" => Some(name),
+        "OnThread" | "Remote" | "StateMachine" => type_of_user(inner),
+        _ => None,
+    }
+}
+
+pub(super) fn is_blocking(type_name: &str) -> bool {
+    type_name.starts_with("noex_gen_server::blocking::")
+}
+
+/// Leaves out the words that look like a UUID or another random id, which differ between runs.
+pub(super) fn without_ids(text: &str) -> String {
+    let words = text.split_inclusive(|letter: char| !letter.is_alphanumeric() && letter != '-');
+    let is_id =
+        |word: &str| word.len() >= ID_SIZE_MIN && word.bytes().any(|byte| byte.is_ascii_digit());
+    words.filter(|word| !is_id(word)).collect()
+}
+
 /// Returns a time since the start of the scenario.
 pub(super) fn clock_time(time: Duration) -> String {
     let seconds = time.as_secs();
@@ -19,8 +60,8 @@ pub(super) fn clock_time(time: Duration) -> String {
 /// Returns a rounded duration.
 pub(super) fn span(time: Duration) -> String {
     match time.as_secs() {
-        0 => format!("{} ms", time.as_millis()),
-        seconds @ 1..120 => format!("{seconds} s"),
+        0..2 => format!("{} ms", time.as_millis()),
+        seconds @ 2..120 => format!("{seconds} s"),
         seconds @ 120..7_200 => format!("{} min", seconds / 60),
         seconds @ 7_200..172_800 => format!("{} h", seconds / 3_600),
         seconds => format!("{} days", seconds / 86_400),
@@ -118,6 +159,7 @@ pub(super) const fn harm_to_node(fault: NodeFault) -> &'static str {
         NodeFault::Crash => "crashes, and starts again",
         NodeFault::Deploy => "stops for a deployment, and starts again",
         NodeFault::Split => "loses its network for some seconds",
+        NodeFault::Lag(_) => "has a slow connection",
         NodeFault::Freeze => "is frozen for some seconds",
     }
 }

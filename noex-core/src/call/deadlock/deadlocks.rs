@@ -11,7 +11,7 @@ use super::probe_queue::ProbeQueue;
 use crate::id::Pid;
 use crate::node::LocalNode;
 use crate::process::AnyProcess;
-use crate::report;
+use crate::{explorer, report};
 
 /// The maximum number of deadlocks that are kept for a slow subscriber. It misses older ones.
 const REPORTS_MAX: usize = 64;
@@ -120,6 +120,7 @@ impl DeadlockReports {
     }
 
     pub(super) fn publish(&self, deadlock: Deadlock) {
+        explorer::with(|explorer| explorer.finds_deadlock(&deadlock));
         // Sending only fails if there are no subscribers.
         drop(self.subscribers.send(deadlock));
     }

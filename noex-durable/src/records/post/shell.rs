@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use noex_core::mailbox::Info;
-use noex_core::{effects, explorer, task};
+use noex_core::{effects, task};
 use noex_gen_server::durable::{CastDigest, Destination, Prompted, WakeUp};
 
 use super::aftermath::report_failure;
@@ -140,7 +140,7 @@ impl PostShell<'_> {
             }
         };
 
-        explorer::with(|explorer| explorer.row_taken(&row.id.lane));
+        crate::explorer::with(|explorer| explorer.row_taken(&row.id.lane));
         let prompted = if row.id.is_timer() {
             Prompted::Timer
         } else {

@@ -1,25 +1,21 @@
-//! How handlers, jobs, calls and the store reach the director: each hook adds to the story, and
+//! How jobs, stored rows and commits reach the director: each hook adds to the story, and
 //! asks the script for a fault.
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use noex_core::Pid;
-use noex_core::explorer::{BegunAttempt, COMMITS, CONTINUES, DELETES, Explorer, StepFault};
 use noex_core::testing::WallClock;
 use noex_durable::backend::auxiliary::Message;
 use noex_durable::backend::{Commit, Key, is_state};
+use noex_durable::explorer::{BegunAttempt, JobExplorer, StepFault};
 
-use super::director::{Actor, CLIENT, Director, State, current_node};
+use super::director::{Actor, CLIENT, Director, OWN, State, Unstored, current_node};
 use super::plan::{Failing, Harm};
 use super::script::{Name, Verdict};
 use super::site::Place;
-use super::story::{Line, Weight};
-use super::words::{function_of, harm_to, harm_to_commit, method_of, row_of};
+use super::story::{Weight, Who};
+use super::words::{function_of, harm_to, harm_to_commit, row_of};
 use crate::simulated_store::{Fate, Interceptor};
-
-/// The beginning of the protocol names of noex's own servers.
-const OWN: &str = "noex.";
 
 /// After this time, a node has repeated a commit that the store has lost.
 const COMMIT_RETRY_TIME: Duration = Duration::from_secs(1);
@@ -33,91 +29,27 @@ const OUTAGE_MAX: Duration = Duration::from_hours(24);
 /// Shows the commits of the store to a director.
 pub(super) struct StoreHooks(pub(super) Arc<Director>, pub(super) WallClock);
 
-impl Explorer for Director {
+impl JobExplorer for Director {
     fn row_taken(&self, lane: &[u8]) {
         self.during_run(|state| state.taken_row = Some(row_of(lane)));
-    }
-
-    fn handler_begins(&self, pid: Pid, server: String, message: &str) {
-        self.during_run(|state| {
-            let row = state.taken_row.take();
-            if server.starts_with(OWN) {
-                return;
-            }
-            let (method, arguments) = method_of(message);
-            let (text, weight) = match (message, row) {
-                ("init", _) if state.deleted.remove(&server) => {
-                    ("init: it is created again".into(), Weight::Usual)
-                }
-                ("init" | "continue", _) => (method.clone(), Weight::Minor),
-                (_, Some(row)) => (format!("{method}{arguments}, {row}"), Weight::Usual),
-                (_, None) => (format!("{method}{arguments}"), Weight::Usual),
-            };
-
-            let line = state.tell(&server, &method, text, weight);
-            let actor = Actor {
-                name: server.clone(),
-                line: Some(line),
-                attempt: None,
-            };
-            if weight == Weight::Usual {
-                state.meet_as(&actor, &method, Place::Handler);
-            }
-            state.set_actor(actor);
-            state.handlers.insert(pid, (state.now(), line));
-        });
-    }
-
-    fn handler_ends(&self, pid: Pid) {
-        self.during_run(|state| {
-            if let Some((_, line)) = state.handlers.remove(&pid) {
-                state.changed_at = state.now();
-                state.will_store(line);
-            }
-        });
-    }
-
-    fn did(&self, effect: String) {
-        self.during_run(|state| {
-            let actor = state.actor();
-            let Some(number) = actor.line else {
-                return;
-            };
-            match &*effect {
-                DELETES => _ = state.deleted.insert(actor.name),
-                COMMITS => state.will_store(number),
-                CONTINUES if state.story.line(number).action == "init" => return,
-                _ => {}
-            }
-            state.story.line(number).effects.push(effect);
-        });
-    }
-
-    fn call_begins(&self, protocol: &str) -> Option<Duration> {
-        if current_node().as_deref() != Some(CLIENT) {
-            return None;
-        }
-        self.during_run(|state| {
-            let call = format!("a call to {protocol}");
-            let harm = state.disturb(&state.actor(), &call, Place::Call)?;
-            Some(harm.time())
-        })
     }
 
     fn attempt_begins(&self, attempt: BegunAttempt) -> Option<Duration> {
         self.during_run(|state| {
             let number = attempt.number;
-            let actor = Actor {
-                name: format!("{} of {}", attempt.function, attempt.owner),
-                line: None,
-                attempt: Some(attempt),
-            };
+            let who = Who::new(
+                format!("{} of {}", attempt.function, attempt.owner),
+                current_node(),
+            );
+            let mut actor = Actor::new(state.story.number(who, attempt.job.clone()));
+            actor.attempt = Some(attempt);
+            state.story.has_jobs = true;
             let text = format!("attempt {number} begins");
             let weight = match number {
                 1 => Weight::Minor,
                 _ => Weight::Usual,
             };
-            state.tell(&actor.name, "another attempt", text, weight);
+            state.tell(&actor.who, "another attempt", text, weight);
 
             let harm = state.disturb(&actor, "the attempt", Place::Attempt);
             state.set_actor(actor);
@@ -128,16 +60,26 @@ impl Explorer for Director {
     fn step_begins(&self, name: &str) -> Option<StepFault> {
         self.during_run(|state| {
             let actor = state.actor();
+            state.set_actor(Actor {
+                has_failed_step: false,
+                ..actor.clone()
+            });
             let place = Place::Step(actor.give_up_time());
             let step = format!("step {name:?}");
             match state.disturb(&actor, &step, place)? {
                 Harm::Delay(delay) => Some(StepFault::Delay(delay)),
-                Harm::Fail(Failing::Refused, _) => Some(StepFault::Refused),
+                Harm::Fail(Failing::Refused, _) => {
+                    state.set_actor(Actor {
+                        has_failed_step: true,
+                        ..actor
+                    });
+                    Some(StepFault::Refused)
+                }
                 harm @ Harm::Fail(..) => {
-                    state.lost_steps.insert((actor.name, step), harm);
+                    state.lost_steps.insert((actor.who.name, step), harm);
                     Some(StepFault::ReplyLost)
                 }
-                Harm::CrashBefore | Harm::CrashAfter | Harm::Node(..) => None,
+                Harm::CrashBefore | Harm::CrashAfter | Harm::Node(..) | Harm::Kill => None,
             }
         })
     }
@@ -151,16 +93,23 @@ impl Explorer for Director {
             let step = format!("step {name:?}");
             let is_first = state.begun_steps.insert((attempt.job.clone(), name.into()));
             let has_run = if is_first { "" } else { " has run again, and" };
+            let lost = state
+                .lost_steps
+                .remove(&(actor.who.name.clone(), step.clone()));
+            state.set_actor(Actor {
+                has_failed_step: outcome.is_err() || lost.is_some(),
+                ..actor.clone()
+            });
             let text = match outcome {
                 Ok(value) if value == "()" => format!("{step}{has_run} is done"),
                 Ok(value) => format!("{step}{has_run} returns {value}"),
                 Err(error) => format!("{step}{has_run} fails: {error}"),
             };
-            match state.lost_steps.remove(&(actor.name.clone(), step.clone())) {
-                Some(harm) => state.tell(&actor.name, &step, harm_to(&step, harm), Weight::Fault),
-                None => state.tell(&actor.name, &step, text, Weight::Usual),
+            match lost {
+                Some(harm) => state.tell(&actor.who, &step, harm_to(&step, harm), Weight::Fault),
+                None => state.tell(&actor.who, &step, text, Weight::Usual),
             };
-            (state.unstored).insert(attempt.kind.to_string(), (actor.name, step));
+            (state.unstored).insert(attempt.kind.to_string(), Unstored::new(&actor.who, &step));
         });
     }
 
@@ -172,7 +121,7 @@ impl Explorer for Director {
             let (end, text, weight) = match &outcome {
                 Some(Ok(())) => ("its end", "ends".into(), Weight::Usual),
                 // The story has the failure of a step.
-                Some(Err(error)) if error.starts_with("step \"") && !error.contains("within") => {
+                Some(Err(_)) if actor.has_failed_step => {
                     ("its failure", String::new(), Weight::Minor)
                 }
                 Some(Err(error)) => {
@@ -184,8 +133,8 @@ impl Explorer for Director {
                     ("its interruption", text, Weight::Usual)
                 }
             };
-            state.tell(&actor.name, end, text, weight);
-            (state.unstored).insert(attempt.kind.to_string(), (actor.name.clone(), end.into()));
+            state.tell(&actor.who, end, text, weight);
+            (state.unstored).insert(attempt.kind.to_string(), Unstored::new(&actor.who, end));
 
             outcome?.err()?;
             if !state.script.is_doomed(&attempt.job) {
@@ -209,6 +158,7 @@ impl Interceptor for StoreHooks {
                 if let Some(alarm) = row.due {
                     let delay = alarm.to_duration().saturating_sub(clock.now());
                     state.moments.insert(state.now() + delay);
+                    state.see_timer(delay);
                 }
                 if let Some(harm) = state.disturb_commit(&row.key) {
                     return Some(harm);
@@ -231,6 +181,7 @@ impl Interceptor for StoreHooks {
         director.during_run(|state| {
             let due = state.now() + row.due.time().to_duration().saturating_sub(clock.now());
             state.moments.insert(due);
+            state.see_timer(due - state.now());
             state.changed_at = state.now();
 
             let name = Name {
@@ -238,8 +189,13 @@ impl Interceptor for StoreHooks {
                 action: &row_of(&row.id.lane),
                 job: None,
             };
-            let harm = state.meet(name, Place::Row, due).harm()?;
-            state.tell(name.actor, "", harm_to(name.action, harm), Weight::Fault);
+            let harm = state.meet(name, &current_node(), Place::Row, due).harm()?;
+            state.tell(
+                &Who::new(name.actor, ""),
+                "",
+                harm_to(name.action, harm),
+                Weight::Fault,
+            );
             Some(harm.time())
         })
     }
@@ -256,25 +212,40 @@ impl State {
             (Harm::Fail(Failing::ReplyLost, _), Place::Step(_)) => return Some(harm),
             (Harm::Fail(..), _) => (action, harm_to(action, harm), Weight::Fault),
             (Harm::Delay(_), _) => ("", harm_to(action, harm), Weight::Fault),
-            (Harm::CrashBefore | Harm::CrashAfter | Harm::Node(..), _) => return Some(harm),
+            (Harm::CrashBefore | Harm::CrashAfter | Harm::Node(..) | Harm::Kill, _) => {
+                return Some(harm);
+            }
         };
-        self.tell(&actor.name, action, text, weight);
+        self.tell(&actor.who, action, text, weight);
         Some(harm)
     }
 
     fn meet_as(&mut self, actor: &Actor, action: &str, place: Place) -> Verdict {
         let name = Name {
-            actor: &actor.name,
+            actor: &actor.who.name,
             action,
             job: actor.attempt.as_ref().map(|attempt| &*attempt.job),
         };
-        self.meet(name, place, self.now())
+        self.meet(name, &current_node(), place, self.now())
     }
 
     /// Records that the next commit of a server has the handler with this `line`.
-    fn will_store(&mut self, line: usize) {
-        let Line { actor, action, .. } = self.story.line(line).clone();
-        self.unstored.insert(actor.clone(), (actor, action));
+    pub(super) fn will_store(&mut self, line: usize, is_reading: bool) {
+        let now = self.now();
+        let line = self.story.line(line);
+        self.activity.add(line.who.does(&line.action), now);
+        let mut unstored = Unstored::new(&line.who, &line.action);
+        if is_reading && line.effects.is_empty() {
+            // The commit has what earlier handlers have changed, or the receipt of a call with an id.
+            unstored.text = match self.unstored.remove(&line.who.name) {
+                Some(earlier) if earlier.has_change => earlier.text,
+                Some(_) | None => {
+                    unstored.has_change = false;
+                    format!("the reply of {}", line.action)
+                }
+            };
+        }
+        self.unstored.insert(line.who.name.clone(), unstored);
     }
 
     fn disturb_commit(&mut self, key: &Key) -> Option<Harm> {
@@ -283,24 +254,32 @@ impl State {
             Some(_) => key.kind.to_string(),
             None => format!("{} {:?}", key.kind, key.key),
         };
-        let (actor, action) = match (self.unstored.remove(&writer), function) {
+        let node = current_node();
+        let unstored = match (self.unstored.remove(&writer), function) {
             (Some(unstored), _) => unstored,
-            (None, Some(function)) => (function.into(), "the start of an attempt".into()),
-            (None, None) => (writer.clone(), "a change".into()),
+            (None, Some(function)) => {
+                Unstored::new(&Who::new(function, &node), "the start of an attempt")
+            }
+            (None, None) => Unstored::new(&Who::new(&writer, &node), "a change"),
         };
 
         let name = Name {
-            actor: &actor,
-            action: &action,
+            actor: &unstored.who.name,
+            action: &unstored.action,
             job: None,
         };
         self.changed_at = self.now();
-        let harm = self.meet(name, Place::Commit, self.now()).harm()?;
+        let harm = self.meet(name, &node, Place::Commit, self.now()).harm()?;
         self.recover_after(COMMIT_RETRY_TIME);
-        self.tell(&actor, "", harm_to_commit(&action, harm), Weight::Fault);
+        self.tell(
+            &unstored.who,
+            "",
+            harm_to_commit(&unstored.text, harm),
+            Weight::Fault,
+        );
         if !harm.hits_node() {
             // The node sends the commit again.
-            self.unstored.insert(writer, (actor, action));
+            self.unstored.insert(writer, unstored);
         }
         Some(harm)
     }

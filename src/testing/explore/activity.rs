@@ -1,0 +1,98 @@
+//! Pure: `Activity`, which decides whether the servers of a run still have work that will end.
+//!
+//! A plain server can have an interval, or a handler that never returns. Nothing but waiting tells
+//! these from slow work. So `quiet` waits long once, and the search remembers what has not ended.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use noex_core::Pid;
+
+/// The run is quiet when nothing has happened for this long. By then, casts have arrived.
+pub(super) const SILENCE: Duration = Duration::from_millis(60);
+
+/// What goes on for this long does not end. A back-off is half as long.
+pub(super) const STUCK_TIME: Duration = Duration::from_mins(10);
+
+/// Nor does what happens this often while `quiet` waits, and for at least this long.
+const COUNT_MAX: usize = 20_000;
+const TIME_MIN: Duration = Duration::from_secs(10);
+
+/// The type of an actor, and what it does.
+pub(super) type Action = (String, String);
+
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(super) struct Endless {
+    recurring: BTreeSet<Action>,
+    hanging: BTreeSet<Action>,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Activity {
+    pub(super) endless: Endless,
+    /// When the last action has happened that is not recurring.
+    pub(super) active_at: Duration,
+    /// The plain servers that are in a handler, and since when.
+    running: BTreeMap<Pid, (Action, Duration)>,
+    /// Since when `quiet` waits for nothing else.
+    since: Duration,
+    /// How often each action has happened since then, and when last.
+    seen: BTreeMap<Action, (usize, Duration)>,
+}
+
+impl Activity {
+    pub(super) fn add(&mut self, action: Action, now: Duration) {
+        if !self.endless.recurring.contains(&action) {
+            self.active_at = now;
+            let (count, last) = self.seen.entry(action).or_default();
+            *count += 1;
+            *last = now;
+        }
+    }
+
+    pub(super) fn begin_handler(&mut self, pid: Pid, action: Action, now: Duration) {
+        self.running.insert(pid, (action, now));
+    }
+
+    pub(super) fn end_handler(&mut self, pid: Pid, now: Duration) {
+        if let Some((action, _)) = self.running.remove(&pid) {
+            self.add(action, now);
+        }
+    }
+
+    /// Begins the wait again, because `quiet` was called, or has had other work to wait for.
+    pub(super) fn wait_from(&mut self, now: Duration) {
+        self.since = now;
+        self.active_at = now;
+        self.seen.clear();
+    }
+
+    /// `others` are the durable handlers and the requests that run, each with its start.
+    pub(super) fn is_busy(&mut self, mut others: Vec<(Action, Duration)>, now: Duration) -> bool {
+        others.extend(self.running.values().cloned());
+        self.find_endless(&others, now);
+        // A handler that recurs can also be the work that the scenario has asked for.
+        let is_awaited = |(action, began): &(Action, Duration)| {
+            let is_background =
+                self.endless.recurring.contains(action) && *began > self.active_at + SILENCE;
+            !is_background && !self.endless.hanging.contains(action)
+        };
+        now < self.active_at + SILENCE || others.iter().any(is_awaited)
+    }
+
+    fn find_endless(&mut self, running: &[(Action, Duration)], now: Duration) {
+        let waited = now - self.since;
+        for (action, (count, last)) in &self.seen {
+            let is_frequent = *count > COUNT_MAX && waited > TIME_MIN;
+            let is_lasting = *count > 2 && waited > STUCK_TIME && now - *last < waited / 2;
+            if is_frequent || is_lasting {
+                self.endless.recurring.insert(action.clone());
+            }
+        }
+        for (action, began) in running {
+            if waited > STUCK_TIME && now - *began > STUCK_TIME {
+                self.endless.hanging.insert(action.clone());
+            }
+        }
+    }
+}

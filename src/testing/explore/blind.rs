@@ -1,0 +1,133 @@
+//! Pure: `BlindSpot`, a reason why a search that passes proves too little, and `Sight`, which
+//! finds these in a run.
+
+use std::collections::BTreeSet;
+use std::fmt;
+use std::time::Duration;
+
+use super::activity::Action;
+
+/// The simulated clock is further than this behind the real one.
+const FAR: Duration = Duration::from_hours(24 * 365);
+
+/// The texts are types of servers, or handlers.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum BlindSpot {
+    WorkAfterQuiet(String),
+    OnClient(String),
+    RealClock,
+    ForeignTask(String),
+    Thread(String),
+    PlainServers,
+    NoFaultFits,
+    FaultsMiss,
+}
+
+#[derive(Debug, Clone, Default)]
+pub(super) struct Sight {
+    pub(super) spots: BTreeSet<BlindSpot>,
+    /// The earliest timer that is years ahead: when it is due, and the real time at which it was set.
+    far_timer: Option<(Duration, Duration)>,
+    /// The handlers that have run before the latest `quiet`, and since then.
+    disturbed: BTreeSet<Action>,
+    recent: BTreeSet<Action>,
+    /// The messages that the scenario has sent since the latest `quiet`, if there was one.
+    sent: Option<BTreeSet<String>>,
+    /// The first handler of these that was more than a check.
+    late_work: Option<Action>,
+}
+
+impl Sight {
+    pub(super) fn handle_quiet(&mut self) {
+        self.disturbed.append(&mut self.recent);
+        self.sent = Some(BTreeSet::new());
+        self.late_work = None;
+    }
+
+    pub(super) fn handle_sent(&mut self, method: &str) {
+        if let Some(sent) = &mut self.sent {
+            sent.insert(method.into());
+        }
+    }
+
+    /// Handles a handler that changes its state or has an effect. A check may repeat one that has
+    /// run under faults, unless it `leaves_work` in the store.
+    pub(super) fn handle_change(&mut self, action: Action, leaves_work: bool) {
+        let is_asked = self
+            .sent
+            .as_ref()
+            .is_some_and(|sent| sent.contains(&action.1));
+        if is_asked && (leaves_work || !self.disturbed.contains(&action)) {
+            self.late_work.get_or_insert_with(|| action.clone());
+        }
+        self.recent.insert(action);
+    }
+
+    pub(super) fn handle_end(&mut self) {
+        if let Some((server, method)) = self.late_work.take() {
+            self.spots
+                .insert(BlindSpot::WorkAfterQuiet(format!("`{method}` of {server}")));
+        }
+    }
+
+    pub(super) fn handle_timer(&mut self, due: Duration, real_time: Duration) {
+        if due > FAR && self.far_timer.is_none_or(|(earliest, _)| due < earliest) {
+            self.far_timer = Some((due, real_time));
+        }
+    }
+
+    pub(super) const fn has_far_timer(&self) -> bool {
+        self.far_timer.is_some()
+    }
+
+    /// Returns `true` if a timer has moved with the real clock between this run and its repetition.
+    pub(super) fn follows_real_clock(&self, again: &Self) -> bool {
+        let (Some((due, set)), Some((due_again, set_again))) = (self.far_timer, again.far_timer)
+        else {
+            return false;
+        };
+        let passed = set_again.saturating_sub(set);
+        due_again.saturating_sub(due).abs_diff(passed) < passed / 2
+    }
+}
+
+impl fmt::Display for BlindSpot {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::WorkAfterQuiet(handler) => write!(
+                f,
+                "{handler} runs after the last `quiet`, when the faults have ended. Await `quiet` \
+                 after it. If it only reads, let it take `&self`."
+            ),
+            Self::OnClient(server) => write!(
+                f,
+                "{server} runs on the node of the scenario, which has no faults. Start it in the \
+                 closure `host`, and not in the scenario."
+            ),
+            Self::RealClock => f.write_str(
+                "A timer is set from the real clock, which is years ahead of the simulated one, so \
+                 it never rings. Take the time from `cx.now()`.",
+            ),
+            Self::ForeignTask(actor) => write!(
+                f,
+                "{actor} calls `tokio::spawn`, whose task survives a simulated crash, but not a real \
+                 one. Use `cx.spawn` or `noex::spawn`."
+            ),
+            Self::Thread(server) => write!(
+                f,
+                "{server} is a blocking server, and the simulated clock does not wait for its \
+                 thread. Replace it with a mock."
+            ),
+            Self::PlainServers => f.write_str(
+                "Only plain servers have run. To disturb these, add `.faults(Fault::COMMON)`.",
+            ),
+            Self::NoFaultFits => {
+                f.write_str("None of the chosen faults can strike in this scenario.")
+            }
+            Self::FaultsMiss => f.write_str(
+                "Most faults have not struck, because the runs differ. Use the same keys and names \
+                 in each run.",
+            ),
+        }
+    }
+}
