@@ -109,8 +109,7 @@ impl Run {
         {
             let _infallible = writeln!(
                 text,
-                "{} has started again without its fields with `#[serde(skip)]`, its plain \
-                 timers, tasks, monitors and groups.",
+                "{} has restarted, which resets any `#[serde(skip)]` field, plain timer or monitor.",
                 Escaped(server)
             );
         }

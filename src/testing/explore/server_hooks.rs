@@ -320,7 +320,14 @@ impl State {
         } else if let Some(line) = actor.line {
             self.story.line(line).text = "starts with the state that has moved".into();
         }
-        self.story.resumed = Some(actor.who.to_string());
+        if self
+            .script
+            .struck
+            .iter()
+            .any(|fault| fault.harm.is_outage())
+        {
+            self.story.resumed = Some(actor.who.to_string());
+        }
         self.servers.set_actor(pid, actor);
     }
 

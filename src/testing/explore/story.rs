@@ -73,7 +73,10 @@ impl fmt::Display for Who {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.number {
             1 => f.write_str(&self.name),
-            number => write!(f, "{} #{number}", self.name),
+            number => {
+                let (kind, rest) = self.name.split_at(self.kind().len());
+                write!(f, "{kind} #{number}{rest}")
+            }
         }
     }
 }

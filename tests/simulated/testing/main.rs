@@ -15,4 +15,5 @@ mod crash_test;
 mod explore;
 
 // The files of the examples name each other by these paths.
+use explore::examples::chat::{Failure, client, room};
 use explore::examples::{bids as auction, http, mail, order, product, sales};

@@ -10,7 +10,7 @@ use noex::testing::{explore, quiet};
 use noex_testkit::quick_or_thorough;
 
 use crate::explore::programs::{handlers, races, steps};
-use crate::explore::world::{World, failure_of};
+use crate::explore::world::{World, assert_has, failure_of};
 
 #[derive(Serialize, Deserialize)]
 struct Worker;
@@ -90,13 +90,6 @@ fn report_of(scenario: impl AsyncFn(World) + Sync) -> String {
     failure_of(explore(world, host, scenario)).expect("the search has passed")
 }
 
-#[track_caller]
-fn assert_has(report: &str, parts: &[&str]) {
-    for part in parts {
-        assert!(report.contains(part), "no `{part}` in:\n{report}");
-    }
-}
-
 #[test]
 fn contract_c85_a_panic_of_a_handler_or_a_mock_fails_the_run() {
     let report = report_of(async |_| send("panic").await);
@@ -145,7 +138,7 @@ fn a_call_without_an_id_gets_advice() {
 }
 
 #[test]
-fn a_scenario_without_a_durable_server_is_refused() {
+fn a_scenario_without_a_server_is_refused() {
     let search = explore(World::default, host, async |_| {});
     let ended = std::panic::AssertUnwindSafe(|| drop(search.into_future()));
     let refusal = std::panic::catch_unwind(ended).unwrap_err();

@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use noex::testing::{Explore, explore};
+use noex::testing::{Explore, Fault, explore};
 use noex_testkit::seeds;
 
 use crate::explore::programs::{clients, handlers, races, results, steps};
@@ -127,6 +127,27 @@ fn no_right_program_is_blamed_with_events_an_hour_apart() {
 #[ignore = "takes long: hundreds of clusters"]
 fn no_right_program_is_blamed_on_three_hosts() {
     blame_no_right_program(SECOND, 3);
+}
+
+/// Some of these scenarios read with a call that takes `&mut self`, which counts as a blind spot.
+#[test]
+#[ignore = "takes long: hundreds of clusters"]
+fn a_search_of_all_servers_finds_each_durable_mistake_and_blames_no_right_program() {
+    let mut wrong = Vec::new();
+    for Program { name, search, .. } in PROGRAMS {
+        let search = |is_wrong| {
+            search(is_wrong, SECOND)
+                .faults(Fault::COMMON)
+                .allow_blind_spots()
+        };
+        if failure_of(search(true)).is_none() {
+            wrong.push(format!("{name} is not found"));
+        }
+        wrong.extend(
+            failure_of(search(false).runs(RIGHT_RUNS)).map(|report| format!("{name}: {report}")),
+        );
+    }
+    assert!(wrong.is_empty(), "{}", wrong.join("\n\n"));
 }
 
 #[tokio::test]

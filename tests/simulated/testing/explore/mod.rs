@@ -3,6 +3,10 @@
 mod world;
 mod programs;
 mod mistakes;
+mod plain;
+mod plain_mistakes;
+mod blind_spots;
+mod endless;
 mod failures;
 mod repeating;
 mod transactions;

@@ -75,3 +75,10 @@ pub(crate) fn failure_of(search: Explore<'_>) -> Option<String> {
     let ended = catch_unwind(AssertUnwindSafe(|| drop(search.into_future())));
     Some(*ended.err()?.downcast::<String>().unwrap())
 }
+
+#[track_caller]
+pub(crate) fn assert_has(report: &str, parts: &[&str]) {
+    for part in parts {
+        assert!(report.contains(part), "no `{part}` in:\n{report}");
+    }
+}

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use noex::prelude::*;
 use noex::store::Store;
-use noex::testing::{explore, quiet};
+use noex::testing::{Fault, explore, quiet};
 use tokio::time::sleep;
 
 use session::{End, Entry, Session, SessionClient};
@@ -45,5 +45,8 @@ async fn each_answer_ends_once_and_has_no_gap_and_no_repeat() {
         }
         assert_eq!(ends, 2);
     };
-    explore(|| (), host, scenario).runs(super::runs()).await;
+    explore(|| (), host, scenario)
+        .faults(Fault::COMMON)
+        .runs(super::runs())
+        .await;
 }

@@ -8,7 +8,7 @@ mod room;
 use std::time::Duration;
 
 use noex::prelude::*;
-use noex::testing::{explore, quiet};
+use noex::testing::{Fault, explore, quiet};
 use serde_json::json;
 use tokio::time::sleep;
 
@@ -32,5 +32,8 @@ async fn the_highest_accepted_bid_wins_and_the_auction_ends() {
         assert!(high && view["is_sold"] == true && view["bids"][0]["amount"] == 9);
         assert_eq!(view["bid_count"], 1 + u32::from(low));
     };
-    explore(|| (), host, scenario).runs(super::runs()).await;
+    explore(|| (), host, scenario)
+        .faults(Fault::COMMON)
+        .runs(super::runs())
+        .await;
 }

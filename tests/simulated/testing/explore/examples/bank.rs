@@ -5,7 +5,7 @@ mod account;
 
 use noex::prelude::*;
 use noex::store::Store;
-use noex::testing::{explore, quiet};
+use noex::testing::{Fault, explore, quiet};
 
 use account::{Account, AccountClient};
 
@@ -26,5 +26,8 @@ async fn two_transfers_keep_the_money_and_the_history() {
         let entries = history.after(0, 9).await.unwrap();
         assert_eq!(entries.len(), if returned > 0 { 3 } else { 2 });
     };
-    explore(|| (), host, scenario).runs(super::runs()).await;
+    explore(|| (), host, scenario)
+        .faults(Fault::COMMON)
+        .runs(super::runs())
+        .await;
 }

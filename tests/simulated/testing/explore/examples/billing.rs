@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use noex::prelude::*;
 use noex::store::Store;
-use noex::testing::{explore, quiet};
+use noex::testing::{Fault, explore, quiet};
 use serde_json::json;
 use tokio::time::sleep;
 
@@ -100,5 +100,5 @@ async fn each_period_is_charged_at_most_once_and_none_after_a_cancellation() {
         assert_eq!(subscription.status().await, Ok(Status::Cancelled));
     };
     let search = explore(Provider::default, host, scenario);
-    search.runs(super::runs()).await;
+    search.faults(Fault::COMMON).runs(super::runs()).await;
 }

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 use noex::prelude::*;
 use noex::store::Store;
-use noex::testing::{explore, quiet};
+use noex::testing::{Fault, explore, quiet};
 
 use catalog::Catalog;
 use entity::{Import, ImportClient};
@@ -62,5 +62,5 @@ async fn each_item_is_imported_or_named_as_failed() {
         }
     };
     let search = explore(Catalog::default, host, scenario);
-    search.runs(super::runs()).await;
+    search.faults(Fault::COMMON).runs(super::runs()).await;
 }

@@ -1,10 +1,12 @@
-//! The durable examples pass a search. `NOEX_EXPLORE_RUNS` makes it longer.
+//! The examples pass a search. `NOEX_EXPLORE_RUNS` makes it longer.
 
 mod agents;
 mod auction;
 mod bank;
 mod billing;
+pub(crate) mod chat;
 mod import;
+mod plain_auction;
 mod orders;
 mod scheduler;
 mod task_queue;

@@ -17,7 +17,7 @@ use std::time::Duration;
 
 use noex::prelude::*;
 use noex::store::Store;
-use noex::testing::{Transaction, explore, quiet, request};
+use noex::testing::{Fault, Transaction, explore, quiet, request};
 use serde_json::json;
 use tokio::time::sleep;
 
@@ -96,7 +96,10 @@ async fn an_order_is_charged_booked_and_reserved_at_most_once() {
                 (status, ..) => panic!("{}: {charges}, {left}, {cents}", json!(status)),
             }
         };
-        explore(|| (), host, scenario).runs(super::runs()).await;
+        explore(|| (), host, scenario)
+            .faults(Fault::COMMON)
+            .runs(super::runs())
+            .await;
     }
 }
 
@@ -132,5 +135,8 @@ async fn an_erasure_reaches_an_order_that_is_placed_at_the_same_time() {
             assert_ne!(order["basket"]["email"], "a");
         }
     };
-    explore(|| (), host, scenario).runs(super::runs()).await;
+    explore(|| (), host, scenario)
+        .faults(Fault::COMMON)
+        .runs(super::runs())
+        .await;
 }

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use noex::prelude::*;
 use noex::store::Store;
-use noex::testing::{explore, quiet};
+use noex::testing::{Fault, explore, quiet};
 use serde_json::json;
 use tokio::time::sleep;
 
@@ -44,5 +44,8 @@ async fn a_schedule_runs_until_it_is_removed_and_leaves_no_job() {
         sleep(Duration::from_secs(30)).await;
         assert_eq!(stored().await, state);
     };
-    explore(|| (), host, scenario).runs(super::runs()).await;
+    explore(|| (), host, scenario)
+        .faults(Fault::COMMON)
+        .runs(super::runs())
+        .await;
 }

@@ -6,7 +6,7 @@ mod task;
 use std::time::Duration;
 
 use noex::prelude::*;
-use noex::testing::{explore, quiet};
+use noex::testing::{Fault, explore, quiet};
 use tokio::time::sleep;
 
 use task::{Task, TaskClient, Work};
@@ -29,5 +29,8 @@ async fn each_task_has_a_result_and_is_forgotten_after_a_day() {
         quiet().await;
         assert_eq!(Task::of(1).result().if_exists().await, Ok(None));
     };
-    explore(|| (), host, scenario).runs(super::runs()).await;
+    explore(|| (), host, scenario)
+        .faults(Fault::COMMON)
+        .runs(super::runs())
+        .await;
 }

@@ -1,0 +1,112 @@
+//! `examples/chat`, with visitors in place of sockets.
+
+#[path = "../../../../../examples/chat/client.rs"]
+pub(crate) mod client;
+#[path = "../../../../../examples/chat/room.rs"]
+pub(crate) mod room;
+#[path = "../../../../../examples/chat/visit.rs"]
+mod visit;
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+use std::time::Duration;
+
+use noex::prelude::*;
+use noex::testing::{Fault, explore, quiet};
+use parking_lot::Mutex;
+use tokio::time::sleep;
+
+use client::{Client, Command, Event, Join};
+use room::{Room, RoomClient};
+
+pub(crate) type Failure = Box<dyn std::error::Error + Send + Sync>;
+
+/// The lines that a visitor has been shown.
+type Screen = Arc<Mutex<Vec<String>>>;
+
+struct Visitor {
+    commands: VecDeque<Command>,
+    screen: Screen,
+}
+
+impl Client for Visitor {
+    async fn recv(&mut self) -> Option<Command> {
+        match self.commands.pop_front() {
+            None => std::future::pending().await,
+            command => command,
+        }
+    }
+
+    async fn send(&mut self, event: Event<'_>) -> Result<(), Failure> {
+        if let Event::Line { name, text } = event {
+            self.screen.lock().push(format!("{name}: {text}"));
+        }
+        Ok(())
+    }
+}
+
+async fn visit(name: &str, connections: &TaskSupervisor) -> Screen {
+    let join = Join {
+        room: "tea".into(),
+        name: Some(name.into()),
+    };
+    let say = |text: &str| Command::Say { text: text.into() };
+    let screen = Screen::default();
+    let visitor = Visitor {
+        commands: [Command::Join(join), say("hello"), say("bye")].into(),
+        screen: Arc::clone(&screen),
+    };
+    visit::spawn(visitor, connections).await;
+    screen
+}
+
+/// Checks that each visitor has seen each line of the room once. Returns the number of these lines.
+async fn talk() -> usize {
+    let connections = TaskSupervisor::new("connections");
+    Supervisor::builder()
+        .child(connections.child_spec())
+        .start()
+        .await
+        .unwrap();
+    let screens = [
+        visit("ann", &connections).await,
+        visit("bob", &connections).await,
+    ];
+    quiet().await;
+    // `quiet` does not wait for the visitors, which are tasks.
+    sleep(Duration::from_secs(15)).await;
+
+    let lines = Room::of("tea").lines_after(None).await.unwrap();
+    for line in &lines {
+        let line = format!("{}: {}", line.name, line.text);
+        for screen in &screens {
+            let screen = screen.lock();
+            assert_eq!(
+                screen.iter().filter(|shown| **shown == line).count(),
+                1,
+                "{line}: {screen:?}"
+            );
+        }
+    }
+    lines.len()
+}
+
+async fn host((): ()) {
+    Room::host(()).await.unwrap();
+}
+
+#[tokio::test]
+async fn each_visitor_sees_each_line_of_its_room_once() {
+    explore(|| (), host, async |()| _ = talk().await)
+        .faults(Fault::COMMON)
+        .runs(super::runs())
+        .await;
+}
+
+#[tokio::test]
+async fn a_deployment_loses_no_line() {
+    explore(|| (), host, async |()| assert_eq!(talk().await, 4))
+        .faults([Fault::Deploy, Fault::Delay])
+        .runs(super::runs())
+        .await;
+}
