@@ -394,7 +394,7 @@ impl Registry {
 
     /// Called when the registry's process, `server`, starts.
     pub(crate) fn server_started(self: &Arc<Self>, node: &LocalNode, server: Pid) {
-        node.set_exit_hook(Arc::clone(self) as _);
+        node.install_exit_hook(Arc::clone(self) as _);
         let peers = node.monitor_nodes(server);
         let up: Vec<Creation> = peers.iter().map(|peer| peer.creation).collect();
         let mut driver = self.driver.lock();

@@ -4,6 +4,7 @@
 //! arrive later. So these signals follow an *end notice*, for which the receiver calls its hook.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use super::LocalNode;
 use crate::exit::ExitReason;
@@ -24,7 +25,32 @@ pub trait ExitHook: Send + Sync + 'static {
     fn remote_process_ended(&self, node: &LocalNode, pid: Pid, version: u64);
 }
 
+/// The function of [`LocalNode::set_exit_hook`].
+struct AfterEnd<F>(F);
+
+impl<F: Fn(&LocalNode, Pid) + Send + Sync + 'static> ExitHook for AfterEnd<F> {
+    fn process_ended(&self, node: &LocalNode, pid: Pid) {
+        if !node.is_alive(pid) {
+            self.0(node, pid);
+        }
+    }
+
+    fn version(&self) -> u64 {
+        0
+    }
+
+    fn remote_process_ended(&self, _node: &LocalNode, _pid: Pid, _version: u64) {}
+}
+
 impl LocalNode {
+    /// Calls `hook` for each process of this node that no longer runs, before its links and monitors
+    /// learn of that. It must not block. This has no effect if the node has a hook, such as its
+    /// registry. Programs for 0.1.0 use it.
+    #[doc(hidden)]
+    pub fn set_exit_hook(&self, hook: impl Fn(&Self, Pid) + Send + Sync + 'static) {
+        self.install_exit_hook(Arc::new(AfterEnd(hook)));
+    }
+
     /// Records that other nodes may know `pid` by a name, so that its end needs a notice. Returns
     /// `false` if the process is not running.
     #[doc(hidden)]

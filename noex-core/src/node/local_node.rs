@@ -421,7 +421,7 @@ impl LocalNode {
 
     /// Sets the hook that is told of the ends of processes. Later calls have no effect.
     #[doc(hidden)]
-    pub fn set_exit_hook(&self, hook: Arc<dyn ExitHook>) {
+    pub fn install_exit_hook(&self, hook: Arc<dyn ExitHook>) {
         self.0.exit_hook.get_or_init(|| hook);
     }
 

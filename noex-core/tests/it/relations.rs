@@ -305,7 +305,7 @@ async fn the_exit_hook_is_called_before_the_end_of_a_process_is_reported() {
         ended: Mutex::new(node.ended(process.pid())),
         calls: Mutex::default(),
     });
-    node.set_exit_hook(Arc::clone(&hook) as _);
+    node.install_exit_hook(Arc::clone(&hook) as _);
     end(node, &process, ExitReason::Shutdown).await;
     let expected = [(true, Poll::Pending), (false, Poll::Pending)];
     assert_eq!(*hook.calls.lock(), expected);
