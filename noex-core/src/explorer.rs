@@ -42,6 +42,9 @@ pub trait Explorer {
     /// A server has its process, and will run `init` or get its state.
     fn server_starts(&self, server: Server<'_>);
 
+    /// A server of this type does not start, because another process has its name.
+    fn name_is_taken(&self, server: &'static str);
+
     /// A process has ended. It has no `reason` if its node has crashed.
     fn process_ends(&self, pid: Pid, reason: Option<&ExitReason>);
 

@@ -54,6 +54,7 @@ pub fn start<S: GenServer, O: ExitHook>(
     Accepted::<S>::register_all();
     process.start(|receiver| {
         let mut server = ServerLoop::new(receiver, hook);
+        server.cx.announce_start();
         // Boxed, because the process would otherwise keep this space for as long as it runs.
         Box::pin(async move {
             if O::IDLE_TIMEOUT.is_some() {
@@ -103,6 +104,7 @@ pub fn start_durable<S: GenServer, O: ExitHook>(
     let args = Box::new(move || args().map(erase_args));
     process.start(|receiver| {
         let server = Box::new(ServerLoop::new(receiver, hook));
+        server.cx.announce_start();
         durable::start_entity(server, location, args, O::IDLE_TIMEOUT, limit)
     });
 }

@@ -8,7 +8,7 @@ use noex_core::{CallError, server_name};
 
 use crate::durable::is_durable;
 use crate::server_process::ServerProcess;
-use crate::{Context, GenServer};
+use crate::{Context, GenServer, StartError};
 
 impl<S: GenServer> Context<S> {
     #[inline]
@@ -72,9 +72,16 @@ pub(crate) fn announce_sent_cast<S: GenServer>(cast: &S::Cast) {
     }
 }
 
+#[inline]
+pub(crate) fn announce_refused_cast(server: fn() -> &'static str, error: &CallError) {
+    explorer::with(|explorer| explorer.cast_fails(server(), error));
+}
+
 #[cold]
-pub(crate) fn announce_refused_cast(server: &'static str, error: &CallError) {
-    explorer::with(|explorer| explorer.cast_fails(server, error));
+pub(crate) fn announce_refused_start(server: &'static str, error: &StartError) {
+    if matches!(error, StartError::AlreadyStarted { .. }) {
+        explorer::with(|explorer| explorer.name_is_taken(server));
+    }
 }
 
 fn announce_start(process: &dyn ServerProcess, server: &'static str, is_durable: bool) {

@@ -10,7 +10,7 @@ use noex_core::explorer::{self, Callback};
 use noex_core::inspect::MessageKind;
 use noex_core::mailbox::Incoming;
 use noex_core::process::{Contained, DroppedReplies, Inbox, Receiver, catch, catch_future};
-use noex_core::{ExitReason, NodeLocal, Panic, effects};
+use noex_core::{ExitReason, NodeLocal, Panic, effects, server_name};
 use pin_project_lite::pin_project;
 use tokio::task::coop::consume_budget;
 
@@ -18,6 +18,7 @@ use crate::action::{Action, admit, into_action};
 use crate::context::Deadline;
 use crate::durable::{is_durable, is_wake_up};
 use crate::ending::{Cause, Ending, ExitHook, Seat, Stateless};
+use crate::explored::announce_refused_start;
 use crate::moving::State;
 use crate::start::FailedStart;
 use crate::starting::NotStarted;
@@ -105,7 +106,6 @@ impl<S: GenServer, O: ExitHook> ServerLoop<S, O> {
     pub(crate) fn new(receiver: Receiver<Request<S>>, hook: O) -> Self {
         let (process, inbox) = receiver.into_parts();
         let cx = Context::new(process);
-        cx.announce_start();
         Self { cx, inbox, hook }
     }
 
@@ -366,12 +366,14 @@ fn register<S: GenServer>(
     for name in names {
         if let Err(error) = name.register(cx.node(), cx.pid()) {
             let error = StartError::of_name(&error, cx.pid());
+            announce_refused_start(server_name::<S>(), &error);
             // This code runs in the starting process. If that is a durable server, the reply must
             // not be held until its state is stored.
             effects::immediately(|| ready.send(Err(NodeLocal(Box::new((error, Some(name)))))));
             return None;
         }
     }
+    cx.announce_start();
     Some(ready)
 }
 

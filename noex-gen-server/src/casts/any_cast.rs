@@ -154,7 +154,7 @@ impl<S: GenServer> Outgoing<S> {
 
     /// Returns the message to its sender.
     pub(super) fn refused(&mut self, error: CallError) -> CastError<S::Cast> {
-        announce_refused_cast(server_name::<S>(), &error);
+        announce_refused_cast(server_name::<S>, &error);
         CastError::of(self.take(), error)
     }
 

@@ -34,13 +34,13 @@ pub(crate) fn push<S: GenServer>(
         Ok(()) => Ok(()),
         Err(PushError::Full(request)) => {
             S::COUNT_REFUSED_CAST();
-            announce_refused_cast(server_name::<S>(), &CallError::Full);
+            announce_refused_cast(server_name::<S>, &CallError::Full);
             Err(CastError::Full(into_cast(request)))
         }
         Err(PushError::Closed(request)) => {
             // The next process of an entity gets the cast.
             if IS_BUILT && process.encoded_key().is_none() {
-                announce_refused_cast(server_name::<S>(), &CallError::NoProcess);
+                announce_refused_cast(server_name::<S>, &CallError::NoProcess);
             }
             Err(CastError::NoProcess(into_cast(request)))
         }

@@ -45,6 +45,7 @@ pub(crate) fn serve_named<S: GenServer>(
     let args = erase_args(args);
     Accepted::<S>::register_all();
     let server = Box::new(ServerLoop::new(receiver, ()));
+    server.cx.announce_start();
     Catalog::note::<S>(server.cx.node());
 
     let mut host = None;

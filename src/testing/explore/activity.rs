@@ -34,9 +34,12 @@ pub(super) struct Activity {
     pub(super) active_at: Duration,
     /// The plain servers that are in a handler, and since when.
     running: BTreeMap<Pid, (Action, Duration)>,
-    /// Since when `quiet` waits for nothing else.
-    since: Duration,
-    /// How often each action has happened since then, and when last.
+    /// How many casts of the scenario have not begun.
+    asked: BTreeMap<Action, usize>,
+    /// For how long `quiet` has waited for nothing else, and when it has last looked.
+    waited: Duration,
+    looked_at: Duration,
+    /// How often each action has happened while `quiet` waits, and when last.
     seen: BTreeMap<Action, (usize, Duration)>,
 }
 
@@ -50,7 +53,17 @@ impl Activity {
         }
     }
 
-    pub(super) fn begin_handler(&mut self, pid: Pid, action: Action, now: Duration) {
+    /// Lets `quiet` wait for one handler of this kind, even if an interval uses it too.
+    pub(super) fn ask(&mut self, action: Action) {
+        *self.asked.entry(action).or_default() += 1;
+    }
+
+    pub(super) fn begin_handler(&mut self, pid: Pid, mut action: Action, now: Duration) {
+        if let Some(count @ 1..) = self.asked.get_mut(&action) {
+            // With its number, it never counts as recurring.
+            action.1 = format!("{} {count}", action.1);
+            *count -= 1;
+        }
         self.running.insert(pid, (action, now));
     }
 
@@ -60,11 +73,15 @@ impl Activity {
         }
     }
 
-    /// Begins the wait again, because `quiet` was called, or has had other work to wait for.
-    pub(super) fn wait_from(&mut self, now: Duration) {
-        self.since = now;
-        self.active_at = now;
+    pub(super) fn begin_wait(&mut self, now: Duration) {
+        self.waited = Duration::ZERO;
         self.seen.clear();
+        self.wait_for_other_work(now);
+    }
+
+    pub(super) const fn wait_for_other_work(&mut self, now: Duration) {
+        self.looked_at = now;
+        self.active_at = now;
     }
 
     /// `others` are the durable handlers and the requests that run, each with its start.
@@ -81,7 +98,9 @@ impl Activity {
     }
 
     fn find_endless(&mut self, running: &[(Action, Duration)], now: Duration) {
-        let waited = now - self.since;
+        self.waited += now - self.looked_at;
+        self.looked_at = now;
+        let waited = self.waited;
         for (action, (count, last)) in &self.seen {
             let is_frequent = *count > COUNT_MAX && waited > TIME_MIN;
             let is_lasting = *count > 2 && waited > STUCK_TIME && now - *last < waited / 2;

@@ -10,6 +10,9 @@ use super::activity::Action;
 /// The simulated clock is further than this behind the real one.
 const FAR: Duration = Duration::from_hours(24 * 365);
 
+/// A timer that is this close to the real time was set from it.
+const NEAR: Duration = Duration::from_mins(2);
+
 /// The texts are types of servers, or handlers.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum BlindSpot {
@@ -50,14 +53,14 @@ impl Sight {
         }
     }
 
+    pub(super) fn is_asked(&self, method: &str) -> bool {
+        self.sent.as_ref().is_some_and(|sent| sent.contains(method))
+    }
+
     /// Handles a handler that changes its state or has an effect. A check may repeat one that has
     /// run under faults, unless it `leaves_work` in the store.
     pub(super) fn handle_change(&mut self, action: Action, leaves_work: bool) {
-        let is_asked = self
-            .sent
-            .as_ref()
-            .is_some_and(|sent| sent.contains(&action.1));
-        if is_asked && (leaves_work || !self.disturbed.contains(&action)) {
+        if self.is_asked(&action.1) && (leaves_work || !self.disturbed.contains(&action)) {
             self.late_work.get_or_insert_with(|| action.clone());
         }
         self.recent.insert(action);
@@ -70,8 +73,12 @@ impl Sight {
         }
     }
 
-    pub(super) fn handle_timer(&mut self, due: Duration, real_time: Duration) {
-        if due > FAR && self.far_timer.is_none_or(|(earliest, _)| due < earliest) {
+    pub(super) fn handle_timer(&mut self, clock: Duration, delay: Duration, real_time: Duration) {
+        let due = clock.saturating_add(delay);
+        if delay > FAR && due.abs_diff(real_time) < NEAR {
+            self.spots.insert(BlindSpot::RealClock);
+        }
+        if delay > FAR && self.far_timer.is_none_or(|(earliest, _)| due < earliest) {
             self.far_timer = Some((due, real_time));
         }
     }

@@ -1,5 +1,6 @@
 //! `explore`, and `Explore`, which has the options of a search, and performs it.
 
+use std::collections::BTreeSet;
 use std::fmt;
 use std::future::{Ready, ready};
 use std::io::{Write, stderr};
@@ -17,6 +18,7 @@ use super::plan::{Plan, TIME_MAX};
 use super::report::{End, Explored, REPEAT, Run};
 use super::run::{Program, Stage};
 use super::search::Search;
+use super::watch::TICKS_MAX;
 
 /// The variable that sets the number of runs.
 const RUNS: &str = "NOEX_EXPLORE_RUNS";
@@ -213,7 +215,8 @@ impl Explore<'_> {
         let fail = |mut run: Run, number: usize| -> ! {
             let repeats = shrink(stage, &mut run);
             let report = run.report(&format!("run {number}"), &usual.story, repeats);
-            panic!("{report}{}", list_of(&blind_spots(stage, &usual)));
+            let spots = blind_spots(stage, &usual, usual.sight.spots.clone());
+            panic!("{report}{}", list_of(&spots));
         };
         if usual.cause().is_some() {
             fail(usual.clone(), 1);
@@ -226,9 +229,12 @@ impl Explore<'_> {
         explored.add(&usual);
         search.handle_passed(&usual.plan, &usual.sites, &usual.moments);
 
+        let mut seen = usual.sight.spots.clone();
         for number in 2..=runs {
             let run = stage.perform(&search.next());
             explored.add(&run);
+            let spots = run.sight.spots.iter().cloned();
+            seen.extend(spots.filter(|spot| matches!(spot, BlindSpot::ForeignTask(_))));
             match run.end {
                 End::Passed => search.handle_passed(&run.plan, &run.sites, &run.moments),
                 End::TooLong(time) => search.handle_too_long(time),
@@ -236,17 +242,17 @@ impl Explore<'_> {
             }
         }
 
-        let mut spots = blind_spots(stage, &usual);
+        let mut spots = blind_spots(stage, &usual, seen);
         if search.single_faults().1 == 0 {
-            spots.push(BlindSpot::NoFaultFits);
+            spots.insert(BlindSpot::NoFaultFits);
         } else if search.misses_its_sites() {
-            spots.push(BlindSpot::FaultsMiss);
+            spots.insert(BlindSpot::FaultsMiss);
         }
         if !spots.is_empty() {
             let text = format!("no run has failed{}", list_of(&spots));
             assert!(
                 self.allows_blind_spots || !stage.scope.has_all_servers,
-                "{text}"
+                "{text}\n\nIf that is harmless, add `.allow_blind_spots()`."
             );
             // Unlike `eprintln!`, this is not captured by `cargo test`.
             let test = thread::current();
@@ -294,6 +300,7 @@ impl IntoFuture for Explore<'_> {
             scope: Scope::new(self.faults.as_deref(), self.hosts, self.delay_max),
             expected_panics: &self.expected_panics,
             endless: Endless::default(),
+            ticks_max: TICKS_MAX.into(),
             usual: None,
             is_loud: false,
         };
@@ -336,9 +343,12 @@ fn shrink(stage: &Stage<'_>, run: &mut Run) -> bool {
     }
 }
 
-/// Returns what the faults could not reach, going by the run without them.
-fn blind_spots(stage: &Stage<'_>, usual: &Run) -> Vec<BlindSpot> {
-    let mut spots = Vec::from_iter(usual.sight.spots.iter().cloned());
+/// Returns what the faults could not reach. `spots` are those that the runs have seen.
+fn blind_spots(
+    stage: &Stage<'_>,
+    usual: &Run,
+    mut spots: BTreeSet<BlindSpot>,
+) -> BTreeSet<BlindSpot> {
     let ends_nodes = stage
         .scope
         .faults
@@ -350,12 +360,12 @@ fn blind_spots(stage: &Stage<'_>, usual: &Run) -> Vec<BlindSpot> {
             .sight
             .follows_real_clock(&stage.perform(&usual.plan).sight)
     {
-        spots.push(BlindSpot::RealClock);
+        spots.insert(BlindSpot::RealClock);
     }
     spots
 }
 
-fn list_of(spots: &[BlindSpot]) -> String {
+fn list_of(spots: &BTreeSet<BlindSpot>) -> String {
     if spots.is_empty() {
         return String::new();
     }

@@ -32,7 +32,7 @@ pub(super) const OWN: &str = "noex.";
 /// After this time, a server that was gone, or those of such a node, can run again.
 pub(super) const RECOVERY_TIME: Duration = Duration::from_secs(5);
 
-/// Between two faults, an action of plain servers gets at most this many lines and sites.
+/// Between two faults, an action of plain servers gets this many lines and sites, and then few.
 const REPEATS_MAX: usize = 100;
 
 thread_local! {
@@ -102,8 +102,8 @@ pub(super) struct State {
 
     /// How many messages there were at the latest moment.
     pub(super) turns: Option<(Instant, usize)>,
-    /// How many calls of the scenario have failed in a row, and since when.
-    pub(super) failed_calls: Option<(usize, Duration)>,
+    /// How many calls of the scenario have failed in a row, and when the first and the last did.
+    pub(super) failed_calls: Option<(usize, Duration, Duration)>,
     /// The last error that the scenario has got.
     pub(super) last_error: Option<CallError>,
     /// A deadlock that no call has ended yet, and when it was found.
@@ -295,13 +295,15 @@ impl State {
         }
         let count = self.repeats.entry(who.does(action)).or_default();
         *count += 1;
-        *count <= REPEATS_MAX
+        *count <= REPEATS_MAX || count.is_power_of_two()
     }
 
     pub(super) fn see_timer(&mut self, delay: Duration) {
         let real_time = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
-        self.sight
-            .handle_timer(self.now().saturating_add(delay), real_time);
+        let Some(node) = LocalNode::current() else {
+            return;
+        };
+        self.sight.handle_timer(node.wall_clock(), delay, real_time);
     }
 
     pub(super) fn last_error_text(&self) -> String {

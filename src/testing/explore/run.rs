@@ -8,13 +8,14 @@ use std::future::{pending, poll_fn};
 use std::mem;
 use std::pin::{Pin, pin};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::thread;
 use std::time::Duration;
 
 use noex_core::ExitReason;
 use noex_core::process::catch_future;
 use tokio::runtime;
+use tokio::task::yield_now;
 use tokio::time::{Instant, advance, sleep};
 
 use super::activity::Endless;
@@ -26,7 +27,7 @@ use super::report::{Cost, End, Run};
 use super::site::Place;
 use super::store_hooks::StoreHooks;
 use super::story::{Weight, Who};
-use super::watch::{TICKS_MAX, Watch, cost_of, quiet};
+use super::watch::{Watch, cost_of, quiet};
 use super::woken::only_when_woken;
 use super::words::{harm_to_node, span};
 use crate::testing::{TestCluster, cluster_with_seed};
@@ -36,6 +37,9 @@ const STACK_SIZE: usize = 16 << 20;
 
 /// A split and a freeze last longer than a lease, and than the detection of a silent node.
 const OUTAGE_TIME: Duration = Duration::from_secs(7);
+
+/// After this many turns of the runtime, a timer has woken the scenario, also through other tasks.
+const WAKE_UP_TURNS: usize = 100;
 
 /// The user's closures, with the mock of one run.
 pub(super) trait Program {
@@ -49,6 +53,8 @@ pub(super) struct Stage<'a> {
     pub(super) expected_panics: &'a [String],
     /// What `quiet` does not wait for.
     pub(super) endless: Endless,
+    /// It grows if the scenario turns out to sleep for longer.
+    pub(super) ticks_max: AtomicUsize,
     /// The cost of the run without faults, once it is known.
     pub(super) usual: Option<Cost>,
     /// Whether panics are printed.
@@ -74,9 +80,15 @@ impl Stage<'_> {
     }
 
     pub(super) fn perform(&self, plan: &Plan) -> Run {
-        let run = self.try_perform(plan, TICKS_MAX);
-        let run = run.or_else(|| self.try_perform(plan, usize::MAX));
-        run.expect("a run without a limit is not cut short")
+        loop {
+            let ticks_max = self.ticks_max.load(Ordering::Relaxed);
+            match self.try_perform(plan, ticks_max) {
+                Some(run) => return run,
+                None => self
+                    .ticks_max
+                    .store(ticks_max.saturating_mul(10), Ordering::Relaxed),
+            }
+        }
     }
 
     /// Returns `None` if the scenario has slept for more than `ticks_max`.
@@ -142,10 +154,13 @@ impl Stage<'_> {
             return Some(take_run(director, net, plan));
         };
 
-        // Only a jump of the clock shows whether the scenario waits for a timer of its own.
+        // Only a jump of the clock shows whether the scenario waits for a timer.
         director.fail("endless", text);
         let run = take_run(director, net, plan);
         advance(TIME_MAX).await;
+        for _ in 0..WAKE_UP_TURNS {
+            yield_now().await;
+        }
         Some(run).filter(|_| !is_woken.load(Ordering::Acquire))
     }
 
@@ -274,6 +289,13 @@ fn take_run(director: &Director, net: &TestCluster, plan: &Plan) -> Run {
 
     let servers = &state.servers;
     if !servers.has_durable_work {
+        if let Some(server) = servers
+            .on_client
+            .clone()
+            .filter(|_| !servers.has_plain_work)
+        {
+            state.sight.spots.insert(BlindSpot::OnClient(server));
+        }
         match (state.script.has_all_servers, servers.has_plain_work) {
             (false, true) => _ = state.sight.spots.insert(BlindSpot::PlainServers),
             // The hosts can crash, but that would change nothing.

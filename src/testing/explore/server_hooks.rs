@@ -40,6 +40,14 @@ impl Explorer for Director {
         self.state().start_server(&server);
     }
 
+    fn name_is_taken(&self, server: &'static str) {
+        if let Some(server) = type_of_user(server) {
+            let text = "does not start: its name is taken";
+            self.state()
+                .note(&Who::new(server, current_node()), text, text.into());
+        }
+    }
+
     fn process_ends(&self, pid: Pid, reason: Option<&ExitReason>) {
         self.state().end_server(pid, reason);
     }
@@ -52,12 +60,21 @@ impl Explorer for Director {
         if let Callback::Resume = callback {
             return self.state().resume(pid, stored_name);
         }
+        if stored_name.is_none() && !self.state().see_plain_work(pid) {
+            return;
+        }
         let mut handler = Handler::of(callback);
         if let Callback::Info(info) = callback
             && let Some(text) = self.state().servers.describe(info)
         {
             handler.text = text;
+            // The infos of an interval must not use up the lines of these.
+            if stored_name.is_none() {
+                handler.method = "a notice".into();
+            }
         }
+
+        handler.text = self.state().servers.name_pids(handler.text);
 
         let must_fail = match stored_name {
             Some(name) => self.during_run(|state| state.begin_durable(pid, name, &handler)),
@@ -74,7 +91,7 @@ impl Explorer for Director {
     }
 
     fn handler_ends(&self, pid: Pid) {
-        if self.state().servers.is_plain(pid) {
+        if !self.state().servers.is_durable(pid) {
             return self.act(|state| state.activity.end_handler(pid, state.now()));
         }
         self.during_run(|state| {
@@ -102,18 +119,23 @@ impl Explorer for Director {
         let (verb, server, name) = match sent {
             Sent::Call(server, name, _) => ("calls", server, name()),
             Sent::Cast(server, name) => ("casts", server, name),
-            Sent::Value(group) => return self.send(&format!("publishes to {group:?}")),
+            Sent::Value(group) => {
+                self.state().see_sent("publish", true);
+                return self.send(&format!("publishes to {group:?}"));
+            }
         };
         let Some(server) = type_of_user(server) else {
             return;
         };
         let method = method_of(name).0;
         self.act(|state| {
-            if state.is_in_scenario() {
-                state.sight.handle_sent(&method);
+            let is_cast = matches!(sent, Sent::Cast(..));
+            state.see_sent(&method, is_cast);
+            if is_cast && state.is_in_scenario() {
+                state.activity.ask((server.into(), method.clone()));
             }
             if let Sent::Call(.., timeout) = sent {
-                state.servers.timeouts.insert(method.clone(), timeout);
+                state.servers.add_timeout(&method, timeout, state.now());
             }
         });
         // A cast of a durable handler is told when it is held.
@@ -128,8 +150,9 @@ impl Explorer for Director {
                 state.deadlock = None;
             }
             if state.is_in_scenario() {
-                let (count, since) = state.failed_calls.unwrap_or_else(|| (0, state.now()));
-                state.failed_calls = error.map(|_| (count + 1, since));
+                let now = state.now();
+                let (count, first, _) = state.failed_calls.unwrap_or((0, now, now));
+                state.failed_calls = error.map(|_| (count + 1, first, now));
             }
         });
         if let Some(error) = error {
@@ -153,6 +176,11 @@ impl Explorer for Director {
                 "deadlock: {first} waits for {}",
                 others.join(", which waits for ")
             );
+            state.note(
+                &Who::new("the log", current_node()),
+                "deadlock",
+                text.clone(),
+            );
             state.deadlock = Some((text, state.now()));
             self.changed.notify_one();
         }
@@ -161,7 +189,8 @@ impl Explorer for Director {
     fn logs(&self, node: &LocalNode, kind: EventKind, message: &dyn Display) {
         if TOLD_EVENTS.contains(&kind) {
             let who = Who::new("the log", node.id().name());
-            self.state().note(&who, kind.name(), message.to_string());
+            let text = message.to_string();
+            self.state().note(&who, kind.name(), text);
         }
     }
 
@@ -244,6 +273,18 @@ impl Director {
 }
 
 impl State {
+    /// Records that a plain server has a message. Returns `true` if the search disturbs such servers.
+    fn see_plain_work(&mut self, pid: Pid) -> bool {
+        match self.servers.actor(pid).filter(|_| self.start.is_some()) {
+            Some(Actor { who, .. }) if who.node == CLIENT => {
+                self.servers.on_client = Some(who.kind().into())
+            }
+            Some(_) => self.servers.has_plain_work = true,
+            None => {}
+        }
+        self.script.has_all_servers
+    }
+
     /// Returns `true` if the server must fail instead of this handler.
     fn begin_plain_handler(&mut self, pid: Pid, handler: &Handler) -> bool {
         let told = self.begin_plain(pid, &handler.method, handler.text.clone());
@@ -253,10 +294,7 @@ impl State {
         if who.node == CLIENT || self.start.is_none() {
             return false;
         }
-        self.servers.has_plain_work = true;
-        if self.script.has_all_servers {
-            self.see_handler(&who, handler);
-        }
+        self.see_handler(&who, handler);
         if told.is_none() || handler.method == "terminate" {
             return false;
         }
@@ -297,6 +335,26 @@ impl State {
         }
         self.meet_at(&actor.who, &handler.method, Place::Handler);
         handler.method != "init" && self.disturb_handler(pid, &actor.who, handler)
+    }
+
+    /// Follows a message of the scenario through the handlers that pass it on.
+    fn see_sent(&mut self, method: &str, is_one_way: bool) {
+        let Actor { who, line, .. } = self.actor();
+        let handler = line.map(|line| self.story.line(line).action.clone());
+        if self.is_in_scenario()
+            || handler
+                .as_ref()
+                .is_some_and(|name| self.sight.is_asked(name))
+        {
+            self.sight.handle_sent(method);
+        }
+        match handler {
+            Some(handler) if is_one_way => self.sight.handle_change(who.does(&handler), false),
+            None if method == "publish" && self.tells_all() => {
+                self.sight.handle_change(who.does(method), false)
+            }
+            Some(_) | None => {}
+        }
     }
 
     fn see_handler(&mut self, who: &Who, handler: &Handler) {

@@ -5,6 +5,7 @@ use std::pin::Pin;
 use std::task::Context;
 use std::time::Duration;
 
+use noex_core::codec::text_of;
 use noex_core::explorer::{self, Callback};
 use noex_core::mailbox::Info;
 use noex_core::node::PeerEvent;
@@ -24,6 +25,9 @@ use crate::store::Alarm;
 /// Each message of the scenario is a site in this many servers of each type.
 const TARGETS_MAX: usize = 4;
 
+/// The pids of this many servers are replaced with names.
+const NAMED_MAX: usize = 64;
+
 #[derive(Default)]
 pub(super) struct Servers {
     /// Those that have ended stay, for the lines that name them.
@@ -32,8 +36,12 @@ pub(super) struct Servers {
     targets: BTreeMap<String, Vec<(Pid, LocalNode)>>,
     /// The servers that a fault has struck. They are killed when the state is no longer locked.
     pub(super) killed: Vec<(Pid, LocalNode)>,
-    /// The latest time-out of the calls of each name.
-    pub(super) timeouts: BTreeMap<String, Duration>,
+    /// The longest time-out of the calls of each name.
+    timeouts: BTreeMap<String, Duration>,
+    /// The shortest time-out of a call that may still wait, and when it ends.
+    shortest: (Duration, Duration),
+    /// The type of a plain server that has handled a message on the node of the scenario.
+    pub(super) on_client: Option<String>,
     /// Whether such a server has handled a message on a host.
     pub(super) has_plain_work: bool,
     pub(super) has_durable_work: bool,
@@ -115,11 +123,35 @@ impl Servers {
             .is_some_and(|server| !server.is_durable)
     }
 
+    pub(super) fn is_durable(&self, pid: Pid) -> bool {
+        self.known.get(&pid).is_some_and(|server| server.is_durable)
+    }
+
+    pub(super) fn add_timeout(&mut self, method: &str, timeout: Duration, now: Duration) {
+        let longest = self.timeouts.entry(method.into()).or_default();
+        *longest = timeout.max(*longest);
+        let (shortest, ends) = self.shortest;
+        if timeout <= shortest || now >= ends {
+            self.shortest = (timeout, now.saturating_add(timeout));
+        }
+    }
+
     pub(super) fn name(&self, pid: Pid) -> String {
         match self.actor(pid) {
             Some(Actor { who, .. }) => format!("{who} on {}", who.node),
             None => "a process".into(),
         }
+    }
+
+    /// Replaces the pids in the text of a message with the names of their servers.
+    pub(super) fn name_pids(&self, mut text: String) -> String {
+        for (pid, _) in self.targets.values().flatten().take(NAMED_MAX) {
+            if !text.contains("Pid {") {
+                break;
+            }
+            text = text.replace(&text_of(pid), &self.name(*pid));
+        }
+        text
     }
 
     pub(super) fn describe(&self, info: &Info) -> Option<String> {
@@ -296,7 +328,13 @@ impl State {
             return;
         }
 
-        self.meet_at(&who, action, Place::Link(self.slack()));
+        if self
+            .meet_at(&who, action, Place::Link(self.slack()))
+            .is_some()
+            && line.is_none()
+        {
+            self.note(&who, action, action.into());
+        }
         if who.node == CLIENT {
             self.disturb_hosts();
         } else if is_new_moment {
@@ -331,9 +369,13 @@ impl State {
         }
     }
 
-    /// Returns the longest delay of which three let no call time out.
+    /// Returns the longest delay of which three let no waiting call time out.
     fn slack(&self) -> Duration {
-        let shortest = self.servers.timeouts.values().min();
-        shortest.map_or(Duration::MAX, |timeout| *timeout / 4)
+        let (timeout, ends) = self.servers.shortest;
+        if self.now() < ends {
+            timeout / 4
+        } else {
+            Duration::MAX
+        }
     }
 }

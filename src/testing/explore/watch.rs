@@ -31,7 +31,11 @@ pub(super) const TICKS_MAX: usize = 100_000;
 const FAILED_CALLS_MAX: usize = 100;
 
 /// A scenario may be waiting for a durable timer that rings within this time.
-const HORIZON: Duration = Duration::from_hours(24 * 365);
+const HORIZON: Duration = Duration::from_hours(24);
+
+/// A search that only knows durable servers is this many times as patient, so that it fails no test
+/// that has passed in an earlier release.
+const PATIENCE: u32 = 10;
 
 /// The limit of events in the run without faults, and how many more another run may have than five
 /// times those of that run.
@@ -67,7 +71,7 @@ pub async fn quiet() {
         state.moments.insert(state.now());
         state.changed_at = state.now();
         state.quiet_waiters.push(tx);
-        state.activity.wait_from(state.now());
+        state.activity.begin_wait(state.now());
         if state.tells_all() {
             state.disturb_hosts();
         }
@@ -159,7 +163,7 @@ impl<'a> Watch<'a> {
         }
 
         if !work.is_empty() || state.is_recovering() {
-            state.activity.wait_from(now);
+            state.activity.wait_for_other_work(now);
             return false;
         }
         if state.is_busy() {
@@ -235,20 +239,28 @@ impl<'a> Watch<'a> {
         }
         let is_ticking = ticks - self.ticks > self.ticks_max;
         let (began, ends) = state.fault_time;
-        if now < ends && is_ticking && state.tells_all() {
+        if now < ends && ticks - self.ticks > TICKS_MAX && state.tells_all() {
             self.director.end(End::TooLong(now - began));
         }
 
-        let has_timer = state.moments.range(now..now + HORIZON).any(|at| *at > now);
+        let patience = if state.servers.has_durable_work && !state.tells_all() {
+            PATIENCE
+        } else {
+            1
+        };
+        let has_timer = state
+            .moments
+            .range(now..now + patience * HORIZON)
+            .any(|at| *at > now);
         if now < ends || has_timer || !work.is_empty() || !state.quiet_waiters.is_empty() {
             if now >= ends {
                 self.ticks = ticks;
             }
             return None;
         }
-        if let Some((count, since)) = state.failed_calls
-            && count > FAILED_CALLS_MAX
-            && now > since.max(ends) + STUCK_TIME
+        if let Some((count, since, last)) = state.failed_calls
+            && count > FAILED_CALLS_MAX * patience as usize
+            && last > since.max(ends) + patience * STUCK_TIME
         {
             let text = format!(
                 "all calls of the scenario have failed for {}",

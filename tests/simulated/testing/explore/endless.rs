@@ -92,6 +92,21 @@ fn a_scenario_of_plain_servers_is_searched_by_default_and_an_interval_does_not_f
 }
 
 #[test]
+fn quiet_waits_for_all_casts_of_the_scenario_however_long_they_take() {
+    let scenario = async |world: World| {
+        for _ in 0..30 {
+            Global("worker").work(Duration::from_mins(1)).unwrap();
+        }
+        quiet().await;
+        assert_eq!(world.provider().number, 30);
+    };
+    assert_eq!(
+        failure_of(search(SLOW, scenario).faults([Fault::Delay]).runs(1)),
+        None
+    );
+}
+
+#[test]
 fn a_loop_of_failing_calls_fails_the_run() {
     let spin = async |_| while Global("nobody").ping().await.is_err() {};
     let report = failure_of(search(SLOW, spin).faults([Fault::Kill])).unwrap();
@@ -117,7 +132,7 @@ fn a_scenario_that_never_ends_beside_an_interval_fails_and_one_that_sleeps_does_
                         sleep(SLOW).await;
                     }
                 }
-                _ => sleep(Duration::from_hours(48)).await,
+                _ => noex::spawn(sleep(Duration::from_hours(48))).await.unwrap(),
             }
         })
         .faults([Fault::Delay])
