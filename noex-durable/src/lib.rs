@@ -46,7 +46,7 @@ pub use tools::{JobInfo, MessageFilter, MessageStatus, WaitingMessage};
 pub use tools::{RefreshReport, Repair};
 
 // These are for the other crates of noex.
-pub use backend::encode_key;
+pub use backend::{MessageRef, encode_key};
 pub use blame::{Blame, Eviction, OUTSIDE_CAUSES};
 pub use conflicts::{ClusterName, Conflicts, JoinScope, Joiner, States};
 pub use jobs::{Attempt, JobFunction, JobQueue, Jobs, StepType, StepWitness};
@@ -63,7 +63,6 @@ pub use records::{DueWork, MakeRoom, NewerFormat, WorkStatus};
 pub use scans::{DueScan, DueServer, Scanner, Sought};
 pub use tools::{Adjustment, Operator, all_controls, job_settings};
 pub use tools::{
-    Details, JobsReport, KeyPattern, MessageRef, SelectedPages, Selection, Shown, StateType, Tally,
-    steps_of,
+    Details, JobsReport, KeyPattern, SelectedPages, Selection, Shown, StateType, Tally, steps_of,
 };
 pub use tools::{Dossier, Extent, JobGroup, JobGroups, Timers, trail_of};

@@ -1,6 +1,6 @@
 //! `Work`: what the simulated store has that is due, or will be without a timer ringing.
 
-use noex_durable::backend::auxiliary::{JOB_KINDS, Message};
+use noex_durable::backend::auxiliary::Message;
 use noex_durable::backend::{Key, RowKind};
 
 use super::SimulatedStore;
@@ -23,10 +23,8 @@ impl SimulatedStore {
 
         for (server, row) in database.auxiliary.rows() {
             let is_work = match row.id.kind() {
-                RowKind::Message | RowKind::Job => true,
-                // A queue of jobs keeps its turns in such rows.
-                RowKind::Timer if server.kind.starts_with(JOB_KINDS) => false,
                 RowKind::Timer => row.due.is_due_by(now) || row.failures > 0,
+                kind => !kind.is_internal(),
             };
             if is_work {
                 work.push(Work {

@@ -9,9 +9,9 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::StoredTime;
 use super::interface::Key;
 use super::last_run::{last_run_in, with_last_run};
+use super::{Lane, StoredTime};
 
 pub use noex_gen_server::durable::View;
 
@@ -264,10 +264,10 @@ pub struct Message {
 
 impl Message {
     /// Returns a message that is sent at the time `now`.
-    pub(crate) const fn new(lane: Bytes, data: Bytes, now: StoredTime) -> Self {
+    pub(crate) fn sent(lane: Lane, data: Bytes, now: StoredTime) -> Self {
         Self {
             id: MessageId {
-                lane,
+                lane: lane.0,
                 number: MessageNumber::UNASSIGNED,
             },
             due: NextAttempt::AT_ONCE,

@@ -18,7 +18,7 @@ use super::auxiliary::{
 };
 use super::interface::{Answer, BackendError, Key};
 use super::message_page::{LaneFront, LaneRead, MessageRead, RangeRead};
-use super::{JobLane, JobState, LeaseId, Stage, StoredTime, stored};
+use super::{JobLane, JobState, Lane, LeaseId, Stage, StoredTime, stored};
 
 pub use noex_gen_server::durable::{LogPage, LogPosition};
 
@@ -99,7 +99,7 @@ pub trait AuxiliaryTables: Send + Sync {
     fn skip_to_sender<'a>(
         &'a self,
         list: &'a MessageList,
-        _lane: &'a [u8],
+        _lane: &'a Lane,
     ) -> Answer<'a, Option<(EncodedKey, MessageId)>> {
         Box::pin(async {
             let first = self.list_messages(list).await?.into_iter().next();

@@ -2,17 +2,19 @@
 
 use noex_gen_server::durable::JobId;
 
-use super::auxiliary::{MessageId, MessageNumber};
-use super::lane::TIMER;
+use super::auxiliary::MessageId;
+use super::lane::{Lane, TIMER};
 
 /// The second byte of a job's lane. The first byte is that of a timer. These values are not valid
 /// UTF-8, so no timer has such a lane.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Stage {
+#[expect(clippy::exhaustive_enums, reason = "only noex uses it")]
+pub enum Stage {
     /// An attempt has begun, and has not ended.
     Running = 0xfc,
     /// It waits for another attempt.
     Again = 0xfd,
+    /// No attempt has begun.
     New = 0xfe,
 }
 
@@ -30,10 +32,15 @@ impl Stage {
 
     /// Returns an id that sorts just before the jobs in this stage.
     pub(crate) fn start(self) -> MessageId {
-        MessageId {
-            lane: vec![TIMER, self as u8].into(),
-            number: MessageNumber::TIMER,
-        }
+        Lane::of_parts(&[&[TIMER, self as u8]]).into_id()
+    }
+}
+
+impl MessageId {
+    /// Returns the id of the row of a job. `owner` is the lane of its owner's messages.
+    pub(crate) fn of_job(stage: Stage, id: JobId, owner: &Lane) -> Self {
+        let owner = &owner.0;
+        JobLane { stage, id, owner }.row_id()
     }
 }
 
@@ -54,10 +61,6 @@ impl<'a> JobLane<'a> {
     }
 
     pub(crate) fn row_id(self) -> MessageId {
-        let parts: [&[u8]; 3] = [&[TIMER, self.stage as u8], &self.id.to_bytes(), self.owner];
-        MessageId {
-            lane: parts.concat().into(),
-            number: MessageNumber::TIMER,
-        }
+        Lane::of_parts(&[&[TIMER, self.stage as u8], &self.id.to_bytes(), self.owner]).into_id()
     }
 }

@@ -1,37 +1,93 @@
-//! Pure: the lanes of messages and timers, as they are stored.
+//! Pure: `Lane`, which orders the rows of a receiver, and `Source`, what it says about their sender.
 //!
 //! | of | bytes |
 //! |---|---|
 //! | a timer | `TIMER`, the name |
 //! | a message | `SENDER`, the kind of the sender, `SEPARATOR`, its key |
 //! | a job | `TIMER`, its stage, its id, and the lane that a message of its owner has |
+//!
+//! `queue_lanes.rs` has the other rows of a queue.
 
 use bytes::Bytes;
 use noex_core::id::EncodedKey;
+use serde::{Deserialize, Serialize};
 
-use super::auxiliary::{JOB_KINDS, Message, MessageId, MessageNumber};
-use super::{JobLane, Key};
+use super::Key;
+use super::auxiliary::{MessageId, MessageNumber};
+use super::job_lane::JobLane;
 
 /// The first byte of a lane.
 pub(super) const TIMER: u8 = 0;
-const SENDER: u8 = 1;
+pub(super) const SENDER: u8 = 1;
 
 /// Ends the kind of a sender. No UTF-8 text has this byte.
 const SEPARATOR: u8 = 0xff;
 
 const TIMER_NAME_MAX: usize = 256;
 
-/// The parts of a stored lane.
-pub(crate) enum Lane<'a> {
+/// The lane of a row, or a position between lanes. Lanes sort as in the store.
+#[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(transparent)]
+pub struct Lane(pub(super) Bytes);
+
+/// Where a row comes from. The owner of a job counts as its sender.
+#[derive(Clone, Copy)]
+pub(crate) enum Source<'a> {
     Timer { name: &'a [u8] },
     Sender { kind: &'a [u8], key: &'a [u8] },
 }
 
-impl<'a> Lane<'a> {
+impl Lane {
+    /// Sorts after the lanes of all rows, whose first byte is a small number.
+    pub(crate) const MAX: Self = Self(Bytes::from_static(&[u8::MAX]));
+
+    /// Sorts before the lanes of all senders.
+    pub(crate) const FIRST_TIMER: Self = Self(Bytes::from_static(&[TIMER]));
+
+    pub(crate) fn of_sender(sender: &Key) -> Self {
+        let kind = sender.kind.as_bytes();
+        Self::of_parts(&[&[SENDER], kind, &[SEPARATOR], &sender.key.0])
+    }
+
+    pub(super) fn of_parts(parts: &[&[u8]]) -> Self {
+        Self(parts.concat().into())
+    }
+
+    /// Returns the stored form.
+    #[must_use]
+    pub fn as_stored(&self) -> &[u8] {
+        &self.0
+    }
+
+    /// Returns the id of the row that is alone in this lane. It sorts before any messages in it.
+    pub(crate) fn into_id(self) -> MessageId {
+        MessageId {
+            lane: self.0,
+            number: MessageNumber::TIMER,
+        }
+    }
+
+    pub(crate) fn contains(&self, row: &MessageId) -> bool {
+        self.0 == row.lane
+    }
+}
+
+impl MessageId {
+    /// Returns the lane of this row.
+    #[must_use]
+    pub fn lane(&self) -> Lane {
+        Lane(self.lane.clone())
+    }
+
+    pub(crate) fn source(&self) -> Source<'_> {
+        Source::parse(&self.lane)
+    }
+}
+
+impl<'a> Source<'a> {
     /// Accepts any bytes. A lane that is not a timer's is a sender's, and its missing parts are
     /// empty.
     pub(crate) fn parse(lane: &'a [u8]) -> Self {
-        // The owner of a job counts as its sender.
         let lane = JobLane::parse(lane).map_or(lane, |job| job.owner);
         if let [TIMER, name @ ..] = lane {
             return Self::Timer { name };
@@ -44,11 +100,11 @@ impl<'a> Lane<'a> {
         }
     }
 
-    /// Returns the key of the sender that has this lane. It is empty for a timer.
-    pub(crate) fn key_of_sender(lane: &[u8]) -> EncodedKey {
-        match Lane::parse(lane) {
-            Lane::Sender { key, .. } => key.into(),
-            Lane::Timer { .. } => EncodedKey::default(),
+    /// Returns the key of the sender. It is empty for a timer.
+    pub(crate) fn key(self) -> EncodedKey {
+        match self {
+            Self::Sender { key, .. } => key.into(),
+            Self::Timer { .. } => EncodedKey::default(),
         }
     }
 }
@@ -60,25 +116,5 @@ pub(crate) fn timer_id(name: &str) -> Result<MessageId, String> {
             "a timer's name of {size} bytes is over the limit of {TIMER_NAME_MAX}"
         ));
     }
-    let lane = [&[TIMER], name.as_bytes()].concat().into();
-    Ok(MessageId {
-        lane,
-        number: MessageNumber::TIMER,
-    })
-}
-
-pub(crate) fn lane_of_sender(sender: &Key) -> Bytes {
-    let kind = sender.kind.as_bytes();
-    [&[SENDER], kind, &[SEPARATOR], &sender.key.0[..]]
-        .concat()
-        .into()
-}
-
-/// Returns `true` if `row` is the result of a job.
-#[must_use]
-pub fn is_result(row: &Message) -> bool {
-    match Lane::parse(&row.id.lane) {
-        Lane::Sender { kind, .. } => kind.starts_with(JOB_KINDS.as_bytes()),
-        Lane::Timer { .. } => false,
-    }
+    Ok(Lane::of_parts(&[&[TIMER], name.as_bytes()]).into_id())
 }

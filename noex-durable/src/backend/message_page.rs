@@ -2,15 +2,15 @@
 //! of another. This is not part of the public API.
 #![expect(clippy::exhaustive_structs, reason = "only noex-store uses them")]
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::iter::{Take, from_fn};
 use std::ops::Range;
 
 use bytes::Bytes;
 
-use super::auxiliary::{MessageId, MessageNumber, NextAttempt, Receiver};
-use super::auxiliary_tables::PAGE_ROWS;
-use super::interface::Key;
+use super::auxiliary::{Message, MessageId, MessageNumber, NextAttempt, Receiver};
+use super::auxiliary_tables::{PAGE_BYTES, PAGE_ROWS};
+use super::{Key, Lane};
 
 /// Sorts after the lanes of all timers, and before those of all senders.
 pub(super) const BEFORE_SENDERS: &[u8] = &[0, 0xff];
@@ -31,6 +31,14 @@ pub struct MessageRead {
     pub until: NextAttempt,
     /// The second part only has lanes that sort after this one.
     pub after: Bytes,
+}
+
+impl MessageRead {
+    /// Leaves out the messages up to this `lane`.
+    pub(crate) fn after_lane(mut self, lane: Lane) -> Self {
+        self.after = lane.0;
+        self
+    }
 }
 
 impl From<Receiver> for MessageRead {
@@ -81,6 +89,19 @@ pub struct LaneFront {
 #[must_use]
 pub fn share_of(lanes: usize) -> usize {
     PAGE_ROWS.div_ceil(lanes.max(1))
+}
+
+/// Returns `true` if the store may have left rows out of a page with these.
+pub(crate) fn has_reached_a_limit(rows: &[Message]) -> bool {
+    let bytes: usize = rows.iter().map(|row| row.data.len()).sum();
+    let mut lengths = BTreeMap::<_, usize>::new();
+    for row in rows.iter().filter(|row| row.due.is_at_once()) {
+        *lengths.entry(&row.id.lane).or_default() += 1;
+    }
+    let share = share_of(lengths.len());
+    rows.len() >= PAGE_ROWS
+        || bytes >= PAGE_BYTES
+        || lengths.values().any(|&length| length >= share)
 }
 
 /// Returns the first row of each lane, then the second of each, and so on, up to their

@@ -4,6 +4,9 @@
 //! A store keeps a [`Row`] for each state and each claim, and the [`auxiliary`] rows that a
 //! [`Commit`] writes together with a state. It only executes requests: batches, retries and the
 //! expiry of leases are not its business.
+//!
+//! Only this module and the stores know the bytes of a lane and the number in a `due`. Other code
+//! sees a [`RowKind`], an opaque [`Lane`], and what the `due` means.
 
 mod numbers;
 mod interface;
@@ -11,12 +14,15 @@ pub mod auxiliary;
 mod last_run;
 mod lane;
 mod job_lane;
+mod queue_lanes;
+mod untyped;
 mod row_kind;
 mod message_number;
 mod next_attempt;
 mod receiver_slot;
 mod remnant;
 mod origin;
+mod seed;
 mod start_read;
 pub mod auxiliary_tables;
 pub mod message_page;
@@ -25,13 +31,16 @@ mod replacing;
 mod usage;
 mod json;
 mod written_key;
+mod message_ref;
 
 pub use interface::{
     Answer, Backend, BackendError, Beat, Blocker, Commit, DueRows, Insert, Key, NO_LEASE, Outcome,
     Replacement, Row, Scan, StateInfo, StoredRow, encode_key, is_state,
 };
+pub use job_lane::Stage;
 pub use json::json_of;
-pub use lane::is_result;
+pub use lane::Lane;
+pub use message_ref::MessageRef;
 pub use noex_gen_server::StoreError;
 pub use numbers::{LeaseId, StoredTime, Version};
 pub use origin::Origin;
@@ -40,10 +49,13 @@ pub use start_read::{StartRead, StartRows};
 pub use usage::{Content, Usage};
 
 pub(crate) use interface::CLAIMS;
-pub(crate) use job_lane::{JobLane, Stage};
-pub(crate) use lane::{Lane, lane_of_sender, timer_id};
+pub(crate) use job_lane::JobLane;
+pub(crate) use lane::{Source, timer_id};
 pub(crate) use last_run::{last_run_in, with_last_run};
+pub(crate) use next_attempt::Due;
 pub(crate) use numbers::ceil_millis;
 pub(crate) use replacing::{Replaced, replace_all};
 pub(crate) use row_kind::JobState;
+pub(crate) use seed::Seed;
+pub(crate) use untyped::lane_of_sender;
 pub(crate) use written_key::{Arrays, Forms, WrittenKey, bytes_of, with_uuid};

@@ -10,6 +10,23 @@ use super::{StoredTime, stored};
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct NextAttempt(u64);
 
+/// What a [`NextAttempt`] means.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Due {
+    /// The message has not failed, and is tried as soon as it is ready.
+    AtOnce,
+    /// An operator has retried the row after it had failed.
+    Retried,
+    /// An operator has ended the delay after a failure.
+    Hastened,
+    /// The job waits for the turn of its key.
+    Filed,
+    At(StoredTime),
+    /// An attempt of the job is running. The internal rows of a queue have the same value.
+    Running,
+    Parked,
+}
+
 impl NextAttempt {
     /// A message that has not failed is tried as soon as it is ready.
     pub const AT_ONCE: Self = Self(stored!(due_at_once));
@@ -34,12 +51,15 @@ impl NextAttempt {
 
     /// The values of *filed* jobs, which wait for the turn of their key. These are 99 days of 1987,
     /// so a queue without keys runs such a job, and a queue with keys can read around it.
-    pub(crate) const FILED: RangeInclusive<Self> = Self(1 << 39)..=Self(stored!(last_filed));
+    pub(crate) const FILED: RangeInclusive<Self> = Self(1 << 39)..=Self::LAST_FILED;
+
+    /// Sorts after all other filed jobs.
+    pub(crate) const LAST_FILED: Self = Self(stored!(last_filed));
 
     /// Returns the value of a filed job that is stored `since` this time. Older jobs sort first.
     pub(crate) fn filed(since: StoredTime) -> Self {
         let seconds = since.to_duration().as_secs();
-        Self(Self::FILED.start().0 + seconds).min(*Self::FILED.end())
+        Self(Self::FILED.start().0 + seconds).min(Self::LAST_FILED)
     }
 
     /// Returns `true` for a time that a delay can end at.
@@ -47,9 +67,16 @@ impl NextAttempt {
         self.0 > stored!(last_filed) && self.0 < Self::LATEST.0
     }
 
-    /// Returns `true` if the row is due, and this value does not say since when.
-    pub(crate) fn is_mark(self) -> bool {
-        self <= Self::HASTENED || self.is_filed()
+    pub(crate) fn meaning(self) -> Due {
+        match self {
+            Self::AT_ONCE => Due::AtOnce,
+            Self::RETRIED => Due::Retried,
+            Self::HASTENED => Due::Hastened,
+            Self::RUNNING => Due::Running,
+            Self::PARKED => Due::Parked,
+            _ if self.is_filed() => Due::Filed,
+            _ => Due::At(self.time()),
+        }
     }
 
     pub(crate) fn is_filed(self) -> bool {

@@ -1,8 +1,12 @@
 //! Pure: what a row in the table of messages is, and what state a job is in.
 #![expect(clippy::exhaustive_enums, reason = "only noex uses them")]
 
-use super::auxiliary::{Message, MessageId, NextAttempt};
-use super::{JobLane, Stage};
+use noex_gen_server::durable::JobId;
+
+use super::auxiliary::{JOB_KINDS, Message, MessageId, NextAttempt};
+use super::lane::SENDER;
+use super::queue_lanes::{HEAD_SIZE, KEY, PURGE, SERIES, TURN};
+use super::{Due, JobLane, Stage};
 
 /// Expands to a stored value that has a meaning. It is a literal, so that `concat!` can put it into SQL.
 #[doc(hidden)]
@@ -59,10 +63,27 @@ pub use __stored as stored;
 pub enum RowKind {
     /// It has a number, and waits for the earlier messages of its lane.
     Message,
+    /// A message with the result of a job.
+    Result,
     /// It is alone in the lane of its name.
     Timer,
     /// It is alone in its lane, which changes when an attempt begins or ends.
-    Job,
+    Job {
+        /// The id of the job.
+        id: JobId,
+        /// How far the job is.
+        stage: Stage,
+    },
+    /// Steps of a job that has too many for its own row.
+    Steps,
+    /// It tells the queue to remove rows of steps.
+    Purge,
+    /// The place of a key of `per` among the other keys.
+    Turn,
+    /// It says where the turn and the tickets of a key are.
+    Head,
+    /// The place of a filed job among those of its key.
+    Ticket,
 }
 
 /// The state of a stored job.
@@ -79,18 +100,51 @@ pub(crate) enum JobState {
     Parked,
 }
 
+impl RowKind {
+    /// Returns `true` for the rows that a queue keeps for itself. They are never due.
+    #[must_use]
+    pub const fn is_internal(self) -> bool {
+        match self {
+            Self::Message | Self::Result | Self::Timer | Self::Job { .. } => false,
+            Self::Steps | Self::Purge | Self::Turn | Self::Head | Self::Ticket => true,
+        }
+    }
+}
+
 impl MessageId {
     /// Returns what the stored row with this id is.
     #[must_use]
     #[inline]
     pub fn kind(&self) -> RowKind {
-        if JobLane::parse(&self.lane).is_some() {
-            RowKind::Job
-        } else if self.has_number() {
-            RowKind::Message
-        } else {
-            RowKind::Timer
+        if let Some(JobLane { id, stage, .. }) = JobLane::parse(&self.lane) {
+            return RowKind::Job { id, stage };
         }
+        if self.has_number() {
+            return match &self.lane[..] {
+                [SENDER, sender @ ..] if sender.starts_with(JOB_KINDS.as_bytes()) => {
+                    RowKind::Result
+                }
+                _ => RowKind::Message,
+            };
+        }
+        match self.lane.first_chunk() {
+            Some(&TURN) => RowKind::Turn,
+            Some(&KEY) if self.lane.len() > HEAD_SIZE => RowKind::Ticket,
+            Some(&KEY) => RowKind::Head,
+            Some(&SERIES) => RowKind::Steps,
+            Some(&PURGE) => RowKind::Purge,
+            Some(_) | None => RowKind::Timer,
+        }
+    }
+
+    /// Returns `None` unless this is a job.
+    pub(crate) fn job_id(&self) -> Option<JobId> {
+        Some(JobLane::parse(&self.lane)?.id)
+    }
+
+    /// Returns `None` unless this is a job.
+    pub(crate) fn stage(&self) -> Option<Stage> {
+        Some(JobLane::parse(&self.lane)?.stage)
     }
 
     /// Returns `true` if the store has given this row a number. Timers and jobs get none.
@@ -111,7 +165,7 @@ impl MessageId {
     #[must_use]
     #[inline]
     pub fn is_job(&self) -> bool {
-        self.kind() == RowKind::Job
+        self.job_id().is_some()
     }
 }
 
@@ -119,10 +173,10 @@ impl JobState {
     /// Returns `None` for a message or a timer.
     pub(super) fn of(id: &MessageId, due: NextAttempt) -> Option<Self> {
         // An operator changes only `due`, so that counts before the stage.
-        Some(match (due, JobLane::parse(&id.lane)?.stage) {
-            (NextAttempt::PARKED, _) => Self::Parked,
-            (NextAttempt::RETRIED | NextAttempt::HASTENED, _) => Self::Retried,
-            (NextAttempt::RUNNING, Stage::Running) => Self::Running,
+        Some(match (due.meaning(), id.stage()?) {
+            (Due::Parked, _) => Self::Parked,
+            (Due::Retried | Due::Hastened, _) => Self::Retried,
+            (Due::Running, Stage::Running) => Self::Running,
             (_, Stage::New) => Self::New,
             (_, Stage::Running | Stage::Again) => Self::Waiting,
         })
@@ -130,6 +184,16 @@ impl JobState {
 }
 
 impl Message {
+    /// Returns a number that is higher for a row of the same kind that is stored later. A job has no
+    /// number of its own, so this is the time of its start.
+    pub(crate) fn order(&self) -> u64 {
+        if self.id.is_job() {
+            self.since.as_millis()
+        } else {
+            self.id.number.to_stored()
+        }
+    }
+
     /// Returns `None` for a message or a timer.
     pub(crate) fn job_state(&self) -> Option<JobState> {
         JobState::of(&self.id, self.due)
@@ -137,15 +201,12 @@ impl Message {
 
     /// Returns `true` for a job that is running, or that an operator has parked while it was.
     pub(crate) fn has_open_attempt(&self) -> bool {
-        self.due >= NextAttempt::RUNNING
-            && JobLane::parse(&self.id.lane).is_some_and(|lane| lane.stage == Stage::Running)
+        self.due >= NextAttempt::RUNNING && self.id.stage() == Some(Stage::Running)
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use noex_gen_server::durable::JobId;
-
     use super::super::message_page::BEFORE_SENDERS;
     use super::super::timer_id;
     use super::*;
@@ -166,7 +227,7 @@ mod tests {
                 owner: b"",
             }
             .row_id();
-            assert_eq!(job.kind(), RowKind::Job);
+            assert_eq!(job.kind(), RowKind::Job { id, stage });
             assert_eq!(
                 JobState::of(&job, NextAttempt::from_stored(due)),
                 Some(state)

@@ -4,21 +4,19 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::mem;
 
-use bytes::Bytes;
-
 use super::failure::{Company, Precaution};
 use super::new_data::NewData;
 use super::page::{Bookmark, Page};
-use crate::backend::auxiliary::{AuxiliaryRows, Message};
+use crate::backend::auxiliary::{AuxiliaryRows, Message, MessageId};
 use crate::backend::auxiliary_tables::PAGE_ROWS;
-use crate::backend::{StoredTime, Version};
+use crate::backend::{Lane, StoredTime, Version};
 use crate::leases::LEAD_TIME;
 
 /// What the shell must do next.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Output {
     /// Read a page, with the lanes after this one, and pass it to `handle_page`.
-    Read(Option<Bytes>),
+    Read(Option<Lane>),
     /// Call `handle_turn` and `take` after the messages that are in the mailbox now.
     Turn,
     /// Call `handle_timeout` at this time.
@@ -80,7 +78,7 @@ pub(crate) struct Intake {
     /// Whether this server has stored the handling of a row.
     has_progressed: bool,
     /// The timers that may differ from the page, each with the version of its last change.
-    changed: BTreeMap<Bytes, Version>,
+    changed: BTreeMap<MessageId, Version>,
     /// The timers whose data may differ from the page. They are not skipped, or a server that sets
     /// one in each call would never handle it.
     new_data: NewData,
@@ -244,7 +242,7 @@ impl Intake {
             {
                 self.new_data.insert(timer, version, self.stored);
             } else if id.is_timer() {
-                self.changed.insert(id.lane.clone(), version);
+                self.changed.insert(id.clone(), version);
             }
         }
 
@@ -369,7 +367,7 @@ impl Intake {
         };
         self.is_retrying = false;
         while let Some(row) = page.pop(now) {
-            if !self.changed.contains_key(&row.id.lane) {
+            if !self.changed.contains_key(&row.id) {
                 return Some(row);
             }
         }
@@ -392,7 +390,7 @@ impl Intake {
 
     fn skip_lane(&mut self, row: &Message) {
         if let Phase::Handling(page) = &mut self.phase {
-            page.skip_lane(&row.id.lane);
+            page.skip_lane(&row.id.lane());
         }
     }
 
@@ -423,7 +421,7 @@ fn replaces(rows: &AuxiliaryRows, row: &Message) -> bool {
 #[cfg(test)]
 pub(super) mod tests {
     use super::*;
-    use crate::backend::auxiliary::{MessageId, MessageNumber, NextAttempt};
+    use crate::backend::auxiliary::{MessageNumber, NextAttempt};
 
     const fn at(millis: u64) -> StoredTime {
         StoredTime::from_millis(millis)
@@ -440,7 +438,7 @@ pub(super) mod tests {
             since: at(1),
             failures: 0,
             error: None,
-            data: Bytes::new(),
+            data: bytes::Bytes::new(),
         }
     }
 

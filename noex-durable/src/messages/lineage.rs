@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use noex_gen_server::durable::CastDigest;
 
-use super::seed::Seed;
+use crate::backend::Seed;
 use crate::backend::auxiliary::{Message, MessageId};
 use crate::backend::{Key, Origin, StoredTime};
 

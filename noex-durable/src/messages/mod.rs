@@ -16,7 +16,6 @@ mod page;
 mod new_data;
 mod intake;
 mod series;
-mod seed;
 mod lineage;
 mod failure;
 mod quarantine;
@@ -24,6 +23,7 @@ mod outbox;
 
 pub use source::{MessageSource, ServerId};
 
+pub(crate) use crate::backend::message_page::has_reached_a_limit;
 pub(crate) use address::{receiver_of, slot_of};
 pub(crate) use cast_name::{cast_name, has_cast};
 pub(crate) use failure::{
@@ -34,6 +34,5 @@ pub(crate) use intake::{Intake, Output, Task};
 pub(crate) use lineage::Lineage;
 pub(crate) use outbox::Outbox;
 pub(crate) use outflow::{LANE_MAX, Outflow};
-pub(crate) use page::has_reached_a_limit;
 pub(crate) use quarantine::{Permit, Quarantine};
 pub(crate) use series::next_run;

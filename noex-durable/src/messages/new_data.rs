@@ -4,19 +4,19 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 
-use crate::backend::auxiliary::Message;
+use crate::backend::auxiliary::{Message, MessageId};
 use crate::backend::{Version, last_run_in, with_last_run};
 
-/// The data that the rows of a page may lack, by lane and by the version that has written it.
+/// The data that the rows of a page may lack, by timer and by the version that has written it.
 #[derive(Debug)]
-pub(super) struct NewData(BTreeMap<Bytes, BTreeMap<Version, Bytes>>);
+pub(super) struct NewData(BTreeMap<MessageId, BTreeMap<Version, Bytes>>);
 
 impl NewData {
     pub(super) const NONE: Self = Self(BTreeMap::new());
 
     /// Records that `version` writes the data of `timer`, when the version `stored` is stored.
     pub(super) fn insert(&mut self, timer: &Message, version: Version, stored: Version) {
-        let versions = self.0.entry(timer.id.lane.clone()).or_default();
+        let versions = self.0.entry(timer.id.clone()).or_default();
         versions.insert(version, timer.data.clone());
         while versions.range(..=stored).nth(1).is_some() {
             versions.pop_first();
@@ -33,7 +33,7 @@ impl NewData {
 
     /// Returns `row` with the data that it has in `version`.
     pub(super) fn row_in(&self, version: Version, mut row: Message) -> Message {
-        if let Some(versions) = self.0.get(&row.id.lane)
+        if let Some(versions) = self.0.get(&row.id)
             && let Some((_, data)) = versions.range(..=version).next_back()
         {
             row.data = with_last_run(data.clone(), last_run_in(&row.data));

@@ -4,15 +4,12 @@
 //! A page is given up after a second. So slow handlers keep no other sender waiting for long, and a
 //! server notices what an operator has done. The next page goes on where this one has ended.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::time::Duration;
 
-use bytes::Bytes;
-
-use crate::backend::StoredTime;
 use crate::backend::auxiliary::Message;
-use crate::backend::auxiliary_tables::{PAGE_BYTES, PAGE_ROWS};
-use crate::backend::message_page::share_of;
+use crate::backend::message_page::has_reached_a_limit;
+use crate::backend::{Lane, StoredTime};
 
 /// For how long the rows of a page are taken.
 const PAGE_TIME: Duration = Duration::from_secs(1);
@@ -29,7 +26,7 @@ enum Part {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Bookmark {
     /// The messages are those of the lanes after this one.
-    pub(super) after: Option<Bytes>,
+    pub(super) after: Option<Lane>,
     first: Part,
     previous: Ending,
 }
@@ -59,7 +56,7 @@ pub(super) struct Page {
 #[derive(Debug)]
 enum Round {
     NotBegun,
-    Until(Bytes),
+    Until(Lane),
     Complete,
 }
 
@@ -112,16 +109,16 @@ impl Page {
         self.last_part = Some(part);
         if part == Part::Messages {
             self.round = match &self.round {
-                Round::Until(last) if row.id.lane <= *last => Round::Complete,
-                Round::NotBegun | Round::Until(_) => Round::Until(row.id.lane.clone()),
+                Round::Until(last) if row.id.lane() <= *last => Round::Complete,
+                Round::NotBegun | Round::Until(_) => Round::Until(row.id.lane()),
                 Round::Complete => Round::Complete,
             };
         }
         Some(row)
     }
 
-    pub(super) fn skip_lane(&mut self, lane: &[u8]) {
-        self.rows.retain(|row| row.id.lane != lane);
+    pub(super) fn skip_lane(&mut self, lane: &Lane) {
+        self.rows.retain(|row| !lane.contains(&row.id));
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -174,25 +171,13 @@ impl Part {
     }
 }
 
-/// Returns `true` if the store may have left rows out of a page with these.
-pub(crate) fn has_reached_a_limit(rows: &[Message]) -> bool {
-    let bytes: usize = rows.iter().map(|row| row.data.len()).sum();
-    let mut lengths = BTreeMap::<_, usize>::new();
-    for row in rows.iter().filter(|row| row.due.is_at_once()) {
-        *lengths.entry(&row.id.lane).or_default() += 1;
-    }
-    let share = share_of(lengths.len());
-    rows.len() >= PAGE_ROWS
-        || bytes >= PAGE_BYTES
-        || lengths.values().any(|&length| length >= share)
-}
-
 #[cfg(test)]
 mod tests {
     use std::iter::from_fn;
 
     use super::super::intake::tests::{failed, row};
     use super::*;
+    use crate::backend::auxiliary_tables::PAGE_ROWS;
 
     fn numbers(page: &mut Page, now: u64) -> Vec<u64> {
         from_fn(|| page.pop(StoredTime::from_millis(now)))
@@ -227,7 +212,7 @@ mod tests {
         let mut taken = Vec::new();
         for _page in 0..8 {
             let is_read =
-                |row: &&Message| !row.due.is_at_once() || Some(&row.id.lane) > begin.after.as_ref();
+                |row: &&Message| !row.due.is_at_once() || Some(row.id.lane()) > begin.after;
             let rows = all.iter().filter(is_read).cloned().collect();
             let mut page = Page::new(rows, begin, StoredTime::ZERO);
             taken.extend(page.pop(StoredTime::ZERO).map(|row| row.id.lane[0]));
@@ -248,7 +233,7 @@ mod tests {
         let rows = (0..=u8::MAX).map(|lane| row(lane, 1, 0)).collect();
         let mut page = Page::new(rows, Bookmark::START, StoredTime::ZERO);
         assert_eq!(numbers(&mut page, 0).len(), PAGE_ROWS);
-        assert_eq!(page.end().after, Some(vec![u8::MAX].into()));
+        assert_eq!(page.end().after, Some(Lane::MAX));
     }
 
     #[test]

@@ -7,7 +7,8 @@ use noex_core::codec::decode_value;
 use noex_core::id::EncodedKey;
 use serde::de::DeserializeOwned;
 
-use crate::backend::Lane;
+use crate::backend::Source;
+use crate::backend::auxiliary::MessageId;
 
 /// Where a [`ParkedMessage`](crate::ParkedMessage) or a [`WaitingMessage`](crate::WaitingMessage)
 /// comes from.
@@ -34,11 +35,21 @@ impl MessageSource {
     /// Accepts any bytes, so that an operator can also see and discard a damaged row.
     #[doc(hidden)]
     #[must_use]
+    pub fn of(row: &MessageId) -> Self {
+        Self::new(row.source())
+    }
+
+    #[doc(hidden)]
+    #[must_use]
     pub fn of_lane(lane: &[u8]) -> Self {
+        Self::new(Source::parse(lane))
+    }
+
+    pub(crate) fn new(source: Source<'_>) -> Self {
         let text = |bytes| String::from_utf8_lossy(bytes).into_owned();
-        match Lane::parse(lane) {
-            Lane::Timer { name } => Self::Timer(text(name)),
-            Lane::Sender { kind, key } => Self::Sender(ServerId {
+        match source {
+            Source::Timer { name } => Self::Timer(text(name)),
+            Source::Sender { kind, key } => Self::Sender(ServerId {
                 kind: text(kind),
                 key: key.into(),
             }),

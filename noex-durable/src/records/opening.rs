@@ -18,10 +18,10 @@ use super::history_start::{Found, open_history};
 use super::newer_format::pass_on;
 use super::post::{PostShell, drop_late_rows};
 use super::{Record, Records};
+use crate::backend::message_page::has_reached_a_limit;
 use crate::backend::{Key, Row, StartRead, StartRows, StoredTime, Version};
 use crate::blame::Eviction;
 use crate::leases::StoredState;
-use crate::messages::has_reached_a_limit;
 use crate::receipts::{ReadAhead, answer_of};
 
 /// Returns the key of a state. Keys share their kind, which saves memory and speeds up comparisons.

@@ -7,8 +7,8 @@ use noex_gen_server::durable::{CastDigest, JobId, JobOptions};
 
 use super::Record;
 use super::post::PostShell;
+use crate::backend::Lane;
 use crate::backend::auxiliary::{Message, NextAttempt};
-use crate::backend::lane_of_sender;
 use crate::jobs::{JobRow, QueueAddress, request_to_cancel};
 
 /// Adds a job with these `arguments` to the commit of the running handler, or fails that commit.
@@ -47,7 +47,7 @@ pub(crate) fn add_job(
 
 pub(crate) fn cancel_job(owner: &Record, function: &JobOptions, id: JobId) {
     let data = request_to_cancel(id);
-    let message = Message::new(lane_of_sender(owner.key()), data, owner.now());
+    let message = Message::sent(Lane::of_sender(owner.key()), data, owner.now());
     send(owner, function, id, "a message", message);
 }
 

@@ -174,7 +174,7 @@ impl Patrol<'_> {
 
     fn report_waiting(&self, receiver: &Key, row: &Message, now: StoredTime) {
         let Key { kind, key } = receiver;
-        let from = MessageSource::of_lane(&row.id.lane);
+        let from = MessageSource::of(&row.id);
         let cast = cast_name(&row.data);
         let age = Duration::from_secs(now.duration_since(row.since).as_secs());
         if job_function_of(kind).is_some() {

@@ -32,9 +32,12 @@ fn rewound(row: &Message, now: StoredTime) -> Option<NextAttempt> {
 
     let time = match row.id.kind() {
         // Its queue parks a damaged job.
-        RowKind::Job => JobRow::decode(row).ok()?.rewound(now)?,
+        RowKind::Job { .. } => JobRow::decode(row).ok()?.rewound(now)?,
         RowKind::Timer => now.max(row.since),
-        RowKind::Message => now,
+        RowKind::Message | RowKind::Result => now,
+        RowKind::Steps | RowKind::Purge | RowKind::Turn | RowKind::Head | RowKind::Ticket => {
+            return None;
+        }
     };
     if beyond_backoff(time).contains(&row.due) {
         Some(NextAttempt::at(time))

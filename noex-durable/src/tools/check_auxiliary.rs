@@ -36,7 +36,7 @@ impl StateType {
             for (to, message) in page {
                 report.messages += 1;
                 if let Err(cause) = (self.check_cast)(&message.data) {
-                    let source = MessageSource::of_lane(&message.id.lane);
+                    let source = MessageSource::of(&message.id);
                     report.add_unusable(&to.key, &format!("message ({source}): {cause}"));
                 }
                 consume_budget().await;

@@ -8,8 +8,8 @@ use tokio::task::coop::consume_budget;
 
 use super::check::{LINES_MAX, printable, shortened};
 use super::{MessageFilter, Selection};
+use crate::backend::StoreError;
 use crate::backend::pages::Rows;
-use crate::backend::{JobLane, StoreError};
 use crate::jobs::{JobFunction, JobRow, StepType, is_discarded, read_steps};
 use crate::messages::MessageSource;
 use crate::store::contained;
@@ -43,7 +43,7 @@ impl JobFunction {
         while let Some(page) = pages.next().await? {
             for (queue, row) in page {
                 // The other rows are requests to cancel a job.
-                let Some(JobLane { id, owner, .. }) = JobLane::parse(&row.id.lane) else {
+                let Some(id) = row.id.job_id() else {
                     continue;
                 };
                 if is_discarded(&row) {
@@ -64,10 +64,7 @@ impl JobFunction {
                 let checked = contained(check);
                 report.jobs += 1;
                 if let Err(cause) = checked {
-                    report.add_failed(&format!(
-                        "{id} ({}): {cause}",
-                        MessageSource::of_lane(owner)
-                    ));
+                    report.add_failed(&format!("{id} ({}): {cause}", MessageSource::of(&row.id)));
                 }
                 consume_budget().await;
             }

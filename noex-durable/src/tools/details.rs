@@ -5,12 +5,11 @@ use std::collections::BTreeMap;
 use std::ops::Bound;
 use std::sync::Arc;
 
-use super::message_ref::MessageRef;
 use crate::backend::auxiliary::{Message, View};
 use crate::backend::auxiliary_tables::{
     AuxiliaryTables, LogPage, LogPosition, LogRead, MessageList, ViewList,
 };
-use crate::backend::{BackendError, Key, NO_LEASE, StoredTime};
+use crate::backend::{BackendError, Key, MessageRef, NO_LEASE, StoredTime};
 
 /// The number of entries of the log.
 const ENTRIES_MAX: usize = 20;

@@ -10,7 +10,7 @@ use serde_json::Value;
 
 use super::waiting::MessageStatus;
 use crate::backend::auxiliary::Message;
-use crate::backend::{JobLane, Key, Lane, StoredTime, json_of, with_uuid};
+use crate::backend::{Key, StoredTime, json_of, with_uuid};
 use crate::jobs::{Controls, error_group};
 
 /// With more groups than this, the smaller half is forgotten.
@@ -68,15 +68,16 @@ impl JobGroups {
     /// Counts the jobs of a page.
     pub fn add(&mut self, page: &[(Key, Message)]) {
         for (_, row) in page {
-            let Some((job, name)) = JobLane::parse(&row.id.lane).zip(self.criterion.of(row)) else {
+            let Some(job) = row.id.job_id() else { continue };
+            let Some(name) = self.criterion.of(row) else {
                 continue;
             };
             let status = MessageStatus::of(row);
-            if self.running.contains(&job.id) {
+            if self.running.contains(&job) {
                 continue;
             }
             if status == MessageStatus::Running {
-                self.running.insert(job.id);
+                self.running.insert(job);
             }
 
             let group = self.groups.entry(name).or_default();
@@ -115,7 +116,7 @@ impl Criterion {
     fn of(&self, job: &Message) -> Option<String> {
         let key = match self {
             Self::Error => return job.error.as_deref().map(error_group),
-            Self::Owner => json_of(&Lane::key_of_sender(&job.id.lane).0),
+            Self::Owner => json_of(&job.id.source().key().0),
             Self::Parameter(name) => {
                 let stored = json_of(&stored_cast_of(&job.data));
                 let (_function, arguments) = stored["cast"].as_object()?.iter().next()?;

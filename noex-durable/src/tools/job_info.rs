@@ -6,8 +6,8 @@ use bytes::Bytes;
 use noex_gen_server::durable::JobId;
 
 use super::shown::Shown;
+use crate::backend::StoredTime;
 use crate::backend::auxiliary::Message;
-use crate::backend::{JobLane, StoredTime};
 use crate::jobs::JobRow;
 
 /// The size in bytes after which the text of a step's value is cut.
@@ -34,7 +34,7 @@ impl JobInfo {
     /// Returns `None` unless the row is a job. One that is damaged only has its id.
     pub(super) fn of(row: &Message) -> Option<Self> {
         let mut info = Self {
-            id: JobLane::parse(&row.id.lane)?.id,
+            id: row.id.job_id()?,
             attempt: 0,
             steps: Vec::new(),
             safe_until: None,

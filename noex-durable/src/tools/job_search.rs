@@ -5,9 +5,9 @@ use std::sync::Arc;
 
 use noex_gen_server::durable::JobId;
 
-use crate::backend::auxiliary::Message;
+use crate::backend::auxiliary::{Message, MessageId};
 use crate::backend::auxiliary_tables::{AuxiliaryTables, MessageList};
-use crate::backend::{JobLane, Key, Stage, StoreError};
+use crate::backend::{Key, Lane, Stage, StoreError};
 
 /// A job can move to a place that was read already. To be missed twice, it would have to fail and to
 /// begin again between the reads.
@@ -23,15 +23,14 @@ pub(super) async fn find_job(
         // The jobs of a function that has got a limit move to its first queue.
         for queue in BTreeSet::from([0, id.queue()]).into_iter().rev() {
             for stage in [Stage::New, Stage::Running, Stage::Again] {
-                let owner = &[];
-                let before = JobLane { stage, id, owner }.row_id();
+                let before = MessageId::of_job(stage, id, &Lane::default());
                 let list = MessageList {
                     kind: Arc::clone(kind),
                     is_parked_only: false,
                     after: Some(([queue][..].into(), before)),
                 };
                 if let Some((to, row)) = tables.list_messages(&list).await?.into_iter().next()
-                    && JobLane::parse(&row.id.lane).is_some_and(|lane| lane.id == id)
+                    && row.id.job_id() == Some(id)
                 {
                     return Ok(Some((to.key, row)));
                 }

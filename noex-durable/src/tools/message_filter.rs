@@ -3,17 +3,15 @@
 use std::fmt;
 use std::sync::Arc;
 
-use bytes::Bytes;
 use noex_core::id::EncodedKey;
 use noex_core::key::KeyCodec;
 use noex_gen_server::durable::JobId;
 
 use super::key_pattern::KeyPattern;
-use super::message_ref::MessageRef;
 use super::parked::failures_of;
 use super::waiting::{MessageStatus, WaitingMessage};
 use crate::backend::auxiliary::Message;
-use crate::backend::{JobLane, Key, Lane, Stage, StoreError, lane_of_sender};
+use crate::backend::{Key, Lane, MessageRef, Source, Stage, StoreError};
 use crate::jobs::{error_group, job_kind};
 use crate::messages::has_cast;
 use crate::store::StateKey;
@@ -53,7 +51,7 @@ pub struct MessageFilter {
     pub(super) is_retried_only: bool,
     pub(super) only: Option<MessageRef>,
     pub(super) job: Option<JobId>,
-    /// The highest [`order_of`] a row. It leaves out the messages that are sent after a count.
+    /// The highest [order](Message::order) of a row. It leaves out the messages that are sent after a count.
     pub(super) up_to: Option<u64>,
     /// Why a key could not be encoded. Each use of the filter fails with it.
     pub(super) error: Option<StoreError>,
@@ -176,14 +174,14 @@ impl MessageFilter {
 
     /// Returns `true` if no later row of the receiver of `row` can match.
     pub(super) fn ends_at(&self, row: &Message) -> bool {
-        let is_new = JobLane::parse(&row.id.lane).is_some_and(|lane| lane.stage == Stage::New);
+        let is_new = row.id.stage() == Some(Stage::New);
         is_new && (self.excludes_parked() || self.is_failed_only && !self.is_parked_only)
     }
 
     /// Returns the lane of the only sender that can have selected rows, if it is known.
-    pub(super) fn lane(&self) -> Option<Bytes> {
+    pub(super) fn lane(&self) -> Option<Lane> {
         let pattern = self.sender_key.as_ref().filter(|key| key.is_exact())?;
-        Some(lane_of_sender(&Key {
+        Some(Lane::of_sender(&Key {
             kind: self.sender_kind.as_deref()?.into(),
             key: pattern.readings.first()?.clone(),
         }))
@@ -202,7 +200,7 @@ impl MessageFilter {
         {
             return false;
         }
-        if self.up_to.is_some_and(|last| last < order_of(message)) {
+        if self.up_to.is_some_and(|last| last < message.order()) {
             return false;
         }
         if let Some(wanted) = &self.receiver
@@ -210,7 +208,7 @@ impl MessageFilter {
         {
             return false;
         }
-        if !self.matches_source(&message.id.lane) {
+        if !self.matches_source(message.id.source()) {
             return false;
         }
         let error = message
@@ -235,18 +233,18 @@ impl MessageFilter {
             && (!self.is_retried_only || matches!(status, MessageStatus::RetryAt(_)))
     }
 
-    fn matches_source(&self, lane: &[u8]) -> bool {
+    fn matches_source(&self, source: Source<'_>) -> bool {
         let allows = |wanted: Option<&str>, found: &[u8]| {
             wanted.is_none_or(|wanted| wanted.as_bytes() == found)
         };
         let sender_key = self.sender_key.as_ref();
-        match Lane::parse(lane) {
-            Lane::Timer { name } => {
+        match source {
+            Source::Timer { name } => {
                 self.sender_kind.is_none()
                     && sender_key.is_none()
                     && allows(self.timer.as_deref(), name)
             }
-            Lane::Sender { kind, key } => {
+            Source::Sender { kind, key } => {
                 self.timer.is_none()
                     && allows(self.sender_kind.as_deref(), kind)
                     && sender_key.is_none_or(|wanted| wanted.matches(&key.into()))
@@ -270,9 +268,9 @@ impl MessageFilter {
 impl MessageFilter {
     pub fn id(mut self, id: MessageRef) -> Self {
         let MessageRef(_, row) = &id;
-        match JobLane::parse(&row.lane) {
+        match row.job_id() {
             // A job gets another row when it begins or fails.
-            Some(lane) if self.job.is_none_or(|job| job == lane.id) => self.job = Some(lane.id),
+            Some(named) if self.job.is_none_or(|job| job == named) => self.job = Some(named),
             Some(_) | None => self.only = Some(id),
         }
         self
@@ -354,15 +352,5 @@ impl fmt::Display for MessageFilter {
             f.write_str(", retried")?;
         }
         Ok(())
-    }
-}
-
-/// Returns a number that is higher for a row of the same kind that is stored later. A job has no number
-/// of its own, so this is the time of its start.
-pub(super) fn order_of(row: &Message) -> u64 {
-    if row.id.is_job() {
-        row.since.as_millis()
-    } else {
-        row.id.number.to_stored()
     }
 }

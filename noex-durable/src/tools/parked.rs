@@ -127,7 +127,7 @@ impl ParkedMessage {
                 kind: (*receiver.kind).into(),
                 key: receiver.key.clone(),
             },
-            source: MessageSource::of_lane(&message.id.lane),
+            source: MessageSource::of(&message.id),
             failures: failures_of(message),
             error: message.error.as_deref().unwrap_or_default().into(),
             since: message

@@ -5,9 +5,8 @@ use std::collections::BTreeSet;
 
 use noex_gen_server::durable::JobId;
 
-use super::message_ref::MessageRef;
 use crate::backend::auxiliary::MessageId;
-use crate::backend::{JobLane, Key};
+use crate::backend::{Key, MessageRef};
 
 #[derive(Default)]
 pub(super) struct Picked {
@@ -25,8 +24,8 @@ pub(super) enum Identity {
 
 impl Identity {
     pub(super) fn of(receiver: &Key, row: &MessageId) -> Self {
-        match JobLane::parse(&row.lane) {
-            Some(lane) => Self::Job(lane.id),
+        match row.job_id() {
+            Some(id) => Self::Job(id),
             None => Self::Message(MessageRef(receiver.key.clone(), row.clone())),
         }
     }

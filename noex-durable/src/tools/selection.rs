@@ -12,16 +12,12 @@ use tokio::time::{Instant, sleep};
 
 use super::job_search::find_job;
 use super::key_pattern::KeyPattern;
-use super::message_filter::{MessageFilter, order_of};
-use super::message_ref::MessageRef;
+use super::message_filter::MessageFilter;
 use super::picked::{Identity, Picked};
 use crate::backend::auxiliary::Message;
 use crate::backend::auxiliary_tables::{AuxiliaryTables, MessageList, PARK_DELAY, Verdict};
-use crate::backend::{Key, Stage, StoreError, StoredTime};
-use crate::jobs::{
-    JobRow, is_discarded, is_step_row, is_turn_row, job_function_of, remove_series,
-    verdict_to_discard,
-};
+use crate::backend::{Key, MessageRef, Stage, StoreError, StoredTime};
+use crate::jobs::{JobRow, is_discarded, job_function_of, remove_series, verdict_to_discard};
 
 /// How often a message is parked at most. A commit can lock its row, or replace it with a failure or
 /// with the next timer.
@@ -80,7 +76,7 @@ impl Tally {
         for (_, message) in page {
             self.count += 1;
             self.parked += u64::from(message.due.is_parked());
-            self.newest = self.newest.max(order_of(message));
+            self.newest = self.newest.max(message.order());
             if message.due.is_parked()
                 && let Ok(job) = JobRow::decode(message)
                 && let Some(time) = job.safe_until()
@@ -400,7 +396,7 @@ impl SelectedPages<'_> {
                 self.is_finished = true;
                 break;
             }
-            if is_step_row(&message.id) || is_turn_row(&message.id) {
+            if message.id.kind().is_internal() {
                 self.after = Some(MessageRef(to.key.key, Stage::Running.start()));
                 continue;
             }

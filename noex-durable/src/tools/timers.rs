@@ -6,11 +6,10 @@ use std::sync::Arc;
 
 use noex_core::id::EncodedKey;
 
-use super::message_ref::MessageRef;
-use crate::backend::auxiliary::{Message, MessageId, MessageNumber, NextAttempt, Receiver};
+use crate::backend::auxiliary::{Message, NextAttempt, Receiver};
 use crate::backend::auxiliary_tables::AuxiliaryTables;
 use crate::backend::message_page::MessageRead;
-use crate::backend::{BackendError, Key, NO_LEASE, StoredTime};
+use crate::backend::{BackendError, Key, Lane, MessageRef, NO_LEASE, StoredTime};
 
 /// The number of servers and times on a page.
 const PAGE_SIZE: usize = 50;
@@ -29,8 +28,7 @@ impl Timers {
     /// Returns the position that was displayed as `text`.
     #[must_use]
     pub fn parse(text: &str) -> Option<Self> {
-        let MessageRef(key, id) = MessageRef::parse(text)?;
-        let due = NextAttempt::from_stored(id.number.to_stored());
+        let (due, key) = MessageRef::parse(text)?.into_time();
         Some(Self((due, key))).filter(|_| !due.is_at_once())
     }
 
@@ -59,15 +57,14 @@ impl Timers {
                 kind: Arc::clone(&kind),
                 key: found.key,
             };
+            let receiver = Receiver {
+                key,
+                slot: found.slot,
+            };
             MessageRead {
-                receiver: Receiver {
-                    key,
-                    slot: found.slot,
-                },
                 from: found.due,
                 until: found.due,
-                // No sender has a later lane.
-                after: vec![0xfe].into(),
+                ..MessageRead::from(receiver).after_lane(Lane::MAX)
             }
         }));
         let pages = tables.messages(NO_LEASE, &reads, StoredTime::MAX).await?;
@@ -83,10 +80,6 @@ impl Timers {
 impl fmt::Display for Timers {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self((due, key)) = self;
-        let id = MessageId {
-            number: MessageNumber::from_stored(due.to_stored()),
-            ..MessageId::MIN
-        };
-        MessageRef(key.clone(), id).fmt(f)
+        MessageRef::at_time(*due, key.clone()).fmt(f)
     }
 }

@@ -6,11 +6,10 @@ use noex_gen_server::Every;
 
 use super::job_info::JobInfo;
 use super::message_filter::MessageFilter;
-use super::message_ref::MessageRef;
 use super::parked::{ParkedMessage, failures_of};
 use super::selection::Selection;
 use crate::backend::auxiliary::{Message, MessageId};
-use crate::backend::{JobState, Key, StoreError, StoredTime, last_run_in};
+use crate::backend::{Due, JobState, Key, MessageRef, StoreError, StoredTime, last_run_in};
 use crate::jobs::with_first_steps;
 use crate::messages::{MessageSource, ServerId, cast_name};
 use crate::store::Store;
@@ -80,10 +79,11 @@ impl MessageStatus {
 }
 
 fn retry_time(row: &Message) -> StoredTime {
-    if row.due.is_mark() {
-        row.since
-    } else {
-        row.due.time()
+    match row.due.meaning() {
+        Due::At(time) => time,
+        Due::Running | Due::Parked => row.due.time(),
+        // The row is due, and its value does not say since when.
+        Due::AtOnce | Due::Retried | Due::Hastened | Due::Filed => row.since,
     }
 }
 

@@ -16,7 +16,7 @@ use noex_durable::backend::auxiliary_tables::{
     PAGE_ROWS, SKIPPED_MAX, Verdict, ViewList,
 };
 use noex_durable::backend::message_page::{LaneFront, LaneRead, MessageRead, RangeRead};
-use noex_durable::backend::{Answer, BackendError, Key, LeaseId, StoredTime};
+use noex_durable::backend::{Answer, BackendError, Key, Lane, LeaseId, StoredTime};
 use parking_lot::{Mutex, MutexGuard};
 use tokio_postgres::Row;
 
@@ -406,12 +406,13 @@ impl<S: Session + Send> AuxiliaryTables for AuxiliaryClient<S> {
     fn skip_to_sender<'a>(
         &'a self,
         list: &'a MessageList,
-        sender: &'a [u8],
+        sender: &'a Lane,
     ) -> Answer<'a, Option<(EncodedKey, MessageId)>> {
         Box::pin(async move {
             let (key, lane, after) = start_of(list);
             let (kind, limit) = (kind_of(&list.kind), SKIPPED_MAX as i64);
-            let parameters: Parameters<'_> = &[&kind, &key, &lane, &after, &sender, &limit];
+            let parameters: Parameters<'_> =
+                &[&kind, &key, &lane, &after, &sender.as_stored(), &limit];
             let rows = self.scan(IfDenied::Fail, &search_sql::SKIP_TO_SENDER, parameters);
             Ok(rows.await?.first().map(|row| {
                 let id = MessageId {

@@ -14,7 +14,7 @@ use noex_core::id::EncodedKey;
 use noex_durable::backend::auxiliary::{
     JOB_KINDS, Message, MessageNumber, NextAttempt, OUTSIDE_LANE, Receiver, ReceiverSlot,
 };
-use noex_durable::backend::{Key, is_result};
+use noex_durable::backend::{Key, RowKind};
 
 /// After how many messages a lane is busy. Passing fewer costs about as much as a cursor.
 const BUSY_MESSAGES: usize = 256;
@@ -78,7 +78,9 @@ impl Cursors {
         let at_once = page
             .iter()
             .filter(|message| message.due == NextAttempt::AT_ONCE)
-            .filter(|message| message.id.lane != OUTSIDE_LANE && !is_result(message));
+            .filter(|message| {
+                message.id.lane != OUTSIDE_LANE && message.id.kind() != RowKind::Result
+            });
         let mut fronts = BTreeMap::new();
         for message in at_once {
             let number = message.id.number;

@@ -130,7 +130,7 @@ impl Aftermath {
 /// Reports a `row` that has just failed.
 pub(super) fn report_failure(node: &LocalNode, receiver: &Key, row: &Message) {
     let Key { kind, key } = receiver;
-    let from = MessageSource::of_lane(&row.id.lane);
+    let from = MessageSource::of(&row.id);
     let cast = cast_name(&row.data);
     let failures = row.failures;
     let reason = row.error.as_deref().unwrap_or_default();

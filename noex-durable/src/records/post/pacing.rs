@@ -4,12 +4,10 @@
 use std::sync::Weak;
 use std::time::Duration;
 
-use bytes::Bytes;
 use tokio::time::{sleep, timeout};
 
-use crate::backend::Key;
-use crate::backend::auxiliary::{MessageId, MessageNumber};
 use crate::backend::message_page::LaneRead;
+use crate::backend::{Key, Lane};
 use crate::messages::LANE_MAX;
 use crate::records::Record;
 
@@ -20,19 +18,16 @@ const PAUSE_MAX: Duration = Duration::from_secs(1);
 const PAUSE_STEP: Duration = Duration::from_millis(50);
 
 /// Returns the question for the length of the `lane` of the server `to`.
-pub(super) const fn length_of(to: Key, lane: Bytes, limit: usize) -> LaneRead {
+pub(super) fn length_of(to: Key, lane: Lane, limit: usize) -> LaneRead {
     LaneRead {
         key: to,
-        from: MessageId {
-            lane,
-            number: MessageNumber::UNASSIGNED,
-        },
+        from: lane.into_id(),
         limit,
     }
 }
 
 /// Pauses a sender while its `lane` of the server `to` is too long, and moves.
-pub(super) async fn check_lane(sender: Weak<Record>, to: Key, lane: Bytes) -> Option<()> {
+pub(super) async fn check_lane(sender: Weak<Record>, to: Key, lane: Lane) -> Option<()> {
     let read = length_of(to, lane, LANE_MAX + 1);
     let check = async {
         loop {

@@ -6,11 +6,11 @@ use std::sync::Arc;
 use noex_gen_server::durable::has_if_exists;
 
 use super::PostShell;
-use crate::backend::auxiliary::{Message, MessageId, MessageNumber};
+use crate::backend::auxiliary::{Message, MessageNumber};
 use crate::backend::auxiliary_tables::MessageList;
-use crate::backend::{BackendError, StoredTime, is_result};
+use crate::backend::message_page::has_reached_a_limit;
+use crate::backend::{BackendError, Lane, RowKind, StoredTime};
 use crate::jobs::report_dropped_result;
-use crate::messages::has_reached_a_limit;
 use crate::records::Record;
 
 /// Takes such rows out of the first `page` of an entity without a state. Returns `true` if there were
@@ -33,7 +33,7 @@ pub(crate) async fn drop_late_rows(
     let late = Vec::from_iter(page.extract_if(.., is_late));
 
     for row in &late {
-        if is_result(row) && !has_if_exists(&row.data) {
+        if row.id.kind() == RowKind::Result && !has_if_exists(&row.data) {
             report_dropped_result(record.node(), record.key(), row);
         }
         // Each deletion removes all timers, except one by an older release.
@@ -49,10 +49,7 @@ async fn first_creating_in_store(record: &Record) -> Result<Option<MessageNumber
     let key = record.key();
     let lease = record.lease();
     let mut first = None;
-    let mut after = MessageId {
-        lane: vec![0].into(),
-        number: MessageNumber::TIMER,
-    };
+    let mut after = Lane::FIRST_TIMER.into_id();
     loop {
         let list = MessageList {
             kind: Arc::clone(&key.kind),
@@ -81,5 +78,5 @@ fn first_creating_of(rows: &[Message], now: StoredTime) -> Option<MessageNumber>
 }
 
 fn needs_state(row: &Message) -> bool {
-    row.id.is_timer() || is_result(row) || has_if_exists(&row.data)
+    matches!(row.id.kind(), RowKind::Timer | RowKind::Result) || has_if_exists(&row.data)
 }

@@ -13,7 +13,7 @@ use noex_durable::backend::auxiliary_tables::{
     Rewind, Verdict, ViewList,
 };
 use noex_durable::backend::message_page::{LaneFront, LaneRead, MessageRead, RangeRead};
-use noex_durable::backend::{Answer, BackendError, Key, LeaseId, StoredTime};
+use noex_durable::backend::{Answer, BackendError, Key, Lane, LeaseId, StoredTime};
 use redb::Error;
 
 use super::editor::Editor;
@@ -162,9 +162,9 @@ impl AuxiliaryTables for Client {
     fn skip_to_sender<'a>(
         &'a self,
         list: &'a MessageList,
-        lane: &'a [u8],
+        lane: &'a Lane,
     ) -> Answer<'a, Option<(EncodedKey, MessageId)>> {
-        let (list, lane) = (list.clone(), lane.to_vec());
+        let (list, lane) = (list.clone(), lane.as_stored().to_vec());
         self.list(move |view| view.skip_to_sender(&list, &lane))
     }
 

@@ -6,8 +6,8 @@ use noex_core::codec::encode_value;
 use noex_gen_server::durable::{has_if_exists, stored_cast_of};
 use serde::Serialize;
 
-use crate::backend::auxiliary::{Message, ROW_BYTES_MAX};
-use crate::backend::{Key, Origin, is_result};
+use super::auxiliary::{Message, ROW_BYTES_MAX};
+use super::{Key, Origin, RowKind};
 
 /// What precedes the seed in [`Seeded`], after the header of the map.
 const FIELD: &[u8] = b"\xa4seed\xc4\x10";
@@ -28,7 +28,7 @@ struct Seeded {
 }
 
 impl Seed {
-    pub(super) fn hash(parts: &[&[u8]]) -> Self {
+    pub(crate) fn hash(parts: &[&[u8]]) -> Self {
         let mut hasher = blake3::Hasher::new();
         for part in parts {
             hasher.update(&(part.len() as u64).to_be_bytes());
@@ -40,15 +40,15 @@ impl Seed {
     }
 
     /// Returns the seed that [`add_to`](Self::add_to) has put into `data`.
-    pub(super) fn stored_in(data: &[u8]) -> Option<Self> {
+    pub(crate) fn stored_in(data: &[u8]) -> Option<Self> {
         let rest = data.get(1..)?.strip_prefix(FIELD)?;
         rest.first_chunk().copied().map(Self)
     }
 
     /// Returns the seed of a `row` that has none in its data, from the parts that no failure
     /// changes.
-    pub(super) fn implied_by(origin: Origin, receiver: &Key, row: &Message) -> Option<Self> {
-        if is_result(row) {
+    pub(crate) fn implied_by(origin: Origin, receiver: &Key, row: &Message) -> Option<Self> {
+        if row.id.kind() == RowKind::Result {
             // Its lane has the id of its job, which ends at another time after a restore.
             return Some(Self::hash(&[b"result", &row.id.lane]));
         }
@@ -85,9 +85,18 @@ impl Seed {
 
 #[cfg(test)]
 mod tests {
-    use super::super::intake::tests::row;
     use super::*;
-    use crate::backend::StoredTime;
+    use crate::backend::{Lane, StoredTime};
+
+    fn seed(store: u64, sent_at: u64) -> Option<Seed> {
+        let server = Key {
+            kind: "plan".into(),
+            key: [1][..].into(),
+        };
+        let now = StoredTime::from_millis(sent_at);
+        let row = Message::sent(Lane::of_sender(&server), Bytes::new(), now);
+        Seed::implied_by(Origin::of(store, None), &server, &row)
+    }
 
     #[test]
     fn data_with_a_seed_has_a_fixed_format() {
@@ -106,34 +115,12 @@ mod tests {
     }
 
     #[test]
-    fn equal_timers_of_two_installations_have_other_seeds() {
-        let receiver = Key {
-            kind: "plan".into(),
-            key: [1][..].into(),
-        };
-        let seed = |store| Seed::implied_by(Origin::of(store, None), &receiver, &row(0, 0, 9));
-        assert_ne!(seed(1), seed(2));
+    fn equal_rows_of_two_installations_have_other_seeds() {
+        assert_ne!(seed(1, 9), seed(2, 9));
     }
 
     #[test]
     fn a_later_message_with_the_same_number_has_another_seed() {
-        let receiver = Key {
-            kind: "plan".into(),
-            key: [1][..].into(),
-        };
-        let seed = |since| {
-            Seed::implied_by(
-                Origin::of(1, None),
-                &receiver,
-                &Message {
-                    since,
-                    ..row(1, 5, 0)
-                },
-            )
-        };
-        assert_ne!(
-            seed(StoredTime::from_millis(1)),
-            seed(StoredTime::from_millis(2))
-        );
+        assert_ne!(seed(1, 1), seed(1, 2));
     }
 }

@@ -5,8 +5,8 @@ use std::fmt;
 
 use noex_core::id::EncodedKey;
 
-use crate::backend::auxiliary::{MessageId, MessageNumber};
-use crate::backend::bytes_of;
+use super::auxiliary::{MessageId, MessageNumber, NextAttempt};
+use super::{Lane, bytes_of};
 
 /// Identifies a message among those of one kind. Its text is the key of the receiver and the lane in
 /// hexadecimal, and the number, separated by dots. Values sort like the rows of a list.
@@ -33,15 +33,30 @@ impl MessageRef {
     }
 
     /// Returns the position in a list that is after the messages for the server `key`.
-    pub(super) fn after(key: EncodedKey) -> Self {
-        // The first byte of a lane is a small number.
-        let lane = vec![u8::MAX].into();
-        let number = MessageNumber::TIMER;
-        Self(key, MessageId { lane, number })
+    pub(crate) fn after(key: EncodedKey) -> Self {
+        Self(key, Lane::MAX.into_id())
+    }
+
+    /// Returns a position in a list that is ordered by time. It names no message.
+    pub(crate) fn at_time(due: NextAttempt, key: EncodedKey) -> Self {
+        let number = MessageNumber::from_stored(due.to_stored());
+        Self(
+            key,
+            MessageId {
+                number,
+                ..MessageId::MIN
+            },
+        )
+    }
+
+    /// Reverses [`at_time`](Self::at_time).
+    pub(crate) fn into_time(self) -> (NextAttempt, EncodedKey) {
+        let Self(key, id) = self;
+        (NextAttempt::from_stored(id.number.to_stored()), key)
     }
 
     /// Returns a position from which a list soon reaches this message.
-    pub(super) fn shortly_before(&self) -> Self {
+    pub(crate) fn shortly_before(&self) -> Self {
         let Self(key, id) = self;
         let mut id = id.clone();
         match id.number.to_stored().checked_sub(1) {
