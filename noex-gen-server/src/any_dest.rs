@@ -43,7 +43,10 @@ impl Route {
 }
 
 /// A [`Dest`] as an [`AnyDest`].
-pub(crate) struct Erased<'a, S, D: ?Sized = dyn Dest<S> + 'a>(pub(crate) &'a D, PhantomData<S>);
+pub(crate) struct Erased<'a, S, D: ?Sized = dyn Dest<S> + 'a>(
+    pub(crate) &'a D,
+    PhantomData<fn() -> S>,
+);
 
 impl<'a, S, D: ?Sized> Erased<'a, S, D> {
     #[inline]

@@ -27,6 +27,8 @@ pub(super) struct Attempts {
     pub(super) exchange: Exchange,
     naming: Naming,
     if_exists: bool,
+    /// The id and the encoded call, from the first attempt that has found an address.
+    request: Option<(Option<RequestId>, Payload)>,
     /// `None` until the first poll.
     progress: Option<Progress>,
 }
@@ -70,8 +72,8 @@ struct Progress {
     step: Step,
     /// The node that has sent the last attempt.
     node: Option<LocalNode>,
-    /// The id and the encoded call, from the first attempt that has found an address.
-    request: Option<(Option<RequestId>, Payload)>,
+    /// Recognizes the errors that the caller handles by itself. They are returned unchanged.
+    is_handled: fn(&CallError) -> bool,
 }
 
 /// ```text
@@ -95,6 +97,7 @@ impl Attempts {
             exchange: Exchange::new(options, is_built),
             naming: Naming::None,
             if_exists: false,
+            request: None,
             progress: None,
         }
     }
@@ -107,6 +110,26 @@ impl Attempts {
     pub(super) fn set_if_exists(&mut self) {
         assert!(self.progress.is_none(), "the call has already been sent");
         self.if_exists = true;
+    }
+
+    /// Lets the next poll send a request that only reads, for the first time or again. It needs no
+    /// id to be repeated until `deadline`, unless its error `is_handled` by the caller.
+    pub(super) fn begin_read(
+        &mut self,
+        to: &dyn AnyDest,
+        deadline: Instant,
+        is_handled: fn(&CallError) -> bool,
+    ) {
+        let mut progress = Progress::new(to, true, deadline);
+        progress.is_handled = is_handled;
+        self.exchange.options.set_timeout(progress.time_left());
+        self.progress = Some(progress);
+    }
+
+    /// Forgets all of a read except for its request.
+    pub(super) fn end_read(&mut self, callee: &mut dyn WrappedCallee) {
+        self.end_attempt(callee);
+        self.progress = None;
     }
 
     /// Sends the request, and waits until there is a reply to [take](Exchange::take_reply).
@@ -162,22 +185,12 @@ impl Attempts {
             options.set_timeout(options.timeout_or(TIMEOUT_DEFAULT).min(TIMEOUT_MAX));
         }
         options.begin()?;
-        let reach = if callee.to().is_process() {
-            Reach::Process
-        } else {
-            Reach::Holder
-        };
-        let step = match explorer::with(|explorer| explorer.call_begins(callee.protocol().0)) {
-            Some(delay) => Step::Paused(Box::pin(sleep(delay)), None),
-            None => Step::Due,
-        };
-        Ok(Progress {
-            deadline: deadline_after(Instant::now(), options.timeout()),
-            repeats: Repeats::new(reach, has_id),
-            step,
-            node: None,
-            request: None,
-        })
+        let deadline = deadline_after(Instant::now(), options.timeout());
+        let mut progress = Progress::new(callee.to(), has_id, deadline);
+        if let Some(delay) = explorer::with(|explorer| explorer.call_begins(callee.protocol().0)) {
+            progress.step = Step::Paused(Box::pin(sleep(delay)), None);
+        }
+        Ok(progress)
     }
 
     fn poll_steps(
@@ -210,9 +223,7 @@ impl Attempts {
             };
 
             if let Some(error) = error {
-                callee.reply().cancel();
-                self.exchange.later_reply = None;
-                self.exchange.waiting = None;
+                self.end_attempt(callee);
                 self.exchange.meter.begin_waiting();
                 progress.failed(error)?;
             }
@@ -243,17 +254,39 @@ impl Attempts {
             codec::encode_into(&mut message, &route.node, route.target.creation(), &handle)?;
         } else {
             let id = self.encode_first(callee, &route, &mut message, caller)?;
-            progress.request = Some((id, message.payload.clone()));
+            self.request = Some((id, message.payload.clone()));
         }
 
-        message.payload = progress.wrap(Envelope {
-            protocol: callee.protocol().1,
-            if_exists: self.if_exists,
-            id: None,
-        });
+        message.payload = self.wrap(
+            &progress.repeats,
+            Envelope {
+                protocol: callee.protocol().1,
+                if_exists: self.if_exists,
+                id: None,
+            },
+        );
         let node = progress.node.insert(route.node);
         self.exchange.waiting = node.send_or_wait(&route.target, message)?;
         Ok(())
+    }
+
+    fn end_attempt(&mut self, callee: &mut dyn WrappedCallee) {
+        callee.reply().cancel();
+        self.exchange.later_reply = None;
+        self.exchange.waiting = None;
+    }
+
+    /// Returns the payload of the next attempt.
+    fn wrap(&self, repeats: &Repeats, mut envelope: Envelope) -> Payload {
+        let (id, call) = self.request.as_ref().expect("the request was built");
+        envelope.id = id.map(|mut id| {
+            id.is_alone = repeats.is_alone();
+            if let Origin::Once { is_first, .. } = &mut id.origin {
+                *is_first = repeats.is_first();
+            }
+            id
+        });
+        envelope.wrap(call)
     }
 
     /// Builds the request, encodes it into `message`, and returns its id.
@@ -306,8 +339,26 @@ impl Naming {
 }
 
 impl Progress {
+    fn new(to: &dyn AnyDest, is_repeatable: bool, deadline: Instant) -> Self {
+        let reach = if to.is_process() {
+            Reach::Process
+        } else {
+            Reach::Holder
+        };
+        Self {
+            deadline,
+            repeats: Repeats::new(reach, is_repeatable),
+            step: Step::Due,
+            node: None,
+            is_handled: |_| false,
+        }
+    }
+
     /// Begins the pause after a failed attempt, or returns the error of the call.
     fn failed(&mut self, error: CallError) -> Result<(), CallError> {
+        if (self.is_handled)(&error) {
+            return Err(error);
+        }
         let outside = match &self.node {
             Some(node) => node.extension().map_or(OutsideCauses::NONE, |known| *known),
             None => OutsideCauses::NONE,
@@ -321,26 +372,13 @@ impl Progress {
         Ok(())
     }
 
-    /// Returns the payload of the next attempt.
-    fn wrap(&self, mut envelope: Envelope) -> Payload {
-        let (id, call) = self.request.as_ref().expect("the request was built");
-        envelope.id = id.map(|mut id| {
-            id.is_alone = self.repeats.is_alone();
-            if let Origin::Once { is_first, .. } = &mut id.origin {
-                *is_first = self.repeats.is_first();
-            }
-            id
-        });
-        envelope.wrap(call)
-    }
-
     fn time_left(&self) -> Duration {
         self.deadline.saturating_duration_since(Instant::now())
     }
 }
 
 /// Another handle would fail with the first attempt, and could not be told from the call's own.
-pub(super) fn require_own_handle(message: &Encoded) -> Result<(), CallError> {
+fn require_own_handle(message: &Encoded) -> Result<(), CallError> {
     let cause = "a call with an id or `if_exists` must contain its own reply handle, and no other";
     match message.own_call() {
         Some(_) => Ok(()),

@@ -9,20 +9,18 @@
 
 use std::fmt;
 use std::future::poll_fn;
-use std::task::{Poll, Waker};
+use std::task::Waker;
 use std::time::Duration;
 
-use noex_core::call::{ReplyFuture, deadline_after};
-use noex_core::codec::{self, Payload};
-use noex_core::{CallError, Creation, Encoded, LocalNode, ReplyTo, Wire, effects};
+use noex_core::call::deadline_after;
+use noex_core::{CallError, Encoded, ReplyTo, Wire, codec};
 use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 
-use super::attempts::{TIMEOUT_DEFAULT, require_own_handle};
-use super::envelope::{COMMIT_WAIT, Envelope, PROTOCOL, READING};
-use super::repeats::{Next, OutsideCauses, Reach, Repeats};
+use super::attempts::{Attempts, Finish, TIMEOUT_DEFAULT, WrappedCallee};
+use super::envelope::{COMMIT_WAIT, READING};
 use super::{Absent, CallIfExists};
-use crate::any_dest::Route;
-use crate::calls::{CallOptions, Exchange};
+use crate::any_dest::{AnyDest, Erased, Route};
+use crate::calls::{AnyReply, Build, CallOptions, Exchange, Parts};
 use crate::durable::{BoxFuture, CommitMark, NOT_READ_ONLY, is_durable};
 use crate::entity::EntityDest;
 use crate::request::protocol_of;
@@ -60,13 +58,13 @@ const READ_BURST: Duration = Duration::from_millis(200);
 #[must_use = "a call does nothing unless it is awaited"]
 pub struct Until<'a, S: GenServer, R: Send + 'static, D> {
     to: D,
-    make: Make<'a, S, R>,
+    make: Make<'a, S::Call, R>,
     is_wanted: Box<dyn FnMut(&R) -> bool + Send + 'a>,
     options: CallOptions,
     if_exists: bool,
 }
 
-type Make<'a, S, R> = Box<dyn FnOnce(ReplyTo<R>) -> <S as GenServer>::Call + Send + 'a>;
+type Make<'a, C, R> = Box<dyn FnOnce(ReplyTo<R>) -> C + Send + 'a>;
 
 impl<S: GenServer, R: Send + 'static, D, F> Call<S, R, D, F> {
     /// Makes this call again after each commit of its durable server, until `is_wanted` accepts the
@@ -166,12 +164,16 @@ where
             options.set_timeout(options.timeout_or(TIMEOUT_DEFAULT));
             options.begin()?;
             let deadline = deadline_after(Instant::now(), options.timeout());
-            let asker = Asker {
-                to: &self.to,
-                if_exists: self.if_exists,
+            let to = Erased::<S, dyn Dest<S> + Sync>::new(&self.to);
+            let question = Question {
+                to: &to,
+                server: S::protocol(),
+                protocol: protocol_of::<S>(),
+                parts: Parts::new(Some(self.make)),
+                is_mutating: |call| S::MUTATING_CALLS.contains(&S::call_name(call)),
                 deadline,
             };
-            let waiting = asker.until(Request::Unbuilt(Some(self.make)), self.is_wanted);
+            let waiting = question.until(self.if_exists, self.is_wanted);
             let ended = timeout_at(deadline, waiting).await;
             let outcome = ended.unwrap_or(Err(CallError::Timeout));
             outcome.map_err(|error| options.precise_timeout(error))
@@ -185,37 +187,35 @@ impl<S: GenServer, R: Send + 'static, D> fmt::Debug for Until<'_, S, R, D> {
     }
 }
 
-/// Sends the calls of one wait.
-struct Asker<'a, S> {
-    to: &'a (dyn Dest<S> + Sync),
-    if_exists: bool,
+/// A call of the type `C` that a wait makes: that of the user, or the one for the next mark. The
+/// statistics of calls count neither.
+struct Question<'a, C, R: Send + 'static> {
+    to: &'a (dyn AnyDest + Sync),
+    /// The protocol name of the server.
+    server: &'static str,
+    /// The protocol in the envelope.
+    protocol: u64,
+    parts: Parts<R, Make<'a, C, R>>,
+    is_mutating: fn(&C) -> bool,
     deadline: Instant,
 }
 
-/// The user's call. It is built once, and then sent with a new reply handle each time.
-enum Request<'a, S: GenServer, R: Send + 'static> {
-    Unbuilt(Option<Make<'a, S, R>>),
-    Encoded(Payload),
-}
-
-/// Encodes a call with this reply handle into the message, and returns its payload.
-type Encode<'a, T> =
-    &'a mut (dyn FnMut(ReplyTo<T>, Draft<'_>) -> Result<Payload, CallError> + Send);
-
-/// A message that lacks its call, and the nodes from and to which it goes.
-struct Draft<'a>(&'a mut Encoded, &'a LocalNode, Creation);
-
-impl<S: GenServer> Asker<'_, S> {
-    async fn until<R: Wire>(
+impl<C: Wire, R: Wire> Question<'_, C, R> {
+    async fn until(
         mut self,
-        mut request: Request<'_, S, R>,
+        if_exists: bool,
         mut is_wanted: Box<dyn FnMut(&R) -> bool + Send + '_>,
     ) -> Result<R, CallError> {
+        let mut attempts = Attempts::new(CallOptions::DEFAULT, false);
+        if if_exists {
+            attempts.set_if_exists();
+        }
+
         let mut mark = None;
         let mut pause = POLL_PAUSE_MIN;
         let mut next_read = Instant::now();
         loop {
-            let has_state = match self.read(&mut request).await {
+            let has_state = match self.read(&mut attempts).await {
                 Ok(reply) if is_wanted(&reply) => return Ok(reply),
                 Ok(_) => true,
                 Err(error) if Absent::is_error(&error) => false,
@@ -223,11 +223,11 @@ impl<S: GenServer> Asker<'_, S> {
             };
 
             // A wait must not undo a deletion.
-            self.if_exists = true;
+            attempts.set_if_exists();
 
             let seen = mark.take();
             if has_state {
-                match self.next_mark(seen).await {
+                match next_mark(self.to, self.server, seen, self.deadline).await {
                     Ok(next) => mark = Some(next),
                     Err(CallError::Forwarded(cause)) if *cause == CallError::TooManyEntities => {
                         pause = pause.max(NO_ROOM_PAUSE_MIN);
@@ -255,113 +255,85 @@ impl<S: GenServer> Asker<'_, S> {
         }
     }
 
-    /// Makes the user's call. It only reads, so it is repeated like a call with an id.
-    async fn read<R: Wire>(&self, request: &mut Request<'_, S, R>) -> Result<R, CallError> {
-        let reach = match self.to.is_process() {
-            true => Reach::Process,
-            false => Reach::Holder,
-        };
-        let mut repeats = Repeats::new(reach, true);
-        let mut protocol = protocol_of::<S>() ^ READING;
-        loop {
-            let mut encode = |reply, draft: Draft<'_>| request.encode(reply, draft);
-            let error = match self.ask(protocol, &mut encode).await {
-                Ok(reply) => return Ok(reply),
-                Err(error) if Absent::is_error(&error) => return Err(error),
-                // Another version of the program may not have made the server durable.
-                Err(CallError::WrongServer) if protocol != protocol_of::<S>() => {
-                    protocol = protocol_of::<S>();
-                    continue;
-                }
-                // This is the answer of a host in the last step of its stop.
-                Err(CallError::NoNode) if LocalNode::current().is_some() => CallError::Draining,
-                Err(error) => error,
-            };
-
-            let known = LocalNode::current().and_then(|node| node.extension().map(|known| *known));
-            let outside = known.unwrap_or(OutsideCauses::NONE);
-            match repeats.failed(error, self.time_left(), outside) {
-                Next::Repeat { after } => sleep(after).await,
-                Next::Fail(error) => return Err(error),
-                Next::FailAtDeadline(error) => {
-                    sleep_until(self.deadline).await;
-                    return Err(error);
-                }
-            }
+    /// Makes the user's call, and tells the server that it must only read.
+    async fn read(&mut self, attempts: &mut Attempts) -> Result<R, CallError> {
+        let plain = self.protocol;
+        self.protocol = plain ^ READING;
+        let is_handled = |error: &_| Absent::is_error(error) || *error == CallError::WrongServer;
+        let outcome = self.ask(attempts, is_handled).await;
+        self.protocol = plain;
+        match outcome {
+            // Another version of the program may not have made the server durable.
+            Err(CallError::WrongServer) => self.ask(attempts, Absent::is_error).await,
+            outcome => outcome,
         }
     }
 
-    /// Returns the mark of the server as soon as it differs from `seen`.
-    async fn next_mark(&self, seen: Option<CommitMark>) -> Result<CommitMark, CallError> {
-        let mut encode = |reply, draft: Draft<'_>| draft.encode(&(seen, reply));
-        self.ask(COMMIT_WAIT, &mut encode).await
-    }
-
-    async fn ask<T: Wire>(&self, protocol: u64, encode: Encode<'_, T>) -> Result<T, CallError> {
-        poll_fn(|cx| effects::poll_earlier(cx)).await;
-        let caller = poll_fn(|cx| Poll::Ready(cx.waker().clone())).await;
-        let (mut exchange, reply) = self.send(protocol, encode, &caller)?;
-        let mut reply = Some(reply);
-        poll_fn(|cx| exchange.poll(&mut reply, cx)).await?;
-        exchange.take_reply(&mut reply)
-    }
-
-    fn send<T: Wire>(
-        &self,
-        protocol: u64,
-        encode: Encode<'_, T>,
-        caller: &Waker,
-    ) -> Result<(Exchange, ReplyFuture<T>), CallError> {
-        let Route { edge, node, target } = Route::of(self.to.route_encoded()?);
-        if edge.is_self_call() {
-            return Err(CallError::CallingSelf);
-        }
-        let mut exchange = Exchange::new(CallOptions::DEFAULT, true);
-        exchange.options.set_timeout(self.time_left());
-        let (reply, handle, _guard) = exchange.options.opening(edge, &node, caller).open();
-
-        let mut message = exchange.message(PROTOCOL, self.to.order());
-        let call = encode(handle, Draft(&mut message, &node, target.creation()))?;
-        let envelope = Envelope {
-            protocol,
-            if_exists: self.if_exists,
-            id: None,
+    async fn ask(
+        &mut self,
+        attempts: &mut Attempts,
+        is_handled: fn(&CallError) -> bool,
+    ) -> Result<R, CallError> {
+        attempts.begin_read(self.to, self.deadline, is_handled);
+        let outcome = match poll_fn(|cx| attempts.poll(self, cx)).await {
+            Ok(()) => attempts.exchange.take_reply(&mut self.parts.reply),
+            Err(error) => Err(error),
         };
-        message.payload = envelope.wrap(&call);
-        exchange.waiting = node.send_or_wait(&target, message)?;
-        Ok((exchange, reply))
-    }
-
-    fn time_left(&self) -> Duration {
-        self.deadline.saturating_duration_since(Instant::now())
+        attempts.end_read(self);
+        outcome
     }
 }
 
-impl<S: GenServer, R: Wire> Request<'_, S, R> {
-    fn encode(&mut self, reply: ReplyTo<R>, draft: Draft<'_>) -> Result<Payload, CallError> {
-        let make = match self {
-            // Reply handles are not part of the payload.
-            Self::Encoded(payload) => return draft.encode(&reply).map(|_| payload.clone()),
-            Self::Unbuilt(make) => make.take().ok_or(CallError::ReplyDropped)?,
-        };
-        let call = make(reply);
-        if S::MUTATING_CALLS.contains(&S::call_name(&call)) {
+impl<C: Wire, R: Wire> WrappedCallee for Question<'_, C, R> {
+    fn encode(
+        &mut self,
+        exchange: &mut Exchange,
+        route: &Route,
+        message: &mut Encoded,
+        caller: &Waker,
+        finish: Finish<'_>,
+    ) -> Result<(), CallError> {
+        exchange.is_built = true;
+        let opening = exchange.options.opening(route.edge, &route.node, caller);
+        let (call, _guard) = self.parts.build(opening);
+        if (self.is_mutating)(&call) {
             return Err(CallError::unstorable(NOT_READ_ONLY));
         }
-        let payload = draft.encode(&call)?;
-        *self = Self::Encoded(payload.clone());
-        Ok(payload)
+        codec::encode_into(message, &route.node, route.target.creation(), &call)?;
+        finish(message, &|| unreachable!("a read has no id"));
+        Ok(())
+    }
+
+    fn to(&self) -> &dyn AnyDest {
+        self.to
+    }
+
+    fn reply(&mut self) -> &mut dyn AnyReply {
+        &mut self.parts.reply
+    }
+
+    fn protocol(&self) -> (&'static str, u64) {
+        (self.server, self.protocol)
     }
 }
 
-impl Draft<'_> {
-    fn encode(self, call: &impl Wire) -> Result<Payload, CallError> {
-        let Self(message, node, to) = self;
-        codec::encode_into(message, node, to, call)?;
-        if let Err(error) = require_own_handle(message) {
-            node.fail_calls(message.calls(), &error);
-            return Err(error);
-        }
-        Ok(message.payload.clone())
-    }
+/// Returns the mark of the server as soon as it differs from `seen`. This makes one attempt.
+async fn next_mark(
+    to: &(dyn AnyDest + Sync),
+    server: &'static str,
+    seen: Option<CommitMark>,
+    deadline: Instant,
+) -> Result<CommitMark, CallError> {
+    let make: Make<'_, _, CommitMark> = Box::new(move |reply| (seen, reply));
+    let mut question = Question {
+        to,
+        server,
+        protocol: COMMIT_WAIT,
+        parts: Parts::new(Some(make)),
+        is_mutating: |_| false,
+        deadline,
+    };
+    let mut attempts = Attempts::new(CallOptions::DEFAULT, false);
+    attempts.set_if_exists();
+    question.ask(&mut attempts, |_| true).await
 }
