@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use noex_core::{LocalNode, Pid};
 use noex_gen_server::Start;
 use noex_supervisor::ChildSpec;
 use noex_supervisor::parts::PlacedSpec;
@@ -18,9 +19,17 @@ pub struct DistributedSupervisorBuilder {
     name: Arc<str>,
     min_hosts: usize,
     moves_all: bool,
-    /// Only the supervisors of jobs have one.
-    pub(crate) notice: Option<Notice>,
+    pub(crate) workers: Option<Workers>,
     children: Vec<PlacedSpec>,
+}
+
+/// Declares that the children are *workers*: servers of noex itself, which run empty when they are
+/// asked to. Users don't know of them, so no log line should name one without need.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Workers {
+    pub(crate) notice: Notice,
+    /// Logs that a worker of this node has lost its name to another process.
+    pub(crate) report_conflict: fn(&LocalNode, Pid),
 }
 
 impl DistributedSupervisor {
@@ -30,7 +39,7 @@ impl DistributedSupervisor {
             name: name.into(),
             min_hosts: 1,
             moves_all: false,
-            notice: None,
+            workers: None,
             children: Vec::new(),
         }
     }
@@ -89,10 +98,19 @@ impl DistributedSupervisorBuilder {
             min_hosts: self.min_hosts,
             rebalances: self.moves_all || has_movable,
             batch_size: usize::MAX,
-            notice: self.notice,
+            notice: self.workers.map(|workers| workers.notice),
+            // With more hosts than workers, one host would otherwise keep all of them.
+            share_min: usize::from(self.workers.is_some()),
         };
         start_host(Arc::clone(&self.name), settings, move |node, host| {
-            let children = Children::new(node, host, self.name, self.children, self.moves_all)?;
+            let children = Children::new(
+                node,
+                host,
+                self.name,
+                self.children,
+                self.moves_all,
+                self.workers,
+            )?;
             Ok(Box::new(children))
         })
     }

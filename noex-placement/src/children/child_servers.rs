@@ -16,7 +16,7 @@ use noex_supervisor::parts::{FailedStart, PlacedSpec, Tasks, stop_child_with, st
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinSet;
 
-use super::job_conflicts::report_conflict;
+use super::builder::Workers;
 use super::kept::report_dropped;
 use super::local_child::{Arrival, LocalChild};
 use super::route_children;
@@ -24,8 +24,7 @@ use super::starting::{StartOutcome, Starting};
 use super::stopping::{Next, Stopping};
 use super::table::courier_of;
 use crate::host::{
-    AnyState, Cause, Change, Decoded, Done, End, Fate, ItemEnded, Leaving, Packed, Servers,
-    Vacated, runs_jobs,
+    AnyState, Cause, Change, Decoded, Done, End, Fate, ItemEnded, Leaving, Packed, Servers, Vacated,
 };
 use crate::log_target::CHILDREN as LOG;
 use crate::plan::ItemId;
@@ -41,6 +40,7 @@ pub(super) struct Children {
     supervisor: Arc<str>,
     /// Whether rebalancing also moves children that lose their state in a move.
     moves_all: bool,
+    workers: Option<Workers>,
     specs: BTreeMap<ItemId, PlacedSpec>,
     servers: BTreeMap<ItemId, Server>,
     locals: BTreeMap<ItemId, LocalChild>,
@@ -85,6 +85,7 @@ impl Children {
         supervisor: Arc<str>,
         children: Vec<PlacedSpec>,
         moves_all: bool,
+        workers: Option<Workers>,
     ) -> Result<Self, ExitReason> {
         let mut specs = BTreeMap::new();
         for child in children {
@@ -112,6 +113,7 @@ impl Children {
             host,
             supervisor,
             moves_all,
+            workers,
             specs,
             servers: BTreeMap::new(),
             locals: BTreeMap::new(),
@@ -433,6 +435,10 @@ impl Servers for Children {
         self.is_stopping = true;
     }
 
+    fn are_workers(&self) -> bool {
+        self.workers.is_some()
+    }
+
     fn vacate(&mut self, item: &ItemId, urgency: Urgency, leaving: Option<Leaving>) {
         if let Some(leaving) = &leaving {
             self.leaving = Some(leaving.downgrade());
@@ -541,8 +547,10 @@ impl Servers for Children {
                 target: LOG, supervisor = %Escaped(&supervisor), count, children,
                 "took over children from another node"
             ),
-            Change::Lost(winner) if runs_jobs(supervisor) => report_conflict(&self.node, winner),
             Change::Lost(winner) => {
+                if let Some(workers) = self.workers {
+                    return (workers.report_conflict)(&self.node, winner);
+                }
                 let child = children;
                 let winner_node = self.node.node_of(winner.creation());
                 report!(

@@ -7,7 +7,9 @@ mod stopping;
 mod local_child;
 mod table;
 mod kept;
-mod job_conflicts;
 
 pub use builder::DistributedSupervisorBuilder;
 pub use table::route_children;
+
+#[cfg(feature = "entities")]
+pub(crate) use builder::Workers;

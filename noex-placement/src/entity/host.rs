@@ -158,6 +158,7 @@ impl AnyHost {
     fn start(self) -> Start<DistributedSupervisor> {
         let settings = Settings {
             notice: None,
+            share_min: 0,
             min_hosts: self.min_hosts,
             rebalances: true,
             batch_size: BATCH_SIZE,

@@ -16,6 +16,8 @@ use noex_supervisor::ChildSpec;
 use tokio::sync::Semaphore;
 use tokio::time::sleep;
 
+use super::job_conflicts::report_conflict;
+use crate::children::Workers;
 use crate::log_target::CHILDREN;
 use crate::plan::Notice;
 use crate::{DistributedSupervisor, DistributedSupervisorBuilder};
@@ -71,9 +73,13 @@ pub(super) fn start_queues(
     for ((name, is_spread), children) in supervisors {
         let mut builder = DistributedSupervisor::builder(name).children(children);
         // While such a queue runs empty, the others use its places, so it can take its time.
-        builder.notice = Some(Notice {
+        let notice = Notice {
             time: VACATE_TIME,
             insists: is_spread,
+        };
+        builder.workers = Some(Workers {
+            notice,
+            report_conflict,
         });
         let supervise = supervise(node.clone(), host, owner, builder.rebalance());
         // The task ends with the host.

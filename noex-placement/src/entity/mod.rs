@@ -42,6 +42,7 @@ mod renamed;
 mod job;
 mod job_call;
 mod job_queues;
+mod job_conflicts;
 
 pub use entity_ref::EntityRef;
 pub use entity_type::Entity;

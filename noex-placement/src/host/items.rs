@@ -10,7 +10,7 @@ use noex_registry::{ItemEvent, ItemHolder};
 
 use super::client::DistributedChildInfo;
 use super::server::{DistributedSupervisor, Role};
-use super::servers::{Cause, Change, Fate, ItemEnded, runs_jobs};
+use super::servers::{Cause, Change, Fate, ItemEnded};
 use crate::clock::now;
 use crate::log_target::HOST as LOG;
 use crate::plan::{Input, ItemId};
@@ -180,7 +180,7 @@ impl DistributedSupervisor {
             }
             // The line about the cause, such as a lost lease, is all that users need.
             (Cause::Exited(_, reason), _)
-                if runs_jobs(supervisor) && Blame::of(&reason) == Blame::Eviction =>
+                if self.servers.are_workers() && Blame::of(&reason) == Blame::Eviction =>
             {
                 let kind = match restart_in {
                     Some(_) => EventKind::ChildBacksOff,

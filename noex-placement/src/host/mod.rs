@@ -35,8 +35,7 @@ pub use transfers::StateChunk;
 
 pub(crate) use server::start_host;
 pub(crate) use servers::{
-    AnyState, Cause, Change, Decoded, Done, End, Fate, ItemEnded, Leaving, Packed, Servers,
-    Vacated, runs_jobs,
+    AnyState, Cause, Change, Decoded, Done, End, Fate, ItemEnded, Leaving, Packed, Servers, Vacated,
 };
 #[cfg(feature = "entities")]
 pub(crate) use {server::local_name, servers::PassOn};

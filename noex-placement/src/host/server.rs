@@ -137,7 +137,7 @@ pub(super) enum Posted {
     Offer(OwnOffer, Progress),
     /// The node stops, and other hosts hand over their items first.
     AwaitTurn,
-    /// The node stops, and each of these queues of jobs moves when it has run empty.
+    /// The node stops, and each worker moves when it has run empty.
     Vacate(Leaving),
     /// The node must stop soon.
     Hurry,
@@ -292,6 +292,7 @@ impl DistributedSupervisor {
                 Posted::Offer(offer, progress) => self.continue_offer(offer, progress, cx),
                 Posted::KeepTheRest => self.handle(Input::KeepTheRest, cx),
                 Posted::AwaitTurn => self.begin_to_stop(Input::AwaitTurn, cx),
+                Posted::Vacate(_) if !self.servers.are_workers() => {}
                 Posted::Vacate(leaving) => {
                     self.begin_to_stop(Input::AwaitTurn, cx);
                     for item in self.servers.items() {

@@ -10,7 +10,7 @@ use std::pin::Pin;
 use bytes::Bytes;
 use noex_core::mailbox::Info;
 use noex_core::{CallError, Creation, ExitReason, LocalNode, Pid};
-use noex_durable::{States, Store, Urgency, job_function_of};
+use noex_durable::{States, Store, Urgency};
 use tokio::sync::mpsc;
 
 use crate::plan::ItemId;
@@ -27,11 +27,6 @@ pub(crate) type AnyState = Box<dyn Any + Send>;
 
 /// Its receiver is closed when all servers of a node that stops have run empty.
 pub(crate) type Leaving = mpsc::Sender<Infallible>;
-
-/// Returns `true` if the children of the supervisor with this `name` are queues of jobs.
-pub(crate) fn runs_jobs(name: &str) -> bool {
-    job_function_of(name).is_some()
-}
 
 /// Runs the items that a host owns: the children of a distributed supervisor, or the slots of an
 /// entity type. An implementation must post one [`ItemEnded`] to the host for each item that it
@@ -80,6 +75,11 @@ pub(crate) trait Servers: Debug + Send {
 
     /// Called before the items are handed over, because the node stops.
     fn begin_to_stop(&mut self);
+
+    /// Returns `true` for servers of noex itself, which can [run empty](Self::vacate).
+    fn are_workers(&self) -> bool {
+        false
+    }
 
     /// Asks the server of an item to run empty. It posts [`Vacated`] if it does.
     fn vacate(&mut self, _item: &ItemId, _urgency: Urgency, _leaving: Option<Leaving>) {}

@@ -11,7 +11,7 @@ use tokio::sync::mpsc;
 use tokio::time::{Instant, timeout, timeout_at};
 
 use super::server::Posted;
-use super::{DistributedSupervisor, DistributedSupervisorCall, runs_jobs};
+use super::{DistributedSupervisor, DistributedSupervisorCall};
 use crate::log_target::HOST as LOG;
 
 /// How many hosts begin to hand over their items together.
@@ -43,16 +43,12 @@ pub async fn hand_over_by(node: &LocalNode, deadline: Instant) -> bool {
     handover.await
 }
 
-/// Lets no job begin on `node` any more, and waits until each attempt has stored its next step.
-/// Each queue moves to another node as soon as it is empty.
+/// Asks the workers of `node` to run empty after their next step, and waits for that. Each moves to
+/// another node as soon as it is empty.
 #[doc(hidden)]
 pub async fn finish_steps(node: &LocalNode) {
     let (leaving, mut left) = mpsc::channel(1);
-    for (name, host) in DistributedSupervisor::all(node) {
-        if runs_jobs(&name) {
-            Posted::Vacate(leaving.clone()).post(node, host.pid());
-        }
-    }
+    post_to_hosts(node, || Posted::Vacate(leaving.clone()));
     drop(leaving);
     left.recv().await;
 }
@@ -97,7 +93,7 @@ async fn hand_over(node: &LocalNode, limit: Duration) -> bool {
     failures.is_empty()
 }
 
-fn post_to_hosts(node: &LocalNode, posted: fn() -> Posted) {
+fn post_to_hosts(node: &LocalNode, posted: impl Fn() -> Posted) {
     for host in DistributedSupervisor::all(node).into_values() {
         posted().post(node, host.pid());
     }

@@ -157,11 +157,6 @@ impl Placement {
     /// Returns how many items each host should have at least.
     fn share(&self) -> usize {
         let share = self.items.len() / self.hosts.len();
-        // With more hosts than queues of jobs, one host would otherwise keep all of them.
-        if self.settings.notice.is_some() {
-            share.max(1)
-        } else {
-            share
-        }
+        share.max(self.settings.share_min)
     }
 }

@@ -24,6 +24,8 @@ pub(crate) struct Settings {
     pub batch_size: usize,
     /// Set if the servers are [asked](Output::Vacate) before they move for balance.
     pub notice: Option<Notice>,
+    /// How many items a host asks for even if there are fewer items than hosts.
+    pub share_min: usize,
 }
 
 #[derive(Debug, Clone, Copy)]

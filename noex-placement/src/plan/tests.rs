@@ -14,6 +14,7 @@ const ME: u64 = 1;
 
 const SETTINGS: Settings = Settings {
     notice: None,
+    share_min: 0,
     min_hosts: 1,
     rebalances: false,
     batch_size: usize::MAX,
