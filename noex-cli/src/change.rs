@@ -8,6 +8,7 @@ use noex_core::setting::variable;
 use noex_durable::backend::Backend;
 use noex_durable::backend::auxiliary_tables::Verdict;
 use noex_durable::{MessageFilter, Operator, Selection, StoreError, Tally, job_function_of};
+use noex_store::OpenError;
 use tokio::runtime::Builder;
 
 use crate::messages::{no_match, now, unknown_kind};
@@ -130,9 +131,10 @@ pub(crate) fn confirm(is_confirmed: bool, action: &str) -> Outcome<()> {
 }
 
 pub(crate) async fn open_to_change(store: &str) -> Outcome<Arc<dyn Backend>> {
-    match noex_store::open(store).await {
-        Err(error) if is_locked(&error) => Err(LOCKED.into()),
-        opened => Ok(opened?),
+    match noex_store::try_open(store).await {
+        Err(OpenError::InUse(_)) => Err(LOCKED.into()),
+        Err(OpenError::Other(error)) => Err(error.into()),
+        Ok(backend) => Ok(backend),
     }
 }
 
@@ -184,8 +186,4 @@ async fn apply(
         Verdict::Retry => selection.retry().await,
         Verdict::Discard | Verdict::GiveUp => selection.discard().await,
     }
-}
-
-fn is_locked(error: &StoreError) -> bool {
-    error.to_string().contains("has this file open")
 }

@@ -20,4 +20,4 @@ mod postgres;
 mod copy;
 
 pub use copy::{CopyError, Progress, Step, backup, copy};
-pub use open::{host_addrs, open, open_to_read, set_patches};
+pub use open::{OpenError, host_addrs, open, open_to_read, set_patches, try_open};

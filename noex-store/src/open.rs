@@ -21,6 +21,28 @@ pub(crate) enum IfMissing<'a> {
     Fail,
 }
 
+/// Why a store was not opened.
+#[derive(Debug)]
+#[expect(clippy::exhaustive_enums, reason = "only `noex store` uses it")]
+pub enum OpenError {
+    /// Another process has locked the file.
+    InUse(StoreError),
+    /// Any other cause.
+    Other(StoreError),
+}
+
+impl From<StoreError> for OpenError {
+    fn from(error: StoreError) -> Self {
+        Self::Other(error)
+    }
+}
+
+impl From<OpenError> for StoreError {
+    fn from((OpenError::InUse(error) | OpenError::Other(error)): OpenError) -> Self {
+        error
+    }
+}
+
 /// Opens the store at `file:path` or `postgres://…`, and creates its file or tables if necessary.
 ///
 /// An address of PostgreSQL is read as `psql` reads it, and can also be `host=… dbname=…`.
@@ -30,6 +52,14 @@ pub(crate) enum IfMissing<'a> {
 /// [`StoreError::Invalid`], [`StoreError::Unavailable`] or [`StoreError::Damaged`]. Error messages
 /// never include the full URL, because it can contain a password.
 pub async fn open(url: &str) -> Result<Arc<dyn Backend>, StoreError> {
+    Ok(try_open(url).await?)
+}
+
+/// Like [`open`], for a caller that must know whether the store is in use.
+///
+/// # Errors
+/// Those of `open`, with their cause.
+pub async fn try_open(url: &str) -> Result<Arc<dyn Backend>, OpenError> {
     let store: Arc<dyn Backend> = match file_of(url) {
         Some(path) => Arc::new(FileStore::open(path).await?),
         None => open_database(url, IfMissing::Create).await?,

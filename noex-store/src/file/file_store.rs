@@ -15,6 +15,7 @@ use super::access;
 use super::auxiliary::{Client, Gate, Readers};
 use super::owner::Owner;
 use super::tables::Tables;
+use crate::OpenError;
 use crate::portable::{AuxiliaryRow, AuxiliaryTable, Portable};
 
 /// A backend that runs its requests on a dedicated thread, which owns the file. The thread ends
@@ -26,14 +27,14 @@ pub(crate) struct FileStore {
 }
 
 impl FileStore {
-    pub(crate) async fn open(path: PathBuf) -> Result<Self, StoreError> {
+    pub(crate) async fn open(path: PathBuf) -> Result<Self, OpenError> {
         tracing::info!(?path, "opening the store");
         Self::start(path, None).await
     }
 
     /// Opens the target of a copy. If the file is missing, it is created with the row `mark`.
     pub(crate) async fn open_target(path: PathBuf, mark: Row) -> Result<Self, StoreError> {
-        Self::start(path, Some(mark)).await
+        Ok(Self::start(path, Some(mark)).await?)
     }
 
     /// Takes all permissions from the group and from other users.
@@ -42,7 +43,7 @@ impl FileStore {
         access::make_private(path).map_err(failed)
     }
 
-    async fn start(path: PathBuf, copy_mark: Option<Row>) -> Result<Self, StoreError> {
+    async fn start(path: PathBuf, copy_mark: Option<Row>) -> Result<Self, OpenError> {
         let gate = Gate::default();
         let (owner, id) = Owner::start(path, copy_mark, gate.clone()).await?;
         let auxiliary = Client::Running(owner.clone(), Readers::new(gate));

@@ -15,6 +15,7 @@ use super::auxiliary::Gate;
 use super::staged_file::StagedFile;
 use super::tables::Tables;
 use super::verified_file::VerifiedFile;
+use crate::OpenError;
 use crate::schema::NewerSchema;
 
 /// The size of redb's cache, in bytes. It is mostly needed for the index, because running servers
@@ -26,8 +27,9 @@ pub(super) const CACHE_SIZE: usize = 64 << 20;
 const LOCK_ATTEMPTS: u32 = 100;
 const LOCK_RETRY_DELAY: Duration = Duration::from_millis(10);
 
-const IN_USE: &str =
-    "another node has this file open, or `noex store` has; several nodes need PostgreSQL";
+#[derive(Debug, thiserror::Error)]
+#[error("another node has this file open, or `noex store` has; several nodes need PostgreSQL")]
+struct InUse;
 
 /// The database file, with an exclusive lock. This type holds the lock instead of redb, so that no
 /// other node can lock the file while the database is reopened after an error.
@@ -45,7 +47,7 @@ pub(super) struct LockedFile {
 impl LockedFile {
     /// Returns the file, and the id of its store. `copy_mark` is set for the target of a copy: a
     /// new file then has this row from the start. Only its owner can read a new file.
-    pub(super) fn open(path: &Path, copy_mark: Option<&Row>) -> Result<(Self, u64), StoreError> {
+    pub(super) fn open(path: &Path, copy_mark: Option<&Row>) -> Result<(Self, u64), OpenError> {
         let open = || {
             if is_missing(path) {
                 create(path, copy_mark)?;
@@ -53,12 +55,17 @@ impl LockedFile {
             let mut file = Self::lock(File::options().read(true).write(true), path)?;
             // The other node may have compacted the store while this node waited for the old file.
             if !access::is_at(&file.file, path)? {
-                return Err(io::Error::other(IN_USE).into());
+                return Err(io::Error::other(InUse).into());
             }
             let id = file.with_tables(|tables| Ok(tables.id()))?;
             Ok((file, id))
         };
-        open().map_err(|error| store_error(path, error))
+        open().map_err(|error| match &error {
+            Error::Io(cause) if has_cause::<InUse>(cause) => {
+                OpenError::InUse(store_error(path, error))
+            }
+            _ => OpenError::Other(store_error(path, error)),
+        })
     }
 
     /// Creates an empty store next to this file, with the same owner and permissions.
@@ -154,7 +161,7 @@ impl LockedFile {
                 Err(TryLockError::Error(error)) => return Err(error),
             }
         }
-        Err(io::Error::other(IN_USE))
+        Err(io::Error::other(InUse))
     }
 
     /// Destroys the header of a file that was replaced. A node of an earlier release that waits for
@@ -236,11 +243,7 @@ fn sync_folder(path: &Path) -> io::Result<()> {
 pub(super) fn store_error(path: &Path, error: Error) -> StoreError {
     let path = path.display();
     let reason = match error {
-        Error::Io(error)
-            if error
-                .get_ref()
-                .is_some_and(|inner| inner.is::<NewerSchema>()) =>
-        {
+        Error::Io(error) if has_cause::<NewerSchema>(&error) => {
             return StoreError::Invalid(format!("{path}: {error}"));
         }
         Error::Io(error) => match error.kind() {
@@ -253,4 +256,8 @@ pub(super) fn store_error(path: &Path, error: Error) -> StoreError {
     StoreError::Damaged(format!(
         "{path}: {reason}; restore a backup, or move the file away to start with an empty store"
     ))
+}
+
+fn has_cause<E: std::error::Error + 'static>(error: &io::Error) -> bool {
+    matches!(error.get_ref(), Some(cause) if cause.is::<E>())
 }

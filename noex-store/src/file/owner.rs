@@ -17,6 +17,7 @@ use super::auxiliary::Gate;
 use super::compactor::Compactor;
 use super::locked_file::LockedFile;
 use super::tables::{Edited, Tables};
+use crate::OpenError;
 
 const QUEUE_CAPACITY: usize = 64;
 
@@ -40,7 +41,7 @@ impl Owner {
         path: PathBuf,
         copy_mark: Option<Row>,
         gate: Gate,
-    ) -> Result<(Self, u64), StoreError> {
+    ) -> Result<(Self, u64), OpenError> {
         let (requests, mut rx) = mpsc::channel(QUEUE_CAPACITY);
         let (opened, id) = oneshot::channel();
 
@@ -50,7 +51,7 @@ impl Owner {
             let timers = Builder::new_current_thread()
                 .enable_time()
                 .build()
-                .map_err(|error| StoreError::Unavailable(error.to_string()));
+                .map_err(|error| OpenError::Other(StoreError::Unavailable(error.to_string())));
             match timers
                 .and_then(|timers| Ok((timers, LockedFile::open(&path, copy_mark.as_ref())?)))
             {
