@@ -16,7 +16,7 @@ use crate::entity::{AnyEntity, answer_locate};
 use crate::moving::StopRequest;
 use crate::pending_work::{Due, LazyWork, Message};
 use crate::request::protocol_of;
-use crate::task::Turn;
+use crate::task::StreamItem;
 use crate::traced::Traced;
 use crate::wrapped::{self, COMMIT_WAIT, Envelope, READING};
 
@@ -142,8 +142,8 @@ impl<'a> Intake<'a> {
         {
             return next;
         }
-        let posted = match posted.downcast::<Turn>() {
-            Ok(turn) => return self.take_stream_turn(turn),
+        let posted = match posted.downcast::<StreamItem>() {
+            Ok(streamed) => return self.take_stream_item(streamed),
             Err(other) => other,
         };
         match posted.downcast::<StopRequest>() {
@@ -156,9 +156,9 @@ impl<'a> Intake<'a> {
     }
 
     /// Takes the item of an attached stream, or lets the stream go on. Only the item is a message.
-    fn take_stream_turn(&self, mut turn: Box<Turn>) -> Next {
-        if let Some(item) = turn.item.take() {
-            self.work.get_or_create().keep_turn(turn);
+    fn take_stream_item(&self, mut streamed: Box<StreamItem>) -> Next {
+        if let Some(item) = streamed.item.take() {
+            self.work.get_or_create().keep_streamed(streamed);
             return Next::Info(Info::Other(item), None);
         }
 
@@ -166,7 +166,7 @@ impl<'a> Intake<'a> {
         if self.is_durable {
             self.keeper().change(Change::ReadOnly);
         }
-        turn.grant();
+        streamed.grant();
         Next::Nothing
     }
 

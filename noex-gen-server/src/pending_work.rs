@@ -18,7 +18,7 @@ use tokio::time::Instant;
 use crate::GenServer;
 use crate::durable::Keeper;
 use crate::ending::Seat;
-use crate::task::{OwnTasks, Turn};
+use crate::task::{OwnTasks, StreamItem};
 use crate::traced::Traced;
 
 /// Work that a server has scheduled for itself: timers, values for `handle_continue`, the idle
@@ -45,8 +45,8 @@ struct State {
     is_asked_to_stop: bool,
     /// Only set for a distributed child.
     seat: Option<Seat>,
-    /// The turn of the stream whose item is being handled.
-    turn: Option<Box<Turn>>,
+    /// The item of a stream that is being handled.
+    streamed: Option<Box<StreamItem>>,
 }
 
 /// The message that a timer delivers to its server.
@@ -154,7 +154,7 @@ impl Default for PendingWork {
             hibernate: false,
             is_asked_to_stop: false,
             seat: None,
-            turn: None,
+            streamed: None,
         };
         Self {
             pending: AtomicBool::new(false),
@@ -244,14 +244,14 @@ impl PendingWork {
         self.state.lock().is_asked_to_stop
     }
 
-    pub(crate) fn keep_turn(&self, turn: Box<Turn>) {
-        self.state.lock().turn = Some(turn);
+    pub(crate) fn keep_streamed(&self, streamed: Box<StreamItem>) {
+        self.state.lock().streamed = Some(streamed);
         self.pending.store(true, Ordering::Relaxed);
     }
 
     /// Returns the name of its type while the first item of a stream is being handled.
     pub(crate) fn first_item_type(&self) -> Option<&'static str> {
-        self.state.lock().turn.as_ref()?.item_type
+        self.state.lock().streamed.as_ref()?.item_type
     }
 
     pub(crate) fn set_seat(&self, seat: Seat) {
@@ -287,8 +287,8 @@ impl PendingWork {
         if !state.continuations.is_empty() {
             return false;
         }
-        if let Some(turn) = state.turn.take() {
-            node.post(owner, Info::Other(turn));
+        if let Some(streamed) = state.streamed.take() {
+            node.post(owner, Info::Other(streamed));
         }
         if let Some(idle) = &mut state.idle
             && std::mem::replace(&mut idle.is_message, true)

@@ -15,7 +15,7 @@ use tokio::time::Instant;
 
 use crate::ItemRouter;
 use crate::driver::Driver;
-use crate::proto::{Clocks, Input, Turn, is_valid_name};
+use crate::proto::{Clocks, Input, Prospect, is_valid_name};
 use crate::published::{Published, PublishedName, Stats};
 use crate::server::{Connected, NAME, RegistryServer};
 use crate::{ClaimHistory, ItemHolder, ItemObserver};
@@ -304,9 +304,9 @@ impl Registry {
         self.published.wait_for_members(group, count).await
     }
 
-    /// Returns the turn of the standby that has made the reservation `own`, if any.
-    pub(crate) fn turn(&self, name: &str, own: Option<ClaimHistory>) -> Turn {
-        self.driver.lock().machine().turn(name, own)
+    /// Returns the prospect of the standby that has made the reservation `own`, if any.
+    pub(crate) fn prospect(&self, name: &str, own: Option<ClaimHistory>) -> Prospect {
+        self.driver.lock().machine().prospect(name, own)
     }
 
     /// Reserves a name for a standby. Returns `None` if the name is taken.

@@ -10,7 +10,7 @@ use parking_lot::Mutex;
 use tokio::time::timeout;
 
 use crate::Registry;
-use crate::proto::{ClaimHistory, Input, Turn, is_node_pid};
+use crate::proto::{ClaimHistory, Input, Prospect, is_node_pid};
 
 /// How long a process that takes over a name waits for the previous holder to end. This is less
 /// than the default time-out of a call (5 s), because calls to the name are waiting too, and the
@@ -88,17 +88,17 @@ impl Standby {
     /// last holder.
     fn step(&self, ended: Pid) -> Option<Outcome> {
         let mut reservation = self.reservation.lock();
-        match self.registry.turn(&self.name, *reservation) {
-            Turn::Granted => Some(Outcome::Granted),
-            Turn::Held(holder) if self.registry.whereis(&self.name) == Some(holder) => {
+        match self.registry.prospect(&self.name, *reservation) {
+            Prospect::Granted => Some(Outcome::Granted),
+            Prospect::Held(holder) if self.registry.whereis(&self.name) == Some(holder) => {
                 Some(Outcome::TakenBy(holder))
             }
-            Turn::Offered(holder) if holder != ended => Some(Outcome::TakenBy(holder)),
-            Turn::Free | Turn::Offered(_) => {
+            Prospect::Offered(holder) if holder != ended => Some(Outcome::TakenBy(holder)),
+            Prospect::Free | Prospect::Offered(_) => {
                 *reservation = self.registry.reserve(&self.name);
                 None
             }
-            Turn::Held(_) | Turn::Undecided => None,
+            Prospect::Held(_) | Prospect::Undecided => None,
         }
     }
 }

@@ -47,9 +47,9 @@ pub(super) struct Feeds {
     last_id: FollowerId,
     outputs: VecDeque<Output>,
     /// The logs of which a follower may need a page.
-    pages: Turns,
+    pages: KeyQueue,
     /// The logs of which the end is to be read, now and later.
-    ends: Turns,
+    ends: KeyQueue,
     joined: VecDeque<(Instant, Key)>,
     next_poll: Option<Instant>,
     paused_until: Option<Instant>,
@@ -61,7 +61,7 @@ pub(super) struct Feeds {
 
 /// A queue without duplicates.
 #[derive(Debug, Default)]
-struct Turns {
+struct KeyQueue {
     order: VecDeque<Key>,
     keys: BTreeSet<Key>,
 }
@@ -72,8 +72,8 @@ impl Feeds {
             feeds: BTreeMap::new(),
             last_id: 0,
             outputs: VecDeque::new(),
-            pages: Turns::default(),
-            ends: Turns::default(),
+            pages: KeyQueue::default(),
+            ends: KeyQueue::default(),
             joined: VecDeque::new(),
             next_poll: None,
             paused_until: None,
@@ -225,7 +225,7 @@ impl Feeds {
     }
 }
 
-impl Turns {
+impl KeyQueue {
     fn push(&mut self, key: &Key) {
         if self.keys.insert(key.clone()) {
             self.order.push_back(key.clone());

@@ -17,8 +17,8 @@ use crate::leases::LEAD_TIME;
 pub(crate) enum Output {
     /// Read a page, with the lanes after this one, and pass it to `handle_page`.
     Read(Option<Lane>),
-    /// Call `handle_turn` and `take` after the messages that are in the mailbox now.
-    Turn,
+    /// Call `handle_resume` and `take` after the messages that are in the mailbox now.
+    Resume,
     /// Call `handle_timeout` at this time.
     RingAt(StoredTime),
 }
@@ -72,7 +72,7 @@ pub(crate) struct Intake {
     stored: Version,
     /// Whether the store may have due rows that the last read has not returned.
     has_more: bool,
-    has_turn: bool,
+    is_resuming: bool,
     /// Whether the last row was counted, and so gets a commit to itself.
     is_retrying: bool,
     /// Whether this server has stored the handling of a row.
@@ -109,7 +109,7 @@ impl Intake {
             queued,
             stored,
             has_more: false,
-            has_turn: false,
+            is_resuming: false,
             is_retrying: false,
             has_progressed: false,
             changed: BTreeMap::new(),
@@ -131,8 +131,8 @@ impl Intake {
         self.has_more = true;
     }
 
-    pub(crate) const fn handle_turn(&mut self) {
-        self.has_turn = false;
+    pub(crate) const fn handle_resume(&mut self) {
+        self.is_resuming = false;
     }
 
     /// Records that the shell reads the first page by itself.
@@ -285,9 +285,9 @@ impl Intake {
                 Some(Output::Read(self.bookmark.after.clone()))
             }
             // The calls that arrive during the handler of a row go before the next one.
-            Phase::Handling(_) if !self.has_turn && !self.is_handling() => {
-                self.has_turn = true;
-                Some(Output::Turn)
+            Phase::Handling(_) if !self.is_resuming && !self.is_handling() => {
+                self.is_resuming = true;
+                Some(Output::Resume)
             }
             _ if mem::take(&mut self.is_ring_new) => self.ring_at.map(Output::RingAt),
             _ => None,

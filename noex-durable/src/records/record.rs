@@ -363,7 +363,7 @@ impl Keeper for Record {
         let wait = state.wait();
         drop(state);
         if has_page {
-            PostShell(self).queue_turn();
+            PostShell(self).queue_resume();
         }
         if wait == Wait::Commits {
             ready!(self.effects.poll_released(cx));

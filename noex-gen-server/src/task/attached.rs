@@ -39,11 +39,12 @@ impl<S: GenServer> Context<S> {
         self.spawn(async move {
             let mut stream = pin!(stream);
             let mut item_type = Some(type_name::<T>());
-            let mut granted = Turn::request(&node, server, None, None);
+            let mut granted = StreamItem::request(&node, server, None, None);
             while granted.await.is_ok()
                 && let Some(item) = poll_fn(|cx| stream.as_mut().poll_next(cx)).await
             {
-                granted = Turn::request(&node, server, Some(Box::new(item)), item_type.take());
+                granted =
+                    StreamItem::request(&node, server, Some(Box::new(item)), item_type.take());
             }
         })
     }
@@ -51,14 +52,14 @@ impl<S: GenServer> Context<S> {
 
 /// An item of a stream, and the request to take the next one. After the item was handled, the request
 /// is queued again, so that the messages that have arrived meanwhile come first.
-pub(crate) struct Turn {
+pub(crate) struct StreamItem {
     pub(crate) item: Option<Box<dyn Any + Send>>,
     /// For the warning that no handler takes the items. Only the first item has it.
     pub(crate) item_type: Option<&'static str>,
     tx: oneshot::Sender<()>,
 }
 
-impl Turn {
+impl StreamItem {
     fn request(
         node: &LocalNode,
         server: Pid,
@@ -66,12 +67,12 @@ impl Turn {
         item_type: Option<&'static str>,
     ) -> oneshot::Receiver<()> {
         let (tx, granted) = oneshot::channel();
-        let turn = Self {
+        let streamed = Self {
             item,
             item_type,
             tx,
         };
-        node.post(server, Info::Other(Box::new(turn)));
+        node.post(server, Info::Other(Box::new(streamed)));
         granted
     }
 

@@ -9,5 +9,5 @@ pub use stream::TaskStream;
 pub use stream::{await_many, yield_many};
 pub use task_ref::{Task, TaskRef};
 
-pub(crate) use attached::Turn;
+pub(crate) use attached::StreamItem;
 pub(crate) use own_tasks::OwnTasks;

@@ -7,7 +7,7 @@ use std::time::Duration;
 use noex_core::{Creation, Pid};
 
 use super::message::Confirm;
-use super::{ClaimHistory, HandedOver, Input, ItemEvent, Machine, Message, Now, Output, Turn};
+use super::{ClaimHistory, HandedOver, Input, ItemEvent, Machine, Message, Now, Output, Prospect};
 
 const ITEM: &str = "entity:cart/7";
 
@@ -324,9 +324,9 @@ fn a_reserved_name_can_only_be_registered_on_its_node_until_it_is_cancelled() {
     };
     net.input(1, Input::Reserve { name: name.clone() });
     let own = net.machines[&1].reservation(ITEM);
-    assert_eq!(net.machines[&1].turn(ITEM, own), Turn::Undecided);
+    assert_eq!(net.machines[&1].prospect(ITEM, own), Prospect::Undecided);
     net.deliver(|_, _| true);
-    assert_eq!(net.machines[&1].turn(ITEM, own), Turn::Granted);
+    assert_eq!(net.machines[&1].prospect(ITEM, own), Prospect::Granted);
     net.input(2, register(2));
     assert_eq!(net.holders(), [None].into());
     let history = own.unwrap();

@@ -64,7 +64,7 @@ pub(crate) use machine::Machine;
 pub(crate) use message::{Envelope, Message};
 pub(crate) use node_pid::is_node_pid;
 pub(crate) use replica::Replica;
-pub(crate) use reservation::Turn;
+pub(crate) use reservation::Prospect;
 
 #[cfg(test)]
 use message_budget::PART_SIZE;

@@ -14,7 +14,7 @@ use super::machine::Machine;
 
 /// What a standby finds when it looks at its name.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Turn {
+pub(crate) enum Prospect {
     /// The name has no claim.
     Free,
     /// This process has the name, but its node is stopping.
@@ -30,7 +30,10 @@ pub(crate) enum Turn {
 impl Machine {
     /// Reserves a name, unless it is taken.
     pub(super) fn reserve(&mut self, name: Arc<str>, now: Now) {
-        if matches!(self.turn(&name, None), Turn::Free | Turn::Offered(_)) {
+        if matches!(
+            self.prospect(&name, None),
+            Prospect::Free | Prospect::Offered(_)
+        ) {
             let claim = Claim::reservation(self.me, self.clock.tick(now.wall));
             self.asking.add(Arc::clone(&name), claim.history);
             self.add_local(Entry::Claim { name, claim });
@@ -54,22 +57,22 @@ impl Machine {
         }
     }
 
-    /// Returns the turn of the standby that has made the reservation `own`, if any.
-    pub(crate) fn turn(&self, name: &str, own: Option<ClaimHistory>) -> Turn {
+    /// Returns the prospect of the standby that has made the reservation `own`, if any.
+    pub(crate) fn prospect(&self, name: &str, own: Option<ClaimHistory>) -> Prospect {
         // A node that is stopping takes over no names.
         if self.is_draining {
-            return Turn::Undecided;
+            return Prospect::Undecided;
         }
         match self.table.winner(name) {
-            None => Turn::Free,
+            None => Prospect::Free,
             Some(claim) if Some(claim.history) == own && !self.asking.is_pending(name) => {
-                Turn::Granted
+                Prospect::Granted
             }
-            Some(claim) if claim.is_tentative() => Turn::Undecided,
-            Some(claim) if claim.is_offered() => Turn::Offered(claim.pid),
+            Some(claim) if claim.is_tentative() => Prospect::Undecided,
+            Some(claim) if claim.is_offered() => Prospect::Offered(claim.pid),
             Some(claim) => match claim.process() {
-                Some(holder) => Turn::Held(holder),
-                None => Turn::Undecided,
+                Some(holder) => Prospect::Held(holder),
+                None => Prospect::Undecided,
             },
         }
     }

@@ -26,9 +26,9 @@ const BACKLOG_MAX: usize = 10_000;
 /// What a server posts to itself.
 #[derive(Clone, Copy)]
 pub(crate) enum Prompt {
-    /// The turn of the page, at the end of the mailbox.
-    Turn,
-    /// Another turn of the page, after a call or a cast.
+    /// Resumes the page, at the end of the mailbox.
+    Resume,
+    /// Resumes it earlier, after a call or a cast.
     Between,
     /// A row may be due.
     Ring,
@@ -73,8 +73,8 @@ impl PostShell<'_> {
         self.0.with_post(|post| post.is_summoned)
     }
 
-    /// Queues the next turn of the page, unless it is queued. Called between two handlers.
-    pub(crate) fn queue_turn(self) {
+    /// Queues the prompt that resumes the page, unless it is queued. Called between two handlers.
+    pub(crate) fn queue_resume(self) {
         self.step(|_| ());
     }
 
@@ -97,7 +97,7 @@ impl PostShell<'_> {
         let mut is_unwatched = false;
         let task = self.step(|post| {
             match prompt {
-                Prompt::Turn => post.intake.handle_turn(),
+                Prompt::Resume => post.intake.handle_resume(),
                 Prompt::Between => {}
                 Prompt::Ring => post.intake.handle_timeout(),
             }
@@ -326,7 +326,7 @@ impl PostShell<'_> {
     fn step<T>(self, work: impl FnOnce(&mut Post) -> T) -> T {
         let (result, outputs) = self.0.with_post(|post| {
             let result = work(post);
-            // There are at most two: a read or a turn, and a ring.
+            // There are at most two: a read or a resumption, and a ring.
             let outputs = [post.intake.poll_output(), post.intake.poll_output()];
             (result, outputs)
         });
@@ -335,8 +335,8 @@ impl PostShell<'_> {
         for output in outputs.into_iter().flatten() {
             match output {
                 Output::Read(after) => self.read_page(after),
-                Output::Turn => {
-                    node.post(pid, Info::Other(Box::new(Prompt::Turn)));
+                Output::Resume => {
+                    node.post(pid, Info::Other(Box::new(Prompt::Resume)));
                 }
                 Output::RingAt(due) => {
                     let delay = due.to_duration().saturating_sub(self.0.lease().now());
