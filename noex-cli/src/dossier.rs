@@ -5,7 +5,7 @@ use std::process::ExitCode;
 use noex_durable::backend::auxiliary_tables::PAGE_ROWS;
 use noex_durable::backend::pages::Rows;
 use noex_durable::backend::{Key, StoredTime};
-use noex_durable::{Dossier, Extent, KeyPattern, trail_of, with_first_steps};
+use noex_durable::{Dossier, Extent, KeyPattern, Listed};
 use serde::Serialize;
 use serde_json::{Value, json};
 
@@ -104,15 +104,17 @@ async fn events_of(rows: &dyn Rows, dossier: &Dossier) -> Outcome<Vec<Event>> {
         } else {
             "message"
         };
-        add(what, Some(row.since), json!(Line::with_last_run(key, row)));
+        let listed = Listed::new(key, row);
+        add(what, Some(row.since), json!(Line::with_last_run(&listed)));
     }
     for (receiver, row) in &dossier.sent {
-        add("sent", Some(row.since), json!(Line::new(receiver, row)));
+        let listed = Listed::new(receiver, row);
+        add("sent", Some(row.since), json!(Line::new(&listed)));
     }
     for (queue, row) in &dossier.jobs {
-        let row = with_first_steps(rows.auxiliary(), queue, row.clone()).await?;
-        let mut fields = json!(Line::new(queue, &row));
-        fields["times"] = trail_of(&row);
+        let listed = Listed::read(rows.auxiliary(), queue, row).await?;
+        let mut fields = json!(Line::new(&listed));
+        fields["times"] = listed.times();
         add("job", Some(row.since), fields);
     }
     for (summary, expires) in &dossier.summaries {

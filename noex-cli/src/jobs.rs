@@ -90,10 +90,7 @@ pub(crate) fn groups(store: &str, query: &Query, is_by_error: bool) -> Outcome<E
                 )
             };
             let selection = Selection::new(rows.auxiliary(), &filter).await?;
-            let mut pages = selection.pages(None);
-            while let Some(page) = pages.next().await? {
-                groups.add(&page);
-            }
+            selection.pages(None).count_in(&mut groups).await?;
 
             for (name, jobs) in groups.take_largest(GROUPS_MAX) {
                 let name = if is_by_error {

@@ -3,7 +3,7 @@
 use std::str::FromStr;
 
 use clap::{Arg, ArgAction, ArgMatches};
-use noex_durable::{JobId, KeyPattern, MessageFilter};
+use noex_durable::{Conditions, JobId, KeyPattern, MessageFilter};
 
 const VALUES: [&str; 7] = [
     "receiver",
@@ -62,39 +62,22 @@ pub(crate) fn is_given(given: &ArgMatches) -> bool {
 }
 
 pub(crate) fn parse(kind: &str, given: &ArgMatches) -> MessageFilter {
-    let text = |name| given.get_one::<String>(name);
-    let mut filter = MessageFilter::new(kind);
-
-    if let Some(key) = text("receiver") {
-        filter = filter.written_receiver(KeyPattern::written(key));
-    }
-    if let Some(kind) = text("sender") {
-        filter = filter.sender_kind(kind);
-    }
-    if let Some(key) = text("sender-key") {
-        filter = filter.written_sender(KeyPattern::written(key));
-    }
-    if let Some(name) = text("timer") {
-        filter = filter.timer(name);
-    }
-    if let Some(name) = text("cast") {
-        filter = filter.cast(name);
-    }
-    if let Some(error) = text("error") {
-        filter = filter.error(error);
-    }
-
-    if given.get_flag("parked") {
-        filter = filter.parked();
-    }
-    if given.get_flag("running") {
-        filter = filter.running();
-    }
-    if given.get_flag("retried") {
-        filter = filter.retried();
-    }
-    if let Some(id) = given.get_one::<JobId>("job") {
-        filter = filter.job(*id);
-    }
-    filter
+    let text = |name| given.get_one::<String>(name).cloned();
+    let conditions = Conditions {
+        kind: kind.into(),
+        receiver: text("receiver"),
+        sender: text("sender"),
+        sender_key: text("sender-key"),
+        timer: text("timer"),
+        cast: text("cast"),
+        error: text("error"),
+        job: given.get_one("job").map(JobId::to_string),
+        parked: given.get_flag("parked"),
+        running: given.get_flag("running"),
+        retried: given.get_flag("retried"),
+        ..Conditions::default()
+    };
+    conditions
+        .filter(KeyPattern::written)
+        .expect("clap has parsed the id of the job")
 }

@@ -5,13 +5,12 @@ use std::io::{Write, stderr};
 use std::process::ExitCode;
 use std::time::{Duration, SystemTime};
 
-use noex_durable::backend::auxiliary::Message;
+use noex_durable::backend::StoredTime;
 use noex_durable::backend::pages::Rows;
-use noex_durable::backend::{Key, StoredTime};
+use noex_durable::{Listed, Selection, Tally};
 use noex_durable::{
     MessageFilter, MessageRef, MessageSource, MessageStatus, Timers, job_function_of,
 };
-use noex_durable::{Selection, Tally, WaitingMessage, steps_of, stored_cast_of, with_first_steps};
 use serde::Serialize;
 use serde_json::{Value, json};
 
@@ -88,7 +87,7 @@ pub(crate) fn timers(
             let mut timers = Timers::first();
             while let Some(page) = timers.next(rows.auxiliary(), &kind, until).await? {
                 for (server, timer) in &page {
-                    out.write(&Line::with_last_run(server, timer))?;
+                    out.write(&Line::with_last_run(&Listed::new(server, timer)))?;
                 }
             }
         }
@@ -172,8 +171,8 @@ pub(crate) async fn print_lines(
     let mut pages = selection.pages(None);
     while let Some(page) = pages.next().await? {
         for (receiver, message) in page {
-            let message = with_first_steps(rows.auxiliary(), &receiver, message).await?;
-            out.write(&Line::new(&receiver, &message))?;
+            let listed = Listed::read(rows.auxiliary(), &receiver, &message).await?;
+            out.write(&Line::new(&listed))?;
             count += 1;
         }
     }
@@ -185,7 +184,7 @@ pub(crate) async fn print_lines(
 pub(crate) struct Line<'a> {
     kind: &'a str,
     key: Value,
-    id: String,
+    id: &'a MessageRef,
     #[serde(flatten)]
     source: Value,
     /// The schedule of a recurring timer.
@@ -215,56 +214,40 @@ struct JobFields {
 }
 
 impl<'a> Line<'a> {
-    pub(crate) fn with_last_run(receiver: &'a Key, message: &'a Message) -> Self {
-        let time = WaitingMessage::new(receiver, message).last_run;
+    pub(crate) fn with_last_run(listed: &'a Listed) -> Self {
         Self {
-            last_run: time.and_then(stored_time),
-            ..Self::new(receiver, message)
+            last_run: listed.last_run,
+            ..Self::new(listed)
         }
     }
 
-    pub(crate) fn new(receiver: &'a Key, message: &'a Message) -> Self {
-        let data = json::of(&stored_cast_of(&message.data));
-        let waiting = WaitingMessage::new(receiver, message);
-
-        let mut steps = Vec::new();
-        for (name, value) in steps_of(message) {
-            steps.push(json!({ "name": name, "value": json::of(&value) }));
-        }
-
+    pub(crate) fn new(listed: &'a Listed) -> Self {
+        let waiting = &listed.message;
         Self {
-            kind: &receiver.kind,
-            key: json::of(&receiver.key.0),
-            id: MessageRef(receiver.key.clone(), message.id.clone()).to_string(),
-            source: match waiting.source {
+            kind: &waiting.receiver.kind,
+            key: json::of(&waiting.receiver.key.0),
+            id: &listed.id,
+            source: match &waiting.source {
                 MessageSource::Timer(name) => json!({ "timer": name }),
                 MessageSource::Sender(sender) => {
                     json!({ "sender": { "kind": sender.kind, "key": json::of(&sender.key.0) } })
                 }
                 _of_a_later_release => json!({}),
             },
-            every: waiting.every.map(|every| every.to_string()),
+            every: waiting.every.as_ref().map(ToString::to_string),
             last_run: None,
-            since: message.since.as_millis(),
-            parked: message.due.is_parked(),
-            retry_at: match waiting.status {
-                MessageStatus::RetryAt(time) => stored_time(time),
-                _ => None,
-            },
+            since: listed.since.as_millis(),
+            parked: waiting.status == MessageStatus::Parked,
+            retry_at: listed.retry_at,
             failures: waiting.failures,
-            error: message.error.as_deref(),
-            cast: data.get("cast").cloned().unwrap_or(data),
-            job: waiting.job.map(|job| JobFields {
+            error: waiting.error.as_deref(),
+            cast: listed.cast(),
+            job: waiting.job.as_ref().map(|job| JobFields {
                 job: job.id.to_string(),
                 running: waiting.status == MessageStatus::Running,
                 attempt: job.attempt,
-                steps,
+                steps: listed.steps(),
             }),
         }
     }
-}
-
-fn stored_time(time: SystemTime) -> Option<StoredTime> {
-    let time = time.duration_since(SystemTime::UNIX_EPOCH).ok()?;
-    Some(StoredTime::floor(time))
 }

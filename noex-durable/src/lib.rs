@@ -62,7 +62,7 @@ pub use noex_gen_server::durable::stored_cast_of;
 pub use records::{DueWork, MakeRoom, NewerFormat, WorkStatus};
 pub use scans::{DueScan, DueServer, Scanner, Sought};
 pub use tools::{Adjustment, Operator, all_controls, job_settings};
+pub use tools::{Conditions, Dossier, Extent, JobGroup, JobGroups, Listed, Timers};
 pub use tools::{
-    Details, JobsReport, KeyPattern, SelectedPages, Selection, Shown, StateType, Tally, steps_of,
+    Details, JobsReport, KeyPattern, SelectedPages, Selection, Shown, StateType, Tally,
 };
-pub use tools::{Dossier, Extent, JobGroup, JobGroups, Timers, trail_of};

@@ -4,6 +4,7 @@
 use std::fmt;
 
 use noex_core::id::EncodedKey;
+use serde::{Serialize, Serializer};
 
 use super::auxiliary::{MessageId, MessageNumber, NextAttempt};
 use super::{Lane, bytes_of};
@@ -70,6 +71,12 @@ impl MessageRef {
 impl From<MessageRef> for (EncodedKey, MessageId) {
     fn from(MessageRef(key, id): MessageRef) -> Self {
         (key, id)
+    }
+}
+
+impl Serialize for MessageRef {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.collect_str(self)
     }
 }
 

@@ -66,7 +66,7 @@ impl JobGroups {
     }
 
     /// Counts the jobs of a page.
-    pub fn add(&mut self, page: &[(Key, Message)]) {
+    pub(super) fn add(&mut self, page: &[(Key, Message)]) {
         for (_, row) in page {
             let Some(job) = row.id.job_id() else { continue };
             let Some(name) = self.criterion.of(row) else {

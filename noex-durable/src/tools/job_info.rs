@@ -2,7 +2,6 @@
 
 use std::time::SystemTime;
 
-use bytes::Bytes;
 use noex_gen_server::durable::JobId;
 
 use super::shown::Shown;
@@ -49,25 +48,4 @@ impl JobInfo {
         }
         Some(info)
     }
-}
-
-/// Returns the times of the attempts and steps of a job that has not ended, as in its summary.
-#[must_use]
-pub fn trail_of(row: &Message) -> serde_json::Value {
-    let Ok(job) = JobRow::decode(row) else {
-        return serde_json::Value::Null;
-    };
-    let trail = job.data.trail;
-    serde_json::json!({
-        "began": trail.began, "failures": trail.failures, "attempts": trail.attempts,
-        "steps": trail.steps, "first_error": trail.first_error,
-    })
-}
-
-/// Returns the name and the encoded value of each step, if the row is a job that is not damaged.
-#[must_use]
-pub fn steps_of(row: &Message) -> Vec<(String, Bytes)> {
-    let job = JobRow::decode(row);
-    job.map(|job| job.steps_in_row().to_vec())
-        .unwrap_or_default()
 }

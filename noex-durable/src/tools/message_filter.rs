@@ -39,15 +39,15 @@ use crate::store::StateKey;
 pub struct MessageFilter {
     pub(super) kind: Arc<str>,
     pub(super) receiver: Option<KeyPattern>,
-    sender_kind: Option<String>,
-    sender_key: Option<KeyPattern>,
-    timer: Option<String>,
-    cast: Option<String>,
+    pub(super) sender_kind: Option<String>,
+    pub(super) sender_key: Option<KeyPattern>,
+    pub(super) timer: Option<String>,
+    pub(super) cast: Option<String>,
     /// The group of the last error.
-    error_group: Option<String>,
-    is_failed_only: bool,
+    pub(super) error_group: Option<String>,
+    pub(super) is_failed_only: bool,
     pub(super) is_parked_only: bool,
-    is_running_only: bool,
+    pub(super) is_running_only: bool,
     pub(super) is_retried_only: bool,
     pub(super) only: Option<MessageRef>,
     pub(super) job: Option<JobId>,
@@ -288,22 +288,14 @@ impl MessageFilter {
     }
 
     pub(super) fn to(server: &Key) -> Self {
-        Self::new(&server.kind).written_receiver(KeyPattern::exact(server.key.clone()))
+        let mut filter = Self::new(&server.kind);
+        filter.receiver = Some(KeyPattern::exact(server.key.clone()));
+        filter
     }
 
     pub(super) fn sent_by(mut self, server: &Key) -> Self {
         self.sender_key = Some(KeyPattern::exact(server.key.clone()));
         self.sender_kind(&server.kind)
-    }
-
-    pub fn written_receiver(mut self, key: KeyPattern) -> Self {
-        self.receiver = Some(key);
-        self
-    }
-
-    pub fn written_sender(mut self, key: KeyPattern) -> Self {
-        self.sender_key = Some(key);
-        self
     }
 
     /// Keeps the messages and jobs up to the [`newest`](super::Tally::newest) one of a count, and timers.

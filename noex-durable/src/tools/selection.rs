@@ -10,8 +10,10 @@ use std::time::Duration;
 use noex_core::id::EncodedKey;
 use tokio::time::{Instant, sleep};
 
+use super::job_groups::JobGroups;
 use super::job_search::find_job;
 use super::key_pattern::KeyPattern;
+use super::listing::Listed;
 use super::message_filter::MessageFilter;
 use super::picked::{Identity, Picked};
 use crate::backend::auxiliary::Message;
@@ -53,6 +55,9 @@ pub struct SelectedPages<'a> {
     /// The last row that was read, or `None` before the first one.
     after: Option<MessageRef>,
     is_finished: bool,
+    /// After this time, no page is read except for the first one.
+    deadline: Option<Instant>,
+    has_read: bool,
 }
 
 /// A count of messages.
@@ -68,23 +73,6 @@ pub struct Tally {
     /// The lowest [`safe_until`](crate::JobInfo::safe_until) of the parked jobs, in milliseconds since
     /// 1970.
     pub safe_until: Option<StoredTime>,
-}
-
-impl Tally {
-    /// Counts the messages of a page.
-    pub fn add(&mut self, page: &[(Key, Message)]) {
-        for (_, message) in page {
-            self.count += 1;
-            self.parked += u64::from(message.due.is_parked());
-            self.newest = self.newest.max(message.order());
-            if message.due.is_parked()
-                && let Ok(job) = JobRow::decode(message)
-                && let Some(time) = job.safe_until()
-            {
-                self.safe_until = Some(self.safe_until.unwrap_or(time).min(time));
-            }
-        }
-    }
 }
 
 /// The result of applying a verdict to all selected messages.
@@ -206,6 +194,8 @@ impl<'a> Selection<'a> {
             // One job is on the first page, wherever it has moved since.
             is_finished: self.filter.job.is_some() && after.is_some(),
             after: after.or_else(|| self.start()),
+            deadline: None,
+            has_read: false,
         }
     }
 
@@ -214,12 +204,7 @@ impl<'a> Selection<'a> {
     /// # Errors
     /// Those of the tables.
     pub async fn count(&self) -> Result<Tally, StoreError> {
-        let mut tally = Tally::default();
-        let mut pages = self.pages(None);
-        while let Some(page) = pages.next().await? {
-            tally.add(&page);
-        }
-        Ok(tally)
+        self.pages(None).count().await
     }
 
     /// Without this, a busy sender would always have messages that are not parked yet.
@@ -352,15 +337,76 @@ impl<'a> Selection<'a> {
 }
 
 impl SelectedPages<'_> {
+    /// Ends the pages after this `time`, even if there is a [rest](Self::rest).
+    #[must_use]
+    pub fn within(mut self, time: Duration) -> Self {
+        self.deadline = Some(Instant::now() + time);
+        self
+    }
+
+    /// Lists up to `limit` messages. The others are the [rest](Self::rest).
+    ///
+    /// # Errors
+    /// Those of the tables.
+    pub async fn list(&mut self, limit: usize) -> Result<Vec<Listed>, StoreError> {
+        let mut listed = Vec::<Listed>::new();
+        while let Some(page) = self.next().await? {
+            for (receiver, row) in &page {
+                if listed.len() == limit {
+                    self.after = listed.last().map(|last| last.id.clone());
+                    self.is_finished = false;
+                    return Ok(listed);
+                }
+                listed.push(Listed::read(self.selection.tables, receiver, row).await?);
+            }
+        }
+        Ok(listed)
+    }
+
+    /// Counts the messages.
+    ///
+    /// # Errors
+    /// Those of the tables.
+    pub async fn count(&mut self) -> Result<Tally, StoreError> {
+        let mut tally = Tally::default();
+        while let Some(page) = self.next().await? {
+            for (_, row) in &page {
+                tally.count += 1;
+                tally.parked += u64::from(row.due.is_parked());
+                tally.newest = tally.newest.max(row.order());
+                if row.due.is_parked()
+                    && let Ok(job) = JobRow::decode(row)
+                    && let Some(time) = job.safe_until()
+                {
+                    tally.safe_until = Some(tally.safe_until.unwrap_or(time).min(time));
+                }
+            }
+        }
+        Ok(tally)
+    }
+
+    /// Counts the jobs in `groups`.
+    ///
+    /// # Errors
+    /// Those of the tables.
+    pub async fn count_in(&mut self, groups: &mut JobGroups) -> Result<(), StoreError> {
+        while let Some(page) = self.next().await? {
+            groups.add(&page);
+        }
+        Ok(())
+    }
+
     /// Returns the selected ones among the next page of the store, with their receivers, or `None`
     /// at the end. A page may be empty, even if more follow.
     ///
     /// # Errors
     /// Those of the tables.
     pub async fn next(&mut self) -> Result<Option<Vec<(Key, Message)>>, StoreError> {
-        if self.is_finished {
+        let is_late = self.has_read && self.deadline.is_some_and(|end| Instant::now() >= end);
+        if self.is_finished || is_late {
             return Ok(None);
         }
+        self.has_read = true;
 
         let Selection { tables, filter, .. } = self.selection;
         if let Some(id) = filter.job {

@@ -5,12 +5,12 @@ use std::time::SystemTime;
 use noex_gen_server::Every;
 
 use super::job_info::JobInfo;
+use super::listing::Listed;
 use super::message_filter::MessageFilter;
 use super::parked::{ParkedMessage, failures_of};
 use super::selection::Selection;
 use crate::backend::auxiliary::{Message, MessageId};
 use crate::backend::{Due, JobState, Key, MessageRef, StoreError, StoredTime, last_run_in};
-use crate::jobs::with_first_steps;
 use crate::messages::{MessageSource, ServerId, cast_name};
 use crate::store::Store;
 
@@ -78,7 +78,7 @@ impl MessageStatus {
     }
 }
 
-fn retry_time(row: &Message) -> StoredTime {
+pub(super) fn retry_time(row: &Message) -> StoredTime {
     match row.due.meaning() {
         Due::At(time) => time,
         Due::Running | Due::Parked => row.due.time(),
@@ -128,8 +128,8 @@ impl Store {
             && let Some(page) = pages.next().await?
         {
             for (receiver, row) in page {
-                let row = with_first_steps(self.backend().auxiliary(), &receiver, row).await?;
-                messages.push(WaitingMessage::new(&receiver, &row));
+                let listed = Listed::read(self.backend().auxiliary(), &receiver, &row).await?;
+                messages.push(listed.message);
             }
         }
         Ok(messages)

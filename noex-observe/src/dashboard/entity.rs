@@ -6,7 +6,7 @@ use std::time::Duration;
 use noex_core::LocalNode;
 use noex_durable::backend::Key;
 use noex_durable::{Dossier, Extent, KeyPattern, Operator, Shown, Store};
-use noex_durable::{job_function_of, with_first_steps};
+use noex_durable::{Listed, job_function_of};
 use noex_gen_server::StoreError;
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -99,8 +99,8 @@ pub(super) async fn read(
 
     let mut jobs = Vec::new();
     for (queue, job) in &dossier.jobs {
-        let job = with_first_steps(store.backend().auxiliary(), queue, job.clone()).await?;
-        jobs.push(row_with_steps(queue, &job));
+        let job = Listed::read(store.backend().auxiliary(), queue, job).await?;
+        jobs.push(row_with_steps(&job));
     }
     let state = dossier.state.as_ref().map(|state| {
         let text = Shown::of(state.data.as_deref().unwrap_or_default()).lines(TEXT_SIZE_MAX);
@@ -112,7 +112,7 @@ pub(super) async fn read(
         "state": state,
         "details": shown(key, details),
         "jobs": jobs,
-        "sent": Vec::from_iter(dossier.sent.iter().map(|(to, message)| row(to, message))),
+        "sent": Vec::from_iter(dossier.sent.iter().map(|(to, sent)| row(&Listed::new(to, sent)))),
         "summaries": dossier.summaries,
         "replies": dossier.replies,
         "cut": dossier.cut,

@@ -4,12 +4,9 @@ use std::time::UNIX_EPOCH;
 
 use axum::http::StatusCode;
 use noex_core::{EventKind, LocalNode, report};
-use noex_durable::backend::Key;
-use noex_durable::backend::auxiliary::Message;
 use noex_durable::{
-    Backlog, MessageFilter, MessageRef, MessageSource, MessageStatus, trail_of, with_first_steps,
+    Backlog, Listed, MessageFilter, MessageRef, MessageSource, MessageStatus, Selection, Store,
 };
-use noex_durable::{Selection, Store, WaitingMessage};
 use noex_gen_server::StoreError;
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -79,20 +76,9 @@ pub(super) async fn parked(store: Store, listing: Listing) -> Result<Value, Stor
     let after = position(listing.after.as_deref())?;
     let filter = MessageFilter::new(&listing.kind).parked();
     let selection = Selection::new(store.backend().auxiliary(), &filter).await?;
-    let mut rows = Vec::new();
     let mut pages = selection.pages(after);
-    // A page of the store can end early, if its messages are large.
-    while rows.len() <= PAGE_SIZE
-        && let Some(page) = pages.next().await?
-    {
-        for (receiver, message) in page.into_iter().take(PAGE_SIZE + 1) {
-            let message = with_first_steps(store.backend().auxiliary(), &receiver, message).await?;
-            rows.push(row(&receiver, &message));
-        }
-    }
-    let has_more = rows.len() > PAGE_SIZE;
-    rows.truncate(PAGE_SIZE);
-    Ok(json!({ "rows": rows, "has_more": has_more }))
+    let rows = Vec::from_iter(pages.list(PAGE_SIZE).await?.iter().map(row));
+    Ok(json!({ "rows": rows, "has_more": pages.rest().is_some() }))
 }
 
 /// Returns the number of messages that were changed.
@@ -135,34 +121,27 @@ pub(super) fn position(after: Option<&str>) -> Result<Option<MessageRef>, StoreE
     }
 }
 
-pub(super) fn row(receiver: &Key, message: &Message) -> Value {
-    let shown = WaitingMessage::new(receiver, message);
-    let retry_at = match shown.status {
-        MessageStatus::RetryAt(time) => time.duration_since(UNIX_EPOCH).ok().map(millis),
-        _ => None,
-    };
-
+pub(super) fn row(listed: &Listed) -> Value {
+    let shown = &listed.message;
+    let receiver = &shown.receiver;
     let mut row = json!({
-        "id": MessageRef(receiver.key.clone(), message.id.clone()).to_string(),
-        "key": format!("{:?}", receiver.key), "source": shown.source.to_string(),
-        "since": message.since, "is_parked": message.due.is_parked(), "retry_at": retry_at,
-        "failures": shown.failures, "error": shown.error.unwrap_or_default(),
-        "method": shown.method, "cast": shown.cast, "receiver": address(&receiver.kind, &receiver.key),
+        "id": listed.id, "key": format!("{:?}", receiver.key), "source": shown.source.to_string(),
+        "since": listed.since, "is_parked": shown.status == MessageStatus::Parked,
+        "retry_at": listed.retry_at, "failures": shown.failures,
+        "error": shown.error.as_deref().unwrap_or_default(), "method": shown.method,
+        "cast": shown.cast, "receiver": address(&receiver.kind, &receiver.key),
     });
     if let MessageSource::Sender(sender) = &shown.source {
         row["sender"] = address(&sender.kind, &sender.key);
     }
-    if let Some(time) = shown
-        .last_run
-        .and_then(|time| time.duration_since(UNIX_EPOCH).ok())
-    {
-        row["last_run"] = millis(time).into();
+    if let Some(time) = listed.last_run {
+        row["last_run"] = json!(time);
     }
 
-    if let Some(every) = shown.every {
+    if let Some(every) = &shown.every {
         row["every"] = every.to_string().into();
     }
-    if let Some(job) = shown.job {
+    if let Some(job) = &shown.job {
         let safe_until = job
             .safe_until
             .and_then(|time| time.duration_since(UNIX_EPOCH).ok());
@@ -175,11 +154,11 @@ pub(super) fn row(receiver: &Key, message: &Message) -> Value {
 }
 
 /// Like [`row`], with the steps if it is a job. They are too large for a list.
-pub(super) fn row_with_steps(receiver: &Key, message: &Message) -> Value {
-    let mut row = row(receiver, message);
-    if let Some(job) = WaitingMessage::new(receiver, message).job {
+pub(super) fn row_with_steps(listed: &Listed) -> Value {
+    let mut row = row(listed);
+    if let Some(job) = &listed.message.job {
         row["job"]["steps"] = json!(job.steps);
-        row["job"]["times"] = trail_of(message);
+        row["job"]["times"] = listed.times();
     }
     row
 }

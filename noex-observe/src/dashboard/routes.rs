@@ -14,7 +14,7 @@ use axum::routing::{get, post};
 use axum::{Json, Router};
 use futures_util::{StreamExt, stream};
 use noex_core::{NodeId, task};
-use noex_durable::{Adjustment, Store};
+use noex_durable::{Adjustment, Conditions, Store};
 use noex_gen_server::StoreError;
 use parking_lot::Mutex;
 use serde::Deserialize;
@@ -32,7 +32,7 @@ use super::recording::Recording;
 use super::report::Millis;
 use super::stored::{self, Listing, Lookup};
 use super::timeline::Timeline;
-use super::waiting::{self, Change, Conditions, Grouping};
+use super::waiting::{self, Change, Grouping};
 use super::{assets, entity};
 use crate::http::CONNECTION_TIMEOUT;
 
@@ -297,7 +297,7 @@ async fn change_messages(
     Query(query): Query<Conditions>,
     Json(change): Json<Change>,
 ) -> Response {
-    match query.filter_to_change() {
+    match waiting::filter_to_change(&query) {
         Ok(filter) => {
             let change = waiting::change(port.recording.node().clone(), filter, change);
             outcome_of(&port, &port.changes.start(change)).await

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use noex_core::id::EncodedKey;
 use noex_durable::backend::{Key, StoredTime};
-use noex_durable::{Details, KeyPattern, Shown, all_controls, job_function_of};
+use noex_durable::{Details, KeyPattern, Listed, Shown, all_controls, job_function_of};
 use noex_durable::{StateInfo, Store};
 use noex_gen_server::StoreError;
 use serde::Deserialize;
@@ -130,7 +130,7 @@ pub(super) fn shown(key: &Key, details: &Details) -> Value {
     let rows = waiting
         .iter()
         .take(PAGE_SIZE)
-        .map(|message| messages::row(key, message));
+        .map(|message| messages::row(&Listed::new(key, message)));
     json!({
         "view": view.as_ref().map(|view| &*view.json), "log": log,
         "waiting": Vec::from_iter(rows),
