@@ -62,7 +62,8 @@ pub(crate) async fn find(
 ) -> Outcome<Option<Dossier>> {
     let pattern = KeyPattern::written(text);
     for key in pattern.readings() {
-        let (kind, key) = (kind.into(), key.clone());
+        let kind = kind.into();
+        let key = key.clone();
         let dossier = read(rows, Key { kind, key }).await?;
         if !dossier.is_empty() {
             return Ok(Some(dossier));

@@ -38,7 +38,8 @@ impl<T: Wire + Clone> Stack<T> {
 
 #[test]
 fn the_migrations_that_exist_read_and_write_their_formats() {
-    let (one, pair) = (encode_state(&7).unwrap(), encode_state(&(7, 8)).unwrap());
+    let one = encode_state(&7).unwrap();
+    let pair = encode_state(&(7, 8)).unwrap();
     assert_eq!(*decode::<Stack<u8>>(0, &one).unwrap(), Stack(vec![7]));
     assert_eq!(*decode::<Stack<u8>>(1, &pair).unwrap(), Stack(vec![7, 8]));
     assert_eq!(encode(&Stack(vec![7_u8])).unwrap().format, 0);

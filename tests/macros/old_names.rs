@@ -144,7 +144,8 @@ async fn multi_call_returns_replies_and_failures_in_the_order_of_the_addresses()
         pids.push(Sleeper::start(seconds).await.unwrap().pid());
     }
     // The calls are concurrent: one after the other, they would take longer.
-    let (began, timeout) = (tokio::time::Instant::now(), Duration::from_secs(3));
+    let began = tokio::time::Instant::now();
+    let timeout = Duration::from_secs(3);
     let results = multi_call::<Sleeper, _, _, _>(pids.clone(), SleeperCall::Get, timeout).await;
     assert!(began.elapsed() < 2 * timeout);
     let expected = [Ok(2), Err(CallError::Timeout), Ok(1), Ok(2)];

@@ -83,7 +83,8 @@ async fn a_type_of_the_user_is_not_mistaken_for_the_type_of_noex_with_its_name()
         server.pid()
     };
     let _inside = b.enter();
-    let (server, pipeline) = (SearchResult::at(pid), PipelineRef::from_pid(pid));
+    let server = SearchResult::at(pid);
+    let pipeline = PipelineRef::from_pid(pid);
     assert_eq!(server.sum(Context(1), ReplyTo(2)).await, Ok(Result(3)));
     assert_eq!(server.flow().await, Ok(Flow(11)));
     assert_eq!(server.numbered().await, Ok((1, Flow(11))));

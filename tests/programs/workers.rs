@@ -77,7 +77,8 @@ pub(crate) async fn main() -> Result<(), Box<dyn Error>> {
 
     let calls_per_second = setting("TEST_CALLS", 125);
     let mut ticks = interval(Duration::from_secs(1) / calls_per_second);
-    let (mut calls, mut results) = (JoinSet::new(), Results::default());
+    let mut calls = JoinSet::new();
+    let mut results = Results::default();
     // The program also ends when its standard input is closed, as it is when the test ends.
     let (closed, input_closed) = tokio::sync::oneshot::channel();
     std::thread::spawn(move || {

@@ -51,6 +51,58 @@ fn pure_files_do_nothing_impure() {
     }
 }
 
+/// Returns the names of each `let` that only takes apart a tuple which it has built itself.
+fn joined_statements(text: &str) -> Vec<&str> {
+    let mut found = Vec::new();
+    for rest in text.split(" let (").skip(1) {
+        if let Some((names, value)) = rest.split_once(')')
+            && !names.contains(['(', '[', '{'])
+            && let Some(value) = value.strip_prefix(" =")
+            && is_tuple(value.trim_start())
+        {
+            found.push(names);
+        }
+    }
+    found
+}
+
+/// Returns `true` if the statement ends with the parentheses that `value` begins with.
+fn is_tuple(value: &str) -> bool {
+    let mut depth = 0;
+    for (at, letter) in value.char_indices() {
+        depth += i32::from(letter == '(') - i32::from(letter == ')');
+        if depth == 0 {
+            return value[at..].starts_with(");");
+        }
+    }
+    false
+}
+
+#[test]
+fn no_tuple_joins_two_statements() {
+    let joined = |value| joined_statements(&format!(" let (a, b) = {value};")).len();
+    assert_eq!(
+        ["(x(), y)", "pair()", "(1..9).unzip()"].map(joined),
+        [1, 0, 0]
+    );
+
+    let exceptions = [
+        "noex-durable/src/jobs/",
+        "tests/simulated/jobs/",
+        "src/testing/",
+        "tests/simulated/testing/",
+    ];
+    for (path, text) in Files::read().rust() {
+        if !exceptions.iter().any(|folder| path.starts_with(folder)) {
+            assert_eq!(
+                joined_statements(text),
+                [""; 0],
+                "{path}: write one `let` for each"
+            );
+        }
+    }
+}
+
 #[test]
 fn every_crate_takes_the_lints_of_the_workspace() {
     for (path, text) in &Files::read().0 {

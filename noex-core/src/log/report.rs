@@ -20,7 +20,8 @@
 /// # #[tokio::main(flavor = "current_thread")] async fn main() {
 /// let node = LocalNode::start("a@127.0.0.1:4369".parse().unwrap());
 /// node.keep_events();
-/// let (queued, name) = (7_usize, Some("till"));
+/// let queued = 7_usize;
+/// let name = Some("till");
 /// report!(warn, node, EventKind::MailboxFull, queued, name?, "mailbox full");
 /// assert_eq!(node.events()[0].text, "mailbox full queued=7 name=till");
 /// # }

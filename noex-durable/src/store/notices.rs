@@ -154,7 +154,8 @@ async fn handle_all(
                 since: Instant::now(),
                 is_handled: false,
             });
-            let (kind, key) = (kind.as_str().into(), key[..].into());
+            let kind = kind.as_str().into();
+            let key = key[..].into();
             let key = Key { kind, key };
             if notice.is_busy && !known.is_handled {
                 known.is_handled = true;

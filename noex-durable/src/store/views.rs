@@ -46,7 +46,8 @@ impl Store {
     /// # }
     ///
     /// async fn total(store: &Store) -> Result<u64, StoreError> {
-    ///     let (mut total, mut page) = (0, store.views::<Wallet>(None).await?);
+    ///     let mut total = 0;
+    ///     let mut page = store.views::<Wallet>(None).await?;
     ///     while let Some(&(last, _)) = page.last() {
     ///         total += page.iter().map(|(_, cents)| cents).sum::<u64>();
     ///         page = store.views::<Wallet>(Some(last)).await?;

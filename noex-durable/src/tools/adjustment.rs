@@ -115,7 +115,8 @@ impl Adjustment {
             *setting
         };
         let Some(key) = &self.key else {
-            let (each_key, function) = (&mut controls.each_key, &mut controls.function);
+            let each_key = &mut controls.each_key;
+            let function = &mut controls.function;
             change(if self.each_key { each_key } else { function });
             return Ok(None);
         };

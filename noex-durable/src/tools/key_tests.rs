@@ -223,7 +223,8 @@ fn a_resume_removes_each_certain_form_of_a_key_and_names_another() {
     set_paused(&mut controls, order, false).unwrap();
     assert!(controls.keys.is_empty());
 
-    let (array, chat) = (r#"["ann","bob"]"#, r#"{"from":"ann","to":"bob"}"#);
+    let array = r#"["ann","bob"]"#;
+    let chat = r#"{"from":"ann","to":"bob"}"#;
     let mut controls = with_pauses::<Chat>(&[array, chat]);
     assert!(
         set_paused(&mut controls, chat, false)
@@ -252,7 +253,8 @@ fn a_program_resumes_the_array_of_its_key_and_no_other() {
 
 #[test]
 fn a_limit_names_a_form_that_has_another_limit() {
-    let (array, chat) = (r#"["ann","bob"]"#, r#"{"from":"bob","to":"ann"}"#);
+    let array = r#"["ann","bob"]"#;
+    let chat = r#"{"from":"bob","to":"ann"}"#;
     let mut controls = with_pauses::<Chat>(&[array]);
     let mut doubt = |key: &str, limit| {
         let change = Adjustment {

@@ -122,7 +122,8 @@ impl<'a> Operator<'a> {
                 "action requested through the dashboard"
             ),
             Means::Tool { user, .. } => {
-                let (change, user) = (Some(change), user.clone());
+                let change = Some(change);
+                let user = user.clone();
                 self.leave_notice(Notice {
                     change,
                     user,
@@ -237,7 +238,8 @@ impl<'a> Operator<'a> {
     /// Returns `false` if there was no state. The rows that go with one are removed all the same.
     async fn delete_state(&mut self, key: &Key) -> Result<bool, StoreError> {
         let began = Instant::now();
-        let (keys, logs) = ([key.clone()], [LogRead::bounds(key.clone())]);
+        let keys = [key.clone()];
+        let logs = [LogRead::bounds(key.clone())];
         let mut attempts = 0;
         while began.elapsed() < BUSY_TIME {
             let lease = self.lease().await?;

@@ -40,7 +40,8 @@ async fn no_process_and_no_call_is_left_after_a_load() {
     let (_net, nodes) = Net::of(2);
     let loads: Vec<_> = (0..8)
         .map(|number| {
-            let (home, caller) = (nodes[number % 2].clone(), nodes[number / 2 % 2].clone());
+            let home = nodes[number % 2].clone();
+            let caller = nodes[number / 2 % 2].clone();
             task::spawn_on(&Handle::current(), load(home, caller))
         })
         .collect();

@@ -64,7 +64,8 @@ async fn any_addresses_can_be_called() {
         node.register("shard", server.pid()).unwrap();
         servers.push(server);
     }
-    let (one, two) = (&servers[0], &servers[1]);
+    let one = &servers[0];
+    let two = &servers[1];
     assert_eq!(sums(&nodes[0], &servers).await, [(one, 1), (two, 2)]);
     let pids = [one.pid(), two.pid()];
     assert_eq!(sums(&nodes[0], pids).await, [(pids[0], 1), (pids[1], 2)]);

@@ -78,7 +78,8 @@ fn is_about(left: Duration, expected: Duration) -> bool {
 #[tokio::test(start_paused = true)]
 async fn a_deadline_is_passed_on_along_a_chain_of_local_and_remote_calls() {
     let (_net, nodes) = Net::of(2);
-    let (a, b) = (&nodes[0], &nodes[1]);
+    let a = &nodes[0];
+    let b = &nodes[1];
     for places in [[a, a, a], [a, b, a], [a, b, b], [b, a, b]] {
         let [first, ..] = chain(places).await;
         for timeout in [SECOND / 2, 3 * SECOND] {
@@ -106,7 +107,8 @@ async fn a_call_ends_when_its_inherited_deadline_has_passed() {
 #[tokio::test(start_paused = true)]
 async fn a_waiting_server_continues_when_the_deadline_of_its_caller_has_passed() {
     let (_net, nodes) = Net::of(2);
-    let (a, b) = (&nodes[0], &nodes[1]);
+    let a = &nodes[0];
+    let b = &nodes[1];
     for places in [[a, a, a], [a, b, a], [b, a, b]] {
         let [_, middle, _] = chain(places).await;
         let began = Instant::now();

@@ -237,7 +237,8 @@ async fn the_loss_of_the_node_that_holds_a_handle_fails_the_call() {
     let (server, _) = Probe::on(&nodes[1]).await;
     let (last, board) = Probe::on(&nodes[2]).await;
     let (outcome, ()) = on(&nodes[0], async {
-        let (via, to) = (server.pid(), last.pid());
+        let via = server.pid();
+        let to = last.pid();
         tokio::join!(Probe::call(via, move |reply| Ask::Pass(to, reply)), async {
             board.saw("kept").await;
             net.cut(&nodes[1], &nodes[2]);

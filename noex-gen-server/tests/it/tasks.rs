@@ -146,9 +146,11 @@ async fn a_stream_keeps_the_order_and_the_concurrency_limit() {
     let node = LocalNode::start(id(1));
     let most = Arc::new(AtomicUsize::new(0));
     let count = |most: &Arc<AtomicUsize>| {
-        let (node, most) = (node.clone(), Arc::clone(most));
+        let node = node.clone();
+        let most = Arc::clone(most);
         move |seconds: u32| {
-            let (node, most) = (node.clone(), Arc::clone(&most));
+            let node = node.clone();
+            let most = Arc::clone(&most);
             async move {
                 most.fetch_max(node.process_count(), Ordering::Relaxed);
                 after(seconds, seconds).await

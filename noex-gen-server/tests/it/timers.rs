@@ -208,11 +208,9 @@ async fn the_timers_of_a_server_and_their_messages_are_dropped_when_it_ends() {
         };
         ExitReason::error(format!("{info:?}"))
     });
-    let (one, two, to) = (
-        Held(Arc::clone(&held)),
-        Held(Arc::clone(&held)),
-        other.pid(),
-    );
+    let one = Held(Arc::clone(&held));
+    let two = Held(Arc::clone(&held));
+    let to = other.pid();
     tell(&server, move |_, cx| {
         let _name_the_field = &one.0;
         cx.send_after(SECOND, one);
@@ -240,7 +238,8 @@ async fn a_timer_reaches_another_process() {
             other => ExitReason::error(format!("{other:?}")),
         }
     });
-    let (to, ended) = (other.pid(), node.ended(other.pid()));
+    let to = other.pid();
+    let ended = node.ended(other.pid());
     tell(&server, move |_, cx| {
         cx.send_after_to(to, SECOND, 1_u8);
     })

@@ -175,7 +175,8 @@ impl JobFunction {
             None => (quote! { () }, TokenStream::new()),
             Some(None) => (owner_type.clone(), quote! { #owner }),
             Some(Some(index)) => {
-                let (ty, value) = (&inputs[index].ty, &values[index]);
+                let ty = &inputs[index].ty;
+                let value = &values[index];
                 (quote! { #ty }, quote! { let #pattern = self; #value })
             }
         };

@@ -39,7 +39,8 @@ pub(super) async fn find(
         .partition(|kind| job_function_of(kind).is_some());
     let text = search.text.trim();
 
-    let (mut keys, mut certain) = (BTreeSet::new(), BTreeSet::new());
+    let mut keys = BTreeSet::new();
+    let mut certain = BTreeSet::new();
     for kind in &types {
         let rest = text
             .strip_prefix(&**kind)
@@ -104,7 +105,8 @@ pub(super) async fn read(
     }
     let state = dossier.state.as_ref().map(|state| {
         let text = Shown::of(state.data.as_deref().unwrap_or_default()).lines(TEXT_SIZE_MAX);
-        let (version, size) = (state.version.get(), state.info().size);
+        let version = state.version.get();
+        let size = state.info().size;
         json!({ "text": text, "version": version, "size": size, "alarm": state.due })
     });
     Ok(json!({

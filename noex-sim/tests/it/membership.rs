@@ -279,7 +279,8 @@ fn a_node_that_restarts_at_another_address_is_up_and_is_not_taken_for_a_duplicat
 #[test]
 fn a_broken_session_is_replaced_and_no_node_is_down() {
     in_clusters(RUNS, 2, |world| {
-        let (session, stream) = (world.sessions(0)[0], Stream::Control);
+        let session = world.sessions(0)[0];
+        let stream = Stream::Control;
         // Drop packets, so that in some runs the close is delayed, and the other node still has the
         // old session when the new one opens.
         world.lose(0.5);
@@ -403,7 +404,8 @@ fn contract_c30_a_killed_node_is_dialled_after_each_of_the_promised_delays() {
     in_clusters(RUNS, 2, |world| {
         world.kill(1);
         // The first dial finds that the node is down. The back-off delays start after that dial.
-        let (mut due, mut count) = (world.now, dials(world) + 1);
+        let mut due = world.now;
+        let mut count = dials(world) + 1;
         for delay in [1, 2, 4, 8, 16, 30, 30] {
             due = due + seconds(delay);
             world.run_until(due);

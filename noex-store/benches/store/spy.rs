@@ -71,7 +71,8 @@ impl Spy {
         write: Answer<'a, Vec<Key>>,
     ) -> Answer<'a, Vec<Key>> {
         self.requests.fetch_add(1, Ordering::Relaxed);
-        let (mut read, mut removed) = (0, 0);
+        let mut read = 0;
+        let mut removed = 0;
         for (id, row) in commits.iter().flat_map(jobs_of) {
             read += u64::from(row.is_some());
             // The row of a job is replaced by one with another id when it begins.

@@ -410,7 +410,8 @@ impl<S: Session + Send> AuxiliaryTables for AuxiliaryClient<S> {
     ) -> Answer<'a, Option<(EncodedKey, MessageId)>> {
         Box::pin(async move {
             let (key, lane, after) = start_of(list);
-            let (kind, limit) = (kind_of(&list.kind), SKIPPED_MAX as i64);
+            let kind = kind_of(&list.kind);
+            let limit = SKIPPED_MAX as i64;
             let parameters: Parameters<'_> =
                 &[&kind, &key, &lane, &after, &sender.as_stored(), &limit];
             let rows = self.scan(IfDenied::Fail, &search_sql::SKIP_TO_SENDER, parameters);
@@ -449,7 +450,8 @@ impl<S: Session + Send> AuxiliaryTables for AuxiliaryClient<S> {
         numbers: Range<u64>,
     ) -> Answer<'a, Vec<(u64, StoredTime)>> {
         Box::pin(async move {
-            let (first, end) = (signed(numbers.start), signed(numbers.end));
+            let first = signed(numbers.start);
+            let end = signed(numbers.end);
             let parameters: Parameters<'_> = &[&kind_of(&key.kind), &&*key.key.0, &first, &end];
             let rows = self.scan(IfDenied::Fail, &search_sql::ENTRY_TIMES, parameters);
             let time_of = |row: &Row| {
@@ -462,7 +464,8 @@ impl<S: Session + Send> AuxiliaryTables for AuxiliaryClient<S> {
 
     fn remove_summaries<'a>(&'a self, key: &'a Key) -> Answer<'a, u64> {
         Box::pin(async move {
-            let (from, part) = (&Receipt::FIRST_SUMMARY[..], i16::from(Receipt::SUMMARY));
+            let from = &Receipt::FIRST_SUMMARY[..];
+            let part = i16::from(Receipt::SUMMARY);
             let parameters: Parameters<'_> = &[&kind_of(&key.kind), &&*key.key.0, &from, &part];
             let rows = self.scan(IfDenied::Fail, &search_sql::REMOVE_SUMMARIES, parameters);
             Ok(rows.await?.len() as u64)

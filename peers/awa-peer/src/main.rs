@@ -78,7 +78,8 @@ async fn run_jobs(
     let total = RAN.load(Ordering::Relaxed) + requests * batch;
     let mut tasks = JoinSet::new();
     for caller in 0..callers {
-        let (storage, pool) = (Arc::clone(storage), pool.clone());
+        let storage = Arc::clone(storage);
+        let pool = pool.clone();
         tasks.spawn(async move {
             for _request in (caller..requests).step_by(callers as usize) {
                 store(&storage, &pool, batch).await;

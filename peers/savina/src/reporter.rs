@@ -30,7 +30,8 @@ impl Reports {
     }
 
     pub(crate) fn reporter(&mut self) -> Reporter {
-        let (index, tx) = (self.count, self.tx.clone());
+        let index = self.count;
+        let tx = self.tx.clone();
         self.count += 1;
         Reporter { index, tx }
     }

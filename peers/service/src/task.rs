@@ -48,7 +48,8 @@ pub(crate) fn routes() -> Router {
 fn start(padding: String) -> Counter {
     let (counter, mut requests): (Counter, _) = mpsc::unbounded_channel();
     tokio::spawn(async move {
-        let (mut count, _padding) = (0, padding);
+        let mut count = 0;
+        let _padding = padding;
         while let Some((number, reply)) = requests.recv().await {
             count += number;
             let _client_has_left = reply.send(count);

@@ -12,7 +12,8 @@ use super::programs::{New, NewBellRef, NewClient, Old, OldBellRef, OldClient, ve
 /// Runs `test` with an old client of the new server, and a new client of the old one.
 async fn crosswise(test: impl AsyncFnOnce(ServerRef<Old>, ServerRef<New>)) {
     let (net, old, new) = versions().await;
-    let (to_new, to_old) = (ServerRef::from_pid, ServerRef::from_pid);
+    let to_new = ServerRef::from_pid;
+    let to_old = ServerRef::from_pid;
     let test = async { test(to_new(new), to_old(old)).await };
     net.run_on("c", test).await;
 }

@@ -30,7 +30,8 @@ async fn call(to: Pid, bytes: &[u8]) -> Result<String, CallError> {
     let node = LocalNode::current().expect("the test runs on a node");
     let (answer, reply, _guard) = ReplyFuture::new(&node, TIMEOUT, Waker::noop());
     let (_, replies) = codec::encode(&node, to.creation(), &reply)?;
-    let (protocol, payload) = (protocol_of::<Old>(), Payload::copy_from_slice(bytes));
+    let protocol = protocol_of::<Old>();
+    let payload = Payload::copy_from_slice(bytes);
     let message = Encoded::new(None, protocol, Some(TIMEOUT), replies, payload);
     node.send_message(&Target::Process(to), message)?;
     answer.await
@@ -39,13 +40,17 @@ async fn call(to: Pid, bytes: &[u8]) -> Result<String, CallError> {
 #[tokio::test(start_paused = true)]
 async fn contract_c81_messages_keep_the_bytes_of_the_released_version() {
     assert_eq!(encode_state(&OldCast::Ring).unwrap(), RING);
-    let (_reason, type_) = (Some("late".into()), None);
+    let _reason = Some("late".into());
+    let type_ = None;
     let cancel = OldCast::Cancel { _reason, type_ };
     assert_eq!(encode_state(&cancel).unwrap(), CANCEL);
     let (net, old, _) = versions().await;
     net.run_on("c", async {
         assert_eq!(bytes_of(old, OldCall::Count)[..], *COUNT);
-        let (_x, x, until, step) = (Some(1), Some(2), 7, 1);
+        let _x = Some(1);
+        let x = Some(2);
+        let until = 7;
+        let step = 1;
         let both = |reply| OldCall::Both { _x, x, reply };
         assert_eq!(bytes_of(old, both)[..], *BOTH);
         let wait = |caller| NewCall::Wait {

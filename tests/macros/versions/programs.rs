@@ -149,7 +149,8 @@ impl New {
         text: Arc<str>,
         _cx: &mut Context<Self>,
     ) -> (String, Flow) {
-        let (bytes, number) = (bytes.to_vec(), number.take());
+        let bytes = bytes.to_vec();
+        let number = number.take();
         let reply = format!("{text} {bytes:?} {number:?} {boxed}");
         (reply, Flow::Continue)
     }

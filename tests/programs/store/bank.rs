@@ -27,9 +27,12 @@ pub(crate) async fn main() -> Result<(), Box<dyn Error>> {
     println!("0 started {started:?}");
     while let Some(order) = orders.recv().await {
         let words: Vec<u64> = order.split(' ').map(|it| it.parse().unwrap()).collect();
-        let (number, key, amount) = (words[0], words[1], words[2]);
+        let number = words[0];
+        let key = words[1];
+        let amount = words[2];
         let busy = Duration::from_secs(words[3]);
-        let (named, entity) = (Account::at(Global("bank/1")), Account::of(key));
+        let named = Account::at(Global("bank/1"));
+        let entity = Account::of(key);
         let is_named = ["named", "child"].contains(&&*role);
         tokio::spawn(async move {
             let answer = if is_named {

@@ -23,7 +23,8 @@ pub(crate) async fn main() -> Result<(), Box<dyn Error>> {
     });
     Account::host(()).await?;
     println!("{}", json!(Report::Ready));
-    let (mut calls, mut stop) = (JoinSet::new(), pin!(shutdown_signal()));
+    let mut calls = JoinSet::new();
+    let mut stop = pin!(shutdown_signal());
     loop {
         tokio::select! {
             biased;
@@ -38,7 +39,8 @@ pub(crate) async fn main() -> Result<(), Box<dyn Error>> {
 }
 
 async fn call(transfer: Transfer) {
-    let (number, account) = (transfer.number, Account::of(transfer.from));
+    let number = transfer.number;
+    let account = Account::of(transfer.from);
     let answer = if transfer.has_id {
         account.pay(transfer).id(&number.to_string()).await
     } else {

@@ -115,7 +115,8 @@ fn plan(min_hosts: usize) -> Plan {
 
 #[tokio::test]
 async fn a_copy_has_all_states_is_private_and_leaves_the_source_unchanged() {
-    let (folder, states) = (TempDir::new().unwrap(), states());
+    let folder = TempDir::new().unwrap();
+    let states = states();
     let [from, to, empty] = ["from", "to", "empty"].map(|it| file_url(&folder, it));
     write(&from, &states).await;
     write(&empty, &[]).await;
@@ -158,7 +159,8 @@ async fn a_copy_refuses_wrong_sources_and_targets() {
     let [a, b, link, twin, missing, new] =
         ["a", "b", "link", "twin", "missing", "new"].map(|it| file_url(&folder, it));
     let path = |name| folder.path().join(name);
-    let (ours, theirs) = ([row("kind", b"key", 2)], [row("kind", b"key", 1)]);
+    let ours = [row("kind", b"key", 2)];
+    let theirs = [row("kind", b"key", 1)];
     write(&a, &ours).await;
     write(&b, &theirs).await;
     symlink(path("a"), path("link")).unwrap();
@@ -181,7 +183,8 @@ async fn a_copy_refuses_wrong_sources_and_targets() {
 
 #[tokio::test]
 async fn contract_c65_a_killed_copy_to_a_file_is_refused_until_a_second_run_finishes_it() {
-    let (folder, states) = (TempDir::new().unwrap(), states());
+    let folder = TempDir::new().unwrap();
+    let states = states();
     let [from, to, other, new] = ["from", "to", "other", "new"].map(|it| file_url(&folder, it));
     write(&from, &states).await;
     write(&other, &[]).await;
@@ -198,9 +201,12 @@ async fn contract_c65_a_killed_copy_to_a_file_is_refused_until_a_second_run_fini
 #[tokio::test]
 #[ignore = "needs PostgreSQL"]
 async fn contract_c65_a_killed_copy_to_postgres_is_refused_until_a_second_run_finishes_it() {
-    let (folder, states) = (TempDir::new().unwrap(), states());
+    let folder = TempDir::new().unwrap();
+    let states = states();
     let server = PostgresServer::new().await;
-    let (from, back, to) = (file_url(&folder, "a"), file_url(&folder, "b"), server.url());
+    let from = file_url(&folder, "a");
+    let back = file_url(&folder, "b");
+    let to = server.url();
     write(&from, &states).await;
     assert_fails(copy(&to, &back).await, "there is no store");
     assert_eq!(server.count("pg_class WHERE relname ~ 'noex'").await, 0);
@@ -220,7 +226,8 @@ async fn contract_c65_a_killed_copy_to_postgres_is_refused_until_a_second_run_fi
 #[tokio::test]
 #[ignore = "needs PostgreSQL"]
 async fn the_tables_of_a_new_target_never_exist_without_the_mark() {
-    let (folder, server) = (TempDir::new().unwrap(), PostgresServer::new().await);
+    let folder = TempDir::new().unwrap();
+    let server = PostgresServer::new().await;
     let from = file_url(&folder, "a");
     write(&from, &[row("kind", b"a", 1)]).await;
     // The copy fails at its first request after it has created the tables.
@@ -241,15 +248,18 @@ async fn the_tables_of_a_new_target_never_exist_without_the_mark() {
 #[tokio::test]
 #[ignore = "needs PostgreSQL"]
 async fn the_output_has_no_password() {
-    let (folder, server) = (TempDir::new().unwrap(), PostgresServer::new().await);
-    let (file, port) = (file_url(&folder, "a"), server.port);
+    let folder = TempDir::new().unwrap();
+    let server = PostgresServer::new().await;
+    let file = file_url(&folder, "a");
+    let port = server.port;
     write(&file, &[]).await;
     for url in [
         format!("postgres://ann:hunter2@127.0.0.1:{port}/postgres"),
         format!("postgres://ann@127.0.0.1:{port}/postgres?password=hunter2&unknown=1"),
         format!("postgre://ann:hunter2@127.0.0.1:{port}/postgres"),
     ] {
-        let (file, url) = (&*file, &*url);
+        let file = &*file;
+        let url = &*url;
         for arguments in [
             &["store", "copy", file, url][..],
             &["store", "copy", url, file],
@@ -269,8 +279,10 @@ async fn the_output_has_no_password() {
 #[tokio::test]
 #[ignore = "needs PostgreSQL"]
 async fn contract_c65_balances_and_epochs_go_from_a_file_to_a_cluster_and_back() {
-    let (folder, server) = (TempDir::new().unwrap(), PostgresServer::new().await);
-    let (first, last) = (file_url(&folder, "first"), file_url(&folder, "last"));
+    let folder = TempDir::new().unwrap();
+    let server = PostgresServer::new().await;
+    let first = file_url(&folder, "first");
+    let last = file_url(&folder, "last");
     // Each of these leases raises the epoch of the file.
     for _ in 0..9 {
         write(&first, &[]).await;
@@ -307,7 +319,8 @@ async fn contract_c65_a_backup_under_load_has_each_answered_change_and_can_be_re
     let mut backups = Vec::new();
     for number in 0..12 {
         nodes.served(None).await;
-        let (began, url) = (now(), file_url(&folder, &number.to_string()));
+        let began = now();
+        let url = file_url(&folder, &number.to_string());
         backup(&data, &url).await.unwrap();
         backups.push((began, url));
     }

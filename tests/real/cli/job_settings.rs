@@ -71,7 +71,8 @@ async fn change(url: &str, words: &str) -> Result<String, String> {
 #[tokio::test(flavor = "multi_thread")]
 async fn contract_c83_the_program_changes_the_settings_in_a_file_and_a_copy_keeps_them() {
     let folder = TempDir::new().unwrap();
-    let (url, other) = (file_url(&folder, "data"), file_url(&folder, "copy"));
+    let url = file_url(&folder, "data");
+    let other = file_url(&folder, "copy");
     let (node, address) = start(&url, true).await;
     until_running(&node, 2).await;
     assert_fails(change(&url, "pause").await, "Use the page Store");

@@ -180,10 +180,8 @@ async fn fields_that_could_be_swapped_never_delete_another_entity() {
     let keys = [("ann", "bob"), ("bob", "ann"), ("cy", "ann")];
     write(&url, keys.map(|key| with_message("chat", key)).into()).await;
 
-    let (both, one) = (
-        r#"{"from":"ann","to":"bob"}"#,
-        r#"{"from":"ann","to":"cy"}"#,
-    );
+    let both = r#"{"from":"ann","to":"bob"}"#;
+    let one = r#"{"from":"ann","to":"cy"}"#;
     let shown = noex(&["store", "show", &url, "chat", one]).await.unwrap();
     assert!(shown.contains(r#""key":["cy","ann"]"#), "{shown}");
     let shown = noex(&["store", "show", &url, "chat", both]).await;

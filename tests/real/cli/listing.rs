@@ -89,7 +89,8 @@ async fn the_states_in_a_database_are_printed() {
 #[tokio::test]
 async fn what_json_can_not_hold_is_tagged_and_each_key_finds_its_state() {
     let nested = |depth| [vec![0x91; depth], vec![1]].concat();
-    let (deep, too_deep) = (nested(127), nested(900));
+    let deep = nested(127);
+    let too_deep = nested(900);
     let deep_json = format!("{}1{}", "[".repeat(127), "]".repeat(127));
     let too_deep_json = format!(r#"{{"$invalid":"{}01"}}"#, "91".repeat(900));
     let cases: [(&[u8], &str); 22] = [

@@ -106,7 +106,8 @@ fn contract_c73_the_grace_period_is_longer_than_an_orderly_stop() {
 #[test]
 fn contract_c73_the_image_has_the_user_and_the_ports_of_the_pods() {
     let context = Manifest::pod().at("spec.securityContext");
-    let (user, group) = (context.number("runAsUser"), context.number("runAsGroup"));
+    let user = context.number("runAsUser");
+    let group = context.number("runAsGroup");
     assert_ne!(user, 0);
     assert_eq!(docker_instruction("USER"), format!("{user}:{group}"));
     let ports = ["http", "cluster", "metrics"].map(|name| port(name).to_string());
@@ -149,7 +150,8 @@ fn contract_c73_the_compose_file_configures_three_nodes_that_are_each_others_see
 fn contract_c73_the_network_policy_allows_only_nodes_dns_requests_and_metrics() {
     let [http, cluster, metrics] = ["http", "cluster", "metrics"].map(|name| (port(name), "TCP"));
     let node = Manifest::pod().pairs("metadata.labels");
-    let (dns, other) = (label("k8s-app", "kube-dns"), label("app", "other"));
+    let dns = label("k8s-app", "kube-dns");
+    let other = label("app", "other");
     let lookups = vec![(53, "TCP"), (53, "UDP")];
     for (peer, ingress, egress) in [
         (
@@ -240,7 +242,8 @@ fn contract_c73_full_queues_fit_into_the_memory_limit() {
 fn the_variant_with_a_database_fits_the_files_that_it_extends() {
     let services = Manifest::read("postgres/compose.yaml").at("services");
     let database = services.pairs("database.environment");
-    let (user, name) = (&database["POSTGRES_USER"], &database["POSTGRES_DB"]);
+    let user = &database["POSTGRES_USER"];
+    let name = &database["POSTGRES_DB"];
     for node in ["a", "b", "c"] {
         let variables = services.at(node).pairs("environment");
         assert_eq!(
@@ -254,7 +257,8 @@ fn the_variant_with_a_database_fits_the_files_that_it_extends() {
 
     let overlay = Manifest::read("postgres/kustomization.yaml");
     let read = |path| Manifest::read(&format!("postgres/{}", overlay.text(path)));
-    let (policy, patch) = (read("resources.1"), read("patches.0.path"));
+    let policy = read("resources.1");
+    let patch = read("patches.0.path");
     assert_eq!(
         policy.pairs("spec.podSelector.matchLabels"),
         Manifest::pod().pairs("metadata.labels")
@@ -300,7 +304,8 @@ impl Peer<'_> {
         let mut allowed = Vec::new();
         for rule in policy.list(&direction.to_lowercase()) {
             rule.assert_only(&[peers, "ports"]);
-            let (peers, ports) = (rule.list(peers), rule.list("ports"));
+            let peers = rule.list(peers);
+            let ports = rule.list("ports");
             assert!(!ports.is_empty(), "a rule opens all ports");
             if !peers.is_empty() && !peers.iter().any(|peer| self.is_selected(peer)) {
                 continue;

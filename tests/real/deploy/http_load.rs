@@ -45,7 +45,8 @@ impl HttpLoad {
         drop(self.endpoints);
         let clients = self.clients.into_iter();
         let outcomes: Vec<_> = clients.flat_map(|client| client.join().unwrap()).collect();
-        let (count, slowest) = (outcomes.len(), outcomes.iter().flatten().max().copied());
+        let count = outcomes.len();
+        let slowest = outcomes.iter().flatten().max().copied();
         let failures: Vec<_> = outcomes.into_iter().filter_map(Result::err).collect();
         println!(
             "{count} requests, {} failed, slowest {slowest:?}",

@@ -43,7 +43,8 @@ fn contract_c73_the_image_has_no_features_for_tests() {
 /// No test compiles the examples as the Dockerfile does, because all crates would be built again.
 #[test]
 fn the_image_has_the_crates_that_its_examples_use() {
-    let (root, image) = (read("../Cargo.toml"), read("image/Cargo.toml"));
+    let root = read("../Cargo.toml");
+    let image = read("image/Cargo.toml");
     let files = [
         "service.rs",
         "auction/auction.rs",

@@ -140,7 +140,8 @@ fn open_the_dashboard(server: &ApiServer) {
         .find(|it| it["name"] == "NOEX_HTTP_TOKEN")
         .unwrap();
     let source = &variable["valueFrom"]["secretKeyRef"];
-    let (name, key) = (&source["name"], source["key"].as_str().unwrap());
+    let name = &source["name"];
+    let key = source["key"].as_str().unwrap();
     let mounted = format!("kubectl get secret {name} -o jsonpath={{.data.{key}}} | base64 -d");
 
     let address = Manifest::container()

@@ -17,7 +17,8 @@ const MARKUP: &str = "<img src=x onerror=alert(1)><b>bold</b>";
 #[test]
 #[ignore = "needs Chromium"]
 fn contract_c69_a_streaming_answer_in_a_browser_survives_a_deployment_and_a_kill() {
-    let (browser, folder) = (Browser::start(), tempfile::tempdir().unwrap());
+    let browser = Browser::start();
+    let folder = tempfile::tempdir().unwrap();
     let addr = format!("127.0.0.1:{}", free_port());
     let start = |name| Example::serve(on_file(name, folder.path()).env("HTTP_ADDR", &addr));
     let mut node = start("a");

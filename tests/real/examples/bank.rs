@@ -27,7 +27,8 @@ async fn a_transfer_is_applied_once_whichever_commit_crashes() {
         Account::host(()).await.unwrap();
     };
     crash_at_each_commit(host_all, async || {
-        let (ann, bob) = (Account::of(1), Account::of(2));
+        let ann = Account::of(1);
+        let bob = Account::of(2);
         ann.deposit(100).id("a").await.unwrap();
         for _repeat in 0..2 {
             let sent = ann.send(2, 30).id("b").await.unwrap();
@@ -111,7 +112,8 @@ async fn contract_c68_a_kill_of_one_of_three_banks_fails_no_request_to_the_other
     let start = |name, seeds: &[Example]| {
         Example::serve(node_command("bank", name, seeds).env("NOEX_STORE", postgres.url()))
     };
-    let (names, mut nodes) = (["a", "b", "c"], Vec::new());
+    let names = ["a", "b", "c"];
+    let mut nodes = Vec::new();
     for name in names {
         nodes.push(start(name, &nodes));
     }
@@ -148,7 +150,8 @@ fn on_file(folder: &Path) -> Example {
 
 fn open_accounts(node: &Example) {
     for id in 0..ACCOUNTS {
-        let (path, body) = (format!("{id}/deposits"), json!({ "cents": DEPOSIT }));
+        let path = format!("{id}/deposits");
+        let body = json!({ "cents": DEPOSIT });
         assert_eq!(response(post(node, &path, "open", &body)).0, 200);
     }
 }
@@ -160,10 +163,8 @@ const fn plan(number: u64) -> (u64, u64, u64) {
 
 fn transfer(node: &Example, number: u64) -> TcpStream {
     let (from, to, cents) = plan(number);
-    let (path, body) = (
-        format!("{from}/transfers"),
-        json!({ "to": to, "cents": cents }),
-    );
+    let path = format!("{from}/transfers");
+    let body = json!({ "to": to, "cents": cents });
     post(node, &path, &number.to_string(), &body)
 }
 
@@ -195,7 +196,8 @@ fn check_books(node: &Example, count: u64) {
 
 /// Reads all pages of a history.
 fn history(node: &Example, id: u64) -> Vec<Value> {
-    let (mut entries, mut query) = (Vec::new(), String::new());
+    let mut entries = Vec::new();
+    let mut query = String::new();
     loop {
         let page = get(node, &format!("/{id}/history{query}"));
         let page: Vec<(u64, Value)> = serde_json::from_value(page).expect("a page");
@@ -209,10 +211,8 @@ fn history(node: &Example, id: u64) -> Vec<Value> {
 }
 
 fn post(node: &Example, path: &str, key: &str, body: &Value) -> TcpStream {
-    let (request, header) = (
-        format!("POST /accounts/{path}"),
-        format!("Idempotency-Key: {key}"),
-    );
+    let request = format!("POST /accounts/{path}");
+    let header = format!("Idempotency-Key: {key}");
     node.send_with(&request, &[&header], &body.to_string())
 }
 

@@ -54,7 +54,8 @@ fn contract_c75_a_request_over_three_nodes_is_exported_as_one_tree() {
     expect_tree(&collector, (&new, ROOT), 1);
     expect_log(&nodes, &new, "tenant=acme%20corp");
 
-    let (id, parent) = ("a1".repeat(16), "b2".repeat(8));
+    let id = "a1".repeat(16);
+    let parent = "b2".repeat(8);
     let header = format!("traceparent: 00-{id}-{parent}-01");
     let baggage = "baggage: tenant=forged, user=7, not valid";
     assert_eq!(order(2, &[&header, baggage]).as_ref(), Some(&id));
@@ -229,7 +230,8 @@ fn tree<'a>(spans: &'a [Span], parent: &str, depth: usize) -> Vec<(String, &'a S
     let subtree = |span: &'a Span| {
         let details = span.get("kind").zip(span.get("key"));
         let details = details.map(|(kind, key)| format!(": {kind} {key}"));
-        let (indent, details) = ("  ".repeat(depth), details.unwrap_or_default());
+        let indent = "  ".repeat(depth);
+        let details = details.unwrap_or_default();
         let line = format!("{indent}{} on {}{details}", span["Name"], span[NODE]);
         [vec![(line, span)], tree(spans, &span["SpanId"], depth + 1)].concat()
     };

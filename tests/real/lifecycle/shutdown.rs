@@ -202,7 +202,8 @@ impl Callers {
         let answered = Arc::new(AtomicUsize::new(0));
         let is_over = Arc::new(AtomicBool::new(false));
         let tasks = (0..count).map(|_| {
-            let (answered, is_over) = (Arc::clone(&answered), Arc::clone(&is_over));
+            let answered = Arc::clone(&answered);
+            let is_over = Arc::clone(&is_over);
             noex::spawn(async move {
                 while !is_over.load(Ordering::Relaxed) {
                     Probe::call(Global("one"), ProbeCall::Where).await?;

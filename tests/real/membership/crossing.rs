@@ -22,7 +22,8 @@ async fn pair() -> Option<[Node; 2]> {
 }
 
 fn is_joined(node: &Node, other: &NodeId) -> bool {
-    let (cluster, other) = (node.cluster(), std::slice::from_ref(other));
+    let cluster = node.cluster();
+    let other = std::slice::from_ref(other);
     let stats = cluster.stats();
     cluster.connected_nodes() == other && stats.sessions == 1 && stats.pending_dials == 0
 }

@@ -153,7 +153,8 @@ async fn contract_c40_a_slow_subscriber_is_told_how_many_events_it_missed() {
     let mesh = Mesh::start(["b"]).await;
     let cluster = mesh.cluster().clone();
     let b = &mesh.others[0].id;
-    let (mut events, mut slow) = (cluster.subscribe(), cluster.subscribe());
+    let mut events = cluster.subscribe();
+    let mut slow = cluster.subscribe();
     let began = std::time::Instant::now();
     for _ in 0..EVENTS_MAX / 2 + 1 {
         cluster.disconnect(b);

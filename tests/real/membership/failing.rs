@@ -345,7 +345,8 @@ async fn a_node_that_is_dropped_ends_and_the_next_one_on_its_runtime_is_the_curr
     let seed = other.id.to_string();
     let node = Node::start(config("t").seed(seed)).await.unwrap();
     other.wait_up(node.id());
-    let (id, local) = (node.id().clone(), node.local().downgrade());
+    let id = node.id().clone();
+    let local = node.local().downgrade();
     drop(node);
     let next = Node::start_local().await;
     let current = Node::current().expect("there is only one");

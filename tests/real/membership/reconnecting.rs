@@ -45,7 +45,8 @@ fn dials(id: &NodeId, count: usize) -> Vec<Instant> {
 
 /// Checks that the attempts to reach a node that has just gone down have the expected delays.
 async fn backs_off(node: &NodeId) {
-    let (node, gone) = (node.clone(), Instant::now());
+    let node = node.clone();
+    let gone = Instant::now();
     let reported = tokio::task::spawn_blocking(move || dials(&node, DELAYS.len()));
     let dials = tokio::time::timeout(TIMEOUT, reported)
         .await
@@ -53,7 +54,8 @@ async fn backs_off(node: &NodeId) {
         .unwrap();
     let mut last = gone;
     for (dial, factor) in dials.into_iter().zip(DELAYS) {
-        let (gap, delay) = (dial - last, BASE * factor);
+        let gap = dial - last;
+        let delay = BASE * factor;
         let window = delay.saturating_sub(LATENESS)..delay + LATENESS;
         assert!(window.contains(&gap), "{gap:?} instead of {delay:?}");
         last = dial;

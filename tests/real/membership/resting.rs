@@ -62,7 +62,8 @@ async fn no_message_is_lost_or_overtaken_while_sessions_are_closed_again_and_aga
     let node = sparse.node.clone();
     let _inside = node.enter();
     let pids = sparse.pids();
-    let (all, mut sent) = (sparse.others.len(), 0);
+    let all = sparse.others.len();
+    let mut sent = 0;
     for _ in 0..ROUNDS {
         // A peer can close its session just after the last cast, so open the sessions with calls.
         eventually("all have a session", async || {

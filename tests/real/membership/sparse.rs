@@ -39,7 +39,8 @@ impl ClosableProxy {
             is_closed: Arc::default(),
             streams: Arc::default(),
         };
-        let (is_closed, streams) = (Arc::clone(&proxy.is_closed), Arc::clone(&proxy.streams));
+        let is_closed = Arc::clone(&proxy.is_closed);
+        let streams = Arc::clone(&proxy.streams);
         // The thread accepts connections until the test's process ends.
         std::thread::spawn(move || {
             for outside in listener.incoming().map_while(Result::ok) {
@@ -49,7 +50,8 @@ impl ClosableProxy {
                 }
                 let inside = TcpStream::connect(server).unwrap();
                 for (from, to) in [(&outside, &inside), (&inside, &outside)] {
-                    let (from, to) = (from.try_clone().unwrap(), to.try_clone().unwrap());
+                    let from = from.try_clone().unwrap();
+                    let to = to.try_clone().unwrap();
                     std::thread::spawn(move || forward(from, to));
                 }
                 streams.extend([outside, inside]);

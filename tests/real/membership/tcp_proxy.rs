@@ -126,7 +126,8 @@ impl Scene {
 async fn by_default_a_proxy_that_restarts_splits_the_cluster_and_the_older_server_stays() {
     let mut scene = Scene::start(|config| config, "false").await;
     scene.nginx.kill();
-    let (holder, standby) = (&scene.holder, &scene.standby);
+    let holder = &scene.holder;
+    let standby = &scene.standby;
     let mut expected = vec!["up", "down connection_closed"];
     standby.wait_events_of(&holder.id, &expected).await;
     holder.wait_events_of(&standby.id, &expected).await;

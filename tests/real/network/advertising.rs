@@ -34,7 +34,8 @@ impl Site {
     fn new() -> Self {
         let network = Network::create(HOSTS);
         for host in 0..3 {
-            let (private, six) = (private(host), six(host));
+            let private = private(host);
+            let six = six(host);
             let script = format!(
                 "ip link add own type veth peer name unused
                  ip link set own up; ip link set unused up
@@ -110,7 +111,8 @@ fn a_node_waits_for_the_addresses_of_a_seed_that_does_not_resolve_yet() {
     // The name gets its addresses this much later.
     std::thread::sleep(Duration::from_secs(1));
     site.resolve_to(&[six(0), six(1), six(2)]);
-    let (second, third) = (plan(1).start(), plan(2).start());
+    let second = plan(1).start();
+    let third = plan(2).start();
     assert_reachable([first.join().unwrap(), second, third], six);
 }
 
@@ -179,7 +181,8 @@ fn a_lookup_that_hangs_delays_a_node_only_if_it_has_a_choice_and_may_wait() {
     std::fs::remove_file(&hosts).unwrap();
     run(Command::new("mkfifo").arg(hosts));
     let start = |host, seeds: &str, join_timeout: &str| {
-        let (plan, began) = (site.plan(host, "0.0.0.0", seeds), Instant::now());
+        let plan = site.plan(host, "0.0.0.0", seeds);
+        let began = Instant::now();
         let node = plan.variable("NOEX_JOIN_TIMEOUT", join_timeout).start();
         // This is the time-out of one lookup.
         assert!(began.elapsed() < Duration::from_secs(5), "host {host}");

@@ -23,7 +23,8 @@ fn contract_c21_with_two_observers_a_silent_host_is_down_in_time_on_all_others()
 fn contract_c21_with_two_observers_hosts_that_can_not_reach_each_other_stay_up() {
     let hosts = sparse();
     for other in 1..HOSTS {
-        let (from, to) = (host_address(0), host_address(other));
+        let from = host_address(0);
+        let to = host_address(other);
         let rules = [(&from, &to), (&to, &from)]
             .map(|(from, to)| format!("ip saddr {from} ip daddr {to} drop"));
         hosts.network.set_bridge_rules(&rules);

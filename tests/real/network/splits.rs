@@ -15,7 +15,8 @@ pub(crate) fn apart() -> Vec<String> {
         let addresses: Vec<String> = side.iter().map(|host| host_address(*host)).collect();
         format!("{{ {} }}", addresses.join(", "))
     };
-    let (minority, majority) = (list(&MINORITY), list(&MAJORITY));
+    let minority = list(&MINORITY);
+    let majority = list(&MAJORITY);
     vec![
         format!("ip saddr {minority} ip daddr {majority} drop"),
         format!("ip saddr {majority} ip daddr {minority} drop"),
@@ -69,7 +70,8 @@ fn contract_c41_each_outage_of_a_slowly_flapping_network_is_reported_once() {
 fn contract_c23_outages_that_are_shorter_than_the_detection_time_change_nothing() {
     let hosts = Hosts::start();
     // TCP sends lost data again after 200 ms, and once more after another 400 ms.
-    let (gap, between) = (Duration::from_millis(150), Duration::from_millis(600));
+    let gap = Duration::from_millis(150);
+    let between = Duration::from_millis(600);
     for _ in 0..6 {
         let _undisturbed = undisturbed();
         hosts.network.set_bridge_rules(&apart());

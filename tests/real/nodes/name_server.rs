@@ -35,7 +35,8 @@ impl NameServer {
     /// Starts a server in the namespace, at this address.
     pub(crate) fn start_at(namespace: &Arc<Namespace>, addr: String) -> Self {
         let zone = Arc::<Mutex<Zone>>::default();
-        let (served, namespace) = (Arc::clone(&zone), Arc::clone(namespace));
+        let served = Arc::clone(&zone);
+        let namespace = Arc::clone(namespace);
         let (ready, is_ready) = channel();
         std::thread::spawn(move || {
             namespace.enter();

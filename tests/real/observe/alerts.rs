@@ -23,9 +23,11 @@ fn counted_by(alert: &Manifest) -> Vec<String> {
 
 #[test]
 fn contract_c72_each_event_has_an_alert_or_a_reason_why_not() {
-    let (page, alerts) = (read("monitoring/README.md"), alerts());
+    let page = read("monitoring/README.md");
+    let alerts = alerts();
     let (_, table) = page.split_once("\n## Events\n").unwrap();
-    let (mut listed, mut counted) = (Vec::new(), BTreeSet::new());
+    let mut listed = Vec::new();
+    let mut counted = BTreeSet::new();
     for row in table.lines().filter(|line| line.starts_with("| `")) {
         let cells: Vec<_> = row.split('|').map(str::trim).collect();
         let ["", events, alert, reason, ""] = cells[..] else {

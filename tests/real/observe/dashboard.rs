@@ -40,7 +40,8 @@ fn send(node: &Observed, request: &str, headers: &str, body: &str) -> (u16, BufR
     );
     let request = format!("{request} HTTP/1.0\r\n{headers}\r\n{content}\r\n\r\n{body}");
     stream.write_all(request.as_bytes()).unwrap();
-    let (mut response, mut line) = (BufReader::new(stream), String::new());
+    let mut response = BufReader::new(stream);
+    let mut line = String::new();
     response.read_line(&mut line).unwrap();
     (line[9..12].parse().unwrap(), response)
 }
@@ -106,7 +107,8 @@ fn slide_to(browser: &Browser, time: u64) {
 fn contract_c72_a_killed_and_a_frozen_node_are_on_the_page_and_in_its_history() {
     let browser = Browser::start();
     let a = shop("a", 3, None);
-    let (mut b, c) = (shop("b", 3, Some(&a)), shop("c", 3, Some(&a)));
+    let mut b = shop("b", 3, Some(&a));
+    let c = shop("c", 3, Some(&a));
     browser.open(&format!("http://localhost:{}", a.port));
     browser.sees(".verdict", "3 of 3");
     browser.until("document.querySelectorAll('.node .squares').length == 3");

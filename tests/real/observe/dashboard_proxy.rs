@@ -39,7 +39,8 @@ fn open(browser: &Browser, nginx: &Nginx) {
 #[tokio::test]
 #[ignore = "needs Chromium and nginx"]
 async fn contract_c72_the_page_works_behind_a_proxy_with_a_password_also_if_it_buffers() {
-    let (browser, a) = (Browser::start(), node());
+    let browser = Browser::start();
+    let a = node();
     let ignore = json!({ "ignore": true });
     browser.send("Security.setIgnoreCertificateErrors", &ignore);
     let nginx = Nginx::start(a.port, &[]).await;
@@ -69,7 +70,8 @@ async fn contract_c72_the_page_works_behind_a_proxy_with_a_password_also_if_it_b
 async fn contract_c72_status_works_behind_a_proxy_and_its_errors_have_no_secrets() {
     let a = node();
     let nginx = Nginx::start(a.port, &[]).await;
-    let (url, ca) = (nginx.url(), nginx.file("ca.pem"));
+    let url = nginx.url();
+    let ca = nginx.file("ca.pem");
     let run = |url: &str, token: &str, ca: &str| {
         let variables = [("NOEX_HTTP_TOKEN", token), ("SSL_CERT_FILE", ca)];
         let (code, text) = status(&[url], &variables);
@@ -92,7 +94,8 @@ async fn contract_c72_status_works_behind_a_proxy_and_its_errors_have_no_secrets
     fails(run(&url, "another-token-of-tests", &ca), "NOEX_HTTP_TOKEN");
     fails(run(&url, TOKEN, &nginx.file("other.pem")), "UnknownIssuer");
     fails(run(&url, TOKEN, &nginx.file("users")), "no certificates");
-    let (port, closed) = (format!(":{}", nginx.port), format!(":{}", free_port()));
+    let port = format!(":{}", nginx.port);
+    let closed = format!(":{}", free_port());
     for (old, new, hint) in [
         ("ann:", "bob:", "user and password"),
         ("localhost", "127.0.0.1", "not valid for name"),

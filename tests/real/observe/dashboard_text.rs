@@ -31,7 +31,8 @@ const LEFT: &str = "window.left = (element, word) => {
 #[tokio::test]
 #[ignore = "needs Chromium, and `cargo build -p noex-cli`"]
 async fn contract_c72_names_and_reasons_stay_text_on_the_page_and_in_a_terminal() {
-    let (browser, a) = (Browser::start(), shop("a", 1, None));
+    let browser = Browser::start();
+    let a = shop("a", 1, None);
     assert_eq!(a.request("/a/odd-texts").await, "Ok(())");
     browser.open(&format!("http://localhost:{}", a.port));
     browser.sees(".problem h3", &format!("{REVEALED} is suspended"));
@@ -54,7 +55,8 @@ async fn contract_c72_names_and_reasons_stay_text_on_the_page_and_in_a_terminal(
     assert_eq!(browser.console.take(), [""; 0]);
 
     let port = a.port.to_string();
-    let (text, json) = (status(&[&port], &[]).1, status(&["--json", &port], &[]).1);
+    let text = status(&[&port], &[]).1;
+    let json = status(&["--json", &port], &[]).1;
     assert!(text.contains("evil? ?[2J??? is suspended"), "{text}");
     assert!(json.contains(r"evil?\n?[2J??? is suspended"), "{json}");
 }

@@ -19,7 +19,8 @@ fn status_lines(port: u16) -> Vec<String> {
 #[tokio::test]
 #[ignore = "needs Chromium, and `cargo build -p noex-cli`"]
 async fn contract_c72_the_page_shows_versions_formats_and_the_entity_type_with_the_problem() {
-    let (browser, a) = (Browser::start(), shop("a", 1, None));
+    let browser = Browser::start();
+    let a = shop("a", 1, None);
     let plan = Plan::new("b").seed(&a.node.id);
     let plan = plan.variable("NOEX_JOIN_TIMEOUT", "20s");
     let b = Observed::start(

@@ -121,7 +121,8 @@ fn promtool(arguments: &[&str], input: &str) {
 
 #[tokio::test]
 async fn contract_c71_a_node_is_ready_from_its_join_until_it_begins_to_stop() {
-    let (seed, port) = (free_port(), free_port());
+    let seed = free_port();
+    let port = free_port();
     let plan = Plan::new("b")
         .seed(&format!("127.0.0.1:{seed}"))
         .variable("NOEX_JOIN_TIMEOUT", "1m");

@@ -8,7 +8,8 @@ use tokio::time::sleep;
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_cast_that_waits_for_credit_follows_its_entity() {
     let config = |name| ClusterConfig::new(name).port(0).memory_budget(24 << 20);
-    let (old, list) = (Node::start(config("a")).await.unwrap(), List::of(1));
+    let old = Node::start(config("a")).await.unwrap();
+    let list = List::of(1);
     List::host("a".into()).start().on(&old).await.unwrap();
     let process = noex_core::task::within(old.local(), list.locate())
         .await

@@ -85,8 +85,10 @@ async fn calls_that_were_queued_for_a_lost_host_are_not_overtaken() {
     }
 
     // The lane's writer runs on this thread, so the calls stay queued until the test awaits again.
-    let (notes, cx) = (Notes::of(key), &mut Context::from_waker(Waker::noop()));
-    let (mut first, mut second) = (pin!(notes.add(1)), pin!(notes.add(2)));
+    let notes = Notes::of(key);
+    let cx = &mut Context::from_waker(Waker::noop());
+    let mut first = pin!(notes.add(1));
+    let mut second = pin!(notes.add(2));
     assert!(first.as_mut().poll(cx).is_pending() && second.as_mut().poll(cx).is_pending());
     other.shutdown_background();
     let began = Instant::now();
@@ -193,7 +195,8 @@ impl Cluster {
 
     /// Waits until no node is more than 5 % away from its share of the entities.
     fn wait_for_even_load(&self, joined: Instant) {
-        let (share, goal) = (self.keys / self.running.len(), Duration::from_mins(1));
+        let share = self.keys / self.running.len();
+        let goal = Duration::from_mins(1);
         loop {
             let load = |node| wait_for_status(node, "a status", |_| true).running;
             let loads: Vec<usize> = self.nodes().map(load).collect();

@@ -162,7 +162,8 @@ fn lines(programs: &[&NodeProcess], word: &str) -> usize {
 
 /// Waits until the programs have started all children, and then no further one for a second.
 async fn wait_for_starts(programs: &[&NodeProcess]) {
-    let (began, mut last) = (Instant::now(), 0);
+    let began = Instant::now();
+    let mut last = 0;
     loop {
         sleep(Duration::from_secs(1)).await;
         let starts = lines(programs, "started");

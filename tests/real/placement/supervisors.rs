@@ -161,7 +161,8 @@ async fn contract_c64_children_that_replace_those_of_a_suspended_node_stay_when_
     let (gone, others): (Places, Places) = before
         .into_iter()
         .partition(|(_, place)| place.starts_with("n2 "));
-    let (all, there) = (&cluster.running, &cluster.running[2..3]);
+    let all = &cluster.running;
+    let there = &cluster.running[2..3];
     let started = (count(all, "started "), count(there, "started "));
     let suspended = &cluster.running[2];
     suspended.signal(Signal::STOP);

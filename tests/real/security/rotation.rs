@@ -26,7 +26,8 @@ impl Files {
 
     /// Replaces the file of this node in one step, as a secret manager does.
     fn write(&self, name: &str, secrets: &[&str]) -> PathBuf {
-        let (path, draft) = (self.0.path().join(name), self.0.path().join("draft"));
+        let path = self.0.path().join(name);
+        let draft = self.0.path().join("draft");
         std::fs::write(&draft, secrets.join("\n")).unwrap();
         std::fs::rename(&draft, &path).unwrap();
         path
@@ -49,7 +50,8 @@ impl Load {
     fn start(probes: &[String]) -> Self {
         let is_over = Arc::new(AtomicBool::new(false));
         let tasks = probes.iter().map(|probe| {
-            let (probe, is_over) = (probe.clone(), Arc::clone(&is_over));
+            let probe = probe.clone();
+            let is_over = Arc::clone(&is_over);
             noex::spawn(async move {
                 let mut count = 0;
                 while !is_over.load(Ordering::Relaxed) {

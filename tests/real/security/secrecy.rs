@@ -44,7 +44,8 @@ async fn contract_c11_recorded_traffic_contains_neither_messages_nor_the_secret(
     })
     .await;
     assert_eq!(echo, PAYLOAD);
-    let (there, back) = (proxy.bytes_from_clients(), proxy.bytes_from_server());
+    let there = proxy.bytes_from_clients();
+    let back = proxy.bytes_from_server();
     assert_eq!(there.len(), 2, "a session has two connections");
     for recorded in there.iter().chain(&back) {
         assert!(recorded.len() > 100);

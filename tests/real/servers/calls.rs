@@ -186,7 +186,8 @@ async fn a_call_fails_with_the_node_that_passed_its_handle_on_unless_the_handle_
             ProbeCall::LendTo("probe-c".into(), it)
         })
     };
-    let (mut arrived, mut on_its_way) = (lend(), lend());
+    let mut arrived = lend();
+    let mut on_its_way = lend();
     assert_eq!((&mut arrived).now_or_never(), None);
     eventually("the handle has arrived", async || {
         ask("probe-c", ProbeCall::OpenCalls).await == (0, 2)

@@ -40,7 +40,8 @@ async fn contract_c53_a_child_of_a_killed_node_answers_under_its_name_on_another
 async fn contract_c51_simultaneous_claims_to_a_name_leave_one_owner_on_all_nodes() {
     let mesh = Mesh::start(["b", "c"]).await;
     let _inside = mesh.enter();
-    let (mut conflicts, mut rounds) = (0, 0);
+    let mut conflicts = 0;
+    let mut rounds = 0;
     while conflicts < 10 {
         rounds += 1;
         assert!(rounds < 200, "only {conflicts} conflicts");

@@ -96,7 +96,8 @@ async fn a_blocked_server_stops_no_other_one_and_waiting_calls_were_not_sent() {
 async fn contract_c63_casts_to_a_slow_server_all_arrive_and_its_node_stays_within_its_budget() {
     let mesh = small_windows().await;
     let _inside = mesh.enter();
-    let (slow, other) = (start_on_b("slow").await, start_on_b("other").await);
+    let slow = start_on_b("slow").await;
+    let other = start_on_b("other").await;
     let calls_in = async |time| {
         let is_over = Arc::new(AtomicBool::new(false));
         let calls = noex::spawn(call_until(other, Arc::clone(&is_over)));
@@ -106,7 +107,8 @@ async fn contract_c63_casts_to_a_slow_server_all_arrive_and_its_node_stays_withi
     };
     let time = Duration::from_secs(if is_long_run() { 60 } else { 2 });
     let alone = calls_in(time / 4).await;
-    let (before, end) = (mesh.others[0].memory(), Instant::now() + time);
+    let before = mesh.others[0].memory();
+    let end = Instant::now() + time;
     let producer = noex::spawn(async move {
         let mut sent = 0;
         while Instant::now() < end {
@@ -134,7 +136,8 @@ async fn calls_that_are_still_queued_when_their_node_is_killed_were_not_sent() {
     let _inside = mesh.enter();
     let probe = start_on_b("probe").await;
     let call = || Probe::call(probe, ProbeCall::Never).timeout(TIMEOUT);
-    let (mut written, mut queued) = (call(), call());
+    let mut written = call();
+    let mut queued = call();
     assert_eq!((&mut written).now_or_never(), None);
     casts_of(probe).await;
     mesh.others[0].signal(Signal::STOP);
@@ -151,7 +154,8 @@ async fn calls_that_are_still_queued_when_their_node_is_killed_were_not_sent() {
 async fn a_peer_that_grants_itself_credit_loses_its_session_and_is_told_of_the_gap() {
     let mesh = small_windows().await;
     let _inside = mesh.enter();
-    let (blocked, other) = (start_on_b("blocked").await, start_on_b("other").await);
+    let blocked = start_on_b("blocked").await;
+    let other = start_on_b("other").await;
     let linked = Probe::start(()).await.unwrap();
     mesh.local().link(linked.pid(), start_on_b("linked").await);
     let monitor = mesh.local().ended(other);
@@ -177,7 +181,8 @@ async fn a_peer_that_grants_itself_credit_loses_its_session_and_is_told_of_the_g
 async fn exits_and_stops_arrive_when_no_receiver_has_credit() {
     let mesh = small_windows().await;
     let _inside = mesh.enter();
-    let (idle, mut blocked) = (start_on_b("idle").await, Vec::new());
+    let idle = start_on_b("idle").await;
+    let mut blocked = Vec::new();
     for number in 0..150 {
         let probe = start_on_b(&format!("blocked-{number}")).await;
         Probe::cast(probe, pause(10 * TIMEOUT, 0)).unwrap();
@@ -210,7 +215,8 @@ async fn exits_and_stops_arrive_when_no_receiver_has_credit() {
 async fn calls_and_replies_in_both_directions_continue_when_both_windows_are_full() {
     let mesh = small_windows().await;
     let _inside = mesh.enter();
-    let (near, far) = (Probe::start(()).await.unwrap(), start_on_b("far").await);
+    let near = Probe::start(()).await.unwrap();
+    let far = start_on_b("far").await;
     let storm = |from, to| {
         Probe::call(Global(from), move |it| ProbeCall::EchoMany(to, 300, it)).timeout(3 * TIMEOUT)
     };
@@ -222,7 +228,8 @@ async fn calls_and_replies_in_both_directions_continue_when_both_windows_are_ful
 async fn a_call_to_many_servers_only_waits_for_the_one_without_room() {
     let mesh = small_windows().await;
     let _inside = mesh.enter();
-    let (blocked, other) = (start_on_b("blocked").await, start_on_b("other").await);
+    let blocked = start_on_b("blocked").await;
+    let other = start_on_b("other").await;
     Probe::cast(blocked, pause(10 * TIMEOUT, 0)).unwrap();
     while Probe::cast(blocked, pause(Duration::ZERO, 60_000)).is_ok() {}
     let outcome = Probe::call_many([blocked, other], ProbeCall::Handled)
@@ -236,7 +243,8 @@ async fn a_call_to_many_servers_only_waits_for_the_one_without_room() {
 async fn many_senders_wait_for_one_server() {
     let mesh = small_windows().await;
     let _inside = mesh.enter();
-    let (probe, senders) = (start_on_b("probe").await, 100_000);
+    let probe = start_on_b("probe").await;
+    let senders = 100_000;
     mesh.others[0].signal(Signal::STOP);
     let cast = |number| Probe::cast_wait(probe, ProbeCast::Note(number)).timeout(3 * TIMEOUT);
     let mut casts: Vec<_> = (0..senders).map(cast).collect();
@@ -254,7 +262,8 @@ async fn many_senders_wait_for_one_server() {
 async fn two_servers_that_wait_for_room_in_each_other_continue() {
     let mesh = small_windows().await;
     let _inside = mesh.enter();
-    let (near, far) = (Probe::start(()).await.unwrap(), start_on_b("far").await);
+    let near = Probe::start(()).await.unwrap();
+    let far = start_on_b("far").await;
     near.inspect().suspend();
     near.cast(ProbeCast::Flood(far)).unwrap();
     Probe::cast(far, ProbeCast::Flood(near.pid())).unwrap();
@@ -331,7 +340,8 @@ async fn contract_c63_calls_wait_in_the_mailbox_while_their_replies_would_exceed
     let plan = plan.variable("NOEX_SEND_QUEUE_SIZE_MAX", "16MiB");
     let mesh = Mesh::start_with(config("t").heartbeat_interval(interval), [plan]).await;
     let _inside = mesh.enter();
-    let (busy, other) = (start_on_b("busy").await, start_on_b("other").await);
+    let busy = start_on_b("busy").await;
+    let other = start_on_b("other").await;
     ask("probe-t", |reply| ProbeCall::Watch(other, reply)).await;
     let is_over = Arc::new(AtomicBool::new(false));
     let small = noex::spawn(call_until(other, Arc::clone(&is_over)));

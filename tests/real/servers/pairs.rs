@@ -301,7 +301,8 @@ async fn the_end_of_a_watcher_removes_its_monitor_at_the_target() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn relations_that_are_added_while_a_process_ends_are_removed() {
     near_and_far(async |pair| {
-        let (node, b) = (LocalNode::current().unwrap(), start(pair.roots[1]).await);
+        let node = LocalNode::current().unwrap();
+        let b = start(pair.roots[1]).await;
         pair.run(b, [TrapExit]).await;
         for _ in 0..1_000 {
             let a = Puppet::start(()).await.unwrap().pid();
@@ -543,10 +544,8 @@ async fn a_message_that_fails_to_decode_after_its_handle_is_a_codec_error() {
 async fn contract_c66_a_message_of_thousands_of_levels_fails_its_call_and_no_node() {
     let mesh = Mesh::start_with(config("t").heartbeat_interval(TIMEOUT), [with_puppet("b")]).await;
     let _inside = mesh.enter();
-    let (node, b) = (
-        LocalNode::current().unwrap(),
-        start_on(&mesh.others[0].id).await,
-    );
+    let node = LocalNode::current().unwrap();
+    let b = start_on(&mesh.others[0].id).await;
     let is_too_deep = |result: Result<(), CallError>| {
         let error = result.unwrap_err().to_string();
         assert!(error.contains("at `Filter[0].Not.Not"), "{error}");
@@ -561,7 +560,8 @@ async fn contract_c66_a_message_of_thousands_of_levels_fails_its_call_and_no_nod
     let (_, replies) = codec::encode(&node, b.creation(), &reply).unwrap();
     let nots = b"\x81\xa3Not".repeat(5_000);
     let bytes = [b"\x81\xa6Filter\x92", &nots[..], b"\x81\xa4Word\xa1x\x00"].concat();
-    let (protocol, payload) = (protocol_of::<Puppet>(), Payload::copy_from_slice(&bytes));
+    let protocol = protocol_of::<Puppet>();
+    let payload = Payload::copy_from_slice(&bytes);
     let message = Encoded::new(None, protocol, Some(TIMEOUT), replies, payload);
     node.send_message(&Target::Process(b), message).unwrap();
     is_too_deep(answer.await);
@@ -620,7 +620,8 @@ async fn casts_and_calls_fail_with_full_while_a_mailbox_has_no_room() {
     // The server with room must reply within this time.
     const LONG: Duration = Duration::from_millis(500);
     near_and_far(async |pair| {
-        let (full, other) = (pair.start_full().await, start(pair.roots[1]).await);
+        let full = pair.start_full().await;
+        let other = start(pair.roots[1]).await;
         let refused = Puppet::cast(full, (Note(3), None));
         assert!(matches!(refused, Err(CastError::Full((Note(3), None)))));
 

@@ -77,7 +77,8 @@ fn check_changes(history: &[Entry], stored: &BTreeMap<String, Changes>) -> Resul
 /// handler. A new copy on another node must have a higher epoch.
 fn check_copies(history: &[Entry], frozen: &[Run]) -> Result<(), String> {
     let mut current = BTreeMap::new();
-    let (mut replaced, mut excused) = (BTreeSet::new(), BTreeSet::new());
+    let mut replaced = BTreeSet::new();
+    let mut excused = BTreeSet::new();
     for Entry { run, at, event } in history {
         let Event::Handling { item, copy, epoch } = event else {
             continue;

@@ -177,7 +177,8 @@ impl Cluster {
     async fn start_at(server: PostgresServer, port: u16, plan: Plan) -> Self {
         noex_store::open(&server.url()).await.unwrap();
         server.execute(RECORD_ENDINGS).await;
-        let (proxy, pause) = (Proxy::start(port).await, Duration::from_millis(400));
+        let proxy = Proxy::start(port).await;
+        let pause = Duration::from_millis(400);
         let mut nodes = Nodes::new(postgres_url(proxy.port), Plan { pause, ..plan });
         nodes.fill().await;
         Self {
@@ -192,7 +193,8 @@ impl Cluster {
     /// calls of all nodes are answered again.
     async fn suffer(&mut self, faults: &[Fault]) {
         for &fault in faults {
-            let (victim, began) = (self.nodes.busiest(), Instant::now());
+            let victim = self.nodes.busiest();
+            let began = Instant::now();
             println!("{fault:?} of n{victim}");
             self.inject(fault, victim).await;
             let repaired = began.elapsed();

@@ -57,7 +57,8 @@ async fn assert_has(store: &dyn Backend, rows: &[Row]) {
 
 /// Writes a closed file with these states and a deleted one, so that it is compacted when it opens.
 async fn write_with_remains(url: &str, rows: &[Row]) {
-    let (store, secret) = (noex_store::open(url).await.unwrap(), state("secret", 0, 50));
+    let store = noex_store::open(url).await.unwrap();
+    let secret = state("secret", 0, 50);
     write_all(&*store, [rows, std::slice::from_ref(&secret)].concat()).await;
     write_all(&*store, [deletion(&secret)]).await;
     store.close(NO_LEASE).await.unwrap();
@@ -125,7 +126,8 @@ async fn contract_c65_the_keys_the_data_and_the_space_of_deleted_states_leave_th
 #[tokio::test]
 async fn contract_c65_changes_during_a_compaction_are_kept() {
     let folder = TempDir::new().unwrap();
-    let (path, url) = (folder.path().join("data"), file_url(&folder, "data"));
+    let path = folder.path().join("data");
+    let url = file_url(&folder, "data");
     let rows = Vec::from_iter((0..400).map(|it| state("kept", it, 30_000)));
     write_with_remains(&url, &rows).await;
     let mut rows: BTreeMap<_, _> = rows.into_iter().enumerate().collect();
@@ -173,7 +175,8 @@ async fn contract_c65_changes_during_a_compaction_are_kept() {
 #[tokio::test]
 async fn contract_c65_a_kill_during_a_compaction_loses_nothing_and_calls_do_not_fail() {
     let folder = TempDir::new().unwrap();
-    let (path, url) = (folder.path().join("data"), file_url(&folder, "data"));
+    let path = folder.path().join("data");
+    let url = file_url(&folder, "data");
     let filler = |number: usize| Row {
         key: row("filler", &number.to_be_bytes(), 1).key,
         ..state("kept", number, 100_000)
@@ -185,10 +188,8 @@ async fn contract_c65_a_kill_during_a_compaction_loses_nothing_and_calls_do_not_
         pause: Duration::from_millis(20),
         ..Plan::default()
     };
-    let (mut nodes, draft) = (
-        Nodes::new(url.clone(), plan),
-        path.with_extension("noex-new"),
-    );
+    let mut nodes = Nodes::new(url.clone(), plan);
+    let draft = path.with_extension("noex-new");
     for size in [0, 2 << 20, 8 << 20] {
         let _none_yet = fs::remove_file(&draft);
         let run = nodes.start().await;
@@ -221,7 +222,8 @@ async fn contract_c65_a_kill_during_a_compaction_loses_nothing_and_calls_do_not_
 #[tokio::test]
 async fn a_compaction_that_fails_leaves_the_store_in_use() {
     let folder = TempDir::new().unwrap();
-    let (path, url) = (folder.path().join("data"), file_url(&folder, "data"));
+    let path = folder.path().join("data");
+    let url = file_url(&folder, "data");
     let rows = [state("kept", 0, 50)];
     write_with_remains(&url, &rows).await;
     let before = inode(&path);

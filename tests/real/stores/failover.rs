@@ -26,7 +26,8 @@ async fn contract_c65_a_commit_that_the_standby_lacks_is_neither_confirmed_nor_r
     for (kind, url) in [("direct", pair.primary.url()), ("pooled", pooler.url())] {
         let store = noex_store::open(&url).await.unwrap();
         let lease = write_all(&*store, [row(kind, b"a", 1)]).await;
-        let (second, keys) = (row(kind, b"a", 2), [row(kind, b"a", 2).key]);
+        let second = row(kind, b"a", 2);
+        let keys = [row(kind, b"a", 2).key];
         let write = || store.write(lease, [second.clone()].map(Into::into).into());
         pair.proxy.cut(Cut::All);
 

@@ -62,7 +62,8 @@ async fn contract_c65_a_hundred_kills_lose_no_answered_change_and_store_none_by_
 async fn contract_c65_calls_wait_while_the_disk_is_full_and_nothing_is_lost() {
     let mount_point = TempDir::new().unwrap();
     let (mut owner, disk) = small_disk(mount_point.path());
-    let (mut nodes, filler) = (nodes_in(&disk), disk.join("filler"));
+    let mut nodes = nodes_in(&disk);
+    let filler = disk.join("filler");
     let run = nodes.start().await;
     for (size, is_killed) in [(20_000, false), (200_000, true)] {
         nodes.served(None).await;
@@ -117,7 +118,8 @@ fn small_disk(mount_point: &Path) -> (Child, PathBuf) {
 #[tokio::test]
 async fn contract_c65_a_node_refuses_a_damaged_file_and_leaves_it_unchanged() {
     let folder = TempDir::new().unwrap();
-    let (mut nodes, path) = (nodes_in(&folder), folder.path().join("data"));
+    let mut nodes = nodes_in(&folder);
+    let path = folder.path().join("data");
     let other_program = redb::Database::create(&path).unwrap();
     let mut damaged = vec![fs::read(&path).unwrap(), b"garbage".repeat(999), vec![]];
     drop(other_program);
@@ -143,7 +145,8 @@ async fn contract_c65_a_node_refuses_a_damaged_file_and_leaves_it_unchanged() {
 #[tokio::test]
 async fn a_changed_byte_is_harmless_or_detected() {
     let folder = TempDir::new().unwrap();
-    let (path, latest) = (folder.path().join("data"), row("kind", b"key", 2));
+    let path = folder.path().join("data");
+    let latest = row("kind", b"key", 2);
     for intact in crashed_and_closed().await {
         let pages = (4_096..intact.len())
             .step_by(4_096)
@@ -249,10 +252,8 @@ async fn a_node_that_is_stopped_or_dropped_releases_its_file() {
 async fn a_state_that_was_damaged_while_the_file_was_open_is_not_served() {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("data.redb");
-    let (url, node) = (
-        format!("file:{}", path.display()),
-        Node::start_local().await,
-    );
+    let url = format!("file:{}", path.display());
+    let node = Node::start_local().await;
     node.open_store(&url).await.unwrap();
     node.stop().await;
     // Write a row with a wrong row checksum through redb. This simulates a damaged page that redb

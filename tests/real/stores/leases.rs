@@ -46,7 +46,8 @@ async fn contract_c65_a_busy_node_keeps_its_lease_and_a_blocked_one_gives_it_up(
 #[tokio::test]
 #[ignore = "needs PostgreSQL and faketime"]
 async fn contract_c86_a_node_whose_clocks_hide_its_suspension_does_not_answer_from_an_old_state() {
-    let (server, millis) = (PostgresServer::new().await, Arc::new(AtomicU64::new(0)));
+    let server = PostgresServer::new().await;
+    let millis = Arc::new(AtomicU64::new(0));
     let url = postgres_url(slow_proxy(server.port, Arc::clone(&millis)).await);
     let mut bank = Bank::new("entity");
     let offset = bank.group.folder().join("offset");
@@ -94,7 +95,8 @@ async fn contract_c86_a_node_whose_clocks_hide_its_suspension_does_not_answer_fr
 #[tokio::test]
 #[ignore = "needs PostgreSQL"]
 async fn contract_c65_a_crashed_node_is_replaced_although_the_database_is_slow() {
-    let (server, millis) = (PostgresServer::new().await, Arc::new(AtomicU64::new(0)));
+    let server = PostgresServer::new().await;
+    let millis = Arc::new(AtomicU64::new(0));
     let url = postgres_url(slow_proxy(server.port, Arc::clone(&millis)).await);
     let mut bank = two_nodes([&url, &url]).await;
     millis.store(1_100, Ordering::Relaxed);
@@ -109,7 +111,8 @@ async fn contract_c65_a_crashed_node_is_replaced_although_the_database_is_slow()
 #[tokio::test]
 #[ignore = "needs PostgreSQL"]
 async fn a_node_starts_and_reconnects_although_the_database_is_slow() {
-    let (server, millis) = (PostgresServer::new().await, Arc::new(AtomicU64::new(0)));
+    let server = PostgresServer::new().await;
+    let millis = Arc::new(AtomicU64::new(0));
     let url = postgres_url(slow_proxy(server.port, Arc::clone(&millis)).await);
     let mut bank = Bank::new("entity");
     bank.start("a", &url).await;

@@ -85,7 +85,8 @@ async fn a_node_does_not_call_a_host_with_another_store_before_it_hosts_itself()
 #[tokio::test]
 #[ignore = "needs PostgreSQL"]
 async fn contract_c65_a_second_cluster_is_refused_until_the_first_has_ended() {
-    let (server, mut bank) = (PostgresServer::new().await, Bank::new("entity"));
+    let server = PostgresServer::new().await;
+    let mut bank = Bank::new("entity");
     bank.start("a", &server.url()).await;
     assert_eq!(bank.add("a", 100).await, "100 on a");
     bank.has_seeds = false;

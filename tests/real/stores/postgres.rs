@@ -218,7 +218,8 @@ async fn contract_c65_a_row_that_the_database_rejects_ends_only_its_server() {
 #[ignore = "needs PostgreSQL"]
 async fn a_server_continues_after_dead_connections_and_after_the_promotion_of_a_standby() {
     let mut server = PostgresServer::new().await;
-    let (node, proxy) = (Node::start_local().await, Proxy::start(server.port).await);
+    let node = Node::start_local().await;
+    let proxy = Proxy::start(server.port).await;
     let two_hosts = postgres_url(proxy.port).replace('@', "@127.0.0.1:1,");
     let store = node.open_store(&two_hosts).await.unwrap();
     let note = start_note(&node, "a").await;

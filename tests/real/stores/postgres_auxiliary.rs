@@ -103,7 +103,8 @@ pub(crate) fn all_rows(kind: &str) -> AuxiliaryRows {
 }
 
 pub(crate) fn view(json: &str) -> AuxiliaryRows {
-    let (digest, json) = (1, json.into());
+    let digest = 1;
+    let json = json.into();
     AuxiliaryRows {
         view: Some(View { digest, json }),
         ..AuxiliaryRows::default()
@@ -139,7 +140,8 @@ async fn the_auxiliary_tables_are_noticed_when_they_are_created_or_granted() {
 async fn a_node_works_without_the_tables_until_the_owner_migrates(server: &PostgresServer) {
     let ann = Writer::open(&server.url().replace("admin", "Ann:sesame")).await;
     let bob = noex_store::open_to_read(&server.url().replace("admin", "bob:sesame")).await;
-    let (bob, list) = (bob.unwrap(), all_views("late"));
+    let bob = bob.unwrap();
+    let list = all_views("late");
     let cause = ann.refusal(row("late", b"a", 1), all_rows("late")).await;
     assert!(cause.contains("start a node as the owner"), "{cause}");
     let checked = ann.store.auxiliary().check().await;
@@ -277,7 +279,8 @@ async fn two_copies_of_a_commit_store_its_rows_once(server: &PostgresServer, wri
 }
 
 async fn a_lookup_waits_for_no_purge_and_no_write(server: &PostgresServer, writer: &Writer) {
-    let (blocker, tables) = (server.client().await, writer.store.auxiliary());
+    let blocker = server.client().await;
+    let tables = writer.store.auxiliary();
     let lock = "BEGIN; LOCK noex_trim";
     blocker.batch_execute(lock).await.unwrap();
     let write = writer.write(row("blocked", b"a", 1), all_rows("blocked"));

@@ -23,7 +23,8 @@ const fn counts(it: RefreshReport) -> [u64; 4] {
 
 on_each_store!(a_refresh_rewrites_what_loads_and_keeps_versions_and_alarms);
 async fn a_refresh_rewrites_what_loads_and_keeps_versions_and_alarms(place: NodePair) {
-    let (due, version) = (Some(1 << 50), 7);
+    let due = Some(1 << 50);
+    let version = 7;
     let left = [euros(1_000, -1), state("wallet", 1_001, 2, ())];
     let with_alarm = Row {
         due: due.map(StoredTime::from_millis),
@@ -170,7 +171,8 @@ async fn add_during(place: &NodePair, wallets: u32, refresh: impl Future<Output 
     assert!(first.iter().all(|it| *it == Ok(1)), "{first:?}");
     let is_done = Cell::new(false);
     let load = async |key| {
-        let (mut euros, mut is_last) = (1, false);
+        let mut euros = 1;
+        let mut is_last = false;
         while !is_last {
             (euros, is_last) = (euros + 1, is_done.get());
             assert_eq!(add(key).await, Ok(euros));
@@ -213,7 +215,8 @@ async fn contract_c81_late_requests_of_a_refresh_undo_no_change() {
         let place = NodePair::of_cluster(cluster_with_seed(2, seed).await).await;
         let refresh = async {
             place.net.as_ref().unwrap().set_store_failure_rate(0.1);
-            let (mut rewritten, mut errors) = (0, 0);
+            let mut rewritten = 0;
+            let mut errors = 0;
             while rewritten < 20 || errors < 10 {
                 match place.store.refresh::<Cents>().await {
                     Ok(report) => rewritten += report.rewritten,

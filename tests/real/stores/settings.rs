@@ -89,7 +89,8 @@ async fn a_kind_that_the_encoding_lacks_fails_only_its_write(server: &PostgresSe
     server.execute(create).await;
     let url = server.url() + "?dbname=latin";
     let store = noex_store::open(&url).await.unwrap();
-    let (known, unknown) = (row("ä", b"\xff", 1), row("账户", b"a", 1));
+    let known = row("ä", b"\xff", 1);
+    let unknown = row("账户", b"a", 1);
     let lease = write_all(&*store, [known.clone()]).await;
     assert_eq!(read(&*store, &unknown).await, None);
     let written = store.write(lease, [unknown].map(Into::into).into()).await;

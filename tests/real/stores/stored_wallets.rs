@@ -98,7 +98,8 @@ impl NodePair {
     }
 
     pub(crate) async fn file() -> Self {
-        let (folder, host) = (TempDir::new().unwrap(), Node::start_local().await);
+        let folder = TempDir::new().unwrap();
+        let host = Node::start_local().await;
         Self {
             store: host.open_store(&file_url(&folder, "data")).await.unwrap(),
             host,
@@ -109,7 +110,8 @@ impl NodePair {
 
     pub(crate) async fn postgres() -> Self {
         let server = PostgresServer::new().await;
-        let (host, other) = (Node::start_local().await, Node::start_local().await);
+        let host = Node::start_local().await;
+        let other = Node::start_local().await;
         host.open_store(&server.url()).await.unwrap();
         Self {
             store: other.open_store(&server.url()).await.unwrap(),

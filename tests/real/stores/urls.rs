@@ -35,7 +35,8 @@ async fn a_padded_url_opens_the_same_file() {
 async fn a_file_whose_name_really_ends_with_a_blank_is_not_abandoned() {
     let folder = TempDir::new().unwrap();
     let path = format!("{}/data.redb", folder.path().display());
-    let (plain, padded) = (format!("file:{path}"), format!("file:{path} "));
+    let plain = format!("file:{path}");
+    let padded = format!("file:{path} ");
     let id = id_of(&plain).await;
     fs::rename(&path, format!("{path} ")).unwrap();
     assert_eq!(id_of(&padded).await, id);

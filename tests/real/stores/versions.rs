@@ -26,8 +26,10 @@ const UNUSED: std::ops::Range<u32> = 200..210;
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 #[ignore = "needs PostgreSQL"]
 async fn contract_c81_a_state_changes_its_type_and_goes_back_without_a_failed_call() {
-    let (node, database) = (start_caller().await, PostgresServer::new().await);
-    let (url, mut names) = (database.url(), (0..).map(|it| format!("n{it}")));
+    let node = start_caller().await;
+    let database = PostgresServer::new().await;
+    let url = database.url();
+    let mut names = (0..).map(|it| format!("n{it}"));
     let mut start = |version: u8| {
         let variables = [("TEST_WALLET", version.to_string())];
         Host::start(&names.next().unwrap(), &node, &url, &variables)
@@ -45,7 +47,8 @@ async fn contract_c81_a_state_changes_its_type_and_goes_back_without_a_failed_ca
         Wallet::of(key).stop().await.unwrap();
     }
     let load = Load::start();
-    let (used, unused) = (u64::from(BUSY) + IDLE.len() as u64, UNUSED.len() as u64);
+    let used = u64::from(BUSY) + IDLE.len() as u64;
+    let unused = UNUSED.len() as u64;
     for (version, format) in [(2, 0), (1, 0), (2, 0), (3, 1)] {
         for _ in 0..hosts.len() {
             hosts.remove(0).terminate().await;
@@ -83,8 +86,10 @@ impl Load {
     fn start() -> Self {
         let is_done = Arc::new(AtomicBool::new(false));
         let caller = |key| {
-            let (rounds, is_done) = (Arc::new(AtomicU64::new(0)), Arc::clone(&is_done));
-            let (own, reserve) = (Arc::clone(&rounds), Wallet::at(Global("bank/reserve")));
+            let rounds = Arc::new(AtomicU64::new(0));
+            let is_done = Arc::clone(&is_done);
+            let own = Arc::clone(&rounds);
+            let reserve = Wallet::at(Global("bank/reserve"));
             let task = match key {
                 0 => tokio::spawn(call(reserve, own, is_done)),
                 _ => tokio::spawn(call(Wallet::of(key), own, is_done)),

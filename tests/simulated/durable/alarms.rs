@@ -65,7 +65,8 @@ async fn overdue(count: u64, fails: bool, limit: usize) -> TestCluster {
 
 /// Calls new keys until all alarms have rung, and checks that each one has rung once.
 async fn call_until_rung(net: &TestCluster, count: u64, limit: usize, time: Duration) {
-    let (began, mut key) = (Instant::now(), count);
+    let began = Instant::now();
+    let mut key = count;
     while RUNG.with_borrow(Vec::len) < count as usize {
         assert!(began.elapsed() < time, "{}", RUNG.with_borrow(Vec::len));
         assert_eq!(net.run_on("b", Reminder::of(key).number()).await, Ok(key));

@@ -74,7 +74,10 @@ async fn places(net: &TestCluster) -> Vec<(String, u64)> {
 async fn under_load(net: &TestCluster, fault: impl Future) -> (Duration, u64) {
     let end = Instant::now() + secs(15);
     let load = async |key| {
-        let (mut last, mut longest, mut answered, mut failed) = (Instant::now(), secs(0), 1, 0);
+        let mut last = Instant::now();
+        let mut longest = secs(0);
+        let mut answered = 1;
+        let mut failed = 0;
         while Instant::now() < end {
             if let Ok(coins) = Purse::of(key).add(1).await {
                 answered += 1;
@@ -207,7 +210,8 @@ async fn a_state_that_can_not_be_decoded_is_not_overwritten() {
 
 #[tokio::test(start_paused = true)]
 async fn contract_c53_with_a_store_a_child_never_runs_on_both_sides_of_a_partition() {
-    let (net, ticks) = (cluster(2).await, Arc::new(Mutex::new(Vec::new())));
+    let net = cluster(2).await;
+    let ticks = Arc::new(Mutex::new(Vec::new()));
     for node in ["a", "b"] {
         let ticks = Arc::clone(&ticks);
         let child = ChildSpec::task("clock", move || tick(node, Arc::clone(&ticks)));

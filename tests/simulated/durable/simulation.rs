@@ -218,7 +218,8 @@ async fn a_host_learns_the_formats_of_a_host_that_returns_from_a_freeze() {
 }
 
 fn run_all(seeds: &Range<u64>) {
-    let (mut answers, mut failed) = (0, Vec::new());
+    let mut answers = 0;
+    let mut failed = Vec::new();
     for seed in seeds.clone() {
         let passed = catch_unwind(|| {
             let mut runtime = tokio::runtime::Builder::new_current_thread();
@@ -278,7 +279,8 @@ impl Schedule {
     }
 
     async fn fault(&mut self) {
-        let (net, node) = (&self.net, NODES[self.rng.random_range(0..NODES.len())]);
+        let net = &self.net;
+        let node = NODES[self.rng.random_range(0..NODES.len())];
         match self.rng.random_range(0..12) {
             0 => net.freeze(node, millis(self.rng.random_range(100..8_000))),
             1 => net.split(&[node]),

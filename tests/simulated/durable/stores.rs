@@ -327,7 +327,8 @@ async fn a_standby_does_not_call_a_later_holder_with_another_store() {
     net.settle().await;
     supervise(&net, "c", &["named"]).await;
     assert_eq!(add(&net, "c", "named", 100).await, Ok(100));
-    let (store, node) = (Store::of(&net.node("c")).unwrap(), net.node("c"));
+    let store = Store::of(&net.node("c")).unwrap();
+    let node = net.node("c");
     let holder = net.node("b").local().whereis("noex.store");
     let check = || {
         store

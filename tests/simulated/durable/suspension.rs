@@ -83,7 +83,8 @@ async fn contract_c86_a_step_of_the_wall_clock_ends_nothing() {
     }
     net.settle().await;
     let both = async |key| {
-        let (purse, plain) = (Purse::of(key), Plain::of(key));
+        let purse = Purse::of(key);
+        let plain = Plain::of(key);
         Ok((purse.place().await?, plain.place().await?))
     };
     let before = for_keys(&net, "c", 12, &both).await;

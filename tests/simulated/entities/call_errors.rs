@@ -97,9 +97,12 @@ async fn contract_c74_a_failed_call_names_its_message_server_and_node() {
     let net = office(&["b"]).await;
     let start = Clerk::start(()).name("clerk");
     let pid = net.run_on("b", start).await.unwrap().pid();
-    let (b, desk) = (net.node("b").id().clone(), Desk::of("ann"));
-    let (by_pid, by_name) = (Clerk::at(pid), Clerk::at(("clerk", &b)));
-    let (child, waiter) = (Clerk::at(CHILD), WaiterRef::from_pid(pid));
+    let b = net.node("b").id().clone();
+    let desk = Desk::of("ann");
+    let by_pid = Clerk::at(pid);
+    let by_name = Clerk::at(("clerk", &b));
+    let child = Clerk::at(CHILD);
+    let waiter = WaiterRef::from_pid(pid);
     let calls = net.run_on("a", async {
         tokio::join!(
             desk.hang().detailed(),
@@ -123,7 +126,8 @@ async fn contract_c74_a_failed_call_names_its_message_server_and_node() {
          no connection with the server's node"
     );
     assert!(failed.7.as_ref().unwrap_err().server().ends_with("Waiter"));
-    let (pid, late) = (pid.to_string(), CallError::Timeout);
+    let pid = pid.to_string();
+    let late = CallError::Timeout;
     assert_eq!(facts(failed.1), of("hang", "\"ann\"", "b", LOST));
     assert_eq!(facts(failed.2), of("hang", "\"ann\"", "b", late.clone()));
     assert_eq!(facts(failed.3), of("hang", "\"ann\"", "b", late));
@@ -224,7 +228,8 @@ fn contract_c74_each_error_says_whether_to_try_again() {
 
 /// Calls the child and an entity from "a", and expects that neither call can be sent to "b".
 async fn assert_no_connection(net: &TestCluster, timeout: std::time::Duration) {
-    let (child, desk) = (Clerk::at(CHILD), Desk::of("ann"));
+    let child = Clerk::at(CHILD);
+    let desk = Desk::of("ann");
     let calls = async {
         tokio::join!(
             child.ping().timeout(timeout).detailed(),
@@ -247,7 +252,8 @@ async fn assert_no_connection(net: &TestCluster, timeout: std::time::Duration) {
 #[tokio::test(start_paused = true)]
 async fn contract_c74_a_call_across_a_cut_link_names_the_connection() {
     let net = office(&["b"]).await;
-    let (child, desk) = (Clerk::at(CHILD), Desk::of("ann"));
+    let child = Clerk::at(CHILD);
+    let desk = Desk::of("ann");
     let pings = || net.run_on("a", async { tokio::join!(child.ping(), desk.ping()) });
     assert_eq!(pings().await, (Ok(()), Ok(())));
     net.cut("a", "b");

@@ -44,7 +44,8 @@ async fn messages_wait_in_their_order_for_the_first_host() {
 #[tokio::test(start_paused = true)]
 async fn without_a_host_calls_are_not_executed_and_few_casts_wait() {
     let node = Node::start_local().await;
-    let (list, began) = (List::of(1), Instant::now());
+    let list = List::of(1);
+    let began = Instant::now();
     assert_eq!(list.numbers().await, Err(CallError::NoHost));
     assert!(began.elapsed() > millis(4_900));
     let push = |number| Some((number, list.push(number).err()?));
@@ -146,7 +147,8 @@ async fn an_entity_that_was_replaced_during_a_pause_does_not_answer() {
 
 #[tokio::test(start_paused = true)]
 async fn a_call_that_fails_after_it_was_handled_says_so_and_is_not_repeated() {
-    let (net, list) = (lists(&["a"]).await, List::of(1));
+    let net = lists(&["a"]).await;
+    let list = List::of(1);
     for missing in [None, Some(net.node("c").local().pid())] {
         let error = net.run_on("b", list.fail_late(missing)).await.unwrap_err();
         assert_eq!(error, CallError::Forwarded(CallError::NoProcess.into()));

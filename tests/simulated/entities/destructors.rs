@@ -137,7 +137,8 @@ fn message(reason: &ExitReason) -> &str {
 
 #[tokio::test(start_paused = true)]
 async fn contract_c66_a_panic_in_terminate_and_one_in_drop_end_only_their_server() {
-    let (_node, drops) = (Node::start_local().await, Drops::default());
+    let _node = Node::start_local().await;
+    let drops = Drops::default();
     for (terminate_panics, first) in [(true, "in terminate"), (false, "in drop")] {
         let server = Puppet::start((drops.faulty(), terminate_panics));
         let Err(CallError::Exited(reason)) = server.await.unwrap().stop().await else {
@@ -150,8 +151,10 @@ async fn contract_c66_a_panic_in_terminate_and_one_in_drop_end_only_their_server
 
 #[tokio::test(start_paused = true)]
 async fn a_kill_drops_the_handler_the_state_and_each_message_and_timer() {
-    let (node, drops) = (Node::start_local().await, Drops::default());
-    let (server, other) = (puppet(&drops).await, puppet(&Drops::default()).await.pid());
+    let node = Node::start_local().await;
+    let drops = Drops::default();
+    let server = puppet(&drops).await;
+    let other = puppet(&Drops::default()).await.pid();
     let own = drops.clone();
     let timers = work(move |cx| {
         for _ in 0..2 {
@@ -221,13 +224,15 @@ async fn the_payload_of_a_panic_can_panic_when_it_is_dropped() {
 
 #[tokio::test(start_paused = true)]
 async fn timers_go_on_after_a_message_for_an_ended_process_was_dropped() {
-    let (node, drops) = (Node::start_local().await, Drops::default());
+    let node = Node::start_local().await;
+    let drops = Drops::default();
     let [server, referenced, gone] = [
         puppet(&drops).await,
         puppet(&drops).await,
         puppet(&drops).await,
     ];
-    let (receivers, own) = ([referenced.pid(), gone.pid()], drops.clone());
+    let receivers = [referenced.pid(), gone.pid()];
+    let own = drops.clone();
     let timers = work(move |cx| {
         for to in receivers {
             cx.send_after_to(to, secs(1), own.faulty());
@@ -262,7 +267,8 @@ impl Name for FaultyName {
 
 #[tokio::test(start_paused = true)]
 async fn a_supervisor_survives_the_names_arguments_and_closures_of_its_children() {
-    let (_node, drops) = (Node::start_local().await, Drops::default());
+    let _node = Node::start_local().await;
+    let drops = Drops::default();
     let supervisor = DynamicSupervisor::builder().start().await.unwrap();
     Agent::start(|| ()).name("taken").await.unwrap();
     let args = || (Faulty::default(), false);
@@ -287,7 +293,8 @@ async fn a_supervisor_survives_the_names_arguments_and_closures_of_its_children(
 
 #[tokio::test(start_paused = true)]
 async fn agents_and_tasks_end_alone() {
-    let (node, drops) = (Node::start_local().await, Drops::default());
+    let node = Node::start_local().await;
+    let drops = Drops::default();
     let state = drops.faulty();
     let agent = Agent::start(|| state).await.unwrap();
     Agent::cast(&agent, |_| panic!("first")).unwrap();
@@ -332,7 +339,8 @@ impl GenStateMachine for Postponer {
 
 #[tokio::test(start_paused = true)]
 async fn a_state_machine_drops_its_data_and_each_postponed_event() {
-    let (_node, drops) = (Node::start_local().await, Drops::default());
+    let _node = Node::start_local().await;
+    let drops = Drops::default();
     let machine = Postponer::start(drops.faulty()).await.unwrap();
     (0..2).for_each(|_| machine.cast(drops.faulty()).unwrap());
     machine.stop().await.unwrap_err();
@@ -362,7 +370,8 @@ impl BlockingServer for Blocker {
 
 #[tokio::test]
 async fn a_blocking_server_ends_alone() {
-    let (_node, drops) = (Node::start_local().await, Drops::default());
+    let _node = Node::start_local().await;
+    let drops = Drops::default();
     let server = Blocker::start(drops.faulty()).await.unwrap();
     server.stop().timeout(secs(60)).await.unwrap_err();
     assert_eq!(message(&server.ended().await), "in terminate");
@@ -387,7 +396,8 @@ impl Application for FaultyApplication {
 
 #[tokio::test(start_paused = true)]
 async fn an_application_is_dropped_after_a_panic_in_its_hook() {
-    let (_node, drops) = (Node::start_local().await, Drops::default());
+    let _node = Node::start_local().await;
+    let drops = Drops::default();
     let start = |starts| {
         let _state = drops.faulty();
         ApplicationServer::start(FaultyApplication { _state, starts })
@@ -431,7 +441,8 @@ async fn an_entity_moves_with_its_state_although_its_destructor_panics() {
 
 #[tokio::test(start_paused = true)]
 async fn a_host_ends_in_order_although_what_it_shares_or_holds_panics() {
-    let (node, drops) = (Node::start_local().await, Drops::default());
+    let node = Node::start_local().await;
+    let drops = Drops::default();
     let host = Mover::host(Arc::new(drops.faulty())).await.unwrap();
     assert_eq!(Mover::of(1).count().await, Ok(1));
     host.stop().await.unwrap();
@@ -461,7 +472,8 @@ impl Sender {
 
 #[tokio::test(start_paused = true)]
 async fn a_durable_server_drops_each_cast_of_a_handler_that_has_panicked() {
-    let (net, drops) = (cluster(1).await, Drops::default());
+    let net = cluster(1).await;
+    let drops = Drops::default();
     net.open_store("a").await.unwrap();
     let failed = net.run_on("a", async {
         Sender::host(()).await.unwrap();
@@ -492,7 +504,8 @@ impl Ledger {
 
 #[tokio::test(start_paused = true)]
 async fn a_durable_server_drops_the_arguments_that_it_does_not_need() {
-    let (net, drops) = (cluster(1).await, Drops::default());
+    let net = cluster(1).await;
+    let drops = Drops::default();
     net.open_store("a").await.unwrap();
     let start = || Ledger::start(drops.faulty()).name("ledger");
     let test = async {

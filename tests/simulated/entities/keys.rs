@@ -226,7 +226,8 @@ const OWNERS: [Owner; 4] = [
 ];
 
 fn shifted(tenant: Option<&str>, name: &str) -> Shifted {
-    let (tenant, name) = (tenant.map(str::to_owned), name.to_owned());
+    let tenant = tenant.map(str::to_owned);
+    let name = name.to_owned();
     Shifted { tenant, name }
 }
 
@@ -250,7 +251,8 @@ async fn contract_c66_different_keys_never_share_an_entity() {
         shifted(None, ""),
     ])
     .await;
-    let (text, binary) = (Untagged::Text("hi".into()), Untagged::Binary(b"hi".into()));
+    let text = Untagged::Text("hi".into());
+    let binary = Untagged::Binary(b"hi".into());
     reach_init(&[text, binary, Untagged::Number(1), Untagged::Twin(1 << 40)]).await;
     reach_init(&[Bits(0.0), Bits(-0.0), Bits(f32::NAN), Bits(-f32::NAN)]).await;
     reach_init(&[vec![1, 2], vec![2, 1]]).await;
@@ -408,7 +410,8 @@ fn contract_c66_random_keys_have_the_same_bytes_only_if_they_are_equal() {
         let rest = ["a", "b"].map(|it| (it.to_owned(), two.clone()));
         let rest = rest.into_iter().take(pick(3)).collect();
         let name = shifted([None, Some("a")][pick(2)], ["", "a"][pick(2)]);
-        let (owner, data) = (three, Vec::new());
+        let owner = three;
+        let data = Vec::new();
         let key = (
             list,
             Flat { id: 1, rest },

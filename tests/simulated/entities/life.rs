@@ -51,7 +51,8 @@ impl Session {
 }
 
 async fn sessions() -> (TestCluster, Log) {
-    let (net, log) = (cluster(2).await, Log::default());
+    let net = cluster(2).await;
+    let log = Log::default();
     for node in ["a", "b"] {
         let host = Session::host((Arc::clone(&log), secs(1)));
         net.run_on(node, host.start()).await.unwrap();
@@ -99,7 +100,8 @@ async fn an_entity_starts_on_its_new_node_only_after_it_has_ended_on_the_old_one
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn no_message_is_lost_while_an_entity_stops_on_another_thread() {
-    let (_node, log) = (Node::start_local().await, Log::default());
+    let _node = Node::start_local().await;
+    let log = Log::default();
     Session::host((log, Duration::ZERO)).await.unwrap();
     let session = Session::of("s");
     let count = quick_or_thorough(2_000, 20_000);
@@ -131,7 +133,8 @@ async fn the_caller_learns_why_an_entity_did_not_start() {
 async fn an_entity_starts_again_after_a_panic_a_kill_or_a_stop() {
     let net = lists(&["a"]).await;
     for node in ["a", "b"] {
-        let (list, local) = (List::of(1), net.node(node).local().clone());
+        let list = List::of(1);
+        let local = net.node(node).local().clone();
         for end in ["panicked", "killed", "normal"] {
             net.run_on(node, async {
                 list.push(1).unwrap();

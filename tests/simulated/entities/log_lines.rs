@@ -129,7 +129,8 @@ async fn keys_that_only_the_log_records_are_not_folded() {
 async fn the_statements_of_a_migration_end_each_line_and_are_not_changed() {
     let ((log, _guard), net) = (Log::start(), cluster(1).await);
     let node = net.node("a").local().clone();
-    let (error, sql) = ("a\nb", r#"SET a = "My shop"; DO $$ 'b\c' $$;"#.repeat(99));
+    let error = "a\nb";
+    let sql = r#"SET a = "My shop"; DO $$ 'b\c' $$;"#.repeat(99);
     for _ in 0..2 {
         report!(warn, node, EventKind::StoreNotMigrated, %error, "run it"; %sql);
     }
@@ -143,7 +144,8 @@ async fn panics_at_different_places_are_different_causes_and_numbers_add_up() {
     let ((log, _guard), net) = (Log::start(), cluster(1).await);
     let node = net.node("a").local().clone();
     for line in [7, 7, 7, 8] {
-        let (reason, dropped) = (format!("panicked at src/a.rs:{line}:1: no"), 5_u64);
+        let reason = format!("panicked at src/a.rs:{line}:1: no");
+        let dropped = 5_u64;
         report!(warn, node, EventKind::EntityFailed, reason, dropped, "bad");
     }
     sleep(secs(12)).await;

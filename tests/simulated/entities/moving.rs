@@ -238,7 +238,8 @@ async fn messages_keep_their_order_while_there_is_no_connection_to_their_node() 
 async fn a_busy_entity_has_no_second_copy_after_its_next_node_has_crashed() {
     let net = lists(&["a"]).await;
     host(&net, "b").await;
-    let (busy, old_node) = (List::of(0), net.node("a"));
+    let busy = List::of(0);
+    let old_node = net.node("a");
     let stop = async {
         sleep(millis(50)).await;
         old_node.stop().await;

@@ -36,7 +36,8 @@ const QUIET: Duration = secs(2);
 #[test]
 #[ignore = "takes long: many random schedules"]
 fn contract_c59_random_schedules_lose_only_what_a_crashed_node_had() {
-    let (seeds, results) = (Mutex::new(seeds(SEEDS_DEFAULT)), Mutex::new(Vec::new()));
+    let seeds = Mutex::new(seeds(SEEDS_DEFAULT));
+    let results = Mutex::new(Vec::new());
     let work = || {
         for seed in std::iter::from_fn(|| seeds.lock().unwrap().next()) {
             let totals = run(seed);
@@ -231,7 +232,8 @@ impl Schedule {
 
     async fn join(&mut self) {
         self.runs += 1;
-        let (run, history) = (self.runs, Arc::clone(&self.history));
+        let run = self.runs;
+        let history = Arc::clone(&self.history);
         let name = self.free_names.pop().unwrap_or_else(|| format!("n{run}"));
         self.note(&format!("{run} joins as {name}"));
         let node = self.net.start(&name).await;
@@ -276,7 +278,8 @@ impl Schedule {
     }
 
     async fn stop_during(&mut self, work: impl AsyncFnOnce(&mut Self)) {
-        let (member, net) = (self.choose_to_stop().await, Arc::clone(&self.net));
+        let member = self.choose_to_stop().await;
+        let net = Arc::clone(&self.net);
         tokio::join!(net.stop(&member.name), work(self));
         self.note(&format!("{} has stopped", member.load.run));
         self.free_names.push(member.name);
@@ -312,7 +315,8 @@ impl Schedule {
     }
 
     fn note(&mut self, text: &str) {
-        let (time, index) = (self.began.elapsed(), self.history.lock().unwrap().len());
+        let time = self.began.elapsed();
+        let index = self.history.lock().unwrap().len();
         self.log.push(format!("{index}: at {time:?}, {text}"));
     }
 

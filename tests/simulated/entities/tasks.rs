@@ -186,7 +186,8 @@ async fn a_task_that_panics_or_is_cancelled_does_not_end_its_server() {
 async fn a_linked_task_begins_before_the_commit_and_outlives_a_normal_stop() {
     on_one_node(async |net, radio| {
         assert_eq!(radio.compute().await, Ok(Some(7)));
-        let (own, linked) = (radio.play().await, radio.play_linked().await);
+        let own = radio.play().await;
+        let linked = radio.play_linked().await;
         radio.stop().await.unwrap();
         net.settle().await;
         let is_alive = |task| net.node("a").local().is_alive(task);

@@ -311,7 +311,8 @@ async fn a_server_does_not_join_the_trace_that_starts_it() {
 #[tokio::test]
 async fn the_scope_of_a_traceparent_keeps_the_baggage_of_the_same_trace_only() {
     let nested = async {
-        let (same, other) = (TraceParent::current().unwrap(), TraceParent::random());
+        let same = TraceParent::current().unwrap();
+        let other = TraceParent::random();
         let look = async || (TraceParent::current().unwrap(), tenant());
         assert_eq!(same.scope(look()).await, (same, Some("acme".into())));
         assert_eq!(other.scope(look()).await, (other, None));

@@ -24,7 +24,8 @@ const BATCH: u64 = 100;
 const KEYED: Function = Function::Keyed { tenants: 1_000 };
 
 pub(crate) async fn measure(scratch: &ScratchStore, other: &ScratchStore) {
-    let (site, empty) = (Site::start(scratch).await, Site::start(other).await);
+    let site = Site::start(scratch).await;
+    let empty = Site::start(other).await;
     let count = scaled(10_000, 400);
     site.rate(KEYED, count, 1).await;
     header(

@@ -164,7 +164,8 @@ impl AuxiliaryTables for Client {
         list: &'a MessageList,
         lane: &'a Lane,
     ) -> Answer<'a, Option<(EncodedKey, MessageId)>> {
-        let (list, lane) = (list.clone(), lane.as_stored().to_vec());
+        let list = list.clone();
+        let lane = lane.as_stored().to_vec();
         self.list(move |view| view.skip_to_sender(&list, &lane))
     }
 
@@ -174,7 +175,8 @@ impl AuxiliaryTables for Client {
         after: &'a (NextAttempt, EncodedKey),
         limit: usize,
     ) -> Answer<'a, Vec<DueMessage>> {
-        let (kind, after) = (kind.to_owned(), after.clone());
+        let kind = kind.to_owned();
+        let after = after.clone();
         self.list(move |view| view.next_due(&kind, &after, limit))
     }
 

@@ -285,7 +285,8 @@ impl VerifiedRow {
     /// Returns when an entry was stored, if its name has that.
     pub(super) fn entry_time(&self) -> Option<StoredTime> {
         let mut name = self.name.parse();
-        let (_server, _number) = (name.server(), name.number());
+        let _server = name.server();
+        let _number = name.number();
         (!name.0.is_empty()).then(|| name.time())
     }
 

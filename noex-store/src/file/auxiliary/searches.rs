@@ -59,7 +59,8 @@ impl<T: ReadableTable<Raw, Raw>> Sections<T> {
         let mut found: Vec<DueMessage> = Vec::new();
         while let Some(row) = self.first(&start, &end)? {
             let mut name = Parser(&row.name.0[all.0.len()..]);
-            let (slot, due) = (name.slot(), name.due());
+            let slot = name.slot();
+            let due = name.due();
             let key = EncodedKey::from(&name.text()[..]);
             let place = found.partition_point(|other| (other.due, &other.key) < (due, &key));
 

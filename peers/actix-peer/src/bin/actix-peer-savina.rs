@@ -157,7 +157,8 @@ impl Handler<Produce> for Producer {
     type Result = ();
 
     fn handle(&mut self, Produce(increments): Produce, cx: &mut Context<Self>) {
-        let (counter, reporter) = (self.counter.clone(), self.reporter.clone());
+        let counter = self.counter.clone();
+        let reporter = self.reporter.clone();
         let produce = async move {
             for sent in 1..=increments {
                 counter.do_send(Increment);

@@ -14,7 +14,8 @@ fn main() -> io::Result<()> {
             .expect("there are two arguments");
         argument.parse().expect("the arguments are numbers")
     };
-    let (interval, count) = (Duration::from_secs(1) / number(1), number(2));
+    let interval = Duration::from_secs(1) / number(1);
+    let count = number(2);
     // By default, a timer may be 50 µs late.
     std::fs::write("/proc/self/timerslack_ns", "1")?;
     let mut stdout = io::stdout().lock();

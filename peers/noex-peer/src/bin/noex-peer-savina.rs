@@ -247,7 +247,8 @@ impl Teller {
     #[cast]
     fn order_all(&self, cx: &mut Context<Self>) {
         for transfer in &self.state.transfers {
-            let (from, to) = (&self.accounts[transfer.from], &self.accounts[transfer.to]);
+            let from = &self.accounts[transfer.from];
+            let to = &self.accounts[transfer.to];
             let ordered = from.pay(to.clone(), transfer.amount, cx.this());
             ordered.expect(ARRIVES);
         }

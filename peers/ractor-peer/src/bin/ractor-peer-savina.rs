@@ -193,7 +193,8 @@ impl Actor for Member {
         state: &mut Self::State,
     ) -> Outcome {
         let (member, members) = state;
-        let (ping, pong) = (ToMember::Ping(member.id), ToMember::Pong(member.id));
+        let ping = ToMember::Ping(member.id);
+        let pong = ToMember::Pong(member.id);
         match message {
             ToMember::Introduce(all) => *members = all,
             ToMember::Begin => members[member.choose()].cast(ping).expect(ARRIVES),

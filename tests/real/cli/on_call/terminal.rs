@@ -66,7 +66,8 @@ async fn explains_the_slow_sale(url: &str) -> Vec<Value> {
         unreachable!()
     };
     let find = |what| events.iter().find(|line| line["what"] == what).unwrap();
-    let (entry, job) = (find("entry"), find("summary"));
+    let entry = find("entry");
+    let job = find("summary");
     assert_eq!(
         (&head["state"], events.len()),
         (&json!({ "address": "" }), 2)
@@ -181,7 +182,8 @@ async fn has_retried_and_erased(shop: &Shop) {
 #[tokio::test(flavor = "multi_thread")]
 async fn contract_c84_the_program_does_each_task_with_a_file() {
     let folder = TempDir::new().unwrap();
-    let (url, other) = (file_url(&folder, "data"), file_url(&folder, "copy"));
+    let url = file_url(&folder, "data");
+    let other = file_url(&folder, "copy");
     let shop = Shop::start(&url).await;
     shop.have_a_bad_day().await;
     let story = explains_the_slow_sale(&url).await;
@@ -247,7 +249,8 @@ async fn contract_c84_the_program_does_each_task_while_a_node_uses_the_database(
 
     shop.node.stop().await;
     let folder = TempDir::new().unwrap();
-    let (file, second) = (file_url(&folder, "copy"), PostgresServer::new().await);
+    let file = file_url(&folder, "copy");
+    let second = PostgresServer::new().await;
     copy(&url, &file).await.unwrap();
     copy(&file, &second.url()).await.unwrap();
     assert_eq!(explains_the_slow_sale(&second.url()).await, story);

@@ -117,8 +117,10 @@ async fn a_refused_login_does_not_hide_the_store(lab: &Lab) {
 async fn the_first_start_goes_where_psql_goes_if_the_earlier_place_has_no_server_or_no_store() {
     let lab = Lab::new(&["a"]).await;
     lab.forward(lab.servers[0].port, Some(0)).await;
-    let (port, warning) = ("postgres://ann@{ip}/shop", "can't be examined");
-    let (url, locked) = ("postgres://{ip}:{a}", "postgres://rita@{ip}:{a}");
+    let port = "postgres://ann@{ip}/shop";
+    let warning = "can't be examined";
+    let url = "postgres://{ip}:{a}";
+    let locked = "postgres://rita@{ip}:{a}";
     // The first release would log in as the user of the operating system.
     let rules = lab.servers[0].folder().join("pg_hba.conf");
     let text = std::fs::read_to_string(&rules).unwrap();

@@ -150,7 +150,9 @@ impl Lab {
         for line in table.trim().lines() {
             let line = self.fill(line);
             let cells = Vec::from_iter(line.split('|').map(str::trim));
-            let (environment, address, expected) = (cells[0], cells[1], cells[2]);
+            let environment = cells[0];
+            let address = cells[1];
+            let expected = cells[2];
             let outcome = self.node(environment, address).await;
             let is_right = match (expected.strip_prefix('!'), &outcome) {
                 (Some(reason), Err(log)) => log.contains(reason),

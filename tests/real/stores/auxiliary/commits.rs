@@ -74,7 +74,8 @@ async fn rows_are_written_only_if_the_version_advances(writer: &mut Writer<'_>) 
 }
 
 async fn a_repeated_commit_does_not_bring_back_a_handled_message(writer: &Writer<'_>) {
-    let (sender, receiver) = (row("repeat", b"from", 1), key("repeat", b"to"));
+    let sender = row("repeat", b"from", 1);
+    let receiver = key("repeat", b"to");
     let batch = || vec![commit(sender.clone(), all_rows(&receiver, 1))];
     assert_eq!(writer.write(batch()).await, Ok(vec![]));
     writer.take(&receiver, "sent 1").await;
@@ -99,7 +100,8 @@ async fn bad_data_leaves_the_whole_batch_unwritten(writer: &Writer<'_>) {
     writer.commit(&bad, all_rows(&bad, 1)).await;
     let twice = receipts([receipt(2, 0), receipt(2, 0)]);
     for rows in [receipts([receipt(1, 0)]), twice, entries([1])] {
-        let (plain, good) = (writer.next(&before).await, writer.next(&after).await);
+        let plain = writer.next(&before).await;
+        let good = writer.next(&after).await;
         let batch = vec![
             plain.clone().into(),
             commit(writer.next(&bad).await, rows),
@@ -142,7 +144,8 @@ async fn a_deletion_removes_only_the_timers_and_the_view(writer: &Writer<'_>) {
 }
 
 async fn a_deleted_state_keeps_its_version(writer: &Writer<'_>) {
-    let (state, receiver) = (|it| row("kept", b"a", it), key("kept", b"b"));
+    let state = |it| row("kept", b"a", it);
+    let receiver = key("kept", b"b");
     let first = commit(state(1), AuxiliaryRows::default());
     let mut rows = all_rows(&receiver, 1);
     rows.delete_state();
@@ -171,7 +174,8 @@ async fn a_replacement_writes_its_rows_unless_it_is_refused(writer: &Writer<'_>)
     writer.commit(&stale.key, AuxiliaryRows::default()).await;
     let replacement = |old: &Row, new: Row, mut rows: AuxiliaryRows| {
         rows.append(&trim(2));
-        let (old, auxiliary) = (old.clone(), Some(Arc::new(rows)));
+        let old = old.clone();
+        let auxiliary = Some(Arc::new(rows));
         Replacement {
             old,
             new,
@@ -200,13 +204,15 @@ async fn a_replacement_writes_its_rows_unless_it_is_refused(writer: &Writer<'_>)
 }
 
 async fn a_removed_lease_writes_no_rows_and_no_lease_reads_them(writer: &mut Writer<'_>) {
-    let (key, old) = (key("fenced", b"a"), writer.lease);
+    let key = key("fenced", b"a");
+    let old = writer.lease;
     writer.commit(&key, all_rows(&key, 1)).await;
     writer.change_lease().await;
     let late = [commit(writer.next(&key).await, all_rows(&key, 2))];
     let outcome = writer.store.write(old, late.into()).await;
     assert_eq!(outcome, Err(BackendError::LeaseLost));
-    let (tables, lease) = (writer.store.auxiliary(), NO_LEASE);
+    let tables = writer.store.auxiliary();
+    let lease = NO_LEASE;
     assert_has(Reader { tables, lease }, &key, &[1]).await;
     // A removed lease may fail, but it must not find less.
     match tables

@@ -50,7 +50,8 @@ async fn fill(writer: &Writer<'_>) {
 /// Returns all that can be read of the rows of [`fill`].
 pub(crate) async fn contents(url: &str) -> Vec<String> {
     let rows = noex_store::open_to_read(url).await.unwrap();
-    let (tables, lease) = (rows.auxiliary(), NO_LEASE);
+    let tables = rows.auxiliary();
+    let lease = NO_LEASE;
     let reader = Reader { tables, lease };
     let mut all = vec![
         format!("{:?}", reader.list(KIND, false).await),
@@ -156,7 +157,8 @@ async fn contract_c68_a_backup_and_a_continued_copy_have_all_auxiliary_rows() {
 #[tokio::test]
 #[ignore = "needs PostgreSQL"]
 async fn contract_c68_auxiliary_rows_go_from_a_file_to_postgres_and_back() {
-    let (folder, server) = (TempDir::new().unwrap(), PostgresServer::new().await);
+    let folder = TempDir::new().unwrap();
+    let server = PostgresServer::new().await;
     server
         .execute("CREATE SCHEMA other; CREATE SCHEMA continued")
         .await;

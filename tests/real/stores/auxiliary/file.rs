@@ -42,7 +42,8 @@ pub(super) fn layout(path: &Path) -> (u32, Option<u64>) {
 
 /// Opens a file that has remains, waits for its compaction, and closes it.
 async fn compact(url: &str, path: &Path) {
-    let (before, store) = (inode(path), noex_store::open(url).await.unwrap());
+    let before = inode(path);
+    let store = noex_store::open(url).await.unwrap();
     eventually("it is compacted", async || inode(path) != before).await;
     store.close(NO_LEASE).await.unwrap();
 }
@@ -50,11 +51,9 @@ async fn compact(url: &str, path: &Path) {
 #[tokio::test]
 async fn earlier_releases_can_use_a_file_until_its_first_auxiliary_row() {
     let folder = TempDir::new().unwrap();
-    let (path, url, key) = (
-        folder.path().join("a"),
-        file_url(&folder, "a"),
-        key("k", b"a"),
-    );
+    let path = folder.path().join("a");
+    let url = file_url(&folder, "a");
+    let key = key("k", b"a");
     with(&url, async |writer| {
         writer.commit(&key, AuxiliaryRows::default()).await;
         assert_has(writer.reader(), &key, &[]).await;
@@ -99,8 +98,10 @@ async fn earlier_releases_are_kept_out_only_while_a_long_lane_is_indexed_again()
 #[tokio::test]
 async fn contract_c69_the_rows_of_a_deleted_state_and_trimmed_entries_leave_the_file() {
     let folder = TempDir::new().unwrap();
-    let (path, url) = (folder.path().join("data"), file_url(&folder, "data"));
-    let (kept, secret) = (key("k", b"kept"), key("k", b"secret-key"));
+    let path = folder.path().join("data");
+    let url = file_url(&folder, "data");
+    let kept = key("k", b"kept");
+    let secret = key("k", b"secret-key");
     with(&url, async |writer| {
         writer.commit(&kept, all_rows(&kept, 1)).await;
         writer.commit(&secret, all_rows(&secret, 2)).await;
@@ -139,8 +140,10 @@ async fn contract_c69_the_rows_of_a_deleted_state_and_trimmed_entries_leave_the_
 #[tokio::test]
 async fn contract_c68_auxiliary_rows_that_change_during_a_compaction_are_kept() {
     let folder = TempDir::new().unwrap();
-    let (path, url) = (folder.path().join("data"), file_url(&folder, "data"));
-    let (key, filler) = (key("k", b"a"), key("k", b"filler"));
+    let path = folder.path().join("data");
+    let url = file_url(&folder, "data");
+    let filler = key("k", b"filler");
+    let key = key("k", b"a");
     with(&url, async |writer| {
         let entries = (1..=32).map(|it| (it, vec![0; 256 << 10].into())).collect();
         writer
@@ -158,7 +161,8 @@ async fn contract_c68_auxiliary_rows_that_change_during_a_compaction_are_kept() 
     .await;
     let before = inode(&path);
     let store = noex_store::open(&url).await.unwrap();
-    let (writer, mut round) = (Writer::new(&*store).await, 0);
+    let writer = Writer::new(&*store).await;
+    let mut round = 0;
     let change = async {
         // One more round follows the compaction.
         let mut is_compacted = false;
@@ -193,9 +197,11 @@ async fn contract_c68_auxiliary_rows_that_change_during_a_compaction_are_kept() 
 #[tokio::test]
 async fn handled_expired_and_trimmed_rows_leave_nothing_in_the_table() {
     let folder = TempDir::new().unwrap();
-    let (path, url) = (folder.path().join("data"), file_url(&folder, "data"));
+    let path = folder.path().join("data");
+    let url = file_url(&folder, "data");
     with(&url, async |writer| {
-        let (key, count) = (key("k", b"a"), 4_200);
+        let key = key("k", b"a");
+        let count = 4_200;
         let many = (0..count).map(|it| Receipt {
             id: u128::from(it).to_be_bytes(),
             ..receipt(0, 0)
@@ -231,13 +237,15 @@ async fn handled_expired_and_trimmed_rows_leave_nothing_in_the_table() {
 #[tokio::test]
 async fn a_file_that_is_only_read_has_the_auxiliary_rows_of_one_moment() {
     let folder = TempDir::new().unwrap();
-    let (url, key) = (file_url(&folder, "data"), key("k", b"a"));
+    let url = file_url(&folder, "data");
+    let key = key("k", b"a");
     with(&url, async |writer| {
         writer.commit(&key, all_rows(&key, 1)).await;
     })
     .await;
     let assert_reads = async |rows: &dyn noex_durable::backend::pages::Rows| {
-        let (tables, lease) = (rows.auxiliary(), NO_LEASE);
+        let tables = rows.auxiliary();
+        let lease = NO_LEASE;
         assert_has(Reader { tables, lease }, &key, &[1]).await;
         assert!(matches!(
             tables.purge(StoredTime::from_millis(FAR)).await,
@@ -259,18 +267,17 @@ async fn a_file_that_is_only_read_has_the_auxiliary_rows_of_one_moment() {
 #[tokio::test]
 async fn an_auxiliary_row_with_a_wrong_checksum_is_neither_served_nor_copied() {
     let folder = TempDir::new().unwrap();
-    let (path, url, key) = (
-        folder.path().join("a"),
-        file_url(&folder, "a"),
-        key("k", b"a"),
-    );
+    let path = folder.path().join("a");
+    let url = file_url(&folder, "a");
+    let key = key("k", b"a");
     with(&url, async |writer| writer.commit(&key, view(1, "1")).await).await;
     // A damaged page that redb has since rewritten has a valid checksum of its own.
     let database = Database::open(&path).unwrap();
     let transaction = database.begin_write().unwrap();
     let mut table = transaction.open_table(AUXILIARY).unwrap();
     let (name, value) = table.pop_first().unwrap().unwrap();
-    let (damaged_name, mut damaged) = (name.value().to_vec(), value.value().to_vec());
+    let damaged_name = name.value().to_vec();
+    let mut damaged = value.value().to_vec();
     drop((name, value));
     damaged[0] ^= 1;
     table.insert(&*damaged_name, &*damaged).unwrap();

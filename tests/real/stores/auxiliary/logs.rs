@@ -142,7 +142,9 @@ async fn a_page_ends_at_its_limits(writer: &Writer<'_>) {
         (quarter, 5, 4),
         (quarter - 1, 6, 5),
     ] {
-        let (key, count, expected) = (key("long", &[count as u8]), count as u64, expected as u64);
+        let key = key("long", &[count as u8]);
+        let count = count as u64;
+        let expected = expected as u64;
         let entries = (1..=count).map(|it| (it, vec![0; size].into())).collect();
         writer
             .commit(

@@ -71,7 +71,8 @@ async fn a_read_can_begin_and_end_at_a_time(writer: &Writer<'_>) {
 }
 
 async fn a_range_has_the_first_rows_of_its_lanes(writer: &Writer<'_>) {
-    let (own, next) = (key("ranges", b"a"), key("ranges", b"b"));
+    let own = key("ranges", b"a");
+    let next = key("ranges", b"b");
     let timers = [timer("a", 9), parked(timer("a\0", 8)), timer("b", 7)];
     writer.commit(&own, set(timers)).await;
     writer.commit(&next, set([timer("c", 5)])).await;
@@ -128,10 +129,8 @@ async fn numbers_rise_in_the_order_of_sending(writer: &Writer<'_>) {
     writer.take(&a, "4").await;
     let later = sent_rows([(to(&a), message("zz", "5"))]);
     writer.commit(&key("earlier kind", b""), later).await;
-    let (tables, receivers) = (
-        writer.store.auxiliary(),
-        [&a, &none, &b, &a].map(|key| to(key).into()),
-    );
+    let tables = writer.store.auxiliary();
+    let receivers = [&a, &none, &b, &a].map(|key| to(key).into());
     let pages = tables
         .messages(writer.lease, &receivers, StoredTime::ZERO)
         .await
@@ -150,7 +149,8 @@ async fn numbers_rise_in_the_order_of_sending(writer: &Writer<'_>) {
 }
 
 async fn a_page_has_the_due_rows_and_then_the_new_ones(writer: &Writer<'_>) {
-    let (key, reader) = (key("timed", b"a"), writer.reader());
+    let key = key("timed", b"a");
+    let reader = writer.reader();
     writer
         .send(&[(&key, "a", "new"), (&key, "b", "failed")])
         .await;
@@ -188,7 +188,9 @@ async fn a_page_has_the_due_rows_and_then_the_new_ones(writer: &Writer<'_>) {
 }
 
 async fn a_failed_message_blocks_only_the_rest_of_its_lane(writer: &Writer<'_>) {
-    let (other, key, reader) = (key("lane", b"b"), key("lane", b"a"), writer.reader());
+    let other = key("lane", b"b");
+    let key = key("lane", b"a");
+    let reader = writer.reader();
     writer
         .send(&["1", "2", "3", "4", "5"].map(|it| (&key, "a", it)))
         .await;
@@ -237,7 +239,8 @@ async fn the_limits_hold_for_each_part_of_a_page(writer: &Writer<'_>) {
         ("page full", quarter, 5, 4),
         ("page over", quarter - 1, 6, 5),
     ] {
-        let (key, data) = (key(kind, b"a"), "x".repeat(size));
+        let key = key(kind, b"a");
+        let data = "x".repeat(size);
         let timers = (1..=count).map(|it| Message {
             data: data.clone().into(),
             ..timer(&it.to_string(), it as u64)
@@ -279,10 +282,8 @@ async fn a_scan_finds_each_server_and_due_once(writer: &Writer<'_>) {
         rows.sent = vec![(to, message("a", "")); 4];
         writer.commit(&key, AuxiliaryRows { slot, ..rows }).await;
     }
-    let (blocked, others) = (
-        key("scanned", b"b"),
-        [key("scanne", b""), key("scanned2", b"")],
-    );
+    let blocked = key("scanned", b"b");
+    let others = [key("scanne", b""), key("scanned2", b"")];
     writer
         .send(&[(&blocked, "a", "1"), (&blocked, "a", "2")])
         .await;
@@ -347,7 +348,9 @@ async fn a_list_is_ordered_by_key_and_id(writer: &Writer<'_>) {
 }
 
 async fn only_a_parked_message_is_settled(writer: &Writer<'_>) {
-    let (other, key, reader) = (key("settle", b"b"), key("settle", b"a"), writer.reader());
+    let other = key("settle", b"b");
+    let key = key("settle", b"a");
+    let reader = writer.reader();
     writer.send(&[(&key, "a", "1"), (&key, "a", "2")]).await;
     let settle = async |key: &Key, it: &Message, verdict| {
         let rows = [(key.clone(), it.id.clone())];
@@ -420,7 +423,8 @@ async fn the_backlog_counts_what_is_due_has_failed_or_is_parked(writer: &Writer<
 }
 
 async fn lanes_share_a_page_and_a_read_can_begin_at_any_of_them(writer: &Writer<'_>) {
-    let (key, reader) = (key("shares", b"a"), writer.reader());
+    let key = key("shares", b"a");
+    let reader = writer.reader();
     writer.send(&[(&key, "a", "a"); 300]).await;
     writer.send(&[(&key, "b", "b"), (&key, "c", "c")]).await;
     let page = reader.ready(&key, 0).await.concat();
@@ -450,7 +454,8 @@ async fn lanes_share_a_page_and_a_read_can_begin_at_any_of_them(writer: &Writer<
 }
 
 async fn a_long_lane_is_parked_and_retried_as_it_was(writer: &Writer<'_>) {
-    let (key, reader) = (key("long lane", b"a"), writer.reader());
+    let key = key("long lane", b"a");
+    let reader = writer.reader();
     writer.send(&[(&key, "a", "a"); 200]).await;
     writer.commit(&key, set([timer("timer", 70)])).await;
     let before = reader.list("long lane", false).await;

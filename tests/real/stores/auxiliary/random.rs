@@ -51,8 +51,10 @@ async fn compare(store: &dyn Backend) {
 /// Returns what the store answers after each step. Messages are named by their data, because stores
 /// give them different numbers.
 async fn answers(store: &dyn Backend, seed: u64) -> Vec<String> {
-    let (writer, mut rng) = (Writer::new(store).await, StdRng::seed_from_u64(seed));
-    let (reader, keys) = (writer.reader(), [key(KIND, b"a"), key(KIND, b"b")]);
+    let writer = Writer::new(store).await;
+    let mut rng = StdRng::seed_from_u64(seed);
+    let reader = writer.reader();
+    let keys = [key(KIND, b"a"), key(KIND, b"b")];
     let mut answers = Vec::new();
     for step in 0..STEPS {
         // The node of the simulated store removes a lease that is not renewed.
@@ -106,7 +108,8 @@ async fn answers(store: &dyn Backend, seed: u64) -> Vec<String> {
 fn change(key: &Key, own: &[Message], step: u64, rng: &mut StdRng) -> AuxiliaryRows {
     let mut rows = AuxiliaryRows::default();
     for index in 0..rng.random_range(1..5) {
-        let (name, due) = (*["x", "y"].choose(rng).unwrap(), rng.random_range(1..100));
+        let name = *["x", "y"].choose(rng).unwrap();
+        let due = rng.random_range(1..100);
         match (rng.random_range(0..10), own.choose(rng).cloned()) {
             (0..3, Some(it)) => rows.append(&removal(&it)),
             (3, Some(it)) => rows.append(&set([failed(it, due)])),

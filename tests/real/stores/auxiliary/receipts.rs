@@ -19,7 +19,8 @@ pub(super) async fn conform(writer: &Writer<'_>) {
 }
 
 async fn each_call_gets_its_own_receipts_ordered_by_part(writer: &Writer<'_>) {
-    let (one, other) = (key("receipt", b""), key("receipt", b"\0"));
+    let one = key("receipt", b"");
+    let other = key("receipt", b"\0");
     let with_reply = |id, part, reply: Option<Vec<u8>>| Receipt {
         reply: reply.map(Into::into),
         ..receipt(id, part)

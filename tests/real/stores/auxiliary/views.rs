@@ -16,7 +16,8 @@ pub(super) async fn conform(writer: &Writer<'_>) {
 }
 
 async fn a_view_stays_until_it_is_replaced(writer: &Writer<'_>) {
-    let (none, key) = (key("view", b"none"), key("view", b"a"));
+    let none = key("view", b"none");
+    let key = key("view", b"a");
     let value = json!({"text": "'); \"ä\" \\ \n", "numbers": [u64::MAX, -1, 0.5], "no": null});
     writer.commit(&key, view(0, "[]")).await;
     writer
@@ -25,7 +26,8 @@ async fn a_view_stays_until_it_is_replaced(writer: &Writer<'_>) {
     writer.commit(&key, AuxiliaryRows::default()).await;
     let plain = vec![writer.next(&key).await.into()];
     assert_eq!(writer.write(plain).await, Ok(vec![]));
-    let (tables, digest) = (writer.store.auxiliary(), Some(u64::MAX));
+    let tables = writer.store.auxiliary();
+    let digest = Some(u64::MAX);
     let digests = tables.view_digests(&[key.clone(), none, key]).await;
     assert_eq!(digests, Ok(vec![digest, None, digest]));
     assert_eq!(tables.view_digests(&[]).await, Ok(vec![]));

@@ -258,7 +258,8 @@ impl Reader<'_> {
         from: Bound<&[u8]>,
         limit: usize,
     ) -> Vec<(Vec<u8>, u64, serde_json::Value)> {
-        let (kind, from) = (kind.into(), from.map(Into::into));
+        let kind = kind.into();
+        let from = from.map(Into::into);
         let list = ViewList { kind, from, limit };
         let page = self.tables.views(&list).await.unwrap().into_iter();
         let value = |view: &View| serde_json::from_str(&view.json).unwrap();
@@ -305,7 +306,8 @@ pub(super) fn receipts(all: impl IntoIterator<Item = Receipt>) -> AuxiliaryRows 
 }
 
 pub(super) fn to(key: &Key) -> Receiver {
-    let (key, slot) = (key.clone(), SLOT);
+    let key = key.clone();
+    let slot = SLOT;
     Receiver { key, slot }
 }
 

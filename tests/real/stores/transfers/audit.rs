@@ -44,7 +44,9 @@ pub(super) async fn audit(url: &str, tellers: &mut Tellers) {
     let states = states(&*store).await;
     let total: u64 = states.values().map(|it| it.cents).sum();
     assert_eq!(total, states.len() as u64 * OPENING_CENTS);
-    let (mut sent, mut received, mut applied) = (Lanes::new(), Lanes::new(), BTreeMap::new());
+    let mut sent = Lanes::new();
+    let mut received = Lanes::new();
+    let mut applied = BTreeMap::new();
     for (key, state) in &states {
         assert_eq!(view(&*store, key).await, *state);
         let mut cents = OPENING_CENTS;
@@ -83,7 +85,9 @@ fn check_answers(tellers: &Tellers, applied: &BTreeMap<u64, u64>) {
             assert_eq!(*outcome, stored, "{transfer:?}");
         }
     }
-    let (count, repeats, slowest) = (tellers.transfers.len(), tellers.repeats, tellers.slowest);
+    let count = tellers.transfers.len();
+    let repeats = tellers.repeats;
+    let slowest = tellers.slowest;
     println!(
         "{count} transfers, {} applied, {repeats} repeated by the client; the caller of {unknown} \
          `once` has ended; no call has failed, and the slowest took {slowest:.1?}",
@@ -93,7 +97,8 @@ fn check_answers(tellers: &Tellers, applied: &BTreeMap<u64, u64>) {
 }
 
 async fn states(store: &dyn Rows) -> BTreeMap<Key, Balance> {
-    let (mut pages, mut states) = (Pages::new(KIND), BTreeMap::new());
+    let mut pages = Pages::new(KIND);
+    let mut states = BTreeMap::new();
     while let Some(rows) = pages.next(store).await.unwrap() {
         for row in rows {
             states.insert(row.key, decode_value(&row.data.unwrap()).unwrap());

@@ -34,7 +34,8 @@ pub(super) struct Reply {
 #[noex::server(entity, durable, protocol = "random account", log = Id)]
 impl Account {
     const fn init(key: Key) -> Self {
-        let (cents, last) = (0, 0);
+        let cents = 0;
+        let last = 0;
         Self { key, cents, last }
     }
 
@@ -44,7 +45,8 @@ impl Account {
             world(|it| it.check(|_| Err(format!("call {call} runs with other arguments"))));
         }
         let mut draft = self.begin(Fact::Called(call), cx);
-        let (step, has_changes) = (draft.id, !world(|it| it.happens(20)));
+        let step = draft.id;
+        let has_changes = !world(|it| it.happens(20));
         if has_changes {
             self.act(call, draft, 60, cx).await;
         } else {
@@ -181,7 +183,8 @@ struct Draft {
 
 impl Draft {
     fn new(cause: Fact, world: &mut World) -> Self {
-        let (id, facts) = (world.next_id(), vec![cause]);
+        let id = world.next_id();
+        let facts = vec![cause];
         Self { id, facts }
     }
 
@@ -280,8 +283,11 @@ impl Draft {
 
     /// Records this step, which has begun with the state `parent`.
     fn record(&mut self, parent: &Account, cx: &Context<Account>) {
-        let (id, facts) = (self.id, std::mem::take(&mut self.facts));
-        let (node, key, parent) = (cx.node().id().name(), parent.key, parent.last);
+        let id = self.id;
+        let facts = std::mem::take(&mut self.facts);
+        let node = cx.node().id().name();
+        let key = parent.key;
+        let parent = parent.last;
         world(|world| {
             world.note(format_args!(
                 "{node}: account {key} step {id} after {parent}: {facts:?}"

@@ -110,9 +110,11 @@ impl Call {
     pub(super) async fn make(self, variant: Variant) -> bool {
         let (Self { id, key, .. }, node) = (self, LocalNode::current().unwrap());
         let failures = |world: &World| world.failures.get(&key).copied().unwrap_or(0);
-        let (name, before) = (node.id().name(), world(|it| failures(it)));
+        let name = node.id().name();
+        let before = world(|it| failures(it));
         world(|it| it.note(format_args!("{name}: {self:?}, {variant:?}")));
-        let (account, is_other) = (Account::of(key), variant == Variant::OtherArguments);
+        let account = Account::of(key);
+        let is_other = variant == Variant::OtherArguments;
         macro_rules! send {
             ($call:expr) => {
                 match (self.way, variant) {
@@ -150,8 +152,10 @@ impl Call {
     }
 
     fn check_reply(self, reply: Reply, world: &mut World) -> Result<(), String> {
-        let (id, ledger) = (self.id, &world.ledger);
-        let (applied, seen) = (ledger.handled.get(&id), reply.seen);
+        let id = self.id;
+        let ledger = &world.ledger;
+        let applied = ledger.handled.get(&id);
+        let seen = reply.seen;
         ensure!(
             applied == reply.has_changes.then_some(&reply.step),
             "call {id} gives {reply:?}, but the stored step is {applied:?}"
@@ -215,7 +219,8 @@ impl Outcome {
 
     /// Checks that what the callers were told has stayed true.
     pub(super) fn check(&self, world: &World) -> Result<(), String> {
-        let (id, ledger) = (self.call.id, &world.ledger);
+        let id = self.call.id;
+        let ledger = &world.ledger;
         ensure!(
             !(self.is_not_applied && ledger.handled.contains_key(&id)),
             "call {id} is applied, but its caller was told otherwise"

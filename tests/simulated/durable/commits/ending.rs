@@ -82,7 +82,8 @@ impl Schedule {
 }
 
 fn unfinished(world: &World) -> Option<String> {
-    let (ledger, waiting) = (&world.ledger, world.ledger.waiting());
+    let ledger = &world.ledger;
+    let waiting = world.ledger.waiting();
     if !waiting.is_empty() {
         return Some(format!("the letters and timers {waiting:?}"));
     }

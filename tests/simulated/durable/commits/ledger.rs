@@ -122,7 +122,8 @@ impl Stored {
 impl Ledger {
     /// Records a commit, and returns the steps that it stores.
     pub(super) fn write(&mut self, commit: &Written) -> Result<Vec<Id>, String> {
-        let (key, steps) = (commit.key, self.steps_of(commit));
+        let key = commit.key;
+        let steps = self.steps_of(commit);
         let known = self.accounts.entry(key).or_default().log.len();
         for &id in &steps {
             let Step { parent, facts } = self.steps[&id].clone();
@@ -136,7 +137,8 @@ impl Ledger {
         }
         let account = self.accounts.entry(key).or_default();
         let appended = account.entries_after(known as u64);
-        let (appended, entries) = (Vec::from_iter(appended), &commit.entries);
+        let appended = Vec::from_iter(appended);
+        let entries = &commit.entries;
         ensure!(appended == *entries, "{entries:?} are not {appended:?}");
         let (last, cents) = commit.state.unzip();
         ensure!(

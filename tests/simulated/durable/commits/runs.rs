@@ -69,7 +69,8 @@ fn contract_c68_contract_c69_random_faults_apply_nothing_twice_and_lose_nothing(
 
 fn run_all(seeds: Range<u64>) -> Counts {
     let is_single = seeds.clone().count() == 1;
-    let (seeds, results) = (Mutex::new(seeds), Mutex::new((Counts::new(), Vec::new())));
+    let seeds = Mutex::new(seeds);
+    let results = Mutex::new((Counts::new(), Vec::new()));
     let work = || {
         for seed in std::iter::from_fn(|| seeds.lock().unwrap().next()) {
             let world = run(seed);

@@ -85,7 +85,8 @@ impl Schedule {
             .set_detection_time(world(|it| it.time(200..1_500)));
         world(|world| {
             for _ in 0..FOLLOWERS {
-                let (node, key) = (world.choose(&NODES), world.key());
+                let node = world.choose(&NODES);
+                let key = world.key();
                 world.followers.push(Follower { node, key, last: 0 });
             }
         });
@@ -134,7 +135,8 @@ impl Schedule {
     }
 
     async fn start_node(&mut self, node: Name) {
-        let (net, mut tasks) = (&self.net, Tasks::default());
+        let net = &self.net;
+        let mut tasks = Tasks::default();
         world(|it| it.note(format_args!("FAULT {node} starts")));
         let started = net.start(node).await;
         net.open_store(node).await.unwrap();

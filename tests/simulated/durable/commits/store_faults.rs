@@ -57,7 +57,8 @@ impl Interceptor for StoreFaults {
             if !facts.any(|it| *it == Fact::Bad) && self.refused.iter().all(|it| it.0 != *commit) {
                 return None;
             }
-            let (key, version) = (written.key, commit.row.version);
+            let key = written.key;
+            let version = commit.row.version;
             // The search for the bad commit of a batch sends it several times.
             if self.last_refused.insert(key, commit.clone()).as_ref() != Some(commit) {
                 world.note(format_args!(
@@ -75,7 +76,8 @@ impl Interceptor for StoreFaults {
             return;
         };
         world(|world| {
-            let (key, version) = (written.key, commit.row.version);
+            let key = written.key;
+            let version = commit.row.version;
             let steps = world.ledger.steps_of(&written);
             let own = commit
                 .auxiliary

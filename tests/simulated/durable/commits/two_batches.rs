@@ -82,7 +82,8 @@ async fn a_batch_that_overtakes_a_failed_one_loses_and_reorders_nothing() {
         let run = async |key| {
             for lap in 1..=LAPS {
                 sleep(millis(key % 7)).await;
-                let (runner, next) = (Runner::of(key), (key + 1) % RUNNERS);
+                let runner = Runner::of(key);
+                let next = (key + 1) % RUNNERS;
                 assert_eq!(runner.run(next).timeout(secs(60)).await?, lap);
             }
             Ok(())

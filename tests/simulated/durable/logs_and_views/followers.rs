@@ -19,14 +19,16 @@ const fn fits_axum(_: &(impl Stream + Send + 'static)) {}
 
 #[tokio::test(start_paused = true)]
 async fn a_live_entry_reaches_another_node_without_a_read_and_as_fast_as_a_reply() {
-    let (spy, net) = (Spy::new().await, cluster(2).await);
+    let spy = Spy::new().await;
+    let net = cluster(2).await;
     spy.open(&net, "a").await;
     net.run_on("a", Chat::host(())).await.unwrap();
     let mut follow = spy.open(&net, "b").await.log::<Chat>(1).follow(0);
     fits_axum(&follow);
     net.run_on("b", Chat::of(1).topic()).await.unwrap();
     sleep(secs(1)).await;
-    let (began, _) = (Instant::now(), spy.log_reads());
+    let began = Instant::now();
+    spy.log_reads();
     for number in 1..=50 {
         let sent = Instant::now();
         let chat = Chat::of(1);
@@ -103,7 +105,8 @@ async fn contract_c69_a_follower_outside_of_the_log_is_told_where_it_goes_on() {
 async fn a_follower_that_is_not_polled_delays_no_other_and_misses_nothing() {
     on_one_node(async |store, chat| {
         let log = store.log::<Chat>(1);
-        let (mut slow, mut fast) = (log.follow(0), log.follow(0));
+        let mut slow = log.follow(0);
+        let mut fast = log.follow(0);
         for round in 0..4 {
             chat.repeat("x".into(), 300).await.unwrap();
             for number in 1..=300 {
@@ -123,7 +126,8 @@ async fn a_stream_leaves_its_group_when_dropped_and_ends_with_its_node() {
     let log = host::<Chat>(&net, "a").await.log::<Chat>(1);
     let groups = || net.node("b").registry().groups().len();
     sleep(secs(1)).await;
-    let (before, follow) = (groups(), log.follow(0));
+    let before = groups();
+    let follow = log.follow(0);
     sleep(secs(3)).await;
     assert_eq!(groups(), before + 1);
     drop(follow);
@@ -136,7 +140,8 @@ async fn a_stream_leaves_its_group_when_dropped_and_ends_with_its_node() {
 
 /// Returns the requests for entries while the followers catch up, and then in ten seconds.
 async fn requests(logs: u64, followers_each: u64) -> [usize; 2] {
-    let (spy, net) = (Spy::new().await, cluster(1).await);
+    let spy = Spy::new().await;
+    let net = cluster(1).await;
     let store = spy.open(&net, "a").await;
     net.run_on("a", Chat::host(())).await.unwrap();
     let append = async |key| Chat::of(key).repeat("x".into(), 3).await;
@@ -160,14 +165,16 @@ async fn requests(logs: u64, followers_each: u64) -> [usize; 2] {
 
 #[tokio::test(start_paused = true)]
 async fn requests_do_not_grow_with_the_followers() {
-    let (few, many) = (requests(100, 1).await, requests(100, 10).await);
+    let few = requests(100, 1).await;
+    let many = requests(100, 10).await;
     assert!(many[0] <= 4 && many[1] <= 12, "{few:?} and {many:?}");
 }
 
 #[tokio::test(start_paused = true)]
 #[ignore = "takes long: it has 10,000 followers"]
 async fn ten_thousand_followers_of_a_thousand_logs_need_few_requests() {
-    let (few, many) = (requests(1_000, 1).await, requests(1_000, 10).await);
+    let few = requests(1_000, 1).await;
+    let many = requests(1_000, 10).await;
     println!("1,000 followers: {few:?}; 10,000 followers: {many:?}");
     assert!(many[0] <= 20 && many[1] <= 44, "{few:?} and {many:?}");
 }
@@ -210,7 +217,8 @@ async fn follow_through_faults(seed: u64) {
         is_over.set(true);
     };
     let room = async |key: u64| {
-        let (log, mut answered) = (store.log::<Chat>(key), BTreeMap::new());
+        let log = store.log::<Chat>(key);
+        let mut answered = BTreeMap::new();
         let write = async {
             for text in (0..)
                 .map(|it: u64| it.to_string())
@@ -223,7 +231,8 @@ async fn follow_through_faults(seed: u64) {
             Chat::of(key).say("end".into()).await.unwrap();
         };
         let read = async {
-            let (mut follow, mut seen) = (log.follow(0), Vec::new());
+            let mut follow = log.follow(0);
+            let mut seen = Vec::new();
             while seen
                 .last()
                 .is_none_or(|it: &(u64, super::chat::Line)| it.1.0 != "end")

@@ -176,7 +176,8 @@ async fn a_named_server_has_a_log_and_a_view_from_its_init_on() {
 
 #[tokio::test(start_paused = true)]
 async fn without_the_tables_only_types_with_a_log_or_a_view_fail_and_name_the_remedy() {
-    let (spy, net) = (Spy::new().await, cluster(1).await);
+    let spy = Spy::new().await;
+    let net = cluster(1).await;
     spy.lacks_tables.store(true, Relaxed);
     spy.open(&net, "a").await;
     let hosted = net.run_on("a", Chat::host(()).start()).await.map(drop);

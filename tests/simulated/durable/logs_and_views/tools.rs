@@ -73,7 +73,8 @@ async fn a_repair_writes_the_view_and_a_deletion_removes_view_log_and_timers() {
     }
     let store = deploy::<Chat>(&net).await;
     let repair = async |topic: &str| {
-        let (topic, chat) = (topic.into(), Chat::default());
+        let topic = topic.into();
+        let chat = Chat::default();
         store
             .repair(1, |_: Value| Some(Chat { topic, ..chat }))
             .await

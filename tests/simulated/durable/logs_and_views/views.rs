@@ -41,7 +41,8 @@ fn bad_topics() -> [(String, &'static str); 5] {
 /// Lets a program without a view store the bad topics under the keys 0 to 4, and a good one under 5.
 /// Then deploys the program with the view.
 pub(super) async fn with_bad_states() -> (TestCluster, Store) {
-    let (spy, net) = (Spy::new().await, cluster(1).await);
+    let spy = Spy::new().await;
+    let net = cluster(1).await;
     spy.open(&net, "a").await;
     net.run_on("a", Plain::host(())).await.unwrap();
     let topics = bad_topics().map(|it| it.0).into_iter();
@@ -56,11 +57,13 @@ pub(super) async fn with_bad_states() -> (TestCluster, Store) {
 
 #[tokio::test(start_paused = true)]
 async fn contract_c69_a_view_is_stored_before_the_reply_and_only_if_it_has_changed() {
-    let (spy, net) = (Spy::new().await, cluster(1).await);
+    let spy = Spy::new().await;
+    let net = cluster(1).await;
     let store = spy.open(&net, "a").await;
     net.run_on("a", async {
         Chat::host(()).await.unwrap();
-        let (chat, scores) = (Chat::of(1), || (0..30).map(|it| (it.to_string(), 1.0)));
+        let chat = Chat::of(1);
+        let scores = || (0..30).map(|it| (it.to_string(), 1.0));
         chat.set_scores(scores().collect()).await.unwrap();
         chat.set_topic("tea".into()).await.unwrap();
         assert_eq!(stored_topics(&store).await, ["tea"]);
@@ -119,11 +122,13 @@ async fn any_text_and_any_number_comes_back_as_it_was() {
 
 #[tokio::test(start_paused = true)]
 async fn a_bad_view_fails_only_its_own_commit_and_names_the_cause() {
-    let (spy, net) = (Spy::new().await, cluster(1).await);
+    let spy = Spy::new().await;
+    let net = cluster(1).await;
     let store = spy.open(&net, "a").await;
     net.run_on("a", async {
         Chat::host(()).await.unwrap();
-        let (chat, other) = (Chat::of(1), Chat::of(2));
+        let chat = Chat::of(1);
+        let other = Chat::of(2);
         chat.set_topic("good".into()).await.unwrap();
         for (topic, cause) in bad_topics() {
             let (bad, good) = tokio::join!(chat.set_topic(topic), other.say("x".into()));

@@ -62,7 +62,8 @@ async fn a_server_can_send_messages_to_itself() {
 
 #[tokio::test(start_paused = true)]
 async fn a_message_continues_the_trace_of_its_sender() {
-    let (net, trace) = (office(&["b"]).await, TraceParent::random());
+    let net = office(&["b"]).await;
+    let trace = TraceParent::random();
     trace.scope(send(&net, 1, 2, [1])).await;
     send(&net, 1, 2, [2]).await;
     received(&net, 2).await;
@@ -83,11 +84,13 @@ async fn contract_c68_messages_outlive_a_deleted_state_and_start_its_next_life()
 
 #[tokio::test(start_paused = true)]
 async fn contract_c68_a_late_wake_up_does_not_bring_back_a_deleted_state() {
-    let (net, desk) = (office(&["b"]).await, Desk::of(1));
+    let net = office(&["b"]).await;
+    let desk = Desk::of(1);
     let call = desk.evict(2, vec![1], vec![]);
     net.run_on("a", call).await.unwrap();
     received(&net, 2).await;
-    let (node, desk) = (net.node("a").local().clone(), Desk::of(2));
+    let node = net.node("a").local().clone();
+    let desk = Desk::of(2);
     let id = Arc::new(desk.as_entity().unwrap().clone());
     let target = Target::Keyed {
         node: node.creation(),

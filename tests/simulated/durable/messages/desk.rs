@@ -80,7 +80,8 @@ impl Desk {
         if INIT_FAILS.get() {
             resume_unwind(Box::new("on purpose"));
         }
-        let (notes, heir) = (Vec::new(), None);
+        let notes = Vec::new();
+        let heir = None;
         Self { key, notes, heir }
     }
 
@@ -185,7 +186,9 @@ impl Desk {
 
     #[cast]
     async fn note(&mut self, note: Note) {
-        let (number, at, trace) = (note.0, Instant::now(), TraceParent::current());
+        let number = note.0;
+        let at = Instant::now();
+        let trace = TraceParent::current();
         RUNS.with_borrow_mut(|it| it.push(Run { number, at, trace }));
         wait(NOTE_TIME.get()).await;
         self.notes.push(number);
@@ -307,7 +310,8 @@ pub(super) async fn send(
     to: u64,
     all: impl IntoIterator<Item = u64>,
 ) {
-    let (desk, numbers) = (Desk::of(from), all.into_iter().collect());
+    let desk = Desk::of(from);
+    let numbers = all.into_iter().collect();
     net.run_on("a", desk.send(to, numbers)).await.unwrap();
 }
 

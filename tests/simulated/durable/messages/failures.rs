@@ -126,7 +126,8 @@ async fn contract_c68_the_messages_of_a_refused_commit_are_retried_with_a_commit
     }
     assert!(texts(&net, EventKind::MessageFailed).contains("not today"));
     let commits = COMMITS.take().into_iter().filter_map(|it| it.auxiliary);
-    let (mut failed, mut retries) = (Vec::new(), 0);
+    let mut failed = Vec::new();
+    let mut retries = 0;
     for rows in commits {
         let has_retry = rows
             .own

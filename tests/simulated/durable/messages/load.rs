@@ -96,13 +96,16 @@ async fn wake_ups_do_not_fill_the_mailbox_of_a_busy_receiver() {
 
 #[tokio::test(start_paused = true)]
 async fn overdue_timers_beyond_the_limit_all_ring_and_fail_no_call() {
-    let (net, count, limit) = (office(&["b"]).await, 600, 100);
+    let net = office(&["b"]).await;
+    let count = 600;
+    let limit = 100;
     let set = async |key| Desk::of(key).remind(String::new(), secs(10), key).await;
     for_keys(&net, "a", count, set).await;
     net.stop("b").await;
     sleep(secs(20)).await;
     join(&net, "c", limit).await;
-    let (began, store) = (Instant::now(), Store::of(&net.node("a")).unwrap());
+    let began = Instant::now();
+    let store = Store::of(&net.node("a")).unwrap();
     for key in count.. {
         assert_eq!(net.run_on("c", Desk::of(key).notes()).await, Ok(vec![]));
         assert!(running(&net, "c") <= limit && began.elapsed() < secs(10));

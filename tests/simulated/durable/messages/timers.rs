@@ -13,7 +13,8 @@ use super::desk::{
 #[tokio::test(start_paused = true)]
 async fn contract_c68_timers_ring_once_and_on_time_and_their_entity_sleeps_in_between() {
     let net = office(&["b"]).await;
-    let (began, delays) = (Instant::now(), [0, 300, 3_000, 60_000]);
+    let began = Instant::now();
+    let delays = [0, 300, 3_000, 60_000];
     for delay in delays.into_iter().rev() {
         remind(&net, &delay.to_string(), millis(delay), delay).await;
     }

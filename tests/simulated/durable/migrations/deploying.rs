@@ -160,7 +160,8 @@ async fn a_slot_with_states_of_several_formats_moves_and_is_not_pulled_back() {
     let net = start(cluster(4).await, [Program::V1; 3]).await;
     let store = net.open_store("d").await.unwrap();
     // With this many keys, some of them share a slot.
-    let (keys, format) = (1_000..1_120, |key: u64| (key % 2) as u32);
+    let keys = 1_000..1_120;
+    let format = |key: u64| (key % 2) as u32;
     for key in keys.clone() {
         let state = json!({ "balance": 3, "tags": [], "notes": {} });
         put(&store, ("wallet", key), format(key), &state).await;

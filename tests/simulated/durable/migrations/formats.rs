@@ -117,7 +117,8 @@ fn the_order_of_a_list_is_a_loss_but_not_that_of_a_set_or_a_map() {
 #[test]
 fn a_state_without_fields_keeps_its_old_format_if_the_migration_does_not_see_all_of_it() {
     let loaded_format = |state: Value| {
-        let (format, data) = (4, encode_state(&state).unwrap());
+        let format = 4;
+        let data = encode_state(&state).unwrap();
         load::<Numbers>(&EncodedState { format, data })
             .unwrap()
             .row

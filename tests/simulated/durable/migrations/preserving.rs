@@ -186,8 +186,10 @@ fn a_state_is_exact_if_only_the_order_of_its_maps_and_sets_differs() {
 #[test]
 fn a_merge_that_does_not_load_is_not_stored() {
     let encoded = |state: Value| encode_state(&state).unwrap();
-    let (stored, loaded) = (json!({ "a": 1 }), json!({ "a": 1, "b": 2 }));
-    let (stored, loaded) = (encoded(stored), encoded(loaded));
+    let stored = json!({ "a": 1 });
+    let loaded = json!({ "a": 1, "b": 2 });
+    let stored = encoded(stored);
+    let loaded = encoded(loaded);
     // The type accepts the new field only in the trial that looks for aliases.
     let reloads = Cell::new(0);
     let reload = |data: &[u8]| {

@@ -31,7 +31,8 @@ impl Profile {
 
     #[migrate(from = 0)]
     fn upgrade(old: FirstProfile) -> Self {
-        let (name, id) = (Some(old.label), rand::random());
+        let name = Some(old.label);
+        let id = rand::random();
         Self { name, id }
     }
 

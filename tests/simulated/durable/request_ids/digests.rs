@@ -91,7 +91,8 @@ impl Register {
 #[tokio::test(start_paused = true)]
 async fn an_id_is_recognized_by_a_program_with_edited_handlers() {
     let net = tills(&["a"]).await;
-    let (old, new) = (Till::of(1), Register::of(1));
+    let old = Till::of(1);
+    let new = Register::of(1);
     assert_eq!(net.run_on("z", old.add(5).id("add")).await, Ok(5));
     assert_eq!(net.run_on("z", old.coins().id("coins")).await, Ok(5));
     net.restart("a").await;

@@ -34,7 +34,8 @@ async fn send(payload: Vec<u8>) -> Result<u64, CallError> {
 
 /// Returns an attempt of `add(1).once()`.
 fn attempt(flags: u8) -> Vec<u8> {
-    let (protocol, deadline) = (TILL.to_be_bytes(), u64::MAX.to_be_bytes());
+    let protocol = TILL.to_be_bytes();
+    let deadline = u64::MAX.to_be_bytes();
     [&[flags][..], &protocol, &[7; 16], &deadline, ADD_ONE].concat()
 }
 
@@ -51,7 +52,8 @@ async fn a_server_of_an_old_release_refuses_a_call_with_an_id_at_once() {
         std::future::pending().await
     };
     let old = net.node("a").local().spawn(SpawnOptions::default(), old);
-    let (meter, began) = (Meter::at(old.pid()), Instant::now());
+    let meter = Meter::at(old.pid());
+    let began = Instant::now();
     let ticked = net.run_on("z", meter.tick().id("one")).await;
     assert_eq!(ticked, Err(CallError::WrongServer));
     assert!(began.elapsed() < millis(100));

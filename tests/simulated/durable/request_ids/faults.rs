@@ -17,7 +17,8 @@ use super::till::{Till, TillClient, host, stored, tills};
 async fn under_load(net: &TestCluster, fault: impl Future) {
     let end = std::sync::OnceLock::new();
     let load = async |key: u64| {
-        let (till, mut count) = (Till::of(key), 0);
+        let till = Till::of(key);
+        let mut count = 0;
         while end.get().is_none_or(|it| Instant::now() < *it) {
             count += 1;
             let call = till.add(1);
@@ -179,7 +180,8 @@ async fn a_repeat_gets_its_reply_whatever_the_clocks_of_the_caller_and_the_host_
 #[tokio::test(start_paused = true)]
 async fn a_call_that_may_have_been_executed_never_says_that_it_was_not() {
     let net = tills(&["a"]).await;
-    let (till, began) = (Till::of(1), Instant::now());
+    let till = Till::of(1);
+    let began = Instant::now();
     let kill = async {
         sleep(millis(500)).await;
         net.kill("a");

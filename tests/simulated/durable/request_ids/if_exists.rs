@@ -59,7 +59,8 @@ async fn asking_combines_with_an_id() {
 async fn a_durable_message_creates_an_entity_that_is_being_asked_for() {
     let net = tills(&["a"]).await;
     for key in 1..10 {
-        let (sender, till) = (Till::of(0), Till::of(key));
+        let sender = Till::of(0);
+        let till = Till::of(key);
         let ask = async || {
             sleep(millis(key)).await;
             while till.coins().if_exists().await.unwrap() != Some(3) {}

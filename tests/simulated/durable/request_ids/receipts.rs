@@ -138,7 +138,8 @@ async fn a_late_reply_arrives_but_is_not_stored() {
 #[tokio::test(start_paused = true)]
 async fn the_error_of_a_handler_is_its_reply() {
     let net = tills(&["a"]).await;
-    let (till, began) = (Till::of(1), Instant::now());
+    let till = Till::of(1);
+    let began = Instant::now();
     let error = CallError::NoConnection { sent: true };
     let forwarded = Err(CallError::Forwarded(Box::new(error.clone())));
     for _ in 0..2 {

@@ -165,7 +165,8 @@ fn a_field_that_tells_null_from_missing_keeps_its_bytes() {
     fn always_some<'de, D: Deserializer<'de>>(from: D) -> Result<Option<Option<u8>>, D::Error> {
         Deserialize::deserialize(from).map(Some)
     }
-    let (name, address) = (Some(None), IpAddr::from([1; 4]));
+    let name = Some(None);
+    let address = IpAddr::from([1; 4]);
     assert!(assert_comes_back(&Patch { name, other: 1 }));
     let other = flattened(address);
     assert_comes_back(&Patch { name, other });
@@ -206,7 +207,8 @@ fn hash_maps_and_computed_fields_do_not_change_the_form() {
     let ids: HashMap<String, Id> = (0..50).map(|it| (it.to_string(), Id(it))).collect();
     let set: HashSet<u32> = (0..50).collect();
     assert!(assert_comes_back(&flattened((ids, set))));
-    let (id, total) = (Id(1), 5);
+    let id = Id(1);
+    let total = 5;
     let value = flattened(Computed { id, total });
     assert_eq!(
         encode_state(&value).unwrap(),

@@ -12,7 +12,8 @@ use super::{random, released};
 
 /// Runs `check` on many values. It returns whether it had something to check.
 fn for_values(check: fn(&Value) -> bool) {
-    let (seeds, mut checked) = (seeds(0..quick_or_thorough(1_000, 10_000)), 0);
+    let seeds = seeds(0..quick_or_thorough(1_000, 10_000));
+    let mut checked = 0;
     println!("seeds {seeds:?}");
     for seed in seeds.clone() {
         let Ok(is_checked) = catch_unwind(|| check(&random::value(seed))) else {

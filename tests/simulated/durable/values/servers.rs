@@ -211,7 +211,8 @@ async fn contract_c66_random_messages_and_replies_come_back_equal_or_are_refused
     let net = movers().await;
     for seed in value_seeds() {
         println!("seed {seed}");
-        let (mover, value) = (|| Mover::of(seed), random::value(seed));
+        let mover = || Mover::of(seed);
+        let value = random::value(seed);
         let sent = async { mover().is_made_from(seed, value.clone()).await };
         match net.run_on("b", sent).await {
             Ok(is_equal) => assert!(is_equal),

@@ -58,7 +58,8 @@ impl Load {
             let burst = numbers.by_ref().take(rng.random_range(1..=3));
             let burst = burst.map(|number| {
                 let message = self.message(task, (key, number));
-                let (work, is_call) = (self.work(key, &mut rng), rng.random_bool(0.4));
+                let work = self.work(key, &mut rng);
+                let is_call = rng.random_bool(0.4);
                 async move {
                     match is_call {
                         true => self.call(message, work).await,
@@ -132,7 +133,8 @@ pub struct Ledger {
 #[noex::server(entity, movable, protocol = "ledger")]
 impl Ledger {
     fn init(key: Key, _load: Arc<Load>) -> Self {
-        let (state, load) = (State::default(), None);
+        let state = State::default();
+        let load = None;
         Self { key, state, load }
     }
 

@@ -116,7 +116,8 @@ impl Ticker {
 
 async fn deposit(account: usize) {
     while pause().await {
-        let (item, sent) = (format!("account-{account}"), now());
+        let item = format!("account-{account}");
+        let sent = now();
         let account = Account::of(item.clone());
         match account
             .deposit(rand::random::<u32>().into())

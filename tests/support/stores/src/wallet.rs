@@ -38,7 +38,8 @@ struct Money {
 
 impl Money {
     const fn of(cents: u64) -> Self {
-        let (euros, cents) = (cents / 100, cents % 100);
+        let euros = cents / 100;
+        let cents = cents % 100;
         Self { euros, cents }
     }
 }

@@ -129,7 +129,8 @@ impl<const NOISE: bool, const YIELD: bool> Client<NOISE, YIELD> {
 }
 
 async fn run_counter(mut rx: mpsc::Receiver<Frame>, tx: mpsc::Sender<Frame>) {
-    let (mut sum, mut received) = (0, 0);
+    let mut sum = 0;
+    let mut received = 0;
     while let Some(frame) = rx.recv().await {
         let value = match frame.kind {
             CALL => {
