@@ -82,3 +82,71 @@ fn each_module_of_noex_durable_imports_only_the_floors_below_it() {
     }
     assert!(imports > 0);
 }
+
+/// The code that may know the stored form of a lane and of a `due`.
+const STORES: &[&str] = &[
+    "noex-durable/src/backend/",
+    "noex-store/",
+    "src/simulated_store/",
+];
+
+/// The ways to that form, besides the field `lane`.
+const RAW: &[&str] = &[
+    "JobLane",
+    "Source::parse",
+    "of_lane(",
+    "stored!(",
+    "::from_stored(",
+    ".to_stored(",
+    ".as_stored()",
+    "NextAttempt::FILED",
+    "NextAttempt::RETRIED",
+    "== NextAttempt::",
+    "!= NextAttempt::",
+    "<= NextAttempt::",
+    ">= NextAttempt::",
+];
+
+fn is_raw(line: &str) -> bool {
+    let is_field = |rest: &str| words(rest).next() == Some("") && !rest.starts_with('(');
+    line.split(".lane").skip(1).any(is_field)
+        || line.contains("MessageId {") && !line.contains("-> ")
+        || RAW.iter().any(|raw| line.contains(raw))
+}
+
+#[test]
+fn only_the_backend_and_the_stores_see_a_raw_lane_or_due() {
+    assert!(is_raw("row.id.lane[0]") && is_raw("row.due.to_stored() == 1"));
+    assert!(!is_raw("row.id.lane()") && !is_raw("self.lanes"));
+
+    let exceptions = ["noex-durable/src/jobs/", "src/testing/"];
+    let for_exceptions = [
+        "explorer.row_taken(",
+        "pub fn of_lane(",
+        "Self::new(Source::parse(lane))",
+    ];
+    let users = [
+        "noex-durable/src/",
+        "noex-supervisor/src/",
+        "noex-placement/src/",
+        "noex-observe/src/",
+        "noex-cli/src/",
+        "src/",
+    ];
+    for (path, text) in Files::read().rust() {
+        let is_in = |folders: &[&str]| folders.iter().any(|folder| path.starts_with(folder));
+        if !is_in(&users) || is_in(STORES) || is_in(&exceptions) || path.ends_with("tests.rs") {
+            continue;
+        }
+        for line in text
+            .lines()
+            .take_while(|line| !line.ends_with("mod tests {"))
+        {
+            let is_excepted = for_exceptions.iter().any(|code| line.contains(code));
+            assert!(
+                !is_raw(line) || is_excepted,
+                "{path}: use `RowKind`, `Lane` or `Due`: {line}"
+            );
+        }
+    }
+}
