@@ -290,12 +290,18 @@ impl Row {
     /// Returns the row of a state that is deleted.
     #[must_use]
     pub const fn deleted(key: Key, version: Version) -> Self {
+        Self::plain(key, version, None)
+    }
+
+    /// Returns a row that has neither a format nor an alarm.
+    #[must_use]
+    pub const fn plain(key: Key, version: Version, data: Option<Bytes>) -> Self {
         Self {
             key,
             version,
             format: 0,
             due: None,
-            data: None,
+            data,
         }
     }
 
@@ -419,6 +425,15 @@ pub struct Scan {
 }
 
 impl Scan {
+    pub(crate) const fn first_states(kind: Arc<str>, limit: usize) -> Self {
+        Self {
+            kind,
+            due_by: None,
+            after: None,
+            limit,
+        }
+    }
+
     /// Selects the first `limit` states with an alarm that is due by this time.
     #[must_use]
     pub fn first_alarms(kind: &Arc<str>, due_by: StoredTime, limit: usize) -> Self {

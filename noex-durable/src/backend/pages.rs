@@ -56,7 +56,7 @@ pub trait Rows: Send + Sync {
         Box::pin(async {
             let mut kinds = Vec::new();
             for kind in self.kinds().await? {
-                let first = first_states(kind.as_str().into(), 1);
+                let first = Scan::first_states(kind.as_str().into(), 1);
                 if is_state(&kind) && !self.scan(&first).await?.is_empty() {
                     kinds.push(kind);
                 }
@@ -103,7 +103,7 @@ impl Pages {
     #[must_use]
     pub fn new(kind: &str) -> Self {
         Self {
-            scan: first_states(kind.into(), PAGE_ROWS),
+            scan: Scan::first_states(kind.into(), PAGE_ROWS),
             listed: VecDeque::new(),
         }
     }
@@ -146,14 +146,5 @@ impl Pages {
         };
         self.scan.after = Some(last.clone());
         Ok(Some(listed))
-    }
-}
-
-const fn first_states(kind: Arc<str>, limit: usize) -> Scan {
-    Scan {
-        kind,
-        due_by: None,
-        after: None,
-        limit,
     }
 }

@@ -496,11 +496,6 @@ async fn has_any(conflicts: &Conflicts, states: &[States]) -> Result<bool, Backe
 }
 
 async fn has_kind(backend: &dyn Backend, kind: Arc<str>) -> Result<bool, BackendError> {
-    let first = Scan {
-        kind,
-        due_by: None,
-        after: None,
-        limit: 1,
-    };
+    let first = Scan::first_states(kind, 1);
     Ok(!backend.scan(&first).await?.is_empty())
 }

@@ -20,7 +20,7 @@ use super::joiner::Joiner;
 use super::roster::Entry;
 use super::side::{LeaseStarts, Side};
 use super::{Conflicts, roster};
-use crate::backend::{BackendError, Key, LeaseId, Version};
+use crate::backend::{BackendError, Key, LeaseId, Row, Version};
 use crate::blame::Eviction;
 use crate::leases::Lease;
 
@@ -268,7 +268,7 @@ impl Rows<'_> {
         }
         self.version = self.version.next();
         let key = side_key(self.lease.number);
-        let row = roster::row(key, self.version, side.and_then(roster::encode));
+        let row = Row::plain(key, self.version, side.and_then(roster::encode));
         if self.lease.write_and_wait(row).await == Some(true) {
             self.written = side.cloned();
         }

@@ -247,7 +247,7 @@ pub(super) async fn remove_ended(lease: &Lease) -> Result<(), BackendError> {
         // The row of the node goes last, because the rows of its hosts are found by it.
         for StateInfo { key, version, .. } in rows.iter().rev() {
             if node.lease.is_none() && key.0.starts_with(&node.row.key.key.0) {
-                let deleted = row(Key::claim(&key.0), Version::new(*version).next(), None);
+                let deleted = Row::deleted(Key::claim(&key.0), Version::new(*version).next());
                 let _maybe_by_another_node = lease.write_and_wait(deleted).await;
             }
         }
@@ -345,19 +345,10 @@ pub(super) async fn nodes(
 
 /// Writes a row of this lease. It needs no new version, because no other lease writes it.
 async fn write(lease: &Lease, key: Key, data: Option<Bytes>) -> Result<(), BackendError> {
-    match lease.write_and_wait(row(key, Version::FIRST, data)).await {
+    let row = Row::plain(key, Version::FIRST, data);
+    match lease.write_and_wait(row).await {
         Some(true) => Ok(()),
         Some(false) | None => Err(BackendError::Unavailable("not written".into())),
-    }
-}
-
-pub(crate) const fn row(key: Key, version: Version, data: Option<Bytes>) -> Row {
-    Row {
-        key,
-        version,
-        format: 0,
-        due: None,
-        data,
     }
 }
 

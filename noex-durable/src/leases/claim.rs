@@ -473,13 +473,7 @@ impl Claimant {
     /// Writes the claim row with the name of the owner, or with an empty name to release the
     /// claim. Returns `false` if another node has written this version first.
     async fn write(&self, version: Version, owner: Bytes) -> Option<bool> {
-        let row = Row {
-            key: self.key(),
-            version,
-            format: 0,
-            due: None,
-            data: Some(owner),
-        };
+        let row = Row::plain(self.key(), version, Some(owner));
         self.lease.write_and_wait(row).await
     }
 

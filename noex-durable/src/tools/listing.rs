@@ -1,6 +1,5 @@
 //! `Conditions` and `Listed`: what the dashboard and `noex store` ask for, and what they show of a
 //! row. Each of them only adds its own form of JSON. This is not part of the public API.
-#![expect(clippy::exhaustive_structs, reason = "only the tools of noex use them")]
 
 use noex_gen_server::durable::stored_cast_of;
 use serde::Deserialize;
@@ -18,6 +17,7 @@ use crate::jobs::{JobRow, with_first_steps};
 #[derive(Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields)]
 #[expect(missing_docs, reason = "the methods of the filter have them")]
+#[expect(clippy::exhaustive_structs, reason = "only the tools of noex use it")]
 pub struct Conditions {
     pub kind: String,
     pub id: Option<String>,

@@ -49,13 +49,7 @@ impl Mark {
 
     pub(super) fn row(self) -> Row {
         let data = [self.source, self.sum].map(u64::to_le_bytes).concat();
-        Row {
-            key: Self::key(),
-            version: self.version,
-            format: 0,
-            due: None,
-            data: Some(data.into()),
-        }
+        Row::plain(Self::key(), self.version, Some(data.into()))
     }
 }
 

@@ -111,13 +111,8 @@ impl Target {
             }
             self.put(rows).await?;
         }
-        let floor = Row {
-            key: Key::epoch_floor(),
-            version: highest.max(Version::FIRST),
-            format: 0,
-            due: None,
-            data: Some(origin.to_stored()),
-        };
+        let version = highest.max(Version::FIRST);
+        let floor = Row::plain(Key::epoch_floor(), version, Some(origin.to_stored()));
         self.put(vec![floor]).await
     }
 

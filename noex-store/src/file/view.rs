@@ -168,13 +168,7 @@ impl View {
 }
 
 const fn without_data(key: Key, version: Version) -> Row {
-    Row {
-        key,
-        version,
-        format: 0,
-        due: None,
-        data: None,
-    }
+    Row::deleted(key, version)
 }
 
 /// Returns the smallest byte string that is greater than `bytes`.
