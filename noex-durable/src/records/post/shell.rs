@@ -14,7 +14,7 @@ use super::state::Post;
 use super::watchdog::watch;
 use crate::backend::auxiliary::{AuxiliaryRows, Message, MessageId, NextAttempt, Receiver};
 use crate::backend::message_page::MessageRead;
-use crate::backend::{BackendError, Key, StoredTime, Version, lane_of_sender, timer_id};
+use crate::backend::{BackendError, Key, Lane, StoredTime, Version, timer_id};
 use crate::messages::{
     Output, Task, after_crashes, after_failure, before_attempt, next_run, receiver_of, slot_of,
 };
@@ -26,9 +26,9 @@ const BACKLOG_MAX: usize = 10_000;
 /// What a server posts to itself.
 #[derive(Clone, Copy)]
 pub(crate) enum Prompt {
-    /// The turn of the page, at the end of the mailbox.
-    Turn,
-    /// Another turn of the page, after a call or a cast.
+    /// Resumes the page, at the end of the mailbox.
+    Resume,
+    /// Resumes it earlier, after a call or a cast.
     Between,
     /// A row may be due.
     Ring,
@@ -73,8 +73,8 @@ impl PostShell<'_> {
         self.0.with_post(|post| post.is_summoned)
     }
 
-    /// Queues the next turn of the page, unless it is queued. Called between two handlers.
-    pub(crate) fn queue_turn(self) {
+    /// Queues the prompt that resumes the page, unless it is queued. Called between two handlers.
+    pub(crate) fn queue_resume(self) {
         self.step(|_| ());
     }
 
@@ -97,7 +97,7 @@ impl PostShell<'_> {
         let mut is_unwatched = false;
         let task = self.step(|post| {
             match prompt {
-                Prompt::Turn => post.intake.handle_turn(),
+                Prompt::Resume => post.intake.handle_resume(),
                 Prompt::Between => {}
                 Prompt::Ring => post.intake.handle_timeout(),
             }
@@ -166,7 +166,7 @@ impl PostShell<'_> {
             cast = seed.add_to(cast);
         }
 
-        let message = Message::new(lane_of_sender(record.key()), cast, record.now());
+        let message = Message::sent(Lane::of_sender(record.key()), cast, record.now());
         self.send_row("a message", size, receiver, message, to.wake_up);
         // A server that pauses for itself would only delay its backlog.
         if key != *record.key() {
@@ -195,7 +195,7 @@ impl PostShell<'_> {
     pub(crate) fn pace(self) {
         let Self(record) = self;
         if let Some(to) = record.with_post(|post| post.outflow.handle_commit()) {
-            let check = check_lane(Weak::clone(&record.this), to, lane_of_sender(record.key()));
+            let check = check_lane(Weak::clone(&record.this), to, Lane::of_sender(record.key()));
             drop(task::spawn(record.node(), check));
         }
     }
@@ -207,7 +207,7 @@ impl PostShell<'_> {
             kind: to.protocol.into(),
             key: to.key,
         };
-        let read = length_of(to, lane_of_sender(record.key()), BACKLOG_MAX);
+        let read = length_of(to, Lane::of_sender(record.key()), BACKLOG_MAX);
         let front = record.lease().reads.lanes.ask(read);
         async {
             match front.await {
@@ -326,7 +326,7 @@ impl PostShell<'_> {
     fn step<T>(self, work: impl FnOnce(&mut Post) -> T) -> T {
         let (result, outputs) = self.0.with_post(|post| {
             let result = work(post);
-            // There are at most two: a read or a turn, and a ring.
+            // There are at most two: a read or a resumption, and a ring.
             let outputs = [post.intake.poll_output(), post.intake.poll_output()];
             (result, outputs)
         });
@@ -335,8 +335,8 @@ impl PostShell<'_> {
         for output in outputs.into_iter().flatten() {
             match output {
                 Output::Read(after) => self.read_page(after),
-                Output::Turn => {
-                    node.post(pid, Info::Other(Box::new(Prompt::Turn)));
+                Output::Resume => {
+                    node.post(pid, Info::Other(Box::new(Prompt::Resume)));
                 }
                 Output::RingAt(due) => {
                     let delay = due.to_duration().saturating_sub(self.0.lease().now());
@@ -348,7 +348,7 @@ impl PostShell<'_> {
         result
     }
 
-    fn read_page(self, after: Option<Bytes>) {
+    fn read_page(self, after: Option<Lane>) {
         let page = self.ask_for_page(after);
         let record = Weak::clone(&self.0.this);
         // The task ends with the answer, or with the lease.
@@ -364,7 +364,7 @@ impl PostShell<'_> {
 
     fn ask_for_page(
         self,
-        after: Option<Bytes>,
+        after: Option<Lane>,
     ) -> impl Future<Output = Result<Vec<Message>, BackendError>> + use<> {
         let Self(record) = self;
         let mut read = MessageRead::from(Receiver {
@@ -372,7 +372,7 @@ impl PostShell<'_> {
             slot: slot_of(record.home),
         });
         if let Some(after) = after {
-            read.after = after;
+            read = read.after_lane(after);
         }
         record.lease().reads.messages.ask(read)
     }

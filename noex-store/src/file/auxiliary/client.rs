@@ -13,7 +13,7 @@ use noex_durable::backend::auxiliary_tables::{
     Rewind, Verdict, ViewList,
 };
 use noex_durable::backend::message_page::{LaneFront, LaneRead, MessageRead, RangeRead};
-use noex_durable::backend::{Answer, BackendError, Key, LeaseId, StoredTime};
+use noex_durable::backend::{Answer, BackendError, Key, Lane, LeaseId, StoredTime};
 use redb::Error;
 
 use super::editor::Editor;
@@ -162,9 +162,10 @@ impl AuxiliaryTables for Client {
     fn skip_to_sender<'a>(
         &'a self,
         list: &'a MessageList,
-        lane: &'a [u8],
+        lane: &'a Lane,
     ) -> Answer<'a, Option<(EncodedKey, MessageId)>> {
-        let (list, lane) = (list.clone(), lane.to_vec());
+        let list = list.clone();
+        let lane = lane.as_stored().to_vec();
         self.list(move |view| view.skip_to_sender(&list, &lane))
     }
 
@@ -174,7 +175,8 @@ impl AuxiliaryTables for Client {
         after: &'a (NextAttempt, EncodedKey),
         limit: usize,
     ) -> Answer<'a, Vec<DueMessage>> {
-        let (kind, after) = (kind.to_owned(), after.clone());
+        let kind = kind.to_owned();
+        let after = after.clone();
         self.list(move |view| view.next_due(&kind, &after, limit))
     }
 
