@@ -4,6 +4,7 @@
 //! same name, with all pages of the folder, and with links that work in HTML.
 //!
 //! The programs of the tutorial are only compiled here. `scripts/tutorial.sh` runs them.
+//! A page that only has excerpts is not included. Its programs are in `tests/programs/guide`.
 
 #[doc = include_str!("../docs/guide/first-server.md")]
 mod first_server {}
@@ -32,83 +33,71 @@ mod testing {}
 #[doc = include_str!("../docs/guide/in-production.md")]
 mod in_production {}
 
-#[doc = include_str!("../docs/guide/servers.md")]
-mod servers {}
+#[doc = include_str!("../docs/guide/blocking-work.md")]
+mod blocking_work {}
 
-#[doc = include_str!("../docs/guide/streams.md")]
-mod streams {}
-
-#[doc = include_str!("../docs/guide/in-an-existing-program.md")]
-mod in_an_existing_program {}
-
-#[doc = include_str!("../docs/guide/names.md")]
-mod names {}
-
-#[doc = include_str!("../docs/guide/presence.md")]
-mod presence {}
+#[doc = include_str!("../docs/guide/shared-protocols.md")]
+mod shared_protocols {}
 
 #[doc = include_str!("../docs/guide/supervision.md")]
 mod supervision {}
 
+#[doc = include_str!("../docs/guide/dynamic-children.md")]
+mod dynamic_children {}
+
 #[doc = include_str!("../docs/guide/across-nodes.md")]
 mod across_nodes {}
+
+#[doc = include_str!("../docs/guide/distributed-supervision.md")]
+mod distributed_supervision {}
+
+#[doc = include_str!("../docs/guide/streams.md")]
+mod streams {}
 
 #[doc = include_str!("../docs/guide/publishing.md")]
 mod publishing {}
 
-#[doc = include_str!("../docs/guide/guarantees.md")]
-mod guarantees {}
+#[doc = include_str!("../docs/guide/presence.md")]
+mod presence {}
 
-#[doc = include_str!("../docs/guide/exactly-once-in-depth.md")]
-mod exactly_once_in_depth {}
-
-#[doc = include_str!("../docs/guide/testing-in-depth.md")]
-mod testing_in_depth {}
-
-#[doc = include_str!("../docs/guide/limits-and-rates.md")]
-mod limits_and_rates {}
-
-#[doc = include_str!("../docs/guide/placement.md")]
-mod placement {}
+#[doc = include_str!("../docs/guide/cron.md")]
+mod cron {}
 
 #[doc = include_str!("../docs/guide/history-and-queries.md")]
 mod history_and_queries {}
 
-#[doc = include_str!("../docs/guide/new-version.md")]
-mod new_version {}
+#[doc = include_str!("../docs/guide/live-feed.md")]
+mod live_feed {}
 
-#[doc = include_str!("../docs/guide/recipes.md")]
-mod recipes {}
+#[doc = include_str!("../docs/guide/views.md")]
+mod views {}
 
-#[doc = include_str!("../docs/guide/your-own-tables.md")]
-mod your_own_tables {}
+#[doc = include_str!("../docs/guide/migrations.md")]
+mod migrations {}
 
-#[doc = include_str!("../docs/guide/forming-a-cluster.md")]
-mod forming_a_cluster {}
+#[doc = include_str!("../docs/guide/changing-messages.md")]
+mod changing_messages {}
 
-#[doc = include_str!("../docs/guide/forming-a-cluster.cs.md")]
-mod forming_a_cluster_cs {}
+#[doc = include_str!("../docs/guide/tenants.md")]
+mod tenants {}
+
+#[doc = include_str!("../docs/guide/pausing-jobs.md")]
+mod pausing_jobs {}
+
+#[doc = include_str!("../docs/guide/blocking-jobs.md")]
+mod blocking_jobs {}
+
+#[doc = include_str!("../docs/guide/webhooks.md")]
+mod webhooks {}
+
+#[doc = include_str!("../docs/guide/leaderboard.md")]
+mod leaderboard {}
+
+#[doc = include_str!("../docs/guide/erasing-a-person.md")]
+mod erasing_a_person {}
 
 #[doc = include_str!("../docs/guide/shutdown.md")]
 mod shutdown {}
-
-#[doc = include_str!("../docs/guide/operating-a-file.md")]
-mod operating_a_file {}
-
-#[doc = include_str!("../docs/guide/operating-postgresql.md")]
-mod operating_postgresql {}
-
-#[doc = include_str!("../docs/guide/postgresql-addresses.md")]
-mod postgresql_addresses {}
-
-#[doc = include_str!("../docs/guide/on-call.md")]
-mod on_call {}
-
-#[doc = include_str!("../docs/guide/reading-a-store.md")]
-mod reading_a_store {}
-
-#[doc = include_str!("../docs/guide/dashboard.md")]
-mod dashboard {}
 
 #[doc = include_str!("../docs/guide/looking-inside.md")]
 mod looking_inside {}
@@ -116,55 +105,33 @@ mod looking_inside {}
 #[doc = include_str!("../docs/guide/traces.md")]
 mod traces {}
 
-#[doc = include_str!("../docs/guide/glossary.md")]
-mod glossary {}
+#[doc = include_str!("../docs/guide/forming-a-cluster.cs.md")]
+mod forming_a_cluster_cs {}
 
-#[doc = include_str!("../docs/guide/troubleshooting.md")]
-mod troubleshooting {}
+/// Makes a doc test of a program from which the pages show excerpts.
+macro_rules! program {
+    ($name:ident, $path:literal) => {
+        #[doc = "```"]
+        #[doc = include_str!(concat!(env!("CARGO_MANIFEST_DIR"), $path))]
+        #[doc = "```"]
+        mod $name {}
+    };
+}
 
-#[doc = include_str!("../docs/guide/configuration.md")]
-mod configuration {}
+mod programs {
+    program!(cheat_sheet, "/tests/programs/guide/cheat_sheet.rs");
+    program!(durable, "/tests/programs/guide/durable.rs");
+    program!(jobs, "/tests/programs/guide/jobs.rs");
+    program!(library, "/tests/programs/guide/library.rs");
+    program!(own_cluster, "/tests/programs/guide/own_cluster.rs");
+    program!(own_main, "/tests/programs/guide/own_main.rs");
+    program!(own_signals, "/tests/programs/guide/own_signals.rs");
+    program!(own_store, "/tests/programs/guide/own_store.rs");
+    program!(servers, "/tests/programs/guide/servers.rs");
+    program!(stand_in, "/tests/programs/guide/stand_in.rs");
+}
 
-#[doc = include_str!("../docs/guide/values-and-keys.md")]
-mod values_and_keys {}
-
-#[doc = include_str!("../docs/guide/migrations-in-detail.md")]
-mod migrations_in_detail {}
-
-#[doc = include_str!("../docs/guide/stores-in-detail.md")]
-mod stores_in_detail {}
-
-#[doc = include_str!("../docs/guide/cluster-in-detail.md")]
-mod cluster_in_detail {}
-
-#[doc = include_str!("../docs/guide/coming-from-elixir.md")]
-mod coming_from_elixir {}
-
-#[doc = include_str!("../docs/guide/coming-from-akka.md")]
-mod coming_from_akka {}
-
-#[doc = include_str!("../docs/guide/coming-from-ractor.md")]
-mod coming_from_ractor {}
-
-#[doc = include_str!("../docs/guide/coming-from-kameo.md")]
-mod coming_from_kameo {}
-
-#[doc = include_str!("../docs/guide/coming-from-temporal.md")]
-mod coming_from_temporal {}
-
-#[doc = include_str!("../docs/guide/upgrading-to-0-1-1.md")]
-mod upgrading_to_0_1_1 {}
-
-#[doc = include_str!("../docs/guide/upgrading-to-0-1-2.md")]
-mod upgrading_to_0_1_2 {}
-
-#[doc = include_str!("../docs/guide/upgrading-to-0-1-3.md")]
-mod upgrading_to_0_1_3 {}
-
-#[doc = include_str!("../docs/guide/upgrading-to-0-1-4.md")]
-mod upgrading_to_0_1_4 {}
-
-/// Sends the newsletter of `exactly-once-in-depth.md`, with a crash at each commit.
+/// Sends the newsletter of `many-receivers.md`, with a crash at each commit.
 ///
 /// ```
 /// include!(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/programs/newsletter.rs"));

@@ -2,7 +2,7 @@
 //!
 //! A durable entity starts a *job* in its commit. The job runs outside of the entity, which goes on
 //! answering, and is tried again until it ends. Its *steps* are stored, so a finished one never runs
-//! again. The chapter [Jobs](crate::guide::jobs) explains the rest.
+//! again. [The guide](crate::guide::life_of_a_job) explains the rest.
 //!
 //! [`Every`] is the schedule of a [recurring timer](crate::Context::repeat).
 //!

@@ -11,6 +11,7 @@
 //!   through `kill -9`. Calls, messages and timers can take effect exactly once.
 //! - **[Jobs](job), without a separate queue.** A job retries outside work, such as a payment, and
 //!   is stored in the same commit as its entity's state.
+//! - **Real time.** A [`Group`] publishes to listeners on all nodes, and tracks presence.
 //! - **Tests that search for faults.** In [`testing`], `explore` finds the crash, the delay or
 //!   the lost reply that breaks your program.
 //!
@@ -122,8 +123,9 @@
 //!
 //! # Where to start
 //!
-//! If you are new to noex, read [the guide](guide). The other pages are the reference, and complete
-//! programs are in `examples/` in the repository.
+//! If you are new to noex, read [the guide](guide), or [the cheat sheet](guide::cheat_sheet). In
+//! the repository, `node scripts/book.cjs --open` shows the guide as a book with search and
+//! pictures, and `examples/` has complete programs.
 //!
 //! | topic | start with |
 //! |---|---|
@@ -144,7 +146,7 @@
 //! | outside work, with retries and stored steps | [`job`] |
 //! | messages from a web handler or an SQL transaction | [`store::Store::deliver`], [`store::Store::prepare`] |
 //! | an entity's log, and views for queries | [`store::HasLog`], [`store::HasView`] |
-//! | changing a stored state or a message | [`guide::new_version`] |
+//! | changing a stored state or a message | [`guide::new_version`], [`guide::changing_messages`] |
 //! | errors as HTTP statuses | [`HttpStatus`] |
 //! | tests with crashes and partitions | [`testing`] |
 //! | log output, traces, metrics, health checks, the dashboard | [`logging`], [`observe`] |
@@ -153,9 +155,6 @@
 //! | tasks, supervised or not | [`task`], [`TaskSupervisor`] |
 //! | blocking work, calls from other threads | [`blocking`] |
 //! | plain processes, and what they are doing | [`process`], [`inspect`] |
-//!
-//! This crate may know all crates that run a node: it combines them into a [`Node`], and exports
-//! their API. It does not know how they work inside, such as the bytes between nodes.
 //!
 //! # Cargo features
 //!
@@ -172,6 +171,9 @@
 //!
 #![cfg_attr(not(feature = "observe"), doc = "[`observe`]: #cargo-features")]
 #![cfg_attr(not(feature = "testing"), doc = "[`testing`]: #cargo-features")]
+
+// This crate may know all crates that run a node: it combines them into a `Node`, and exports
+// their API. It does not know how they work inside, such as the bytes between nodes.
 
 mod application;
 #[cfg(doctest)]

@@ -1,4 +1,4 @@
-// The program for "Many receivers" in `docs/guide/exactly-once-in-depth.md`. `src/guide.rs` tests it.
+// The program of `docs/guide/many-receivers.md`. `src/guide.rs` tests it.
 
 use noex::prelude::*;
 

@@ -8,7 +8,11 @@ use noex_testkit::repository;
 use crate::files::{Files, words};
 
 /// Commands that README.md tells its readers to run, and that `.ci/run` must run, too.
-const COMMANDS: &[&str] = &["cargo run --example cluster", "cargo test --workspace"];
+const COMMANDS: &[&str] = &[
+    "cargo run --example cluster",
+    "cargo test --workspace",
+    "node scripts/book.cjs",
+];
 
 #[test]
 fn the_readme_has_every_example_and_the_commands_that_ci_runs() {
@@ -76,6 +80,15 @@ fn is_part_of(code: &str, program: &str) -> bool {
     unindented(program).contains(&unindented(code))
 }
 
+/// Returns `true` if `code` is a part of a program that `src/guide.rs` runs as a doc test.
+fn is_excerpt(files: &Files, code: &str) -> bool {
+    files.rust().any(|(path, program)| {
+        path.starts_with("tests/programs/guide/")
+            && files.0["src/guide.rs"].contains(&format!("\"/{path}\""))
+            && is_part_of(code, program)
+    })
+}
+
 /// A snippet that can't run as a doc test is a copy of tested code, or a part of the program of a
 /// chapter of the tutorial, which `scripts/tutorial.sh` runs.
 #[test]
@@ -109,6 +122,7 @@ fn every_snippet_of_the_guide_is_compiled_and_run() {
         for (attributes, code) in snippets(page) {
             let is_doc_test = is_included && attributes.is_empty();
             let is_copy = copies.iter().any(|text| text.contains(code))
+                || is_excerpt(&files, code)
                 || program.is_some_and(|(_, program)| is_part_of(code, program));
             assert!(is_doc_test || is_copy, "{path}: no test runs\n{code}");
         }
@@ -120,7 +134,11 @@ fn every_snippet_of_the_guide_is_compiled_and_run() {
 fn the_documentation_of_the_crate_has_the_programs_of_the_readme() {
     let files = Files::read();
     let documentation = files.0["src/lib.rs"].replace("//!", "");
-    for (_, program) in snippets(&files.0["README.md"]) {
+    for (attributes, program) in snippets(&files.0["README.md"]) {
+        if attributes == ",ignore" {
+            assert!(is_excerpt(&files, program), "no test runs\n{program}");
+            continue;
+        }
         assert!(
             is_part_of(program, &documentation),
             "src/lib.rs lacks\n{program}"
@@ -173,6 +191,92 @@ fn relative_links_lead_to_files_and_headings_that_exist() {
         broken.extend(links.map(|link| format!("{path}: {link}")));
     }
     assert_eq!(broken, [""; 0]);
+}
+
+/// A git host would show the lines that rustdoc hides.
+#[test]
+fn no_snippet_of_the_guide_has_hidden_lines() {
+    let files = Files::read();
+    for (path, page) in files
+        .pages()
+        .filter(|(path, _)| path.starts_with("docs/guide/"))
+    {
+        for line in snippets(page).flat_map(|(_, code)| code.lines()) {
+            let is_hidden = line.split_whitespace().next() == Some("#");
+            assert!(!is_hidden, "{path}: show an excerpt of a program instead");
+        }
+    }
+}
+
+const INDEX: &str = "docs/guide/README.md";
+
+/// The book only has the pages that the index lists.
+#[test]
+fn the_index_lists_each_page_of_the_guide_once_by_its_title() {
+    let files = Files::read();
+    for (path, page) in files.pages().filter(|(path, _)| *path != INDEX) {
+        if let Some(file) = path.strip_prefix("docs/guide/") {
+            let title = between(page, "# ", '\n').next().unwrap();
+            let item = format!("\n- [{title}]({file})");
+            assert_eq!(files.0[INDEX].matches(&item).count(), 1, "{item}");
+        }
+    }
+}
+
+/// How much there is to read. Headings and tables count as prose.
+#[derive(Default)]
+struct Length {
+    words: usize,
+    prose_words: usize,
+    code_blocks: usize,
+}
+
+impl Length {
+    fn add(&mut self, page: &str) {
+        // Signs that stand alone, such as the bars of a table, are no words.
+        let is_word = |word: &&str| word.contains(char::is_alphanumeric);
+        let count = |text: &str| text.split_whitespace().filter(is_word).count();
+        self.words += count(page);
+        self.prose_words += count(&without_code_blocks(page));
+        self.code_blocks += page.matches("```").count() / 2;
+    }
+
+    fn print(&self, name: &str) {
+        let Self {
+            words,
+            prose_words,
+            code_blocks,
+        } = self;
+        let ratio = prose_words.div_ceil(*code_blocks.max(&1));
+        println!("{name:14} {words:6} {prose_words:6} {code_blocks:6} {ratio:12}");
+    }
+}
+
+/// With `--nocapture`, this prints the counts of each part.
+#[test]
+fn the_parts_before_the_reference_keep_their_budget_of_words() {
+    let files = Files::read();
+    let (parts, _) = files.0[INDEX].split_once("\n## Reference\n").unwrap();
+    let mut total = Length::default();
+    total.add(&files.0[INDEX]);
+
+    println!("part            words  prose blocks  prose/block");
+    for part in parts.split("\n## ").skip(1) {
+        let mut length = Length::default();
+        for file in between(part, "](", ')') {
+            let page = &files.0[&format!("docs/guide/{file}")];
+            length.add(page);
+            total.add(page);
+        }
+        length.print(part.lines().next().unwrap());
+    }
+    total.print("with the index");
+
+    assert!(total.words <= 42_000, "move rare cases to the reference");
+    assert!(
+        total.prose_words <= 150 * total.code_blocks,
+        "show code instead of describing it"
+    );
 }
 
 /// The design pages are for maintainers, and the API documentation does not include them.

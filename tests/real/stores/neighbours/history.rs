@@ -11,7 +11,7 @@ use crate::stores::conformance::row;
 use crate::stores::joining::NODE_ROWS;
 use crate::stores::postgres_auxiliary::{Writer, view};
 
-const GUIDE: &str = include_str!("../../../../docs/guide/operating-postgresql.md");
+const GUIDE: &str = include_str!("../../../../docs/guide/backups.md");
 
 /// Runs the line of the guide that begins with `program`.
 fn run_from_guide(server: &PostgresServer, program: &str) {

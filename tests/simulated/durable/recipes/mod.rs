@@ -1,4 +1,4 @@
-//! The code of `docs/guide/recipes.md`.
+//! The code of the recipes in `docs/guide/README.md`.
 
 mod approval;
 mod budget;

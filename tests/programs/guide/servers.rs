@@ -1,0 +1,236 @@
+// The code of the guide's pages about single servers, names and groups.
+
+use std::io::Write;
+use std::num::NonZeroUsize;
+use std::time::Duration;
+
+use noex::Retry;
+use noex::gen_server::StopOnDrop;
+use noex::prelude::*;
+use noex::process::Overflow;
+use noex::supervisor::PartitionSupervisor;
+
+#[derive(Debug, Default)]
+struct Price {
+    cents: u64,
+    journal: Vec<u8>,
+    clients: Vec<Pid>,
+}
+
+#[noex::server(debug)]
+impl Price {
+    fn init(cents: u64) -> Self {
+        Self { cents, ..Self::default() }
+    }
+
+    #[continue_]
+    fn set_up(&mut self, cx: &mut Context<Self>) {
+        cx.trap_exit(true); // lets `clean_up` run when a supervisor stops this server
+    }
+
+    #[terminate]
+    fn clean_up(&mut self, reason: &ExitReason) {
+        println!("the price ends at {}: {reason}", self.cents);
+    }
+
+    #[call]
+    fn get(&self) -> u64 {
+        self.cents
+    }
+
+    #[cast]
+    fn close(&self) -> Flow {
+        Flow::Stop(ExitReason::Normal)
+    }
+
+    #[cast]
+    fn append(&mut self, line: String) -> anyhow::Result<()> {
+        writeln!(self.journal, "{line}")?;
+        Ok(())
+    }
+
+    #[cast]
+    fn refresh(&self, cx: &mut Context<Self>) {
+        let this = cx.this();
+        cx.spawn(async move { this.set(ask_the_supplier().await) });
+    }
+
+    #[cast]
+    fn set(&mut self, cents: u64) {
+        self.cents = cents;
+    }
+
+    #[call]
+    fn quote(&self, reply: ReplyTo<u64>, cx: &mut Context<Self>) {
+        cx.spawn(async move { reply.send(ask_the_supplier().await) });
+    }
+
+    #[call]
+    async fn compare(&self, cx: &mut Context<Self>) -> bool {
+        let other = Price::at("milk").get().deadline(cx.deadline()).await;
+        other == Ok(self.cents)
+    }
+
+    #[cast]
+    fn start_sale(&mut self, cx: &mut Context<Self>) {
+        cx.cast_after(Duration::from_secs(10), PriceCast::Set { cents: self.cents });
+        self.cents /= 2;
+    }
+
+    #[cast]
+    fn tick(&self, cx: &mut Context<Self>) {
+        let timer = cx.cast_interval(Duration::from_secs(60), || PriceCast::Refresh);
+        // Later, in any handler:
+        cx.cancel_timer(timer);
+    }
+
+    #[call]
+    fn add_client(&mut self, client: Pid, cx: &mut Context<Self>) {
+        cx.monitor(client);
+        self.clients.push(client);
+    }
+
+    #[info]
+    fn client_ended(&mut self, down: Down) {
+        self.clients.retain(|client| *client != down.pid);
+    }
+
+    #[call]
+    fn pair_with(&self, partner: Pid, cx: &mut Context<Self>) {
+        cx.trap_exit(true); // without this, a failure of the partner ends this server too
+        cx.link(partner);
+    }
+
+    #[info]
+    fn partner_ended(&self, exit: Exit) {
+        println!("{} has ended: {}", exit.from, exit.reason);
+    }
+
+    #[call]
+    fn client_count(&self) -> usize {
+        self.clients.len()
+    }
+}
+
+async fn ask_the_supplier() -> u64 {
+    450
+}
+
+async fn start_and_stop() -> anyhow::Result<()> {
+    let price = Price::start(100).await?;
+    price.set(120)?; // a cast
+    assert_eq!(price.get().await?, 120); // a call
+    price.stop().await?;
+
+    let price = StopOnDrop::new(Price::start(100).await?);
+    price.append("sold".into())?;
+    price.tick()?;
+    price.start_sale()?;
+    assert_eq!(price.get().await?, 50);
+    tokio::time::sleep(Duration::from_secs(11)).await;
+    assert_eq!(price.get().await?, 100);
+    assert_eq!(price.quote().await?, 450);
+
+    let client = Price::start(0).await?;
+    price.add_client(client.pid()).await?;
+    price.pair_with(client.pid()).await?;
+    client.close()?;
+    price.refresh()?;
+    tokio::time::sleep(Duration::from_secs(1)).await;
+    assert_eq!(price.client_count().await?, 0);
+    assert_eq!(price.get().await?, 450);
+    Ok(())
+}
+
+async fn calls() -> anyhow::Result<()> {
+    const CAPACITY: NonZeroUsize = NonZeroUsize::new(100).unwrap();
+    let price = Price::start(0).mailbox_capacity(CAPACITY).await?;
+
+    price.set(1)?; // fails if the mailbox is full
+    price.cast_wait(PriceCast::Set { cents: 2 }).await?; // waits instead
+
+    let start = Price::start(0).mailbox_capacity(CAPACITY);
+    let price = start.mailbox_overflow(Overflow::DropOldest).await?;
+
+    match price.get().timeout(Duration::from_secs(1)).await {
+        Ok(cents) => println!("{cents} cents"),
+        Err(error) if error.retry() == Retry::Safe => println!("has not run: {error}"),
+        Err(error) => println!("don't repeat it blindly: {error}"),
+    }
+
+    let cents = price.get().fail_on_deadlock().await?;
+
+    println!("{:?}", price.inspect().info());
+    println!("{:?}", price.inspect().state().await);
+    Ok(())
+}
+
+async fn names() -> anyhow::Result<()> {
+    Price::start(100).name("milk").await?;
+    let cents = Price::at("milk").get().await?;
+
+    Price::start(100).name(Global("tea")).await?;
+
+    // On any node:
+    Global("tea").wait_for_holder().await?;
+    let cents = Global("tea").get().await?;
+    assert!(Global("tea").compare().await?);
+
+    Price::start(100).name(Group("prices")).await?;
+    Price::start(200).name(Group("prices")).await?;
+
+    let all = Price::call_many(Group("prices"), PriceCall::Get).await;
+    println!("{} replies, {} failures", all.replies.len(), all.failures.len());
+    Price::cast_many(Group("prices"), || PriceCast::Refresh);
+    assert_eq!(all.replies.len(), 2);
+    Ok(())
+}
+
+async fn supervisors() -> anyhow::Result<()> {
+    let pool = PartitionSupervisor::new("workers");
+    pool.builder(|_index| Price::start(100)).start().await?;
+
+    Price::at(pool.any()).get().await?; // the least busy worker
+    Price::at(pool.of("tea")).get().await?; // always the same worker for this key
+
+    let prices = Supervisor::builder()
+        .strategy(Strategy::RestForOne)
+        .child(ChildSpec::new("net", || Price::start(100)))
+        .child(ChildSpec::new("gross", || Price::start(121)).restart(Restart::Transient));
+    prices.start().await?;
+
+    let first = Duration::from_millis(100);
+    let max = Duration::from_secs(30);
+    let patient = Supervisor::builder()
+        .intensity(20, Duration::from_mins(1))
+        .restart_delay(noex::supervisor::RestartDelay { first, max });
+
+    let prices = || Supervisor::builder().child(ChildSpec::new("net", || Price::start(100))).start();
+    let root = Supervisor::builder().child(ChildSpec::supervisor("prices", prices));
+    root.start().await?;
+
+    let start = || Price::start(100).name(Global("gold"));
+    let root = Supervisor::builder().child(ChildSpec::new("gold", start));
+    root.start().await?;
+    assert_eq!(Global("gold").get().await?, 100);
+    Ok(())
+}
+
+async fn print_lost_nodes(node: &Node) -> anyhow::Result<()> {
+    let mut events = node.cluster().subscribe();
+    while let Some(event) = events.next().await {
+        if let ClusterEvent::NodeDown { id, reason } = event? {
+            println!("{id} is down: {reason}");
+        }
+    }
+    Ok(())
+}
+
+#[tokio::main(flavor = "current_thread", start_paused = true)]
+async fn main() -> anyhow::Result<()> {
+    let _node = Node::start_local().await;
+    start_and_stop().await?;
+    calls().await?;
+    names().await?;
+    supervisors().await
+}
