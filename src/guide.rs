@@ -60,6 +60,9 @@ mod publishing {}
 #[doc = include_str!("../docs/guide/presence.md")]
 mod presence {}
 
+#[doc = include_str!("../docs/guide/websockets.md")]
+mod websockets {}
+
 #[doc = include_str!("../docs/guide/cron.md")]
 mod cron {}
 

@@ -8,7 +8,7 @@ use noex::prelude::*;
 #[derive(Serialize, Deserialize)]
 struct Counter(u64);
 
-#[noex::server(entity, durable, protocol = "counter", log = u64)] // each argument is optional
+#[noex::server(entity, durable, protocol = "counter", log = u64)]
 impl Counter {
     fn init(_key: String) -> Self { Self(0) }
 

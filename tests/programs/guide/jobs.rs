@@ -28,6 +28,12 @@ impl Order {
     }
 
     #[call]
+    async fn is_delivered(&self, cx: &mut Context<Self>) -> Option<bool> {
+        let api = Self::shared(cx);
+        api.has_arrived(cx.key()).await.ok()
+    }
+
+    #[call]
     fn place(&self, cents: u64, cx: &mut Context<Self>) {
         cx.job().pay(cents);
     }

@@ -72,6 +72,13 @@ impl Price {
     }
 
     #[cast]
+    fn reset(&mut self, cx: &mut Context<Self>) -> anyhow::Result<()> {
+        self.cents = 0;
+        cx.this().refresh()?;
+        Ok(())
+    }
+
+    #[cast]
     fn start_sale(&mut self, cx: &mut Context<Self>) {
         cx.cast_after(Duration::from_secs(10), PriceCast::Set { cents: self.cents });
         self.cents /= 2;
@@ -112,6 +119,22 @@ impl Price {
     }
 }
 
+struct Printer {
+    lines: tokio::sync::mpsc::Sender<String>,
+}
+
+#[noex::server(local)]
+impl Printer {
+    fn init(lines: tokio::sync::mpsc::Sender<String>) -> Self {
+        Self { lines }
+    }
+
+    #[call]
+    async fn print(&self, make_line: Box<dyn FnOnce() -> String + Send>) -> anyhow::Result<()> {
+        Ok(self.lines.send(make_line()).await?)
+    }
+}
+
 async fn ask_the_supplier() -> u64 {
     450
 }
@@ -135,7 +158,7 @@ async fn start_and_stop() -> anyhow::Result<()> {
     price.add_client(client.pid()).await?;
     price.pair_with(client.pid()).await?;
     client.close()?;
-    price.refresh()?;
+    price.reset()?;
     tokio::time::sleep(Duration::from_secs(1)).await;
     assert_eq!(price.client_count().await?, 0);
     assert_eq!(price.get().await?, 450);
