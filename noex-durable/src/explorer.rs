@@ -10,14 +10,16 @@ use std::cell::OnceCell;
 use std::sync::Arc;
 use std::time::Duration;
 
+use crate::backend::auxiliary::MessageId;
+
 thread_local! {
     static EXPLORER: OnceCell<Arc<dyn JobExplorer>> = const { OnceCell::new() };
 }
 
 /// Each method is called in the task of the handler or the attempt that it is about.
 pub trait JobExplorer {
-    /// The next handler is that of a stored message or timer with this `lane`.
-    fn row_taken(&self, lane: &[u8]);
+    /// The next handler is that of this stored message or timer.
+    fn row_taken(&self, row: &MessageId);
 
     /// The function of a job is about to run. Returns a delay for it.
     fn attempt_begins(&self, attempt: BegunAttempt) -> Option<Duration>;

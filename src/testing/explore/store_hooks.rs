@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use noex_core::testing::WallClock;
-use noex_durable::backend::auxiliary::Message;
+use noex_durable::backend::auxiliary::{Message, MessageId};
 use noex_durable::backend::{Commit, Key, is_state};
 use noex_durable::explorer::{BegunAttempt, JobExplorer, StepFault};
 
@@ -30,8 +30,8 @@ const OUTAGE_MAX: Duration = Duration::from_hours(24);
 pub(super) struct StoreHooks(pub(super) Arc<Director>, pub(super) WallClock);
 
 impl JobExplorer for Director {
-    fn row_taken(&self, lane: &[u8]) {
-        self.during_run(|state| state.taken_row = Some(row_of(lane)));
+    fn row_taken(&self, row: &MessageId) {
+        self.during_run(|state| state.taken_row = Some(row_of(row)));
     }
 
     fn attempt_begins(&self, attempt: BegunAttempt) -> Option<Duration> {
@@ -186,7 +186,7 @@ impl Interceptor for StoreHooks {
 
             let name = Name {
                 actor: &format!("{} {:?}", to.kind, to.key),
-                action: &row_of(&row.id.lane),
+                action: &row_of(&row.id),
                 job: None,
             };
             let harm = state.meet(name, &current_node(), Place::Row, due).harm()?;

@@ -205,9 +205,9 @@ impl<'a> Watch<'a> {
         let mut delayed_lane = None;
         for work in work {
             let row = work.row.as_ref();
-            let lane = row.map(|row| (&work.server, &row.id.lane));
+            let lane = row.map(|row| (&work.server, row.id.lane()));
             if work.is_delayed || row.is_some_and(|row| row.due.is_parked()) {
-                delayed_lane = lane;
+                delayed_lane.clone_from(&lane);
             }
             let is_excused = lane.is_some() && lane == delayed_lane;
             if is_excused || row.is_some_and(|row| row.id.is_job()) {
@@ -351,9 +351,9 @@ fn describe(server: &Key, row: Option<&Message>) -> String {
     let name = format!("{} {:?}", server.kind, server.key);
     match (row, function_of(&server.kind)) {
         (Some(row), Some(function)) => {
-            format!("{function} of {}", MessageSource::of_lane(&row.id.lane))
+            format!("{function} of {}", MessageSource::of(&row.id))
         }
-        (Some(row), None) => format!("{} to {name}", row_of(&row.id.lane)),
+        (Some(row), None) => format!("{} to {name}", row_of(&row.id)),
         (None, _) => format!("the alarm of {name}"),
     }
 }

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use noex_durable::backend::auxiliary::MessageId;
 use noex_durable::{MessageSource, job_function_of};
 
 use super::plan::{Burst, Failing, Harm, NodeFault};
@@ -53,7 +54,8 @@ pub(super) fn clock_time(time: Duration) -> String {
     if seconds < 60 {
         return format!("{:.2} s", time.as_secs_f64());
     }
-    let (hours, minutes) = (seconds / 3_600, seconds / 60 % 60);
+    let hours = seconds / 3_600;
+    let minutes = seconds / 60 % 60;
     format!("{hours}:{minutes:02}:{:02}", seconds % 60)
 }
 
@@ -114,9 +116,9 @@ pub(super) fn function_of(kind: &str) -> Option<&str> {
     job_function_of(kind)?.rsplit('.').next()
 }
 
-/// Returns what the stored row in this `lane` is, such as `the message from order 1`.
-pub(super) fn row_of(lane: &[u8]) -> String {
-    match MessageSource::of_lane(lane) {
+/// Returns what a stored `row` is, such as `the message from order 1`.
+pub(super) fn row_of(row: &MessageId) -> String {
+    match MessageSource::of(row) {
         MessageSource::Sender(sender) => match function_of(&sender.kind) {
             Some(function) => format!("the result of {function}"),
             None if sender.kind == "noex.sql" => "the message from outside".into(),

@@ -140,7 +140,7 @@ impl PostShell<'_> {
             }
         };
 
-        crate::explorer::with(|explorer| explorer.row_taken(&row.id.lane));
+        crate::explorer::with(|explorer| explorer.row_taken(&row.id));
         let prompted = if row.id.is_timer() {
             Prompted::Timer
         } else {
