@@ -32,9 +32,13 @@
   const SATURATION = 1.6;
   const LENGTH_EFFECT = 0.6;
 
+  function isMeaningful(word) {
+    return ['all', 'only', 'every'].includes(word) || elasticlunr.stopWordFilter(word);
+  }
+
   function termsOf(text) {
     const words = text.toLowerCase().replace(COMPOUNDS, '$1$2').match(/[\p{L}\d_]{2,}/gu) ?? [];
-    return words.filter(elasticlunr.stopWordFilter).map((word) => {
+    return words.filter(isMeaningful).map((word) => {
       const synonym = SYNONYMS.get(word) ?? SYNONYMS.get(word.replace(/s$/, ''));
       return elasticlunr.stemmer(synonym ?? word);
     });

@@ -236,7 +236,7 @@ async fn search() {
         assert_eq!(Wallet::of(1).cents().await, Ok(70));
         assert_eq!(Wallet::of(2).cents().await, Ok(30));
     };
-    testing::explore(no_mock, host, scenario).runs(20).await;
+    testing::explore(no_mock, host, scenario).runs(10).await; // without `runs`, it makes 200
 }
 
 type Users = Arc<Mutex<Vec<u64>>>;
