@@ -62,7 +62,7 @@ impl View {
         let read = |key| {
             let Some(state) = states.get(key_of(&key))? else {
                 let deleted = auxiliary.deleted(&key)?;
-                return Ok(deleted.map(|last| stored(without_data(key, last.version), last.lease)));
+                return Ok(deleted.map(|last| stored(Row::deleted(key, last.version), last.lease)));
             };
             let (version, lease, format, due, data, sum) = state.value();
             if checksum(&key.key.0, version, format, due, data) != sum {
@@ -165,10 +165,6 @@ impl View {
         }
         Ok(kinds)
     }
-}
-
-const fn without_data(key: Key, version: Version) -> Row {
-    Row::deleted(key, version)
 }
 
 /// Returns the smallest byte string that is greater than `bytes`.
