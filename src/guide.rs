@@ -30,6 +30,9 @@ mod cluster {}
 #[doc = include_str!("../docs/guide/testing.md")]
 mod testing {}
 
+#[doc = include_str!("../docs/guide/testing-supervision.md")]
+mod testing_supervision {}
+
 #[doc = include_str!("../docs/guide/in-production.md")]
 mod in_production {}
 

@@ -8,7 +8,7 @@ use axum::http::StatusCode;
 use noex::job::Every;
 use noex::prelude::*;
 use noex::store::Store;
-use noex::testing::{self, Transaction};
+use noex::testing::{self, Fault, Transaction};
 
 #[derive(Default, Serialize, Deserialize)]
 struct Wallet {
@@ -236,7 +236,7 @@ async fn search() {
         assert_eq!(Wallet::of(1).cents().await, Ok(70));
         assert_eq!(Wallet::of(2).cents().await, Ok(30));
     };
-    testing::explore(no_mock, host, scenario).runs(10).await; // without `runs`, it makes 200
+    testing::explore(no_mock, host, scenario).faults(Fault::COMMON).runs(10).await; // 200 by default
 }
 
 type Users = Arc<Mutex<Vec<u64>>>;
@@ -255,7 +255,7 @@ async fn only_users_get_a_bonus() {
         let count = users.lock().unwrap().len() as u64;
         assert_eq!(Wallet::of(7).cents().await, Ok(500 * count));
     };
-    testing::explore(Users::default, host, scenario).runs(20).await;
+    testing::explore(Users::default, host, scenario).faults([Fault::Failure]).runs(20).await;
 }
 
 /// Gives a test its own runtime, as `#[tokio::test(start_paused = true)]` does.
