@@ -86,6 +86,7 @@ pub trait Explorer {
 /// A server that starts.
 pub struct Server<'a> {
     pub pid: Pid,
+    pub parent: Option<Pid>,
     pub node: &'a LocalNode,
     pub type_name: &'static str,
     pub key: Option<&'a EncodedKey>,

@@ -88,6 +88,7 @@ fn announce_start(process: &dyn ServerProcess, server: &'static str, is_durable:
     explorer::with(|explorer| {
         explorer.server_starts(explorer::Server {
             pid: process.pid(),
+            parent: process.parent(),
             node: process.node(),
             type_name: server,
             key: process.key(),

@@ -375,6 +375,6 @@ pub(super) fn current_node() -> String {
     LocalNode::current().map_or_else(String::new, |node| node.id().name().to_owned())
 }
 
-fn is_host(node: &str) -> bool {
+pub(super) fn is_host(node: &str) -> bool {
     !node.is_empty() && node != CLIENT
 }

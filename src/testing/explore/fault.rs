@@ -8,7 +8,8 @@ use std::time::Duration;
 pub enum Fault {
     /// A host ends as by `kill -9`, and starts again.
     Crash,
-    /// One server ends without `terminate`, as after a panic. Its node goes on.
+    /// One server ends without `terminate`, as after a panic. Or a supervisor below the topmost one
+    /// gives up.
     Kill,
     /// A host stops gracefully, and starts again. Brings a second host.
     Deploy,

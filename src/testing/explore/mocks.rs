@@ -1,13 +1,14 @@
 //! `request` and `Transaction`: how a mock lets the search disturb it.
 
+use std::future::pending;
 use std::io;
 use std::time::Duration;
 
 use noex_core::{LocalNode, task};
 use tokio::time::sleep;
 
-use super::director::{Director, State};
-use super::plan::{Failing, Harm};
+use super::director::{Director, State, is_host};
+use super::plan::{Failing, Harm, NodeFault};
 use super::site::Place;
 use super::story::{Weight, Who};
 use crate::simulated_store::{Inserted, SimulatedStore};
@@ -126,6 +127,12 @@ where
     T: Send + 'static,
 {
     let director = Director::current();
+    if director
+        .as_ref()
+        .is_some_and(|director| director.act(|state| state.crashes_before(&what)))
+    {
+        return pending().await;
+    }
     let begun = director
         .as_ref()
         .and_then(|director| begin(director, &what));
@@ -184,6 +191,17 @@ fn begin(director: &Director, what: &str) -> Option<(LocalNode, Who, Option<Harm
 }
 
 impl State {
+    /// Returns `true` if the node of the caller crashes before it has sent this request.
+    fn crashes_before(&mut self, what: &str) -> bool {
+        let who = self.actor().who;
+        self.tells_all()
+            && is_host(&who.node)
+            && matches!(
+                self.meet_at(&who, what, Place::Node),
+                Some(Harm::Node(NodeFault::Crash, _))
+            )
+    }
+
     /// Returns the number of the request.
     fn begin_request(&mut self, who: &Who, what: &str, harm: Option<Harm>) -> usize {
         if let Some(harm) = harm.filter(|_| self.script.has_all_servers) {

@@ -253,6 +253,9 @@ impl Stage<'_> {
             } else {
                 sleep(OUTAGE_TIME).await;
                 net.heal();
+                director
+                    .state()
+                    .note(&Who::new(&node, &node), "", "is back".into());
             }
 
             director.during_run(|state| {

@@ -42,7 +42,7 @@ impl Explorer for Director {
 
     fn name_is_taken(&self, server: &'static str) {
         if let Some(server) = type_of_user(server) {
-            let text = "does not start: its name is taken";
+            let text = "finds that its name is taken";
             self.state()
                 .note(&Who::new(server, current_node()), text, text.into());
         }
@@ -243,9 +243,9 @@ impl Director {
     }
 
     pub(super) fn kill_struck_servers(&self) {
-        let killed = mem::take(&mut self.state().servers.killed);
-        for (pid, node) in killed {
-            let _is_local = node.exit(node.pid(), pid, ExitReason::Killed);
+        let exits = mem::take(&mut self.state().servers.exits);
+        for (node, from, to, reason) in exits {
+            let _is_local = node.exit(from, to, reason);
         }
     }
 

@@ -18,7 +18,7 @@ use super::director::{Actor, CLIENT, RECOVERY_TIME, State};
 use super::plan::Harm;
 use super::site::Place;
 use super::story::{Weight, Who};
-use super::words::{is_blocking, method_of, span, type_of_user};
+use super::words::{is_blocking, method_of, span, type_of_supervisor, type_of_user};
 use crate::registry::GroupEvent;
 use crate::store::Alarm;
 
@@ -34,8 +34,11 @@ pub(super) struct Servers {
     pub(super) known: BTreeMap<Pid, Server>,
     /// The servers of the user that run on hosts, by their types and in the order of their starts.
     targets: BTreeMap<String, Vec<(Pid, LocalNode)>>,
-    /// The servers that a fault has struck. They are killed when the state is no longer locked.
-    pub(super) killed: Vec<(Pid, LocalNode)>,
+    /// The supervisors on hosts. Those with a parent among them can give up.
+    supervisors: Vec<Supervisor>,
+    /// The exit signals of faults, with their senders and receivers. They are sent when the state is no
+    /// longer locked.
+    pub(super) exits: Vec<(LocalNode, Pid, Pid, ExitReason)>,
     /// The longest time-out of the calls of each name.
     timeouts: BTreeMap<String, Duration>,
     /// The shortest time-out of a call that may still wait, and when it ends.
@@ -53,6 +56,14 @@ pub(super) struct Server {
     pub(super) is_durable: bool,
     is_entity: bool,
     pause: Option<Pin<Box<Sleep>>>,
+}
+
+#[derive(Clone)]
+struct Supervisor {
+    who: Who,
+    node: LocalNode,
+    pid: Pid,
+    parent: Option<Pid>,
 }
 
 /// A callback in the words of a story.
@@ -145,7 +156,11 @@ impl Servers {
 
     /// Replaces the pids in the text of a message with the names of their servers.
     pub(super) fn name_pids(&self, mut text: String) -> String {
-        for (pid, _) in self.targets.values().flatten().take(NAMED_MAX) {
+        let of_user = self
+            .known
+            .iter()
+            .filter(|(_, server)| server.actor.is_some());
+        for (pid, _) in of_user.take(NAMED_MAX) {
             if !text.contains("Pid {") {
                 break;
             }
@@ -198,11 +213,23 @@ impl State {
             pause: None,
         };
         self.servers.known.insert(pid, known);
+        let node = server.node.id().name();
+        if let Some(kind) = type_of_supervisor(server.type_name).filter(|_| node != CLIENT) {
+            let all = &mut self.servers.supervisors;
+            let parent = server
+                .parent
+                .filter(|parent| all.iter().any(|other| other.pid == *parent));
+            all.push(Supervisor {
+                who: Who::new(kind, node),
+                node: server.node.clone(),
+                pid,
+                parent,
+            });
+        }
         let Some(kind) = type_of_user(server.type_name) else {
             return;
         };
 
-        let node = server.node.id().name();
         let who = match server.key {
             Some(key) => Who::new(format!("{kind} {key:?}"), node),
             None => self.story.number(Who::new(kind, node), pid.to_string()),
@@ -224,6 +251,9 @@ impl State {
     }
 
     pub(super) fn end_server(&mut self, pid: Pid, reason: Option<&ExitReason>) {
+        self.servers
+            .supervisors
+            .retain(|supervisor| supervisor.pid != pid);
         let Some(Actor { who, .. }) = self.servers.actor(pid).cloned() else {
             return;
         };
@@ -355,6 +385,29 @@ impl State {
         for pid in Vec::from_iter(targets.map(|(pid, _)| *pid)) {
             self.disturb_process(pid, "");
         }
+
+        // It would take more kills of its children than a run has.
+        for Supervisor {
+            who,
+            node,
+            pid,
+            parent,
+        } in self.servers.supervisors.clone()
+        {
+            if let Some(parent) = parent
+                && self.meet_at(&who, "", Place::Process).is_some()
+            {
+                self.tell(
+                    &who,
+                    "",
+                    "gives up, and stops its children".into(),
+                    Weight::Fault,
+                );
+                self.servers
+                    .exits
+                    .push((node, parent, pid, ExitReason::Shutdown));
+            }
+        }
     }
 
     fn disturb_process(&mut self, pid: Pid, action: &str) {
@@ -365,7 +418,8 @@ impl State {
             self.tell(&who, "", "is killed".into(), Weight::Fault);
             let mut targets = self.servers.targets.values().flatten();
             let target = targets.find(|(target, _)| *target == pid);
-            self.servers.killed.extend(target.cloned());
+            let exit = target.map(|(_, node)| (node.clone(), node.pid(), pid, ExitReason::Killed));
+            self.servers.exits.extend(exit);
         }
     }
 

@@ -36,6 +36,13 @@ pub(super) fn type_of_user(type_name: &str) -> Option<&str> {
     }
 }
 
+pub(super) fn type_of_supervisor(type_name: &str) -> Option<&str> {
+    type_name
+        .strip_prefix("noex_supervisor::supervisor::")?
+        .rsplit("::")
+        .next()
+}
+
 pub(super) fn is_blocking(type_name: &str) -> bool {
     type_name.starts_with("noex_gen_server::blocking::")
 }

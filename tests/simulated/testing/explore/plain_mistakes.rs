@@ -40,6 +40,8 @@ programs! {
     supervision::member_without_a_monitor(Fault::COMMON, 1): "admit(player: Player #3 on",
     supervision::no_second_sign_up(Fault::COMMON, 1): "Down of Lobby on host1",
     supervision::linked_helper([Failure, Delay], 1): "Album     ends: panicked: let it crash",
+    supervision::dynamic_child_is_not_added_again([Kill, Crash], 1): "gives up",
+    supervision::confirmed_before_the_work([Crash], 1): "crashes",
     moves::field_that_does_not_move([Deploy], 1): "`#[serde(skip)]`",
     moves::timer_that_does_not_move([Deploy], 1): "starts with the state that has moved",
     moves::exits_are_not_trapped([Deploy], 1): "`cx.trap_exit(true)`",
@@ -48,7 +50,7 @@ programs! {
     order::retry_with_a_new_id([Timeout, Delay], 1): "add begins 11 s late",
     order::cast_is_overtaken([Delay], 2): "are 400 ms late",
     order::check_before_a_task([Delay], 1): "redeem(order: 1); spawns a task",
-    names::look_up_and_then_start([Delay], 2): "does not start: its name is taken",
+    names::look_up_and_then_start([Delay], 2): "its name is taken",
     names::name_taken_for_a_lock([Split], 1): "lost its name to Tickets",
     names::missed_is_ignored(Fault::COMMON, 1): "publishes to \"prices\"",
 }

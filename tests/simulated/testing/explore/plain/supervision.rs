@@ -271,3 +271,71 @@ pub(crate) mod linked_helper {
         assert_eq!(Global("album").photos().await, Ok(1));
     }
 }
+
+/// A dynamic supervisor is empty after its restart.
+pub(crate) mod dynamic_child_is_not_added_again {
+    use super::*;
+
+    pub(crate) async fn host(world: World) {
+        let prices = || ChildSpec::new("prices", || Prices::start(Some(5)).name(Global("prices")));
+        let child = if world.is_wrong {
+            ChildSpec::supervisor("inner", || {
+                DynamicSupervisor::builder().start().name("inner")
+            })
+        } else {
+            ChildSpec::supervisor("inner", move || {
+                Supervisor::builder().child(prices()).start()
+            })
+        };
+        Supervisor::builder().child(child).start().await.unwrap();
+        if world.is_wrong {
+            DynamicSupervisor::at("inner")
+                .start_child(prices())
+                .await
+                .unwrap();
+        }
+    }
+
+    pub(crate) async fn scenario(_world: World) {
+        ask_for_the_price().await;
+    }
+}
+
+/// A consumer takes an item from its queue before it has written it.
+pub(crate) mod confirmed_before_the_work {
+    use super::*;
+
+    struct Consumer(World);
+
+    #[noex::server]
+    impl Consumer {
+        fn init(world: World, cx: &mut Context<Self>) -> Self {
+            cx.cast_interval(10 * MOMENT, || ConsumerCast::Poll);
+            Self(world)
+        }
+
+        #[cast]
+        async fn poll(&self) {
+            let Self(world) = self;
+            if world.provider().number == 0 {
+                return;
+            }
+            if world.is_wrong {
+                world.provider().number = 0;
+            }
+            world.post("write", 1).await.unwrap();
+            world.provider().number = 0;
+        }
+    }
+
+    pub(crate) async fn host(world: World) {
+        supervise(move || Consumer::start(world.clone())).await;
+    }
+
+    pub(crate) async fn scenario(world: World) {
+        world.provider().number = 1;
+        sleep(10 * MOMENT).await;
+        quiet().await;
+        assert_eq!(world.count("write"), 1);
+    }
+}
