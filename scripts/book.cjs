@@ -10,6 +10,8 @@ const { dirname, posix } = require('node:path');
 const INDEX = 'docs/guide/README.md';
 const BOOK = 'target/book';
 const HTML = `${BOOK}/html`;
+// What a run of an example or an editor can leave in a folder.
+const NOT_SOURCE = /^(target|node_modules)$|^\.|\.(redb|profraw)$/;
 const ABOUT =
   'noex is an actor runtime for Rust, with clusters, supervision, durable entities and jobs.';
 
@@ -55,7 +57,7 @@ function listParts(parts, heading) {
 // A folder becomes the texts of its files, each below its path.
 function readSource(path) {
   if (!fs.statSync(path).isDirectory()) return `==> ${path} <==\n\n${read(path)}`;
-  const names = fs.readdirSync(path).filter((name) => !['target', 'node_modules'].includes(name));
+  const names = fs.readdirSync(path).filter((name) => !NOT_SOURCE.test(name));
   return names.map((name) => readSource(`${path}/${name}`)).join('\n');
 }
 

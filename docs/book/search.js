@@ -27,7 +27,7 @@
 
   const HEADING_WEIGHT = 4;
   const SECONDARY_WEIGHT = 0.7;
-  const PREFIX_WEIGHT = 0.3;
+  const PART_WEIGHT = 0.3;
   // The parameters k1 and b of BM25.
   const SATURATION = 1.6;
   const LENGTH_EFFECT = 0.6;
@@ -58,11 +58,13 @@
     return { doc: { ...doc, breadcrumbs }, counts, length: body.length, weight };
   }
 
-  // The reader may not have finished typing the word.
+  // The reader may type only a part of a name, such as `STOP_TIME` for `NOEX_JOB_STOP_TIMEOUT`.
   function countIn(section, term) {
+    const innerPart = `_${term}`;
     let sum = 0;
     for (const [other, count] of section.counts) {
-      if (other.startsWith(term)) sum += other === term ? count : count * PREFIX_WEIGHT;
+      if (other === term) sum += count;
+      else if (other.startsWith(term) || other.includes(innerPart)) sum += count * PART_WEIGHT;
     }
     return sum;
   }
