@@ -1,7 +1,7 @@
 //! Pure: `StopBudget`, the time limits of a node that stops.
 //!
 //! Several crates perform the steps of a stop, and each limit must fit into that of its caller. So
-//! all are here, in the order of the steps in `docs/guide/shutdown.md`. The tests check the
+//! all are here, in the order of the steps in `docs/guide/shutdown-in-detail.md`. The tests check the
 //! promises of that page.
 
 use std::time::Duration;

@@ -29,10 +29,10 @@ mod log;
 mod receipts;
 mod messages;
 mod conflicts;
-mod jobs;
-mod records;
 #[doc(hidden)]
 pub mod explorer;
+mod jobs;
+mod records;
 mod store;
 mod tools;
 

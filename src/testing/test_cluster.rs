@@ -37,7 +37,7 @@ type Known = Vec<(Arc<str>, Vec<Pid>)>;
 /// the result is kept and has no other node, so the test needs no [`run_on`](TestCluster::run_on).
 ///
 /// # Examples
-/// See [the guide](crate::guide::testing_a_cluster).
+/// See [the guide](crate::guide::testing_in_depth).
 #[expect(clippy::missing_panics_doc, reason = "a new store has no faults")]
 #[must_use = "the node ends when this is dropped: write `let _node = …`"]
 pub async fn node() -> TestCluster {

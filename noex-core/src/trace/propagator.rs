@@ -22,7 +22,7 @@ static PROPAGATOR: OnceLock<Propagator> = OnceLock::new();
 /// Call it once, before the first request. It applies to all nodes of the program. Returns `false`,
 /// and changes nothing, if it was called before.
 ///
-/// The chapter "Traces" of the guide has the two functions for OpenTelemetry.
+/// `noex::guide::traces` has the two functions for OpenTelemetry.
 pub fn set_trace_propagator(
     inject: impl Fn(&Span, &mut HashMap<String, String>) + Send + Sync + 'static,
     extract: impl Fn(&Span, &HashMap<String, String>) + Send + Sync + 'static,

@@ -32,7 +32,7 @@ impl<S: GenServer> Context<S> {
     /// and not handled.
     ///
     /// # Examples
-    /// See "Streams" in `noex::guide`.
+    /// See `noex::guide::streams`.
     pub fn attach<T: Any + Send>(&self, stream: impl Stream<Item = T> + Send + 'static) -> Pid {
         let node = self.node().clone();
         let server = self.pid();

@@ -1,4 +1,4 @@
-//! Pure: `BlindSpot`, a reason why a search that passes proves too little, and `Sight`, which
+//! `BlindSpot`, a reason why a search that passes proves too little, and `Sight`, which
 //! finds these in a run.
 
 use std::collections::BTreeSet;

@@ -90,6 +90,8 @@ pub(super) struct State {
 
     /// There is at most one, until its node runs again.
     pub(super) node_fault: Option<PendingNodeFault>,
+    /// Whether `host` runs again. A start may fail in production, but a test unwraps it.
+    pub(super) is_hosting: bool,
     /// `quiet` waits until this time for the end of a fault.
     pub(super) recovered_at: Duration,
     /// When the faults that last have begun, and when the last of them ends.
@@ -330,6 +332,9 @@ impl State {
         place: Place,
         at: Duration,
     ) -> Verdict {
+        if self.is_hosting && self.script.has_all_servers {
+            return Verdict::Unharmed;
+        }
         let can_suffer = is_host(node) || node == CLIENT && matches!(place, Place::Link(_));
         let node = Some(node).filter(|_| can_suffer && self.node_fault.is_none());
         let verdict = self.script.meet(name, place, at, node.is_some());

@@ -249,7 +249,9 @@ impl Stage<'_> {
             }
             if matches!(fault, NodeFault::Crash | NodeFault::Deploy) {
                 start(net, &node).await;
+                director.state().is_hosting = true;
                 net.run_on(&node, program.host()).await;
+                director.state().is_hosting = false;
             } else {
                 sleep(OUTAGE_TIME).await;
                 net.heal();

@@ -100,7 +100,7 @@ impl Order {
         }
     }
 
-    #[job(then = exported, timeout = Duration::from_secs(30), abortable)]
+    #[job(then = exported, timeout = Duration::from_secs(30), give_up_after = Duration::from_hours(6), abortable)]
     async fn export(pages: u32, job: Job<Self>) -> Result<(), Failure> {
         let api = job.shared();
         let order = job.owner();
