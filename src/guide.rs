@@ -69,6 +69,9 @@ mod websockets {}
 #[doc = include_str!("../docs/guide/cron.md")]
 mod cron {}
 
+#[doc = include_str!("../docs/guide/sequential-jobs.md")]
+mod sequential_jobs {}
+
 #[doc = include_str!("../docs/guide/history-and-queries.md")]
 mod history_and_queries {}
 
