@@ -188,3 +188,69 @@ impl Line {
         self.unread.as_ref().is_some_and(is_earlier)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::jobs::row::tests::job;
+
+    const NOW: Duration = Duration::from_secs(1);
+
+    fn lines_with(limit: Option<usize>, jobs: &[(Kind, u8)]) -> KeyLines {
+        let mut lines = KeyLines::new(Setting::new(limit, None), None, NOW);
+        for (kind, number) in jobs {
+            add(&mut lines, *kind, *number);
+        }
+        lines
+    }
+
+    fn add(lines: &mut KeyLines, kind: Kind, number: u8) {
+        let row = job(number).encode();
+        let ticket = Ticket::new(KeyHash::MIN, kind, &row);
+        lines.add(kind, Waiting { ticket, row });
+    }
+
+    fn begin(lines: &mut KeyLines) -> Option<Message> {
+        let (job, kind) = lines.pop()?;
+        lines.handle_begun(kind, NOW);
+        Some(job.row)
+    }
+
+    #[test]
+    fn retries_alternate_with_other_jobs_and_the_oldest_of_a_line_is_first() {
+        use Kind::{Other, Retry};
+        let mut lines = lines_with(None, &[(Other, 2), (Other, 1), (Retry, 4), (Retry, 3)]);
+        for (kind, number) in [(Retry, 3), (Other, 1), (Retry, 4), (Other, 2)] {
+            assert_eq!(begin(&mut lines), Some(job(number).encode()));
+            lines.handle_ended(kind);
+        }
+    }
+
+    #[test]
+    fn running_attempts_and_a_pause_take_the_room() {
+        let mut lines = lines_with(Some(2), &[(Kind::Other, 1), (Kind::Other, 2)]);
+        begin(&mut lines);
+        assert_eq!(lines.room(NOW), 1);
+        lines.setting.is_paused = true;
+        assert_eq!(lines.room(NOW), 0);
+    }
+
+    #[test]
+    fn a_new_job_does_not_pass_an_unread_ticket() {
+        let mut lines = lines_with(None, &[(Kind::Other, 1)]);
+        lines.put_back();
+        add(&mut lines, Kind::Other, 2);
+        assert_eq!(begin(&mut lines), None);
+    }
+
+    #[test]
+    fn only_an_earlier_ticket_outdates_the_head() {
+        let mut lines = lines_with(None, &[]);
+        for (number, is_outdated) in [(2, true), (3, false), (1, true)] {
+            add(&mut lines, Kind::Other, number);
+            lines.put_back();
+            assert_eq!(lines.is_head_outdated(), is_outdated);
+            lines.stored = Some(lines.head());
+        }
+    }
+}

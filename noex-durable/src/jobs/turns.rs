@@ -403,3 +403,7 @@ fn store_head(key: KeyHash, lines: &mut KeyLines, now: Duration, writes: &mut Ve
         lines.stored = Some(head);
     }
 }
+
+#[cfg(test)]
+#[path = "turns_tests.rs"]
+mod tests;
