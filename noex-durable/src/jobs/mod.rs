@@ -8,68 +8,29 @@
 //!
 //! `docs/design/jobs.md` has the rules and the stored format.
 
-mod job_key;
-mod function;
-mod failure;
-mod address;
-mod trail;
-mod row;
-mod setback;
-mod step_rows;
-mod request;
-mod start_order;
-mod lines;
-mod controls;
-mod control_rows;
-mod pace;
-mod page_start;
-mod turn_rows;
-mod key_lines;
-mod turns;
-mod running;
+mod functions;
+mod rows;
 mod queue;
-mod beginning;
-mod changes;
-mod summary;
-mod error_group;
-mod ends;
-mod activity;
-mod queue_shell;
-mod queue_rows;
-mod step_reads;
-mod places;
-mod vacating;
-mod attempt;
-mod steps;
-mod step_id;
-mod blocking;
-mod reporting;
+mod orders;
+mod shell;
+mod attempts;
+mod reports;
 
-pub use activity::{Failing, JobActivity};
-pub use address::{has_queue, job_function_of, job_host_name, job_kind, job_queue_name};
-pub use attempt::Attempt;
-pub use controls::Controls;
-pub use ends::{Ends, GivenUp};
-pub use failure::{Failure, JobError};
-pub use function::{JobFunction, StepType, StepWitness};
-pub use job_key::{JobKey, KeyShape, key_text};
-pub use queue_shell::{JobQueue, Jobs};
-pub use step_id::StepId;
-pub use step_reads::with_first_steps;
-pub use summary::{JobOutcome, Summary};
-pub use vacating::{Urgency, VACATE_TIME, Vacate};
+pub use attempts::{Attempt, StepId};
+pub use functions::{
+    Controls, Failure, JobError, JobFunction, JobKey, KeyShape, StepType, StepWitness, has_queue,
+    job_function_of, job_host_name, job_kind, job_queue_name, key_text,
+};
+pub use reports::{Ends, Failing, GivenUp, JobActivity, JobOutcome, Summary};
+pub use rows::with_first_steps;
+pub use shell::{JobQueue, Jobs, Urgency, VACATE_TIME, Vacate};
 
-pub(crate) use address::QueueAddress;
-pub(crate) use beginning::CONTROLS_TIME;
-pub(crate) use control_rows::{read_controls, write_controls};
-pub(crate) use controls::Setting;
-pub(crate) use error_group::error_group;
-pub(crate) use queue_rows::Activities;
-pub(crate) use reporting::report_dropped_result;
-pub(crate) use request::request_to_cancel;
-pub(crate) use row::{JobRow, is_discarded, verdict_to_discard};
-pub(crate) use start_order::StartOrder;
-pub(crate) use step_reads::{read_steps, remove_series};
-pub(crate) use step_rows::is_step_row;
-pub(crate) use trail::Span;
-pub(crate) use turn_rows::is_turn_row;
+pub(crate) use functions::{QueueAddress, Setting, read_controls, write_controls};
+pub(crate) use orders::is_turn_row;
+pub(crate) use queue::CONTROLS_TIME;
+pub(crate) use reports::{error_group, report_dropped_result};
+pub(crate) use rows::{
+    JobRow, Span, StartOrder, is_discarded, is_step_row, read_steps, remove_series,
+    request_to_cancel, verdict_to_discard,
+};
+pub(crate) use shell::Activities;

@@ -1,0 +1,174 @@
+//! Pure: `Controls`, what a function declares, and what operators have set for it.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use noex_core::codec::{decode_value, encode_value};
+use noex_gen_server::durable::Rate;
+use serde::{Deserialize, Serialize};
+
+use super::job_key::{JobKey, KeyShape};
+use crate::backend::{Arrays, Forms, Row};
+use crate::jobs::JobFunction;
+
+/// Each queue that has jobs reads the row once a second.
+const BYTES_MAX: usize = 256 << 10;
+
+/// The stored controls of a function. This is not part of the public API.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Controls {
+    /// The tools have no other way to know this.
+    pub(crate) declared: Declared,
+    pub(crate) function: Setting,
+    pub(crate) each_key: Setting,
+    /// The keys are JSON, in any form that a tool prints.
+    pub(crate) keys: BTreeMap<String, Setting>,
+}
+
+/// What the attribute says in the release that has last run the first queue.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct Declared {
+    pub(crate) function: Setting,
+    pub(crate) per: Option<DeclaredKey>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct DeclaredKey {
+    pub(crate) name: String,
+    pub(crate) shape: KeyShape,
+    setting: Setting,
+}
+
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct Setting {
+    #[serde(rename = "paused", skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_paused: bool,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) limit: Option<usize>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) rate: Option<Rate>,
+}
+
+impl Controls {
+    /// A damaged row has no settings, and is replaced when the first queue starts.
+    pub(crate) fn decode(row: &Row) -> Self {
+        decode_value(row.data.as_deref().unwrap_or_default()).unwrap_or_default()
+    }
+
+    /// Takes a new declaration. Returns `true` if settings were made for the keys of another `per`.
+    pub(crate) fn declare(&mut self, new: Declared) -> bool {
+        let name = |declared: &Declared| declared.per.as_ref().map(|per| per.name.clone());
+        let is_other = name(&self.declared) != name(&new);
+        self.declared = new;
+        is_other && (!self.keys.is_empty() || self.each_key != Setting::default())
+    }
+
+    /// Returns those of `keys` that are paused in any form.
+    #[must_use]
+    pub fn paused_among<'a>(&self, keys: &[&'a str]) -> Vec<&'a str> {
+        let mut keys = keys.to_vec();
+        if self.has_text_keys() {
+            keys.retain(|key| self.keys.get(*key).is_some_and(|set| set.is_paused));
+            return keys;
+        }
+        let paused = self.keys.iter().filter(|(_, setting)| setting.is_paused);
+        let paused = Vec::from_iter(paused.map(|(key, _)| Forms::of(key, Arrays::Certain)));
+        keys.retain(|key| {
+            let key = Forms::of(key, Arrays::Certain);
+            paused.iter().any(|other| key.is_same_key(other))
+        });
+        keys
+    }
+
+    /// Returns the stored forms of `key`, or those that may be with `Arrays::Always`. `encodings`
+    /// are what its type has made of it, if that is known.
+    pub(crate) fn forms_of(&self, key: &str, encodings: &[Vec<u8>], arrays: Arrays) -> Vec<String> {
+        let forms = Forms::of(key, arrays);
+        let is_form = |stored: &str| {
+            let other = Forms::of(stored, arrays);
+            let is_reading = |bytes: &Vec<u8>| other.plain.contains(&bytes[..].into());
+            forms.is_same_key(&other) || encodings.iter().any(is_reading)
+        };
+        let is_key = |stored: &&String| *stored == key || !self.has_text_keys() && is_form(stored);
+        self.keys.keys().filter(is_key).cloned().collect()
+    }
+
+    /// Returns the settings of keys, also under the texts that their jobs have.
+    pub(crate) fn keys_for(&self, key_type: JobKey) -> BTreeMap<String, Setting> {
+        let mut keys = self.keys.clone();
+        for (stored, other) in &self.keys {
+            if let Some(key) = key_type.of_setting(stored) {
+                let setting = keys.entry(key).or_default();
+                setting.is_paused |= other.is_paused;
+                *setting = setting.over(*other);
+            }
+        }
+        keys
+    }
+
+    /// Returns the row that follows the `old` one.
+    pub(crate) fn encode(&self, old: &Row) -> Result<Row, String> {
+        let data = encode_value(self).expect("plain data can be encoded");
+        let had = old.data.as_ref().map_or(0, bytes::Bytes::len);
+        if data.len() > BYTES_MAX && self.keys.len() > Self::decode(old).keys.len() {
+            return Err(format!(
+                "the settings of this function have {had} bytes, and can't have more than \
+                 {BYTES_MAX}; reset those of some keys"
+            ));
+        }
+        Ok(Row {
+            data: Some(data),
+            ..Row::deleted(old.key.clone(), old.version.next())
+        })
+    }
+
+    fn has_text_keys(&self) -> bool {
+        matches!(&self.declared.per, Some(per) if per.shape == KeyShape::Text)
+    }
+}
+
+impl Declared {
+    pub(crate) fn of(function: &JobFunction) -> Self {
+        let options = function.options;
+        Self {
+            function: Setting::new(options.limit, options.rate),
+            per: options.per.map(|per| DeclaredKey {
+                name: per.name.into(),
+                shape: (function.key.shape)(),
+                setting: Setting::new(per.limit, per.rate),
+            }),
+        }
+    }
+
+    /// See [`JobOptions::has_one_queue`](noex_gen_server::durable::JobOptions::has_one_queue).
+    pub(crate) fn has_one_queue(&self) -> bool {
+        *self != Self::default()
+    }
+}
+
+impl Setting {
+    pub(crate) const fn new(limit: Option<usize>, rate: Option<Rate>) -> Self {
+        Self {
+            is_paused: false,
+            limit,
+            rate,
+        }
+    }
+
+    /// Takes from `base` what this does not set.
+    pub(crate) fn over(self, base: Self) -> Self {
+        Self {
+            is_paused: self.is_paused,
+            limit: self.limit.or(base.limit),
+            rate: self.rate.or(base.rate),
+        }
+    }
+
+    /// Returns the time between two beginnings, which is zero without a rate.
+    pub(crate) fn interval(self) -> Duration {
+        self.rate.map_or(Duration::ZERO, Rate::interval)
+    }
+}

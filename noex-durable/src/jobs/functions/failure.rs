@@ -1,0 +1,142 @@
+//! Pure: `Failure`, why an attempt has failed, and `JobError`, why a job has no result.
+
+use std::error::Error;
+use std::fmt::{self, Write};
+use std::sync::Arc;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+/// The maximum number of sources that the text of a failure has.
+const SOURCES_MAX: usize = 8;
+
+/// Why an attempt of a job has failed. The job is tried again after a delay.
+///
+/// Any error and any text converts to it, so `?` works. Use it only if another attempt may succeed: a
+/// definite refusal, such as a declined card, is an `Ok` value.
+///
+/// # Examples
+/// ```
+/// use std::time::Duration;
+///
+/// use noex::job::Failure;
+///
+/// fn check(status: u16) -> Result<(), Failure> {
+///     match status {
+///         200 => Ok(()),
+///         429 => Err(Failure::after(Duration::from_secs(30), "too many requests")),
+///         other => Err(format!("status {other}").into()),
+///     }
+/// }
+/// assert_eq!(check(503).unwrap_err().to_string(), "status 503");
+/// ```
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Failure {
+    pub(crate) cause: Arc<str>,
+    pub(crate) next: Next,
+}
+
+/// What follows a [`Failure`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Next {
+    BackOff,
+    After(Duration),
+    /// Another attempt would repeat an effect, and fail again.
+    End,
+    /// This program can't decode what is stored. Another one may, so the attempt does not count.
+    AwaitRelease,
+}
+
+impl Failure {
+    /// Returns a failure after which the next attempt waits for `delay`, such as the `Retry-After`
+    /// of an HTTP response. The wait is longer by a random part, so that jobs don't return
+    /// together.
+    ///
+    /// The failure counts for `attempts`, but does not lengthen the delays after other failures.
+    pub fn after(delay: Duration, cause: impl Into<Self>) -> Self {
+        Self {
+            next: Next::After(delay),
+            ..cause.into()
+        }
+    }
+
+    /// Returns a failure after which its job is parked or gives up at once.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn unstorable(what: &str, cause: &str) -> Self {
+        Self {
+            cause: format!("{what} can't be stored, so a retry repeats its effect: {cause}").into(),
+            next: Next::End,
+        }
+    }
+
+    /// Reports that this program can't decode the arguments or a step of the job.
+    #[doc(hidden)]
+    pub fn undecodable(cause: impl Into<Self>) -> Self {
+        Self {
+            next: Next::AwaitRelease,
+            ..cause.into()
+        }
+    }
+
+    /// Names the step that has failed.
+    pub(crate) fn in_step(self, name: &str) -> Self {
+        Self {
+            cause: format!("step {name:?}: {}", self.cause).into(),
+            ..self
+        }
+    }
+}
+
+impl<E: Into<Box<dyn Error + Send + Sync>>> From<E> for Failure {
+    fn from(error: E) -> Self {
+        let error = error.into();
+        let mut cause = error.to_string();
+        let sources = std::iter::successors(error.source(), |source| (*source).source());
+        for source in sources.take(SOURCES_MAX) {
+            let text = source.to_string();
+            // Many errors already show their source.
+            if !cause.contains(&text) {
+                let _infallible = write!(cause, ": {text}");
+            }
+        }
+        Self {
+            cause: cause.into(),
+            next: Next::BackOff,
+        }
+    }
+}
+
+impl fmt::Display for Failure {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.cause)
+    }
+}
+
+/// Why a job has ended without a result. Its steps are not undone.
+///
+/// # Examples
+/// ```
+/// use noex::job::JobError;
+///
+/// fn status(result: &Result<bool, JobError>) -> &'static str {
+///     match result {
+///         Ok(true) => "paid",
+///         Ok(false) => "declined",
+///         Err(JobError::Cancelled) => "cancelled",
+///         Err(_) => "unknown",
+///     }
+/// }
+/// assert_eq!(status(&Err(JobError::GaveUp("timed out".into()))), "unknown");
+/// ```
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum JobError {
+    /// Its owner has cancelled it. Unless its function is `abortable`, it has not begun.
+    #[error("the job was cancelled")]
+    Cancelled,
+    /// It has used up its `attempts`, or has `give_up_after` and can't go on. The text is the
+    /// cause, which is usually the last failure. Its last step may have taken effect.
+    #[error("the job has given up: {0}")]
+    GaveUp(String),
+}

@@ -1,0 +1,196 @@
+//! Tests of `ByKey`.
+
+use super::*;
+use crate::backend::auxiliary::NextAttempt;
+use crate::jobs::rows::tests::job;
+use crate::jobs::{JobRow, KeyShape};
+
+const PER: Per = Per {
+    name: "tenant",
+    limit: None,
+    rate: None,
+};
+
+/// The arguments of a job are its key.
+const KEY: JobKey = JobKey {
+    text: |arguments, _owner| String::from_utf8(arguments.into()).ok(),
+    text_of_key: JobKey::text_of::<u32>,
+    text_of_json: JobKey::text_of_json::<u32>,
+    shape: KeyShape::of::<u32>,
+};
+
+/// Stands in for the queue and its store.
+struct Rig {
+    order: ByKey,
+    places: usize,
+    rows: BTreeMap<Bytes, Message>,
+    running: Vec<JobRow>,
+    now: StoredTime,
+    last_id: u128,
+}
+
+impl Rig {
+    fn new(per: Per, places: usize) -> Self {
+        Self {
+            order: ByKey::new(per, KEY, false),
+            places,
+            rows: BTreeMap::new(),
+            running: Vec::new(),
+            now: StoredTime::from_millis(1 << 40),
+            last_id: 0,
+        }
+    }
+
+    /// Stores a new job for each of the `keys`.
+    fn add(&mut self, keys: impl IntoIterator<Item = u32>) {
+        for key in keys {
+            self.last_id += 1;
+            let mut job = job(0);
+            job.id = JobId::from_bytes(self.last_id.to_be_bytes());
+            job.data.stored = key.to_string().into();
+            self.put(job.encode());
+        }
+    }
+
+    fn put(&mut self, row: Message) {
+        self.rows.insert(row.id.lane.clone(), row);
+    }
+
+    /// Fills the free places, and returns the keys of the jobs that have begun.
+    fn fill(&mut self) -> Vec<u32> {
+        let before = self.running.len();
+        while self.round() {}
+        let key = |job: &JobRow| str::from_utf8(&job.data.stored).unwrap().parse().unwrap();
+        self.running[before..].iter().map(key).collect()
+    }
+
+    /// Lets the last attempt end and the next ones begin, `count` times. Returns their keys.
+    fn cycle(&mut self, count: usize) -> Vec<u32> {
+        let mut keys = Vec::new();
+        for _attempt in 0..count {
+            let job = self.running.pop().unwrap();
+            self.order.handle_ended(job.id);
+            keys.extend(self.fill());
+        }
+        keys
+    }
+
+    fn read(&self, all: Vec<Sought>) -> Vec<Vec<Message>> {
+        let read = |(lanes, limit): Sought| {
+            let rows = self.rows.range(lanes).take(limit);
+            rows.map(|(_, row)| row.clone()).collect()
+        };
+        all.into_iter().map(read).collect()
+    }
+
+    /// Returns `true` if another round must follow.
+    fn round(&mut self) -> bool {
+        let is_new = |row: &&Message| row.id.is_job() && !row.due.is_filed();
+        let page = Vec::from_iter(self.rows.values().filter(is_new).cloned());
+        let count = self.places - self.running.len();
+        self.order.handle_time(self.now);
+        self.order.handle_new_jobs(page);
+
+        let turns = self.read(self.order.seek_turns(count, self.places));
+        if !turns.is_empty() {
+            self.order.handle_turns(turns.concat());
+        }
+        let heads = self.read(self.order.seek_heads());
+        self.order.handle_heads(&heads.concat());
+        let tickets = self.order.seek_tickets(count, self.places);
+        let has_read = !turns.is_empty() || !tickets.is_empty();
+        let jobs = self.order.seek_jobs(self.read(tickets));
+        for row in self.order.handle_jobs(self.read(jobs)) {
+            self.put(row);
+        }
+
+        while self.running.len() < self.places
+            && let Some(Picked { row, kind, key }) = self.order.pop(self.places)
+        {
+            let job = JobRow::decode(&row).unwrap();
+            self.order.handle_begun(job.id, key.unwrap(), kind);
+            self.rows.remove(&row.id.lane);
+            self.running.push(job);
+        }
+
+        for mut row in self.order.file(|_| false) {
+            row.due = NextAttempt::filed(row.since);
+            self.put(row);
+        }
+        let writes = self.order.take_writes();
+        let has_written = !writes.is_empty();
+        for (id, row) in writes {
+            match row {
+                Some(row) => self.put(row),
+                None => drop(self.rows.remove(&id.lane)),
+            }
+        }
+        has_read || has_written
+    }
+}
+
+#[test]
+fn a_job_that_can_begin_writes_no_row() {
+    let mut rig = Rig::new(PER, 2);
+    rig.add([1, 2]);
+    assert!(!rig.round());
+    assert_eq!(rig.running.len(), 2);
+}
+
+#[test]
+fn keys_take_turns_and_leave_no_row() {
+    let mut rig = Rig::new(PER, 1);
+    rig.add([1, 1, 1, 2, 2, 3]);
+    assert_eq!(rig.fill(), [1]);
+    assert_eq!(rig.cycle(6), [2, 3, 1, 2, 1]);
+    assert!(rig.rows.is_empty());
+}
+
+#[test]
+fn in_a_crowd_the_key_with_the_fewest_attempts_is_next() {
+    let mut rig = Rig::new(PER, 4);
+    rig.add([1; 9]);
+    rig.fill();
+    rig.add([2; 3]);
+    assert_eq!(rig.cycle(4), [2, 2, 2, 1]);
+}
+
+#[test]
+fn the_rate_of_a_key_sets_the_time_out() {
+    let rate = "1/s".parse().ok();
+    let mut rig = Rig::new(Per { rate, ..PER }, 9);
+    rig.add([1, 1]);
+    assert_eq!(rig.fill(), [1]);
+
+    let next = rig.order.poll_timeout().unwrap();
+    assert_eq!(next.duration_since(rig.now).as_secs(), 1);
+    rig.now = next;
+    assert_eq!(rig.fill(), [1]);
+}
+
+#[test]
+fn the_next_queue_finds_the_filed_jobs_even_under_another_per() {
+    for name in [PER.name, "other"] {
+        let mut rig = Rig::new(PER, 0);
+        rig.add([1, 1, 2]);
+        rig.fill();
+
+        rig.order = ByKey::new(Per { name, ..PER }, KEY, true);
+        rig.now = rig.now + SKEW;
+        rig.places = 3;
+        assert_eq!(rig.fill().len(), 3);
+        rig.cycle(3);
+        assert!(rig.rows.is_empty());
+    }
+}
+
+#[test]
+fn keys_that_leave_memory_keep_their_turn() {
+    let mut rig = Rig::new(PER, 0);
+    rig.add((0..600).chain(0..600));
+    rig.fill();
+    assert_eq!(rig.order.keys.len(), IDLE_KEYS_MAX);
+
+    rig.places = 600;
+    assert_eq!(rig.fill(), Vec::from_iter(0..600));
+}

@@ -1,0 +1,19 @@
+//! What operators learn about jobs: summaries, counts and log lines.
+
+mod summary;
+mod error_group;
+mod ends;
+mod activity;
+mod reporting;
+
+pub use activity::{Failing, JobActivity};
+pub use ends::{Ends, GivenUp};
+pub use summary::{JobOutcome, Summary};
+
+pub(crate) use error_group::error_group;
+pub(crate) use reporting::report_dropped_result;
+
+pub(super) use activity::Activity;
+pub(super) use reporting::{
+    report_blocking, report_changes, report_interrupted, report_other_keys, report_unfit_key,
+};

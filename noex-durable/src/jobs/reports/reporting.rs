@@ -1,0 +1,201 @@
+//! The log lines about jobs.
+
+use noex_core::log::Escaped;
+use noex_core::{EventKind, LocalNode, report};
+use noex_gen_server::durable::{JobId, trace_of};
+
+use crate::backend::auxiliary::Message;
+use crate::backend::{JobLane, Key};
+use crate::jobs::JobError;
+use crate::jobs::rows::{Change, Effect, Reason};
+use crate::messages::MessageSource;
+
+/// The log target, beside the released ones.
+pub(crate) const LOG: &str = "noex_gen_server::durable::jobs";
+
+pub(crate) fn report_dropped_result(node: &LocalNode, owner: &Key, result: &Message) {
+    let Key { kind, key } = owner;
+    let from = MessageSource::of_lane(&result.id.lane);
+    report!(
+        target: LOG, warn, node, EventKind::JobResultDropped, %kind, ?key, %from,
+        "result of a job dropped: its owner was deleted before the job ended"
+    );
+}
+
+pub(crate) fn report_blocking(
+    node: &LocalNode,
+    queue: &Key,
+    job: JobId,
+    owner: &[u8],
+    step: Option<&str>,
+) {
+    let kind = &queue.kind;
+    let owner = MessageSource::of_lane(owner);
+    report!(
+        target: LOG, warn, node, EventKind::JobBlocks, %kind, %job, %owner, step?,
+        "job blocks its thread: other tasks of this node wait, and its `timeout` can't end it; \
+         move the blocking code into `spawn_blocking`"
+    );
+}
+
+pub(crate) fn report_other_keys(node: &LocalNode, queue: &Key) {
+    let kind = &queue.kind;
+    report!(
+        target: LOG, warn, node, EventKind::BadSetting, %kind,
+        "`per` of a job has changed: the pauses and limits of its old keys don't hold back their \
+         jobs; check `noex store settings`"
+    );
+}
+
+pub(crate) fn report_unfit_key(node: &LocalNode, queue: &Key, key: &str) {
+    let kind = &queue.kind;
+    report!(
+        target: LOG, warn, node, EventKind::BadSetting, %kind, %key,
+        "key does not fit the type of `per`: its pause or limit holds back no job; check \
+         `noex store settings`"
+    );
+}
+
+pub(crate) fn report_interrupted(queue: &Key, count: usize) {
+    tracing::info!(
+        target: LOG, kind = %Escaped(&queue.kind), count,
+        "interrupting jobs: their running steps begin again; to let them finish, set \
+         NOEX_JOB_STOP_TIMEOUT"
+    );
+}
+
+/// Reports the setbacks among the `changes` that a `queue` has stored.
+pub(crate) fn report_changes(node: &LocalNode, queue: &Key, changes: &[Change]) {
+    let mut crashed = Vec::new();
+    for change in changes {
+        match &change.effect {
+            Effect::Keep { job, reason } if *reason == Reason::Crash && !job.due.is_parked() => {
+                crashed.push(job);
+            }
+            Effect::Refuse(job) => {
+                let kind = &queue.kind;
+                let owner = MessageSource::of_lane(&change.old.lane);
+                report!(
+                    target: LOG, info, node, EventKind::JobNotCancelled, %kind, %job, %owner,
+                    "job not cancelled: it has begun, and is not `abortable`; it goes on"
+                );
+            }
+            _ => report_change(node, queue, change),
+        }
+    }
+
+    // A crash is one line, but each job counts.
+    if let Some(job) = crashed.iter().max_by_key(|job| job.data.crashes) {
+        let kind = &queue.kind;
+        let count = crashed.len();
+        let reason = job.error.as_deref().unwrap_or_default();
+        report!(
+            target: LOG, warn, node, EventKind::JobFailed, %kind, count, reason,
+            "jobs interrupted by a crash: they continue after their last stored step"
+        );
+        node.count_events(EventKind::JobFailed, count as u64 - 1);
+    }
+}
+
+fn report_change(node: &LocalNode, queue: &Key, change: &Change) {
+    let Some(JobLane { id, owner, .. }) = JobLane::parse(&change.old.lane) else {
+        return;
+    };
+    let report = |what, reason: Option<&str>, stored: &[u8]| {
+        let setback = Setback {
+            kind: &queue.kind,
+            job: id,
+            owner: MessageSource::of_lane(owner),
+            reason: reason.unwrap_or_default(),
+            stored,
+        };
+        setback.report(node, what);
+    };
+
+    match &change.effect {
+        Effect::Keep { job, reason } if *reason != Reason::None => {
+            let what = if job.due.is_parked() {
+                What::Parked
+            } else if job.data.undecoded > 0 {
+                What::Undecodable
+            } else {
+                What::Retried {
+                    failures: job.failures,
+                }
+            };
+            report(what, job.error.as_deref(), &job.data.stored);
+        }
+        Effect::Abandon(job, JobError::GaveUp(cause)) => {
+            report(What::GaveUp, Some(cause), &job.stored);
+        }
+        Effect::Park(row) => report(What::Parked, row.error.as_deref(), &[]),
+        Effect::Begin(_)
+        | Effect::Advance(_)
+        | Effect::Stay
+        | Effect::Keep { .. }
+        | Effect::Finish(..)
+        | Effect::Abandon(..)
+        | Effect::Forward(..)
+        | Effect::Put(_)
+        | Effect::Remove
+        | Effect::Refuse(_) => {}
+    }
+}
+
+#[derive(Clone, Copy)]
+enum What {
+    Retried { failures: u32 },
+    Undecodable,
+    GaveUp,
+    Parked,
+}
+
+struct Setback<'a> {
+    kind: &'a str,
+    job: JobId,
+    owner: MessageSource,
+    reason: &'a str,
+    /// The arguments, with the trace.
+    stored: &'a [u8],
+}
+
+impl Setback<'_> {
+    fn report(self, node: &LocalNode, what: What) {
+        let Self {
+            kind,
+            job,
+            owner,
+            reason,
+            stored,
+        } = self;
+        let trace = trace_of(stored).unwrap_or_default();
+        let trace_id = trace.trace_id();
+        let baggage = trace.baggage_text();
+
+        match what {
+            What::Retried { failures } => report!(
+                target: LOG, warn, node, EventKind::JobFailed, kind, %job, %owner, failures, reason,
+                trace_id, baggage,
+                "job failed: trying it again; its stored steps are not repeated"
+            ),
+            What::Undecodable => {
+                node.count_events(EventKind::JobFailed, 1);
+                report!(
+                    target: LOG, error, node, EventKind::BadMessage, kind, %job, %owner, reason,
+                    trace_id, baggage,
+                    "job can't be decoded: it waits, and continues after a roll-back or a fix"
+                );
+            }
+            What::GaveUp => report!(
+                target: LOG, warn, node, EventKind::JobFailed, kind, %job, %owner, reason, trace_id,
+                baggage,
+                "job failed for the last time: giving up; its steps are not undone"
+            ),
+            What::Parked => report!(
+                target: LOG, error, node, EventKind::JobParked, kind, %job, %owner, reason, trace_id,
+                baggage,
+                "job parked: its owner gets no result yet; fix the cause, then retry or discard it"
+            ),
+        }
+    }
+}

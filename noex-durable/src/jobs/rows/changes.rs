@@ -1,0 +1,162 @@
+//! Pure: `Change`, what the commit of a queue does for one job.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use noex_gen_server::durable::JobId;
+
+use super::row::JobRow;
+use super::step_rows::Write;
+use super::trail::Trail;
+use crate::backend::auxiliary::{AuxiliaryRows, Message, MessageId, Receiver, ReceiverSlot};
+use crate::backend::{JobLane, StoredTime};
+use crate::jobs::JobError;
+
+#[derive(Debug)]
+pub(crate) struct Change {
+    /// The row that is replaced or removed.
+    pub(crate) old: MessageId,
+    pub(crate) effect: Effect,
+    /// The rows of series that are stored or removed with it.
+    pub(crate) steps: Vec<Write>,
+}
+
+#[derive(Debug)]
+pub(crate) enum Effect {
+    /// The row is replaced, and then this attempt runs.
+    Begin(JobRow),
+    /// The running job has new steps.
+    Advance(JobRow),
+    /// The row is not written. It is that of a running job, or a purge.
+    Stay,
+    /// The job waits or is parked.
+    Keep { job: JobRow, reason: Reason },
+    /// The row is removed, and the owner gets this cast, if any.
+    Finish(JobRow, Option<Bytes>),
+    /// The row is removed, and the owner gets this error.
+    Abandon(Abandoned, JobError),
+    /// The row moves to the first queue of this function.
+    Forward(Message, &'static str),
+    /// The job is filed, or is taken out of the filed ones.
+    Put(Message),
+    /// The row can't be decoded, and is stored like this.
+    Park(Message),
+    /// The row is removed, and has no result.
+    Remove,
+    /// The request to cancel this job is removed, because the job has begun.
+    Refuse(JobId),
+}
+
+/// Why a job waits or is parked.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Reason {
+    Failure,
+    Crash,
+    /// Nothing has gone wrong, or an operator has parked the job. Nothing is reported.
+    None,
+}
+
+/// A job that has ended without a result.
+#[derive(Debug)]
+pub(crate) struct Abandoned {
+    pub(crate) id: JobId,
+    pub(crate) owner: Bytes,
+    /// Its arguments and its trace. Empty if the queue has not read them.
+    pub(crate) stored: Bytes,
+    pub(crate) since: StoredTime,
+    pub(crate) error: Option<Arc<str>>,
+    pub(crate) trail: Trail,
+    /// Whether the failure of an attempt has ended it.
+    pub(crate) has_just_failed: bool,
+}
+
+impl From<JobRow> for Abandoned {
+    fn from(job: JobRow) -> Self {
+        Self {
+            id: job.id,
+            owner: job.owner,
+            stored: job.data.stored,
+            since: job.since,
+            error: job.error,
+            trail: job.data.trail,
+            has_just_failed: false,
+        }
+    }
+}
+
+impl Abandoned {
+    /// Takes the row of a job, which may be discarded or damaged.
+    pub(crate) fn without_arguments(row: &Message) -> Self {
+        let lane = JobLane::parse(&row.id.lane).expect("it is a job");
+        let job = JobRow::decode(row);
+        Self {
+            id: lane.id,
+            owner: row.id.lane.slice_ref(lane.owner),
+            stored: Bytes::new(),
+            since: row.since,
+            error: row.error.clone(),
+            trail: job.map(|job| job.data.trail).unwrap_or_default(),
+            has_just_failed: false,
+        }
+    }
+}
+
+impl Effect {
+    pub(crate) const fn put_back(job: JobRow) -> Self {
+        let reason = Reason::None;
+        Self::Keep { job, reason }
+    }
+}
+
+impl Change {
+    /// Returns the job if it runs after this change.
+    pub(crate) fn attempt(&self) -> Option<JobId> {
+        match self.effect {
+            Effect::Begin(_) | Effect::Advance(_) | Effect::Stay => {
+                Some(JobLane::parse(&self.old.lane)?.id)
+            }
+            _ => None,
+        }
+    }
+
+    /// Returns the row that takes the place of the old one.
+    fn new_row(&self) -> Option<Message> {
+        match &self.effect {
+            Effect::Begin(job) | Effect::Advance(job) | Effect::Keep { job, .. } => {
+                Some(job.encode())
+            }
+            Effect::Put(row) | Effect::Park(row) => Some(row.clone()),
+            Effect::Stay
+            | Effect::Finish(..)
+            | Effect::Abandon(..)
+            | Effect::Forward(..)
+            | Effect::Remove
+            | Effect::Refuse(_) => None,
+        }
+    }
+}
+
+/// Returns the rows of a commit with these `changes`, which also has the messages that are `sent`.
+pub(crate) fn rows_of(
+    changes: &[Change],
+    sent: Vec<(Receiver, Message)>,
+    slot: ReceiverSlot,
+) -> AuxiliaryRows {
+    let mut rows = AuxiliaryRows {
+        sent,
+        slot,
+        ..AuxiliaryRows::default()
+    };
+    for change in changes {
+        rows.own.extend(change.steps.iter().cloned());
+        if matches!(change.effect, Effect::Stay) {
+            continue;
+        }
+        rows.expected.insert(change.old.clone());
+        rows.own.insert(change.old.clone(), None);
+        if let Some(row) = change.new_row() {
+            rows.own.insert(row.id.clone(), Some(row));
+        }
+    }
+    rows
+}

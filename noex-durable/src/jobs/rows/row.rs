@@ -1,0 +1,232 @@
+//! Pure: `JobRow`, a job as it is stored. `setback.rs` decides what follows an attempt that has not
+//! ended it.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use noex_core::Creation;
+use noex_core::codec::{decode_value, encode_value};
+use noex_gen_server::durable::{JobId, JobOptions};
+use noex_gen_server::moving::cause_of;
+use serde::{Deserialize, Serialize};
+
+use super::trail::{End, Trail};
+use crate::backend::auxiliary::{Message, MessageId, NextAttempt};
+use crate::backend::auxiliary_tables::Verdict;
+use crate::backend::{JobLane, Key, Stage, StoredTime, lane_of_sender};
+
+/// The limit for a step, for the result, and for the arguments and the steps in the row of a job.
+pub(crate) const BYTES_MAX: usize = 256 << 10;
+
+/// The name and the encoded value of a step.
+pub(crate) type Step = (String, Bytes);
+
+#[derive(Debug, Clone)]
+pub(crate) struct JobRow {
+    pub(crate) id: JobId,
+    /// See [`JobLane::owner`].
+    pub(crate) owner: Bytes,
+    pub(crate) stage: Stage,
+    pub(crate) due: NextAttempt,
+    pub(crate) since: StoredTime,
+    /// The attempts since the last new step, with the running one and those that don't count.
+    pub(crate) failures: u32,
+    pub(crate) error: Option<Arc<str>>,
+    pub(crate) data: JobData,
+}
+
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub(crate) struct JobData {
+    /// The arguments and the trace, in the form of a stored cast.
+    pub(crate) stored: Bytes,
+    /// The number of the last attempt that has begun.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(crate) attempt: u32,
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(crate) steps: StoredSteps,
+    /// The attempts since the last new step that have never ended.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(crate) crashes: u32,
+    /// The attempts since the last new step that a lost lease has interrupted.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(crate) evictions: u32,
+    /// When the job has begun, or has last stored a step.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(crate) advanced: Option<StoredTime>,
+    /// The delay after the last attempt in milliseconds, if that has failed, and counts.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(crate) delay: Option<u64>,
+    /// The attempts since the last new step that have chosen their delay, and when the first has.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(crate) delayed: Option<(u32, StoredTime)>,
+    /// How many of the last attempts could not decode the job.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(crate) undecoded: u32,
+    /// The creation of the node that runs the attempt.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(crate) node: Option<u64>,
+    /// Whether its function has `give_up_after`. The tools have no other way to know that.
+    #[serde(default, skip_serializing_if = "is_default")]
+    gives_up: bool,
+    #[serde(default, skip_serializing_if = "Trail::is_plain")]
+    pub(crate) trail: Trail,
+}
+
+/// Where the steps of a job are.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[serde(untagged)]
+pub(crate) enum StoredSteps {
+    /// They are in the [series](super::step_rows::Series) with this number. A release without
+    /// series can't decode the number, so it parks the job instead of repeating its steps.
+    InSeries(u32),
+    InRow(Vec<Step>),
+}
+
+impl JobRow {
+    pub(crate) fn new(
+        id: JobId,
+        owner: &Key,
+        stored: Bytes,
+        options: &JobOptions,
+        now: StoredTime,
+    ) -> Self {
+        Self {
+            id,
+            owner: lane_of_sender(owner),
+            stage: Stage::New,
+            due: NextAttempt::at(now),
+            since: now,
+            failures: 0,
+            error: None,
+            data: JobData {
+                stored,
+                gives_up: options.give_up_after.is_some(),
+                ..JobData::default()
+            },
+        }
+    }
+
+    pub(crate) fn decode(row: &Message) -> Result<Self, String> {
+        let lane = JobLane::parse(&row.id.lane).ok_or("it is not a job")?;
+        let mut data: JobData = decode_value(&row.data)
+            .map_err(|error| format!("it is damaged: {}", cause_of(&error)))?;
+        if row.due == NextAttempt::RETRIED {
+            data.forget_failures();
+            data.advanced = None;
+        }
+
+        Ok(Self {
+            id: lane.id,
+            owner: row.id.lane.slice_ref(lane.owner),
+            stage: lane.stage,
+            due: row.due,
+            since: row.since,
+            failures: row.failures,
+            error: row.error.clone(),
+            data,
+        })
+    }
+
+    pub(crate) fn encode(&self) -> Message {
+        Message {
+            id: self.row_id(),
+            due: self.due,
+            since: self.since,
+            failures: self.failures,
+            error: self.error.clone(),
+            data: encode_value(&self.data).expect("plain data can be encoded"),
+        }
+    }
+
+    pub(crate) fn row_id(&self) -> MessageId {
+        let lane = JobLane {
+            stage: self.stage,
+            id: self.id,
+            owner: &self.owner,
+        };
+        lane.row_id()
+    }
+
+    /// Returns the steps, unless they are in a series.
+    pub(crate) fn steps_in_row(&self) -> &[Step] {
+        match &self.data.steps {
+            StoredSteps::InRow(steps) => steps,
+            StoredSteps::InSeries(_) => &[],
+        }
+    }
+
+    /// Returns the size that counts towards [`BYTES_MAX`].
+    pub(crate) fn size(&self) -> usize {
+        self.data.stored.len() + size_of_steps(self.steps_in_row())
+    }
+
+    pub(crate) fn begun(mut self, options: &JobOptions, node: Creation, now: StoredTime) -> Self {
+        self.stage = Stage::Running;
+        self.due = NextAttempt::RUNNING;
+        self.failures = self.failures.saturating_add(1);
+        self.data.attempt = self.data.attempt.saturating_add(1);
+        self.data.advanced.get_or_insert(now);
+        self.data.delay = None;
+        self.data.node = Some(node.bits());
+        self.data.gives_up = options.give_up_after.is_some();
+        self.data.trail.is_kept = options.keep.is_some();
+        self.data.trail.began = Some(now);
+        self
+    }
+
+    pub(crate) fn end_attempt(&mut self, end: End<'_>, now: StoredTime) {
+        let last_sign = self.data.advanced.unwrap_or(now);
+        self.data.trail.end_attempt(end, last_sign, now);
+    }
+
+    /// Records that the running attempt has a new step.
+    pub(crate) const fn advance(&mut self, now: StoredTime) {
+        self.failures = 1;
+        self.data.forget_failures();
+        self.data.advanced = Some(now);
+    }
+}
+
+impl JobData {
+    const fn forget_failures(&mut self) {
+        self.crashes = 0;
+        self.evictions = 0;
+        self.delay = None;
+        self.delayed = None;
+        self.undecoded = 0;
+    }
+}
+
+impl Default for StoredSteps {
+    fn default() -> Self {
+        Self::InRow(Vec::new())
+    }
+}
+
+/// Returns the verdict that discards `row`. A tool can neither tell an owner, nor remove a series.
+pub(crate) fn verdict_to_discard(row: &Message) -> Verdict {
+    match JobRow::decode(row) {
+        Ok(job) if job.data.gives_up || job.series().is_some() => Verdict::GiveUp,
+        Ok(_) | Err(_) => Verdict::Discard,
+    }
+}
+
+/// Returns `true` for what [`Verdict::GiveUp`] leaves of a job.
+pub(crate) fn is_discarded(row: &Message) -> bool {
+    row.data.is_empty() && row.id.is_job()
+}
+
+pub(crate) fn size_of_steps(steps: &[Step]) -> usize {
+    steps
+        .iter()
+        .map(|(name, value)| name.len() + value.len())
+        .sum()
+}
+
+fn is_default<T: Default + PartialEq>(value: &T) -> bool {
+    *value == T::default()
+}
+
+#[cfg(test)]
+#[path = "row_tests.rs"]
+pub(crate) mod tests;

@@ -1,0 +1,11 @@
+//! The task that performs what a queue decides.
+
+mod job_queue;
+mod queue_rows;
+mod places;
+mod vacating;
+
+pub use job_queue::{JobQueue, Jobs};
+pub use vacating::{Urgency, VACATE_TIME, Vacate};
+
+pub(crate) use queue_rows::Activities;

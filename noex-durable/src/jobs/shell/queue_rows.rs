@@ -1,0 +1,458 @@
+//! `QueueRows`: the reads and the commits of one queue.
+
+use std::collections::BTreeMap;
+use std::pin::pin;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use noex_core::id::EncodedKey;
+use noex_core::{ExitReason, Pid};
+use noex_gen_server::durable::{JobId, WakeUp, encode_if_exists};
+use parking_lot::Mutex;
+use tokio::sync::{Notify, mpsc};
+
+use crate::backend::auxiliary::{Message, MessageId, NextAttempt, Receiver, ReceiverSlot};
+use crate::backend::auxiliary_tables::MessageList;
+use crate::backend::message_page::{LaneRead, MessageRead, RangeRead};
+use crate::backend::{
+    BackendError, Commit, JobLane, Key, Lane, Row, Stage, StoredTime, Version, encode_key,
+    lane_of_sender,
+};
+use crate::conflicts::Conflicts;
+use crate::jobs::functions::{
+    Controls, Declared, QueueAddress, job_kind, read_controls, write_controls,
+};
+use crate::jobs::orders::Sought;
+use crate::jobs::queue::Times;
+use crate::jobs::reports::{Activity, Summary, report_changes, report_other_keys};
+use crate::jobs::rows::{
+    Change, Effect, Reason, Write, is_purge, rows_of, rows_under, start_of_purges, target_of,
+};
+use crate::jobs::{JobError, JobFunction};
+use crate::leases::{Lease, OpenKey, Writer};
+
+/// MessagePack's nil. The state of a queue only exists for its version, which fences the commits.
+const STATE: &[u8] = &[0xc0];
+
+/// How often a queue tries to store its declaration while others write the row.
+const DECLARATIONS_MAX: usize = 5;
+
+/// The activity of each kind of jobs on a node.
+pub(crate) type Activities = Arc<Mutex<BTreeMap<Arc<str>, Activity>>>;
+
+pub(crate) struct QueueRows {
+    activities: Activities,
+    /// It is `false` if the queue only passes its jobs on to the first one.
+    runs_jobs: bool,
+    function: JobFunction,
+    receiver: Receiver,
+    /// The version of the last commit, or 0.
+    version: Version,
+    handle: Arc<Handle>,
+    outcomes: mpsc::Receiver<Result<(), String>>,
+}
+
+/// What the lease has of a queue. A queued commit keeps it, and so keeps the next queue waiting.
+struct Handle {
+    open: OpenKey,
+    woken: Arc<Notify>,
+    outcomes: mpsc::Sender<Result<(), String>>,
+}
+
+/// A row for another server, and how that learns of it.
+struct Sent {
+    to: Receiver,
+    row: Message,
+    wake_up: WakeUp,
+}
+
+impl QueueRows {
+    /// Waits until the process `pid` is the only one for the queue `number`.
+    pub(crate) async fn open(
+        conflicts: &Conflicts,
+        activities: Activities,
+        pid: Pid,
+        function: JobFunction,
+        number: u8,
+        woken: Arc<Notify>,
+    ) -> Result<Self, ExitReason> {
+        let address = address_of(&function, number);
+        let receiver = address.receiver();
+        let item = address.item().into();
+        let (open, stored) = conflicts
+            .claim_and_read(pid, &item, receiver.key.clone(), None)
+            .await?;
+
+        let (outcomes_tx, outcomes) = mpsc::channel(1);
+        let rows = Self {
+            activities,
+            runs_jobs: number == 0 || !function.options.has_one_queue(),
+            function,
+            receiver,
+            version: stored.row.map_or(Version::NONE, |row| row.version),
+            handle: Arc::new(Handle {
+                open,
+                woken,
+                outcomes: outcomes_tx,
+            }),
+            outcomes,
+        };
+        rows.with_activity(|activity| activity.queues += usize::from(rows.runs_jobs));
+        rows.lease()
+            .set_writer(rows.key(), Arc::downgrade(&rows.handle));
+        Ok(rows)
+    }
+
+    pub(crate) fn lease(&self) -> &Arc<Lease> {
+        &self.handle.open.fenced.claim.lease
+    }
+
+    pub(crate) const fn key(&self) -> &Key {
+        &self.receiver.key
+    }
+
+    pub(crate) fn now(&self) -> StoredTime {
+        StoredTime::floor(self.lease().now())
+    }
+
+    /// Returns `true` if the queue was woken since it last asked.
+    pub(crate) fn take_wake_up(&self) -> bool {
+        pin!(self.handle.woken.notified()).enable()
+    }
+
+    pub(crate) fn has_commits(&self) -> bool {
+        self.version != Version::NONE
+    }
+
+    /// Begins to read the earliest jobs within these `times` that are due soon, and the requests to
+    /// cancel.
+    pub(crate) fn page(
+        &self,
+        times: &Times,
+    ) -> impl Future<Output = Result<Vec<Message>, BackendError>> + use<> {
+        let read = MessageRead {
+            from: *times.start(),
+            until: *times.end(),
+            ..self.receiver.clone().into()
+        };
+        self.lease().reads.messages.ask(read)
+    }
+
+    /// Returns the rows of each range.
+    pub(crate) async fn ranges(&self, all: Vec<Sought>) -> Result<Vec<Vec<Message>>, BackendError> {
+        if all.is_empty() {
+            return Ok(Vec::new());
+        }
+        let key = self.key();
+        let reads = all.into_iter().map(|(lanes, limit)| RangeRead {
+            key: key.clone(),
+            lanes,
+            limit,
+        });
+        self.lease().reads.ranges.ask_all(reads.collect()).await
+    }
+
+    /// Returns the row of the controls. The queues of an alias obey those of its function.
+    pub(crate) async fn controls(&self) -> Result<Row, BackendError> {
+        let JobFunction { owner, options, .. } = self.function;
+        let kind = job_kind(owner(), options.alias_of.unwrap_or(options.name));
+        let lease = self.lease();
+        let read = || read_controls(lease.backend(), &kind);
+        lease.until_known(read).await
+    }
+
+    /// Stores what the function declares, for the tools.
+    pub(crate) async fn declare(&self) -> Result<(), BackendError> {
+        let lease = self.lease();
+        let declared = Declared::of(&self.function);
+        let declare = || async {
+            let old = read_controls(lease.backend(), &self.key().kind).await?;
+            let mut controls = Controls::decode(&old);
+            if old.data.is_none() || controls.declared != declared {
+                if controls.declare(declared.clone()) {
+                    report_other_keys(&lease.node, self.key());
+                }
+                let new = controls.encode(&old).expect("it has no more keys");
+                return write_controls(lease.backend(), lease.number, old, new).await;
+            }
+            Ok(true)
+        };
+        // If the row is locked for long, the tools go by the last release until the next start.
+        for _attempt in 0..DECLARATIONS_MAX {
+            if lease.until_known(declare).await? {
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the next rows that a `purge` removes, and whether none follow.
+    pub(crate) async fn purged_by(
+        &self,
+        purge: &MessageId,
+    ) -> Result<(Vec<Message>, bool), BackendError> {
+        let lease = self.lease();
+        let start = target_of(purge);
+        let list = || rows_under(lease.auxiliary(), self.key(), &start, start.clone());
+        lease.until_known(list).await
+    }
+
+    /// Returns the next purges and jobs in the stage `Running`, and then the first one in `Again`.
+    /// No rows are left if `after` is `None` afterwards.
+    pub(crate) async fn left_page(
+        &self,
+        after: &mut Option<MessageId>,
+    ) -> Result<Vec<Message>, BackendError> {
+        if !self.has_commits() {
+            return Ok(Vec::new());
+        }
+
+        let start = after.take().unwrap_or_else(start_of_purges);
+        let list = MessageList {
+            kind: Arc::clone(&self.key().kind),
+            is_parked_only: false,
+            after: Some((self.key().key.clone(), start)),
+        };
+        let lease = self.lease();
+        let listed = lease.until_known(|| lease.auxiliary().list_messages(&list));
+
+        let mut page = Vec::new();
+        for (to, row) in listed.await? {
+            let stage = JobLane::parse(&row.id.lane).map(|lane| lane.stage);
+            *after = None;
+            let is_left = is_purge(&row.id) || stage.is_some_and(|stage| stage != Stage::New);
+            if to.key != *self.key() || !is_left {
+                break;
+            }
+            page.push(row.clone());
+            if stage == Some(Stage::Again) {
+                break;
+            }
+            *after = Some(row.id);
+        }
+        Ok(page)
+    }
+
+    /// Returns those of the rows that are stored, each with its `due`.
+    async fn look_up(
+        &self,
+        rows: Vec<MessageId>,
+    ) -> Result<BTreeMap<MessageId, NextAttempt>, BackendError> {
+        let look = || self.try_look_up(rows.clone());
+        self.lease().until_known(look).await
+    }
+
+    /// Like [`look_up`](Self::look_up), but fails if the store is unavailable.
+    pub(crate) async fn try_look_up(
+        &self,
+        rows: Vec<MessageId>,
+    ) -> Result<BTreeMap<MessageId, NextAttempt>, BackendError> {
+        let mut found = BTreeMap::new();
+        if rows.is_empty() {
+            return Ok(found);
+        }
+        let reads = Vec::from_iter(rows.into_iter().map(|from| LaneRead {
+            key: self.key().clone(),
+            from,
+            limit: 1,
+        }));
+        let fronts = self.lease().auxiliary().lanes(&reads).await?;
+        for (read, front) in reads.into_iter().zip(fronts) {
+            if let Some(front) = front.filter(|front| front.number == read.from.number) {
+                found.insert(read.from, front.due);
+            }
+        }
+        Ok(found)
+    }
+
+    /// Stores the changes. Returns the stored changes, and the changes of discarded rows.
+    pub(crate) async fn commit(
+        &mut self,
+        mut changes: Vec<Change>,
+        turn_writes: &[Write],
+    ) -> Result<(Vec<Change>, Vec<Change>), BackendError> {
+        self.keep_parked(&mut changes).await;
+        let mut dropped = Vec::new();
+        while let Err(cause) = self.write(&changes, turn_writes).await? {
+            let old = changes.iter().map(|change| change.old.clone());
+            let found = self.look_up(old.collect()).await?;
+            let count = dropped.len();
+            dropped.extend(changes.extract_if(.., |change| !found.contains_key(&change.old)));
+            // Otherwise no delayed copy of the commit can be stored, so its version is still free.
+            if dropped.len() == count {
+                self.lease().set_unsettled(self.key());
+                return Err(BackendError::BadData(cause));
+            }
+        }
+        report_changes(&self.lease().node, self.key(), &changes);
+        self.count(&changes);
+        Ok((changes, dropped))
+    }
+
+    fn count(&self, changes: &[Change]) {
+        let now = self.now();
+        self.with_activity(|activity| {
+            for change in changes {
+                activity.handle(&change.effect, now);
+            }
+        });
+    }
+
+    pub(crate) fn with_activity(&self, change: impl FnOnce(&mut Activity)) {
+        let kind = Arc::clone(&self.key().kind);
+        change(self.activities.lock().entry(kind).or_default());
+    }
+
+    /// Parks the failed jobs that an operator has parked during their attempts. The store does not,
+    /// because they get other rows. These are not reported: a deletion parks its jobs first too.
+    async fn keep_parked(&self, changes: &mut [Change]) {
+        let mut failed = BTreeMap::new();
+        for Change { old, effect, .. } in changes {
+            if let Effect::Keep { job, reason } = effect
+                && *reason != Reason::None
+            {
+                failed.insert(old.clone(), (job, reason));
+            }
+        }
+
+        // After an error, the operator's tool parks them again.
+        let Ok(found) = self.try_look_up(failed.keys().cloned().collect()).await else {
+            return;
+        };
+        for (old, (job, reason)) in failed {
+            if found.get(&old).is_some_and(|due| due.is_parked()) {
+                job.due = NextAttempt::PARKED;
+                *reason = Reason::None;
+            }
+        }
+    }
+
+    /// Returns the cause if the store refuses the commit.
+    async fn write(
+        &mut self,
+        changes: &[Change],
+        turn_writes: &[Write],
+    ) -> Result<Result<(), String>, BackendError> {
+        let mut sent = Vec::new();
+        let mut wake_ups = BTreeMap::new();
+        for Sent { to, row, wake_up } in changes.iter().filter_map(|change| self.sent_by(change)) {
+            wake_ups.insert(to.key.clone(), wake_up);
+            sent.push((to, row));
+        }
+
+        let row = Row {
+            data: Some(Bytes::from_static(STATE)),
+            ..Row::deleted(self.key().clone(), self.version.next())
+        };
+        let mut rows = rows_of(changes, sent, self.receiver.slot);
+        rows.own.extend(turn_writes.iter().cloned());
+        let now = self.now();
+        for Change { effect, .. } in changes {
+            if let Some((owner, row)) = Summary::row_for(effect, &self.function.options, now) {
+                let (kind, key) = ((self.function.owner)().into(), Lane::key_of_sender(owner));
+                rows.summaries.push((Key { kind, key }, row));
+            }
+        }
+        let auxiliary = Some(Arc::new(rows));
+        let lease = Arc::clone(self.lease());
+        let handle = Arc::clone(&self.handle);
+        let version = lease.write(Commit { row, auxiliary }, handle)?;
+
+        // If the lease ends, so does the process of this queue.
+        let outcome = self.outcomes.recv().await.expect("`self` has the sender");
+        if outcome.is_ok() {
+            self.version = version;
+            for (to, wake_up) in wake_ups {
+                if !lease.wake(&to) {
+                    wake_up.send(&lease.node, &to.key);
+                }
+            }
+        }
+        Ok(outcome)
+    }
+
+    fn sent_by(&self, change: &Change) -> Option<Sent> {
+        match &change.effect {
+            Effect::Finish(job, cast) => Some(self.result(job.id, &job.owner, cast.clone()?)),
+            Effect::Abandon(job, error) => {
+                let mut cast = (self.function.encode_error)(job.id, error.clone(), &job.stored)?;
+                // An owner that cancels its job and deletes itself has lost nothing to report.
+                if *error == JobError::Cancelled {
+                    cast = encode_if_exists(cast).expect("an id and an error are small");
+                }
+                Some(self.result(job.id, &job.owner, cast))
+            }
+            Effect::Forward(row, function) => {
+                let first = QueueAddress {
+                    function,
+                    ..address_of(&self.function, 0)
+                };
+                Some(Sent {
+                    to: first.receiver(),
+                    row: row.clone(),
+                    wake_up: first.wake_up(&self.lease().node),
+                })
+            }
+            Effect::Begin(_)
+            | Effect::Advance(_)
+            | Effect::Stay
+            | Effect::Keep { .. }
+            | Effect::Put(_)
+            | Effect::Park(_)
+            | Effect::Remove
+            | Effect::Refuse(_) => None,
+        }
+    }
+
+    /// Returns the message with the result of a job. It has a lane of its own, so that its failure
+    /// holds back no other result.
+    fn result(&self, id: JobId, owner: &[u8], cast: Bytes) -> Sent {
+        let key = Lane::key_of_sender(owner);
+        let slot = (self.function.slot_of)(&key);
+        let job = Key {
+            kind: Arc::clone(&self.key().kind),
+            key: key_of(id),
+        };
+        let kind = (self.function.owner)().into();
+        Sent {
+            to: Receiver {
+                key: Key { kind, key },
+                slot: ReceiverSlot::entity(slot.number),
+            },
+            row: Message::new(lane_of_sender(&job), cast, self.now()),
+            wake_up: WakeUp::Entity(slot),
+        }
+    }
+}
+
+impl Drop for QueueRows {
+    fn drop(&mut self) {
+        self.with_activity(|activity| activity.queues -= usize::from(self.runs_jobs));
+    }
+}
+
+fn address_of(function: &JobFunction, number: u8) -> QueueAddress<'static> {
+    QueueAddress {
+        owner: (function.owner)(),
+        function: function.options.name,
+        number,
+    }
+}
+
+fn key_of(id: JobId) -> EncodedKey {
+    encode_key(&id).expect("a text can be encoded")
+}
+
+impl Writer for Handle {
+    fn stored(&self, _version: Version) {
+        let _queue_has_ended = self.outcomes.try_send(Ok(()));
+    }
+
+    fn refused(&self, reason: &str) {
+        let _queue_has_ended = self.outcomes.try_send(Err(reason.into()));
+    }
+
+    fn woken(self: Arc<Self>) {
+        self.woken.notify_one();
+    }
+}
