@@ -1,9 +1,7 @@
-//! Pure: `ByKey`, which decides the order of the jobs of a function with `per`.
+//! Pure: `ByKey`, the order of a function with `per`, in which keys take turns.
 //!
 //! A job that can't begin when it is read is *filed*: later pages leave it out, and it gets a
 //! ticket under its key. Only some keys are in memory. Each other one has a stored *turn*.
-//!
-//! Before each commit, the shell reads what the methods `seek_…` return, in their order here.
 
 use std::collections::BTreeMap;
 use std::mem;
@@ -13,20 +11,24 @@ use bytes::Bytes;
 use noex_gen_server::durable::{JobId, Per};
 
 use super::key_lines::{KeyLines, Waiting};
-use super::oldest_first::Kind;
+use super::order::{Notice, Order, Page, Read, Times};
 use super::pace::Pace;
+use super::share::{Kind, Share};
 use super::turn_rows::{Head, KeyHash, Sought, Ticket, only, pace_of_turn, turns_from};
 use crate::backend::StoredTime;
-use crate::backend::auxiliary::{Message, MessageId};
+use crate::backend::auxiliary::{Message, MessageId, NextAttempt};
 use crate::backend::auxiliary_tables::{PAGE_BYTES, PAGE_ROWS};
 use crate::jobs::functions::{Controls, JobKey, Setting};
-use crate::jobs::rows::Write;
+use crate::jobs::rows::{NextCommit, Write};
 
 /// How many keys stay in memory although none of their jobs runs.
 const IDLE_KEYS_MAX: usize = 2 * PAGE_ROWS;
 
 /// How many tickets of a key are read after one that named no job.
 const VOID_TICKETS: usize = 64;
+
+/// How often the first page includes the [front](ByKey::page_parts).
+const FRONT_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The clocks of two nodes can differ by this much.
 const SKEW: Duration = Duration::from_secs(1);
@@ -35,9 +37,10 @@ const SKEW: Duration = Duration::from_secs(1);
 const TICK: Duration = Duration::from_micros(1);
 
 #[derive(Debug)]
-pub(crate) struct ByKey {
+pub(super) struct ByKey {
     per: Per,
     key_of: JobKey,
+    give_up_after: Option<Duration>,
     /// The setting of each key, and the keys that have one of their own. These have to stay in
     /// memory while they wait, because the stored turns are sorted for one rate.
     usual: Setting,
@@ -47,50 +50,219 @@ pub(crate) struct ByKey {
     unread: Option<Bytes>,
     /// The new jobs of the keys that may have a head.
     arrivals: BTreeMap<KeyHash, Vec<Message>>,
-    /// The lines that are being read, each with the number of its wanted tickets.
-    sought: Vec<(KeyHash, Kind, usize)>,
-    /// The tickets that this has found.
-    tickets: Vec<(KeyHash, Kind, Ticket)>,
-    attempts: BTreeMap<JobId, (KeyHash, Kind)>,
+    reading: Reading,
+    /// Whether more jobs may follow those of the last page.
+    has_more: bool,
+    front_read_at: StoredTime,
+    /// The key of the job that was popped last, and those of the running attempts.
+    popped: KeyHash,
+    attempts: BTreeMap<JobId, KeyHash>,
     /// The time since 1970.
     now: Duration,
-    /// The turns, heads and tickets for the next commit.
+    /// The turns, heads and tickets for the next commit, and the jobs that get another `due`.
     writes: Vec<Write>,
+    moved: BTreeMap<MessageId, Message>,
 }
 
-/// A job that may begin.
+/// The reads of a round, in their order. Each needs the answer to the one before it.
 #[derive(Debug)]
-pub(crate) struct Picked {
-    pub(crate) row: Message,
-    pub(crate) kind: Kind,
-    pub(crate) key: Option<KeyHash>,
+enum Reading {
+    /// The keys that have waited longest outside of memory.
+    Turns,
+    /// The keys of new jobs, if they are not in memory.
+    Heads,
+    /// The fronts of these lines, each with the number of its wanted tickets.
+    Tickets(Vec<(KeyHash, Kind, usize)>),
+    /// The jobs of these tickets.
+    Jobs(Vec<(KeyHash, Kind, Ticket)>),
+    Done,
 }
 
 /// The key with the lowest one is next: its running attempts if they count, and since when it
 /// waits.
 type Rank = (usize, Duration);
 
+impl Order for ByKey {
+    fn handle_page(&mut self, page: Page) {
+        self.has_more = page.is_full && !page.jobs.is_empty();
+        if page.is_full && page.first <= *NextAttempt::FILED.end() {
+            // The front may have more.
+            self.front_read_at = StoredTime::ZERO;
+        }
+
+        let may_have_tickets = self.may_have_jobs();
+        for row in page.jobs {
+            if !row.due.is_filed() {
+                let key = self.key_of_row(&row);
+                if self.unread.is_none() {
+                    // All stored keys are in memory, so this one needs no search for its head.
+                    self.load(key, None);
+                }
+                self.arrivals.entry(key).or_default().push(row);
+            } else if may_have_tickets {
+                // Its time is over, but it gets another attempt. It must not hide those that don't.
+                self.move_to(*NextAttempt::FILED.end(), row);
+            } else {
+                // No ticket leads to it, so it is read again like a new job.
+                self.move_to(NextAttempt::at(row.since), row);
+            }
+        }
+    }
+
+    fn waiting(&self) -> usize {
+        if self.may_have_jobs() { usize::MAX } else { 0 }
+    }
+
+    /// Also returns `None` if the next job has not been read. The next round then reads it.
+    fn pop(&mut self, share: Share) -> Option<Message> {
+        let (_, key) = self.candidates(share).min()?;
+        let lines = self.keys.get_mut(&key)?;
+        let Waiting { ticket, mut row } = lines.pop(lines.next_kind())?;
+        if row.due.is_filed() {
+            self.writes.push(ticket.removal());
+            row.due = ticket.due();
+        }
+        self.popped = key;
+        Some(row)
+    }
+
+    fn poll_page(&mut self) -> bool {
+        mem::take(&mut self.has_more)
+    }
+
+    /// Reads around the filed jobs. The *front* is the part before them. It has the jobs that
+    /// operators have retried, and the filed ones that are too old or that no ticket leads to.
+    fn page_parts(&mut self, start: NextAttempt, now: StoredTime) -> Vec<Times> {
+        let last_filed = *NextAttempt::FILED.end();
+        let unfiled =
+            start.max(NextAttempt::from_stored(last_filed.to_stored() + 1))..=NextAttempt::LATEST;
+        if now.abs_diff(self.front_read_at) < FRONT_INTERVAL {
+            return vec![unfiled];
+        }
+
+        self.front_read_at = now;
+        let patience = self.give_up_after.unwrap_or(Duration::MAX);
+        let since = now.to_duration().saturating_sub(patience);
+        // The `due` of a filed job has only whole seconds.
+        let too_old = StoredTime::floor(since.saturating_sub(Duration::from_secs(1)));
+        // A later `start` means that it is slow to pass the rows of ended jobs.
+        let end = if self.may_have_jobs() || start > last_filed {
+            NextAttempt::filed(too_old)
+        } else {
+            last_filed
+        };
+        vec![unfiled, NextAttempt::EARLIEST..=end]
+    }
+
+    fn poll_read(&mut self, count: usize, share: Share, now: StoredTime) -> Option<Read> {
+        self.handle_time(now);
+        loop {
+            let ranges = match &self.reading {
+                Reading::Turns => self.seek_turns(count, share),
+                Reading::Heads => self.seek_heads(),
+                Reading::Tickets(_) => self.seek_tickets(count, share),
+                Reading::Jobs(tickets) => tickets
+                    .iter()
+                    .map(|(.., ticket)| only(&ticket.job))
+                    .collect(),
+                Reading::Done => return None,
+            };
+            if !ranges.is_empty() {
+                return Some(Read::Ranges(ranges));
+            }
+            self.handle_ranges(Vec::new());
+        }
+    }
+
+    fn handle_notice(&mut self, notice: Notice<'_>) {
+        match notice {
+            Notice::Ranges(found) => self.handle_ranges(found),
+            Notice::Controls(controls) => self.handle_controls(controls),
+            Notice::Begun(id, kind) => {
+                self.now += TICK;
+                let now = self.now;
+                self.load(self.popped, None).handle_begun(kind, now);
+                self.attempts.insert(id, self.popped);
+            }
+            Notice::Spawned(id, now) => {
+                let lines = self.load(self.attempts[&id], None);
+                // Without a rate, the pace is only the key's place among those that wait.
+                if lines.setting.rate.is_some() {
+                    lines.pace.settle(now.to_duration());
+                }
+            }
+            Notice::Ended(id, kind) => {
+                let key = self.attempts.remove(&id).expect("it has begun");
+                self.load(key, None).handle_ended(kind);
+            }
+            Notice::Page(_) | Notice::LeftRetries | Notice::Waits(..) => {}
+        }
+    }
+
+    /// Files the new jobs that have not begun, and forgets all rows, so that none gets stale.
+    fn end_round(&mut self, commit: &mut NextCommit) {
+        for row in mem::take(&mut self.moved).into_values() {
+            commit.put(row);
+        }
+        for lines in self.keys.values_mut() {
+            for Waiting { ticket, mut row } in lines.put_back() {
+                if !row.due.is_filed() && !commit.has(&row.id) {
+                    self.writes.push(ticket.write(StoredTime::floor(self.now)));
+                    row.due = NextAttempt::filed(row.since);
+                    commit.put(row);
+                }
+            }
+        }
+        self.tidy();
+        commit.order_writes.append(&mut self.writes);
+        self.reading = Reading::Turns;
+    }
+
+    /// Returns when the rate of a key lets its next job begin, or its turn can be removed.
+    fn poll_timeout(&self) -> Option<StoredTime> {
+        let stored = self.keys.values().filter(|lines| lines.stored.is_some());
+        let unread = self.unread.iter().map(|lane| self.ready_at(lane));
+        let times = stored.map(KeyLines::ready_at).chain(unread);
+        let next = times.filter(|time| *time > self.now).min()?;
+        Some(StoredTime::ceil(next))
+    }
+
+    fn files_jobs(&self) -> bool {
+        true
+    }
+}
+
 impl ByKey {
-    pub(crate) fn new(per: Per, key_of: JobKey, may_have_turns: bool) -> Self {
+    pub(super) fn new(
+        per: Per,
+        key_of: JobKey,
+        give_up_after: Option<Duration>,
+        may_have_turns: bool,
+    ) -> Self {
         Self {
             per,
             key_of,
+            give_up_after,
             usual: Setting::new(per.limit, per.rate),
             unusual: BTreeMap::new(),
             keys: BTreeMap::new(),
             unread: may_have_turns.then(|| KeyHash::MIN.turn(Pace::default())),
             arrivals: BTreeMap::new(),
-            sought: Vec::new(),
-            tickets: Vec::new(),
+            reading: Reading::Turns,
+            has_more: false,
+            front_read_at: StoredTime::ZERO,
+            popped: KeyHash::MIN,
             attempts: BTreeMap::new(),
             now: Duration::ZERO,
             writes: Vec::new(),
+            moved: BTreeMap::new(),
         }
     }
 
-    pub(crate) fn handle_time(&mut self, now: StoredTime) {
+    fn handle_time(&mut self, now: StoredTime) {
         let now = now.to_duration();
         if now + SKEW < self.now {
+            // The clock has gone back.
             self.now = now;
             for lines in self.keys.values_mut() {
                 lines.pace.rewind(now);
@@ -99,7 +271,7 @@ impl ByKey {
         self.now = self.now.max(now);
     }
 
-    pub(crate) fn handle_controls(&mut self, controls: &Controls) {
+    fn handle_controls(&mut self, controls: &Controls) {
         let declared = Setting::new(self.per.limit, self.per.rate);
         self.usual = controls.each_key.over(declared);
         let before = mem::take(&mut self.unusual);
@@ -117,35 +289,48 @@ impl ByKey {
         }
     }
 
-    /// Takes due jobs that are not filed.
-    pub(crate) fn handle_new_jobs(&mut self, jobs: Vec<Message>) {
-        for row in jobs {
-            let key = self.key_of_row(&row);
-            if self.unread.is_none() {
-                self.load(key, None);
+    /// Takes the rows of each range that was sought, and goes on to the next read.
+    fn handle_ranges(&mut self, mut found: Vec<Vec<Message>>) {
+        match mem::replace(&mut self.reading, Reading::Done) {
+            Reading::Turns => {
+                if let Some(turns) = found.pop() {
+                    self.handle_turns(turns);
+                }
+                self.reading = Reading::Heads;
             }
-            self.arrivals.entry(key).or_default().push(row);
+            Reading::Heads => {
+                self.handle_heads(&found.concat());
+                self.reading = Reading::Tickets(Vec::new());
+            }
+            Reading::Tickets(lines) => self.handle_tickets(lines, found),
+            Reading::Jobs(tickets) => self.handle_jobs(tickets, found),
+            Reading::Done => {}
         }
     }
 
+    fn move_to(&mut self, due: NextAttempt, row: Message) {
+        self.moved.insert(row.id.clone(), Message { due, ..row });
+    }
+
     /// Returns `true` unless it is certain that no job waits.
-    pub(crate) fn may_have_jobs(&self) -> bool {
+    fn may_have_jobs(&self) -> bool {
         self.unread.is_some()
             || !self.arrivals.is_empty()
             || self.keys.values().any(KeyLines::has_jobs)
     }
 
     /// Seeks the next turns, if they can be among the next `count` jobs.
-    pub(crate) fn seek_turns(&self, count: usize, places: usize) -> Vec<Sought> {
+    fn seek_turns(&self, count: usize, share: Share) -> Vec<Sought> {
         match (&self.unread, self.stored_rank()) {
-            (Some(unread), Some(_)) if self.candidates(places).take(count).count() < count => {
+            (Some(unread), Some(_)) if self.candidates(share).take(count).count() < count => {
                 vec![(turns_from(unread.clone()), PAGE_ROWS + 1)]
             }
             _ => Vec::new(),
         }
     }
 
-    pub(crate) fn handle_turns(&mut self, mut rows: Vec<Message>) {
+    /// Loads the keys that their rate lets begin. The last row only says where the rest begins.
+    fn handle_turns(&mut self, mut rows: Vec<Message>) {
         let rest = rows.split_off(rows.len().min(PAGE_ROWS));
         let mut first_left = None;
         for row in rows {
@@ -159,13 +344,14 @@ impl ByKey {
         self.unread = first_left.or_else(|| Some(rest.first()?.id.lane.clone()));
     }
 
-    pub(crate) fn seek_heads(&self) -> Vec<Sought> {
+    fn seek_heads(&self) -> Vec<Sought> {
         let keys = self.arrivals.keys();
         let unknown = keys.filter(|key| !self.keys.contains_key(key));
         unknown.map(|key| key.head()).collect()
     }
 
-    pub(crate) fn handle_heads(&mut self, rows: &[Message]) {
+    /// Puts the new jobs into the lines of their keys.
+    fn handle_heads(&mut self, rows: &[Message]) {
         for (key, head) in rows.iter().map(Head::decode) {
             self.load(key, Some(head));
         }
@@ -180,73 +366,73 @@ impl ByKey {
     }
 
     /// Seeks the tickets that are probably those of the next `count` jobs.
-    pub(crate) fn seek_tickets(&mut self, count: usize, places: usize) -> Vec<Sought> {
+    fn seek_tickets(&mut self, count: usize, share: Share) -> Vec<Sought> {
         let count = count.min(PAGE_ROWS);
-        let mut next = Vec::from_iter(self.candidates(places));
+        let mut next = Vec::from_iter(self.candidates(share));
         next.sort_unstable();
         next.truncate(count);
 
-        let mut shares = Vec::new();
+        // The next keys divide the places evenly.
+        let mut wanted = Vec::new();
         for (_, key) in &next {
             let room = self.keys[key].room(self.now);
-            shares.push((*key, count.div_ceil(next.len()).min(room)));
+            wanted.push((*key, count.div_ceil(next.len()).min(room)));
         }
         let clearing = self.keys.iter_mut().filter(|(_, lines)| lines.is_clearing);
         for (key, lines) in clearing.take(count) {
             lines.is_clearing = false;
-            shares.push((*key, VOID_TICKETS));
+            wanted.push((*key, VOID_TICKETS));
         }
 
         let mut ranges = Vec::new();
-        for (key, share) in shares {
+        let mut sought = Vec::new();
+        for (key, count) in wanted {
             for kind in Kind::ALL {
-                if let Some(range) = self.keys[&key].seek(key, kind, share) {
+                if let Some(range) = self.keys[&key].seek(key, kind, count) {
                     ranges.push(range);
-                    self.sought.push((key, kind, share));
+                    sought.push((key, kind, count));
                 }
             }
         }
+        self.reading = Reading::Tickets(sought);
         ranges
     }
 
-    /// Takes the tickets of each line, and seeks their jobs.
-    pub(crate) fn seek_jobs(&mut self, found: Vec<Vec<Message>>) -> Vec<Sought> {
+    /// Takes the tickets of each line, as long as their jobs fit into one read.
+    fn handle_tickets(&mut self, sought: Vec<(KeyHash, Kind, usize)>, found: Vec<Vec<Message>>) {
+        let mut tickets = Vec::new();
         let mut bytes = 0;
-        let first_key = self.sought.first().map(|(key, ..)| *key);
-        for ((key, kind, share), rows) in mem::take(&mut self.sought).into_iter().zip(found) {
+        let first_key = sought.first().map(|(key, ..)| *key);
+        for ((key, kind, count), rows) in sought.into_iter().zip(found) {
             let mut unread = None;
             for (index, ticket) in rows.into_iter().map(Ticket::decode).enumerate() {
                 // The next job is the first one of either line of the first key.
                 let may_be_next = index == 0 && Some(key) == first_key;
-                let is_full = bytes >= PAGE_BYTES || self.tickets.len() >= 2 * PAGE_ROWS;
-                if index == share || (is_full && !may_be_next) {
+                let is_full = bytes >= PAGE_BYTES || tickets.len() >= 2 * PAGE_ROWS;
+                if index == count || (is_full && !may_be_next) {
                     unread = Some(ticket.lane);
                     break;
                 }
                 bytes += ticket.size;
-                self.tickets.push((key, kind, ticket));
+                tickets.push((key, kind, ticket));
             }
             self.load(key, None).set_unread(kind, unread);
         }
-        let tickets = self.tickets.iter();
-        tickets.map(|(.., ticket)| only(&ticket.job)).collect()
+        self.reading = Reading::Jobs(tickets);
     }
 
-    /// Takes the job of each ticket. Returns the new rows of those that were filed under another
-    /// `per`: they must be read like new jobs.
-    pub(crate) fn handle_jobs(&mut self, found: Vec<Vec<Message>>) -> Vec<Message> {
-        let (mut unfiled, mut void) = (Vec::new(), Vec::new());
-        for ((key, kind, ticket), mut rows) in mem::take(&mut self.tickets).into_iter().zip(found) {
+    /// Takes the job of each ticket, and removes the tickets that have none.
+    fn handle_jobs(&mut self, tickets: Vec<(KeyHash, Kind, Ticket)>, found: Vec<Vec<Message>>) {
+        let mut void = Vec::new();
+        for ((key, kind, ticket), mut rows) in tickets.into_iter().zip(found) {
             // A job leaves its ticket behind if it is cancelled, parked or too old.
             match rows.pop().filter(|row| row.due.is_filed()) {
                 Some(row) if self.key_of_row(&row) == key => {
                     self.load(key, None).add(kind, Waiting { ticket, row });
                     continue;
                 }
-                Some(row) => {
-                    let due = ticket.due();
-                    unfiled.push(Message { due, ..row });
-                }
+                // It was filed under another `per`, and is read again like a new job.
+                Some(row) => self.move_to(ticket.due(), row),
                 None => {}
             }
             self.writes.push(ticket.removal());
@@ -255,77 +441,13 @@ impl ByKey {
         for key in void {
             self.load(key, None).handle_void_ticket();
         }
-        unfiled
-    }
-
-    /// Returns the next job, unless none can begin or it has not been read.
-    pub(crate) fn pop(&mut self, places: usize) -> Option<Picked> {
-        let (_, key) = self.candidates(places).min()?;
-        let (Waiting { ticket, mut row }, kind) = self.keys.get_mut(&key)?.pop()?;
-        if row.due.is_filed() {
-            self.writes.push(ticket.removal());
-            row.due = ticket.due();
-        }
-        let key = Some(key);
-        Some(Picked { row, kind, key })
-    }
-
-    pub(crate) fn handle_begun(&mut self, id: JobId, key: KeyHash, kind: Kind) {
-        self.now += TICK;
-        let now = self.now;
-        self.load(key, None).handle_begun(kind, now);
-        self.attempts.insert(id, (key, kind));
-    }
-
-    /// Records that the attempt runs from `now` on.
-    pub(crate) fn handle_spawned(&mut self, id: JobId, now: StoredTime) {
-        if let Some((key, _)) = self.attempts.get(&id)
-            && let Some(lines) = self.keys.get_mut(key)
-            && lines.setting.rate.is_some()
-        {
-            lines.pace.settle(now.to_duration());
-        }
-    }
-
-    pub(crate) fn handle_ended(&mut self, id: JobId) {
-        if let Some((key, kind)) = self.attempts.remove(&id) {
-            self.load(key, None).handle_ended(kind);
-        }
-    }
-
-    /// Ends a round. Returns the jobs to file. It skips rows that the next commit changes anyway.
-    pub(crate) fn file(&mut self, is_changed: impl Fn(&MessageId) -> bool) -> Vec<Message> {
-        let now = StoredTime::floor(self.now);
-        let mut unfiled = Vec::new();
-        for lines in self.keys.values_mut() {
-            for Waiting { ticket, row } in lines.put_back() {
-                if !row.due.is_filed() && !is_changed(&row.id) {
-                    self.writes.push(ticket.write(now));
-                    unfiled.push(row);
-                }
-            }
-        }
-        self.tidy();
-        unfiled
-    }
-
-    pub(crate) fn take_writes(&mut self) -> Vec<Write> {
-        mem::take(&mut self.writes)
-    }
-
-    /// Returns when the rate of a key lets its next job begin, or its turn can be removed.
-    pub(crate) fn poll_timeout(&self) -> Option<StoredTime> {
-        let stored = self.keys.values().filter(|lines| lines.stored.is_some());
-        let unread = self.unread.iter().map(|lane| self.ready_at(lane));
-        let times = stored.map(KeyLines::ready_at).chain(unread);
-        let next = times.filter(|time| *time > self.now).min()?;
-        Some(StoredTime::ceil(next))
     }
 
     /// Forgets the keys that have nothing to remember, and stores those that are too many.
     fn tidy(&mut self) {
         let mut idle = Vec::new();
-        let (now, writes) = (self.now, &mut self.writes);
+        let now = self.now;
+        let writes = &mut self.writes;
         self.keys.retain(|key, lines| {
             if lines.running == 0 && !lines.has_jobs() && lines.ready_at() <= now {
                 writes.extend(lines.stored.iter().flat_map(|head| head.removals(*key)));
@@ -352,9 +474,9 @@ impl ByKey {
     }
 
     /// Returns the keys in memory that can begin a job, and come before all stored turns.
-    fn candidates(&self, places: usize) -> impl Iterator<Item = (Rank, KeyHash)> {
+    fn candidates(&self, share: Share) -> impl Iterator<Item = (Rank, KeyHash)> {
         // If running attempts always counted, a rate would starve the keys with slow jobs.
-        let is_crowded = 2 * self.attempts.len() >= places;
+        let is_crowded = 2 * self.attempts.len() >= share.places;
         let stored = self.stored_rank();
         self.keys.iter().filter_map(move |(key, lines)| {
             let running = if is_crowded { lines.running } else { 0 };

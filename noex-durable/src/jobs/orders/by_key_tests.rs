@@ -1,22 +1,14 @@
 //! Tests of `ByKey`.
 
 use super::*;
-use crate::backend::auxiliary::NextAttempt;
-use crate::jobs::rows::tests::job;
-use crate::jobs::{JobRow, KeyShape};
+use crate::jobs::JobRow;
+use crate::jobs::rows::Effect;
+use crate::jobs::rows::tests::{KEY, job};
 
 const PER: Per = Per {
     name: "tenant",
     limit: None,
     rate: None,
-};
-
-/// The arguments of a job are its key.
-const KEY: JobKey = JobKey {
-    text: |arguments, _owner| String::from_utf8(arguments.into()).ok(),
-    text_of_key: JobKey::text_of::<u32>,
-    text_of_json: JobKey::text_of_json::<u32>,
-    shape: KeyShape::of::<u32>,
 };
 
 /// Stands in for the queue and its store.
@@ -27,17 +19,19 @@ struct Rig {
     running: Vec<JobRow>,
     now: StoredTime,
     last_id: u128,
+    last_begun: Kind,
 }
 
 impl Rig {
     fn new(per: Per, places: usize) -> Self {
         Self {
-            order: ByKey::new(per, KEY, false),
+            order: ByKey::new(per, KEY, None, false),
             places,
             rows: BTreeMap::new(),
             running: Vec::new(),
             now: StoredTime::from_millis(1 << 40),
             last_id: 0,
+            last_begun: Kind::Other,
         }
     }
 
@@ -69,7 +63,8 @@ impl Rig {
         let mut keys = Vec::new();
         for _attempt in 0..count {
             let job = self.running.pop().unwrap();
-            self.order.handle_ended(job.id);
+            self.order
+                .handle_notice(Notice::Ended(job.id, kind_of(&job)));
             keys.extend(self.fill());
         }
         keys
@@ -83,41 +78,56 @@ impl Rig {
         all.into_iter().map(read).collect()
     }
 
+    fn share(&self) -> Share {
+        Share {
+            taken: self
+                .running
+                .iter()
+                .filter(|job| kind_of(job) == Kind::Retry)
+                .count(),
+            places: self.places,
+            alternates: false,
+            last_begun: self.last_begun,
+        }
+    }
+
     /// Returns `true` if another round must follow.
     fn round(&mut self) -> bool {
         let is_new = |row: &&Message| row.id.is_job() && !row.due.is_filed();
-        let page = Vec::from_iter(self.rows.values().filter(is_new).cloned());
-        let count = self.places - self.running.len();
-        self.order.handle_time(self.now);
-        self.order.handle_new_jobs(page);
+        self.order.handle_page(Page {
+            jobs: self.rows.values().filter(is_new).cloned().collect(),
+            first: NextAttempt::EARLIEST,
+            last: NextAttempt::LATEST,
+            is_full: false,
+            read_at: self.now,
+        });
 
-        let turns = self.read(self.order.seek_turns(count, self.places));
-        if !turns.is_empty() {
-            self.order.handle_turns(turns.concat());
-        }
-        let heads = self.read(self.order.seek_heads());
-        self.order.handle_heads(&heads.concat());
-        let tickets = self.order.seek_tickets(count, self.places);
-        let has_read = !turns.is_empty() || !tickets.is_empty();
-        let jobs = self.order.seek_jobs(self.read(tickets));
-        for row in self.order.handle_jobs(self.read(jobs)) {
-            self.put(row);
+        let count = self.places - self.running.len();
+        let mut has_read = false;
+        while let Some(Read::Ranges(ranges)) = self.order.poll_read(count, self.share(), self.now) {
+            self.order.handle_notice(Notice::Ranges(self.read(ranges)));
+            has_read = true;
         }
 
         while self.running.len() < self.places
-            && let Some(Picked { row, kind, key }) = self.order.pop(self.places)
+            && let Some(row) = self.order.pop(self.share())
         {
             let job = JobRow::decode(&row).unwrap();
-            self.order.handle_begun(job.id, key.unwrap(), kind);
+            self.last_begun = kind_of(&job);
+            self.order
+                .handle_notice(Notice::Begun(job.id, self.last_begun));
             self.rows.remove(&row.id.lane);
             self.running.push(job);
         }
 
-        for mut row in self.order.file(|_| false) {
-            row.due = NextAttempt::filed(row.since);
-            self.put(row);
+        let mut commit = NextCommit::default();
+        self.order.end_round(&mut commit);
+        for effect in commit.effects.into_values() {
+            if let Effect::Put(row) = effect {
+                self.put(row);
+            }
         }
-        let writes = self.order.take_writes();
+        let writes = commit.order_writes;
         let has_written = !writes.is_empty();
         for (id, row) in writes {
             match row {
@@ -127,6 +137,10 @@ impl Rig {
         }
         has_read || has_written
     }
+}
+
+fn kind_of(job: &JobRow) -> Kind {
+    Kind::of(job.due, job.since, job.failures)
 }
 
 #[test]
@@ -175,7 +189,7 @@ fn the_next_queue_finds_the_filed_jobs_even_under_another_per() {
         rig.add([1, 1, 2]);
         rig.fill();
 
-        rig.order = ByKey::new(Per { name, ..PER }, KEY, true);
+        rig.order = ByKey::new(Per { name, ..PER }, KEY, None, true);
         rig.now = rig.now + SKEW;
         rig.places = 3;
         assert_eq!(rig.fill().len(), 3);

@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 
-use super::oldest_first::{Kind, Share};
 use super::pace::Pace;
+use super::share::{Kind, Share};
 use super::turn_rows::{Head, KeyHash, Sought, Ticket};
 use crate::backend::auxiliary::Message;
 use crate::jobs::functions::Setting;
@@ -111,22 +111,25 @@ impl KeyLines {
         self.is_clearing = self.lines.iter().any(Line::needs_read);
     }
 
-    /// Returns the next job, or `None` if it must be read first.
-    pub(super) fn pop(&mut self) -> Option<(Waiting, Kind)> {
+    /// Returns the line of its next job.
+    pub(super) fn next_kind(&self) -> Kind {
         // Other keys can leave this one fewer places than its limit.
         let share = Share {
             taken: self.retries,
             places: self.running + 1,
             alternates: true,
+            last_begun: self.last_begun,
         };
-        let waiting = self.lines.each_ref().map(Line::has_jobs);
-        let kind = Kind::next(waiting, self.last_begun, share);
+        share.next(self.lines.each_ref().map(Line::has_jobs))
+    }
 
+    /// Returns the first job of a line, or `None` if it must be read first.
+    pub(super) fn pop(&mut self, kind: Kind) -> Option<Waiting> {
         let line = &mut self.lines[kind as usize];
         if line.needs_read() {
             return None;
         }
-        Some((line.at_hand.pop_first()?.1, kind))
+        Some(line.at_hand.pop_first()?.1)
     }
 
     pub(super) fn handle_begun(&mut self, kind: Kind, now: Duration) {
@@ -211,7 +214,8 @@ mod tests {
     }
 
     fn begin(lines: &mut KeyLines) -> Option<Message> {
-        let (job, kind) = lines.pop()?;
+        let kind = lines.next_kind();
+        let job = lines.pop(kind)?;
         lines.handle_begun(kind, NOW);
         Some(job.row)
     }

@@ -1,14 +1,16 @@
 //! Which of the waiting jobs is next.
 
+mod order;
+mod share;
 mod pace;
 mod oldest_first;
-mod turn_rows;
-mod key_lines;
 mod by_key;
+mod key_lines;
+mod turn_rows;
 
 pub(crate) use turn_rows::is_turn_row;
 
-pub(super) use by_key::{ByKey, Picked};
-pub(super) use oldest_first::{Extent, Kind, OldestFirst, Share};
+pub(super) use order::{Notice, Order, Page, Read, Times, order_for};
 pub(super) use pace::Pace;
+pub(super) use share::{Kind, Share};
 pub(super) use turn_rows::{Sought, all_turn_rows, only};

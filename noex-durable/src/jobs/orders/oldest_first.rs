@@ -1,7 +1,5 @@
-//! Pure: `OldestFirst`, the jobs of a queue that are due, and which of them is next.
-//!
-//! *Retries* wait in one line, and all other jobs in a second one. A retry goes first, because it
-//! is older. But while other jobs wait, retries take at most half of the places.
+//! Pure: `OldestFirst`, the order of a function without `per`. It keeps the jobs of the last pages
+//! in the two lines of a [`Share`].
 //!
 //! The store sorts both by `due`, so a page can be full of one line. The queue then *looks ahead*
 //! for the other one, from a position that only advances. If it passes a job, that job is still
@@ -11,28 +9,27 @@ use std::collections::VecDeque;
 use std::mem;
 use std::time::Duration;
 
+use super::order::{Notice, Order, Page, Read};
+use super::share::{Kind, Share};
 use crate::backend::StoredTime;
-use crate::backend::auxiliary::{Message, MessageId, NextAttempt};
+use crate::backend::auxiliary::{Message, NextAttempt};
 
 /// How long after its time a new job may become visible.
 const COMMIT_TIME: Duration = Duration::from_secs(10);
 
+/// How many pages are read after a first one to look ahead.
+const EXTRA_PAGES_MAX: usize = 8;
+
 #[derive(Debug)]
-pub(crate) struct OldestFirst {
+pub(super) struct OldestFirst {
     retries: Line,
     others: Line,
     /// No stored retry is due later. `None` if there is none.
     last_retry: Option<NextAttempt>,
     /// The line to look ahead for, and from where.
     ahead: Option<(Kind, NextAttempt)>,
-    /// The line of the last job that has begun.
-    last_begun: Kind,
-}
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Kind {
-    Retry,
-    Other,
+    /// How many more pages may be read for that.
+    pages_left: usize,
 }
 
 #[derive(Debug)]
@@ -45,75 +42,89 @@ struct Line {
     position: NextAttempt,
 }
 
-/// What decides whether a retry may go before other jobs.
-#[derive(Debug, Clone, Copy)]
-pub(crate) struct Share {
-    /// How many of the `places` retries have.
-    pub(crate) taken: usize,
-    pub(crate) places: usize,
-    /// Whether they only get every second beginning. Under a rate, they may never fill their
-    /// places.
-    pub(crate) alternates: bool,
-}
+impl Order for OldestFirst {
+    fn handle_page(&mut self, page: Page) {
+        for line in [&mut self.retries, &mut self.others] {
+            line.rows.clear();
+            line.may_have_rest = false;
+        }
+        for job in page.jobs {
+            let line = self.line(Kind::of_row(&job));
+            line.rows.push_back(job);
+            line.may_have_rest = page.is_full;
+        }
 
-/// The times of a page.
-#[derive(Debug, Clone, Copy)]
-pub(crate) struct Extent {
-    pub(crate) last: NextAttempt,
-    pub(crate) is_full: bool,
-}
-
-impl Kind {
-    pub(crate) const ALL: [Self; 2] = [Self::Retry, Self::Other];
-
-    /// Returns the line that gets a free place. `is_waiting` has an entry for each line.
-    pub(crate) fn next(is_waiting: [bool; 2], last_begun: Self, share: Share) -> Self {
-        let [do_retries_wait, do_others_wait] = is_waiting;
-        let is_their_turn = last_begun == Self::Other;
-        let has_share = match share.places {
-            1 => is_their_turn,
-            places => share.taken < places / 2 && (is_their_turn || !share.alternates),
-        };
-        if do_retries_wait && (has_share || !do_others_wait) {
-            Self::Retry
-        } else {
-            Self::Other
+        self.ahead = None;
+        if page.is_full {
+            let shorter = if self.retries.rows.len() < self.others.rows.len() {
+                Kind::Retry
+            } else {
+                Kind::Other
+            };
+            let from = self.line(shorter).position.max(page.last);
+            self.ahead = Some((shorter, from));
+            self.pages_left = EXTRA_PAGES_MAX;
         }
     }
 
-    /// A job that was interrupted is due since it was stored, and is no retry.
-    pub(crate) fn of(due: NextAttempt, since: StoredTime, failures: u32) -> Self {
-        if failures > 0 && due.time() != since {
-            Self::Retry
-        } else {
-            Self::Other
-        }
+    fn waiting(&self) -> usize {
+        self.retries.rows.len() + self.others.rows.len()
     }
 
-    pub(crate) fn of_row(row: &Message) -> Self {
-        Self::of(row.due, row.since, row.failures)
+    fn pop(&mut self, share: Share) -> Option<Message> {
+        let do_others_wait = !self.others.rows.is_empty() || self.others.may_have_rest;
+        let kind = share.next([!self.retries.rows.is_empty(), do_others_wait]);
+        self.line(kind).rows.pop_front()
+    }
+
+    fn poll_page(&mut self) -> bool {
+        let mut is_exhausted = false;
+        for line in [&mut self.retries, &mut self.others] {
+            is_exhausted |= line.rows.is_empty() && mem::take(&mut line.may_have_rest);
+        }
+        is_exhausted
+    }
+
+    fn poll_read(&mut self, _count: usize, _share: Share, now: StoredTime) -> Option<Read> {
+        let (kind, from) = self.ahead?;
+        let may_exist = kind == Kind::Other || Some(from) <= self.last_retry;
+        if may_exist && from.is_due_by(now) && self.pages_left > 0 {
+            self.pages_left -= 1;
+            return Some(Read::Page(from));
+        }
+        self.ahead = None;
+        None
+    }
+
+    fn handle_notice(&mut self, notice: Notice<'_>) {
+        match notice {
+            Notice::Page(page) => self.handle_ahead(page),
+            Notice::LeftRetries => self.last_retry = Some(NextAttempt::LATEST),
+            Notice::Waits(kind, due) => self.expect(kind, due),
+            Notice::Ranges(_)
+            | Notice::Controls(_)
+            | Notice::Begun(..)
+            | Notice::Spawned(..)
+            | Notice::Ended(..) => {}
+        }
     }
 }
 
 impl OldestFirst {
-    pub(crate) const fn new() -> Self {
+    pub(super) const fn new() -> Self {
         Self {
             retries: Line::new(),
             others: Line::new(),
             last_retry: None,
             ahead: None,
-            last_begun: Kind::Other,
+            pages_left: 0,
         }
     }
 
-    /// Records that an earlier queue has left jobs, which may be retries.
-    pub(crate) const fn expect_any_retry(&mut self) {
-        self.last_retry = Some(NextAttempt::LATEST);
-    }
-
-    /// Records that the queue stores a job that is `due` at this time.
-    pub(crate) fn expect(&mut self, kind: Kind, due: NextAttempt) {
+    /// Lets the next look ahead find a job that is `due` at this time.
+    fn expect(&mut self, kind: Kind, due: NextAttempt) {
         if kind == Kind::Retry {
+            // No other retry is ahead, so the position can jump to this one.
             if self.last_retry < Some(self.retries.position) {
                 self.retries.position = due;
             }
@@ -123,109 +134,35 @@ impl OldestFirst {
         line.position = line.position.min(due);
     }
 
-    /// Takes the due jobs of the first page, the earliest first.
-    pub(crate) fn handle_first_page(&mut self, jobs: Vec<Message>, extent: Extent) {
-        self.clear();
-        for job in jobs {
-            let line = self.line(Kind::of_row(&job));
-            line.rows.push_back(job);
-            line.may_have_rest = extent.is_full;
-        }
-
-        if extent.is_full {
-            let shorter = if self.retries.rows.len() < self.others.rows.len() {
-                Kind::Retry
-            } else {
-                Kind::Other
-            };
-            let from = self.line(shorter).position.max(extent.last);
-            self.ahead = Some((shorter, from));
-        }
-    }
-
-    /// Returns the time from which another page must be read, if any.
-    pub(crate) fn poll_ahead(&self, now: StoredTime) -> Option<NextAttempt> {
-        let (kind, from) = self.ahead?;
-        let may_exist = kind == Kind::Other || Some(from) <= self.last_retry;
-        if may_exist && from.is_due_by(now) {
-            Some(from)
-        } else {
-            None
-        }
-    }
-
-    /// Takes the due jobs of that page, which was read at the time `now`.
-    pub(crate) fn handle_ahead(&mut self, mut jobs: Vec<Message>, extent: Extent, now: StoredTime) {
+    fn handle_ahead(&mut self, page: Page) {
         let Some((kind, from)) = self.ahead.take() else {
             return;
         };
+        let mut jobs = page.jobs;
         jobs.retain(|job| Kind::of_row(job) == kind);
         let line = self.line(kind);
 
         if let Some(first) = jobs.first() {
             line.position = first.due;
-            line.may_have_rest = extent.is_full;
+            line.may_have_rest = page.is_full;
             // Jobs with the same time can be in both pages.
             jobs.retain(|job| line.rows.iter().all(|known| known.id != job.id));
             line.rows.extend(jobs);
-        } else if extent.is_full && extent.last.is_due_by(now) {
+        } else if page.is_full && page.last.is_due_by(page.read_at) {
             // A page can't begin among the rows of one millisecond, so the rest of them is passed.
             let next = NextAttempt::at(from.time() + Duration::from_millis(1));
-            let position = extent.last.max(next);
+            let position = page.last.max(next);
             line.position = position;
             self.ahead = Some((kind, position));
         } else {
+            // The line has no job up to now, except for those whose commit is on its way.
             let margin = match kind {
                 Kind::Retry => Duration::ZERO,
                 Kind::Other => COMMIT_TIME,
             };
-            let passed = now.to_duration().saturating_sub(margin);
+            let passed = page.read_at.to_duration().saturating_sub(margin);
             line.position = NextAttempt::at(StoredTime::floor(passed));
         }
-    }
-
-    /// Returns the job for a free place.
-    pub(crate) fn pop(&mut self, share: Share) -> Option<(Message, Kind)> {
-        let do_others_wait = !self.others.rows.is_empty() || self.others.may_have_rest;
-        let is_waiting = [!self.retries.rows.is_empty(), do_others_wait];
-        let kind = Kind::next(is_waiting, self.last_begun, share);
-        Some((self.line(kind).rows.pop_front()?, kind))
-    }
-
-    pub(crate) const fn handle_begun(&mut self, kind: Kind) {
-        self.last_begun = kind;
-    }
-
-    /// Returns `true`, once, if a line is empty and the store may have more for it.
-    pub(crate) fn poll_exhausted(&mut self) -> bool {
-        let mut is_exhausted = false;
-        for line in [&mut self.retries, &mut self.others] {
-            is_exhausted |= line.rows.is_empty() && mem::take(&mut line.may_have_rest);
-        }
-        is_exhausted
-    }
-
-    pub(crate) fn remove(&mut self, row: &MessageId) {
-        for line in [&mut self.retries, &mut self.others] {
-            line.rows.retain(|job| job.id != *row);
-        }
-    }
-
-    pub(crate) fn clear(&mut self) {
-        self.ahead = None;
-        for line in [&mut self.retries, &mut self.others] {
-            line.rows.clear();
-            line.may_have_rest = false;
-        }
-    }
-
-    /// Returns `true` if the jobs of the last pages have all begun, and no others were due.
-    pub(crate) fn is_drained(&self) -> bool {
-        self.len() == 0 && !self.retries.may_have_rest && !self.others.may_have_rest
-    }
-
-    pub(crate) fn len(&self) -> usize {
-        self.retries.rows.len() + self.others.rows.len()
     }
 
     const fn line(&mut self, kind: Kind) -> &mut Line {

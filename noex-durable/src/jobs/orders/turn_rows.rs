@@ -15,8 +15,8 @@ use bytes::Bytes;
 use noex_core::codec::{decode_value, encode_value};
 use serde::{Deserialize, Serialize};
 
-use super::oldest_first::Kind;
 use super::pace::Pace;
+use super::share::Kind;
 use crate::backend::auxiliary::{Message, MessageId, MessageNumber, NextAttempt};
 use crate::backend::{JobLane, StoredTime};
 use crate::jobs::rows::{Write, write};

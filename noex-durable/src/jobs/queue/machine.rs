@@ -1,634 +1,718 @@
-//! Pure: `Queue`, which decides when the rows of a queue are read, and what is stored for its jobs.
-//! `beginning.rs` decides which of them begin.
+//! Pure: `Queue`, which decides what one queue reads, which jobs begin, and what it stores.
 //!
-//! The shell alternates between reads and commits, so a row of a page can only be outdated by a
-//! change that this still has.
+//! It works in *rounds* of some reads and one commit. These never overlap, so the only changes of
+//! the queue that a read lacks are those in its [`NextCommit`].
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::mem;
-use std::ops::RangeInclusive;
-use std::time::Duration;
 
-use bytes::Bytes;
 use noex_core::Creation;
 use noex_gen_server::durable::{JobId, JobOptions};
 
-use super::page_start::PageStart;
+use super::interface::{Answer, Input, Outcome, Output, Request};
+use super::limits::Limits;
+use super::reads::Reads;
 use super::running::Running;
 use crate::backend::auxiliary::{Message, MessageId, NextAttempt};
-use crate::backend::{JobLane, JobState, Stage, StoredTime, Version};
-use crate::jobs::functions::{Next, Setting};
-use crate::jobs::orders::{ByKey, Extent, Kind, OldestFirst, Pace, is_turn_row};
+use crate::backend::auxiliary_tables::PAGE_ROWS;
+use crate::backend::{JobLane, JobState, Stage, StoredTime};
+use crate::jobs::JobError;
+use crate::jobs::functions::Next;
+use crate::jobs::orders::{Kind, Notice, Order, Page, Read, all_turn_rows, is_turn_row, only};
 use crate::jobs::rows::{
-    Abandoned, Cancellation, Change, Effect, End, JobRow, ReadSteps, Reason, Setback, Step, Write,
-    cancelled_by, is_discarded, is_over, is_purge, is_step_row, purge_all, write,
+    Abandoned, Cancellation, Change, Effect, End, JobRow, NextCommit, Reason, Step, cancelled_by,
+    is_discarded, is_over, is_purge, is_step_row, purge_all, write,
 };
-use crate::jobs::{Failure, JobError, JobKey};
-use crate::messages::{has_reached_a_limit, stored_cause};
-
-/// For how long the rows of a page are used. An operator may have parked them since.
-const PAGE_TIME: Duration = Duration::from_secs(1);
+use crate::messages::has_reached_a_limit;
 
 pub(crate) const DISCARDED: &str = "an operator has discarded it";
 
-/// The values of `due` that a page can have.
-pub(crate) type Times = RangeInclusive<NextAttempt>;
-
-/// How an attempt has ended.
-#[derive(Debug)]
-pub(crate) enum Outcome {
-    /// With this cast for the owner, if any.
-    Done(Option<Bytes>),
-    Failed(Failure),
-    Interrupted,
-}
-
-/// What the shell must do about a page.
-#[derive(Debug, Default)]
-pub(crate) struct Errands {
-    /// The running attempts to interrupt.
-    pub(crate) aborted: Vec<JobId>,
-    /// The other requests to cancel. The shell must look up their jobs.
-    pub(crate) cancellations: Vec<Cancellation>,
-}
-
-#[derive(Debug)]
 pub(crate) struct Queue {
+    setup: Setup,
+    phase: Phase,
+    reads: Reads,
+    limits: Limits,
+    order: Box<dyn Order>,
+    /// The attempts that take a place.
+    running: BTreeMap<JobId, Running>,
+    commit: NextCommit,
+    chores: Chores,
+    is_stopping: bool,
+    /// Whether the last round has stored something, or has read something for the order.
+    is_busy: bool,
+    outputs: VecDeque<Output>,
+}
+
+/// What is known when a queue starts.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Setup {
     pub(crate) options: JobOptions,
+    /// Its number among the queues of its function.
     pub(crate) number: u8,
     pub(crate) node: Creation,
     pub(crate) started: StoredTime,
-    /// The due jobs of the last pages, unless there are `turns`.
-    pub(crate) lines: OldestFirst,
-    pub(crate) turns: Option<ByKey>,
-    page_start: PageStart,
-    read_at: StoredTime,
-    /// When the rows before the filed jobs were read.
-    front_read_at: StoredTime,
-    /// Whether the store may have rows that the last page has not.
-    pub(crate) has_more: bool,
-    /// Whether these may be requests to cancel.
-    pub(crate) may_miss_requests: bool,
-    /// When the first job is due that this queue knows of, and has not in its lines.
-    next_due: Option<StoredTime>,
-    /// When the last job that an operator has retried may begin, and when that was decided.
-    pub(crate) retried_at: StoredTime,
-    pub(crate) paced_at: StoredTime,
-
-    /// What holds for the function, after the controls.
-    pub(crate) setting: Setting,
-    pub(crate) is_suspended: bool,
-    pub(crate) controls_version: Option<Version>,
-    pub(crate) controls_read_at: StoredTime,
-    pub(crate) pace: Pace,
-    /// When the last round has begun, as a time since 1970.
-    pub(crate) round: Duration,
-
-    /// The attempts that take a place. `None` if an operator has taken the row away.
-    pub(crate) running: BTreeMap<JobId, Option<Running>>,
-    /// The next commit, by the row that each change replaces.
-    pub(crate) changes: BTreeMap<MessageId, Effect>,
-    /// The rows of series that go with these changes.
-    step_writes: BTreeMap<MessageId, Vec<Write>>,
-    /// The stored purges.
-    purges: BTreeSet<MessageId>,
-    /// Whether a release with `per` may have left its rows, and the removals of these.
-    needs_sweep: bool,
-    swept: Vec<Write>,
-    pub(crate) is_stopping: bool,
+    /// Whether an earlier queue may have left rows.
+    pub(crate) has_commits: bool,
 }
 
-impl Outcome {
-    pub(crate) fn size(&self) -> usize {
-        match self {
-            Self::Done(Some(cast)) => cast.len(),
-            Self::Done(None) | Self::Failed(_) | Self::Interrupted => 0,
-        }
-    }
+/// The answer that a round waits for. A round skips the phases that it does not need.
+///
+/// ```text
+///   Idle ──► FirstPage ──► Cancelling ──► Purging or Sweeping ──► Placing
+///   ▲  └───► TakingOver ──┐                                          │
+///   │                     ▼                                          ▼
+///   └──────────────── Committing ◄── Isolating (repeats) ◄── Ordering (repeats)
+/// ```
+enum Phase {
+    Idle,
+    TakingOver,
+    FirstPage,
+    /// The page waits for the rows of the jobs that are to be cancelled.
+    Cancelling(Vec<Cancellation>, Page),
+    Purging(MessageId),
+    Sweeping,
+    Placing,
+    /// The order reads what it needs to fill this many places.
+    Ordering(usize),
+    /// The job needs a permit for the first of this many places.
+    Isolating(Box<JobRow>, usize),
+    Committing,
+}
+
+/// The rows that no page has, and that the queue must handle all the same.
+struct Chores {
+    /// Whether an earlier queue may have left running jobs or purges.
+    needs_takeover: bool,
+    /// Whether a release with `per` may have left its turns, heads and tickets.
+    needs_sweep: bool,
+    purges: BTreeSet<MessageId>,
 }
 
 impl Queue {
-    pub(crate) const fn new(
-        options: JobOptions,
-        number: u8,
-        node: Creation,
-        now: StoredTime,
-    ) -> Self {
+    pub(crate) fn new(setup: Setup, order: Box<dyn Order>) -> Self {
         Self {
-            options,
-            number,
-            node,
-            started: now,
-            lines: OldestFirst::new(),
-            turns: None,
-            page_start: PageStart::NEW,
-            read_at: StoredTime::ZERO,
-            front_read_at: StoredTime::ZERO,
-            has_more: true,
-            may_miss_requests: false,
-            next_due: None,
-            retried_at: StoredTime::ZERO,
-            paced_at: StoredTime::ZERO,
-            setting: Setting::new(options.limit, options.rate),
-            is_suspended: false,
-            controls_version: None,
-            controls_read_at: StoredTime::ZERO,
-            pace: Pace(Duration::ZERO),
-            round: Duration::ZERO,
+            setup,
+            phase: Phase::Idle,
+            reads: Reads::NEW,
+            limits: Limits::new(setup.options),
+            chores: Chores {
+                needs_takeover: setup.has_commits,
+                needs_sweep: setup.has_commits && setup.number == 0 && !order.files_jobs(),
+                purges: BTreeSet::new(),
+            },
+            order,
             running: BTreeMap::new(),
-            changes: BTreeMap::new(),
-            step_writes: BTreeMap::new(),
-            purges: BTreeSet::new(),
-            needs_sweep: false,
-            swept: Vec::new(),
+            commit: NextCommit::default(),
             is_stopping: false,
+            is_busy: false,
+            outputs: VecDeque::new(),
         }
     }
 
-    /// Lets the keys take turns, if the function has `per` and this queue counts its jobs.
-    pub(crate) fn open_turns(&mut self, key: JobKey, has_commits: bool) {
-        match self.options.per {
-            _ if self.number != 0 => {}
-            Some(per) if self.options.alias_of.is_none() => {
-                self.turns = Some(ByKey::new(per, key, has_commits));
+    pub(crate) fn handle_input(&mut self, input: Input, now: StoredTime) {
+        debug_assert!(
+            matches!(input, Input::Answer(_)) || !matches!(self.phase, Phase::Committing),
+            "a step that arrives during a commit would be confirmed with it"
+        );
+        match input {
+            Input::WakeUp => self.reads.has_more = true,
+            Input::Stop => self.is_stopping = true,
+            Input::Controls {
+                changed,
+                is_suspended,
+            } => {
+                self.limits.is_suspended = is_suspended;
+                if let Some(controls) = changed {
+                    self.limits.handle_controls(&controls);
+                    self.order.handle_notice(Notice::Controls(&controls));
+                }
             }
-            Some(_) | None => self.needs_sweep = has_commits,
+            Input::Series(id, read) => {
+                if let Some(running) = self.running.get_mut(&id) {
+                    running.handle_read(read);
+                }
+            }
+            Input::Step {
+                id,
+                attempt,
+                step,
+                began,
+            } => self.handle_step(id, attempt, step, began, now),
+            Input::Ended(id, outcome) => self.handle_ended(id, outcome, now),
+            Input::TakenAway(id) => self.handle_taken_away(id),
+            Input::Answer(answer) => self.handle_answer(answer, now),
         }
     }
 
-    /// Takes a purge from an earlier queue, or the row of a job that it has begun.
-    pub(crate) fn handle_left(
-        &mut self,
-        row: Message,
-        is_up: impl Fn(Creation) -> bool,
-        now: StoredTime,
-    ) {
+    /// Begins a round. One is also due after other inputs than answers, so that these share a
+    /// commit, and while the queue [is busy](Self::is_busy).
+    pub(crate) fn handle_timeout(&mut self, now: StoredTime) {
+        debug_assert!(matches!(self.phase, Phase::Idle), "rounds don't overlap");
+        self.is_busy = self.chores.needs_takeover;
+        if self.chores.needs_takeover {
+            self.ask(Request::Left, Phase::TakingOver);
+        } else if self.is_stopping {
+            // This withdraws an open request for a place, which another queue may need.
+            self.ask(Request::Places(0), Phase::Placing);
+        } else {
+            self.read_first_page(now);
+        }
+    }
+
+    pub(crate) fn poll_output(&mut self) -> Option<Output> {
+        self.outputs.pop_front()
+    }
+
+    pub(crate) fn poll_timeout(&self) -> Option<StoredTime> {
+        if self.is_stopping {
+            return None;
+        }
+        let beginning = match self.limits.next_beginning() {
+            Some(time) if self.order.waiting() > 0 => Some(time),
+            Some(_) | None => self.order.poll_timeout(),
+        };
+        beginning.into_iter().chain(self.reads.next_due).min()
+    }
+
+    /// Returns `true` if the next round must follow at once.
+    pub(crate) const fn is_busy(&self) -> bool {
+        self.is_busy
+    }
+
+    pub(crate) const fn is_reading_first_page(&self) -> bool {
+        matches!(self.phase, Phase::FirstPage)
+    }
+
+    /// Returns the job of a running attempt, unless an operator has taken its row away.
+    pub(crate) fn running_job(&self, id: JobId) -> Option<&JobRow> {
+        let running = self.running.get(&id)?;
+        Some(&running.job).filter(|_| !running.is_taken_away)
+    }
+
+    fn ask(&mut self, request: Request, phase: Phase) {
+        self.phase = phase;
+        self.outputs.push_back(Output::Ask(request));
+    }
+
+    /// Ends a phase, and continues the round until it needs the next answer.
+    fn handle_answer(&mut self, answer: Answer, now: StoredTime) {
+        match (mem::replace(&mut self.phase, Phase::Idle), answer) {
+            (
+                Phase::TakingOver,
+                Answer::Left {
+                    rows,
+                    is_last,
+                    is_up,
+                },
+            ) => {
+                self.chores.needs_takeover = !is_last;
+                for row in rows {
+                    self.take_over(row, &is_up, now);
+                }
+                self.store();
+            }
+            // Only the controls were due.
+            (Phase::FirstPage, Answer::Pages(parts)) if parts.is_empty() => self.do_chore(now),
+            (Phase::FirstPage, Answer::Pages(parts)) => self.handle_first_page(parts, now),
+            (Phase::Cancelling(cancellations, mut page), Answer::Ranges(found)) => {
+                let found = found.chunks(Stage::ALL.len());
+                for (cancellation, rows) in cancellations.into_iter().zip(found) {
+                    self.cancel(cancellation, rows.iter().flatten().next(), now);
+                }
+                page.jobs.retain(|row| !self.commit.has(&row.id));
+                self.reads.has_more |= page.is_full;
+                self.order.handle_page(page);
+                self.do_chore(now);
+            }
+            (Phase::Purging(purge), Answer::Purged { rows, is_last }) => {
+                let removals = rows.into_iter().map(|row| (row.id, None));
+                self.commit.steps_of(&purge).extend(removals);
+                if is_last {
+                    self.chores.purges.remove(&purge);
+                    self.commit.change(purge, Effect::Remove);
+                } else {
+                    self.commit.change(purge, Effect::Stay);
+                }
+                self.take_places(now);
+            }
+            (Phase::Sweeping, Answer::Ranges(found)) => {
+                let rows = found.concat();
+                self.chores.needs_sweep = !rows.is_empty();
+                self.commit
+                    .order_writes
+                    .extend(rows.into_iter().map(|row| (row.id, None)));
+                self.take_places(now);
+            }
+            (Phase::Placing, Answer::Places(_)) if self.is_stopping => self.begin_jobs(0, now),
+            (Phase::Placing, Answer::Places(count)) => self.read_for_order(count, now),
+            (Phase::Ordering(count), Answer::Pages(parts)) => {
+                let page = self.page_of(parts, now);
+                self.order.handle_notice(Notice::Page(page));
+                self.read_for_order(count, now);
+            }
+            (Phase::Ordering(count), Answer::Ranges(found)) => {
+                self.order.handle_notice(Notice::Ranges(found));
+                self.read_for_order(count, now);
+            }
+            (Phase::Isolating(job, count), Answer::Permit(true)) => {
+                self.begin(*job, now);
+                self.begin_jobs(count - 1, now);
+            }
+            (Phase::Isolating(job, count), Answer::Permit(false)) => {
+                self.commit
+                    .change(job.row_id(), Effect::put_back(job.postponed(now)));
+                self.begin_jobs(count, now);
+            }
+            (Phase::Committing, Answer::Commit { stored, dropped }) => {
+                self.handle_committed(stored, &dropped, now);
+            }
+            _ => unreachable!("the shell answers the last request"),
+        }
+    }
+
+    /// Handles a row that an earlier queue has left.
+    fn take_over(&mut self, row: Message, is_up: &dyn Fn(Creation) -> bool, now: StoredTime) {
         if is_purge(&row.id) {
-            self.purges.insert(row.id);
+            self.chores.purges.insert(row.id);
             return;
         }
         if row.job_state() != Some(JobState::Running) {
-            return self.lines.expect_any_retry();
+            return self.order.handle_notice(Notice::LeftRetries);
         }
-        let Some(job) = self.decode(row) else { return };
+        let Some(job) = self.commit.decode_or_park(&row) else {
+            return;
+        };
 
-        let old = job.row_id();
+        // A node that is still up has only lost its lease.
         let (setback, reason) = if job.data.node.map(Creation::from_bits).is_some_and(is_up) {
-            job.evicted(&self.options, now)
+            job.evicted(&self.setup.options, now)
         } else {
-            (job.crashed(&self.options, now), Reason::Crash)
+            (job.crashed(&self.setup.options, now), Reason::Crash)
         };
-        self.set_back(old, setback, reason, now);
+        self.commit.set_back(row.id, setback, reason, now);
     }
 
-    pub(crate) const fn handle_wake_up(&mut self) {
-        self.has_more = true;
-    }
-
-    /// From now on, no job begins, and no failure counts.
-    pub(crate) const fn handle_stop(&mut self) {
-        self.is_stopping = true;
-    }
-
-    /// Returns `true` if a page must be read now.
-    pub(crate) fn poll_read(&mut self, now: StoredTime) -> bool {
-        let is_stale = now.abs_diff(self.read_at) >= PAGE_TIME;
-        if is_stale && self.lines.len() > 0 {
-            self.lines.clear();
-            self.has_more = true;
-        }
-        if self.lines.poll_exhausted() {
-            self.has_more = true;
-        }
-        if self.next_due.take_if(|due| *due <= now).is_some() {
-            self.has_more = true;
-        }
-        // Without room, a read can only find rows that end or are filed.
-        let is_useful =
-            self.room() > 0 || is_stale || self.options.is_abortable || self.turns.is_some();
-        self.has_more && is_useful && !self.is_stopping
-    }
-
-    /// Returns the time by which [`poll_read`](Self::poll_read) must be called again.
-    pub(crate) fn poll_timeout(&self) -> Option<StoredTime> {
-        let times = self.next_due.into_iter().chain(self.next_beginning());
-        times.min().filter(|_| !self.is_stopping)
-    }
-
-    /// Records that a read begins. Later wake-ups cause another one. Returns the times of the first
-    /// page, and perhaps those of a *front* that goes before it.
-    pub(crate) fn handle_read_begun(&mut self, now: StoredTime) -> (Times, Option<Times>) {
-        self.has_more = false;
-        self.read_at = now;
-        let start = self.page_start.begin(now);
-        let Some(turns) = &self.turns else {
-            return (start..=NextAttempt::LATEST, None);
+    fn read_first_page(&mut self, now: StoredTime) {
+        self.reads.has_more |= self.order.poll_page();
+        let has_jobs = self.order.waiting() > 0;
+        // Without room, a read can only find attempts to abort, and rows that end or are filed.
+        let is_urgent =
+            self.limits.room() > 0 || self.setup.options.is_abortable || self.order.files_jobs();
+        let parts = match self.reads.poll_page(has_jobs, is_urgent, now) {
+            Some(start) => self.order.page_parts(start, now),
+            None => Vec::new(),
         };
-        let last_filed = *NextAttempt::FILED.end();
-        let page =
-            start.max(NextAttempt::from_stored(last_filed.to_stored() + 1))..=NextAttempt::LATEST;
-        if now.abs_diff(self.front_read_at) < PAGE_TIME {
-            return (page, None);
-        }
 
-        // The front has what operators have retried, and the filed jobs that are too old or that
-        // no ticket leads to.
-        self.front_read_at = now;
-        let patience = self.options.give_up_after.unwrap_or(Duration::MAX);
-        let since = now.to_duration().saturating_sub(patience);
-        let too_old = StoredTime::floor(since.saturating_sub(Duration::from_secs(1)));
-        let end = if turns.may_have_jobs() || start > last_filed {
-            NextAttempt::filed(too_old)
+        // An idle queue reads no controls.
+        let with_controls = (has_jobs || !parts.is_empty()) && self.reads.poll_controls(now);
+        if with_controls || !parts.is_empty() {
+            self.ask(
+                Request::Pages {
+                    parts,
+                    with_controls,
+                },
+                Phase::FirstPage,
+            );
         } else {
-            last_filed
-        };
-        (page, Some(NextAttempt::EARLIEST..=end))
+            self.do_chore(now);
+        }
     }
 
-    /// Takes the front, and returns its rows for the first page.
-    pub(crate) fn handle_front(&mut self, mut rows: Vec<Message>) -> Vec<Message> {
-        rows.retain(|row| !row.due.is_at_once());
-        if has_reached_a_limit(&rows) {
-            self.front_read_at = StoredTime::ZERO;
-        }
-        rows
-    }
-
-    /// Takes the first page.
-    pub(crate) fn handle_page(&mut self, rows: Vec<Message>, now: StoredTime) -> Errands {
-        let (requests, timed): (Vec<_>, Vec<_>) =
-            rows.into_iter().partition(|row| row.due.is_at_once());
-        let has_all_requests = !has_reached_a_limit(&requests);
-
-        let mut errands = Errands::default();
-        for row in requests {
-            match cancelled_by(&row) {
-                // The request stays until the job has ended, so that no crash loses it.
-                Some(id) if self.is_aborted(id, &row.id.lane) => errands.aborted.push(id),
-                Some(id) => errands.cancellations.push(Cancellation::new(id, row)),
-                None => self.change(row.id, Effect::Remove),
-            }
-        }
-
-        let extent = extent_of(&timed);
-        let first = timed.iter().map(|row| row.due).min();
-        self.page_start.end(first, self.read_at, now);
-        let mut jobs = Vec::new();
-        for row in timed {
-            if row.id.is_job() {
-                jobs.push(row);
-            } else if is_step_row(&row.id) || is_turn_row(&row.id) {
-                // The tools of release 0.1.2 take it for a timer, and can make it due.
-                let old = row.id.clone();
-                self.writes_of(&old)
-                    .push(write(row.id, row.data, row.since));
-                self.change(old, Effect::Stay);
-            } else if let Some(id) = cancelled_by(&row) {
-                // An operator has retried the request.
-                errands.cancellations.push(Cancellation::new(id, row));
-            } else {
-                self.change(row.id, Effect::Remove);
-            }
-        }
-
-        let due = self.due_jobs(jobs, extent, now);
-        if self.turns.is_some() {
-            self.has_more |= extent.is_full && !due.is_empty();
-            self.handle_arrivals(due, now);
-        } else {
-            self.lines.handle_first_page(due, extent);
+    fn handle_first_page(&mut self, mut parts: Vec<Vec<Message>>, now: StoredTime) {
+        // Each part has the same requests to cancel, besides its rows with a time.
+        let requests = Vec::from_iter(parts[0].extract_if(.., |row| row.due.is_at_once()));
+        let timed = parts.iter().flatten().filter(|row| !row.due.is_at_once());
+        let mut cancellations = Vec::new();
+        for row in requests.iter().chain(timed) {
+            cancellations.extend(self.cancellation_in(row));
         }
 
         // No job begins before all requests are known.
-        self.may_miss_requests = !has_all_requests && !errands.cancellations.is_empty();
-        if self.may_miss_requests {
-            self.has_more = true;
-            self.lines.clear();
+        self.reads.may_miss_requests = has_reached_a_limit(&requests) && !cancellations.is_empty();
+        self.reads.has_more |= self.reads.may_miss_requests;
+
+        let page = self.page_of(parts, now);
+        self.reads.start.end(page.first, page.read_at, now);
+        if cancellations.is_empty() {
+            self.order.handle_page(page);
+            return self.do_chore(now);
         }
-        errands
+        let places = cancellations.iter().flat_map(|one| &one.places);
+        let ranges = places.map(|id| only(&id.lane)).collect();
+        self.ask(
+            Request::Ranges(ranges),
+            Phase::Cancelling(cancellations, page),
+        );
     }
 
-    /// See [`OldestFirst::poll_ahead`].
-    pub(crate) fn poll_ahead(&self) -> Option<NextAttempt> {
-        self.lines.poll_ahead(self.read_at)
+    /// Returns a request to cancel whose job must be looked up. Handles any other row except a job.
+    fn cancellation_in(&mut self, row: &Message) -> Option<Cancellation> {
+        if row.id.is_job() {
+            return None;
+        }
+        if is_step_row(&row.id) || is_turn_row(&row.id) {
+            // The tools of release 0.1.2 take it for a timer, and can make it due.
+            let never_due = write(row.id.clone(), row.data.clone(), row.since);
+            self.commit.steps_of(&row.id).push(never_due);
+            self.commit.change(row.id.clone(), Effect::Stay);
+            return None;
+        }
+        let Some(id) = cancelled_by(row) else {
+            self.commit.change(row.id.clone(), Effect::Remove);
+            return None;
+        };
+
+        let is_running = self
+            .running_job(id)
+            .is_some_and(|job| job.owner == row.id.lane);
+        if is_running && self.setup.options.is_abortable {
+            // The request stays until the job has ended, so that no crash loses it.
+            self.outputs.push_back(Output::Interrupt(id));
+            return None;
+        }
+        Some(Cancellation::new(id, row.clone()))
     }
 
-    /// Takes the page from that time on.
-    pub(crate) fn handle_ahead(&mut self, mut rows: Vec<Message>) {
-        rows.retain(|row| !row.due.is_at_once());
-        let extent = extent_of(&rows);
-        rows.retain(|row| row.id.is_job());
-        let due = self.due_jobs(rows, extent, self.read_at);
-        self.lines.handle_ahead(due, extent, self.read_at);
-    }
-
-    /// Takes the row of a job that is to be cancelled, if the store has one.
-    pub(crate) fn handle_found(
-        &mut self,
-        cancellation: Cancellation,
-        row: Option<Message>,
-        now: StoredTime,
-    ) {
+    /// Handles a request to cancel, with the `row` of its job if this queue has one.
+    fn cancel(&mut self, cancellation: Cancellation, row: Option<&Message>, now: StoredTime) {
         let Cancellation { request, id, .. } = cancellation;
         let Some(row) = row else {
             let old = request.id.clone();
             return match self.forwards_to(id) {
-                Some(function) => self.change(old, Effect::Forward(request, function)),
-                None => self.change(old, Effect::Remove),
+                Some(function) => self.commit.change(old, Effect::Forward(request, function)),
+                None => self.commit.change(old, Effect::Remove),
             };
         };
 
-        let (job, row) = (Abandoned::without_arguments(&row), row.id);
-        let has_begun = JobLane::parse(&row.lane).is_some_and(|lane| lane.stage != Stage::New);
-        if has_begun && !self.options.is_abortable {
-            return self.change(request.id, Effect::Refuse(id));
+        let has_begun = JobLane::parse(&row.id.lane).is_some_and(|lane| lane.stage != Stage::New);
+        if has_begun && !self.setup.options.is_abortable {
+            return self.commit.change(request.id, Effect::Refuse(id));
         }
-        if self.changes.contains_key(&row) {
-            // The job has just ended, or gets another row.
-            self.has_more = true;
+        if self.commit.has(&row.id) {
+            // The job has just ended, or gets another row. The next round finds the request again.
+            self.reads.has_more = true;
             return;
         }
 
-        self.lines.remove(&row);
         if has_begun {
-            self.writes_of(&row).push(purge_all(id, now));
+            self.commit.steps_of(&row.id).push(purge_all(id, now));
         }
-        self.change(row, Effect::Abandon(job, JobError::Cancelled));
-        self.change(request.id, Effect::Remove);
+        let effect = Effect::Abandon(Abandoned::without_arguments(row), JobError::Cancelled);
+        self.commit.change(row.id.clone(), effect);
+        self.commit.change(request.id, Effect::Remove);
     }
 
-    /// Returns an unfinished purge. The shell must list the next rows to remove.
-    pub(crate) fn poll_purge(&self) -> Option<MessageId> {
-        self.purges.first().filter(|_| !self.is_stopping).cloned()
+    /// Returns the page for the order, and handles the jobs that need no place.
+    fn page_of(&mut self, parts: Vec<Vec<Message>>, now: StoredTime) -> Page {
+        let mut rows = Vec::from_iter(parts.into_iter().flatten());
+        rows.retain(|row| !row.due.is_at_once());
+        rows.sort_by(|one, other| (one.due, &one.id).cmp(&(other.due, &other.id)));
+        let mut page = Page {
+            first: rows.first().map_or(NextAttempt::LATEST, |row| row.due),
+            last: rows.last().map_or(NextAttempt::EARLIEST, |row| row.due),
+            is_full: has_reached_a_limit(&rows),
+            read_at: self.reads.page_at,
+            jobs: rows,
+        };
+
+        let changes = self.commit.effects.len();
+        page.jobs.retain(|row| self.screen(row, now));
+        // The rows that this has changed make room in the next page.
+        self.reads.has_more |= page.is_full && self.commit.effects.len() > changes;
+        page
     }
 
-    /// Takes these rows.
-    pub(crate) fn handle_purged(&mut self, purge: MessageId, rows: Vec<Message>, is_last: bool) {
-        let removals = rows.into_iter().map(|row| (row.id, None));
-        self.writes_of(&purge).extend(removals);
-        if is_last {
-            self.purges.remove(&purge);
+    /// Returns `true` for a job that only waits for a place. Handles any other job.
+    fn screen(&mut self, row: &Message, now: StoredTime) -> bool {
+        let Some(lane) = JobLane::parse(&row.id.lane) else {
+            return false;
+        };
+        // An operator has retried it, and its last attempt has not ended yet.
+        if self.running.contains_key(&lane.id) || self.commit.has(&row.id) {
+            return false;
         }
-        self.change(
-            purge,
-            if is_last {
-                Effect::Remove
-            } else {
-                Effect::Stay
+
+        let Setup {
+            options, started, ..
+        } = &self.setup;
+        if is_discarded(row) {
+            let job = Abandoned::without_arguments(row);
+            self.commit.steps_of(&row.id).push(purge_all(job.id, now));
+            let effect = match options.give_up_after {
+                Some(_) => Effect::Abandon(job, JobError::GaveUp(DISCARDED.into())),
+                None => Effect::Remove,
+            };
+            self.commit.change(row.id.clone(), effect);
+        } else if lane.stage != Stage::New && !row.due.is_due_by(now) {
+            // A new job is never early, because the clock of its owner may be ahead.
+            self.reads.expect(row.due);
+        } else if is_over(row.since, options, now)
+            && let Ok(job) = JobRow::decode(row)
+            && let Some(setback) = job.obstacle(options, *started, now)
+        {
+            self.commit
+                .set_back(row.id.clone(), setback, Reason::Failure, now);
+        } else if self.order.files_jobs() && row.job_state() == Some(JobState::Retried) {
+            // Only `due` says that an operator has retried it, and filing would overwrite that.
+            if let Some(job) = self.commit.decode_or_park(row) {
+                let due = NextAttempt::at(self.limits.pace_retried(now).unwrap_or(now));
+                self.commit
+                    .change(row.id.clone(), Effect::put_back(job.again_at(due)));
+            }
+        } else {
+            return true;
+        }
+        false
+    }
+
+    /// Reads at most one page of rows that are no longer needed.
+    fn do_chore(&mut self, now: StoredTime) {
+        if let Some(purge) = self.chores.purges.first().cloned() {
+            self.ask(Request::Purged(purge.clone()), Phase::Purging(purge));
+        } else if self.chores.needs_sweep && !self.reads.has_more && self.order.waiting() == 0 {
+            // No filed job is left, so the next release with `per` needs none of these rows.
+            self.ask(
+                Request::Ranges(vec![(all_turn_rows(), PAGE_ROWS)]),
+                Phase::Sweeping,
+            );
+        } else {
+            self.take_places(now);
+        }
+    }
+
+    fn take_places(&mut self, now: StoredTime) {
+        let mut wanted = self.limits.begin_round(self.order.waiting(), now);
+        if self.reads.may_miss_requests {
+            wanted = 0;
+        }
+        self.ask(Request::Places(wanted), Phase::Placing);
+    }
+
+    fn read_for_order(&mut self, count: usize, now: StoredTime) {
+        let request = match self
+            .order
+            .poll_read(count, self.limits.share(), self.limits.round)
+        {
+            Some(Read::Page(from)) => Request::Pages {
+                parts: vec![from..=NextAttempt::LATEST],
+                with_controls: false,
             },
-        );
+            Some(Read::Ranges(ranges)) => Request::Ranges(ranges),
+            None => return self.begin_jobs(count, now),
+        };
+        // The answer may show that the order needs other rows, or more places.
+        self.is_busy = true;
+        self.ask(request, Phase::Ordering(count));
     }
 
-    /// Returns `true` if the shell must list the rows that `per` has left. No filed job needs them.
-    pub(crate) fn poll_sweep(&self) -> bool {
-        self.needs_sweep && !self.has_more && self.lines.is_drained() && !self.is_stopping
+    /// Fills up to `count` places, and ends the round.
+    fn begin_jobs(&mut self, mut count: usize, now: StoredTime) {
+        while count > 0
+            && let Some(row) = self.order.pop(self.limits.share())
+        {
+            let Some(job) = self.clear_to_begin(row, now) else {
+                continue;
+            };
+            if let Some(isolation) = job.isolation() {
+                let request = Request::Permit(job.id, isolation);
+                return self.ask(request, Phase::Isolating(Box::new(job), count));
+            }
+            self.begin(job, now);
+            count -= 1;
+        }
+        self.order.end_round(&mut self.commit);
+        self.store();
     }
 
-    /// Takes the first of these rows.
-    pub(crate) fn handle_swept(&mut self, rows: Vec<Message>) {
-        self.needs_sweep = !rows.is_empty();
-        self.swept = rows.into_iter().map(|row| (row.id, None)).collect();
+    /// Returns the job if it can begin. Otherwise stores what happens instead.
+    fn clear_to_begin(&mut self, mut row: Message, now: StoredTime) -> Option<JobRow> {
+        // The order has read it by itself, and it ends in this round.
+        if self.commit.has(&row.id) {
+            return None;
+        }
+        let job = self.commit.decode_or_park(&row)?;
+
+        // A series can't leave its queue, and nor can a ticket.
+        if let Some(function) = self.forwards_to(job.id)
+            && job.series().is_none()
+        {
+            if row.due.is_filed() {
+                row.due = NextAttempt::at(row.since);
+            }
+            self.commit
+                .change(row.id.clone(), Effect::Forward(row, function));
+        } else if self.running.contains_key(&job.id) {
+            // Two rows can have one derived id. A page leaves this one out until the attempt has
+            // ended.
+            self.commit.put(row);
+        } else if let Some(setback) = job.obstacle(&self.setup.options, self.setup.started, now) {
+            self.commit.set_back(row.id, setback, Reason::Failure, now);
+        } else if row.job_state() == Some(JobState::Retried)
+            && let Some(time) = self.limits.pace_retried(now)
+        {
+            self.commit.change(
+                row.id,
+                Effect::put_back(job.again_at(NextAttempt::at(time))),
+            );
+        } else {
+            return Some(job);
+        }
+        None
     }
 
-    /// Takes the series that an attempt has read.
-    pub(crate) fn handle_series(&mut self, id: JobId, read: ReadSteps) {
-        if let Some(Some(running)) = self.running.get_mut(&id) {
-            running.handle_read(read);
+    fn begin(&mut self, job: JobRow, now: StoredTime) {
+        let kind = Kind::of(job.due, job.since, job.failures);
+        self.limits.handle_begun(kind);
+        self.order.handle_notice(Notice::Begun(job.id, kind));
+
+        let old = job.row_id();
+        let job = job.begun(&self.setup.options, self.setup.node, now);
+        self.running.insert(job.id, Running::new(job.clone(), kind));
+        self.commit.change(old, Effect::Begin(job));
+    }
+
+    /// Asks for the commit, unless it is empty.
+    fn store(&mut self) {
+        let changes = self.commit.take_changes();
+        let order_writes = mem::take(&mut self.commit.order_writes);
+        if changes.is_empty() && order_writes.is_empty() {
+            return;
+        }
+
+        // No wake-up follows the queue's own rows.
+        for change in &changes {
+            if let Effect::Keep { job, .. } = &change.effect
+                && !job.due.is_parked()
+            {
+                let kind = Kind::of(job.due, job.since, job.failures);
+                self.order.handle_notice(Notice::Waits(kind, job.due));
+                self.reads.expect(job.due);
+            }
+            if let Effect::Put(row) = &change.effect
+                && !row.due.is_filed()
+            {
+                self.reads.start.expect(row.due);
+                self.reads.has_more = true;
+            }
+            let written = change.steps.iter().map(|(id, _)| id);
+            self.chores
+                .purges
+                .extend(written.filter(|id| is_purge(id)).cloned());
+        }
+        self.is_busy = true;
+        self.ask(Request::Commit(changes, order_writes), Phase::Committing);
+    }
+
+    fn handle_committed(&mut self, stored: Vec<Change>, dropped: &[Change], now: StoredTime) {
+        for change in dropped {
+            if let Effect::Begin(job) = &change.effect {
+                self.free_place(job.id);
+            } else if let Some(id) = change.attempt() {
+                self.handle_taken_away(id);
+            }
+        }
+
+        // A step returns only after its commit, so that a finished one never runs again.
+        self.outputs.push_back(Output::ConfirmSteps);
+
+        // An attempt begins only now that it is stored as running, so that a crash is counted.
+        for change in stored {
+            if let Effect::Begin(job) = change.effect {
+                debug_assert_eq!(job.stage, Stage::Running, "an attempt is stored as running");
+                debug_assert_eq!(job.due, NextAttempt::RUNNING, "a running row is never due");
+                self.limits.handle_spawned(now);
+                self.order.handle_notice(Notice::Spawned(job.id, now));
+                self.outputs.push_back(Output::Spawn(job));
+            }
         }
     }
 
-    /// Adds a step to the next commit. Returns `false` if its attempt is over.
-    pub(crate) fn handle_step(
+    fn handle_step(
         &mut self,
         id: JobId,
         attempt: u32,
         step: Step,
-        (began, now): (StoredTime, StoredTime),
-    ) -> bool {
-        let Some(Some(running)) = self.running.get_mut(&id) else {
-            return false;
+        began: StoredTime,
+        now: StoredTime,
+    ) {
+        let running = match self.running.get_mut(&id) {
+            Some(running) if running.job.data.attempt == attempt && !running.is_taken_away => {
+                running
+            }
+            Some(_) | None => return self.outputs.push_back(Output::RefuseSteps(id, attempt)),
         };
-        if running.job.data.attempt != attempt {
-            return false;
-        }
 
         running.job.data.trail.add_step(&step.0, began, now);
         let row = running.job.row_id();
-        let writes = self.step_writes.entry(row.clone()).or_default();
-        if running.add_step(step, now, writes) {
-            self.changes
-                .insert(row, Effect::Advance(running.job.clone()));
-        } else {
-            self.changes.entry(row).or_insert(Effect::Stay);
+        if running.add_step(step, now, self.commit.steps_of(&row)) {
+            self.commit
+                .change(row, Effect::Advance(running.job.clone()));
+        } else if !self.commit.has(&row) {
+            self.commit.change(row, Effect::Stay);
         }
-        true
     }
 
-    pub(crate) fn handle_ended(&mut self, id: JobId, outcome: Outcome, now: StoredTime) {
-        let Some(mut running) = self.remove_running(id) else {
+    fn handle_ended(&mut self, id: JobId, outcome: Outcome, now: StoredTime) {
+        let Some(mut running) = self.free_place(id) else {
             return;
         };
+        if running.is_taken_away {
+            return;
+        }
         let old = running.job.row_id();
-        let writes = self.step_writes.entry(old.clone()).or_default();
+        let writes = self.commit.steps_of(&old);
 
         match outcome {
             Outcome::Done(cast) => {
                 running.job.end_attempt(End::Done, now);
                 let effect = Effect::Finish(running.finish(now, writes), cast);
-                self.change(old, effect);
+                self.commit.change(old, effect);
             }
             // What it calls may have stopped with this node.
             Outcome::Failed(failure) if !self.is_stopping || failure.next == Next::End => {
                 let job = running.pause(now, writes);
-                let setback = job.failed(&failure, &self.options, now);
-                self.set_back(old.clone(), setback, Reason::Failure, now);
-                if let Some(Effect::Abandon(job, _)) = self.changes.get_mut(&old) {
+                let setback = job.failed(&failure, &self.setup.options, now);
+                self.commit
+                    .set_back(old.clone(), setback, Reason::Failure, now);
+                if let Some(Effect::Abandon(job, _)) = self.commit.effects.get_mut(&old) {
                     job.has_just_failed = true;
                 }
             }
             Outcome::Failed(_) | Outcome::Interrupted => {
                 running.job.end_attempt(End::Interrupted, now);
                 let effect = Effect::put_back(running.pause(now, writes).interrupted());
-                self.change(old, effect);
+                self.commit.change(old, effect);
             }
         }
     }
 
-    /// Records that an operator has parked or removed the row of an attempt. It keeps its place until
-    /// it has ended.
-    pub(crate) fn handle_taken_away(&mut self, id: JobId) {
-        if let Some(running) = self.running.get_mut(&id)
-            && let Some(running) = running.take()
-        {
-            let row = running.job.row_id();
-            self.changes.remove(&row);
-            self.step_writes.remove(&row);
+    /// The attempt stores nothing more, but keeps its place until it has ended.
+    fn handle_taken_away(&mut self, id: JobId) {
+        if let Some(running) = self.running.get_mut(&id) {
+            running.is_taken_away = true;
+            self.commit.forget(&running.job.row_id());
+            self.outputs.push_back(Output::Interrupt(id));
         }
     }
 
-    /// Records that a change is not stored, because its row is gone.
-    pub(crate) fn handle_dropped(&mut self, change: &Change) {
-        if let Effect::Begin(job) = &change.effect {
-            self.remove_running(job.id);
-        } else if let Some(id) = change.attempt() {
-            self.handle_taken_away(id);
+    fn free_place(&mut self, id: JobId) -> Option<Running> {
+        let running = self.running.remove(&id)?;
+        self.limits.handle_ended(running.kind);
+        self.order.handle_notice(Notice::Ended(id, running.kind));
+        Some(running)
+    }
+
+    /// Only the first queue of a function counts its limits. If the job must move to that queue,
+    /// returns the name of the function.
+    fn forwards_to(&self, id: JobId) -> Option<&'static str> {
+        let options = &self.setup.options;
+        match options.alias_of {
+            _ if !options.has_one_queue() => None,
+            // The releases of a deployment can disagree about the name. So a job moves only once.
+            Some(function) if id.may_be_of(options) => Some(function),
+            _ if self.setup.number != 0 => Some(options.name),
+            _ => None,
         }
-    }
-
-    pub(crate) fn take_changes(&mut self) -> Vec<Change> {
-        let mut changes = Vec::new();
-        for (old, effect) in mem::take(&mut self.changes) {
-            if let Effect::Begin(job) | Effect::Advance(job) = &effect {
-                debug_assert_eq!(job.stage, Stage::Running, "an attempt is stored as running");
-                debug_assert_eq!(job.due, NextAttempt::RUNNING, "a running row is never due");
-            }
-            if let Effect::Keep { job, .. } = &effect
-                && !job.due.is_parked()
-            {
-                self.expect(job.due);
-                self.lines
-                    .expect(Kind::of(job.due, job.since, job.failures), job.due);
-            }
-            if let Effect::Put(row) = &effect
-                && !row.due.is_filed()
-            {
-                self.page_start.expect(row.due);
-            }
-            let steps = self.step_writes.remove(&old).unwrap_or_default();
-            let written = steps.iter().map(|(id, _)| id);
-            self.purges
-                .extend(written.filter(|id| is_purge(id)).cloned());
-            changes.push(Change { old, effect, steps });
-        }
-        debug_assert!(self.step_writes.is_empty(), "steps go with a change");
-        changes
-    }
-
-    /// Returns the turns, heads and tickets that go with these changes.
-    pub(crate) fn take_turn_writes(&mut self) -> Vec<Write> {
-        match &mut self.turns {
-            Some(turns) => turns.take_writes(),
-            None => mem::take(&mut self.swept),
-        }
-    }
-
-    /// Returns the row of a running attempt.
-    pub(crate) fn row_of(&self, id: JobId) -> Option<MessageId> {
-        Some(self.running.get(&id)?.as_ref()?.job.row_id())
-    }
-
-    /// Returns the size of the row of a running attempt.
-    pub(crate) fn size_of(&self, id: JobId) -> usize {
-        let running = self.running.get(&id).and_then(Option::as_ref);
-        running.map_or(0, |running| running.job.size())
-    }
-
-    fn remove_running(&mut self, id: JobId) -> Option<Running> {
-        if let Some(turns) = &mut self.turns {
-            turns.handle_ended(id);
-        }
-        self.running.remove(&id)?
-    }
-
-    fn is_aborted(&self, id: JobId, owner: &[u8]) -> bool {
-        let running = self.running.get(&id).and_then(Option::as_ref);
-        self.options.is_abortable && running.is_some_and(|running| running.job.owner == owner)
-    }
-
-    /// Returns those of the `jobs` that wait for a place, the earliest first. Ends those that need
-    /// none.
-    fn due_jobs(&mut self, jobs: Vec<Message>, extent: Extent, now: StoredTime) -> Vec<Message> {
-        let changes = self.changes.len();
-        let mut due = Vec::new();
-        for row in jobs {
-            let lane = JobLane::parse(&row.id.lane).expect("it is a job");
-            // An operator has retried it, and its last attempt has not ended yet.
-            if self.running.contains_key(&lane.id) || self.changes.contains_key(&row.id) {
-                continue;
-            }
-
-            if is_discarded(&row) {
-                let job = Abandoned::without_arguments(&row);
-                self.writes_of(&row.id).push(purge_all(job.id, now));
-                let effect = match self.options.give_up_after {
-                    Some(_) => Effect::Abandon(job, JobError::GaveUp(DISCARDED.into())),
-                    None => Effect::Remove,
-                };
-                self.change(row.id, effect);
-            } else if lane.stage != Stage::New && !row.due.is_due_by(now) {
-                // A new job is never early, because the clock of its owner may be ahead.
-                self.expect(row.due);
-            } else if is_over(row.since, &self.options, now)
-                && let Ok(job) = JobRow::decode(&row)
-                && let Some(setback) = job.obstacle(&self.options, self.started, now)
-            {
-                self.set_back(row.id, setback, Reason::Failure, now);
-            } else {
-                due.push(row);
-            }
-        }
-
-        self.has_more |= extent.is_full && self.changes.len() > changes;
-        due.sort_by(|one, other| (one.due, &one.id).cmp(&(other.due, &other.id)));
-        due
-    }
-
-    /// Parks a row that is damaged.
-    pub(crate) fn decode(&mut self, row: Message) -> Option<JobRow> {
-        let cause = match JobRow::decode(&row) {
-            Ok(job) => return Some(job),
-            Err(cause) => cause,
-        };
-        let parked = Message {
-            due: NextAttempt::PARKED,
-            failures: row.failures.max(1),
-            error: Some(stored_cause(&cause)),
-            ..row
-        };
-        self.change(parked.id.clone(), Effect::Park(parked));
-        None
-    }
-
-    pub(crate) fn set_back(
-        &mut self,
-        old: MessageId,
-        setback: Setback,
-        reason: Reason,
-        now: StoredTime,
-    ) {
-        let effect = match setback {
-            Setback::Kept(job) => Effect::Keep { job, reason },
-            Setback::GaveUp(job) => {
-                if let Some(series) = job.series() {
-                    self.writes_of(&old).push(series.purge(now));
-                }
-                let cause = job.error.as_deref().unwrap_or_default().into();
-                Effect::Abandon(job.into(), JobError::GaveUp(cause))
-            }
-        };
-        self.change(old, effect);
-    }
-
-    fn expect(&mut self, due: NextAttempt) {
-        self.page_start.expect(due);
-        self.next_due = Some(due.time().min(self.next_due.unwrap_or_else(|| due.time())));
-    }
-
-    fn writes_of(&mut self, old: &MessageId) -> &mut Vec<Write> {
-        self.step_writes.entry(old.clone()).or_default()
-    }
-
-    pub(crate) fn change(&mut self, old: MessageId, effect: Effect) {
-        self.changes.insert(old, effect);
-    }
-}
-
-/// Returns the extent of the rows of a page that wait for a time.
-fn extent_of(rows: &[Message]) -> Extent {
-    let times = rows.iter().map(|row| row.due);
-    Extent {
-        last: times.max().unwrap_or(NextAttempt::EARLIEST),
-        is_full: has_reached_a_limit(rows),
     }
 }
 

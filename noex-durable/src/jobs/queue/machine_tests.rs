@@ -1,10 +1,14 @@
 //! Tests of `Queue`.
 
+use std::time::Duration;
+
+use bytes::Bytes;
+
 use super::*;
 use crate::backend::auxiliary::ReceiverSlot;
-use crate::jobs::request_to_cancel;
-use crate::jobs::rows::rows_of;
-use crate::jobs::rows::tests::{NODE, OPTIONS, job};
+use crate::jobs::orders::{Share, Sought, order_for};
+use crate::jobs::rows::tests::{KEY, NODE, OPTIONS, job};
+use crate::jobs::rows::{request_to_cancel, rows_of};
 
 const NOW: StoredTime = StoredTime::from_millis(1_000);
 
@@ -13,23 +17,136 @@ const LIMITED: JobOptions = JobOptions {
     ..OPTIONS
 };
 
-/// Gives the queue a page, and lets its jobs begin.
-fn read(queue: &mut Queue, rows: &[Message]) -> Vec<JobId> {
-    queue.handle_read_begun(NOW);
-    let errands = queue.handle_page(rows.to_vec(), NOW);
-    for cancellation in errands.cancellations {
-        let row = rows
-            .iter()
-            .find(|row| cancellation.places.contains(&row.id));
-        queue.handle_found(cancellation, row.cloned(), NOW);
-    }
-    begin(queue);
-    errands.aborted
+const SETUP: Setup = Setup {
+    options: OPTIONS,
+    number: 0,
+    node: NODE,
+    started: NOW,
+    has_commits: false,
+};
+
+/// Stands in for the shell and the store. It has places, but no permits.
+struct Rig {
+    queue: Queue,
+    now: StoredTime,
+    pages_read: usize,
+    /// The size of the last commit.
+    bytes: usize,
 }
 
-fn begin(queue: &mut Queue) {
-    let count = queue.places_wanted(NOW);
-    queue.begin_jobs(count, NOW, |_, _| true);
+impl Rig {
+    fn new(options: JobOptions) -> Self {
+        Self::with(Setup { options, ..SETUP })
+    }
+
+    fn with(setup: Setup) -> Self {
+        let order = order_for(&setup.options, KEY, setup.number, setup.has_commits);
+        Self {
+            queue: Queue::new(setup, order),
+            now: NOW,
+            pages_read: 0,
+            bytes: 0,
+        }
+    }
+
+    /// Returns a queue in which job 1 runs.
+    fn running(options: JobOptions) -> Self {
+        let mut rig = Self::new(options);
+        assert_eq!(rig.read(&rows(&[1])), "begin 1");
+        rig
+    }
+
+    fn read(&mut self, stored: &[Message]) -> String {
+        self.queue.handle_input(Input::WakeUp, self.now);
+        self.round(stored)
+    }
+
+    fn tell(&mut self, input: Input) -> String {
+        self.queue.handle_input(input, self.now);
+        self.round(&[])
+    }
+
+    /// Performs a round in which the store has these rows, and returns its effects in words.
+    fn round(&mut self, stored: &[Message]) -> String {
+        let mut words = Vec::new();
+        self.queue.handle_timeout(self.now);
+        while let Some(output) = self.queue.poll_output() {
+            match output {
+                Output::Ask(request) => {
+                    if let Request::Commit(changes, _) = &request {
+                        words.extend(changes.iter().map(describe));
+                    }
+                    let answer = self.answer(request, stored);
+                    self.queue.handle_input(Input::Answer(answer), self.now);
+                }
+                Output::Interrupt(id) => words.push(name("interrupt", id)),
+                Output::RefuseSteps(id, _) => words.push(name("refuse steps", id)),
+                Output::Spawn(_) | Output::ConfirmSteps => {}
+            }
+        }
+        words.join(", ")
+    }
+
+    fn answer(&mut self, request: Request, stored: &[Message]) -> Answer {
+        let within = |(lanes, _): &Sought| {
+            stored
+                .iter()
+                .filter(|row| lanes.contains(&row.id.lane))
+                .cloned()
+                .collect()
+        };
+        match request {
+            Request::Left => Answer::Left {
+                rows: stored.into(),
+                is_last: true,
+                is_up: Box::new(|node| node == NODE),
+            },
+            Request::Pages { parts, .. } => {
+                self.pages_read += parts.len();
+                Answer::Pages(vec![stored.into(); parts.len()])
+            }
+            Request::Ranges(ranges) => Answer::Ranges(ranges.iter().map(within).collect()),
+            Request::Purged(_) => Answer::Purged {
+                rows: Vec::new(),
+                is_last: true,
+            },
+            Request::Places(wanted) => Answer::Places(wanted),
+            Request::Permit(..) => Answer::Permit(false),
+            Request::Commit(stored, _) => {
+                self.bytes = rows_of(&stored, Vec::new(), ReceiverSlot::NAMED)
+                    .load()
+                    .bytes;
+                Answer::Commit {
+                    stored,
+                    dropped: Vec::new(),
+                }
+            }
+        }
+    }
+}
+
+fn describe(change: &Change) -> String {
+    match &change.effect {
+        Effect::Begin(job) => name("begin", job.id),
+        Effect::Advance(job) => name("advance", job.id),
+        Effect::Stay => "stay".into(),
+        Effect::Keep { job, reason } => match reason {
+            Reason::Failure => name("fail", job.id),
+            Reason::Crash => name("crash", job.id),
+            Reason::None => name("keep", job.id),
+        },
+        Effect::Refuse(id) => name("refuse", *id),
+        Effect::Finish(job, _) => name("finish", job.id),
+        Effect::Abandon(job, _) => name("abandon", job.id),
+        Effect::Forward(..) => "forward".into(),
+        Effect::Put(_) => "put".into(),
+        Effect::Park(_) => "park".into(),
+        Effect::Remove => "remove".into(),
+    }
+}
+
+fn name(verb: &str, id: JobId) -> String {
+    format!("{verb} {}", id.to_bytes()[0])
 }
 
 fn rows(numbers: &[u8]) -> Vec<Message> {
@@ -40,178 +157,171 @@ fn cancel(number: u8) -> Message {
     Message::new(job(number).owner, request_to_cancel(job(number).id), NOW)
 }
 
-/// Returns a queue in which job 1 runs.
-fn running(options: JobOptions) -> Queue {
-    let mut queue = Queue::new(options, 0, NODE, NOW);
-    read(&mut queue, &rows(&[1]));
-    assert_eq!(commit(&mut queue), "begin 1");
-    queue
+fn done(number: u8) -> Input {
+    Input::Ended(job(number).id, Outcome::Done(None))
 }
 
-/// Takes the next commit, in words.
-fn commit(queue: &mut Queue) -> String {
-    let name = |verb: &str, id: JobId| format!("{verb} {}", id.to_bytes()[0]);
-    let words = queue
-        .take_changes()
-        .into_iter()
-        .map(|change| match change.effect {
-            Effect::Begin(job) => name("begin", job.id),
-            Effect::Advance(job) => name("advance", job.id),
-            Effect::Stay => "stay".into(),
-            Effect::Keep { job, reason } => match reason {
-                Reason::Failure => name("fail", job.id),
-                Reason::Crash => name("crash", job.id),
-                Reason::None => name("keep", job.id),
-            },
-            Effect::Refuse(id) => name("refuse", id),
-            Effect::Finish(job, _) => name("finish", job.id),
-            Effect::Abandon(job, _) => name("abandon", job.id),
-            Effect::Forward(..) => "forward".into(),
-            Effect::Put(_) => "put".into(),
-            Effect::Park(_) => "park".into(),
-            Effect::Remove => "remove".into(),
-        });
-    Vec::from_iter(words).join(", ")
+fn failed(number: u8) -> Input {
+    Input::Ended(job(number).id, Outcome::Failed("down".into()))
+}
+
+fn step(number: u8, attempt: u32, name: &str) -> Input {
+    Input::Step {
+        id: job(number).id,
+        attempt,
+        step: (name.into(), Bytes::from_static(&[0; 16])),
+        began: NOW,
+    }
+}
+
+/// The least that an order must do.
+struct NewestFirst(Vec<Message>);
+
+impl Order for NewestFirst {
+    fn handle_page(&mut self, page: Page) {
+        self.0 = page.jobs;
+    }
+
+    fn waiting(&self) -> usize {
+        self.0.len()
+    }
+
+    fn pop(&mut self, _share: Share) -> Option<Message> {
+        self.0.pop()
+    }
+}
+
+#[test]
+fn limits_and_cancelling_work_with_any_order() {
+    let mut rig = Rig::new(LIMITED);
+    rig.queue.order = Box::new(NewestFirst(Vec::new()));
+    let page = [rows(&[1, 2, 3, 4]), vec![cancel(2)]].concat();
+    assert_eq!(rig.read(&page), "abandon 2, begin 3, begin 4, remove");
+    assert_eq!(rig.tell(done(4)), "finish 4, begin 1");
 }
 
 #[test]
 fn the_oldest_jobs_begin_and_the_next_one_waits_for_a_place() {
-    let mut queue = Queue::new(LIMITED, 0, NODE, NOW);
-    read(&mut queue, &rows(&[3, 1, 2]));
-    assert_eq!(commit(&mut queue), "begin 1, begin 2");
-
-    queue.handle_ended(job(2).id, Outcome::Done(None), NOW);
-    begin(&mut queue);
-    assert_eq!(commit(&mut queue), "finish 2, begin 3");
+    let mut rig = Rig::new(LIMITED);
+    assert_eq!(rig.read(&rows(&[3, 1, 2])), "begin 1, begin 2");
+    assert_eq!(rig.tell(done(2)), "finish 2, begin 3");
+    assert_eq!(rig.pages_read, 1);
 }
 
 #[test]
 fn an_old_page_is_read_again_instead_of_being_used() {
-    let mut queue = Queue::new(LIMITED, 0, NODE, NOW);
-    read(&mut queue, &rows(&[1, 2, 3]));
-    commit(&mut queue);
-    assert!(!queue.poll_read(NOW));
-    assert!(queue.poll_read(NOW + PAGE_TIME));
-
-    queue.handle_ended(job(2).id, Outcome::Done(None), NOW + PAGE_TIME);
-    queue.begin_jobs(usize::MAX, NOW + PAGE_TIME, |_, _| true);
-    assert_eq!(commit(&mut queue), "finish 2");
+    let mut rig = Rig::new(LIMITED);
+    rig.read(&rows(&[1, 2, 3]));
+    rig.now = NOW + Duration::from_secs(1);
+    assert_eq!(rig.tell(done(2)), "finish 2");
+    assert_eq!(rig.pages_read, 2);
 }
 
 #[test]
 fn a_queue_reads_when_a_failed_job_is_due() {
-    let mut queue = running(OPTIONS);
-    queue.handle_ended(job(1).id, Outcome::Failed("down".into()), NOW);
-    assert_eq!(commit(&mut queue), "fail 1");
+    let mut rig = Rig::running(OPTIONS);
+    assert_eq!(rig.tell(failed(1)), "fail 1");
+    rig.round(&[]);
+    assert_eq!(rig.pages_read, 1);
 
-    let due = queue.poll_timeout().unwrap();
-    assert!(!queue.poll_read(NOW));
-    assert!(queue.poll_read(due));
+    rig.now = rig.queue.poll_timeout().unwrap();
+    rig.round(&[]);
+    assert_eq!(rig.pages_read, 2);
 }
 
 #[test]
 fn a_queue_that_stops_begins_no_job_and_counts_no_failure() {
-    let mut queue = running(OPTIONS);
-    queue.handle_stop();
-    read(&mut queue, &rows(&[2]));
-    queue.handle_ended(job(1).id, Outcome::Failed("down".into()), NOW);
-    assert_eq!(commit(&mut queue), "keep 1");
+    let mut rig = Rig::new(LIMITED);
+    rig.read(&rows(&[1, 2, 3]));
+    rig.tell(Input::Stop);
+    assert_eq!(rig.tell(failed(1)), "keep 1");
 }
 
 #[test]
 fn only_the_running_attempt_stores_steps() {
-    let mut queue = running(OPTIONS);
-    let mut step = |number, attempt| {
-        queue.handle_step(
-            job(number).id,
-            attempt,
-            ("a".into(), Bytes::new()),
-            (NOW, NOW),
-        )
-    };
-    assert_eq!([step(1, 0), step(2, 1), step(1, 1)], [false, false, true]);
-    assert_eq!(commit(&mut queue), "advance 1");
+    let mut rig = Rig::running(OPTIONS);
+    assert_eq!(rig.tell(step(1, 0, "a")), "refuse steps 1");
+    assert_eq!(rig.tell(step(2, 1, "a")), "refuse steps 2");
+    assert_eq!(rig.tell(step(1, 1, "a")), "advance 1");
 }
 
 #[test]
 fn a_job_that_is_cancelled_in_the_same_page_does_not_begin() {
-    let mut queue = Queue::new(OPTIONS, 0, NODE, NOW);
-    read(&mut queue, &[rows(&[1, 2]), vec![cancel(1)]].concat());
-    assert_eq!(commit(&mut queue), "abandon 1, begin 2, remove");
+    let page = [rows(&[1, 2]), vec![cancel(1)]].concat();
+    assert_eq!(Rig::new(OPTIONS).read(&page), "abandon 1, begin 2, remove");
 }
 
 #[test]
 fn a_request_interrupts_only_an_abortable_job_and_then_stays_stored() {
-    let mut queue = running(OPTIONS);
-    let stored = job(1).begun_at(1_000).encode();
-    assert_eq!(read(&mut queue, &[cancel(1), stored]), []);
-    assert_eq!(commit(&mut queue), "refuse 1");
-
-    let mut queue = running(JobOptions {
-        is_abortable: true,
-        ..OPTIONS
-    });
-    assert_eq!(read(&mut queue, &[cancel(1)]), [job(1).id]);
-    assert_eq!(commit(&mut queue), "");
+    let stored = [cancel(1), job(1).begun_at(1_000).encode()];
+    for (is_abortable, effect) in [(false, "refuse 1"), (true, "interrupt 1")] {
+        let mut rig = Rig::running(JobOptions {
+            is_abortable,
+            ..OPTIONS
+        });
+        assert_eq!(rig.read(&stored), effect);
+    }
 }
 
 #[test]
 fn an_attempt_whose_row_is_taken_away_keeps_its_place_and_stores_nothing() {
-    let mut queue = running(LIMITED);
-    queue.handle_taken_away(job(1).id);
-    read(&mut queue, &rows(&[1, 2, 3]));
-    assert_eq!(commit(&mut queue), "begin 2");
-
-    queue.handle_ended(job(1).id, Outcome::Done(None), NOW);
-    assert_eq!(commit(&mut queue), "");
+    let mut rig = Rig::running(LIMITED);
+    assert_eq!(rig.tell(Input::TakenAway(job(1).id)), "interrupt 1");
+    assert_eq!(rig.read(&rows(&[1, 2, 3])), "begin 2");
+    assert_eq!(rig.tell(step(1, 1, "a")), "refuse steps 1");
+    assert_eq!(rig.tell(done(1)), "begin 3");
 }
 
 #[test]
 fn under_a_limit_the_other_queues_forward_jobs_and_requests() {
-    let mut queue = Queue::new(LIMITED, 3, NODE, NOW);
-    read(&mut queue, &[job(1).encode(), cancel(2)]);
-    assert_eq!(commit(&mut queue), "forward, forward");
+    let mut rig = Rig::with(Setup {
+        options: LIMITED,
+        number: 3,
+        ..SETUP
+    });
+    assert_eq!(rig.read(&[job(1).encode(), cancel(2)]), "forward, forward");
 }
 
 #[test]
 fn a_damaged_row_is_parked_and_its_neighbour_begins() {
     let mut page = rows(&[1, 2]);
     page[0].data = "?".into();
-    let mut queue = Queue::new(OPTIONS, 0, NODE, NOW);
-    read(&mut queue, &page);
-    assert_eq!(commit(&mut queue), "park, begin 2");
+    assert_eq!(Rig::new(OPTIONS).read(&page), "park, begin 2");
 }
 
 #[test]
 fn a_suspect_without_a_permit_waits_in_the_store() {
     let suspect = (0..3).fold(job(1), |job, _| job.begun_at(1_000).after_crash());
-    let mut queue = Queue::new(OPTIONS, 0, NODE, NOW);
-    queue.handle_page(vec![suspect.encode(), job(2).encode()], NOW);
-    queue.begin_jobs(usize::MAX, NOW, |_, _| false);
-    assert_eq!(commit(&mut queue), "keep 1, begin 2");
-    assert!(queue.poll_timeout().unwrap() > NOW);
+    let mut rig = Rig::new(OPTIONS);
+    assert_eq!(
+        rig.read(&[suspect.encode(), job(2).encode()]),
+        "keep 1, begin 2"
+    );
+    assert!(rig.queue.poll_timeout().unwrap() > NOW);
 }
 
 #[test]
 fn an_attempt_whose_node_still_runs_has_not_crashed() {
-    let mut queue = Queue::new(OPTIONS, 0, NODE, NOW);
-    queue.handle_left(job(1).begun_at(200).encode(), |node| node == NODE, NOW);
-    queue.handle_left(job(2).begun_at(200).encode(), |_| false, NOW);
-    assert_eq!(commit(&mut queue), "keep 1, crash 2");
+    let mut rig = Rig::with(Setup {
+        has_commits: true,
+        ..SETUP
+    });
+    let crashed = job(2).begun(&OPTIONS, Creation::from_bits(1), NOW);
+    let left = [job(1).begun_at(200).encode(), crashed.encode()];
+    assert_eq!(rig.round(&left), "keep 1, crash 2");
 }
 
 #[test]
 fn with_one_place_retries_and_new_jobs_alternate() {
     let limit = Some(1);
-    let mut queue = Queue::new(JobOptions { limit, ..OPTIONS }, 0, NODE, NOW);
+    let mut rig = Rig::new(JobOptions { limit, ..OPTIONS });
     let retry = |number| job(number).begun_at(200).again_at(NextAttempt::at(NOW));
     let retries = [retry(1).encode(), retry(2).encode()];
-    read(&mut queue, &[&retries[..], &rows(&[3, 4])].concat());
+    let mut effects = rig.read(&[&retries[..], &rows(&[3, 4])].concat());
 
     for number in [1, 3, 2, 4] {
-        assert!(commit(&mut queue).ends_with(&format!("begin {number}")));
-        queue.handle_ended(job(number).id, Outcome::Done(None), NOW);
-        begin(&mut queue);
+        assert!(effects.ends_with(&format!("begin {number}")));
+        effects = rig.tell(done(number));
     }
 }
 
@@ -219,15 +329,13 @@ fn with_one_place_retries_and_new_jobs_alternate() {
 fn the_bytes_for_a_step_depend_neither_on_the_earlier_steps_nor_on_the_arguments() {
     let mut long_list = job(1);
     long_list.data.stored = vec![0; 100_000].into();
-    let mut queue = Queue::new(OPTIONS, 0, NODE, NOW);
-    read(&mut queue, &[long_list.encode()]);
+    let mut rig = Rig::new(OPTIONS);
+    rig.read(&[long_list.encode()]);
 
     let mut sizes = Vec::new();
     for number in 0..2_000 {
-        let step = (format!("{number:05}"), Bytes::from_static(&[0; 16]));
-        assert!(queue.handle_step(job(1).id, 1, step, (NOW, NOW)));
-        let rows = rows_of(&queue.take_changes(), Vec::new(), ReceiverSlot::NAMED);
-        sizes.push(rows.load().bytes);
+        rig.tell(step(1, 1, &format!("{number:05}")));
+        sizes.push(rig.bytes);
     }
     assert_eq!(sizes[17..], [52; 2_000 - 17]);
 }

@@ -1,10 +1,13 @@
 //! The pure machine of a queue.
 
+mod interface;
 mod machine;
-mod beginning;
+mod limits;
+mod reads;
 mod page_start;
 mod running;
 
-pub(crate) use beginning::CONTROLS_TIME;
+pub(crate) use reads::CONTROLS_TIME;
 
-pub(super) use machine::{DISCARDED, Outcome, Queue, Times};
+pub(super) use interface::{Answer, Input, Outcome, Output, Request};
+pub(super) use machine::{DISCARDED, Queue, Setup};

@@ -54,7 +54,7 @@ impl PageStart {
     }
 
     /// Takes the `first` time in the page of the read that `began` then.
-    pub(super) fn end(&mut self, first: Option<NextAttempt>, began: StoredTime, now: StoredTime) {
+    pub(super) fn end(&mut self, first: NextAttempt, began: StoredTime, now: StoredTime) {
         let took = now.duration_since(began);
         self.fastest = self.fastest.min(took);
         if self.is_whole {
@@ -64,7 +64,7 @@ impl PageStart {
         let visible = NextAttempt::at(StoredTime::floor(
             began.to_duration().saturating_sub(MARGIN),
         ));
-        self.first = visible.min(first.unwrap_or(visible));
+        self.first = visible.min(first);
     }
 
     /// Records that the queue stores a row with this `due`.
@@ -81,7 +81,7 @@ mod tests {
     fn read(start: &mut PageStart, began: u64, took: u64) -> u64 {
         let [began, now] = [began, began + took].map(StoredTime::from_millis);
         let from = start.begin(began);
-        start.end(None, began, now);
+        start.end(NextAttempt::LATEST, began, now);
         from.to_stored()
     }
 

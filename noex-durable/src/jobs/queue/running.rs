@@ -7,6 +7,7 @@ use std::mem;
 use std::time::Duration;
 
 use crate::backend::StoredTime;
+use crate::jobs::orders::Kind;
 use crate::jobs::rows::{
     BYTES_MAX, JobRow, ReadSteps, Series, Step, StoredSteps, Write, size_of_steps,
 };
@@ -21,10 +22,12 @@ const LAG_MAX: Duration = Duration::from_mins(1);
 const REMOVED_MAX: u32 = 256;
 
 #[derive(Debug)]
-pub(crate) struct Running {
-    pub(crate) job: JobRow,
-    /// Whether it takes one of the places of [retries](crate::jobs::orders).
-    pub(crate) is_retry: bool,
+pub(super) struct Running {
+    pub(super) job: JobRow,
+    /// The line in which it has waited.
+    pub(super) kind: Kind,
+    /// Whether an operator has parked or removed its row.
+    pub(super) is_taken_away: bool,
     /// The number of rows of its series. It is 0 until the attempt has read or begun that.
     rows: u32,
     /// The steps of the series, for as long as they would fit into the row of the job.
@@ -34,25 +37,26 @@ pub(crate) struct Running {
 }
 
 impl Running {
-    pub(crate) fn new(job: JobRow, is_retry: bool) -> Self {
+    pub(super) fn new(job: JobRow, kind: Kind) -> Self {
         Self {
             size: job.data.stored.len(),
             job,
-            is_retry,
+            kind,
+            is_taken_away: false,
             rows: 0,
             fitting: None,
         }
     }
 
     /// Takes the series from an earlier attempt.
-    pub(crate) fn handle_read(&mut self, read: ReadSteps) {
+    pub(super) fn handle_read(&mut self, read: ReadSteps) {
         self.rows = read.rows;
         self.fitting = Some(Vec::new());
         self.remember(read.steps);
     }
 
     /// Adds the rows for a step to `writes`. Returns `true` if the row of the job has changed too.
-    pub(crate) fn add_step(
+    pub(super) fn add_step(
         &mut self,
         step: Step,
         now: StoredTime,
@@ -90,7 +94,7 @@ impl Running {
 
     /// Returns the job for the time between two attempts. If its steps fit, they return to its row,
     /// where a release without series finds them.
-    pub(crate) fn pause(mut self, now: StoredTime, writes: &mut Vec<Write>) -> JobRow {
+    pub(super) fn pause(mut self, now: StoredTime, writes: &mut Vec<Write>) -> JobRow {
         if let Some(series) = self.job.series()
             && let Some(steps) = self.fitting.take()
         {
@@ -101,7 +105,7 @@ impl Running {
     }
 
     /// Returns the job that has ended.
-    pub(crate) fn finish(self, now: StoredTime, writes: &mut Vec<Write>) -> JobRow {
+    pub(super) fn finish(self, now: StoredTime, writes: &mut Vec<Write>) -> JobRow {
         if let Some(series) = self.job.series() {
             self.remove(series, now, writes);
         }

@@ -8,6 +8,7 @@ mod step_reads;
 mod request;
 mod start_order;
 mod changes;
+mod next_commit;
 
 pub use step_reads::with_first_steps;
 
@@ -19,9 +20,10 @@ pub(crate) use step_rows::is_step_row;
 pub(crate) use trail::Span;
 
 pub(super) use changes::{Abandoned, Change, Effect, Reason, rows_of};
+pub(super) use next_commit::NextCommit;
 pub(super) use request::{Cancellation, cancelled_by};
 pub(super) use row::{BYTES_MAX, Step, StoredSteps, size_of_steps};
-pub(super) use setback::{Isolation, Setback, is_over};
+pub(super) use setback::{Isolation, is_over};
 pub(super) use step_reads::{ReadSteps, read_series, rows_under};
 pub(super) use step_rows::{Series, Write, is_purge, purge_all, start_of_purges, target_of, write};
 pub(super) use trail::End;

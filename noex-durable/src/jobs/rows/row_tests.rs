@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use super::*;
-use crate::jobs::Failure;
-use crate::jobs::rows::{Isolation, Setback};
+use crate::jobs::rows::setback::{Isolation, Setback};
+use crate::jobs::{Failure, JobKey, KeyShape};
 
 pub(crate) const OPTIONS: JobOptions = JobOptions {
     name: "charge",
@@ -18,6 +18,14 @@ pub(crate) const OPTIONS: JobOptions = JobOptions {
     attempts: None,
     keep: None,
     is_abortable: false,
+};
+
+/// The arguments of a job are its key.
+pub(crate) const KEY: JobKey = JobKey {
+    text: |arguments, _owner| String::from_utf8(arguments.into()).ok(),
+    text_of_key: JobKey::text_of::<u32>,
+    text_of_json: JobKey::text_of_json::<u32>,
+    shape: KeyShape::of::<u32>,
 };
 
 /// Returns a new job that was stored at the time `100 + number`.

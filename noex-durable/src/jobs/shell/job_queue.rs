@@ -17,16 +17,14 @@ use tokio::time::{Instant, sleep_until};
 use super::places::Places;
 use super::queue_rows::{Activities, QueueRows};
 use super::vacating::{Vacate, Vacating};
-use crate::backend::auxiliary::NextAttempt;
-use crate::backend::auxiliary_tables::PAGE_ROWS;
+use crate::backend::auxiliary::Message;
 use crate::backend::{BackendError, StoredTime};
 use crate::conflicts::Conflicts;
 use crate::jobs::JobFunction;
 use crate::jobs::attempts::{Attempt, Event};
-use crate::jobs::functions::Controls;
-use crate::jobs::orders::{all_turn_rows, only};
-use crate::jobs::queue::Queue;
-use crate::jobs::reports::{report_interrupted, report_unfit_key};
+use crate::jobs::orders::{Times, order_for};
+use crate::jobs::queue::{Answer, Input, Output, Queue, Request, Setup};
+use crate::jobs::reports::report_interrupted;
 use crate::jobs::rows::{Effect, Isolation, JobRow};
 use crate::messages::{Company, Permit, Quarantine};
 
@@ -36,9 +34,6 @@ const LOOK_INTERVAL: Duration = Duration::from_secs(1);
 /// A commit takes no further events once it has this many, or steps and results of this size.
 const EVENTS_MAX: usize = 1_024;
 const EVENT_BYTES_MAX: usize = 4 << 20;
-
-/// How many pages a queue reads between two commits to look ahead.
-const EXTRA_PAGES_MAX: usize = 8;
 
 /// What the queues of a node share.
 #[derive(Debug)]
@@ -66,10 +61,10 @@ struct Shell {
     places: Places,
     vacating: Vacating,
     quarantine: Arc<Quarantine>,
-    /// The permits of the jobs that take turns.
+    /// The permits of the jobs that run in isolation.
     permits: BTreeMap<JobId, Arc<Permit>>,
-    /// The steps that wait for the next commit.
-    storing: Vec<(JobId, oneshot::Sender<()>)>,
+    /// The steps that wait for the next commit, each with its job and its attempt.
+    storing: Vec<(JobId, u32, oneshot::Sender<()>)>,
     events: mpsc::UnboundedReceiver<Event>,
     events_tx: mpsc::UnboundedSender<Event>,
     looked_at: Instant,
@@ -121,12 +116,17 @@ impl JobQueue {
                 rows = open => rows?,
             };
 
-            let node = rows.lease().node.creation();
-            let mut queue = Queue::new(function.options, number, node, rows.now());
-            queue.open_turns(function.key, rows.has_commits());
+            let setup = Setup {
+                options: function.options,
+                number,
+                node: rows.lease().node.creation(),
+                started: rows.now(),
+                has_commits: rows.has_commits(),
+            };
+            let order = order_for(&setup.options, function.key, number, setup.has_commits);
             let mut shell = Shell {
                 pid,
-                queue,
+                queue: Queue::new(setup, order),
                 function,
                 rows,
                 tasks: BTreeMap::new(),
@@ -188,215 +188,157 @@ impl Shell {
         woken: &Notify,
         mut is_stopped: watch::Receiver<bool>,
     ) -> Result<(), BackendError> {
-        if self.queue.number == 0 && self.function.options.alias_of.is_none() {
+        if self.rows.is_first {
             self.rows.declare().await?;
         }
-        self.take_over().await?;
 
         loop {
             let is_asked = *is_stopped.borrow_and_update();
             if is_asked || self.rows.lease().node.is_draining() {
-                self.stopping.get_or_insert_with(Instant::now);
-                self.queue.handle_stop();
+                self.stop();
+            }
+            self.round().await?;
+            self.vacating.handle_idle(!self.tasks.is_empty());
+            if self.queue.is_busy() {
+                continue;
+            }
+            if is_asked && self.has_stopped() {
+                return Ok(());
             }
 
-            if self.work().await? {
-                if self.rows.take_wake_up() {
-                    self.queue.handle_wake_up();
-                }
-            } else if is_asked && self.has_stopped() {
-                return Ok(());
-            } else {
-                self.vacating.handle_idle(!self.tasks.is_empty());
-                let pause = self.pause();
-                tokio::select! {
-                    biased;
-                    _changed = is_stopped.changed(), if !is_asked => {}
-                    Some(event) = self.events.recv() => drop(self.handle_event(event)),
-                    () = woken.notified() => self.queue.handle_wake_up(),
-                    () = self.places.granted() => {}
-                    () = pause => {}
-                }
+            let pause = self.pause();
+            tokio::select! {
+                biased;
+                _changed = is_stopped.changed(), if !is_asked => {}
+                Some(event) = self.events.recv() => drop(self.handle_event(event)),
+                () = woken.notified() => self.tell(Input::WakeUp),
+                () = self.places.granted() => {}
+                () = pause => {}
             }
         }
     }
 
-    /// Handles the jobs that the last queue has left running.
-    async fn take_over(&mut self) -> Result<(), BackendError> {
-        let node = self.rows.lease().node.clone();
-        let mut after = None;
-        loop {
-            for row in self.rows.left_page(&mut after).await? {
-                let is_up = |creation| node.node_of(creation).is_some();
-                self.queue.handle_left(row, is_up, self.rows.now());
-            }
-            self.commit().await?;
-            if after.is_none() {
-                return Ok(());
-            }
-        }
-    }
-
-    /// Does what is due. Returns `false` if nothing is left until the next event.
-    async fn work(&mut self) -> Result<bool, BackendError> {
-        if self
-            .stopping
-            .is_some_and(|since| since.elapsed() >= JOB_GRACE_TIME)
-        {
+    /// Lets no job begin, and interrupts the attempts once they have had their time.
+    fn stop(&mut self) {
+        self.tell(Input::Stop);
+        if self.stopping.get_or_insert_with(Instant::now).elapsed() >= JOB_GRACE_TIME {
             let tasks = self.tasks.values_mut();
             let count = tasks.filter_map(|task| task.interrupt.take()).count();
             if count > 0 {
                 report_interrupted(self.rows.key(), count);
             }
         }
+    }
 
+    /// Tells the queue what has happened, and performs its next round.
+    async fn round(&mut self) -> Result<(), BackendError> {
         self.look_at_running().await;
         self.take_events();
-        self.read().await?;
-        self.take_events();
-
-        if self.queue.poll_sweep() {
-            let found = self.rows.ranges(vec![(all_turn_rows(), PAGE_ROWS)]).await?;
-            self.queue.handle_swept(found.concat());
-        }
-        if let Some(purge) = self.queue.poll_purge() {
-            let (rows, is_last) = self.rows.purged_by(&purge).await?;
-            self.queue.handle_purged(purge, rows, is_last);
+        if self.rows.take_wake_up() {
+            self.tell(Input::WakeUp);
         }
 
-        let count = self.take_places();
-        let has_read = self.read_turns(count).await?;
-        self.begin_jobs(count);
-        Ok(self.commit().await? || has_read)
-    }
-
-    /// Returns how many jobs may begin.
-    fn take_places(&mut self) -> usize {
-        self.vacating.handle_timeout(Instant::now());
-        let wanted = self.queue.places_wanted(self.rows.now());
-        // Without a valid lease, another node may run the jobs of this queue.
-        let is_open = self.rows.lease().is_valid() && self.vacating.is_open();
-        self.places.take(if is_open { wanted } else { 0 })
-    }
-
-    fn begin_jobs(&mut self, count: usize) {
-        let lease = self.rows.lease();
-        self.queue.begin_jobs(count, self.rows.now(), |id, turn| {
-            let key = self.rows.key();
-            let permit = match turn {
-                Isolation::Group(group) => self.quarantine.ask_for_group(lease, key, group),
-                Isolation::Alone => self.quarantine.ask(lease, key, Company::None).map(Arc::new),
-            };
-            let Some(permit) = permit else { return false };
-            self.permits.insert(id, permit);
-            true
-        });
-    }
-
-    /// Reads the controls and the first page, as far as these are due.
-    async fn read(&mut self) -> Result<(), BackendError> {
-        let now = self.rows.now();
-        let pages = self.queue.poll_read(now).then(|| {
-            let (page, front) = self.queue.handle_read_begun(now);
-            (
-                self.rows.page(&page),
-                front.map(|front| self.rows.page(&front)),
-            )
-        });
-        if self.queue.poll_controls(pages.is_some(), now) {
-            let controls = self.rows.controls().await?;
-            if self.queue.turns.is_some() && self.queue.controls_version != Some(controls.version) {
-                let mut keys = Controls::decode(&controls).keys.into_keys();
-                if let Some(key) = keys.find(|key| !self.function.key.fits(key)) {
-                    report_unfit_key(&self.rows.lease().node, self.rows.key(), &key);
+        self.queue.handle_timeout(self.rows.now());
+        while let Some(output) = self.queue.poll_output() {
+            match output {
+                Output::Ask(request) => self.answer(request).await?,
+                Output::Spawn(job) => self.spawn(job),
+                Output::Interrupt(id) => self.interrupt(id),
+                Output::RefuseSteps(id, attempt) => {
+                    self.storing
+                        .retain(|(job, number, _)| (*job, *number) != (id, attempt));
                 }
+                Output::ConfirmSteps => self.confirm_steps(),
             }
-            let process = self.rows.lease().node.process_summary(self.pid);
-            let is_suspended = process.is_some_and(|process| process.status == Status::Suspended);
-            self.queue.handle_controls(&controls, is_suspended);
-            let time = self.queue.setting.is_paused.then_some(now);
-            self.rows
-                .with_activity(|activity| activity.paused_at = time);
         }
 
-        let Some((page, front)) = pages else {
-            return Ok(());
-        };
-        let mut page = page.await?;
-        if let Some(front) = front {
-            page.extend(self.queue.handle_front(front.await?));
-        }
-        let errands = self.queue.handle_page(page, self.rows.now());
-        for id in errands.aborted {
-            self.interrupt(id);
-        }
-
-        for _page in 0..EXTRA_PAGES_MAX {
-            let Some(from) = self.queue.poll_ahead() else {
-                break;
-            };
-            let page = self.rows.page(&(from..=NextAttempt::LATEST)).await?;
-            self.queue.handle_ahead(page);
-        }
-
-        // This comes last, because a cancelled job can be in any of the pages.
-        let cancellations = errands.cancellations;
-        let places = cancellations.iter().flat_map(|one| &one.places);
-        let found = self.rows.ranges(places.map(|id| only(&id.lane)).collect());
-        let mut found = found.await?.into_iter();
-        for cancellation in cancellations {
-            let rows = found.by_ref().take(cancellation.places.len());
-            let row = Vec::from_iter(rows.flatten()).into_iter().next();
-            self.queue.handle_found(cancellation, row, self.rows.now());
-        }
+        self.storing.clear();
+        self.places.release();
+        // A job that has ended is a suspect until that is stored.
+        self.permits.retain(|id, _| self.tasks.contains_key(id));
         Ok(())
     }
 
-    /// Reads what the next `count` jobs of a function with `per` need. Returns `true` if that has
-    /// changed what it knows.
-    async fn read_turns(&mut self, count: usize) -> Result<bool, BackendError> {
-        let places = self.queue.places();
-        let Some(turns) = &mut self.queue.turns else {
-            return Ok(false);
+    async fn answer(&mut self, request: Request) -> Result<(), BackendError> {
+        let answer = match request {
+            Request::Left => {
+                let (rows, is_last) = self.rows.left_page().await?;
+                let node = self.rows.lease().node.clone();
+                let is_up = Box::new(move |creation| node.node_of(creation).is_some());
+                Answer::Left {
+                    rows,
+                    is_last,
+                    is_up,
+                }
+            }
+            Request::Pages {
+                parts,
+                with_controls,
+            } => Answer::Pages(self.read_pages(&parts, with_controls).await?),
+            Request::Ranges(ranges) => Answer::Ranges(self.rows.ranges(ranges).await?),
+            Request::Purged(purge) => {
+                let (rows, is_last) = self.rows.purged_by(&purge).await?;
+                Answer::Purged { rows, is_last }
+            }
+            Request::Places(wanted) => {
+                self.vacating.handle_timeout(Instant::now());
+                // Without a valid lease, another node may run the jobs of this queue.
+                let is_open = self.rows.lease().is_valid() && self.vacating.is_open();
+                Answer::Places(self.places.take(if is_open { wanted } else { 0 }))
+            }
+            Request::Permit(id, isolation) => Answer::Permit(self.take_permit(id, isolation)),
+            Request::Commit(changes, order_writes) => {
+                let (stored, dropped) = self.rows.commit(changes, &order_writes).await?;
+                for change in &stored {
+                    // A job that stores a step is no suspect any more.
+                    if let Effect::Advance(job) = &change.effect {
+                        self.permits.remove(&job.id);
+                    }
+                }
+                Answer::Commit { stored, dropped }
+            }
         };
-
-        let sought = turns.seek_turns(count, places);
-        let has_read_turns = !sought.is_empty();
-        if has_read_turns {
-            turns.handle_turns(self.rows.ranges(sought).await?.concat());
+        // What has happened during the first read can still join this round.
+        if self.queue.is_reading_first_page() {
+            self.take_events();
         }
-        let heads = self.rows.ranges(turns.seek_heads()).await?;
-        turns.handle_heads(&heads.concat());
-
-        let tickets = self.rows.ranges(turns.seek_tickets(count, places)).await?;
-        let has_read_tickets = !tickets.is_empty();
-        let jobs = self.rows.ranges(turns.seek_jobs(tickets)).await?;
-        for row in turns.handle_jobs(jobs) {
-            self.queue.put(row.due, row);
-        }
-        Ok(has_read_turns || has_read_tickets)
+        self.tell(Input::Answer(answer));
+        Ok(())
     }
 
-    /// Stores the changes, and then acts on them. Returns `false` if there were none.
-    async fn commit(&mut self) -> Result<bool, BackendError> {
-        let changes = self.queue.take_changes();
-        let turn_writes = self.queue.take_turn_writes();
-        if changes.is_empty() && turn_writes.is_empty() {
-            self.storing.clear();
-            self.places.release();
-            return Ok(false);
+    async fn read_pages(
+        &mut self,
+        parts: &[Times],
+        with_controls: bool,
+    ) -> Result<Vec<Vec<Message>>, BackendError> {
+        let pages = self.rows.pages(parts);
+        if with_controls {
+            let changed = self.rows.controls().await?;
+            let process = self.rows.lease().node.process_summary(self.pid);
+            let is_suspended = process.is_some_and(|process| process.status == Status::Suspended);
+            self.tell(Input::Controls {
+                changed,
+                is_suspended,
+            });
         }
+        pages.await
+    }
 
-        let (stored, dropped) = self.rows.commit(changes, &turn_writes).await?;
-        for change in &dropped {
-            self.queue.handle_dropped(change);
-            if let Some(id) = change.attempt() {
-                self.interrupt(id);
-            }
-        }
+    fn take_permit(&mut self, id: JobId, isolation: Isolation) -> bool {
+        let lease = self.rows.lease();
+        let key = self.rows.key();
+        let permit = match isolation {
+            Isolation::Group(group) => self.quarantine.ask_for_group(lease, key, group),
+            Isolation::Alone => self.quarantine.ask(lease, key, Company::None).map(Arc::new),
+        };
+        let Some(permit) = permit else { return false };
+        self.permits.insert(id, permit);
+        true
+    }
 
-        // A step returns only after its commit, so that a finished one never runs again.
-        for (id, step) in self.storing.drain(..) {
+    fn confirm_steps(&mut self) {
+        for (id, _, step) in self.storing.drain(..) {
+            // The commit may have left out the step of an interrupted attempt.
             if self
                 .tasks
                 .get(&id)
@@ -405,25 +347,13 @@ impl Shell {
                 let _attempt_has_ended = step.send(());
             }
         }
+    }
 
-        // An attempt begins only now that it is stored as running, so that a crash is counted.
-        for change in stored {
-            if let Effect::Advance(job) = &change.effect {
-                self.permits.remove(&job.id);
-            }
-            if let Effect::Begin(job) = change.effect {
-                self.spawn(job);
-            }
-        }
-        self.places.release();
-
-        // A job that has ended is a suspect until that is stored.
-        self.permits.retain(|id, _| self.tasks.contains_key(id));
-        Ok(true)
+    fn tell(&mut self, input: Input) {
+        self.queue.handle_input(input, self.rows.now());
     }
 
     fn spawn(&mut self, job: JobRow) {
-        self.queue.handle_spawned(job.id, self.rows.now());
         let lease = Arc::clone(self.rows.lease());
         let queue = self.rows.key().clone();
         let attempt = Attempt::new(lease, queue, &self.function, job, self.events_tx.clone());
@@ -451,9 +381,9 @@ impl Shell {
         let mut rows = BTreeMap::new();
         for (id, task) in &self.tasks {
             if task.began.elapsed() >= LOOK_INTERVAL
-                && let Some(row) = self.queue.row_of(*id)
+                && let Some(job) = self.queue.running_job(*id)
             {
-                rows.insert(row, *id);
+                rows.insert(job.row_id(), *id);
             }
         }
         // After an error, the next look finds the same rows.
@@ -462,8 +392,7 @@ impl Shell {
         };
         for (row, id) in rows {
             if found.get(&row).is_none_or(|due| due.is_parked()) {
-                self.queue.handle_taken_away(id);
-                self.interrupt(id);
+                self.tell(Input::TakenAway(id));
             }
         }
     }
@@ -483,10 +412,10 @@ impl Shell {
 
     /// Returns the number of bytes that the event adds to the next commit.
     fn handle_event(&mut self, event: Event) -> usize {
-        let now = self.rows.now();
+        let size_of = |id| self.queue.running_job(id).map_or(0, JobRow::size);
         match event {
             Event::Series(id, read) => {
-                self.queue.handle_series(id, read);
+                self.tell(Input::Series(id, read));
                 0
             }
             Event::Step {
@@ -496,11 +425,15 @@ impl Shell {
                 time,
                 stored,
             } => {
-                let size = step.1.len() + self.queue.size_of(id);
-                let began = StoredTime::floor(now.to_duration().saturating_sub(time));
-                if self.queue.handle_step(id, attempt, step, (began, now)) {
-                    self.storing.push((id, stored));
-                }
+                let size = step.1.len() + size_of(id);
+                let began = StoredTime::floor(self.rows.lease().now().saturating_sub(time));
+                self.storing.push((id, attempt, stored));
+                self.tell(Input::Step {
+                    id,
+                    attempt,
+                    step,
+                    began,
+                });
                 size
             }
             Event::Vacate(request) => {
@@ -513,9 +446,9 @@ impl Shell {
                 0
             }
             Event::Ended(id, outcome) => {
-                let size = outcome.size() + self.queue.size_of(id);
+                let size = outcome.size() + size_of(id);
                 self.tasks.remove(&id);
-                self.queue.handle_ended(id, outcome, now);
+                self.tell(Input::Ended(id, outcome));
                 size
             }
         }

@@ -20,11 +20,12 @@ use crate::backend::{
 };
 use crate::conflicts::Conflicts;
 use crate::jobs::functions::{
-    Controls, Declared, QueueAddress, job_kind, read_controls, write_controls,
+    Controls, Declared, QueueAddress, Setting, job_kind, read_controls, write_controls,
 };
-use crate::jobs::orders::Sought;
-use crate::jobs::queue::Times;
-use crate::jobs::reports::{Activity, Summary, report_changes, report_other_keys};
+use crate::jobs::orders::{Sought, Times};
+use crate::jobs::reports::{
+    Activity, Summary, report_changes, report_other_keys, report_unfit_key,
+};
 use crate::jobs::rows::{
     Change, Effect, Reason, Write, is_purge, rows_of, rows_under, start_of_purges, target_of,
 };
@@ -40,14 +41,20 @@ const DECLARATIONS_MAX: usize = 5;
 /// The activity of each kind of jobs on a node.
 pub(crate) type Activities = Arc<Mutex<BTreeMap<Arc<str>, Activity>>>;
 
-pub(crate) struct QueueRows {
+pub(super) struct QueueRows {
     activities: Activities,
     /// It is `false` if the queue only passes its jobs on to the first one.
     runs_jobs: bool,
+    /// Whether it is the queue that stores the declaration, and checks the settings.
+    pub(super) is_first: bool,
     function: JobFunction,
     receiver: Receiver,
     /// The version of the last commit, or 0.
     version: Version,
+    /// The version of the controls that were read last, and their setting for the function.
+    controls: Option<(Version, Setting)>,
+    /// The last row that [`left_page`](Self::left_page) has returned, if more may follow.
+    left_after: Option<MessageId>,
     handle: Arc<Handle>,
     outcomes: mpsc::Receiver<Result<(), String>>,
 }
@@ -68,7 +75,7 @@ struct Sent {
 
 impl QueueRows {
     /// Waits until the process `pid` is the only one for the queue `number`.
-    pub(crate) async fn open(
+    pub(super) async fn open(
         conflicts: &Conflicts,
         activities: Activities,
         pid: Pid,
@@ -87,8 +94,11 @@ impl QueueRows {
         let rows = Self {
             activities,
             runs_jobs: number == 0 || !function.options.has_one_queue(),
+            is_first: number == 0 && function.options.alias_of.is_none(),
             function,
             receiver,
+            controls: None,
+            left_after: None,
             version: stored.row.map_or(Version::NONE, |row| row.version),
             handle: Arc::new(Handle {
                 open,
@@ -103,46 +113,42 @@ impl QueueRows {
         Ok(rows)
     }
 
-    pub(crate) fn lease(&self) -> &Arc<Lease> {
+    pub(super) fn lease(&self) -> &Arc<Lease> {
         &self.handle.open.fenced.claim.lease
     }
 
-    pub(crate) const fn key(&self) -> &Key {
+    pub(super) const fn key(&self) -> &Key {
         &self.receiver.key
     }
 
-    pub(crate) fn now(&self) -> StoredTime {
+    pub(super) fn now(&self) -> StoredTime {
         StoredTime::floor(self.lease().now())
     }
 
     /// Returns `true` if the queue was woken since it last asked.
-    pub(crate) fn take_wake_up(&self) -> bool {
+    pub(super) fn take_wake_up(&self) -> bool {
         pin!(self.handle.woken.notified()).enable()
     }
 
-    pub(crate) fn has_commits(&self) -> bool {
+    pub(super) fn has_commits(&self) -> bool {
         self.version != Version::NONE
     }
 
-    /// Begins to read the earliest jobs within these `times` that are due soon, and the requests to
-    /// cancel.
-    pub(crate) fn page(
+    /// Begins to read the earliest jobs of each part that are due soon, and the requests to cancel.
+    pub(super) fn pages(
         &self,
-        times: &Times,
-    ) -> impl Future<Output = Result<Vec<Message>, BackendError>> + use<> {
-        let read = MessageRead {
+        parts: &[Times],
+    ) -> impl Future<Output = Result<Vec<Vec<Message>>, BackendError>> + use<> {
+        let reads = parts.iter().map(|times| MessageRead {
             from: *times.start(),
             until: *times.end(),
             ..self.receiver.clone().into()
-        };
-        self.lease().reads.messages.ask(read)
+        });
+        self.lease().reads.messages.ask_all(reads.collect())
     }
 
     /// Returns the rows of each range.
-    pub(crate) async fn ranges(&self, all: Vec<Sought>) -> Result<Vec<Vec<Message>>, BackendError> {
-        if all.is_empty() {
-            return Ok(Vec::new());
-        }
+    pub(super) async fn ranges(&self, all: Vec<Sought>) -> Result<Vec<Vec<Message>>, BackendError> {
         let key = self.key();
         let reads = all.into_iter().map(|(lanes, limit)| RangeRead {
             key: key.clone(),
@@ -152,17 +158,46 @@ impl QueueRows {
         self.lease().reads.ranges.ask_all(reads.collect()).await
     }
 
-    /// Returns the row of the controls. The queues of an alias obey those of its function.
-    pub(crate) async fn controls(&self) -> Result<Row, BackendError> {
+    /// Returns the controls if they have changed. The queues of an alias obey those of its function.
+    pub(crate) async fn controls(&mut self) -> Result<Option<Controls>, BackendError> {
         let JobFunction { owner, options, .. } = self.function;
         let kind = job_kind(owner(), options.alias_of.unwrap_or(options.name));
         let lease = self.lease();
         let read = || read_controls(lease.backend(), &kind);
-        lease.until_known(read).await
+        let row = lease.until_known(read).await?;
+
+        let mut changed = None;
+        if self
+            .controls
+            .is_none_or(|(version, _)| version != row.version)
+        {
+            let controls = Controls::decode(&row);
+            if self.is_first {
+                self.check(&controls);
+            }
+            self.controls = Some((row.version, controls.function));
+            changed = Some(controls);
+        }
+
+        let is_paused = self.controls.is_some_and(|(_, setting)| setting.is_paused);
+        let paused_at = is_paused.then(|| self.now());
+        self.with_activity(|activity| activity.paused_at = paused_at);
+        Ok(changed)
+    }
+
+    /// Warns of settings that don't have the effect that they suggest.
+    fn check(&self, controls: &Controls) {
+        let JobFunction { options, key, .. } = &self.function;
+        let node = &self.lease().node;
+        if options.per.is_some()
+            && let Some(unfit) = controls.keys.keys().find(|stored| !key.fits(stored))
+        {
+            report_unfit_key(node, self.key(), unfit);
+        }
     }
 
     /// Stores what the function declares, for the tools.
-    pub(crate) async fn declare(&self) -> Result<(), BackendError> {
+    pub(super) async fn declare(&self) -> Result<(), BackendError> {
         let lease = self.lease();
         let declared = Declared::of(&self.function);
         let declare = || async {
@@ -187,7 +222,7 @@ impl QueueRows {
     }
 
     /// Returns the next rows that a `purge` removes, and whether none follow.
-    pub(crate) async fn purged_by(
+    pub(super) async fn purged_by(
         &self,
         purge: &MessageId,
     ) -> Result<(Vec<Message>, bool), BackendError> {
@@ -198,28 +233,23 @@ impl QueueRows {
     }
 
     /// Returns the next purges and jobs in the stage `Running`, and then the first one in `Again`.
-    /// No rows are left if `after` is `None` afterwards.
-    pub(crate) async fn left_page(
-        &self,
-        after: &mut Option<MessageId>,
-    ) -> Result<Vec<Message>, BackendError> {
-        if !self.has_commits() {
-            return Ok(Vec::new());
-        }
-
-        let start = after.take().unwrap_or_else(start_of_purges);
+    /// Also returns whether none follow.
+    pub(crate) async fn left_page(&mut self) -> Result<(Vec<Message>, bool), BackendError> {
+        let start = self.left_after.take().unwrap_or_else(start_of_purges);
         let list = MessageList {
             kind: Arc::clone(&self.key().kind),
             is_parked_only: false,
             after: Some((self.key().key.clone(), start)),
         };
         let lease = self.lease();
-        let listed = lease.until_known(|| lease.auxiliary().list_messages(&list));
+        let listed = lease
+            .until_known(|| lease.auxiliary().list_messages(&list))
+            .await?;
 
         let mut page = Vec::new();
-        for (to, row) in listed.await? {
+        for (to, row) in listed {
             let stage = JobLane::parse(&row.id.lane).map(|lane| lane.stage);
-            *after = None;
+            self.left_after = None;
             let is_left = is_purge(&row.id) || stage.is_some_and(|stage| stage != Stage::New);
             if to.key != *self.key() || !is_left {
                 break;
@@ -228,9 +258,9 @@ impl QueueRows {
             if stage == Some(Stage::Again) {
                 break;
             }
-            *after = Some(row.id);
+            self.left_after = Some(row.id);
         }
-        Ok(page)
+        Ok((page, self.left_after.is_none()))
     }
 
     /// Returns those of the rows that are stored, each with its `due`.
@@ -243,7 +273,7 @@ impl QueueRows {
     }
 
     /// Like [`look_up`](Self::look_up), but fails if the store is unavailable.
-    pub(crate) async fn try_look_up(
+    pub(super) async fn try_look_up(
         &self,
         rows: Vec<MessageId>,
     ) -> Result<BTreeMap<MessageId, NextAttempt>, BackendError> {
@@ -266,14 +296,14 @@ impl QueueRows {
     }
 
     /// Stores the changes. Returns the stored changes, and the changes of discarded rows.
-    pub(crate) async fn commit(
+    pub(super) async fn commit(
         &mut self,
         mut changes: Vec<Change>,
-        turn_writes: &[Write],
+        order_writes: &[Write],
     ) -> Result<(Vec<Change>, Vec<Change>), BackendError> {
         self.keep_parked(&mut changes).await;
         let mut dropped = Vec::new();
-        while let Err(cause) = self.write(&changes, turn_writes).await? {
+        while let Err(cause) = self.write(&changes, order_writes).await? {
             let old = changes.iter().map(|change| change.old.clone());
             let found = self.look_up(old.collect()).await?;
             let count = dropped.len();
@@ -298,7 +328,7 @@ impl QueueRows {
         });
     }
 
-    pub(crate) fn with_activity(&self, change: impl FnOnce(&mut Activity)) {
+    pub(super) fn with_activity(&self, change: impl FnOnce(&mut Activity)) {
         let kind = Arc::clone(&self.key().kind);
         change(self.activities.lock().entry(kind).or_default());
     }
@@ -331,7 +361,7 @@ impl QueueRows {
     async fn write(
         &mut self,
         changes: &[Change],
-        turn_writes: &[Write],
+        order_writes: &[Write],
     ) -> Result<Result<(), String>, BackendError> {
         let mut sent = Vec::new();
         let mut wake_ups = BTreeMap::new();
@@ -345,11 +375,12 @@ impl QueueRows {
             ..Row::deleted(self.key().clone(), self.version.next())
         };
         let mut rows = rows_of(changes, sent, self.receiver.slot);
-        rows.own.extend(turn_writes.iter().cloned());
+        rows.own.extend(order_writes.iter().cloned());
         let now = self.now();
         for Change { effect, .. } in changes {
             if let Some((owner, row)) = Summary::row_for(effect, &self.function.options, now) {
-                let (kind, key) = ((self.function.owner)().into(), Lane::key_of_sender(owner));
+                let kind = (self.function.owner)().into();
+                let key = Lane::key_of_sender(owner);
                 rows.summaries.push((Key { kind, key }, row));
             }
         }

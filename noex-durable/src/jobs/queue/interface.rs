@@ -1,0 +1,112 @@
+//! Pure: the inputs and the outputs of a [`Queue`](super::Queue).
+
+use bytes::Bytes;
+use noex_core::Creation;
+use noex_gen_server::durable::JobId;
+
+use crate::backend::StoredTime;
+use crate::backend::auxiliary::{Message, MessageId};
+use crate::jobs::orders::{Sought, Times};
+use crate::jobs::rows::{Change, Isolation, JobRow, ReadSteps, Step, Write};
+use crate::jobs::{Controls, Failure};
+
+/// What has happened. An [`Answer`] continues a round. The other inputs wait in the shell while a
+/// commit is open.
+pub(crate) enum Input {
+    /// The store may have new rows.
+    WakeUp,
+    /// From now on, no job begins, and no failure counts.
+    Stop,
+    /// The controls were read. They are `None` if they are unchanged.
+    Controls {
+        changed: Option<Controls>,
+        is_suspended: bool,
+    },
+    /// An attempt has read the series of its job.
+    Series(JobId, ReadSteps),
+    Step {
+        id: JobId,
+        attempt: u32,
+        step: Step,
+        began: StoredTime,
+    },
+    Ended(JobId, Outcome),
+    /// An operator has parked or removed the row of a running attempt.
+    TakenAway(JobId),
+    Answer(Answer),
+}
+
+/// How an attempt has ended.
+#[derive(Debug)]
+pub(crate) enum Outcome {
+    /// With this cast for the owner, if any.
+    Done(Option<Bytes>),
+    Failed(Failure),
+    Interrupted,
+}
+
+/// What the shell must do next.
+#[derive(Debug)]
+pub(crate) enum Output {
+    /// The round waits for the answer.
+    Ask(Request),
+    Spawn(JobRow),
+    Interrupt(JobId),
+    /// Fail the waiting steps of the attempt with this number, which is over.
+    RefuseSteps(JobId, u32),
+    /// Let all other waiting steps return.
+    ConfirmSteps,
+}
+
+/// Each request has the [`Answer`] with the same name.
+#[derive(Debug)]
+pub(crate) enum Request {
+    /// List the next purges and running jobs of an earlier queue, and then one job that has begun
+    /// and waits.
+    Left,
+    /// Read a page for each of the `parts`. If asked to, read the controls at the same time, and
+    /// pass them first.
+    Pages {
+        parts: Vec<Times>,
+        with_controls: bool,
+    },
+    Ranges(Vec<Sought>),
+    /// List the next rows that this purge removes.
+    Purged(MessageId),
+    /// Take up to this many places of the node.
+    Places(usize),
+    /// Ask whether a job that may crash the program can run now.
+    Permit(JobId, Isolation),
+    /// Store the changes, and the rows of the order.
+    Commit(Vec<Change>, Vec<Write>),
+}
+
+pub(crate) enum Answer {
+    Left {
+        rows: Vec<Message>,
+        is_last: bool,
+        is_up: Box<dyn Fn(Creation) -> bool>,
+    },
+    Pages(Vec<Vec<Message>>),
+    Ranges(Vec<Vec<Message>>),
+    Purged {
+        rows: Vec<Message>,
+        is_last: bool,
+    },
+    Places(usize),
+    Permit(bool),
+    /// A change is dropped if an operator has removed its row.
+    Commit {
+        stored: Vec<Change>,
+        dropped: Vec<Change>,
+    },
+}
+
+impl Outcome {
+    pub(crate) fn size(&self) -> usize {
+        match self {
+            Self::Done(Some(cast)) => cast.len(),
+            Self::Done(None) | Self::Failed(_) | Self::Interrupted => 0,
+        }
+    }
+}

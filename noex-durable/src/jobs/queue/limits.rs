@@ -1,0 +1,146 @@
+//! Pure: `Limits`, which decides how many jobs of a queue may begin.
+
+use std::time::Duration;
+
+use noex_gen_server::durable::JobOptions;
+
+use crate::backend::StoredTime;
+use crate::jobs::orders::{Kind, Pace, Share};
+use crate::jobs::{Controls, Setting};
+
+/// How many attempts a queue runs if its function has no limit.
+const RUNNING_MAX: usize = 1_024;
+
+/// The time between two jobs of a function that an operator has retried.
+const SPREAD_INTERVAL: Duration = Duration::from_millis(10);
+
+/// Retried jobs of this long a time begin at once.
+const RETRIED_BURST: Duration = Duration::from_secs(1);
+
+#[derive(Debug)]
+pub(super) struct Limits {
+    options: JobOptions,
+    /// What holds for the function, after the controls.
+    setting: Setting,
+    /// A queue whose process is suspended counts as paused.
+    pub(super) is_suspended: bool,
+    /// The places that are taken, and those of them that retries have.
+    taken: usize,
+    retries: usize,
+    last_begun: Kind,
+    pace: Pace,
+    /// The time at which this round applies the rate.
+    pub(super) round: StoredTime,
+    /// When the last job that an operator has retried may begin, and when that was decided.
+    retried_at: StoredTime,
+    paced_at: StoredTime,
+}
+
+impl Limits {
+    pub(super) const fn new(options: JobOptions) -> Self {
+        Self {
+            options,
+            setting: Setting::new(options.limit, options.rate),
+            is_suspended: false,
+            taken: 0,
+            retries: 0,
+            last_begun: Kind::Other,
+            pace: Pace(Duration::ZERO),
+            round: StoredTime::ZERO,
+            retried_at: StoredTime::ZERO,
+            paced_at: StoredTime::ZERO,
+        }
+    }
+
+    pub(super) fn handle_controls(&mut self, controls: &Controls) {
+        if self.options.has_one_queue() {
+            let declared = Setting::new(self.options.limit, self.options.rate);
+            self.setting = controls.function.over(declared);
+        } else {
+            // A stored limit is from a release that had one queue, and could count.
+            self.setting.is_paused = controls.function.is_paused;
+        }
+    }
+
+    /// Returns how many of the `waiting` jobs may begin in this round.
+    pub(super) fn begin_round(&mut self, waiting: usize, now: StoredTime) -> usize {
+        self.round = now;
+        self.pace.rewind(now.to_duration());
+        self.allowed().min(waiting)
+    }
+
+    pub(super) fn handle_begun(&mut self, kind: Kind) {
+        self.taken += 1;
+        self.retries += usize::from(kind == Kind::Retry);
+        self.last_begun = kind;
+        self.pace.begin(self.interval(), self.round.to_duration());
+    }
+
+    pub(super) fn handle_spawned(&mut self, now: StoredTime) {
+        self.pace.settle(now.to_duration());
+    }
+
+    pub(super) fn handle_ended(&mut self, kind: Kind) {
+        self.taken -= 1;
+        self.retries -= usize::from(kind == Kind::Retry);
+    }
+
+    /// Returns when the next job that an operator has retried may begin, unless that is now.
+    pub(super) fn pace_retried(&mut self, now: StoredTime) -> Option<StoredTime> {
+        let earliest = StoredTime::floor(now.to_duration().saturating_sub(RETRIED_BURST));
+        if now + RETRIED_BURST < self.paced_at {
+            // The clock has gone back.
+            self.retried_at = earliest;
+        }
+        self.paced_at = now;
+        self.retried_at = self.retried_at.max(earliest) + self.spread_interval();
+        Some(self.retried_at).filter(|time| *time > now)
+    }
+
+    /// Returns when the rate lets the next job begin, if it has held that back in this round.
+    pub(super) fn next_beginning(&self) -> Option<StoredTime> {
+        let next = StoredTime::ceil(self.pace.next(self.interval()));
+        Some(next).filter(|next| *next > self.round && !self.interval().is_zero())
+    }
+
+    /// Returns how many more jobs may begin in this round.
+    pub(super) fn allowed(&self) -> usize {
+        let by_rate = self.pace.allowed(self.interval(), self.round.to_duration());
+        self.room().min(by_rate)
+    }
+
+    pub(super) fn room(&self) -> usize {
+        if self.is_paused() {
+            return 0;
+        }
+        self.places().saturating_sub(self.taken)
+    }
+
+    pub(super) const fn is_paused(&self) -> bool {
+        self.setting.is_paused || self.is_suspended
+    }
+
+    pub(super) fn share(&self) -> Share {
+        // The queues of a node share these places, so each may only get one now and then.
+        let is_shared = self.options.limit_per_node.is_some() && !self.options.has_one_queue();
+        Share {
+            taken: self.retries,
+            places: if is_shared { 1 } else { self.places() },
+            alternates: self.setting.rate.is_some(),
+            last_begun: self.last_begun,
+        }
+    }
+
+    fn places(&self) -> usize {
+        let places = self.setting.limit.unwrap_or(RUNNING_MAX);
+        places.min(self.options.limit_per_node.unwrap_or(places))
+    }
+
+    fn interval(&self) -> Duration {
+        self.setting.interval()
+    }
+
+    fn spread_interval(&self) -> Duration {
+        SPREAD_INTERVAL * self.options.queues().into()
+    }
+}

@@ -1,0 +1,76 @@
+//! Pure: `Reads`, which decides when a queue reads its first page and its controls.
+
+use std::time::Duration;
+
+use super::page_start::PageStart;
+use crate::backend::StoredTime;
+use crate::backend::auxiliary::NextAttempt;
+
+/// For how long a queue uses the controls that it has read.
+pub(crate) const CONTROLS_TIME: Duration = Duration::from_secs(1);
+
+/// For how long the rows of a page are used. An operator may have parked them since.
+const PAGE_TIME: Duration = Duration::from_secs(1);
+
+#[derive(Debug)]
+pub(super) struct Reads {
+    /// Whether the store may have rows that the last page has not.
+    pub(super) has_more: bool,
+    /// Whether these may be requests to cancel.
+    pub(super) may_miss_requests: bool,
+    /// When the first job is due that the queue knows of, and has not given to its order.
+    pub(super) next_due: Option<StoredTime>,
+    pub(super) start: PageStart,
+    /// When the last reads have begun.
+    pub(super) page_at: StoredTime,
+    controls_at: StoredTime,
+}
+
+impl Reads {
+    pub(super) const NEW: Self = Self {
+        has_more: true,
+        may_miss_requests: false,
+        next_due: None,
+        start: PageStart::NEW,
+        page_at: StoredTime::ZERO,
+        controls_at: StoredTime::ZERO,
+    };
+
+    /// Returns the start of the first page, if that must be read now. Unless new rows `are_urgent`,
+    /// they wait until the last page is stale.
+    pub(super) fn poll_page(
+        &mut self,
+        has_jobs: bool,
+        are_urgent: bool,
+        now: StoredTime,
+    ) -> Option<NextAttempt> {
+        let is_stale = now.abs_diff(self.page_at) >= PAGE_TIME;
+        self.has_more |= is_stale && has_jobs;
+        if self.next_due.take_if(|due| *due <= now).is_some() {
+            self.has_more = true;
+        }
+        if !self.has_more || !(are_urgent || is_stale) {
+            return None;
+        }
+
+        self.has_more = false;
+        self.page_at = now;
+        Some(self.start.begin(now))
+    }
+
+    /// Returns `true` if the controls must be read before a job begins.
+    pub(super) fn poll_controls(&mut self, now: StoredTime) -> bool {
+        let is_stale = now.abs_diff(self.controls_at) >= CONTROLS_TIME;
+        if is_stale {
+            self.controls_at = now;
+        }
+        is_stale
+    }
+
+    /// Reads again when a stored job is `due`.
+    pub(super) fn expect(&mut self, due: NextAttempt) {
+        self.start.expect(due);
+        let time = due.time();
+        self.next_due = Some(self.next_due.unwrap_or(time).min(time));
+    }
+}
