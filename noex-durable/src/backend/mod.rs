@@ -54,6 +54,7 @@ pub(crate) use lane::{Source, timer_id};
 pub(crate) use last_run::{last_run_in, with_last_run};
 pub(crate) use next_attempt::Due;
 pub(crate) use numbers::ceil_millis;
+pub(crate) use queue_lanes::KeyHash;
 pub(crate) use replacing::{Replaced, replace_all};
 pub(crate) use row_kind::JobState;
 pub(crate) use seed::Seed;

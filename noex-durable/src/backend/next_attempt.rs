@@ -56,6 +56,9 @@ impl NextAttempt {
     /// Sorts after all other filed jobs.
     pub(crate) const LAST_FILED: Self = Self(stored!(last_filed));
 
+    /// The first time after the filed jobs.
+    pub(crate) const AFTER_FILED: Self = Self(stored!(last_filed) + 1);
+
     /// Returns the value of a filed job that is stored `since` this time. Older jobs sort first.
     pub(crate) fn filed(since: StoredTime) -> Self {
         let seconds = since.to_duration().as_secs();

@@ -10,7 +10,6 @@
 //!
 //! They sort just before the jobs. The prefixes are not valid UTF-8, so no timer has them.
 //! The missing parts of a damaged lane are zeros.
-#![allow(dead_code, reason = "`jobs` has its own copies")]
 
 use std::ops::Range;
 

@@ -26,11 +26,10 @@ pub use rows::with_first_steps;
 pub use shell::{JobQueue, Jobs, Urgency, VACATE_TIME, Vacate};
 
 pub(crate) use functions::{QueueAddress, Setting, read_controls, write_controls};
-pub(crate) use orders::is_turn_row;
 pub(crate) use queue::CONTROLS_TIME;
 pub(crate) use reports::{error_group, report_dropped_result};
 pub(crate) use rows::{
-    JobRow, Span, StartOrder, is_discarded, is_step_row, read_steps, remove_series,
-    request_to_cancel, verdict_to_discard,
+    JobRow, Span, StartOrder, is_discarded, read_steps, remove_series, request_to_cancel,
+    verdict_to_discard,
 };
 pub(crate) use shell::Activities;

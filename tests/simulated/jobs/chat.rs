@@ -256,7 +256,8 @@ pub(crate) async fn until_no_rows(net: &TestCluster) {
         is_parked_only: false,
         after: None,
     };
-    let (store, began) = (store_of(net), Instant::now());
+    let store = store_of(net);
+    let began = Instant::now();
     loop {
         let rows = store.backend().auxiliary().list_messages(&list).await;
         if rows.as_ref().is_ok_and(Vec::is_empty) {

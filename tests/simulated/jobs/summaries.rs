@@ -88,7 +88,8 @@ async fn contract_c84_only_a_job_that_has_failed_leaves_a_summary_without_texts_
             && job.last_error.is_none())
     );
     assert_eq!(names(&found[0].attempts)[7..], ["failed", "done"]);
-    let (real, spans) = (attempts(flaky), &found[0].attempts);
+    let real = attempts(flaky);
+    let spans = &found[0].attempts;
     let waited = spans[8].began.duration_since(spans[0].began).unwrap();
     assert!(waited.abs_diff(real[8] - real[0]) < secs(1));
 

@@ -149,7 +149,8 @@ impl Schedule {
     /// One tenant has a burst, and the others have a few jobs.
     async fn submit(&mut self) {
         let rng = &mut self.rng;
-        let (busy, owner) = (rng.random_range(0..TENANTS), rng.random_range(0..OWNERS));
+        let busy = rng.random_range(0..TENANTS);
+        let owner = rng.random_range(0..OWNERS);
         let mut tenants = vec![busy; rng.random_range(5..25)];
         tenants.extend((0..rng.random_range(0..10)).map(|_| rng.random_range(0..TENANTS)));
         let jobs = tenants.iter().map(|tenant| {
@@ -343,9 +344,13 @@ fn story(runs: &[Run], time: Instant) -> String {
     let offset = |other: Instant| (other + secs(600) - time).as_millis() as i64 - 600_000;
     let mut lines = Vec::new();
     for run in runs {
-        let (began, ended) = (offset(run.began), run.ended.map_or(i64::MAX, offset));
+        let began = offset(run.began);
+        let ended = run.ended.map_or(i64::MAX, offset);
         if began < 2_000 && ended > -2_000 {
-            let (tenant, attempt, node) = (run.tenant, run.attempt, &run.node[..1]);
+            let Run {
+                tenant, attempt, ..
+            } = run;
+            let node = &run.node[..1];
             lines.push(format!(
                 "tenant {tenant}, attempt {attempt} on {node}: {began} to {ended}"
             ));

@@ -77,7 +77,7 @@ struct Shared {
     id: JobId,
     number: u32,
     /// The lane of the owner, and its key.
-    owner_lane: Bytes,
+    owner_lane: Lane,
     owner: EncodedKey,
     arguments: Bytes,
     series: Option<Series>,
@@ -140,7 +140,7 @@ impl Attempt {
             id: job.id,
             number: job.data.attempt,
             series: job.series(),
-            owner: Lane::key_of_sender(&job.owner),
+            owner: job.owner.source().key(),
             owner_lane: job.owner,
             arguments: job.data.stored,
             steps: Mutex::new(steps),
@@ -290,7 +290,9 @@ impl Attempt {
                 }
             }
         });
-        if let (Some(scope), Outcome::Failed(failure)) = (scope, &outcome) {
+        if let Some(scope) = scope
+            && let Outcome::Failed(failure) = &outcome
+        {
             scope.fail(failure);
         }
         self.tell(Event::Ended(self.id(), outcome));

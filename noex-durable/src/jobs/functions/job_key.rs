@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use crate::backend::auxiliary::Message;
-use crate::backend::{Arrays, Forms, Lane, WrittenKey, json_of};
+use crate::backend::{Arrays, Forms, WrittenKey, json_of};
 use crate::jobs::rows::JobRow;
 
 /// A type that takes one of these, but not any text, has several texts for one value.
@@ -60,7 +60,7 @@ enum Refusal {
 impl JobKey {
     pub(crate) fn of_row(self, row: &Message) -> Option<String> {
         let job = JobRow::decode(row).ok()?;
-        let owner = Lane::key_of_sender(&job.owner);
+        let owner = job.owner.source().key();
         catch(|| (self.text)(&job.data.stored, &owner)).ok()?
     }
 

@@ -7,17 +7,15 @@ use std::collections::BTreeMap;
 use std::mem;
 use std::time::Duration;
 
-use bytes::Bytes;
 use noex_gen_server::durable::{JobId, Per};
 
 use super::key_lines::{KeyLines, Waiting};
 use super::order::{Notice, Order, Page, Read, Times};
-use super::pace::Pace;
 use super::share::{Kind, Share};
-use super::turn_rows::{Head, KeyHash, Sought, Ticket, only, pace_of_turn, turns_from};
-use crate::backend::StoredTime;
+use super::turn_rows::{Head, Sought, Ticket, only, pace_of_turn, turn_of};
 use crate::backend::auxiliary::{Message, MessageId, NextAttempt};
 use crate::backend::auxiliary_tables::{PAGE_BYTES, PAGE_ROWS};
+use crate::backend::{KeyHash, Lane, StoredTime};
 use crate::jobs::functions::{Controls, JobKey, Setting};
 use crate::jobs::rows::{NextCommit, Write};
 
@@ -47,7 +45,7 @@ pub(super) struct ByKey {
     unusual: BTreeMap<KeyHash, Setting>,
     keys: BTreeMap<KeyHash, KeyLines>,
     /// No turn of another key sorts before this lane. `None` if there is no such turn.
-    unread: Option<Bytes>,
+    unread: Option<Lane>,
     /// The new jobs of the keys that may have a head.
     arrivals: BTreeMap<KeyHash, Vec<Message>>,
     reading: Reading,
@@ -85,7 +83,7 @@ type Rank = (usize, Duration);
 impl Order for ByKey {
     fn handle_page(&mut self, page: Page) {
         self.has_more = page.is_full && !page.jobs.is_empty();
-        if page.is_full && page.first <= *NextAttempt::FILED.end() {
+        if page.is_full && page.first < NextAttempt::AFTER_FILED {
             // The front may have more.
             self.front_read_at = StoredTime::ZERO;
         }
@@ -101,7 +99,7 @@ impl Order for ByKey {
                 self.arrivals.entry(key).or_default().push(row);
             } else if may_have_tickets {
                 // Its time is over, but it gets another attempt. It must not hide those that don't.
-                self.move_to(*NextAttempt::FILED.end(), row);
+                self.move_to(NextAttempt::LAST_FILED, row);
             } else {
                 // No ticket leads to it, so it is read again like a new job.
                 self.move_to(NextAttempt::at(row.since), row);
@@ -133,9 +131,7 @@ impl Order for ByKey {
     /// Reads around the filed jobs. The *front* is the part before them. It has the jobs that
     /// operators have retried, and the filed ones that are too old or that no ticket leads to.
     fn page_parts(&mut self, start: NextAttempt, now: StoredTime) -> Vec<Times> {
-        let last_filed = *NextAttempt::FILED.end();
-        let unfiled =
-            start.max(NextAttempt::from_stored(last_filed.to_stored() + 1))..=NextAttempt::LATEST;
+        let unfiled = start.max(NextAttempt::AFTER_FILED)..=NextAttempt::LATEST;
         if now.abs_diff(self.front_read_at) < FRONT_INTERVAL {
             return vec![unfiled];
         }
@@ -146,10 +142,10 @@ impl Order for ByKey {
         // The `due` of a filed job has only whole seconds.
         let too_old = StoredTime::floor(since.saturating_sub(Duration::from_secs(1)));
         // A later `start` means that it is slow to pass the rows of ended jobs.
-        let end = if self.may_have_jobs() || start > last_filed {
+        let end = if self.may_have_jobs() || start > NextAttempt::LAST_FILED {
             NextAttempt::filed(too_old)
         } else {
-            last_filed
+            NextAttempt::LAST_FILED
         };
         vec![unfiled, NextAttempt::EARLIEST..=end]
     }
@@ -246,7 +242,7 @@ impl ByKey {
             usual: Setting::new(per.limit, per.rate),
             unusual: BTreeMap::new(),
             keys: BTreeMap::new(),
-            unread: may_have_turns.then(|| KeyHash::MIN.turn(Pace::default())),
+            unread: may_have_turns.then(|| KeyHash::MIN.turn(0)),
             arrivals: BTreeMap::new(),
             reading: Reading::Turns,
             has_more: false,
@@ -323,7 +319,7 @@ impl ByKey {
     fn seek_turns(&self, count: usize, share: Share) -> Vec<Sought> {
         match (&self.unread, self.stored_rank()) {
             (Some(unread), Some(_)) if self.candidates(share).take(count).count() < count => {
-                vec![(turns_from(unread.clone()), PAGE_ROWS + 1)]
+                vec![(unread.clone()..Lane::TURNS.end, PAGE_ROWS + 1)]
             }
             _ => Vec::new(),
         }
@@ -335,19 +331,19 @@ impl ByKey {
         let mut first_left = None;
         for row in rows {
             let (key, head) = Head::decode(&row);
-            if self.ready_at(&row.id.lane) <= self.now {
+            if self.ready_at(&row.id.lane()) <= self.now {
                 self.load(key, Some(head));
             } else if !self.keys.contains_key(&key) {
-                first_left.get_or_insert(row.id.lane);
+                first_left.get_or_insert(row.id.lane());
             }
         }
-        self.unread = first_left.or_else(|| Some(rest.first()?.id.lane.clone()));
+        self.unread = first_left.or_else(|| Some(rest.first()?.id.lane()));
     }
 
     fn seek_heads(&self) -> Vec<Sought> {
         let keys = self.arrivals.keys();
         let unknown = keys.filter(|key| !self.keys.contains_key(key));
-        unknown.map(|key| key.head()).collect()
+        unknown.map(|key| only(&key.head())).collect()
     }
 
     /// Puts the new jobs into the lines of their keys.
@@ -405,12 +401,12 @@ impl ByKey {
         let first_key = sought.first().map(|(key, ..)| *key);
         for ((key, kind, count), rows) in sought.into_iter().zip(found) {
             let mut unread = None;
-            for (index, ticket) in rows.into_iter().map(Ticket::decode).enumerate() {
+            for (index, ticket) in rows.iter().map(Ticket::decode).enumerate() {
                 // The next job is the first one of either line of the first key.
                 let may_be_next = index == 0 && Some(key) == first_key;
                 let is_full = bytes >= PAGE_BYTES || tickets.len() >= 2 * PAGE_ROWS;
                 if index == count || (is_full && !may_be_next) {
-                    unread = Some(ticket.lane);
+                    unread = Some(ticket.place);
                     break;
                 }
                 bytes += ticket.size;
@@ -467,7 +463,7 @@ impl ByKey {
             for (pace, key) in &idle[IDLE_KEYS_MAX..] {
                 let mut lines = self.keys.remove(key).expect("it is idle");
                 store_head(*key, &mut lines, now, &mut self.writes);
-                let turns = [key.turn(*pace)].into_iter();
+                let turns = [turn_of(*key, *pace)].into_iter();
                 self.unread = turns.chain(self.unread.take()).min();
             }
         }
@@ -492,7 +488,7 @@ impl ByKey {
         (ready_at <= self.now).then_some((0, ready_at))
     }
 
-    fn ready_at(&self, turn: &[u8]) -> Duration {
+    fn ready_at(&self, turn: &Lane) -> Duration {
         match pace_of_turn(turn) {
             // The clock has gone back.
             pace if pace.0 > self.now + SKEW => Duration::ZERO,

@@ -15,7 +15,7 @@ const PER: Per = Per {
 struct Rig {
     order: ByKey,
     places: usize,
-    rows: BTreeMap<Bytes, Message>,
+    rows: BTreeMap<Lane, Message>,
     running: Vec<JobRow>,
     now: StoredTime,
     last_id: u128,
@@ -47,7 +47,7 @@ impl Rig {
     }
 
     fn put(&mut self, row: Message) {
-        self.rows.insert(row.id.lane.clone(), row);
+        self.rows.insert(row.id.lane(), row);
     }
 
     /// Fills the free places, and returns the keys of the jobs that have begun.
@@ -116,7 +116,7 @@ impl Rig {
             self.last_begun = kind_of(&job);
             self.order
                 .handle_notice(Notice::Begun(job.id, self.last_begun));
-            self.rows.remove(&row.id.lane);
+            self.rows.remove(&row.id.lane());
             self.running.push(job);
         }
 
@@ -132,7 +132,7 @@ impl Rig {
         for (id, row) in writes {
             match row {
                 Some(row) => self.put(row),
-                None => drop(self.rows.remove(&id.lane)),
+                None => drop(self.rows.remove(&id.lane())),
             }
         }
         has_read || has_written

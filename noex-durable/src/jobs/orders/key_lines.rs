@@ -4,12 +4,11 @@ use std::collections::BTreeMap;
 use std::mem;
 use std::time::Duration;
 
-use bytes::Bytes;
-
 use super::pace::Pace;
 use super::share::{Kind, Share};
-use super::turn_rows::{Head, KeyHash, Sought, Ticket};
+use super::turn_rows::{Head, Sought, Ticket};
 use crate::backend::auxiliary::Message;
+use crate::backend::{KeyHash, Lane};
 use crate::jobs::functions::Setting;
 
 #[derive(Debug)]
@@ -32,9 +31,9 @@ pub(super) struct KeyLines {
 #[derive(Debug, Default)]
 struct Line {
     /// The jobs that were read for this commit, by the lanes of their tickets.
-    at_hand: BTreeMap<Bytes, Waiting>,
+    at_hand: BTreeMap<Lane, Waiting>,
     /// The lane from which the next read of tickets begins. `None` if all tickets were read.
-    unread: Option<Bytes>,
+    unread: Option<Lane>,
 }
 
 #[derive(Debug)]
@@ -93,16 +92,16 @@ impl KeyLines {
 
     pub(super) fn add(&mut self, kind: Kind, job: Waiting) {
         let line = &mut self.lines[kind as usize];
-        line.at_hand.insert(job.ticket.lane.clone(), job);
+        line.at_hand.insert(job.ticket.place.clone(), job);
     }
 
     /// Seeks `count` tickets of a line, and the one after them.
     pub(super) fn seek(&self, key: KeyHash, kind: Kind, count: usize) -> Option<Sought> {
         let from = self.lines[kind as usize].unread.clone()?;
-        Some((from..key.tickets(kind).end, count + 1))
+        Some((from..key.tickets(kind as u8).end, count + 1))
     }
 
-    pub(super) fn set_unread(&mut self, kind: Kind, lane: Option<Bytes>) {
+    pub(super) fn set_unread(&mut self, kind: Kind, lane: Option<Lane>) {
         self.lines[kind as usize].unread = lane;
     }
 

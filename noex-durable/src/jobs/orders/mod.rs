@@ -8,9 +8,7 @@ mod by_key;
 mod key_lines;
 mod turn_rows;
 
-pub(crate) use turn_rows::is_turn_row;
-
 pub(super) use order::{Notice, Order, Page, Read, Times, order_for};
 pub(super) use pace::Pace;
 pub(super) use share::{Kind, Share};
-pub(super) use turn_rows::{Sought, all_turn_rows, only};
+pub(super) use turn_rows::{Sought, only};

@@ -15,15 +15,15 @@ use super::reads::Reads;
 use super::running::Running;
 use crate::backend::auxiliary::{Message, MessageId, NextAttempt};
 use crate::backend::auxiliary_tables::PAGE_ROWS;
-use crate::backend::{JobLane, JobState, Stage, StoredTime};
+use crate::backend::message_page::has_reached_a_limit;
+use crate::backend::{JobState, Lane, RowKind, Stage, StoredTime};
 use crate::jobs::JobError;
 use crate::jobs::functions::Next;
-use crate::jobs::orders::{Kind, Notice, Order, Page, Read, all_turn_rows, is_turn_row, only};
+use crate::jobs::orders::{Kind, Notice, Order, Page, Read, only};
 use crate::jobs::rows::{
     Abandoned, Cancellation, Change, Effect, End, JobRow, NextCommit, Reason, Step, cancelled_by,
-    is_discarded, is_over, is_purge, is_step_row, purge_all, write,
+    is_discarded, is_over, purge_all, write,
 };
-use crate::messages::has_reached_a_limit;
 
 pub(crate) const DISCARDED: &str = "an operator has discarded it";
 
@@ -272,7 +272,7 @@ impl Queue {
 
     /// Handles a row that an earlier queue has left.
     fn take_over(&mut self, row: Message, is_up: &dyn Fn(Creation) -> bool, now: StoredTime) {
-        if is_purge(&row.id) {
+        if row.id.kind() == RowKind::Purge {
             self.chores.purges.insert(row.id);
             return;
         }
@@ -338,7 +338,7 @@ impl Queue {
             return self.do_chore(now);
         }
         let places = cancellations.iter().flat_map(|one| &one.places);
-        let ranges = places.map(|id| only(&id.lane)).collect();
+        let ranges = places.map(|id| only(&id.lane())).collect();
         self.ask(
             Request::Ranges(ranges),
             Phase::Cancelling(cancellations, page),
@@ -347,15 +347,16 @@ impl Queue {
 
     /// Returns a request to cancel whose job must be looked up. Handles any other row except a job.
     fn cancellation_in(&mut self, row: &Message) -> Option<Cancellation> {
-        if row.id.is_job() {
-            return None;
-        }
-        if is_step_row(&row.id) || is_turn_row(&row.id) {
-            // The tools of release 0.1.2 take it for a timer, and can make it due.
-            let never_due = write(row.id.clone(), row.data.clone(), row.since);
-            self.commit.steps_of(&row.id).push(never_due);
-            self.commit.change(row.id.clone(), Effect::Stay);
-            return None;
+        match row.id.kind() {
+            RowKind::Job { .. } => return None,
+            RowKind::Steps | RowKind::Purge | RowKind::Turn | RowKind::Head | RowKind::Ticket => {
+                // The tools of release 0.1.2 take it for a timer, and can make it due.
+                let never_due = write(row.id.clone(), row.data.clone(), row.since);
+                self.commit.steps_of(&row.id).push(never_due);
+                self.commit.change(row.id.clone(), Effect::Stay);
+                return None;
+            }
+            RowKind::Message | RowKind::Result | RowKind::Timer => {}
         }
         let Some(id) = cancelled_by(row) else {
             self.commit.change(row.id.clone(), Effect::Remove);
@@ -364,7 +365,7 @@ impl Queue {
 
         let is_running = self
             .running_job(id)
-            .is_some_and(|job| job.owner == row.id.lane);
+            .is_some_and(|job| job.owner == row.id.owner());
         if is_running && self.setup.options.is_abortable {
             // The request stays until the job has ended, so that no crash loses it.
             self.outputs.push_back(Output::Interrupt(id));
@@ -384,7 +385,7 @@ impl Queue {
             };
         };
 
-        let has_begun = JobLane::parse(&row.id.lane).is_some_and(|lane| lane.stage != Stage::New);
+        let has_begun = row.id.stage() != Some(Stage::New);
         if has_begun && !self.setup.options.is_abortable {
             return self.commit.change(request.id, Effect::Refuse(id));
         }
@@ -424,11 +425,11 @@ impl Queue {
 
     /// Returns `true` for a job that only waits for a place. Handles any other job.
     fn screen(&mut self, row: &Message, now: StoredTime) -> bool {
-        let Some(lane) = JobLane::parse(&row.id.lane) else {
+        let RowKind::Job { id, stage } = row.id.kind() else {
             return false;
         };
         // An operator has retried it, and its last attempt has not ended yet.
-        if self.running.contains_key(&lane.id) || self.commit.has(&row.id) {
+        if self.running.contains_key(&id) || self.commit.has(&row.id) {
             return false;
         }
 
@@ -443,7 +444,7 @@ impl Queue {
                 None => Effect::Remove,
             };
             self.commit.change(row.id.clone(), effect);
-        } else if lane.stage != Stage::New && !row.due.is_due_by(now) {
+        } else if stage != Stage::New && !row.due.is_due_by(now) {
             // A new job is never early, because the clock of its owner may be ahead.
             self.reads.expect(row.due);
         } else if is_over(row.since, options, now)
@@ -472,7 +473,7 @@ impl Queue {
         } else if self.chores.needs_sweep && !self.reads.has_more && self.order.waiting() == 0 {
             // No filed job is left, so the next release with `per` needs none of these rows.
             self.ask(
-                Request::Ranges(vec![(all_turn_rows(), PAGE_ROWS)]),
+                Request::Ranges(vec![(Lane::KEY_ROWS, PAGE_ROWS)]),
                 Phase::Sweeping,
             );
         } else {
@@ -597,7 +598,7 @@ impl Queue {
             let written = change.steps.iter().map(|(id, _)| id);
             self.chores
                 .purges
-                .extend(written.filter(|id| is_purge(id)).cloned());
+                .extend(written.filter(|id| id.kind() == RowKind::Purge).cloned());
         }
         self.is_busy = true;
         self.ask(Request::Commit(changes, order_writes), Phase::Committing);

@@ -91,7 +91,7 @@ impl Rig {
         let within = |(lanes, _): &Sought| {
             stored
                 .iter()
-                .filter(|row| lanes.contains(&row.id.lane))
+                .filter(|row| lanes.contains(&row.id.lane()))
                 .cloned()
                 .collect()
         };
@@ -154,7 +154,7 @@ fn rows(numbers: &[u8]) -> Vec<Message> {
 }
 
 fn cancel(number: u8) -> Message {
-    Message::new(job(number).owner, request_to_cancel(job(number).id), NOW)
+    Message::sent(job(number).owner, request_to_cancel(job(number).id), NOW)
 }
 
 fn done(number: u8) -> Input {

@@ -6,12 +6,11 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
 use noex_gen_server::durable::JobId;
 
 use super::ends::{Ends, GivenUp, RecentEnds};
 use super::error_group::{error_group, split_step};
-use crate::backend::StoredTime;
+use crate::backend::{Lane, StoredTime};
 use crate::jobs::JobError;
 use crate::jobs::queue::DISCARDED;
 use crate::jobs::rows::{Effect, Reason};
@@ -60,7 +59,7 @@ pub(crate) struct Activity {
 
 #[derive(Debug)]
 struct Failed {
-    owner: Bytes,
+    owner: Lane,
     error: Arc<str>,
     /// When it has last counted among the failed jobs of a period.
     counted_at: Option<StoredTime>,
@@ -176,7 +175,8 @@ impl Activity {
     pub(crate) fn report(&mut self, retried: u64, now: StoredTime) -> JobActivity {
         self.forget_before(now);
         let period = now.as_millis() / PERIOD_MILLIS;
-        let (mut window, mut latest) = (Counts::default(), Counts::default());
+        let mut window = Counts::default();
+        let mut latest = Counts::default();
         for (number, counts) in &self.periods {
             window.add(*counts);
             if (1..=RATE_PERIODS).contains(&(period - number)) {
@@ -234,7 +234,7 @@ impl Activity {
     fn handle_failure(
         &mut self,
         id: JobId,
-        owner: &[u8],
+        owner: &Lane,
         error: Arc<str>,
         is_first: bool,
         now: StoredTime,
@@ -244,7 +244,7 @@ impl Activity {
             self.failed.pop_first();
         }
         let job = self.failed.entry(id).or_insert_with(|| Failed {
-            owner: Bytes::copy_from_slice(owner),
+            owner: owner.clone(),
             error: Arc::clone(&error),
             counted_at: None,
             successes: None,
@@ -291,7 +291,7 @@ impl Activity {
                 .is_some_and(|time| newest < time + SAMPLE_TIME)
         });
 
-        let mut groups = BTreeMap::<String, Vec<&Bytes>>::new();
+        let mut groups = BTreeMap::<String, Vec<&Lane>>::new();
         for job in latest.into_iter().take(SAMPLE_MAX) {
             groups
                 .entry(error_group(&job.error))
@@ -385,7 +385,8 @@ mod tests {
     fn contract_c84_an_outage_is_a_problem_within_two_minutes_and_until_it_ends() {
         for interval in [1, 10, 40] {
             let seconds = failing_seconds(interval, |_, second| (600..2_400).contains(&second));
-            let (first, last) = (seconds[0], seconds[seconds.len() - 1]);
+            let first = seconds[0];
+            let last = seconds[seconds.len() - 1];
             assert!(
                 (600..720).contains(&first) && (2_399..2_520).contains(&last),
                 "{first} {last}"

@@ -84,7 +84,7 @@ impl RecentEnds {
         }
         self.ends.streak += 1;
 
-        if let MessageSource::Sender(owner) = MessageSource::of_lane(&job.owner) {
+        if let MessageSource::Sender(owner) = MessageSource::new(job.owner.source()) {
             self.given_up.truncate(LISTED_MAX - 1);
             self.given_up.push_front(GivenUp {
                 time: now,

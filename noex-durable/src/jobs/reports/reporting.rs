@@ -5,7 +5,7 @@ use noex_core::{EventKind, LocalNode, report};
 use noex_gen_server::durable::{JobId, trace_of};
 
 use crate::backend::auxiliary::Message;
-use crate::backend::{JobLane, Key};
+use crate::backend::{Key, Lane};
 use crate::jobs::JobError;
 use crate::jobs::rows::{Change, Effect, Reason};
 use crate::messages::MessageSource;
@@ -15,7 +15,7 @@ pub(crate) const LOG: &str = "noex_gen_server::durable::jobs";
 
 pub(crate) fn report_dropped_result(node: &LocalNode, owner: &Key, result: &Message) {
     let Key { kind, key } = owner;
-    let from = MessageSource::of_lane(&result.id.lane);
+    let from = MessageSource::of(&result.id);
     report!(
         target: LOG, warn, node, EventKind::JobResultDropped, %kind, ?key, %from,
         "result of a job dropped: its owner was deleted before the job ended"
@@ -26,11 +26,11 @@ pub(crate) fn report_blocking(
     node: &LocalNode,
     queue: &Key,
     job: JobId,
-    owner: &[u8],
+    owner: &Lane,
     step: Option<&str>,
 ) {
     let kind = &queue.kind;
-    let owner = MessageSource::of_lane(owner);
+    let owner = MessageSource::new(owner.source());
     report!(
         target: LOG, warn, node, EventKind::JobBlocks, %kind, %job, %owner, step?,
         "job blocks its thread: other tasks of this node wait, and its `timeout` can't end it; \
@@ -74,7 +74,7 @@ pub(crate) fn report_changes(node: &LocalNode, queue: &Key, changes: &[Change]) 
             }
             Effect::Refuse(job) => {
                 let kind = &queue.kind;
-                let owner = MessageSource::of_lane(&change.old.lane);
+                let owner = MessageSource::of(&change.old);
                 report!(
                     target: LOG, info, node, EventKind::JobNotCancelled, %kind, %job, %owner,
                     "job not cancelled: it has begun, and is not `abortable`; it goes on"
@@ -98,14 +98,14 @@ pub(crate) fn report_changes(node: &LocalNode, queue: &Key, changes: &[Change]) 
 }
 
 fn report_change(node: &LocalNode, queue: &Key, change: &Change) {
-    let Some(JobLane { id, owner, .. }) = JobLane::parse(&change.old.lane) else {
+    let Some(id) = change.old.job_id() else {
         return;
     };
     let report = |what, reason: Option<&str>, stored: &[u8]| {
         let setback = Setback {
             kind: &queue.kind,
             job: id,
-            owner: MessageSource::of_lane(owner),
+            owner: MessageSource::of(&change.old),
             reason: reason.unwrap_or_default(),
             stored,
         };

@@ -56,10 +56,11 @@ impl Summary {
         effect: &'a Effect,
         options: &JobOptions,
         now: StoredTime,
-    ) -> Option<(&'a [u8], Receipt)> {
+    ) -> Option<(&'a Lane, Receipt)> {
         let (outcome, id, owner, started, trail, error) = match effect {
             Effect::Finish(job, _) => {
-                let (trail, error) = (&job.data.trail, job.error.as_deref());
+                let trail = &job.data.trail;
+                let error = job.error.as_deref();
                 (
                     JobOutcome::Done,
                     job.id,
@@ -85,7 +86,7 @@ impl Summary {
         }
 
         let mut summary = Self {
-            key: json_of(&Lane::key_of_sender(owner).0),
+            key: json_of(&owner.source().key().0),
             job: id,
             function: options.alias_of.unwrap_or(options.name).into(),
             outcome,

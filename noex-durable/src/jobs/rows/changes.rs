@@ -9,7 +9,7 @@ use super::row::JobRow;
 use super::step_rows::Write;
 use super::trail::Trail;
 use crate::backend::auxiliary::{AuxiliaryRows, Message, MessageId, Receiver, ReceiverSlot};
-use crate::backend::{JobLane, StoredTime};
+use crate::backend::{Lane, StoredTime};
 use crate::jobs::JobError;
 
 #[derive(Debug)]
@@ -60,7 +60,7 @@ pub(crate) enum Reason {
 #[derive(Debug)]
 pub(crate) struct Abandoned {
     pub(crate) id: JobId,
-    pub(crate) owner: Bytes,
+    pub(crate) owner: Lane,
     /// Its arguments and its trace. Empty if the queue has not read them.
     pub(crate) stored: Bytes,
     pub(crate) since: StoredTime,
@@ -87,11 +87,10 @@ impl From<JobRow> for Abandoned {
 impl Abandoned {
     /// Takes the row of a job, which may be discarded or damaged.
     pub(crate) fn without_arguments(row: &Message) -> Self {
-        let lane = JobLane::parse(&row.id.lane).expect("it is a job");
         let job = JobRow::decode(row);
         Self {
-            id: lane.id,
-            owner: row.id.lane.slice_ref(lane.owner),
+            id: row.id.job_id().expect("it is a job"),
+            owner: row.id.owner(),
             stored: Bytes::new(),
             since: row.since,
             error: row.error.clone(),
@@ -112,9 +111,7 @@ impl Change {
     /// Returns the job if it runs after this change.
     pub(crate) fn attempt(&self) -> Option<JobId> {
         match self.effect {
-            Effect::Begin(_) | Effect::Advance(_) | Effect::Stay => {
-                Some(JobLane::parse(&self.old.lane)?.id)
-            }
+            Effect::Begin(_) | Effect::Advance(_) | Effect::Stay => self.old.job_id(),
             _ => None,
         }
     }

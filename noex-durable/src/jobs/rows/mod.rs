@@ -16,7 +16,6 @@ pub(crate) use request::request_to_cancel;
 pub(crate) use row::{JobRow, is_discarded, verdict_to_discard};
 pub(crate) use start_order::StartOrder;
 pub(crate) use step_reads::{read_steps, remove_series};
-pub(crate) use step_rows::is_step_row;
 pub(crate) use trail::Span;
 
 pub(super) use changes::{Abandoned, Change, Effect, Reason, rows_of};
@@ -25,7 +24,7 @@ pub(super) use request::{Cancellation, cancelled_by};
 pub(super) use row::{BYTES_MAX, Step, StoredSteps, size_of_steps};
 pub(super) use setback::{Isolation, is_over};
 pub(super) use step_reads::{ReadSteps, read_series, rows_under};
-pub(super) use step_rows::{Series, Write, is_purge, purge_all, start_of_purges, target_of, write};
+pub(super) use step_rows::{Series, Write, purge_all, write};
 pub(super) use trail::End;
 
 #[cfg(test)]

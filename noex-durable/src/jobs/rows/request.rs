@@ -5,8 +5,8 @@ use noex_core::codec::{decode_value, encode_value};
 use noex_gen_server::durable::JobId;
 use serde::{Deserialize, Serialize};
 
+use crate::backend::Stage;
 use crate::backend::auxiliary::{Message, MessageId};
-use crate::backend::{JobLane, Stage};
 
 /// A request to cancel a job, unless that interrupts an attempt.
 #[derive(Debug)]
@@ -30,8 +30,8 @@ enum Cast {
 
 impl Cancellation {
     pub(crate) fn new(id: JobId, request: Message) -> Self {
-        let owner = &request.id.lane[..];
-        let places = Stage::ALL.map(|stage| JobLane { stage, id, owner }.row_id());
+        let owner = request.id.owner();
+        let places = Stage::ALL.map(|stage| MessageId::of_job(stage, id, &owner));
         Self {
             request,
             id,

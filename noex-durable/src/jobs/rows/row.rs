@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 use super::trail::{End, Trail};
 use crate::backend::auxiliary::{Message, MessageId, NextAttempt};
 use crate::backend::auxiliary_tables::Verdict;
-use crate::backend::{JobLane, Key, Stage, StoredTime, lane_of_sender};
+use crate::backend::{Due, Key, Lane, RowKind, Stage, StoredTime};
 
 /// The limit for a step, for the result, and for the arguments and the steps in the row of a job.
 pub(crate) const BYTES_MAX: usize = 256 << 10;
@@ -24,8 +24,8 @@ pub(crate) type Step = (String, Bytes);
 #[derive(Debug, Clone)]
 pub(crate) struct JobRow {
     pub(crate) id: JobId,
-    /// See [`JobLane::owner`].
-    pub(crate) owner: Bytes,
+    /// The lane that the messages of its owner have.
+    pub(crate) owner: Lane,
     pub(crate) stage: Stage,
     pub(crate) due: NextAttempt,
     pub(crate) since: StoredTime,
@@ -92,7 +92,7 @@ impl JobRow {
     ) -> Self {
         Self {
             id,
-            owner: lane_of_sender(owner),
+            owner: Lane::of_sender(owner),
             stage: Stage::New,
             due: NextAttempt::at(now),
             since: now,
@@ -107,18 +107,20 @@ impl JobRow {
     }
 
     pub(crate) fn decode(row: &Message) -> Result<Self, String> {
-        let lane = JobLane::parse(&row.id.lane).ok_or("it is not a job")?;
+        let RowKind::Job { id, stage } = row.id.kind() else {
+            return Err("it is not a job".into());
+        };
         let mut data: JobData = decode_value(&row.data)
             .map_err(|error| format!("it is damaged: {}", cause_of(&error)))?;
-        if row.due == NextAttempt::RETRIED {
+        if row.due.meaning() == Due::Retried {
             data.forget_failures();
             data.advanced = None;
         }
 
         Ok(Self {
-            id: lane.id,
-            owner: row.id.lane.slice_ref(lane.owner),
-            stage: lane.stage,
+            id,
+            owner: row.id.owner(),
+            stage,
             due: row.due,
             since: row.since,
             failures: row.failures,
@@ -139,12 +141,7 @@ impl JobRow {
     }
 
     pub(crate) fn row_id(&self) -> MessageId {
-        let lane = JobLane {
-            stage: self.stage,
-            id: self.id,
-            owner: &self.owner,
-        };
-        lane.row_id()
+        MessageId::of_job(self.stage, self.id, &self.owner)
     }
 
     /// Returns the steps, unless they are in a series.

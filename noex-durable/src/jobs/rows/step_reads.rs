@@ -8,7 +8,7 @@ use super::row::{BYTES_MAX, JobRow, Step, StoredSteps, size_of_steps};
 use super::step_rows::{Series, start_of_job};
 use crate::backend::auxiliary::{Message, MessageId};
 use crate::backend::auxiliary_tables::{AuxiliaryTables, MessageList, Verdict};
-use crate::backend::{BackendError, JobLane, Key};
+use crate::backend::{BackendError, Key};
 
 /// What was read of a series.
 #[derive(Debug, Clone, Default)]
@@ -56,7 +56,7 @@ pub(crate) async fn remove_series(
     queue: &Key,
     job: &MessageId,
 ) -> Result<(), BackendError> {
-    let Some(JobLane { id, .. }) = JobLane::parse(&job.lane) else {
+    let Some(id) = job.job_id() else {
         return Ok(());
     };
     let start = start_of_job(id);
@@ -126,7 +126,7 @@ pub(crate) async fn rows_under(
     let count = listed.len();
     let mut rows = Vec::new();
     for (to, row) in listed {
-        if to.key == *queue && row.id.lane.starts_with(&start.lane) {
+        if to.key == *queue && row.id.is_under(start) {
             rows.push(row);
         }
     }

@@ -74,7 +74,9 @@ impl Trail {
             return;
         }
 
-        if let (End::Failed(cause), true) = (end, self.is_kept) {
+        if let End::Failed(cause) = end
+            && self.is_kept
+        {
             self.first_error.get_or_insert_with(|| cause.into());
         }
         if self.attempts.len() >= ATTEMPTS_MAX {

@@ -15,8 +15,7 @@ use crate::backend::auxiliary::{Message, MessageId, NextAttempt, Receiver, Recei
 use crate::backend::auxiliary_tables::MessageList;
 use crate::backend::message_page::{LaneRead, MessageRead, RangeRead};
 use crate::backend::{
-    BackendError, Commit, JobLane, Key, Lane, Row, Stage, StoredTime, Version, encode_key,
-    lane_of_sender,
+    BackendError, Commit, Key, Lane, Row, RowKind, Stage, StoredTime, Version, encode_key,
 };
 use crate::conflicts::Conflicts;
 use crate::jobs::functions::{
@@ -26,9 +25,7 @@ use crate::jobs::orders::{Sought, Times};
 use crate::jobs::reports::{
     Activity, Summary, report_changes, report_other_keys, report_unfit_key,
 };
-use crate::jobs::rows::{
-    Change, Effect, Reason, Write, is_purge, rows_of, rows_under, start_of_purges, target_of,
-};
+use crate::jobs::rows::{Change, Effect, Reason, Write, rows_of, rows_under};
 use crate::jobs::{JobError, JobFunction};
 use crate::leases::{Lease, OpenKey, Writer};
 
@@ -150,11 +147,9 @@ impl QueueRows {
     /// Returns the rows of each range.
     pub(super) async fn ranges(&self, all: Vec<Sought>) -> Result<Vec<Vec<Message>>, BackendError> {
         let key = self.key();
-        let reads = all.into_iter().map(|(lanes, limit)| RangeRead {
-            key: key.clone(),
-            lanes,
-            limit,
-        });
+        let reads = all
+            .into_iter()
+            .map(|(lanes, limit)| RangeRead::new(key.clone(), lanes, limit));
         self.lease().reads.ranges.ask_all(reads.collect()).await
     }
 
@@ -227,7 +222,7 @@ impl QueueRows {
         purge: &MessageId,
     ) -> Result<(Vec<Message>, bool), BackendError> {
         let lease = self.lease();
-        let start = target_of(purge);
+        let start = purge.target_of_purge();
         let list = || rows_under(lease.auxiliary(), self.key(), &start, start.clone());
         lease.until_known(list).await
     }
@@ -235,7 +230,10 @@ impl QueueRows {
     /// Returns the next purges and jobs in the stage `Running`, and then the first one in `Again`.
     /// Also returns whether none follow.
     pub(crate) async fn left_page(&mut self) -> Result<(Vec<Message>, bool), BackendError> {
-        let start = self.left_after.take().unwrap_or_else(start_of_purges);
+        let start = self
+            .left_after
+            .take()
+            .unwrap_or_else(|| Lane::FIRST_PURGE.into_id());
         let list = MessageList {
             kind: Arc::clone(&self.key().kind),
             is_parked_only: false,
@@ -248,9 +246,10 @@ impl QueueRows {
 
         let mut page = Vec::new();
         for (to, row) in listed {
-            let stage = JobLane::parse(&row.id.lane).map(|lane| lane.stage);
+            let stage = row.id.stage();
             self.left_after = None;
-            let is_left = is_purge(&row.id) || stage.is_some_and(|stage| stage != Stage::New);
+            let is_left =
+                row.id.kind() == RowKind::Purge || stage.is_some_and(|stage| stage != Stage::New);
             if to.key != *self.key() || !is_left {
                 break;
             }
@@ -380,7 +379,7 @@ impl QueueRows {
         for Change { effect, .. } in changes {
             if let Some((owner, row)) = Summary::row_for(effect, &self.function.options, now) {
                 let kind = (self.function.owner)().into();
-                let key = Lane::key_of_sender(owner);
+                let key = owner.source().key();
                 rows.summaries.push((Key { kind, key }, row));
             }
         }
@@ -437,8 +436,8 @@ impl QueueRows {
 
     /// Returns the message with the result of a job. It has a lane of its own, so that its failure
     /// holds back no other result.
-    fn result(&self, id: JobId, owner: &[u8], cast: Bytes) -> Sent {
-        let key = Lane::key_of_sender(owner);
+    fn result(&self, id: JobId, owner: &Lane, cast: Bytes) -> Sent {
+        let key = owner.source().key();
         let slot = (self.function.slot_of)(&key);
         let job = Key {
             kind: Arc::clone(&self.key().kind),
@@ -450,7 +449,7 @@ impl QueueRows {
                 key: Key { kind, key },
                 slot: ReceiverSlot::entity(slot.number),
             },
-            row: Message::new(lane_of_sender(&job), cast, self.now()),
+            row: Message::sent(Lane::of_sender(&job), cast, self.now()),
             wake_up: WakeUp::Entity(slot),
         }
     }
