@@ -60,6 +60,7 @@ pub(crate) struct Run {
     pub(crate) release: Release,
     pub(crate) began: Instant,
     pub(crate) ended: Option<Instant>,
+    pub(crate) has_failed: bool,
     /// The tenant and the owner of each attempt that ran when it began.
     pub(crate) company: Vec<(u32, u64)>,
     pub(crate) node: String,
@@ -89,7 +90,7 @@ impl Drop for Place {
 
 async fn perform(mut run: Run, work: Work) -> Result<(), Failure> {
     let attempt = run.attempt;
-    let _place = RUNS.with_borrow_mut(|runs| {
+    let place = RUNS.with_borrow_mut(|runs| {
         // An attempt stands still while the lease of its node is overdue.
         let counts = |run: &Run| {
             let is_excused = world(|world| world.excused.contains(&run.node));
@@ -105,6 +106,7 @@ async fn perform(mut run: Run, work: Work) -> Result<(), Failure> {
     });
     sleep(work.time).await;
     if attempt <= work.failures {
+        RUNS.with_borrow_mut(|runs| runs[place.0].has_failed = true);
         return Err("the provider is down".into());
     }
     Ok(())
@@ -152,6 +154,7 @@ macro_rules! releases {
                         release: Release::$release,
                         began: Instant::now(),
                         ended: None,
+                        has_failed: false,
                         company: Vec::new(),
                         node: run_name(&Node::current().unwrap()),
                         store: Store::current().unwrap(),

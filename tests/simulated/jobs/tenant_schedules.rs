@@ -104,6 +104,9 @@ async fn run(seed: u64) {
     schedule.check_limits(&runs);
     for calm in &schedule.calm {
         schedule.check_calm(calm, &runs);
+        if calm.release == Release::Turns {
+            schedule.check_retries(calm, &runs);
+        }
     }
 }
 
@@ -153,9 +156,10 @@ impl Schedule {
         let owner = rng.random_range(0..OWNERS);
         let mut tenants = vec![busy; rng.random_range(5..25)];
         tenants.extend((0..rng.random_range(0..10)).map(|_| rng.random_range(0..TENANTS)));
+        let failing = if rng.random_bool(0.3) { 0.9 } else { 0.15 };
         let jobs = tenants.iter().map(|tenant| {
             let time = millis(rng.random_range(0..[50, 1_500, 3_000][*tenant as usize % 3]));
-            let failures = u32::from(rng.random_bool(0.15));
+            let failures = u32::from(rng.random_bool(failing));
             (*tenant, Work { time, failures })
         });
 
@@ -245,6 +249,34 @@ impl Schedule {
                 .values()
                 .all(|count: &usize| *count <= self.disturbances)
         );
+    }
+
+    /// While a new job of another key waits, retries take at most half of the places.
+    fn check_retries(&self, calm: &Calm, runs: &[Run]) {
+        let calm_runs = || runs.iter().filter(|run| calm.time.contains(&run.began));
+        let is_retry = |run: &&Run| {
+            calm_runs().any(|last| {
+                last.job == run.job && last.attempt + 1 == run.attempt && last.has_failed
+            })
+        };
+        let retries = Vec::from_iter(calm_runs().filter(is_retry));
+        for retry in &retries {
+            let is_beside = |other: &&&Run| {
+                other.began < retry.began && other.ended.is_none_or(|end| end > retry.began)
+            };
+            let is_passed = |new: &Run| {
+                new.attempt == 1
+                    && new.tenant != retry.tenant
+                    && calm.paused != Some(new.tenant)
+                    && (self.jobs[&new.job].stored + REACTION..new.began).contains(&retry.began)
+            };
+            let has_share = retries.iter().filter(is_beside).count() < LIMIT / 2;
+            assert!(
+                has_share || !runs.iter().any(is_passed),
+                "too many retries:\n{}",
+                story(runs, retry.began)
+            );
+        }
     }
 
     fn check_calm(&self, calm: &Calm, runs: &[Run]) {

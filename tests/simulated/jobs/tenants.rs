@@ -361,3 +361,27 @@ async fn a_queue_with_a_limit_for_each_node_rests_while_its_keys_can_not_run() {
     assert_eq!(finish(&net).await, 6);
     assert_eq!(most_at_once(|run| run.company.len()), KEY_LIMIT);
 }
+
+#[tokio::test(start_paused = true)]
+async fn contract_c83_the_retries_of_many_keys_leave_places_to_the_new_jobs_of_another() {
+    let net = service(0, Release::Turns).await;
+    let hanging = Work {
+        time: secs(3),
+        failures: 9,
+    };
+    submit_to(&net, 0, (1..=40).map(|tenant| (tenant, hanging)).collect()).await;
+    until(|| runs().iter().filter(|run| run.attempt == 1).count() == 40).await;
+
+    let asked = Instant::now();
+    submit(&net, 0, 20, EMPTY).await;
+    until(|| beginnings(0).len() == 20).await;
+    assert!(
+        asked.elapsed() < hanging.time + secs(1),
+        "{:?}",
+        asked.elapsed()
+    );
+
+    // Without new jobs, retries get all places.
+    let is_running_retry = |run: &&Run| run.attempt > 1 && run.ended.is_none();
+    until(|| runs().iter().filter(is_running_retry).count() == LIMIT).await;
+}

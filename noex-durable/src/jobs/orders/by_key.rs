@@ -22,6 +22,9 @@ use crate::jobs::rows::{NextCommit, Write};
 /// How many keys stay in memory although none of their jobs runs.
 const IDLE_KEYS_MAX: usize = 2 * PAGE_ROWS;
 
+/// More stay if fewer than this many of them have new jobs.
+const NEW_KEYS_MIN: usize = PAGE_ROWS;
+
 /// How many tickets of a key are read after one that named no job.
 const VOID_TICKETS: usize = 64;
 
@@ -113,9 +116,15 @@ impl Order for ByKey {
 
     /// Also returns `None` if the next job has not been read. The next round then reads it.
     fn pop(&mut self, share: Share) -> Option<Message> {
-        let (_, key) = self.candidates(share).min()?;
+        let only_new = self.must_retries_wait(share);
+        let (_, key) = self.candidates(share, only_new).min()?;
         let lines = self.keys.get_mut(&key)?;
-        let Waiting { ticket, mut row } = lines.pop(lines.next_kind())?;
+        let kind = if only_new {
+            Kind::Other
+        } else {
+            lines.next_kind()
+        };
+        let Waiting { ticket, mut row } = lines.pop(kind)?;
         if row.due.is_filed() {
             self.writes.push(ticket.removal());
             row.due = ticket.due();
@@ -317,12 +326,21 @@ impl ByKey {
 
     /// Seeks the next turns, if they can be among the next `count` jobs.
     fn seek_turns(&self, count: usize, share: Share) -> Vec<Sought> {
-        match (&self.unread, self.stored_rank()) {
-            (Some(unread), Some(_)) if self.candidates(share).take(count).count() < count => {
-                vec![(unread.clone()..Lane::TURNS.end, PAGE_ROWS + 1)]
-            }
-            _ => Vec::new(),
+        let Some(unread) = &self.unread else {
+            return Vec::new();
+        };
+        // The keys in memory may have only retries, and hide one with a new job.
+        let wanted = if count > 0 && !share.admits_retry() {
+            count.max(PAGE_ROWS)
+        } else {
+            count
+        };
+        if self.stored_rank().is_none()
+            || self.candidates(share, false).take(wanted).count() == wanted
+        {
+            return Vec::new();
         }
+        vec![(unread.clone()..Lane::TURNS.end, PAGE_ROWS + 1)]
     }
 
     /// Loads the keys that their rate lets begin. The last row only says where the rest begins.
@@ -364,7 +382,7 @@ impl ByKey {
     /// Seeks the tickets that are probably those of the next `count` jobs.
     fn seek_tickets(&mut self, count: usize, share: Share) -> Vec<Sought> {
         let count = count.min(PAGE_ROWS);
-        let mut next = Vec::from_iter(self.candidates(share));
+        let mut next = Vec::from_iter(self.candidates(share, self.must_retries_wait(share)));
         next.sort_unstable();
         next.truncate(count);
 
@@ -453,14 +471,22 @@ impl ByKey {
                 store_head(*key, lines, now, writes);
             }
             if lines.running == 0 && !self.unusual.contains_key(key) {
-                idle.push((lines.pace, *key));
+                idle.push((lines.pace, *key, lines.has_new_jobs()));
             }
             true
         });
 
         if idle.len() > IDLE_KEYS_MAX {
             idle.select_nth_unstable(IDLE_KEYS_MAX);
-            for (pace, key) in &idle[IDLE_KEYS_MAX..] {
+            let (kept, rest) = idle.split_at_mut(IDLE_KEYS_MAX);
+            let mut with_new_jobs = kept.iter().filter(|(.., has_new)| *has_new).count();
+            rest.sort_unstable();
+            for (pace, key, has_new) in rest {
+                // New jobs can only pass the retries of other keys from memory.
+                if *has_new && with_new_jobs < NEW_KEYS_MIN {
+                    with_new_jobs += 1;
+                    continue;
+                }
                 let mut lines = self.keys.remove(key).expect("it is idle");
                 store_head(*key, &mut lines, now, &mut self.writes);
                 let turns = [turn_of(*key, *pace)].into_iter();
@@ -469,16 +495,40 @@ impl ByKey {
         }
     }
 
-    /// Returns the keys in memory that can begin a job, and come before all stored turns.
-    fn candidates(&self, share: Share) -> impl Iterator<Item = (Rank, KeyHash)> {
+    /// Returns `true` if a retry is next, although retries have their share, and another key could
+    /// begin a new job.
+    fn must_retries_wait(&self, share: Share) -> bool {
+        if share.admits_retry() {
+            return false;
+        }
+        let Some((_, next)) = self.candidates(share, false).min() else {
+            return false;
+        };
+        self.keys[&next].next_kind() == Kind::Retry
+            && self.candidates(share, true).any(|(_, key)| key != next)
+    }
+
+    /// Returns the keys in memory that can begin a job: either those with new jobs, or those that
+    /// come before all stored turns.
+    fn candidates(&self, share: Share, only_new: bool) -> impl Iterator<Item = (Rank, KeyHash)> {
         // If running attempts always counted, a rate would starve the keys with slow jobs.
         let is_crowded = 2 * self.attempts.len() >= share.places;
         let stored = self.stored_rank();
         self.keys.iter().filter_map(move |(key, lines)| {
-            let running = if is_crowded { lines.running } else { 0 };
-            let rank = (running, lines.ready_at());
-            let is_next = stored.is_none_or(|stored| rank <= stored) && !lines.is_clearing;
-            (is_next && lines.room(self.now) > 0).then_some((rank, *key))
+            let (running, since) = match lines.retry_since {
+                // The new jobs that have passed a retry don't cost it its turn.
+                Some(since) if share.admits_retry() && lines.next_kind() == Kind::Retry => {
+                    (lines.retries, since)
+                }
+                Some(_) | None => (lines.running, lines.ready_at()),
+            };
+            let rank = (if is_crowded { running } else { 0 }, since);
+            let is_next = if only_new {
+                lines.has_new_jobs()
+            } else {
+                stored.is_none_or(|stored| rank <= stored)
+            };
+            (is_next && !lines.is_clearing && lines.room(self.now) > 0).then_some((rank, *key))
         })
     }
 

@@ -37,11 +37,17 @@ impl Rig {
 
     /// Stores a new job for each of the `keys`.
     fn add(&mut self, keys: impl IntoIterator<Item = u32>) {
+        self.add_failed(keys, 0);
+    }
+
+    fn add_failed(&mut self, keys: impl IntoIterator<Item = u32>, failures: u32) {
         for key in keys {
             self.last_id += 1;
             let mut job = job(0);
             job.id = JobId::from_bytes(self.last_id.to_be_bytes());
             job.data.stored = key.to_string().into();
+            job.failures = failures;
+            job.due = NextAttempt::at(self.now);
             self.put(job.encode());
         }
     }
@@ -207,4 +213,26 @@ fn keys_that_leave_memory_keep_their_turn() {
 
     rig.places = 600;
     assert_eq!(rig.fill(), Vec::from_iter(0..600));
+}
+
+#[test]
+fn new_jobs_pass_the_retries_of_other_keys_even_of_more_than_fit_into_memory() {
+    for failing in [9, 600] {
+        let mut rig = Rig::new(PER, 4);
+        rig.add_failed(1..failing, 1);
+        assert_eq!(rig.fill(), [1, 2, 3, 4]);
+        rig.add([0; 3]);
+        rig.fill();
+        assert_eq!(rig.cycle(4), [0, 0, 0, 5]);
+    }
+}
+
+#[test]
+fn a_retry_that_the_new_jobs_of_its_key_pass_keeps_its_turn() {
+    let mut rig = Rig::new(PER, 1);
+    rig.add_failed([1, 1, 1, 2], 1);
+    rig.add([2, 2, 2, 3, 3, 3]);
+    assert_eq!(rig.fill(), [1]);
+    assert_eq!(rig.cycle(2), [2, 2]);
+    assert_eq!(rig.last_begun, Kind::Retry);
 }

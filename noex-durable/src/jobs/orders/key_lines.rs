@@ -18,7 +18,9 @@ pub(super) struct KeyLines {
     pub(super) pace: Pace,
     pub(super) running: usize,
     /// How many of the running attempts are retries.
-    retries: usize,
+    pub(super) retries: usize,
+    /// Since when its retry waits, if its new jobs have passed that one.
+    pub(super) retry_since: Option<Duration>,
     last_begun: Kind,
     /// The retries, and the other jobs.
     lines: [Line; 2],
@@ -57,6 +59,7 @@ impl KeyLines {
             pace,
             running: 0,
             retries: 0,
+            retry_since: None,
             last_begun: if head.was_retry {
                 Kind::Retry
             } else {
@@ -78,6 +81,10 @@ impl KeyLines {
 
     pub(super) fn has_jobs(&self) -> bool {
         self.lines.iter().any(Line::has_jobs)
+    }
+
+    pub(super) fn has_new_jobs(&self) -> bool {
+        self.lines[Kind::Other as usize].has_jobs()
     }
 
     /// Returns how many of its jobs may begin `now`.
@@ -124,11 +131,15 @@ impl KeyLines {
 
     /// Returns the first job of a line, or `None` if it must be read first.
     pub(super) fn pop(&mut self, kind: Kind) -> Option<Waiting> {
-        let line = &mut self.lines[kind as usize];
-        if line.needs_read() {
+        if self.lines[kind as usize].needs_read() {
             return None;
         }
-        Some(line.at_hand.pop_first()?.1)
+        if kind != self.next_kind() {
+            self.retry_since = self.retry_since.or_else(|| Some(self.ready_at()));
+        } else if kind == Kind::Retry {
+            self.retry_since = None;
+        }
+        Some(self.lines[kind as usize].at_hand.pop_first()?.1)
     }
 
     pub(super) fn handle_begun(&mut self, kind: Kind, now: Duration) {
