@@ -92,7 +92,10 @@ impl JobId {
     /// Returns the id of the job that a node with this `creation` makes as its `count`th one.
     #[must_use]
     pub fn new(function: &JobOptions, millis: u64, count: u64, creation: u64) -> Self {
-        let queue = count % u64::from(function.queues());
+        // Each eight jobs go to all queues, from a random one on. With the count alone, a function
+        // that has every eighth job would use one queue.
+        let offset = mix((count / u64::from(JOB_QUEUES)).wrapping_mul(creation | 1));
+        let queue = count.wrapping_add(offset) % u64::from(function.queues());
         let parts = [
             (protocol_id(function.name), 16),
             (queue, 8),
@@ -138,6 +141,13 @@ impl JobId {
     pub const fn from_bytes(bytes: [u8; 16]) -> Self {
         Self(u128::from_be_bytes(bytes))
     }
+}
+
+/// The finalizer of `SplitMix64`: each bit of the result depends on all bits of `value`.
+const fn mix(mut value: u64) -> u64 {
+    value = (value ^ (value >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
+    value = (value ^ (value >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
+    value ^ (value >> 31)
 }
 
 impl fmt::Display for JobId {

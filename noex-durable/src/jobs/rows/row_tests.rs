@@ -289,3 +289,19 @@ fn the_retry_of_an_operator_forgets_crashes_and_the_standstill() {
     assert!(job.isolation().is_none());
     assert_eq!(job.safe_until(), None);
 }
+
+#[test]
+fn the_queues_share_the_jobs_of_a_function_whatever_is_started_between_them() {
+    for stride in [1, 2, 4, 7, 8, 16, 64, 1 << 20] {
+        let mut counts = [0; 8];
+        for number in 0..800 {
+            let id = JobId::new(&OPTIONS, 0, number * stride, NODE.bits());
+            counts[usize::from(id.queue())] += 1;
+        }
+        let even = if stride == 1 { 100..101 } else { 65..135 };
+        assert!(
+            counts.iter().all(|count| even.contains(count)),
+            "{stride}: {counts:?}"
+        );
+    }
+}
