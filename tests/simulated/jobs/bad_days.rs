@@ -15,7 +15,7 @@ use tokio::time::{Instant, sleep};
 use crate::lab::Function::{Hasty, Patient, Thrice};
 use crate::lab::{
     Act, Function, HASTE, LIMIT_PER_NODE, PATIENT_LIMIT, Script, World, add_host, laboratory,
-    millis, run_name, run_seed, secs, slow_step, step, store_of, world,
+    millis, run_name, run_seed, secs, slow_step, step, store_of, until_empty, world,
 };
 use crate::lab::{Lab, LabClient, Outcome};
 
@@ -75,6 +75,9 @@ async fn run(seed: u64) {
         check_steps(world);
         day.check_places(world);
     });
+    for function in ["patient", "hasty", "thrice"] {
+        until_empty(&day.net, &format!("noex.job:lab.{function}")).await;
+    }
 }
 
 impl Day {

@@ -9,11 +9,10 @@ use noex::job::{Failure, JobError, JobId};
 use noex::prelude::*;
 use noex::store::{JobControl, Store};
 use noex::testing::{TestCluster, cluster_with_seed, delivered};
-use noex_durable::backend::auxiliary_tables::MessageList;
 use noex_placement::entity::PlacedSlots;
 use tokio::time::{Instant, sleep};
 
-use crate::lab::{run_name, secs, store_of, world};
+use crate::lab::{run_name, secs, store_of, until_empty, world};
 
 pub(crate) use keyed::{Chat, ChatClient};
 
@@ -252,21 +251,6 @@ pub(crate) fn beginnings(tenant: u32) -> Vec<Instant> {
     own.map(|run| run.began).collect()
 }
 
-/// Waits until the queues have no rows, not even those that the tools don't list.
 pub(crate) async fn until_no_rows(net: &TestCluster) {
-    let list = MessageList {
-        kind: KIND.into(),
-        is_parked_only: false,
-        after: None,
-    };
-    let store = store_of(net);
-    let began = Instant::now();
-    loop {
-        let rows = store.backend().auxiliary().list_messages(&list).await;
-        if rows.as_ref().is_ok_and(Vec::is_empty) {
-            return;
-        }
-        assert!(began.elapsed() < secs(30), "{rows:?}");
-        sleep(secs(1)).await;
-    }
+    until_empty(net, KIND).await;
 }

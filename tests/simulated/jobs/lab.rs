@@ -15,6 +15,7 @@ use noex::prelude::*;
 use noex::store::{MessageFilter, Store};
 use noex::testing::{TestCluster, cluster_with_seed, delivered};
 use noex_core::EventKind;
+use noex_durable::backend::auxiliary_tables::MessageList;
 use noex_placement::entity::PlacedSlots;
 use tokio::runtime::Builder;
 use tokio::time::{Instant, sleep};
@@ -575,4 +576,23 @@ pub(crate) fn run_seed(seed: u64, run: impl AsyncFnOnce(u64)) {
         .start_paused(true)
         .build();
     runtime.unwrap().block_on(Box::pin(run(seed)));
+}
+
+/// Waits until the queues have no rows, not even those that the tools don't list.
+pub(crate) async fn until_empty(net: &TestCluster, kind: &str) {
+    let list = MessageList {
+        kind: kind.into(),
+        is_parked_only: false,
+        after: None,
+    };
+    let store = store_of(net);
+    let began = Instant::now();
+    loop {
+        let rows = store.backend().auxiliary().list_messages(&list).await;
+        if rows.as_ref().is_ok_and(Vec::is_empty) {
+            return;
+        }
+        assert!(began.elapsed() < secs(30), "{rows:?}");
+        sleep(secs(1)).await;
+    }
 }

@@ -15,7 +15,7 @@ use tokio::time::sleep;
 use crate::lab::{
     Act, Function, KEYS, LIMIT, Lab, LabClient, Outcome, add_host, attempts, done, effects,
     final_results, laboratory, millis, run_name, run_seed, secs, slow_step, step, store_of, submit,
-    submit_all, until, world,
+    submit_all, until, until_empty, world,
 };
 
 const HOSTS: [&str; 2] = ["b", "c"];
@@ -111,6 +111,9 @@ async fn run(seed: u64) {
     schedule.net.set_store_failure_rate(0.0);
     schedule.net.run_on("a", delivered()).await;
     schedule.check().await;
+    for function in ["plain", "limited", "abortable"] {
+        until_empty(&schedule.net, &format!("noex.job:lab.{function}")).await;
+    }
 }
 
 impl Schedule {

@@ -385,3 +385,14 @@ async fn contract_c83_the_retries_of_many_keys_leave_places_to_the_new_jobs_of_a
     let is_running_retry = |run: &&Run| run.attempt > 1 && run.ended.is_none();
     until(|| runs().iter().filter(is_running_retry).count() == LIMIT).await;
 }
+
+#[tokio::test(start_paused = true)]
+async fn contract_c83_the_ended_jobs_of_a_paused_key_leave_no_row() {
+    let net = service(0, Release::Keyed).await;
+    control(&net).key(1).pause().await.unwrap();
+    let jobs = submit(&net, 1, 2, EMPTY).await;
+    let discarded = MessageFilter::new(KIND).job(jobs[0]);
+    assert_eq!(store_of(&net).discard_messages(&discarded).await, Ok(1));
+    net.run_on("a", Chat::of(0).cancel(jobs[1])).await.unwrap();
+    until_no_rows(&net).await;
+}

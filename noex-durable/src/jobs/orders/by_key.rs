@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use noex_gen_server::durable::{JobId, Per};
 
+use super::audit::Audit;
 use super::key_lines::{KeyLines, Waiting};
 use super::order::{Notice, Order, Page, Read, Times};
 use super::share::{Kind, Share};
@@ -52,6 +53,7 @@ pub(super) struct ByKey {
     /// The new jobs of the keys that may have a head.
     arrivals: BTreeMap<KeyHash, Vec<Message>>,
     reading: Reading,
+    audit: Audit,
     /// Whether more jobs may follow those of the last page.
     has_more: bool,
     front_read_at: StoredTime,
@@ -68,6 +70,9 @@ pub(super) struct ByKey {
 /// The reads of a round, in their order. Each needs the answer to the one before it.
 #[derive(Debug)]
 enum Reading {
+    /// A page of the audit, and the jobs of its tickets. No job is in a line yet.
+    Audit,
+    AuditedJobs,
     /// The keys that have waited longest outside of memory.
     Turns,
     /// The keys of new jobs, if they are not in memory.
@@ -163,6 +168,8 @@ impl Order for ByKey {
         self.handle_time(now);
         loop {
             let ranges = match &self.reading {
+                Reading::Audit => self.audit.seek_page(self.now),
+                Reading::AuditedJobs => self.audit.seek_jobs(),
                 Reading::Turns => self.seek_turns(count, share),
                 Reading::Heads => self.seek_heads(),
                 Reading::Tickets(_) => self.seek_tickets(count, share),
@@ -220,14 +227,21 @@ impl Order for ByKey {
         }
         self.tidy();
         commit.order_writes.append(&mut self.writes);
-        self.reading = Reading::Turns;
+
+        let has_heads = self.keys.values().any(|lines| lines.stored.is_some());
+        self.audit
+            .schedule(has_heads || self.unread.is_some(), self.now);
+        self.reading = Reading::Audit;
     }
 
-    /// Returns when the rate of a key lets its next job begin, or its turn can be removed.
+    /// Returns when the rate of a key lets its next job begin, or rows may have to be removed.
     fn poll_timeout(&self) -> Option<StoredTime> {
         let stored = self.keys.values().filter(|lines| lines.stored.is_some());
         let unread = self.unread.iter().map(|lane| self.ready_at(lane));
-        let times = stored.map(KeyLines::ready_at).chain(unread);
+        let times = stored
+            .map(KeyLines::ready_at)
+            .chain(unread)
+            .chain(self.audit.due);
         let next = times.filter(|time| *time > self.now).min()?;
         Some(StoredTime::ceil(next))
     }
@@ -253,7 +267,8 @@ impl ByKey {
             keys: BTreeMap::new(),
             unread: may_have_turns.then(|| KeyHash::MIN.turn(0)),
             arrivals: BTreeMap::new(),
-            reading: Reading::Turns,
+            reading: Reading::Audit,
+            audit: Audit::default(),
             has_more: false,
             front_read_at: StoredTime::ZERO,
             popped: KeyHash::MIN,
@@ -297,6 +312,28 @@ impl ByKey {
     /// Takes the rows of each range that was sought, and goes on to the next read.
     fn handle_ranges(&mut self, mut found: Vec<Vec<Message>>) {
         match mem::replace(&mut self.reading, Reading::Done) {
+            Reading::Audit => {
+                if let Some(rows) = found.pop()
+                    && self.audit.handle_page(rows, self.now)
+                {
+                    // Each turn has a head.
+                    self.unread = None;
+                }
+                self.reading = Reading::AuditedJobs;
+            }
+            Reading::AuditedJobs => {
+                for audited in self.audit.handle_jobs(found, &mut self.writes, self.now) {
+                    // In memory, a key without jobs loses its head, and one with new jobs can pass
+                    // retries.
+                    let lines = self.load(audited.key, Some(audited.head));
+                    if !audited.may_have_tickets {
+                        for kind in Kind::ALL {
+                            lines.set_unread(kind, None);
+                        }
+                    }
+                }
+                self.reading = Reading::Turns;
+            }
             Reading::Turns => {
                 if let Some(turns) = found.pop() {
                     self.handle_turns(turns);

@@ -236,3 +236,26 @@ fn a_retry_that_the_new_jobs_of_its_key_pass_keeps_its_turn() {
     assert_eq!(rig.cycle(2), [2, 2]);
     assert_eq!(rig.last_begun, Kind::Retry);
 }
+
+#[test]
+fn the_audit_removes_only_the_rows_of_ended_jobs_although_no_key_can_run() {
+    let mut rig = Rig::new(PER, 0);
+    rig.add([1; 300].into_iter().chain(2..20));
+    rig.fill();
+    // The ticket of this job is on a later page than its head.
+    let last = JobId::from_bytes(300_u128.to_be_bytes());
+    rig.rows
+        .retain(|_, row| row.id.job_id().is_none_or(|id| id == last));
+
+    rig.order = ByKey::new(PER, KEY, None, true);
+    rig.fill();
+    for rows_left in [4, 0] {
+        for _walk in 0..2 {
+            rig.now = rig.order.poll_timeout().unwrap();
+            rig.fill();
+        }
+        assert_eq!(rig.rows.len(), rows_left);
+        rig.rows.retain(|_, row| !row.id.is_job());
+    }
+    assert_eq!(rig.order.poll_timeout(), None);
+}

@@ -6,6 +6,7 @@ mod pace;
 mod oldest_first;
 mod by_key;
 mod key_lines;
+mod audit;
 mod turn_rows;
 
 pub(super) use order::{Notice, Order, Page, Read, Times, order_for};

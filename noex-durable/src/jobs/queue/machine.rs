@@ -167,11 +167,12 @@ impl Queue {
         if self.is_stopping {
             return None;
         }
-        let beginning = match self.limits.next_beginning() {
-            Some(time) if self.order.waiting() > 0 => Some(time),
-            Some(_) | None => self.order.poll_timeout(),
-        };
-        beginning.into_iter().chain(self.reads.next_due).min()
+        let beginning = self
+            .limits
+            .next_beginning()
+            .filter(|_| self.order.waiting() > 0);
+        let times = [beginning, self.order.poll_timeout(), self.reads.next_due];
+        times.into_iter().flatten().min()
     }
 
     /// Returns `true` if the next round must follow at once.
