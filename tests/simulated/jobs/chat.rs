@@ -46,6 +46,8 @@ pub(crate) enum Release {
     ByOwner,
     /// One job at a time, which gives up after 20 s.
     Hasty,
+    /// The same without `per`.
+    HastyPlain,
     /// It has `per`, and a limit of 200 for each node.
     Wide,
 }
@@ -185,6 +187,7 @@ releases! {
     rated, Rated(limit = LIMIT, rate = "20/s", per(tenant, limit = KEY_LIMIT, rate = "240/min"));
     by_owner, ByOwner(limit = LIMIT, per(job.key(), limit = KEY_LIMIT));
     hasty, Hasty(limit = 1, per(tenant), give_up_after = secs(20));
+    hasty_plain, HastyPlain(limit = 1, give_up_after = secs(20));
     wide, Wide(limit_per_node = 200, per(tenant, limit = KEY_LIMIT));
 }
 

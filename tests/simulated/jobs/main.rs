@@ -19,6 +19,7 @@ mod bad_days;
 mod chat;
 mod tenants;
 mod controls;
+mod pauses;
 mod tenant_schedules;
 mod step_ids;
 mod clocks;

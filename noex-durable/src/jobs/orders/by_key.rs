@@ -246,6 +246,11 @@ impl Order for ByKey {
         Some(StoredTime::ceil(next))
     }
 
+    fn is_paused(&self, job: &Message) -> bool {
+        let setting = self.unusual.get(&self.key_of_row(job));
+        setting.is_some_and(|setting| setting.is_paused)
+    }
+
     fn files_jobs(&self) -> bool {
         true
     }

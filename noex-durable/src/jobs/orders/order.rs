@@ -54,6 +54,11 @@ pub(crate) trait Order: Send + Sync {
         None
     }
 
+    /// Returns `true` if it holds back this job because of an operator's pause.
+    fn is_paused(&self, _job: &Message) -> bool {
+        false
+    }
+
     /// Returns `true` if it *files* the jobs that can't begin: it gives them a `due` outside of the
     /// first page. It then also gets pages while no place is free.
     fn files_jobs(&self) -> bool {

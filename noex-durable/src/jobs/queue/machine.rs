@@ -21,8 +21,8 @@ use crate::jobs::JobError;
 use crate::jobs::functions::Next;
 use crate::jobs::orders::{Kind, Notice, Order, Page, Read, only};
 use crate::jobs::rows::{
-    Abandoned, Cancellation, Change, Effect, End, JobRow, NextCommit, Reason, Step, cancelled_by,
-    is_discarded, is_over, purge_all, write,
+    Abandoned, Cancellation, Change, Effect, End, JobRow, NextCommit, Reason, Setback, Step,
+    cancelled_by, is_discarded, is_over, purge_all, write,
 };
 
 pub(crate) const DISCARDED: &str = "an operator has discarded it";
@@ -252,6 +252,10 @@ impl Queue {
                 self.read_for_order(count, now);
             }
             (Phase::Ordering(count), Answer::Ranges(found)) => {
+                // No page has a filed job that is owed an attempt, but a pause can still end it.
+                for row in found.iter().flatten().filter(|row| row.due.is_filed()) {
+                    self.screen(row, now);
+                }
                 self.order.handle_notice(Notice::Ranges(found));
                 self.read_for_order(count, now);
             }
@@ -434,13 +438,10 @@ impl Queue {
             return false;
         }
 
-        let Setup {
-            options, started, ..
-        } = &self.setup;
         if is_discarded(row) {
             let job = Abandoned::without_arguments(row);
             self.commit.steps_of(&row.id).push(purge_all(job.id, now));
-            let effect = match options.give_up_after {
+            let effect = match self.setup.options.give_up_after {
                 Some(_) => Effect::Abandon(job, JobError::GaveUp(DISCARDED.into())),
                 None => Effect::Remove,
             };
@@ -448,10 +449,7 @@ impl Queue {
         } else if stage != Stage::New && !row.due.is_due_by(now) {
             // A new job is never early, because the clock of its owner may be ahead.
             self.reads.expect(row.due);
-        } else if is_over(row.since, options, now)
-            && let Ok(job) = JobRow::decode(row)
-            && let Some(setback) = job.obstacle(options, *started, now)
-        {
+        } else if let Some(setback) = self.expiry(row, now) {
             self.commit
                 .set_back(row.id.clone(), setback, Reason::Failure, now);
         } else if self.order.files_jobs() && row.job_state() == Some(JobState::Retried) {
@@ -465,6 +463,21 @@ impl Queue {
             return true;
         }
         false
+    }
+
+    /// Returns what becomes of a waiting job if its time is over, unless it gets another attempt.
+    fn expiry(&self, row: &Message, now: StoredTime) -> Option<Setback> {
+        let Setup {
+            options, started, ..
+        } = &self.setup;
+        if !is_over(row.since, options, now) {
+            return None;
+        }
+        let job = JobRow::decode(row).ok()?;
+        match job.obstacle(options, *started, now) {
+            None if self.limits.is_paused() || self.order.is_paused(row) => job.expired_in_pause(),
+            obstacle => obstacle,
+        }
     }
 
     /// Reads at most one page of rows that are no longer needed.

@@ -22,7 +22,7 @@ pub(super) use changes::{Abandoned, Change, Effect, Reason, rows_of};
 pub(super) use next_commit::NextCommit;
 pub(super) use request::{Cancellation, cancelled_by};
 pub(super) use row::{BYTES_MAX, Step, StoredSteps, size_of_steps};
-pub(super) use setback::{Isolation, is_over};
+pub(super) use setback::{Isolation, Setback, is_over};
 pub(super) use step_reads::{ReadSteps, read_series, rows_under};
 pub(super) use step_rows::{Series, Write, purge_all, write};
 pub(super) use trail::End;

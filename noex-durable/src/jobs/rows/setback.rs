@@ -46,6 +46,7 @@ const STALLED_TOO_OFTEN: &str = "its node has lost its lease or has crashed each
                                  this job; look for the event `job_blocks`";
 const STOOD_STILL: &str = "it has stored no step for 23 hours; the ids of its steps may have \
                            expired, so a retry can repeat the effect of its next step";
+const PAUSED: &str = "it is paused, and its `give_up_after` is over";
 const NEVER_BEGUN: &str = "it could not begin within its `give_up_after`";
 
 #[derive(Debug)]
@@ -118,6 +119,16 @@ impl JobRow {
             return Some(Setback::GaveUp(job));
         }
         None
+    }
+
+    /// Handles a paused job whose time is over. It loses any attempt that it was still owed, unless
+    /// it waits for a release that can decode it.
+    pub(crate) fn expired_in_pause(mut self) -> Option<Setback> {
+        if self.data.undecoded > 0 {
+            return None;
+        }
+        self.error.get_or_insert_with(|| PAUSED.into());
+        Some(Setback::GaveUp(self))
     }
 
     /// Returns how the job is kept apart from others, if it was in several crashes.

@@ -1,0 +1,145 @@
+//! Pauses that outlast their jobs. `NOEX_TEST_SEEDS=0..10000` runs more schedules.
+
+use noex::job::{JobError, JobId};
+use noex::prelude::*;
+use noex::store::MessageFilter;
+use noex::testing::TestCluster;
+use noex_testkit::{quick_or_thorough, seeds};
+use rand::rngs::StdRng;
+use rand::{RngExt, SeedableRng};
+use tokio::time::{Instant, sleep};
+
+use crate::chat::{
+    Chat, ChatClient, KIND, Release, Work, control, deploy, results, runs, service, submit,
+    submit_to, taking, until_no_rows,
+};
+use crate::lab::{millis, run_seed, secs, store_of, until};
+
+const LONG: Work = taking(secs(100));
+
+#[tokio::test(start_paused = true)]
+async fn contract_c83_a_paused_job_that_a_deployment_has_interrupted_gives_up() {
+    for (release, is_for_key) in [
+        (Release::Hasty, true),
+        (Release::Hasty, false),
+        (Release::HastyPlain, false),
+    ] {
+        let net = service(0, release).await;
+        submit(&net, 1, 1, LONG).await;
+        until(|| runs().len() == 1).await;
+        let paused = if is_for_key {
+            control(&net).key(1)
+        } else {
+            control(&net)
+        };
+        paused.pause().await.unwrap();
+        net.stop("b").await;
+        deploy(&net, "b", release).await;
+
+        until_no_rows(&net).await;
+        assert!(matches!(
+            final_results(&net).await[..],
+            [(_, Err(JobError::GaveUp(_)))]
+        ));
+        assert_eq!(runs().len(), 1);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_job_that_is_owed_an_attempt_waits_for_its_rate_but_gives_up_in_a_later_pause() {
+    let net = service(0, Release::Hasty).await;
+    control(&net).set_limit(2).await.unwrap();
+    submit(&net, 1, 2, taking(secs(30))).await;
+    until(|| runs().len() == 2).await;
+    net.stop("b").await;
+    control(&net).set_rate("1/h").await.unwrap();
+    deploy(&net, "b", Release::Hasty).await;
+    until(|| runs().get(2).is_some_and(|run| run.ended.is_some())).await;
+    assert!(results(&net).await.iter().all(|(_, result)| result.is_ok()));
+
+    control(&net).key(1).pause().await.unwrap();
+    until_no_rows(&net).await;
+    assert!(matches!(
+        final_results(&net).await[1],
+        (_, Err(JobError::GaveUp(_)))
+    ));
+}
+
+#[test]
+fn contract_c83_random_paused_jobs_have_one_result_and_leave_no_row() {
+    seeds(quick_or_thorough(0..4, 0..40)).for_each(|seed| run_seed(seed, run));
+}
+
+async fn run(seed: u64) {
+    let mut rng = StdRng::seed_from_u64(seed);
+    let net = service(seed, Release::Hasty).await;
+    control(&net).set_limit(4).await.unwrap();
+    let jobs = (0..20).map(|_| {
+        let time = millis(rng.random_range(0..8_000));
+        let failures = rng.random_range(0..3);
+        (rng.random_range(0..3), Work { time, failures })
+    });
+    let mut ids = submit_to(&net, 0, jobs.collect()).await;
+    until(|| !runs().is_empty()).await;
+    let paused = match rng.random_range(0..4) {
+        3 => control(&net),
+        tenant => control(&net).key(tenant),
+    };
+    paused.pause().await.unwrap();
+
+    let store = store_of(&net);
+    for _event in 0..5 {
+        sleep(millis(rng.random_range(0..2_000))).await;
+        let id = ids[rng.random_range(0..ids.len())];
+        let job = MessageFilter::new(KIND).job(id);
+        let event = rng.random_range(0..6);
+        println!("event {event} for {id}");
+        match event {
+            0 => {
+                let chat = Chat::of(0);
+                let cancel = chat.cancel(id).once().timeout(secs(120));
+                net.run_on("a", cancel).await.unwrap();
+            }
+            1 => _ = store.discard_messages(&job).await.unwrap(),
+            2 => {
+                store.park_messages(&job).await.unwrap();
+                store.retry_messages(&job).await.unwrap();
+            }
+            3 => {
+                net.kill("b");
+                deploy(&net, "b", Release::Hasty).await;
+            }
+            _ => {
+                net.stop("b").await;
+                let release = if event == 4 {
+                    Release::Hasty
+                } else {
+                    Release::HastyPlain
+                };
+                deploy(&net, "b", release).await;
+            }
+        }
+    }
+
+    let mut ended = Vec::from_iter(final_results(&net).await.into_iter().map(|(id, _)| id));
+    ended.sort();
+    ids.sort();
+    assert_eq!(ended, ids);
+    until_no_rows(&net).await;
+}
+
+/// Waits until no job is left, paused or not, and the owners have the results.
+async fn final_results(net: &TestCluster) -> Vec<(JobId, Result<(), JobError>)> {
+    let deadline = Instant::now() + secs(60);
+    for kind in [KIND, "chat"] {
+        while store_of(net)
+            .count_messages(&MessageFilter::new(kind))
+            .await
+            != Ok(0)
+        {
+            assert!(Instant::now() < deadline, "some jobs never end");
+            sleep(secs(1)).await;
+        }
+    }
+    results(net).await
+}
