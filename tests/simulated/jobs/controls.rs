@@ -140,3 +140,20 @@ async fn after_another_per_the_pause_of_an_old_key_holds_no_job_and_is_reported(
     assert_eq!(finish(&net).await, 100);
     assert_eq!(events(&net, "b", EventKind::BadSetting), 1);
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_limit_for_each_node_that_holds_for_the_whole_cluster_is_reported() {
+    let net = service(0, Release::Wide).await;
+    let warnings = || events(&net, "b", EventKind::BadSetting);
+    until(|| warnings() == 1).await;
+
+    // A pause returns when the queue goes by the new controls.
+    control(&net).set_limit(1).await.unwrap();
+    control(&net).key(9).pause().await.unwrap();
+    submit(&net, 1, 2, LONG).await;
+    until(|| runs().len() == 1).await;
+    assert_eq!(warnings(), 1);
+    control(&net).set_limit(800).await.unwrap();
+    until(|| runs().len() == 2).await;
+    assert_eq!(warnings(), 2);
+}

@@ -226,3 +226,19 @@ async fn a_job_that_blocks_its_thread_is_named_while_it_does() {
         assert!(line.contains(part), "{line}");
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn the_free_places_under_a_limit_wait_while_a_stop_lets_one_step_finish() {
+    let net = laboratory(0, &["b"]).await;
+    let slow = submit(&net, Limited, steps(1, secs(25))).await;
+    add_host(&net, "c").await;
+
+    let node = net.node("b");
+    let (later, ()) = tokio::join!(
+        submit(&net, Limited, Vec::new()),
+        node.finish_steps(secs(600))
+    );
+    assert_eq!(final_results(&net).await.len(), 2);
+    assert_eq!(effects(slow), ["0"]);
+    assert!(attempts(later)[0] >= attempts(slow)[0] + secs(25));
+}

@@ -56,6 +56,15 @@ pub(crate) fn report_unfit_key(node: &LocalNode, queue: &Key, key: &str) {
     );
 }
 
+pub(crate) fn report_one_node(node: &LocalNode, queue: &Key, limit_per_node: usize) {
+    let kind = &queue.kind;
+    report!(
+        target: LOG, warn, node, EventKind::BadSetting, %kind, limit_per_node,
+        "`limit_per_node` limits the whole cluster: a function with `limit`, `rate` or `per` runs \
+         on one node; remove these to use all nodes, or write only `limit`"
+    );
+}
+
 pub(crate) fn report_interrupted(queue: &Key, count: usize) {
     tracing::info!(
         target: LOG, kind = %Escaped(&queue.kind), count,

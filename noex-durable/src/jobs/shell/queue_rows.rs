@@ -23,7 +23,7 @@ use crate::jobs::functions::{
 };
 use crate::jobs::orders::{Sought, Times};
 use crate::jobs::reports::{
-    Activity, Summary, report_changes, report_other_keys, report_unfit_key,
+    Activity, Summary, report_changes, report_one_node, report_other_keys, report_unfit_key,
 };
 use crate::jobs::rows::{Change, Effect, Reason, Write, rows_of, rows_under};
 use crate::jobs::{JobError, JobFunction};
@@ -188,6 +188,16 @@ impl QueueRows {
             && let Some(unfit) = controls.keys.keys().find(|stored| !key.fits(stored))
         {
             report_unfit_key(node, self.key(), unfit);
+        }
+
+        let limit = controls.function.limit;
+        let is_new = self.controls.is_none_or(|(_, last)| last.limit != limit);
+        if is_new
+            && options.has_one_queue()
+            && let Some(per_node) = options.limit_per_node
+            && limit.or(options.limit).is_none_or(|limit| limit > per_node)
+        {
+            report_one_node(node, self.key(), per_node);
         }
     }
 
