@@ -6,7 +6,7 @@ use std::time::Duration;
 use noex_core::LocalNode;
 use noex_durable::backend::Key;
 use noex_durable::{Dossier, Extent, KeyPattern, Operator, Shown, Store};
-use noex_durable::{job_function_of, with_first_steps};
+use noex_durable::{Listed, job_function_of};
 use noex_gen_server::StoreError;
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -39,7 +39,8 @@ pub(super) async fn find(
         .partition(|kind| job_function_of(kind).is_some());
     let text = search.text.trim();
 
-    let (mut keys, mut certain) = (BTreeSet::new(), BTreeSet::new());
+    let mut keys = BTreeSet::new();
+    let mut certain = BTreeSet::new();
     for kind in &types {
         let rest = text
             .strip_prefix(&**kind)
@@ -99,12 +100,13 @@ pub(super) async fn read(
 
     let mut jobs = Vec::new();
     for (queue, job) in &dossier.jobs {
-        let job = with_first_steps(store.backend().auxiliary(), queue, job.clone()).await?;
-        jobs.push(row_with_steps(queue, &job));
+        let job = Listed::read(store.backend().auxiliary(), queue, job).await?;
+        jobs.push(row_with_steps(&job));
     }
     let state = dossier.state.as_ref().map(|state| {
         let text = Shown::of(state.data.as_deref().unwrap_or_default()).lines(TEXT_SIZE_MAX);
-        let (version, size) = (state.version.get(), state.info().size);
+        let version = state.version.get();
+        let size = state.info().size;
         json!({ "text": text, "version": version, "size": size, "alarm": state.due })
     });
     Ok(json!({
@@ -112,7 +114,7 @@ pub(super) async fn read(
         "state": state,
         "details": shown(key, details),
         "jobs": jobs,
-        "sent": Vec::from_iter(dossier.sent.iter().map(|(to, message)| row(to, message))),
+        "sent": Vec::from_iter(dossier.sent.iter().map(|(to, sent)| row(&Listed::new(to, sent)))),
         "summaries": dossier.summaries,
         "replies": dossier.replies,
         "cut": dossier.cut,
