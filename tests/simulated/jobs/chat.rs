@@ -9,11 +9,10 @@ use noex::job::{Failure, JobError, JobId};
 use noex::prelude::*;
 use noex::store::{JobControl, Store};
 use noex::testing::{TestCluster, cluster_with_seed, delivered};
-use noex_durable::backend::auxiliary_tables::MessageList;
 use noex_placement::entity::PlacedSlots;
 use tokio::time::{Instant, sleep};
 
-use crate::lab::{run_name, secs, store_of, world};
+use crate::lab::{run_name, secs, store_of, until_empty, world};
 
 pub(crate) use keyed::{Chat, ChatClient};
 
@@ -47,6 +46,8 @@ pub(crate) enum Release {
     ByOwner,
     /// One job at a time, which gives up after 20 s.
     Hasty,
+    /// The same without `per`.
+    HastyPlain,
     /// It has `per`, and a limit of 200 for each node.
     Wide,
 }
@@ -60,6 +61,7 @@ pub(crate) struct Run {
     pub(crate) release: Release,
     pub(crate) began: Instant,
     pub(crate) ended: Option<Instant>,
+    pub(crate) has_failed: bool,
     /// The tenant and the owner of each attempt that ran when it began.
     pub(crate) company: Vec<(u32, u64)>,
     pub(crate) node: String,
@@ -89,7 +91,7 @@ impl Drop for Place {
 
 async fn perform(mut run: Run, work: Work) -> Result<(), Failure> {
     let attempt = run.attempt;
-    let _place = RUNS.with_borrow_mut(|runs| {
+    let place = RUNS.with_borrow_mut(|runs| {
         // An attempt stands still while the lease of its node is overdue.
         let counts = |run: &Run| {
             let is_excused = world(|world| world.excused.contains(&run.node));
@@ -105,6 +107,7 @@ async fn perform(mut run: Run, work: Work) -> Result<(), Failure> {
     });
     sleep(work.time).await;
     if attempt <= work.failures {
+        RUNS.with_borrow_mut(|runs| runs[place.0].has_failed = true);
         return Err("the provider is down".into());
     }
     Ok(())
@@ -152,6 +155,7 @@ macro_rules! releases {
                         release: Release::$release,
                         began: Instant::now(),
                         ended: None,
+                        has_failed: false,
                         company: Vec::new(),
                         node: run_name(&Node::current().unwrap()),
                         store: Store::current().unwrap(),
@@ -183,6 +187,7 @@ releases! {
     rated, Rated(limit = LIMIT, rate = "20/s", per(tenant, limit = KEY_LIMIT, rate = "240/min"));
     by_owner, ByOwner(limit = LIMIT, per(job.key(), limit = KEY_LIMIT));
     hasty, Hasty(limit = 1, per(tenant), give_up_after = secs(20));
+    hasty_plain, HastyPlain(limit = 1, give_up_after = secs(20));
     wide, Wide(limit_per_node = 200, per(tenant, limit = KEY_LIMIT));
 }
 
@@ -249,20 +254,6 @@ pub(crate) fn beginnings(tenant: u32) -> Vec<Instant> {
     own.map(|run| run.began).collect()
 }
 
-/// Waits until the queues have no rows, not even those that the tools don't list.
 pub(crate) async fn until_no_rows(net: &TestCluster) {
-    let list = MessageList {
-        kind: KIND.into(),
-        is_parked_only: false,
-        after: None,
-    };
-    let (store, began) = (store_of(net), Instant::now());
-    loop {
-        let rows = store.backend().auxiliary().list_messages(&list).await;
-        if rows.as_ref().is_ok_and(Vec::is_empty) {
-            return;
-        }
-        assert!(began.elapsed() < secs(30), "{rows:?}");
-        sleep(secs(1)).await;
-    }
+    until_empty(net, KIND).await;
 }

@@ -104,6 +104,9 @@ async fn run(seed: u64) {
     schedule.check_limits(&runs);
     for calm in &schedule.calm {
         schedule.check_calm(calm, &runs);
+        if calm.release == Release::Turns {
+            schedule.check_retries(calm, &runs);
+        }
     }
 }
 
@@ -149,12 +152,14 @@ impl Schedule {
     /// One tenant has a burst, and the others have a few jobs.
     async fn submit(&mut self) {
         let rng = &mut self.rng;
-        let (busy, owner) = (rng.random_range(0..TENANTS), rng.random_range(0..OWNERS));
+        let busy = rng.random_range(0..TENANTS);
+        let owner = rng.random_range(0..OWNERS);
         let mut tenants = vec![busy; rng.random_range(5..25)];
         tenants.extend((0..rng.random_range(0..10)).map(|_| rng.random_range(0..TENANTS)));
+        let failing = if rng.random_bool(0.3) { 0.9 } else { 0.15 };
         let jobs = tenants.iter().map(|tenant| {
             let time = millis(rng.random_range(0..[50, 1_500, 3_000][*tenant as usize % 3]));
-            let failures = u32::from(rng.random_bool(0.15));
+            let failures = u32::from(rng.random_bool(failing));
             (*tenant, Work { time, failures })
         });
 
@@ -244,6 +249,34 @@ impl Schedule {
                 .values()
                 .all(|count: &usize| *count <= self.disturbances)
         );
+    }
+
+    /// While a new job of another key waits, retries take at most half of the places.
+    fn check_retries(&self, calm: &Calm, runs: &[Run]) {
+        let calm_runs = || runs.iter().filter(|run| calm.time.contains(&run.began));
+        let is_retry = |run: &&Run| {
+            calm_runs().any(|last| {
+                last.job == run.job && last.attempt + 1 == run.attempt && last.has_failed
+            })
+        };
+        let retries = Vec::from_iter(calm_runs().filter(is_retry));
+        for retry in &retries {
+            let is_beside = |other: &&&Run| {
+                other.began < retry.began && other.ended.is_none_or(|end| end > retry.began)
+            };
+            let is_passed = |new: &Run| {
+                new.attempt == 1
+                    && new.tenant != retry.tenant
+                    && calm.paused != Some(new.tenant)
+                    && (self.jobs[&new.job].stored + REACTION..new.began).contains(&retry.began)
+            };
+            let has_share = retries.iter().filter(is_beside).count() < LIMIT / 2;
+            assert!(
+                has_share || !runs.iter().any(is_passed),
+                "too many retries:\n{}",
+                story(runs, retry.began)
+            );
+        }
     }
 
     fn check_calm(&self, calm: &Calm, runs: &[Run]) {
@@ -343,9 +376,13 @@ fn story(runs: &[Run], time: Instant) -> String {
     let offset = |other: Instant| (other + secs(600) - time).as_millis() as i64 - 600_000;
     let mut lines = Vec::new();
     for run in runs {
-        let (began, ended) = (offset(run.began), run.ended.map_or(i64::MAX, offset));
+        let began = offset(run.began);
+        let ended = run.ended.map_or(i64::MAX, offset);
         if began < 2_000 && ended > -2_000 {
-            let (tenant, attempt, node) = (run.tenant, run.attempt, &run.node[..1]);
+            let Run {
+                tenant, attempt, ..
+            } = run;
+            let node = &run.node[..1];
             lines.push(format!(
                 "tenant {tenant}, attempt {attempt} on {node}: {began} to {ended}"
             ));

@@ -1,0 +1,15 @@
+//! Which of the waiting jobs is next.
+
+mod order;
+mod share;
+mod pace;
+mod oldest_first;
+mod by_key;
+mod key_lines;
+mod audit;
+mod turn_rows;
+
+pub(super) use order::{Notice, Order, Page, Read, Times, order_for};
+pub(super) use pace::Pace;
+pub(super) use share::{Kind, Share};
+pub(super) use turn_rows::{Sought, only};

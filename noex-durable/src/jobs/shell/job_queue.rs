@@ -1,0 +1,494 @@
+//! `JobQueue`: a task that performs what a [`Queue`] decides.
+
+use std::collections::BTreeMap;
+use std::convert::Infallible;
+use std::future::pending;
+use std::sync::Arc;
+use std::time::Duration;
+
+use noex_core::inspect::Status;
+use noex_core::stop_budget::{JOB_GRACE_TIME, JOB_INTERRUPT_TIME};
+use noex_core::{ExitReason, LocalNode, Pid, task};
+use noex_gen_server::durable::JobId;
+use tokio::sync::{Notify, Semaphore, mpsc, oneshot, watch};
+use tokio::task::JoinHandle;
+use tokio::time::{Instant, sleep_until};
+
+use super::places::Places;
+use super::queue_rows::{Activities, QueueRows};
+use super::vacating::{Vacate, Vacating};
+use crate::backend::auxiliary::Message;
+use crate::backend::{BackendError, StoredTime};
+use crate::conflicts::Conflicts;
+use crate::jobs::JobFunction;
+use crate::jobs::attempts::{Attempt, Event};
+use crate::jobs::orders::{Times, order_for};
+use crate::jobs::queue::{Answer, Input, Output, Queue, Request, Setup};
+use crate::jobs::reports::report_interrupted;
+use crate::jobs::rows::{Effect, Isolation, JobRow};
+use crate::messages::{Company, Permit, Quarantine};
+
+/// How often the rows of running attempts are looked up. A shorter attempt costs no request.
+const LOOK_INTERVAL: Duration = Duration::from_secs(1);
+
+/// A commit takes no further events once it has this many, or steps and results of this size.
+const EVENTS_MAX: usize = 1_024;
+const EVENT_BYTES_MAX: usize = 4 << 20;
+
+/// What the queues of a node share.
+#[derive(Debug)]
+pub struct Jobs {
+    pub(crate) conflicts: Conflicts,
+    pub(crate) quarantine: Arc<Quarantine>,
+    pub(crate) activities: Activities,
+}
+
+/// A running queue. If it is dropped, its attempts end, and count as crashed.
+#[derive(Debug)]
+pub struct JobQueue {
+    task: JoinHandle<()>,
+    woken: Arc<Notify>,
+    stop: watch::Sender<bool>,
+    events: mpsc::UnboundedSender<Event>,
+}
+
+struct Shell {
+    pid: Pid,
+    function: JobFunction,
+    queue: Queue,
+    rows: QueueRows,
+    tasks: BTreeMap<JobId, AttemptTask>,
+    places: Places,
+    vacating: Vacating,
+    quarantine: Arc<Quarantine>,
+    /// The permits of the jobs that run in isolation.
+    permits: BTreeMap<JobId, Arc<Permit>>,
+    /// The steps that wait for the next commit, each with its job and its attempt.
+    storing: Vec<(JobId, u32, oneshot::Sender<()>)>,
+    events: mpsc::UnboundedReceiver<Event>,
+    events_tx: mpsc::UnboundedSender<Event>,
+    looked_at: Instant,
+    /// When the queue was asked to stop, or has noticed that its node does. So the queues of all
+    /// types wait at the same time.
+    stopping: Option<Instant>,
+}
+
+struct AttemptTask {
+    attempt: Attempt,
+    began: Instant,
+    /// Dropped to interrupt the attempt.
+    interrupt: Option<oneshot::Sender<Infallible>>,
+}
+
+impl JobQueue {
+    /// Starts the queue `number` of a function. It is bound to the process `pid`, which ends if the
+    /// queue fails. `places` has the `limit_per_node` of the function, for all its queues on this
+    /// node.
+    #[must_use]
+    pub fn start(
+        jobs: Jobs,
+        node: &LocalNode,
+        pid: Pid,
+        function: JobFunction,
+        number: u8,
+        places: Option<Arc<Semaphore>>,
+    ) -> Self {
+        #[expect(clippy::disallowed_methods, reason = "each step waits for its commit")]
+        let (events_tx, events) = mpsc::unbounded_channel();
+        let own_events = events_tx.clone();
+        let woken = Arc::new(Notify::new());
+        let (stop, mut is_stopped) = watch::channel(false);
+        let own_node = node.clone();
+        let own_woken = Arc::clone(&woken);
+
+        let run = async move {
+            let open = QueueRows::open(
+                &jobs.conflicts,
+                jobs.activities,
+                pid,
+                function,
+                number,
+                Arc::clone(&own_woken),
+            );
+            let rows = tokio::select! {
+                biased;
+                _stopped = is_stopped.changed() => return Ok(()),
+                rows = open => rows?,
+            };
+
+            let setup = Setup {
+                options: function.options,
+                number,
+                node: rows.lease().node.creation(),
+                started: rows.now(),
+                has_commits: rows.has_commits(),
+            };
+            let order = order_for(&setup.options, function.key, number, setup.has_commits);
+            let mut shell = Shell {
+                pid,
+                queue: Queue::new(setup, order),
+                function,
+                rows,
+                tasks: BTreeMap::new(),
+                places: Places::new(places),
+                vacating: Vacating::Open { tried: None },
+                quarantine: jobs.quarantine,
+                permits: BTreeMap::new(),
+                storing: Vec::new(),
+                events,
+                events_tx: own_events,
+                looked_at: Instant::now(),
+                stopping: None,
+            };
+            shell
+                .run(&own_woken, is_stopped)
+                .await
+                .map_err(ExitReason::error)
+        };
+
+        let task = task::spawn(node, async move {
+            if let Err(reason) = Box::pin(run).await {
+                own_node.end_process(pid, reason);
+            }
+        });
+        Self {
+            task,
+            woken,
+            stop,
+            events: events_tx,
+        }
+    }
+
+    /// Asks the queue to run empty, so that it can move.
+    pub fn vacate(&self, request: Vacate) {
+        let _has_ended = self.events.send(Event::Vacate(request));
+    }
+
+    /// Lets the queue read its rows.
+    pub fn wake(&self) {
+        self.woken.notify_one();
+    }
+
+    /// Begins no other job, and waits until the attempts have ended or are interrupted.
+    pub async fn stop(&mut self) {
+        self.stop.send_replace(true);
+        let _has_ended_anyway = (&mut self.task).await;
+    }
+}
+
+impl Drop for JobQueue {
+    fn drop(&mut self) {
+        self.task.abort();
+    }
+}
+
+impl Shell {
+    async fn run(
+        &mut self,
+        woken: &Notify,
+        mut is_stopped: watch::Receiver<bool>,
+    ) -> Result<(), BackendError> {
+        if self.rows.is_first {
+            self.rows.declare().await?;
+        }
+
+        loop {
+            let is_asked = *is_stopped.borrow_and_update();
+            if is_asked || self.rows.lease().node.is_draining() {
+                self.stop();
+            }
+            self.round().await?;
+            self.vacating.handle_idle(!self.tasks.is_empty());
+            if self.queue.is_busy() {
+                continue;
+            }
+            if is_asked && self.has_stopped() {
+                return Ok(());
+            }
+
+            let pause = self.pause();
+            tokio::select! {
+                biased;
+                _changed = is_stopped.changed(), if !is_asked => {}
+                Some(event) = self.events.recv() => drop(self.handle_event(event)),
+                () = woken.notified() => self.tell(Input::WakeUp),
+                () = self.places.granted() => {}
+                () = pause => {}
+            }
+        }
+    }
+
+    /// Lets no job begin, and interrupts the attempts once they have had their time.
+    fn stop(&mut self) {
+        self.tell(Input::Stop);
+        if self.stopping.get_or_insert_with(Instant::now).elapsed() >= JOB_GRACE_TIME {
+            let tasks = self.tasks.values_mut();
+            let count = tasks.filter_map(|task| task.interrupt.take()).count();
+            if count > 0 {
+                report_interrupted(self.rows.key(), count);
+            }
+        }
+    }
+
+    /// Tells the queue what has happened, and performs its next round.
+    async fn round(&mut self) -> Result<(), BackendError> {
+        self.look_at_running().await;
+        self.take_events();
+        if self.rows.take_wake_up() {
+            self.tell(Input::WakeUp);
+        }
+
+        self.queue.handle_timeout(self.rows.now());
+        while let Some(output) = self.queue.poll_output() {
+            match output {
+                Output::Ask(request) => self.answer(request).await?,
+                Output::Spawn(job) => self.spawn(job),
+                Output::Interrupt(id) => self.interrupt(id),
+                Output::RefuseSteps(id, attempt) => {
+                    self.storing
+                        .retain(|(job, number, _)| (*job, *number) != (id, attempt));
+                }
+                Output::ConfirmSteps => self.confirm_steps(),
+            }
+        }
+
+        self.storing.clear();
+        self.places.release();
+        // A job that has ended is a suspect until that is stored.
+        self.permits.retain(|id, _| self.tasks.contains_key(id));
+        Ok(())
+    }
+
+    async fn answer(&mut self, request: Request) -> Result<(), BackendError> {
+        let answer = match request {
+            Request::Left => {
+                let (rows, is_last) = self.rows.left_page().await?;
+                let node = self.rows.lease().node.clone();
+                let is_up = Box::new(move |creation| node.node_of(creation).is_some());
+                Answer::Left {
+                    rows,
+                    is_last,
+                    is_up,
+                }
+            }
+            Request::Pages {
+                parts,
+                with_controls,
+            } => Answer::Pages(self.read_pages(&parts, with_controls).await?),
+            Request::Ranges(ranges) => Answer::Ranges(self.rows.ranges(ranges).await?),
+            Request::Purged(purge) => {
+                let (rows, is_last) = self.rows.purged_by(&purge).await?;
+                Answer::Purged { rows, is_last }
+            }
+            Request::Places(wanted) => {
+                self.vacating.handle_timeout(Instant::now());
+                // Without a valid lease, another node may run the jobs of this queue.
+                let is_open = self.rows.lease().is_valid() && self.vacating.is_open();
+                Answer::Places(self.places.take(if is_open { wanted } else { 0 }))
+            }
+            Request::Permit(id, isolation) => Answer::Permit(self.take_permit(id, isolation)),
+            Request::Commit(changes, order_writes) => {
+                let (stored, dropped) = self.rows.commit(changes, &order_writes).await?;
+                for change in &stored {
+                    // A job that stores a step is no suspect any more.
+                    if let Effect::Advance(job) = &change.effect {
+                        self.permits.remove(&job.id);
+                    }
+                }
+                Answer::Commit { stored, dropped }
+            }
+        };
+        // What has happened during the first read can still join this round.
+        if self.queue.is_reading_first_page() {
+            self.take_events();
+        }
+        self.tell(Input::Answer(answer));
+        Ok(())
+    }
+
+    async fn read_pages(
+        &mut self,
+        parts: &[Times],
+        with_controls: bool,
+    ) -> Result<Vec<Vec<Message>>, BackendError> {
+        let pages = self.rows.pages(parts);
+        if with_controls {
+            let changed = self.rows.controls().await?;
+            let process = self.rows.lease().node.process_summary(self.pid);
+            let is_suspended = process.is_some_and(|process| process.status == Status::Suspended);
+            self.tell(Input::Controls {
+                changed,
+                is_suspended,
+            });
+        }
+        pages.await
+    }
+
+    fn take_permit(&mut self, id: JobId, isolation: Isolation) -> bool {
+        let lease = self.rows.lease();
+        let key = self.rows.key();
+        let permit = match isolation {
+            Isolation::Group(group) => self.quarantine.ask_for_group(lease, key, group),
+            Isolation::Alone => self.quarantine.ask(lease, key, Company::None).map(Arc::new),
+        };
+        let Some(permit) = permit else { return false };
+        self.permits.insert(id, permit);
+        true
+    }
+
+    fn confirm_steps(&mut self) {
+        for (id, _, step) in self.storing.drain(..) {
+            // The commit may have left out the step of an interrupted attempt.
+            if self
+                .tasks
+                .get(&id)
+                .is_some_and(|task| task.interrupt.is_some())
+            {
+                let _attempt_has_ended = step.send(());
+            }
+        }
+    }
+
+    fn tell(&mut self, input: Input) {
+        self.queue.handle_input(input, self.rows.now());
+    }
+
+    fn spawn(&mut self, job: JobRow) {
+        let lease = Arc::clone(self.rows.lease());
+        let queue = self.rows.key().clone();
+        let attempt = Attempt::new(lease, queue, &self.function, job, self.events_tx.clone());
+        let (interrupt, interrupted) = oneshot::channel();
+
+        // It ends when `interrupt` is dropped, at the latest.
+        let place = self.places.next();
+        let run = attempt.clone().run(self.function, interrupted, place);
+        drop(task::spawn(attempt.node(), run));
+
+        let task = AttemptTask {
+            attempt,
+            began: Instant::now(),
+            interrupt: Some(interrupt),
+        };
+        self.tasks.insert(task.attempt.id(), task);
+    }
+
+    /// Interrupts an attempt if an operator has parked or removed its row.
+    async fn look_at_running(&mut self) {
+        if self.looked_at.elapsed() < LOOK_INTERVAL {
+            return;
+        }
+        self.looked_at = Instant::now();
+        let mut rows = BTreeMap::new();
+        for (id, task) in &self.tasks {
+            if task.began.elapsed() >= LOOK_INTERVAL
+                && let Some(job) = self.queue.running_job(*id)
+            {
+                rows.insert(job.row_id(), *id);
+            }
+        }
+        // After an error, the next look finds the same rows.
+        let Ok(found) = self.rows.try_look_up(rows.keys().cloned().collect()).await else {
+            return;
+        };
+        for (row, id) in rows {
+            if found.get(&row).is_none_or(|due| due.is_parked()) {
+                self.tell(Input::TakenAway(id));
+            }
+        }
+    }
+
+    fn take_events(&mut self) {
+        let mut bytes = 0;
+        for _event in 0..EVENTS_MAX {
+            let Ok(event) = self.events.try_recv() else {
+                return;
+            };
+            bytes += self.handle_event(event);
+            if bytes >= EVENT_BYTES_MAX {
+                return;
+            }
+        }
+    }
+
+    /// Returns the number of bytes that the event adds to the next commit.
+    fn handle_event(&mut self, event: Event) -> usize {
+        let size_of = |id| self.queue.running_job(id).map_or(0, JobRow::size);
+        match event {
+            Event::Series(id, read) => {
+                self.tell(Input::Series(id, read));
+                0
+            }
+            Event::Step {
+                id,
+                attempt,
+                step,
+                time,
+                stored,
+            } => {
+                let size = step.1.len() + size_of(id);
+                let began = StoredTime::floor(self.rows.lease().now().saturating_sub(time));
+                self.storing.push((id, attempt, stored));
+                self.tell(Input::Step {
+                    id,
+                    attempt,
+                    step,
+                    began,
+                });
+                size
+            }
+            Event::Vacate(request) => {
+                let oldest = self.tasks.values().map(|task| task.began).min();
+                self.vacating
+                    .handle_request(request, oldest, Instant::now());
+                if self.vacating.is_leaving() {
+                    self.tasks.values().for_each(|task| task.attempt.leave());
+                }
+                0
+            }
+            Event::Ended(id, outcome) => {
+                let size = outcome.size() + size_of(id);
+                self.tasks.remove(&id);
+                self.tell(Input::Ended(id, outcome));
+                size
+            }
+        }
+    }
+
+    fn interrupt(&mut self, id: JobId) {
+        if let Some(task) = self.tasks.get_mut(&id) {
+            task.interrupt = None;
+        }
+    }
+
+    fn has_stopped(&self) -> bool {
+        self.stopping.is_some_and(|since| {
+            self.tasks.is_empty() || since.elapsed() >= JOB_GRACE_TIME + JOB_INTERRUPT_TIME
+        })
+    }
+
+    /// Returns a future that completes when something is due without an event.
+    fn pause(&self) -> impl Future<Output = ()> + use<> {
+        let now = self.rows.now();
+        let delay = self.queue.poll_timeout().map(|due| due.duration_since(now));
+        let mut deadlines = Vec::from_iter(self.vacating.poll_timeout());
+        if !self.tasks.is_empty() {
+            deadlines.push(self.looked_at + LOOK_INTERVAL);
+        }
+        if let Some(since) = self.stopping {
+            let ends = [
+                since + JOB_GRACE_TIME,
+                since + JOB_GRACE_TIME + JOB_INTERRUPT_TIME,
+            ];
+            deadlines.extend(ends.into_iter().filter(|end| *end > Instant::now()));
+        }
+        if let Some(delay) = delay {
+            deadlines.push(Instant::now() + delay);
+        }
+        async {
+            match deadlines.into_iter().min() {
+                Some(deadline) => sleep_until(deadline).await,
+                None => pending().await,
+            }
+        }
+    }
+}
