@@ -13,7 +13,7 @@ use noex_core::id::EncodedKey;
 use serde::{Deserialize, Serialize};
 
 use super::Key;
-use super::auxiliary::{MessageId, MessageNumber};
+use super::auxiliary::{MessageId, MessageNumber, OUTSIDE_LANE};
 use super::job_lane::JobLane;
 
 /// The first byte of a lane.
@@ -43,6 +43,8 @@ impl Lane {
 
     /// Sorts before the lanes of all senders.
     pub(crate) const FIRST_TIMER: Self = Self(Bytes::from_static(&[TIMER]));
+
+    pub(crate) const OUTSIDE: Self = Self(Bytes::from_static(OUTSIDE_LANE));
 
     pub(crate) fn of_sender(sender: &Key) -> Self {
         let kind = sender.kind.as_bytes();
