@@ -86,12 +86,7 @@ fn no_tuple_joins_two_statements() {
         [1, 0, 0]
     );
 
-    let exceptions = [
-        "noex-durable/src/jobs/",
-        "tests/simulated/jobs/",
-        "src/testing/",
-        "tests/simulated/testing/",
-    ];
+    let exceptions = ["src/testing/", "tests/simulated/testing/"];
     for (path, text) in Files::read().rust() {
         if !exceptions.iter().any(|folder| path.starts_with(folder)) {
             assert_eq!(

@@ -119,7 +119,7 @@ fn only_the_backend_and_the_stores_see_a_raw_lane_or_due() {
     assert!(is_raw("row.id.lane[0]") && is_raw("row.due.to_stored() == 1"));
     assert!(!is_raw("row.id.lane()") && !is_raw("self.lanes"));
 
-    let exceptions = ["noex-durable/src/jobs/", "src/testing/"];
+    let exceptions = ["src/testing/"];
     let for_exceptions = [
         "explorer.row_taken(",
         "pub fn of_lane(",

@@ -17,8 +17,9 @@ use super::auxiliary::{
     Message, MessageId, NextAttempt, Receipt, Receiver, ReceiverSlot, RequestHash, View,
 };
 use super::interface::{Answer, BackendError, Key};
+use super::job_lane::JobLane;
 use super::message_page::{LaneFront, LaneRead, MessageRead, RangeRead};
-use super::{JobLane, JobState, Lane, LeaseId, Stage, StoredTime, stored};
+use super::{JobState, Lane, LeaseId, Stage, StoredTime, stored};
 
 pub use noex_gen_server::durable::{LogPage, LogPosition};
 

@@ -20,11 +20,11 @@ pub enum Stage {
 
 /// The parts of the lane of a job.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct JobLane<'a> {
-    pub(crate) stage: Stage,
-    pub(crate) id: JobId,
+pub(super) struct JobLane<'a> {
+    pub(super) stage: Stage,
+    pub(super) id: JobId,
     /// The lane that the messages of its owner have.
-    pub(crate) owner: &'a [u8],
+    pub(super) owner: &'a [u8],
 }
 
 impl Stage {
@@ -46,7 +46,7 @@ impl MessageId {
 
 impl<'a> JobLane<'a> {
     /// Returns `None` for the lane of a message or a timer.
-    pub(crate) fn parse(lane: &'a [u8]) -> Option<Self> {
+    pub(super) fn parse(lane: &'a [u8]) -> Option<Self> {
         let [TIMER, stage, rest @ ..] = lane else {
             return None;
         };
@@ -60,7 +60,7 @@ impl<'a> JobLane<'a> {
         })
     }
 
-    pub(crate) fn row_id(self) -> MessageId {
+    pub(super) fn row_id(self) -> MessageId {
         Lane::of_parts(&[&[TIMER, self.stage as u8], &self.id.to_bytes(), self.owner]).into_id()
     }
 }

@@ -38,7 +38,7 @@ impl NextAttempt {
     pub const LATEST: Self = Self(stored!(due_latest));
 
     /// An operator has retried the row after it had failed.
-    pub(crate) const RETRIED: Self = Self(stored!(due_retried));
+    pub(super) const RETRIED: Self = Self(stored!(due_retried));
 
     /// An operator has ended the delay after a failure. The failures still count.
     pub(super) const HASTENED: Self = Self(stored!(due_hastened));
@@ -51,7 +51,7 @@ impl NextAttempt {
 
     /// The values of *filed* jobs, which wait for the turn of their key. These are 99 days of 1987,
     /// so a queue without keys runs such a job, and a queue with keys can read around it.
-    pub(crate) const FILED: RangeInclusive<Self> = Self(1 << 39)..=Self::LAST_FILED;
+    const FILED: RangeInclusive<Self> = Self(1 << 39)..=Self::LAST_FILED;
 
     /// Sorts after all other filed jobs.
     pub(crate) const LAST_FILED: Self = Self(stored!(last_filed));

@@ -17,9 +17,10 @@ use bytes::Bytes;
 use noex_gen_server::durable::JobId;
 
 use super::auxiliary::{MessageId, NextAttempt};
+use super::job_lane::JobLane;
 use super::lane::TIMER;
 use super::message_page::RangeRead;
-use super::{JobLane, Key, Lane, Source};
+use super::{Key, Lane, Source};
 
 pub(super) const TURN: [u8; 2] = [TIMER, 0xf8];
 pub(super) const KEY: [u8; 2] = [TIMER, 0xf9];

@@ -4,9 +4,10 @@
 use noex_gen_server::durable::JobId;
 
 use super::auxiliary::{JOB_KINDS, Message, MessageId, NextAttempt};
+use super::job_lane::JobLane;
 use super::lane::SENDER;
 use super::queue_lanes::{HEAD_SIZE, KEY, PURGE, SERIES, TURN};
-use super::{Due, JobLane, Stage};
+use super::{Due, Stage};
 
 /// Expands to a stored value that has a meaning. It is a literal, so that `concat!` can put it into SQL.
 #[doc(hidden)]

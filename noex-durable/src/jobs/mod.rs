@@ -22,7 +22,6 @@ pub use functions::{
     job_function_of, job_host_name, job_kind, job_queue_name, key_text,
 };
 pub use reports::{Ends, Failing, GivenUp, JobActivity, JobOutcome, Summary};
-pub use rows::with_first_steps;
 pub use shell::{JobQueue, Jobs, Urgency, VACATE_TIME, Vacate};
 
 pub(crate) use functions::{QueueAddress, Setting, read_controls, write_controls};
@@ -30,6 +29,6 @@ pub(crate) use queue::CONTROLS_TIME;
 pub(crate) use reports::{error_group, report_dropped_result};
 pub(crate) use rows::{
     JobRow, Span, StartOrder, is_discarded, read_steps, remove_series, request_to_cancel,
-    verdict_to_discard,
+    verdict_to_discard, with_first_steps,
 };
 pub(crate) use shell::Activities;

@@ -23,7 +23,6 @@ mod outbox;
 
 pub use source::{MessageSource, ServerId};
 
-pub(crate) use crate::backend::message_page::has_reached_a_limit;
 pub(crate) use address::{receiver_of, slot_of};
 pub(crate) use cast_name::{cast_name, has_cast};
 pub(crate) use failure::{

@@ -10,12 +10,10 @@ mod start_order;
 mod changes;
 mod next_commit;
 
-pub use step_reads::with_first_steps;
-
 pub(crate) use request::request_to_cancel;
 pub(crate) use row::{JobRow, is_discarded, verdict_to_discard};
 pub(crate) use start_order::StartOrder;
-pub(crate) use step_reads::{read_steps, remove_series};
+pub(crate) use step_reads::{read_steps, remove_series, with_first_steps};
 pub(crate) use trail::Span;
 
 pub(super) use changes::{Abandoned, Change, Effect, Reason, rows_of};

@@ -33,10 +33,7 @@ pub(crate) async fn read_steps(
 }
 
 /// Returns `row` for showing it. If its steps are in a series, it gets their first 256 KiB.
-///
-/// # Errors
-/// Those of `tables`.
-pub async fn with_first_steps(
+pub(crate) async fn with_first_steps(
     tables: &dyn AuxiliaryTables,
     queue: &Key,
     mut row: Message,
