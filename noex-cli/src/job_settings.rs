@@ -46,6 +46,11 @@ pub(crate) fn commands(store: &Arg) -> [Command; 5] {
     let rate = Arg::new("rate")
         .long("rate")
         .help("How many attempts may begin, such as 10/s, 600/min or 50/h");
+    let gradually = Arg::new("gradually")
+        .long("gradually")
+        .action(ArgAction::SetTrue)
+        .conflicts_with("key")
+        .help("Lets the waiting jobs begin at about 100 a second, instead of all at once");
     let values = ArgGroup::new("values").args(["limit", "rate"]);
 
     let change = |name: &'static str, about: &'static str| {
@@ -54,7 +59,7 @@ pub(crate) fn commands(store: &Arg) -> [Command; 5] {
     };
     [
         change("pause", "Lets no further job of a function begin"),
-        change("resume", "Ends the pause of a function"),
+        change("resume", "Ends the pause of a function").arg(gradually),
         change("set", "Changes the limit or the rate of a function")
             .args([&each_key, &limit, &rate])
             .group(values.required(true).multiple(true)),
@@ -76,6 +81,7 @@ pub(crate) fn parse(name: &str, given: &ArgMatches) -> Adjustment {
         each_key: matches!(name, "set" | "reset") && given.get_flag("each-key"),
         reset: name == "reset",
         paused: matches!(name, "pause" | "resume").then_some(name == "pause"),
+        gradually: name == "resume" && given.get_flag("gradually"),
         limit: given.try_get_one("limit").ok().flatten().copied(),
         rate: text("rate"),
     }
@@ -94,7 +100,9 @@ pub(crate) fn change(store: &str, change: &Adjustment) -> Outcome<ExitCode> {
 
         let backend = open_to_change(store).await?;
         let mut operator = operator(&*backend);
-        let outcome = change.apply(&*backend, operator.lease().await?).await;
+        let outcome = change
+            .apply(&*backend, operator.lease().await?, operator.now)
+            .await;
         if outcome.is_ok() {
             announce(&mut operator, change.to_string()).await;
         }

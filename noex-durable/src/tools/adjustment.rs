@@ -7,7 +7,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep};
 
-use crate::backend::{Arrays, Backend, LeaseId, StoreError};
+use crate::backend::{Arrays, Backend, LeaseId, StoreError, StoredTime};
 use crate::jobs::{CONTROLS_TIME, Controls, Setting, key_text, read_controls, write_controls};
 
 /// For how long a change is tried again, because the row is missing or others write it.
@@ -17,6 +17,7 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(20);
 const UNKNOWN: &str = "no node has hosted such a function; check its name, and the protocol name \
                        of its owner. A node of noex 0.1.2 does not count";
 const REMAINS: &str = "keeps its setting; if that is the same key, give that form too";
+const NOT_GRADUAL: &str = "only a whole function can be resumed gradually; a key can get a rate";
 const NO_KEYS: &str = "it has no keys; add `per(…)` to its `#[job]`";
 const NO_LIMITS: &str = "its jobs run on all nodes, so it can only be paused; add `limit`, `rate` \
                          or `per(…)` to its `#[job]`";
@@ -39,6 +40,8 @@ pub struct Adjustment {
     pub reset: bool,
     /// Whether no attempt may begin.
     pub paused: Option<bool>,
+    /// Whether the end of a pause spreads out the jobs that wait.
+    pub gradually: bool,
     /// The new limit.
     pub limit: Option<usize>,
     /// The new rate.
@@ -58,7 +61,12 @@ impl Adjustment {
     ///
     /// # Errors
     /// [`StoreError::Refused`] with the cause, and those of `backend`.
-    pub async fn apply(&self, backend: &dyn Backend, lease: LeaseId) -> Result<(), StoreError> {
+    pub async fn apply(
+        &self,
+        backend: &dyn Backend,
+        lease: LeaseId,
+        now: StoredTime,
+    ) -> Result<(), StoreError> {
         let refusal = |cause| StoreError::Refused(format!("{}: {cause}", self.kind.escape_debug()));
         let deadline = Instant::now() + PATIENCE;
         let doubt = loop {
@@ -68,6 +76,9 @@ impl Adjustment {
             if is_known {
                 let mut controls = Controls::decode(&old);
                 let doubt = self.change(&mut controls).map_err(refusal)?;
+                if self.paused.is_some() && self.key.is_none() {
+                    controls.resumed = if self.gradually { Some(now) } else { None };
+                }
                 let new = controls.encode(&old).map_err(refusal)?;
                 if new.data == old.data || write_controls(backend, lease, old, new).await? {
                     break doubt;
@@ -98,6 +109,9 @@ impl Adjustment {
         }
         if self.each_key && (self.key.is_some() || self.paused.is_some()) {
             return Err("all keys together can only get a limit or a rate".into());
+        }
+        if self.gradually && (self.key.is_some() || self.paused != Some(false)) {
+            return Err(NOT_GRADUAL.into());
         }
         if has_limits && !controls.declared.has_one_queue() {
             return Err(NO_LIMITS.into());
@@ -173,10 +187,15 @@ impl fmt::Display for Adjustment {
             None if self.each_key => f.write_str(", each key")?,
             None => {}
         }
+        let resumed = if self.gradually {
+            "resumed gradually"
+        } else {
+            "resumed"
+        };
         let changes = [
             self.reset.then(|| "reset".into()),
             self.paused
-                .map(|is| if is { "paused" } else { "resumed" }.into()),
+                .map(|is| if is { "paused" } else { resumed }.into()),
             self.limit.map(|limit| format!("limit {limit}")),
             self.rate.as_ref().map(|rate| format!("rate {rate}")),
         ];

@@ -6,7 +6,7 @@ use serde::Serialize;
 
 use super::Adjustment;
 use crate::backend::pages::Rows;
-use crate::backend::{BackendError, Key, Row, StoreError};
+use crate::backend::{BackendError, Key, Row, StoreError, StoredTime};
 use crate::jobs::{Controls, Setting, job_function_of, job_kind};
 use crate::store::Store;
 
@@ -92,7 +92,9 @@ impl Store {
     #[doc(hidden)]
     pub async fn adjust(&self, change: &Adjustment) -> Result<(), StoreError> {
         let lease = self.leases.lease().ok_or(BackendError::LeaseLost)?;
-        change.apply(self.backend(), lease.number).await?;
+        change
+            .apply(self.backend(), lease.number, StoredTime::floor(lease.now()))
+            .await?;
         let change = Escaped(&change.to_string()).to_string();
         report!(
             target: LOG, info, lease.node, EventKind::OperatorAction, %change,
@@ -128,6 +130,18 @@ impl JobControl {
     /// Ends a pause. That of a function and those of its keys are separate.
     pub async fn resume(&self) -> Result<(), StoreError> {
         self.apply(|change| change.paused = Some(false)).await
+    }
+
+    /// Ends the pause of a function, and lets the jobs that wait begin at about 100 a second. Later
+    /// jobs follow them at a rising rate. [`resume`](Self::resume) lets the rest begin at once.
+    ///
+    /// It is refused for a key, which can get [a rate](Self::set_rate) instead.
+    pub async fn resume_gradually(&self) -> Result<(), StoreError> {
+        self.apply(|change| {
+            change.paused = Some(false);
+            change.gradually = true;
+        })
+        .await
     }
 
     /// Sets how many attempts may run at once. The function needs `limit`, `rate` or `per`.

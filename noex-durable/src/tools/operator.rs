@@ -45,7 +45,8 @@ const PURGES_MAX: usize = 100;
 pub struct Operator<'a> {
     backend: &'a dyn Backend,
     means: Means,
-    now: StoredTime,
+    /// The time at which it was created.
+    pub now: StoredTime,
 }
 
 enum Means {

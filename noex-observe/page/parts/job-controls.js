@@ -82,6 +82,7 @@ function Setting({ name, title = name, scope, setting, usual, send, isBusy, hasL
   const [typed, setTyped] = useState({});
   const { limit = '', rate = '' } = { ...setting, ...typed };
   const isChanged = Boolean(setting.limit || setting.rate);
+  const canSpread = setting.paused && !('key' in scope);
 
   async function change(values) {
     if (await send({ ...scope, ...values })) setTyped({});
@@ -111,5 +112,6 @@ function Setting({ name, title = name, scope, setting, usual, send, isBusy, hasL
       }
       ${isChanged && button('Reset', { reset: true })}
       ${!scope.each_key && button(setting.paused ? 'Resume' : 'Pause', { paused: !setting.paused })}
+      ${canSpread && button('Resume gradually', { paused: false, gradually: true })}
     </form>`;
 }

@@ -92,6 +92,8 @@ async fn contract_c83_the_program_changes_the_settings_in_a_file_and_a_copy_keep
     until_running(&node, 4).await;
     node.stop().await;
 
+    let done = change(&url, "resume --gradually").await.unwrap();
+    assert_eq!(done, format!("{KIND}: resumed gradually\n"));
     let done = change(&url, "pause --key 17").await.unwrap();
     assert_eq!(done, format!("{KIND}, key 17: paused\n"));
     change(&url, "set --each-key --limit 3 --rate 50/s")
@@ -169,5 +171,10 @@ async fn contract_c83_the_dashboard_pauses_a_function_and_changes_the_limit_of_a
     let settings = Store::of(&node).unwrap().job_settings().await.unwrap();
     assert!(settings[0].is_paused && settings[1].rate.as_deref() == Some("9/s"));
     browser.click("[aria-label='All jobs'] button:enabled", "Resume");
+    browser.sees(".jobs .pill", "limits changed");
+
+    browser.click("[aria-label='All jobs'] button:enabled", "Pause");
+    browser.sees(".jobs .pill", "paused");
+    browser.click("[aria-label='All jobs'] button:enabled", "Resume gradually");
     browser.sees(".jobs .pill", "limits changed");
 }

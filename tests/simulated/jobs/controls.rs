@@ -96,6 +96,10 @@ async fn a_change_that_does_not_fit_the_function_is_refused_with_its_cause() {
     assert_refused(control(&net).set_limit(0).await, "pause it instead");
     assert_refused(control(&net).set_rate("5/day").await, "`s`, `min` and `h`");
     assert_refused(control(&net).each_key().pause().await, "a limit or a rate");
+    assert_refused(
+        control(&net).key(17).resume_gradually().await,
+        "a whole function",
+    );
     control(&net).key(17).pause().await.unwrap();
 
     net.stop("b").await;

@@ -10,8 +10,8 @@ use rand::{RngExt, SeedableRng};
 use tokio::time::{Instant, sleep};
 
 use crate::chat::{
-    Chat, ChatClient, KIND, Release, Work, control, deploy, results, runs, service, submit,
-    submit_to, taking, until_no_rows,
+    Chat, ChatClient, KIND, Release, Work, beginnings, control, deploy, finish, results, runs,
+    service, submit, submit_to, taking, until_no_rows,
 };
 use crate::lab::{millis, run_seed, secs, store_of, until};
 
@@ -63,6 +63,41 @@ async fn a_job_that_is_owed_an_attempt_waits_for_its_rate_but_gives_up_in_a_late
         final_results(&net).await[1],
         (_, Err(JobError::GaveUp(_)))
     ));
+}
+
+#[tokio::test(start_paused = true)]
+async fn contract_c83_a_gradual_resume_spreads_out_the_jobs_also_on_a_node_that_starts_later() {
+    let empty = taking(millis(0));
+    for (release, is_stopped) in [(Release::Unlimited, false), (Release::Wide, true)] {
+        let net = service(0, release).await;
+        control(&net).pause().await.unwrap();
+        submit(&net, 1, 240, empty).await;
+        if is_stopped {
+            net.stop("b").await;
+        }
+        control(&net).resume_gradually().await.unwrap();
+        if is_stopped {
+            deploy(&net, "b", release).await;
+        }
+        assert_eq!(finish(&net).await, 240);
+
+        let times = beginnings(1);
+        assert!(
+            times
+                .windows(40)
+                .all(|some| some[39] - some[0] >= millis(250))
+        );
+        assert!(
+            times[239] - times[0] < secs(4),
+            "{:?}",
+            times[239] - times[0]
+        );
+
+        // Later jobs are not slowed down.
+        submit_to(&net, 0, (0..80).map(|tenant| (tenant, empty)).collect()).await;
+        assert_eq!(finish(&net).await, 320);
+        assert!(runs()[319].began - runs()[240].began < millis(100));
+    }
 }
 
 #[test]

@@ -8,7 +8,7 @@ use noex_gen_server::durable::Rate;
 use serde::{Deserialize, Serialize};
 
 use super::job_key::{JobKey, KeyShape};
-use crate::backend::{Arrays, Forms, Row};
+use crate::backend::{Arrays, Forms, Row, StoredTime};
 use crate::jobs::JobFunction;
 
 /// Each queue that has jobs reads the row once a second.
@@ -24,6 +24,9 @@ pub struct Controls {
     pub(crate) each_key: Setting,
     /// The keys are JSON, in any form that a tool prints.
     pub(crate) keys: BTreeMap<String, Setting>,
+    /// When the last pause of the function has ended, if its jobs are to be spread out.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) resumed: Option<StoredTime>,
 }
 
 /// What the attribute says in the release that has last run the first queue.

@@ -5,14 +5,18 @@ use std::time::Duration;
 use noex_gen_server::durable::JobOptions;
 
 use crate::backend::StoredTime;
+use crate::backend::auxiliary::NextAttempt;
 use crate::jobs::orders::{Kind, Pace, Share};
 use crate::jobs::{Controls, Setting};
 
 /// How many attempts a queue runs if its function has no limit.
 const RUNNING_MAX: usize = 1_024;
 
-/// The time between two jobs of a function that an operator has retried.
+/// The time between two jobs of a function that an operator has retried, or resumed gradually.
 const SPREAD_INTERVAL: Duration = Duration::from_millis(10);
+
+/// After a gradual resume, this many younger jobs of a queue bring that time down to zero.
+const RAMP_JOBS: u32 = 100;
 
 /// Retried jobs of this long a time begin at once.
 const RETRIED_BURST: Duration = Duration::from_secs(1);
@@ -34,6 +38,11 @@ pub(super) struct Limits {
     /// When the last job that an operator has retried may begin, and when that was decided.
     retried_at: StoredTime,
     paced_at: StoredTime,
+    /// The time of a gradual resume: as it is stored, and by the clock of this queue.
+    stored_resume: Option<StoredTime>,
+    resumed: Option<StoredTime>,
+    /// The time between two beginnings that follows from it.
+    spacing: Duration,
 }
 
 impl Limits {
@@ -49,10 +58,24 @@ impl Limits {
             round: StoredTime::ZERO,
             retried_at: StoredTime::ZERO,
             paced_at: StoredTime::ZERO,
+            stored_resume: None,
+            resumed: None,
+            spacing: Duration::ZERO,
         }
     }
 
-    pub(super) fn handle_controls(&mut self, controls: &Controls) {
+    pub(super) fn handle_controls(&mut self, controls: &Controls, now: StoredTime) {
+        if controls.resumed != self.stored_resume {
+            self.stored_resume = controls.resumed;
+            self.spacing = Duration::ZERO;
+            // The clock of a tool can be wrong, so a queue that has seen the pause uses its own.
+            self.resumed = match controls.resumed {
+                Some(_) if self.setting.is_paused => Some(now),
+                Some(stored) => Some(stored.min(now)),
+                None => None,
+            };
+        }
+
         if self.options.has_one_queue() {
             let declared = Setting::new(self.options.limit, self.options.rate);
             self.setting = controls.function.over(declared);
@@ -65,11 +88,21 @@ impl Limits {
     /// Returns how many of the `waiting` jobs may begin in this round.
     pub(super) fn begin_round(&mut self, waiting: usize, now: StoredTime) -> usize {
         self.round = now;
+        if waiting == 0 {
+            self.spacing = Duration::ZERO;
+        }
         self.pace.rewind(now.to_duration());
         self.allowed().min(waiting)
     }
 
-    pub(super) fn handle_begun(&mut self, kind: Kind) {
+    pub(super) fn handle_begun(&mut self, kind: Kind, due: NextAttempt) {
+        // Younger jobs pile up behind those of the pause, and must not begin together either.
+        self.spacing = match self.resumed {
+            Some(resumed) if due.is_due_by(resumed) => self.spread_interval(),
+            Some(_) | None => self
+                .spacing
+                .saturating_sub(self.spread_interval() / RAMP_JOBS),
+        };
         self.taken += 1;
         self.retries += usize::from(kind == Kind::Retry);
         self.last_begun = kind;
@@ -137,7 +170,7 @@ impl Limits {
     }
 
     fn interval(&self) -> Duration {
-        self.setting.interval()
+        self.setting.interval().max(self.spacing)
     }
 
     fn spread_interval(&self) -> Duration {

@@ -123,7 +123,7 @@ impl Queue {
             } => {
                 self.limits.is_suspended = is_suspended;
                 if let Some(controls) = changed {
-                    self.limits.handle_controls(&controls);
+                    self.limits.handle_controls(&controls, now);
                     self.order.handle_notice(Notice::Controls(&controls));
                 }
             }
@@ -522,7 +522,8 @@ impl Queue {
 
     /// Fills up to `count` places, and ends the round.
     fn begin_jobs(&mut self, mut count: usize, now: StoredTime) {
-        while count > 0
+        // The first job after a gradual resume lowers the rate within its round.
+        while count.min(self.limits.allowed()) > 0
             && let Some(row) = self.order.pop(self.limits.share())
         {
             let Some(job) = self.clear_to_begin(row, now) else {
@@ -577,7 +578,7 @@ impl Queue {
 
     fn begin(&mut self, job: JobRow, now: StoredTime) {
         let kind = Kind::of(job.due, job.since, job.failures);
-        self.limits.handle_begun(kind);
+        self.limits.handle_begun(kind, job.due);
         self.order.handle_notice(Notice::Begun(job.id, kind));
 
         let old = job.row_id();
