@@ -162,10 +162,6 @@ impl Dossier {
             }),
             sent.map(|sent| format!("{sent}, until they are handled or discarded")),
             Some("the key, for a day, and in the log line about this deletion".into()),
-            self.jobs
-                .iter()
-                .any(|(_, job)| job.due.is_filed())
-                .then(|| "the key, in the line of a `per`, until its jobs would have begun".into()),
             self.details
                 .has_log()
                 .then(|| "a hash of the key, for ever, because it had a log".into()),

@@ -18,7 +18,7 @@ use crate::backend::{
     Backend, BackendError, Commit, Key, LeaseId, NO_LEASE, Replacement, Row, StoreError,
     StoredTime, Version, is_state,
 };
-use crate::jobs::job_function_of;
+use crate::jobs::{job_function_of, remove_tickets};
 use crate::leases::Lease;
 use crate::log::first_after_deletion;
 use crate::store::{Hold, Notice, Store, end_deleted};
@@ -195,6 +195,9 @@ impl<'a> Operator<'a> {
             self.discard(filter).await?;
         }
         let tables = self.backend.auxiliary();
+        for kind in &functions {
+            remove_tickets(tables, kind, key).await?;
+        }
         while tables.remove_summaries(key).await? > 0 {}
         // No receipt has expired by this time, so the clock of a tool does not count.
         for _step in 0..PURGES_MAX {

@@ -4,6 +4,9 @@ use noex::job::{JobError, JobId};
 use noex::prelude::*;
 use noex::store::MessageFilter;
 use noex::testing::TestCluster;
+use noex_durable::Operator;
+use noex_durable::backend::auxiliary_tables::MessageList;
+use noex_durable::backend::{Key, RowKind, encode_key};
 use noex_testkit::{quick_or_thorough, seeds};
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
@@ -98,6 +101,47 @@ async fn contract_c83_a_gradual_resume_spreads_out_the_jobs_also_on_a_node_that_
         assert_eq!(finish(&net).await, 320);
         assert!(runs()[319].began - runs()[240].began < millis(100));
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_deletion_removes_the_tickets_of_its_owner_while_no_queue_runs() {
+    let net = service(0, Release::Keyed).await;
+    control(&net).key(1).pause().await.unwrap();
+    for owner in [0, 1] {
+        submit_to(&net, owner, vec![(1, taking(secs(1))); 3]).await;
+    }
+    // The commit that begins this job has filed the others at the latest.
+    submit(&net, 2, 1, LONG).await;
+    until(|| runs().len() == 1).await;
+    net.stop("b").await;
+
+    let store = store_of(&net);
+    let owner = Key {
+        kind: "chat".into(),
+        key: encode_key(&0_u64).unwrap(),
+    };
+    assert_eq!(
+        Operator::on_node(&store).unwrap().delete(&owner).await,
+        Ok(true)
+    );
+    let list = MessageList {
+        kind: KIND.into(),
+        is_parked_only: false,
+        after: None,
+    };
+    let mut rows = store
+        .backend()
+        .auxiliary()
+        .list_messages(&list)
+        .await
+        .unwrap();
+    rows.retain(|(_, row)| row.id.kind() == RowKind::Ticket);
+    assert_eq!(rows.len(), 3);
+
+    deploy(&net, "b", Release::Keyed).await;
+    control(&net).key(1).resume().await.unwrap();
+    assert_eq!(final_results(&net).await.len(), 3);
+    until_no_rows(&net).await;
 }
 
 #[test]

@@ -8,6 +8,9 @@ mod by_key;
 mod key_lines;
 mod audit;
 mod turn_rows;
+mod owner_tickets;
+
+pub(crate) use owner_tickets::remove_tickets;
 
 pub(super) use order::{Notice, Order, Page, Read, Times, order_for};
 pub(super) use pace::Pace;

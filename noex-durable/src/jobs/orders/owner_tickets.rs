@@ -1,0 +1,59 @@
+//! Removes the tickets of a deleted owner without their queue, which may not run.
+
+use super::turn_rows::Ticket;
+use crate::backend::auxiliary_tables::{AuxiliaryTables, PAGE_ROWS, Verdict};
+use crate::backend::message_page::{LaneRead, RangeRead};
+use crate::backend::{BackendError, Key, Lane, RowKind};
+
+/// Removes the tickets of the ended jobs of this `kind` that name the `owner`.
+pub(crate) async fn remove_tickets(
+    tables: &dyn AuxiliaryTables,
+    kind: &str,
+    owner: &Key,
+) -> Result<(), BackendError> {
+    // Only the first queue has tickets.
+    let queue = Key {
+        kind: kind.into(),
+        key: [0][..].into(),
+    };
+    let owner = Lane::of_sender(owner);
+    let mut from = Lane::TURNS.end;
+    loop {
+        let read = RangeRead::new(queue.clone(), from..Lane::KEY_ROWS.end, PAGE_ROWS);
+        let rows = tables.ranges(&[read]).await?.concat();
+        let Some(last) = rows.last() else {
+            return Ok(());
+        };
+        from = last.id.lane().only().end;
+
+        let mut tickets = Vec::new();
+        let mut jobs = Vec::new();
+        for row in rows
+            .into_iter()
+            .filter(|row| row.id.kind() == RowKind::Ticket)
+        {
+            let job = Ticket::decode(&row).job.into_id();
+            if job.owner() == owner {
+                tickets.push((queue.clone(), row.id));
+                jobs.push(LaneRead {
+                    key: queue.clone(),
+                    from: job,
+                    limit: 1,
+                });
+            }
+        }
+        if tickets.is_empty() {
+            continue;
+        }
+
+        // A new entity with the same key may have jobs already.
+        let found = tickets.into_iter().zip(tables.lanes(&jobs).await?);
+        let void = Vec::from_iter(
+            found
+                .filter(|(_, job)| job.is_none())
+                .map(|(ticket, _)| ticket),
+        );
+        tables.settle(&void, Verdict::Park).await?;
+        tables.settle(&void, Verdict::Discard).await?;
+    }
+}
