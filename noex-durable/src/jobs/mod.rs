@@ -6,7 +6,7 @@
 //!         └───────────────────── the result, as a durable message ────────────────┘
 //! ```
 //!
-//! `docs/design/jobs.md` has the rules and the stored format.
+//! `docs/design/jobs.md` explains the folders and a round of a queue, and has the stored format.
 
 mod functions;
 mod rows;
