@@ -24,6 +24,8 @@ pub(super) struct Reads {
     /// When the last reads have begun.
     pub(super) page_at: StoredTime,
     controls_at: StoredTime,
+    /// When the last page was received.
+    pub(super) received_at: StoredTime,
 }
 
 impl Reads {
@@ -34,6 +36,7 @@ impl Reads {
         start: PageStart::NEW,
         page_at: StoredTime::ZERO,
         controls_at: StoredTime::ZERO,
+        received_at: StoredTime::ZERO,
     };
 
     /// Returns the start of the first page, if that must be read now. Unless new rows `are_urgent`,
