@@ -4,14 +4,17 @@ use noex::job::{JobError, JobId};
 use noex::prelude::*;
 use noex::store::MessageFilter;
 use noex::testing::TestCluster;
+use noex_durable::Operator;
+use noex_durable::backend::auxiliary_tables::MessageList;
+use noex_durable::backend::{Key, RowKind, encode_key};
 use noex_testkit::{quick_or_thorough, seeds};
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 use tokio::time::{Instant, sleep};
 
 use crate::chat::{
-    Chat, ChatClient, KIND, Release, Work, control, deploy, results, runs, service, submit,
-    submit_to, taking, until_no_rows,
+    Chat, ChatClient, KIND, Release, Work, beginnings, control, deploy, finish, results, runs,
+    service, submit, submit_to, taking, until_no_rows,
 };
 use crate::lab::{millis, run_seed, secs, store_of, until};
 
@@ -63,6 +66,82 @@ async fn a_job_that_is_owed_an_attempt_waits_for_its_rate_but_gives_up_in_a_late
         final_results(&net).await[1],
         (_, Err(JobError::GaveUp(_)))
     ));
+}
+
+#[tokio::test(start_paused = true)]
+async fn contract_c83_a_gradual_resume_spreads_out_the_jobs_also_on_a_node_that_starts_later() {
+    let empty = taking(millis(0));
+    for (release, is_stopped) in [(Release::Unlimited, false), (Release::Wide, true)] {
+        let net = service(0, release).await;
+        control(&net).pause().await.unwrap();
+        submit(&net, 1, 240, empty).await;
+        if is_stopped {
+            net.stop("b").await;
+        }
+        control(&net).resume_gradually().await.unwrap();
+        if is_stopped {
+            deploy(&net, "b", release).await;
+        }
+        assert_eq!(finish(&net).await, 240);
+
+        let times = beginnings(1);
+        assert!(
+            times
+                .windows(40)
+                .all(|some| some[39] - some[0] >= millis(250))
+        );
+        assert!(
+            times[239] - times[0] < secs(4),
+            "{:?}",
+            times[239] - times[0]
+        );
+
+        // Later jobs are not slowed down.
+        submit_to(&net, 0, (0..80).map(|tenant| (tenant, empty)).collect()).await;
+        assert_eq!(finish(&net).await, 320);
+        assert!(runs()[319].began - runs()[240].began < millis(100));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_deletion_removes_the_tickets_of_its_owner_while_no_queue_runs() {
+    let net = service(0, Release::Keyed).await;
+    control(&net).key(1).pause().await.unwrap();
+    for owner in [0, 1] {
+        submit_to(&net, owner, vec![(1, taking(secs(1))); 3]).await;
+    }
+    // The commit that begins this job has filed the others at the latest.
+    submit(&net, 2, 1, LONG).await;
+    until(|| runs().len() == 1).await;
+    net.stop("b").await;
+
+    let store = store_of(&net);
+    let owner = Key {
+        kind: "chat".into(),
+        key: encode_key(&0_u64).unwrap(),
+    };
+    assert_eq!(
+        Operator::on_node(&store).unwrap().delete(&owner).await,
+        Ok(true)
+    );
+    let list = MessageList {
+        kind: KIND.into(),
+        is_parked_only: false,
+        after: None,
+    };
+    let mut rows = store
+        .backend()
+        .auxiliary()
+        .list_messages(&list)
+        .await
+        .unwrap();
+    rows.retain(|(_, row)| row.id.kind() == RowKind::Ticket);
+    assert_eq!(rows.len(), 3);
+
+    deploy(&net, "b", Release::Keyed).await;
+    control(&net).key(1).resume().await.unwrap();
+    assert_eq!(final_results(&net).await.len(), 3);
+    until_no_rows(&net).await;
 }
 
 #[test]
