@@ -86,15 +86,12 @@ fn no_tuple_joins_two_statements() {
         [1, 0, 0]
     );
 
-    let exceptions = ["src/testing/", "tests/simulated/testing/"];
     for (path, text) in Files::read().rust() {
-        if !exceptions.iter().any(|folder| path.starts_with(folder)) {
-            assert_eq!(
-                joined_statements(text),
-                [""; 0],
-                "{path}: write one `let` for each"
-            );
-        }
+        assert_eq!(
+            joined_statements(text),
+            [""; 0],
+            "{path}: write one `let` for each"
+        );
     }
 }
 

@@ -94,7 +94,6 @@ const STORES: &[&str] = &[
 const RAW: &[&str] = &[
     "JobLane",
     "Source::parse",
-    "of_lane(",
     "stored!(",
     "::from_stored(",
     ".to_stored(",
@@ -119,12 +118,6 @@ fn only_the_backend_and_the_stores_see_a_raw_lane_or_due() {
     assert!(is_raw("row.id.lane[0]") && is_raw("row.due.to_stored() == 1"));
     assert!(!is_raw("row.id.lane()") && !is_raw("self.lanes"));
 
-    let exceptions = ["src/testing/"];
-    let for_exceptions = [
-        "explorer.row_taken(",
-        "pub fn of_lane(",
-        "Self::new(Source::parse(lane))",
-    ];
     let users = [
         "noex-durable/src/",
         "noex-supervisor/src/",
@@ -135,16 +128,15 @@ fn only_the_backend_and_the_stores_see_a_raw_lane_or_due() {
     ];
     for (path, text) in Files::read().rust() {
         let is_in = |folders: &[&str]| folders.iter().any(|folder| path.starts_with(folder));
-        if !is_in(&users) || is_in(STORES) || is_in(&exceptions) || path.ends_with("tests.rs") {
+        if !is_in(&users) || is_in(STORES) || path.ends_with("tests.rs") {
             continue;
         }
         for line in text
             .lines()
             .take_while(|line| !line.ends_with("mod tests {"))
         {
-            let is_excepted = for_exceptions.iter().any(|code| line.contains(code));
             assert!(
-                !is_raw(line) || is_excepted,
+                !is_raw(line),
                 "{path}: use `RowKind`, `Lane` or `Due`: {line}"
             );
         }

@@ -419,6 +419,15 @@ impl LocalNode {
         self.0.extensions.insert(value);
     }
 
+    /// Returns the extension of this type, and adds it first if the node has none.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn extension_or_default<T: Any + Send + Sync + Default>(&self) -> Arc<T> {
+        let entry = self.0.extensions.0.entry(TypeId::of::<T>());
+        let value = Arc::clone(&entry.or_insert_with(|| Arc::new(T::default())));
+        value.downcast().unwrap_or_default()
+    }
+
     /// Sets the hook that is told of the ends of processes. Later calls have no effect.
     #[doc(hidden)]
     pub fn install_exit_hook(&self, hook: Arc<dyn ExitHook>) {

@@ -39,12 +39,6 @@ impl MessageSource {
         Self::new(row.source())
     }
 
-    #[doc(hidden)]
-    #[must_use]
-    pub fn of_lane(lane: &[u8]) -> Self {
-        Self::new(Source::parse(lane))
-    }
-
     pub(crate) fn new(source: Source<'_>) -> Self {
         let text = |bytes| String::from_utf8_lossy(bytes).into_owned();
         match source {

@@ -37,5 +37,6 @@ pub(crate) use server::start_host;
 pub(crate) use servers::{
     AnyState, Cause, Change, Decoded, Done, End, Fate, ItemEnded, Leaving, Packed, Servers, Vacated,
 };
+pub(crate) use stopping::WorkerHosts;
 #[cfg(feature = "entities")]
 pub(crate) use {server::local_name, servers::PassOn};

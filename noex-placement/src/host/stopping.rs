@@ -1,12 +1,15 @@
 //! How the hosts of a node that stops are told to give their items away.
 
+use std::collections::BTreeSet;
 use std::pin::pin;
+use std::sync::Arc;
 use std::time::Duration;
 
 use noex_core::stop_budget::{LAST_MOVE, TURN_MAX, turns_timeout};
 use noex_core::{LocalNode, report};
 use noex_gen_server::GenServer;
 use noex_registry::HostName;
+use parking_lot::Mutex;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, timeout, timeout_at};
 
@@ -43,12 +46,21 @@ pub async fn hand_over_by(node: &LocalNode, deadline: Instant) -> bool {
     handover.await
 }
 
+/// The names of a node's hosts that have workers. Another host may be busy, and must not delay them.
+#[derive(Default)]
+pub(crate) struct WorkerHosts(pub(crate) Mutex<BTreeSet<Arc<str>>>);
+
 /// Asks the workers of `node` to run empty after their next step, and waits for that. Each moves to
 /// another node as soon as it is empty.
 #[doc(hidden)]
 pub async fn finish_steps(node: &LocalNode) {
     let (leaving, mut left) = mpsc::channel(1);
-    post_to_hosts(node, || Posted::Vacate(leaving.clone()));
+    let names = node.extension_or_default::<WorkerHosts>().0.lock().clone();
+    for (name, host) in DistributedSupervisor::all(node) {
+        if names.contains(&*name) {
+            Posted::Vacate(leaving.clone()).post(node, host.pid());
+        }
+    }
     drop(leaving);
     left.recv().await;
 }
@@ -93,7 +105,7 @@ async fn hand_over(node: &LocalNode, limit: Duration) -> bool {
     failures.is_empty()
 }
 
-fn post_to_hosts(node: &LocalNode, posted: impl Fn() -> Posted) {
+fn post_to_hosts(node: &LocalNode, posted: fn() -> Posted) {
     for host in DistributedSupervisor::all(node).into_values() {
         posted().post(node, host.pid());
     }

@@ -37,10 +37,11 @@ impl JobExplorer for Director {
     fn attempt_begins(&self, attempt: BegunAttempt) -> Option<Duration> {
         self.during_run(|state| {
             let number = attempt.number;
-            let who = Who::new(
+            let mut who = Who::new(
                 format!("{} of {}", attempt.function, attempt.owner),
                 current_node(),
             );
+            who.owner = Some(attempt.owner.clone());
             let mut actor = Actor::new(state.story.number(who, attempt.job.clone()));
             actor.attempt = Some(attempt);
             state.story.has_jobs = true;

@@ -44,6 +44,8 @@ pub(super) struct Story {
 pub(super) struct Who {
     /// A server or a job, such as `order 1` or `checkout of order 1`.
     pub(super) name: String,
+    /// The server that has started the job.
+    pub(super) owner: Option<String>,
     /// Tells those with the same name apart. Counted from 1.
     number: usize,
     /// It is empty if the line happens in the store.
@@ -54,6 +56,7 @@ impl Who {
     pub(super) fn new(name: impl Into<String>, node: impl Into<String>) -> Self {
         Self {
             name: name.into(),
+            owner: None,
             number: 1,
             node: node.into(),
         }
@@ -247,8 +250,7 @@ impl Line {
 
     /// Returns the server that the line is about. That of a job is its owner.
     fn server(&self) -> &str {
-        let owner = self.who.name.split_once(" of ");
-        owner.map_or(&self.who.name, |(_, owner)| owner)
+        self.who.owner.as_ref().unwrap_or(&self.who.name)
     }
 }
 
@@ -361,7 +363,9 @@ mod tests {
         for number in 2..500 {
             story.add(line(&format!("order {number}"), "place", Weight::Usual));
             if number == 250 {
-                story.add(line("pay of order 1", "fails\nnow", Weight::Fault));
+                let mut fault = line("pay of order 1", "fails\nnow", Weight::Fault);
+                fault.who.owner = Some("order 1".into());
+                story.add(fault);
             }
         }
 

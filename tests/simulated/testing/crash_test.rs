@@ -141,7 +141,8 @@ async fn it_finds_that_a_retry_without_an_id_pays_twice() {
 
 #[tokio::test(start_paused = true)]
 async fn a_correct_program_runs_with_both_crashes_at_each_commit() {
-    let (runs, interrupted) = (Cell::new(0), Cell::new(0));
+    let runs = Cell::new(0);
+    let interrupted = Cell::new(0);
     crash_at_each_commit(host_all, async || {
         runs.update(|it| it + 1);
         assert_eq!(cents(1).await, 100);

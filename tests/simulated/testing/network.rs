@@ -98,7 +98,8 @@ async fn calls_that_waited_for_credit_from_a_killed_host_are_not_overtaken() {
 async fn a_killed_node_loses_its_last_messages_but_a_stopped_one_does_not() {
     let net = cluster(3).await;
     net.set_delay(millis(1)..=millis(20));
-    let (of_b, of_c) = (start_log(&net, "a").await, start_log(&net, "a").await);
+    let of_b = start_log(&net, "a").await;
+    let of_c = start_log(&net, "a").await;
     for number in 0..50 {
         sleep(millis(1)).await;
         note(&net, "b", of_b, number).await;
@@ -209,7 +210,8 @@ async fn a_reference_from_another_node_uses_the_network() {
 
 #[tokio::test(start_paused = true)]
 async fn what_no_network_can_reach_is_shared_by_the_nodes_of_a_test() {
-    let (net, outside) = (cluster(2).await, Node::start_local().await);
+    let net = cluster(2).await;
+    let outside = Node::start_local().await;
     let mock = Log::start(()).on(&outside).await.unwrap();
     let start = async {
         (

@@ -188,7 +188,8 @@ async fn a_node_that_pauses_for_too_long_is_down_and_comes_back() {
     let (nap, ()) = tokio::join!(nap, freeze);
     assert!(nap >= Duration::from_secs(20), "the clock jumps");
     net.settle().await;
-    let (id, reason) = (net.node("a").id().clone(), NodeDownReason::HeartbeatTimeout);
+    let id = net.node("a").id().clone();
+    let reason = NodeDownReason::HeartbeatTimeout;
     let down = ClusterEvent::NodeDown { id, reason };
     assert_eq!(events.next().await, Some(Ok(down)));
     let up = events.next().await;
@@ -258,7 +259,8 @@ async fn the_same_seed_gives_the_same_run() {
 
 #[tokio::test(start_paused = true)]
 async fn a_subscription_gets_all_later_values_until_it_is_dropped_or_not_read() {
-    let (net, news) = (testing::cluster(2).await, Group("news"));
+    let net = testing::cluster(2).await;
+    let news = Group("news");
     let mut unread = net.run_on("a", news.subscribe::<u32>()).await.unwrap();
     let mut read = net.run_on("a", news.subscribe::<u32>()).await.unwrap();
     let publish = async { (0..1_000_u32).all(|value| news.publish(&value).is_empty()) };

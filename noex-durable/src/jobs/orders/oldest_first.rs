@@ -85,8 +85,8 @@ impl Order for OldestFirst {
         is_exhausted
     }
 
-    fn poll_read(&mut self, _count: usize, _share: Share, now: StoredTime) -> Option<Read> {
-        let (kind, from) = self.ahead?;
+    fn poll_read(&mut self, count: usize, _share: Share, now: StoredTime) -> Option<Read> {
+        let (kind, from) = self.ahead.filter(|_| count > 0)?;
         let may_exist = kind == Kind::Other || Some(from) <= self.last_retry;
         if may_exist && from.is_due_by(now) && self.pages_left > 0 {
             self.pages_left -= 1;

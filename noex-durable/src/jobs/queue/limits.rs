@@ -143,14 +143,14 @@ impl Limits {
     }
 
     pub(super) fn room(&self) -> usize {
-        if self.is_paused() {
+        if self.is_paused() || self.is_suspended {
             return 0;
         }
         self.places().saturating_sub(self.taken)
     }
 
     pub(super) const fn is_paused(&self) -> bool {
-        self.setting.is_paused || self.is_suspended
+        self.setting.is_paused
     }
 
     pub(super) fn share(&self) -> Share {

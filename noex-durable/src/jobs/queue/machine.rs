@@ -469,7 +469,7 @@ impl Queue {
     }
 
     /// Returns what becomes of a waiting job if its time is over, unless it gets another attempt.
-    fn expiry(&self, row: &Message, now: StoredTime) -> Option<Setback> {
+    fn expiry(&mut self, row: &Message, now: StoredTime) -> Option<Setback> {
         let Setup {
             options, started, ..
         } = &self.setup;
@@ -478,7 +478,13 @@ impl Queue {
         }
         let job = JobRow::decode(row).ok()?;
         match job.obstacle(options, *started, now) {
-            None if self.limits.is_paused() || self.order.is_paused(row) => job.expired_in_pause(),
+            None if self.limits.is_paused() || self.order.is_paused(row) => {
+                // An operator may have resumed the function just before retrying this job.
+                if row.job_state() == Some(JobState::Retried) && !self.reads.confirm_controls() {
+                    return None;
+                }
+                job.expired_in_pause()
+            }
             obstacle => obstacle,
         }
     }

@@ -1,5 +1,6 @@
 //! Pure: `Reads`, which decides when a queue reads its first page and its controls.
 
+use std::mem;
 use std::time::Duration;
 
 use super::page_start::PageStart;
@@ -24,6 +25,7 @@ pub(super) struct Reads {
     /// When the last reads have begun.
     pub(super) page_at: StoredTime,
     controls_at: StoredTime,
+    wants_controls: bool,
     /// When the last page was received.
     pub(super) received_at: StoredTime,
 }
@@ -36,6 +38,7 @@ impl Reads {
         start: PageStart::NEW,
         page_at: StoredTime::ZERO,
         controls_at: StoredTime::ZERO,
+        wants_controls: false,
         received_at: StoredTime::ZERO,
     };
 
@@ -58,6 +61,9 @@ impl Reads {
 
         self.has_more = false;
         self.page_at = now;
+        if mem::take(&mut self.wants_controls) {
+            self.controls_at = StoredTime::ZERO;
+        }
         Some(self.start.begin(now))
     }
 
@@ -68,6 +74,15 @@ impl Reads {
             self.controls_at = now;
         }
         is_stale
+    }
+
+    /// Returns `true` if the controls are as new as the page. Otherwise they are read with the next one.
+    pub(super) fn confirm_controls(&mut self) -> bool {
+        let are_new = self.controls_at >= self.page_at;
+        if !are_new {
+            self.wants_controls = true;
+        }
+        are_new
     }
 
     /// Reads again when a stored job is `due`.

@@ -27,7 +27,9 @@ async fn a_message_arrives_after_its_commit_however_late_and_never_after_a_rollb
     net.open_store("a").await.unwrap();
     net.run_on("a", async {
         host(World::default()).await;
-        let (late, rolled_back, early) = (depositing(1), depositing(10), depositing(100));
+        let late = depositing(1);
+        let rolled_back = depositing(10);
+        let early = depositing(100);
         drop(rolled_back);
         assert_eq!(early.commit(|| 7).await.unwrap(), 7);
         sleep(Duration::from_hours(1)).await;

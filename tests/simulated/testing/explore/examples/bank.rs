@@ -13,7 +13,8 @@ use account::{Account, AccountClient};
 async fn two_transfers_keep_the_money_and_the_history() {
     let host = async |()| _ = Account::host(()).await.unwrap();
     let scenario = async |()| {
-        let (ann, bob) = (Account::of(1), Account::of(2));
+        let ann = Account::of(1);
+        let bob = Account::of(2);
         ann.deposit(100).id("first").await.unwrap();
         let (there, back) = tokio::join!(ann.send(2, 70).once(), bob.send(1, 30).once());
         there.unwrap().unwrap();
