@@ -277,7 +277,7 @@ impl State {
     fn see_plain_work(&mut self, pid: Pid) -> bool {
         match self.servers.actor(pid).filter(|_| self.start.is_some()) {
             Some(Actor { who, .. }) if who.node == CLIENT => {
-                self.servers.on_client = Some(who.kind().into())
+                self.servers.on_client = Some(who.kind().into());
             }
             Some(_) => self.servers.has_plain_work = true,
             None => {}
@@ -351,7 +351,7 @@ impl State {
         match handler {
             Some(handler) if is_one_way => self.sight.handle_change(who.does(&handler), false),
             None if method == "publish" && self.tells_all() => {
-                self.sight.handle_change(who.does(method), false)
+                self.sight.handle_change(who.does(method), false);
             }
             Some(_) | None => {}
         }

@@ -188,7 +188,9 @@ impl Servers {
                 GroupEvent::Joined { group, pid } => {
                     format!("{} has joined {group:?}", self.name(*pid))
                 }
-                left => format!("{} has left {:?}", self.name(left.pid()), left.group()),
+                GroupEvent::Left { group, pid } => {
+                    format!("{} has left {group:?}", self.name(*pid))
+                }
             },
             _ => return None,
         })

@@ -128,7 +128,7 @@ impl Site {
                 harms.retain(|harm| harm.time() <= slack.min(setting.delay_max));
             }
             Place::Reply(timeout) if timeout <= TIMEOUT_MAX => {
-                harms.push(Harm::Delay(Duration::from_secs(timeout.as_secs() + 1)))
+                harms.push(Harm::Delay(Duration::from_secs(timeout.as_secs() + 1)));
             }
             Place::Link(slack) if Harm::LAG <= slack.min(setting.delay_max) => {
                 let others = 0..setting.scope.hosts.min(LAGS_MAX);

@@ -394,7 +394,7 @@ impl ByKey {
             if self.ready_at(&row.id.lane()) <= self.now {
                 self.load(key, Some(head));
             } else if !self.keys.contains_key(&key) {
-                first_left.get_or_insert(row.id.lane());
+                first_left.get_or_insert_with(|| row.id.lane());
             }
         }
         self.unread = first_left.or_else(|| Some(rest.first()?.id.lane()));

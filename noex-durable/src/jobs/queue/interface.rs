@@ -52,7 +52,7 @@ pub(crate) enum Outcome {
 pub(crate) enum Output {
     /// The round waits for the answer.
     Ask(Request),
-    Spawn(JobRow),
+    Spawn(Box<JobRow>),
     Interrupt(JobId),
     /// Fail the waiting steps of the attempt with this number, which is over.
     RefuseSteps(JobId, u32),

@@ -647,7 +647,7 @@ impl Queue {
                 debug_assert_eq!(job.due, NextAttempt::RUNNING, "a running row is never due");
                 self.limits.handle_spawned(now);
                 self.order.handle_notice(Notice::Spawned(job.id, now));
-                self.outputs.push_back(Output::Spawn(job));
+                self.outputs.push_back(Output::Spawn(Box::new(job)));
             }
         }
     }

@@ -246,7 +246,7 @@ impl Shell {
         while let Some(output) = self.queue.poll_output() {
             match output {
                 Output::Ask(request) => self.answer(request).await?,
-                Output::Spawn(job) => self.spawn(job),
+                Output::Spawn(job) => self.spawn(*job),
                 Output::Interrupt(id) => self.interrupt(id),
                 Output::RefuseSteps(id, attempt) => {
                     self.storing
