@@ -6,7 +6,7 @@ use std::process::ExitCode;
 use noex_durable::backend::auxiliary_tables::{LogPosition, LogRead, PAGE_ROWS};
 use noex_durable::backend::pages::Rows;
 use noex_durable::backend::{Key, NO_LEASE, Row};
-use noex_durable::{Details, KeyPattern};
+use noex_durable::{Details, KeyPattern, Listed};
 use serde::Serialize;
 use serde_json::{Value, json};
 
@@ -37,10 +37,10 @@ pub(crate) fn show(store: &str, kind: &str, key: &str) -> Outcome<ExitCode> {
                 key: json::of(&key.key.0),
             },
         };
-        let details = details
-            .as_ref()
-            .ok()
-            .map(|details| Tail::new(&key, details));
+        let details = details.as_ref().ok();
+        let waiting = details.iter().flat_map(|details| &details.waiting);
+        let waiting = Vec::from_iter(waiting.map(|row| Listed::new(&key, row)));
+        let details = details.map(|details| Tail::new(details, &waiting));
         out.write(&Line { state, details })?;
         Ok(true)
     })
@@ -117,10 +117,8 @@ struct Tail<'a> {
 }
 
 impl<'a> Tail<'a> {
-    fn new(key: &'a Key, details: &'a Details) -> Self {
-        let Details {
-            view, log, waiting, ..
-        } = details;
+    fn new(details: &Details, waiting: &'a [Listed]) -> Self {
+        let Details { view, log, .. } = details;
         let parse = |text: &str| serde_json::from_str(text).unwrap_or_else(|_too_deep| text.into());
         let log = if details.has_log() {
             let entries = log.entries.iter().rev();
@@ -132,10 +130,7 @@ impl<'a> Tail<'a> {
         Self {
             view: view.as_ref().map(|view| parse(&view.json)),
             log,
-            waiting: waiting
-                .iter()
-                .map(|message| messages::Line::new(key, message))
-                .collect(),
+            waiting: waiting.iter().map(messages::Line::new).collect(),
             more_waiting: details.has_more_waiting,
         }
     }
