@@ -159,7 +159,7 @@ impl QueueRows {
         self.lease().reads.ranges.ask_all(reads.collect()).await
     }
 
-    /// Returns the controls if they have changed. The queues of an alias obey those of its function.
+    /// Returns the controls if they have changed. An alias obeys those of its function.
     pub(crate) async fn controls(&mut self) -> Result<Option<Controls>, BackendError> {
         let JobFunction { owner, options, .. } = self.function;
         let kind = job_kind(owner(), options.alias_of.unwrap_or(options.name));
