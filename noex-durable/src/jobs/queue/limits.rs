@@ -26,7 +26,7 @@ pub(super) struct Limits {
     options: JobOptions,
     /// What holds for the function, after the controls.
     setting: Setting,
-    /// A queue whose process is suspended counts as paused.
+    /// No job begins while the process of the queue is suspended.
     pub(super) is_suspended: bool,
     /// The places that are taken, and those of them that retries have.
     taken: usize,
