@@ -116,7 +116,6 @@ impl Queue {
         );
         match input {
             Input::WakeUp => self.reads.has_more = true,
-            Input::Arrived(job) => self.handle_arrived(job, now),
             Input::Stop => self.is_stopping = true,
             Input::Controls {
                 changed,
@@ -248,7 +247,6 @@ impl Queue {
             (Phase::Placing, Answer::Places(_)) if self.is_stopping => self.begin_jobs(0, now),
             (Phase::Placing, Answer::Places(count)) => self.read_for_order(count, now),
             (Phase::Ordering(count), Answer::Pages(parts)) => {
-                self.reads.received_at = now;
                 let page = self.page_of(parts, now);
                 self.order.handle_notice(Notice::Page(page));
                 self.read_for_order(count, now);
@@ -338,7 +336,6 @@ impl Queue {
         self.reads.may_miss_requests = has_reached_a_limit(&requests) && !cancellations.is_empty();
         self.reads.has_more |= self.reads.may_miss_requests;
 
-        self.reads.received_at = now;
         let page = self.page_of(parts, now);
         self.reads.start.end(page.first, page.read_at, now);
         if cancellations.is_empty() {
@@ -649,21 +646,6 @@ impl Queue {
                 self.order.handle_notice(Notice::Spawned(job.id, now));
                 self.outputs.push_back(Output::Spawn(Box::new(job)));
             }
-        }
-    }
-
-    /// Saves the read for a job that would be alone in the first page. The next round still reads
-    /// that after a wake-up, or if the last one is stale, and the order then forgets this job.
-    fn handle_arrived(&mut self, job: Message, now: StoredTime) {
-        // A read since its start may have found it, and it may have ended already.
-        let is_unread = job.since > self.reads.received_at;
-        self.reads.has_more |= self.order.poll_page();
-        if is_unread && self.order.waiting() == 0 && !self.order.files_jobs() {
-            self.reads.start.expect(job.due);
-            let page = self.page_of(vec![vec![job]], now);
-            self.order.handle_page(page);
-        } else {
-            self.reads.has_more = true;
         }
     }
 

@@ -339,23 +339,3 @@ fn the_bytes_for_a_step_depend_neither_on_the_earlier_steps_nor_on_the_arguments
     }
     assert_eq!(sizes[17..], [52; 2_000 - 17]);
 }
-
-#[test]
-fn a_job_that_is_handed_over_needs_a_read_only_if_it_may_be_outdated_or_cancelled() {
-    for (since, now, is_woken, effect, reads) in [
-        (1_001, 1_002, false, "begin 2", 0),
-        (1_000, 1_002, false, "", 1),
-        (1_001, 2_000, false, "", 1),
-        (1_001, 1_002, true, "", 1),
-    ] {
-        let mut rig = Rig::running(OPTIONS);
-        let mut row = job(2).encode();
-        row.since = StoredTime::from_millis(since);
-        rig.now = StoredTime::from_millis(now);
-        if is_woken {
-            rig.queue.handle_input(Input::WakeUp, rig.now);
-        }
-        assert_eq!(rig.tell(Input::Arrived(row)), effect);
-        assert_eq!(rig.pages_read, 1 + reads);
-    }
-}

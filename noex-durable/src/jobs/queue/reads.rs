@@ -26,8 +26,6 @@ pub(super) struct Reads {
     pub(super) page_at: StoredTime,
     controls_at: StoredTime,
     wants_controls: bool,
-    /// When the last page was received.
-    pub(super) received_at: StoredTime,
 }
 
 impl Reads {
@@ -39,7 +37,6 @@ impl Reads {
         page_at: StoredTime::ZERO,
         controls_at: StoredTime::ZERO,
         wants_controls: false,
-        received_at: StoredTime::ZERO,
     };
 
     /// Returns the start of the first page, if that must be read now. Unless new rows `are_urgent`,
