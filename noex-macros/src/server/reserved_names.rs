@@ -138,8 +138,9 @@ mod tests {
             _ => None,
         });
         // Functions without arguments, such as `protocol`, are not reserved: a server can override
-        // them, but users don't call them.
+        // them, but users don't call them. Those that begin with `__` are hidden.
         let called = functions
+            .filter(|function| !function.ident.to_string().starts_with("__"))
             .filter(|function| function.receiver().is_none() && !function.inputs.is_empty());
         assert_eq!(sorted(called), SERVER_FUNCTIONS.map(str::to_owned).into());
     }
