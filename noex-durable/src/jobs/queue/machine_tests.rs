@@ -6,6 +6,7 @@ use bytes::Bytes;
 
 use super::*;
 use crate::backend::auxiliary::ReceiverSlot;
+use crate::jobs::Controls;
 use crate::jobs::orders::{Share, Sought, order_for};
 use crate::jobs::rows::tests::{KEY, NODE, OPTIONS, job};
 use crate::jobs::rows::{request_to_cancel, rows_of};
@@ -15,6 +16,12 @@ const NOW: StoredTime = StoredTime::from_millis(1_000);
 const LIMITED: JobOptions = JobOptions {
     limit: Some(2),
     ..OPTIONS
+};
+
+/// The time of each job is over at `NOW`.
+const IMPATIENT: JobOptions = JobOptions {
+    give_up_after: Some(Duration::from_millis(500)),
+    ..LIMITED
 };
 
 const SETUP: Setup = Setup {
@@ -29,6 +36,9 @@ const SETUP: Setup = Setup {
 struct Rig {
     queue: Queue,
     now: StoredTime,
+    /// What the next read of the controls finds.
+    is_paused: bool,
+    is_suspended: bool,
     pages_read: usize,
     /// The size of the last commit.
     bytes: usize,
@@ -44,6 +54,8 @@ impl Rig {
         Self {
             queue: Queue::new(setup, order),
             now: NOW,
+            is_paused: false,
+            is_suspended: false,
             pages_read: 0,
             bytes: 0,
         }
@@ -87,6 +99,15 @@ impl Rig {
         words.join(", ")
     }
 
+    fn controls(&self) -> Input {
+        let mut controls = Controls::default();
+        controls.function.is_paused = self.is_paused;
+        Input::Controls {
+            changed: Some(controls),
+            is_suspended: self.is_suspended,
+        }
+    }
+
     fn answer(&mut self, request: Request, stored: &[Message]) -> Answer {
         let within = |(lanes, _): &Sought| {
             stored
@@ -101,7 +122,14 @@ impl Rig {
                 is_last: true,
                 is_up: Box::new(|node| node == NODE),
             },
-            Request::Pages { parts, .. } => {
+            Request::Pages {
+                parts,
+                with_controls,
+            } => {
+                if with_controls {
+                    let controls = self.controls();
+                    self.queue.handle_input(controls, self.now);
+                }
                 self.pages_read += parts.len();
                 Answer::Pages(vec![stored.into(); parts.len()])
             }
@@ -338,4 +366,56 @@ fn the_bytes_for_a_step_depend_neither_on_the_earlier_steps_nor_on_the_arguments
         sizes.push(rig.bytes);
     }
     assert_eq!(sizes[17..], [52; 2_000 - 17]);
+}
+
+#[test]
+fn a_pause_ends_a_job_that_is_owed_an_attempt_but_a_suspension_only_delays_it() {
+    let stored = [job(1).begun_at(200).interrupted().encode()];
+    for (is_paused, effect) in [(false, "begin 1"), (true, "abandon 1")] {
+        let mut rig = Rig::new(IMPATIENT);
+        rig.is_suspended = true;
+        assert_eq!(rig.read(&stored), "");
+
+        rig.is_suspended = false;
+        rig.is_paused = is_paused;
+        rig.now = NOW + Duration::from_secs(1);
+        assert_eq!(rig.read(&stored), effect);
+    }
+}
+
+#[test]
+fn only_current_controls_end_a_job_that_an_operator_has_retried() {
+    let retried = job(1).begun_at(200).again_at(NextAttempt::EARLIEST);
+    let stored = [retried.encode()];
+    for (stays_paused, effect) in [(false, "begin 1"), (true, "abandon 1")] {
+        // Even in a pause, this queue reads a page after each wake-up.
+        let mut rig = Rig::new(JobOptions {
+            is_abortable: true,
+            ..IMPATIENT
+        });
+        rig.is_paused = true;
+        rig.read(&[]);
+
+        rig.is_paused = stays_paused;
+        rig.now = NOW + Duration::from_millis(100);
+        assert_eq!(rig.read(&stored), "");
+
+        // The next page comes with the controls, although they are not a second old.
+        rig.now = NOW + Duration::from_millis(200);
+        assert_eq!(rig.read(&stored), effect);
+    }
+}
+
+#[test]
+fn a_queue_looks_beyond_a_full_page_only_once_a_job_can_begin() {
+    let retry = |number| job(number).begun_at(400).again_at(NextAttempt::at(NOW));
+    let full_page = Vec::from_iter((0..=u8::MAX).map(|number| retry(number).encode()));
+    let mut rig = Rig::new(LIMITED);
+    rig.is_paused = true;
+    assert_eq!(rig.read(&full_page), "");
+    assert_eq!(rig.pages_read, 1);
+
+    rig.is_paused = false;
+    assert_eq!(rig.tell(rig.controls()), "begin 0, begin 1");
+    assert_eq!(rig.pages_read, 2);
 }
