@@ -292,7 +292,6 @@ impl DistributedSupervisor {
                 Posted::Offer(offer, progress) => self.continue_offer(offer, progress, cx),
                 Posted::KeepTheRest => self.handle(Input::KeepTheRest, cx),
                 Posted::AwaitTurn => self.begin_to_stop(Input::AwaitTurn, cx),
-
                 Posted::Vacate(leaving) => {
                     self.begin_to_stop(Input::AwaitTurn, cx);
                     for item in self.servers.items() {

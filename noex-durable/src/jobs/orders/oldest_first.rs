@@ -30,6 +30,8 @@ pub(super) struct OldestFirst {
     ahead: Option<(Kind, NextAttempt)>,
     /// How many more pages may be read for that.
     pages_left: usize,
+    /// Whether jobs can expire. They must then be found while no place is free, too.
+    gives_up: bool,
 }
 
 #[derive(Debug)]
@@ -86,7 +88,7 @@ impl Order for OldestFirst {
     }
 
     fn poll_read(&mut self, count: usize, _share: Share, now: StoredTime) -> Option<Read> {
-        let (kind, from) = self.ahead.filter(|_| count > 0)?;
+        let (kind, from) = self.ahead.filter(|_| count > 0 || self.gives_up)?;
         let may_exist = kind == Kind::Other || Some(from) <= self.last_retry;
         if may_exist && from.is_due_by(now) && self.pages_left > 0 {
             self.pages_left -= 1;
@@ -111,13 +113,14 @@ impl Order for OldestFirst {
 }
 
 impl OldestFirst {
-    pub(super) const fn new() -> Self {
+    pub(super) const fn new(gives_up: bool) -> Self {
         Self {
             retries: Line::new(),
             others: Line::new(),
             last_retry: None,
             ahead: None,
             pages_left: 0,
+            gives_up,
         }
     }
 

@@ -79,7 +79,7 @@ pub(crate) fn order_for(
         Some(per) if number == 0 && options.alias_of.is_none() => {
             Box::new(ByKey::new(per, key, options.give_up_after, has_commits))
         }
-        Some(_) | None => Box::new(OldestFirst::new()),
+        Some(_) | None => Box::new(OldestFirst::new(options.give_up_after.is_some())),
     }
 }
 

@@ -25,6 +25,8 @@ pub(super) struct Reads {
     /// When the last reads have begun.
     pub(super) page_at: StoredTime,
     controls_at: StoredTime,
+    /// Whether the controls were read with the last page, or after it.
+    are_controls_new: bool,
     wants_controls: bool,
 }
 
@@ -36,6 +38,7 @@ impl Reads {
         start: PageStart::NEW,
         page_at: StoredTime::ZERO,
         controls_at: StoredTime::ZERO,
+        are_controls_new: false,
         wants_controls: false,
     };
 
@@ -58,6 +61,7 @@ impl Reads {
 
         self.has_more = false;
         self.page_at = now;
+        self.are_controls_new = false;
         if mem::take(&mut self.wants_controls) {
             self.controls_at = StoredTime::ZERO;
         }
@@ -69,17 +73,15 @@ impl Reads {
         let is_stale = now.abs_diff(self.controls_at) >= CONTROLS_TIME;
         if is_stale {
             self.controls_at = now;
+            self.are_controls_new = true;
         }
         is_stale
     }
 
-    /// Returns `true` if the controls are as new as the page. Otherwise they are read with the next one.
+    /// Returns `true` if the controls are as new as the page. If not, the next page reads them.
     pub(super) fn confirm_controls(&mut self) -> bool {
-        let are_new = self.controls_at >= self.page_at;
-        if !are_new {
-            self.wants_controls = true;
-        }
-        are_new
+        self.wants_controls |= !self.are_controls_new;
+        self.are_controls_new
     }
 
     /// Reads again when a stored job is `due`.

@@ -312,16 +312,27 @@ impl Shell {
         with_controls: bool,
     ) -> Result<Vec<Vec<Message>>, BackendError> {
         let pages = self.rows.pages(parts);
-        if with_controls {
-            let changed = self.rows.controls().await?;
-            let process = self.rows.lease().node.process_summary(self.pid);
-            let is_suspended = process.is_some_and(|process| process.status == Status::Suspended);
-            self.tell(Input::Controls {
-                changed,
-                is_suspended,
-            });
+        if !with_controls {
+            return pages.await;
         }
-        pages.await
+        self.read_controls().await?;
+        let pages = pages.await?;
+        // A slow page can have a job that was retried after a resume. The pause must not end it.
+        if self.rows.has_pause && !parts.is_empty() {
+            self.read_controls().await?;
+        }
+        Ok(pages)
+    }
+
+    async fn read_controls(&mut self) -> Result<(), BackendError> {
+        let changed = self.rows.controls().await?;
+        let process = self.rows.lease().node.process_summary(self.pid);
+        let is_suspended = process.is_some_and(|process| process.status == Status::Suspended);
+        self.tell(Input::Controls {
+            changed,
+            is_suspended,
+        });
+        Ok(())
     }
 
     fn take_permit(&mut self, id: JobId, isolation: Isolation) -> bool {

@@ -50,6 +50,8 @@ pub(super) struct QueueRows {
     version: Version,
     /// The version of the controls that were read last, and their setting for the function.
     controls: Option<(Version, Setting)>,
+    /// Whether they pause the function or a key.
+    pub(super) has_pause: bool,
     /// The last row that [`left_page`](Self::left_page) has returned, if more may follow.
     left_after: Option<MessageId>,
     handle: Arc<Handle>,
@@ -95,6 +97,7 @@ impl QueueRows {
             function,
             receiver,
             controls: None,
+            has_pause: false,
             left_after: None,
             version: stored.row.map_or(Version::NONE, |row| row.version),
             handle: Arc::new(Handle {
@@ -171,6 +174,8 @@ impl QueueRows {
                 self.check(&controls);
             }
             self.controls = Some((row.version, controls.function));
+            self.has_pause =
+                controls.function.is_paused || controls.keys.values().any(|key| key.is_paused);
             changed = Some(controls);
         }
 
