@@ -419,3 +419,16 @@ fn a_queue_looks_beyond_a_full_page_only_once_a_job_can_begin() {
     assert_eq!(rig.tell(rig.controls()), "begin 0, begin 1");
     assert_eq!(rig.pages_read, 2);
 }
+
+#[test]
+fn a_paused_queue_looks_beyond_a_full_page_if_its_jobs_can_expire() {
+    let retry = |number| job(number).begun_at(400).again_at(NextAttempt::at(NOW));
+    let full_page = Vec::from_iter((0..=u8::MAX).map(|number| retry(number).encode()));
+    let mut rig = Rig::new(JobOptions {
+        give_up_after: Some(Duration::from_hours(1)),
+        ..LIMITED
+    });
+    rig.is_paused = true;
+    assert_eq!(rig.read(&full_page), "");
+    assert_eq!(rig.pages_read, 2);
+}
