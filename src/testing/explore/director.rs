@@ -300,12 +300,9 @@ impl State {
         *count <= REPEATS_MAX || count.is_power_of_two()
     }
 
-    pub(super) fn see_timer(&mut self, delay: Duration) {
+    pub(super) fn see_timer(&mut self, clock: Duration, delay: Duration) {
         let real_time = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
-        let Some(node) = LocalNode::current() else {
-            return;
-        };
-        self.sight.handle_timer(node.wall_clock(), delay, real_time);
+        self.sight.handle_timer(clock, delay, real_time);
     }
 
     pub(super) fn last_error_text(&self) -> String {

@@ -108,8 +108,9 @@ impl Explorer for Director {
         } else {
             if let Effect::SetsTimer(delay) = effect
                 && !self.state().is_in_own_server()
+                && let Some(node) = LocalNode::current()
             {
-                self.state().see_timer(delay);
+                self.state().see_timer(node.wall_clock(), delay);
             }
             self.during_run(|state| state.add_effect(effect));
         }

@@ -159,7 +159,7 @@ impl Interceptor for StoreHooks {
                 if let Some(alarm) = row.due {
                     let delay = alarm.to_duration().saturating_sub(clock.now());
                     state.moments.insert(state.now() + delay);
-                    state.see_timer(delay);
+                    state.see_timer(clock.now(), delay);
                 }
                 if let Some(harm) = state.disturb_commit(&row.key) {
                     return Some(harm);
@@ -182,7 +182,7 @@ impl Interceptor for StoreHooks {
         director.during_run(|state| {
             let due = state.now() + row.due.time().to_duration().saturating_sub(clock.now());
             state.moments.insert(due);
-            state.see_timer(due - state.now());
+            state.see_timer(clock.now(), due - state.now());
             state.changed_at = state.now();
 
             let name = Name {

@@ -112,7 +112,7 @@ fn contract_c85_a_blind_search_fails_and_says_why() {
     assert_has(&report, &["A timer is set from the real clock"]);
 
     let report = report_of(search(async |_| {
-        Mailer::of("ann").send_in_task().once().await.unwrap()
+        Mailer::of("ann").send_in_task().once().await.unwrap();
     }));
     assert_has(&report, &["mailer calls `tokio::spawn`"]);
 
