@@ -136,6 +136,10 @@ impl Harm {
         )
     }
 
+    pub(super) const fn is_lag(self) -> bool {
+        matches!(self, Self::Node(NodeFault::Lag(_), _))
+    }
+
     pub(super) const fn hits_node(self) -> bool {
         matches!(self, Self::CrashBefore | Self::CrashAfter | Self::Node(..))
     }

@@ -104,6 +104,8 @@ impl Search {
         match plan {
             // Further faults need the order of events in which their sites were met.
             Some(plan) if plan.faults.len() > 1 => plan,
+            // Another seed could put the receiver on another node for each connection that is tried.
+            Some(plan) if plan.faults.iter().any(|fault| fault.harm.is_lag()) => plan,
             Some(Plan { faults, .. }) => Plan { seed, faults },
             None => Plan {
                 seed,
