@@ -23,6 +23,8 @@
     ['dlq', 'parked'],
     ['gracefully', 'graceful'],
     ['fairly', 'fair'],
+    ['behavior', 'behaviour'],
+    ['tenancy', 'tenant'],
   ]);
   // A query with the first word also finds the others. Unlike a synonym, it has its own meaning too.
   const RELATED = [
@@ -59,6 +61,11 @@
     'storage store',
     'stub mock',
     'fake mock',
+    'multiple several',
+    'circular cycle',
+    'purge clear delete',
+    'sync synchronous',
+    'leak grow',
   ];
   // Each of these is also written as one word.
   const COMPOUNDS = /\b(time|back|fail|pub|shut|roll)[- ](out|off|over|sub|down|back|pressure|zone)/g;
