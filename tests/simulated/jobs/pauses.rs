@@ -104,6 +104,28 @@ async fn contract_c83_a_gradual_resume_spreads_out_the_jobs_also_on_a_node_that_
 }
 
 #[tokio::test(start_paused = true)]
+async fn the_jobs_that_pile_up_during_a_gradual_resume_follow_without_a_burst() {
+    let empty = taking(millis(0));
+    for release in [Release::Unlimited, Release::Wide] {
+        let net = service(0, release).await;
+        control(&net).pause().await.unwrap();
+        submit(&net, 1, 240, empty).await;
+        control(&net).resume_gradually().await.unwrap();
+        until(|| runs().len() >= 100).await;
+        submit(&net, 1, 900, empty).await;
+        assert_eq!(finish(&net).await, 1_140);
+
+        let times = beginnings(1);
+        let shortest = times.windows(100).map(|some| some[99] - some[0]).min();
+        let about_200_a_second = millis(400)..millis(700);
+        assert!(
+            about_200_a_second.contains(&shortest.unwrap()),
+            "{shortest:?}"
+        );
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_deletion_removes_the_tickets_of_its_owner_while_no_queue_runs() {
     let net = service(0, Release::Keyed).await;
     control(&net).key(1).pause().await.unwrap();

@@ -15,8 +15,11 @@ const RUNNING_MAX: usize = 1_024;
 /// The time between two jobs of a function that an operator has retried, or resumed gradually.
 const SPREAD_INTERVAL: Duration = Duration::from_millis(10);
 
-/// After a gradual resume, this many younger jobs of a queue bring that time down to zero.
-const RAMP_JOBS: u32 = 100;
+/// The share by which the rate rises in a second, once the jobs of a pause have begun.
+const RAMP_GROWTH: f64 = 0.1;
+
+/// The ramp ends at this time between two jobs of a queue.
+const SPACING_MIN: Duration = Duration::from_micros(100);
 
 /// Retried jobs of this long a time begin at once.
 const RETRIED_BURST: Duration = Duration::from_secs(1);
@@ -99,9 +102,11 @@ impl Limits {
         // Younger jobs pile up behind those of the pause, and must not begin together either.
         self.spacing = match self.resumed {
             Some(resumed) if due.is_due_by(resumed) => self.spread_interval(),
-            Some(_) | None => self
-                .spacing
-                .saturating_sub(self.spread_interval() / RAMP_JOBS),
+            Some(_) if self.spacing > SPACING_MIN => {
+                let growth = RAMP_GROWTH * self.interval().as_secs_f64();
+                self.spacing.div_f64(1.0 + growth)
+            }
+            Some(_) | None => Duration::ZERO,
         };
         self.taken += 1;
         self.retries += usize::from(kind == Kind::Retry);
