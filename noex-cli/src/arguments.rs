@@ -195,7 +195,9 @@ fn describe(error: &clap::Error) -> String {
         // The other errors name an argument as the help does.
         _ => true,
     };
-    if is_shown {
+    if let Some(other) = error.get(ContextKind::PriorArg) {
+        format!("{kind}: {culprit} and {other}")
+    } else if is_shown {
         format!("{kind}: {culprit}")
     } else {
         kind.to_string()
