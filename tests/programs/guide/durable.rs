@@ -73,6 +73,11 @@ impl Wallet {
     }
 
     #[call]
+    fn bonus(&self) -> u64 {
+        self.bonus
+    }
+
+    #[call]
     fn start_allowance(&self, cx: &mut Context<Self>) {
         let every = Every::period(Duration::from_mins(90)).expect("the period is valid");
         cx.repeat("allowance", every).deposit(100);
@@ -180,9 +185,9 @@ async fn unit_test() {
     let wallet = Wallet::of(7);
 
     wallet.grant_bonus(50).await.unwrap();
+    assert_eq!(wallet.bonus().await, Ok(50));
     tokio::time::sleep(Duration::from_secs(61)).await; // the paused clock jumps ahead
-    wallet.claim_bonus().await.unwrap();
-    assert_eq!(wallet.cents().await, Ok(0));
+    assert_eq!(wallet.bonus().await, Ok(0));
 }
 
 async fn cluster_test() {
