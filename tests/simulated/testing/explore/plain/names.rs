@@ -163,7 +163,8 @@ pub(crate) mod missed_is_ignored {
     }
 
     pub(crate) async fn scenario(world: World) {
-        let _may_fail = Global("editor").change(120).await;
+        // An editor that is cut off can store the price after the last `Missed`, and then crash.
+        insist(async || Global("editor").change(120).await).await;
         quiet().await;
         let price = world.provider().number;
         let boards = Group("boards").members();
