@@ -82,8 +82,7 @@ async fn contract_c79_a_start_with_ten_times_the_data_reads_less_than_twice_as_m
 }
 
 #[tokio::test]
-#[cfg_attr(not(target_os = "linux"), ignore = "needs /proc")]
-#[ignore = "takes long: writes a file of 90 MB"]
+#[ignore = "takes long: writes a file of 90 MB; needs /proc"]
 async fn contract_c79_a_start_after_a_crash_reads_the_file_once() {
     let folder = TempDir::new().unwrap();
     let path = folder.path().join("data");
