@@ -230,14 +230,15 @@ async fn a_filed_job_can_be_cancelled_parked_retried_and_discarded() {
 async fn contract_c83_the_time_of_a_job_also_ends_while_it_is_filed_or_paused() {
     let net = service(0, Release::Hasty).await;
     control(&net).key(2).pause().await.unwrap();
-    submit(&net, 1, 300, taking(secs(100))).await;
+    // The audit of tickets also ends such jobs, but it would reach so many too late.
+    submit(&net, 1, 900, taking(secs(100))).await;
     submit(&net, 2, 5, EMPTY).await;
     sleep(secs(19)).await;
     assert_eq!(results(&net).await, []);
 
     sleep(secs(5)).await;
     let results = results(&net).await;
-    assert_eq!(results.len(), 304);
+    assert_eq!(results.len(), 904);
     assert!(
         results
             .iter()
