@@ -24,6 +24,7 @@ use super::connection::Connection;
 use super::lease_watch::{LeaseWatch, OWN_LEASE_TIME};
 use super::stall::Stall;
 use super::write_queue::WriteQueue;
+use crate::backend::auxiliary::Message;
 use crate::backend::auxiliary_tables::AuxiliaryTables;
 use crate::backend::{
     Backend, BackendError, Commit, Key, LeaseId, Row, StartRead, StartRows, StoredRow, StoredTime,
@@ -62,6 +63,12 @@ pub(crate) trait Writer: Any + Send + Sync {
 
     /// Called when the store may have messages for the writer's key.
     fn woken(self: Arc<Self>) {}
+
+    /// Offers a row that has just been stored for the writer's key. Returns `true` if that replaces
+    /// the wake-up.
+    fn take_row(&self, _row: &Message) -> bool {
+        false
+    }
 }
 
 /// The use of a key by a server.
@@ -343,11 +350,18 @@ impl Lease {
 
     /// Tells the server of `key` to read its messages. Returns `false` if it does not run here.
     pub(crate) fn wake(&self, key: &Key) -> bool {
+        self.wake_with(key, None)
+    }
+
+    /// Like [`wake`](Self::wake), but first offers the writer the `row`, which is its only new one.
+    pub(crate) fn wake_with(&self, key: &Key, row: Option<&Message>) -> bool {
         let writer = self.with(|state| state.locked.get(key)?.writer.as_ref()?.upgrade());
         let Some(Some(writer)) = writer else {
             return false;
         };
-        writer.woken();
+        if !row.is_some_and(|row| writer.take_row(row)) {
+            writer.woken();
+        }
         true
     }
 

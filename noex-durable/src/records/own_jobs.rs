@@ -8,8 +8,8 @@ use noex_gen_server::durable::{CastDigest, JobId, JobOptions};
 use super::Record;
 use super::post::PostShell;
 use crate::backend::Lane;
-use crate::backend::auxiliary::{Message, NextAttempt};
-use crate::jobs::{JobRow, QueueAddress, request_to_cancel};
+use crate::backend::auxiliary::{AuxiliaryRows, Message, NextAttempt, Receiver};
+use crate::jobs::{JobRow, QueueAddress, job_function_of, request_to_cancel};
 
 /// Adds a job with these `arguments` to the commit of the running handler, or fails that commit.
 pub(crate) fn add_job(
@@ -49,6 +49,19 @@ pub(crate) fn cancel_job(owner: &Record, function: &JobOptions, id: JobId) {
     let data = request_to_cancel(id);
     let message = Message::sent(Lane::of_sender(owner.key()), data, owner.now());
     send(owner, function, id, "a message", message);
+}
+
+/// Returns the job of these `commits`, unless they have another job or a request to cancel.
+pub(super) fn lone_job<'a>(
+    commits: impl Iterator<Item = &'a AuxiliaryRows>,
+) -> Option<(Receiver, Message)> {
+    let sent = commits.flat_map(|rows| &rows.sent);
+    let mut for_queues = sent.filter(|(to, _)| job_function_of(&to.key.kind).is_some());
+    let (to, row) = for_queues.next()?;
+    if !row.id.is_job() || for_queues.next().is_some() {
+        return None;
+    }
+    Some((to.clone(), row.clone()))
 }
 
 fn send(owner: &Record, function: &JobOptions, id: JobId, what: &str, row: Message) {

@@ -26,7 +26,7 @@ use super::calls::Calls;
 use super::collected::Collected;
 use super::explored::effect_of;
 use super::last_row::LastRow;
-use super::own_jobs::{add_job, cancel_job};
+use super::own_jobs::{add_job, cancel_job, lone_job};
 use super::post::{Aftermath, Post, PostShell, Prompt};
 use super::progress::{DueWork, WorkStatus};
 use super::state::{RecordState, Snapshot, Wait};
@@ -590,8 +590,10 @@ impl Keeper for Record {
 impl Writer for Record {
     fn stored(&self, version: Version) {
         let mut state = self.state.lock();
+        let mut job = None;
         if let Some(collected) = state.existing_collected() {
             let commits = collected.queued_until(version);
+            job = lone_job(commits.clone());
             News::publish(
                 self.lease(),
                 self.key(),
@@ -604,7 +606,7 @@ impl Writer for Record {
         let has_post = state.existing_post().is_some();
         drop(state);
         if has_post {
-            PostShell(self).stored(version);
+            PostShell(self).stored(version, job.as_ref());
         }
         self.effects.release(version.get());
     }

@@ -15,6 +15,8 @@ use crate::jobs::{Controls, Failure};
 pub(crate) enum Input {
     /// The store may have new rows.
     WakeUp,
+    /// An owner on this node has stored this job.
+    Arrived(Message),
     /// From now on, no job begins, and no failure counts.
     Stop,
     /// The controls were read. They are `None` if they are unchanged.

@@ -116,6 +116,7 @@ impl Queue {
         );
         match input {
             Input::WakeUp => self.reads.has_more = true,
+            Input::Arrived(job) => self.handle_arrived(job, now),
             Input::Stop => self.is_stopping = true,
             Input::Controls {
                 changed,
@@ -413,6 +414,8 @@ impl Queue {
         let mut rows = Vec::from_iter(parts.into_iter().flatten());
         rows.retain(|row| !row.due.is_at_once());
         rows.sort_by(|one, other| (one.due, &one.id).cmp(&(other.due, &other.id)));
+        let seen = rows.iter().map(|row| row.since).fold(now, StoredTime::max);
+        self.reads.seen_until = self.reads.seen_until.max(seen);
         let mut page = Page {
             first: rows.first().map_or(NextAttempt::LATEST, |row| row.due),
             last: rows.last().map_or(NextAttempt::EARLIEST, |row| row.due),
@@ -646,6 +649,21 @@ impl Queue {
                 self.order.handle_notice(Notice::Spawned(job.id, now));
                 self.outputs.push_back(Output::Spawn(Box::new(job)));
             }
+        }
+    }
+
+    /// Saves the read for a job that would be alone in the first page. The next round still reads
+    /// that after a wake-up, or if the last one is stale, and the order then forgets this job.
+    fn handle_arrived(&mut self, job: Message, now: StoredTime) {
+        // A read since its start may have found it, and it may have ended already.
+        let is_unread = job.since > self.reads.seen_until;
+        self.reads.has_more |= self.order.poll_page();
+        if is_unread && self.order.waiting() == 0 && !self.order.files_jobs() {
+            self.reads.start.expect(job.due);
+            let page = self.page_of(vec![vec![job]], now);
+            self.order.handle_page(page);
+        } else {
+            self.reads.has_more = true;
         }
     }
 

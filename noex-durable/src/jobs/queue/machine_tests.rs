@@ -432,3 +432,33 @@ fn a_paused_queue_looks_beyond_a_full_page_if_its_jobs_can_expire() {
     assert_eq!(rig.read(&full_page), "");
     assert_eq!(rig.pages_read, 2);
 }
+
+#[test]
+fn a_job_that_is_handed_over_needs_a_read_only_if_it_may_be_outdated_or_cancelled() {
+    for (since, now, is_woken, effect, reads) in [
+        (1_001, 1_002, false, "begin 2", 0),
+        (1_000, 1_002, false, "", 1),
+        (1_001, 2_000, false, "", 1),
+        (1_001, 1_002, true, "", 1),
+    ] {
+        let mut rig = Rig::running(OPTIONS);
+        let mut row = job(2).encode();
+        row.since = StoredTime::from_millis(since);
+        rig.now = StoredTime::from_millis(now);
+        if is_woken {
+            rig.queue.handle_input(Input::WakeUp, rig.now);
+        }
+        assert_eq!(rig.tell(Input::Arrived(row)), effect);
+        assert_eq!(rig.pages_read, 1 + reads);
+    }
+}
+
+#[test]
+fn a_job_that_a_page_had_is_not_handed_over_after_the_clock_has_gone_back() {
+    let mut row = job(1).encode();
+    row.since = NOW + Duration::from_millis(5);
+    let mut rig = Rig::new(OPTIONS);
+    assert_eq!(rig.read(std::slice::from_ref(&row)), "begin 1");
+    assert_eq!(rig.tell(Input::Arrived(row)), "");
+    assert_eq!(rig.pages_read, 2);
+}

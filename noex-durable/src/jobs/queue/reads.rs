@@ -28,6 +28,8 @@ pub(super) struct Reads {
     /// Whether the controls were read with the last page, or after it.
     are_controls_new: bool,
     wants_controls: bool,
+    /// No page was received later, and none had a younger row, even if the clock has gone back.
+    pub(super) seen_until: StoredTime,
 }
 
 impl Reads {
@@ -40,6 +42,7 @@ impl Reads {
         controls_at: StoredTime::ZERO,
         are_controls_new: false,
         wants_controls: false,
+        seen_until: StoredTime::ZERO,
     };
 
     /// Returns the start of the first page, if that must be read now. Unless new rows `are_urgent`,

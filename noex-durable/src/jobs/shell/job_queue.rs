@@ -212,6 +212,7 @@ impl Shell {
                 _changed = is_stopped.changed(), if !is_asked => {}
                 Some(event) = self.events.recv() => drop(self.handle_event(event)),
                 () = woken.notified() => self.tell(Input::WakeUp),
+                Some(job) = self.rows.arrivals.recv() => self.tell(Input::Arrived(job)),
                 () = self.places.granted() => {}
                 () = pause => {}
             }
@@ -234,6 +235,9 @@ impl Shell {
     async fn round(&mut self) -> Result<(), BackendError> {
         self.look_at_running().await;
         self.take_events();
+        if let Ok(job) = self.rows.arrivals.try_recv() {
+            self.tell(Input::Arrived(job));
+        }
         if self.rows.take_wake_up() {
             self.tell(Input::WakeUp);
         }

@@ -56,6 +56,8 @@ pub(super) struct QueueRows {
     left_after: Option<MessageId>,
     handle: Arc<Handle>,
     outcomes: mpsc::Receiver<Result<(), String>>,
+    /// Holds one job that an owner on this node has stored. Further ones are left to a read.
+    pub(super) arrivals: mpsc::Receiver<Message>,
 }
 
 /// What the lease has of a queue. A queued commit keeps it, and so keeps the next queue waiting.
@@ -63,6 +65,7 @@ struct Handle {
     open: OpenKey,
     woken: Arc<Notify>,
     outcomes: mpsc::Sender<Result<(), String>>,
+    arrivals: mpsc::Sender<Message>,
 }
 
 /// A row for another server, and how that learns of it.
@@ -90,6 +93,7 @@ impl QueueRows {
             .await?;
 
         let (outcomes_tx, outcomes) = mpsc::channel(1);
+        let (arrivals_tx, arrivals) = mpsc::channel(1);
         let rows = Self {
             activities,
             runs_jobs: number == 0 || !function.options.has_one_queue(),
@@ -104,7 +108,9 @@ impl QueueRows {
                 open,
                 woken,
                 outcomes: outcomes_tx,
+                arrivals: arrivals_tx,
             }),
+            arrivals,
             outcomes,
         };
         rows.with_activity(|activity| activity.queues += usize::from(rows.runs_jobs));
@@ -495,6 +501,10 @@ impl Writer for Handle {
 
     fn refused(&self, reason: &str) {
         let _queue_has_ended = self.outcomes.try_send(Err(reason.into()));
+    }
+
+    fn take_row(&self, row: &Message) -> bool {
+        self.arrivals.try_send(row.clone()).is_ok()
     }
 
     fn woken(self: Arc<Self>) {

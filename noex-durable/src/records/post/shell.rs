@@ -252,8 +252,8 @@ impl PostShell<'_> {
     }
 
     /// Handles the confirmation of `version`: wakes the receivers of its messages, and lets this
-    /// server read its next page.
-    pub(crate) fn stored(self, version: Version) {
+    /// server read its next page. A queue on this node gets the `job` without a read.
+    pub(crate) fn stored(self, version: Version, job: Option<&(Receiver, Message)>) {
         let Self(record) = self;
         let now = record.now();
         let receivers = self.step(|post| {
@@ -264,7 +264,8 @@ impl PostShell<'_> {
             post.outflow.handle_stored(version)
         });
         for (to, wake_up) in receivers {
-            let runs_here = record.lease().wake(&to.key);
+            let row = job.filter(|(queue, _)| *queue == to).map(|(_, row)| row);
+            let runs_here = record.lease().wake_with(&to.key, row);
             if !runs_here {
                 wake_up.send(record.node(), &to.key.key);
             }
