@@ -214,7 +214,14 @@ impl Queue {
                 self.store();
             }
             // Only the controls were due.
-            (Phase::FirstPage, Answer::Pages(parts)) if parts.is_empty() => self.do_chore(now),
+            (Phase::FirstPage, Answer::Pages(parts)) if parts.is_empty() => {
+                // A place has become free during the read of the controls, so new rows are urgent.
+                if self.reads.has_more && self.limits.room() > 0 {
+                    self.read_first_page(now);
+                } else {
+                    self.do_chore(now);
+                }
+            }
             (Phase::FirstPage, Answer::Pages(parts)) => self.handle_first_page(parts, now),
             (Phase::Cancelling(cancellations, mut page), Answer::Ranges(found)) => {
                 let found = found.chunks(Stage::ALL.len());
@@ -658,7 +665,9 @@ impl Queue {
         // A read since its start may have found it, and it may have ended already.
         let is_unread = job.since > self.reads.seen_until;
         self.reads.has_more |= self.order.poll_page();
-        if is_unread && self.order.waiting() == 0 && !self.order.files_jobs() {
+        // Under a limit, it could take the place of an older job whose wake-up is on its way.
+        let is_limited = self.setup.options.has_one_queue();
+        if is_unread && self.order.waiting() == 0 && !is_limited {
             self.reads.start.expect(job.due);
             let page = self.page_of(vec![vec![job]], now);
             self.order.handle_page(page);

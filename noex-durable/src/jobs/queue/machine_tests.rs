@@ -462,3 +462,23 @@ fn a_job_that_a_page_had_is_not_handed_over_after_the_clock_has_gone_back() {
     assert_eq!(rig.tell(Input::Arrived(row)), "");
     assert_eq!(rig.pages_read, 2);
 }
+
+#[test]
+fn a_wake_up_in_a_pause_causes_a_read_before_a_known_job_begins() {
+    let mut rig = Rig::new(OPTIONS);
+    rig.read(&[]);
+    rig.now = NOW + Duration::from_millis(500);
+    rig.read(&[]);
+    rig.is_paused = true;
+    rig.tell(rig.controls());
+
+    rig.now = NOW + Duration::from_millis(600);
+    let mut row = job(1).encode();
+    row.since = rig.now;
+    assert_eq!(rig.tell(Input::Arrived(row)), "");
+
+    // The controls are stale, and the page is not.
+    rig.now = NOW + Duration::from_secs(1);
+    rig.is_paused = false;
+    assert_eq!(rig.read(&[]), "");
+}
