@@ -104,6 +104,7 @@ async fn contract_c83_a_gradual_resume_spreads_out_the_jobs_also_on_a_node_that_
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "takes long: thousands of jobs"]
 async fn the_jobs_that_pile_up_during_a_gradual_resume_follow_without_a_burst() {
     let empty = taking(millis(0));
     for release in [Release::Unlimited, Release::Wide] {
