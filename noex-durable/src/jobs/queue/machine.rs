@@ -665,7 +665,8 @@ impl Queue {
         // A read since its start may have found it, and it may have ended already.
         let is_unread = job.since > self.reads.seen_until;
         self.reads.has_more |= self.order.poll_page();
-        // Under a limit, it could take the place of an older job whose wake-up is on its way.
+        // The store may have an older job that this queue has not read yet. With a limit, that job
+        // must begin first.
         let is_limited = self.setup.options.has_one_queue();
         if is_unread && self.order.waiting() == 0 && !is_limited {
             self.reads.start.expect(job.due);

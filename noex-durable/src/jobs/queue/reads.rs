@@ -28,7 +28,8 @@ pub(super) struct Reads {
     /// Whether the controls were read with the last page, or after it.
     are_controls_new: bool,
     wants_controls: bool,
-    /// No page was received later, and none had a younger row, even if the clock has gone back.
+    /// The latest time at which a page was received, or at which one of its rows was created.
+    /// A job that was created later has not been read, even if the clock has gone back.
     pub(super) seen_until: StoredTime,
 }
 
