@@ -127,6 +127,28 @@ async fn the_jobs_that_pile_up_during_a_gradual_resume_follow_without_a_burst() 
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_restart_continues_a_gradual_resume_after_the_jobs_of_the_pause() {
+    let empty = taking(millis(0));
+    for release in [Release::Unlimited, Release::Wide] {
+        let net = service(0, release).await;
+        control(&net).pause().await.unwrap();
+        submit(&net, 1, 80, empty).await;
+        control(&net).resume_gradually().await.unwrap();
+        until(|| runs().len() >= 30).await;
+        submit(&net, 1, 320, empty).await;
+        until(|| runs().len() >= 200).await;
+        net.stop("b").await;
+        assert!(runs().len() < 300);
+        deploy(&net, "b", release).await;
+        assert_eq!(finish(&net).await, 400);
+
+        let times = beginnings(1);
+        let shortest = times.windows(80).map(|some| some[79] - some[0]).min();
+        assert!(shortest.unwrap() >= millis(400), "{shortest:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_deletion_removes_the_tickets_of_its_owner_while_no_queue_runs() {
     let net = service(0, Release::Keyed).await;
     control(&net).key(1).pause().await.unwrap();

@@ -21,6 +21,10 @@ const RAMP_GROWTH: f64 = 0.1;
 /// The ramp ends at this time between two jobs of a queue.
 const SPACING_MIN: Duration = Duration::from_micros(100);
 
+/// The ramp is not stored. A new queue begins it again if a job has waited for this share of the time
+/// since the resume. So a restart long after the resume is not slowed down.
+const BACKLOG_SHARE: f64 = 0.01;
+
 /// Retried jobs of this long a time begin at once.
 const RETRIED_BURST: Duration = Duration::from_secs(1);
 
@@ -46,6 +50,8 @@ pub(super) struct Limits {
     resumed: Option<StoredTime>,
     /// The time between two beginnings that follows from it.
     spacing: Duration,
+    /// A job that was due by this time shows that an earlier queue has not finished the ramp.
+    backlog_until: Option<StoredTime>,
 }
 
 impl Limits {
@@ -64,6 +70,7 @@ impl Limits {
             stored_resume: None,
             resumed: None,
             spacing: Duration::ZERO,
+            backlog_until: None,
         }
     }
 
@@ -77,6 +84,10 @@ impl Limits {
                 Some(stored) => Some(stored.min(now)),
                 None => None,
             };
+            self.backlog_until = self.resumed.map(|resumed| {
+                let elapsed = now.to_duration().saturating_sub(resumed.to_duration());
+                resumed + elapsed.mul_f64(1.0 - BACKLOG_SHARE)
+            });
         }
 
         if self.options.has_one_queue() {
@@ -99,9 +110,11 @@ impl Limits {
     }
 
     pub(super) fn handle_begun(&mut self, kind: Kind, due: NextAttempt) {
+        let begins_ramp = self.backlog_until.take_if(|time| due.is_due_by(*time));
         // Younger jobs pile up behind those of the pause, and must not begin together either.
         self.spacing = match self.resumed {
             Some(resumed) if due.is_due_by(resumed) => self.spread_interval(),
+            Some(_) if begins_ramp.is_some() => self.spread_interval(),
             Some(_) if self.spacing > SPACING_MIN => {
                 let growth = RAMP_GROWTH * self.interval().as_secs_f64();
                 self.spacing.div_f64(1.0 + growth)
@@ -180,5 +193,36 @@ impl Limits {
 
     fn spread_interval(&self) -> Duration {
         SPREAD_INTERVAL * self.options.queues().into()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::jobs::rows::tests::OPTIONS;
+
+    fn at(seconds: u64) -> StoredTime {
+        StoredTime::floor(Duration::from_secs(seconds))
+    }
+
+    #[test]
+    fn a_new_queue_only_spreads_out_the_jobs_that_a_gradual_resume_may_have_held_back() {
+        let controls = Controls {
+            resumed: Some(at(1_000)),
+            ..Controls::default()
+        };
+        for (due, started, is_spread) in [
+            (900, 90_000, true),
+            (1_001, 1_010, true),
+            (4_000, 4_600, true),
+            (1_010, 1_010, false),
+            (89_940, 90_000, false),
+        ] {
+            let mut limits = Limits::new(OPTIONS);
+            limits.handle_controls(&controls, at(started));
+            limits.begin_round(100, at(started));
+            limits.handle_begun(Kind::Other, NextAttempt::at(at(due)));
+            assert_eq!(limits.allowed() < 99, is_spread, "{due}, {started}");
+        }
     }
 }
