@@ -9,6 +9,7 @@
   const SYNONYMS = new Map([
     ['actor', 'server'],
     ['grain', 'entity'],
+    ['actorref', 'serverref'],
     ['pubsub', 'publish'],
     ['postgres', 'postgresql'],
     ['k8s', 'kubernetes'],
@@ -66,6 +67,9 @@
     'purge clear delete',
     'sync synchronous',
     'leak grow',
+    'startup start init',
+    'accuracy precision',
+    'inactivity idle',
   ];
   // Each of these is also written as one word.
   const COMPOUNDS = /\b(time|back|fail|pub|shut|roll)[- ](out|off|over|sub|down|back|pressure|zone)/g;
@@ -87,7 +91,7 @@
   const LENGTH_EFFECT = 0.6;
 
   function isMeaningful(word) {
-    return ['all', 'only', 'every'].includes(word) || elasticlunr.stopWordFilter(word);
+    return ['all', 'only', 'every', 'own'].includes(word) || elasticlunr.stopWordFilter(word);
   }
 
   function termsOf(text) {
