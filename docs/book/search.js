@@ -10,6 +10,8 @@
     ['actor', 'server'],
     ['grain', 'entity'],
     ['actorref', 'serverref'],
+    ['silo', 'node'],
+    ['args', 'arguments'],
     ['pubsub', 'publish'],
     ['postgres', 'postgresql'],
     ['k8s', 'kubernetes'],
@@ -70,6 +72,23 @@
     'startup start init',
     'accuracy precision',
     'inactivity idle',
+    'execute run',
+    'fire ring',
+    'repeatable recurring',
+    'submit enqueue',
+    'insert enqueue',
+    'task job',
+    'activity step',
+    'activate start',
+    'shard slot',
+    'journal log',
+    'pod node',
+    'member node',
+    'save store commit',
+    'backend store',
+    'policy strategy',
+    'retention keep expire',
+    'ui dashboard',
   ];
   // Each of these is also written as one word.
   const COMPOUNDS = /\b(time|back|fail|pub|shut|roll)[- ](out|off|over|sub|down|back|pressure|zone)/g;
@@ -86,6 +105,8 @@
   const REPEAT_WEIGHT = 0.75;
   // For a section that has the query word for word, such as a line that was pasted from a log.
   const QUOTE_WEIGHT = 1.5;
+  // For a section whose heading has all words of the query.
+  const TITLE_WEIGHT = 1.5;
   // The parameters k1 and b of BM25.
   const SATURATION = 1.6;
   const LENGTH_EFFECT = 0.6;
@@ -168,11 +189,18 @@
     return words.length > 2 && doc.body.toLowerCase().includes(words.join(' '));
   }
 
+  function weightOf(section, query) {
+    if (quotes(section, query)) return QUOTE_WEIGHT;
+    const terms = termsOf(query);
+    const title = termsOf(section.doc.title);
+    return terms.length > 1 && terms.every((term) => title.includes(term)) ? TITLE_WEIGHT : 1;
+  }
+
   function rank(sections, pages, query) {
     const pageScores = scoresOfQuery([...pages.values()], query);
     const matches = [...scoresOfQuery(sections, query)]
       .filter(([, score]) => score > 0)
-      .map(([section, score]) => [section, quotes(section, query) ? score * QUOTE_WEIGHT : score])
+      .map(([section, score]) => [section, score * weightOf(section, query)])
       .sort(([, a], [, b]) => b - a);
 
     const weights = new Map();
