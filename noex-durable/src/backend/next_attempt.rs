@@ -38,7 +38,7 @@ impl NextAttempt {
     pub const LATEST: Self = Self(stored!(due_latest));
 
     /// An operator has retried the row after it had failed.
-    pub(super) const RETRIED: Self = Self(stored!(due_retried));
+    pub(crate) const RETRIED: Self = Self(stored!(due_retried));
 
     /// An operator has ended the delay after a failure. The failures still count.
     pub(super) const HASTENED: Self = Self(stored!(due_hastened));

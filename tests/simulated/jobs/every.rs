@@ -54,6 +54,18 @@ fn an_expression_for_each_hour_keeps_its_pace_when_the_clocks_change() {
 }
 
 #[test]
+fn an_expression_can_name_the_last_day_or_the_first_sunday_of_a_month() {
+    let march_29 = SPRING - 60 * MINUTE;
+    for (expression, days) in [("0 0 L * *", [2, 32]), ("0 0 * * SUN#1", [7, 35])] {
+        let every = Every::cron(expression, "UTC").unwrap();
+        let first = every.next_run(SPRING, SPRING).unwrap();
+        let second = every.next_run(first, first).unwrap();
+        let expected = days.map(|days| march_29 + days * 24 * 60 * MINUTE);
+        assert_eq!([first, second], expected, "{expression}");
+    }
+}
+
+#[test]
 fn a_clock_that_is_behind_does_not_repeat_a_run() {
     let every = Every::cron("@hourly", "UTC").unwrap();
     let next = Ok(SPRING + 60 * MINUTE);

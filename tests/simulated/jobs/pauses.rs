@@ -149,6 +149,26 @@ async fn a_restart_continues_a_gradual_resume_after_the_jobs_of_the_pause() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_gradual_resume_spreads_out_the_backlog_of_a_key_but_not_its_next_one() {
+    let empty = taking(millis(0));
+    let net = service(0, Release::Keyed).await;
+    control(&net).pause().await.unwrap();
+    submit(&net, 1, 150, empty).await;
+    control(&net).resume_gradually().await.unwrap();
+    assert_eq!(finish(&net).await, 150);
+
+    control(&net).key(1).pause().await.unwrap();
+    submit(&net, 1, 150, empty).await;
+    control(&net).key(1).resume().await.unwrap();
+    assert_eq!(finish(&net).await, 300);
+
+    let times = beginnings(1);
+    let first = times[149] - times[0];
+    let next = times[299] - times[150];
+    assert!(first > secs(1) && next < secs(1), "{first:?}, {next:?}");
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_deletion_removes_the_tickets_of_its_owner_while_no_queue_runs() {
     let net = service(0, Release::Keyed).await;
     control(&net).key(1).pause().await.unwrap();

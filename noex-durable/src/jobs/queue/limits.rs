@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use noex_gen_server::durable::JobOptions;
 
-use crate::backend::StoredTime;
-use crate::backend::auxiliary::NextAttempt;
+use crate::backend::{Due, StoredTime};
 use crate::jobs::orders::{Kind, Pace, Share};
+use crate::jobs::rows::JobRow;
 use crate::jobs::{Controls, Setting};
 
 /// How many attempts a queue runs if its function has no limit.
@@ -22,7 +22,7 @@ const RAMP_GROWTH: f64 = 0.1;
 const SPACING_MIN: Duration = Duration::from_micros(100);
 
 /// The ramp is not stored. A new queue begins it again if a job has waited for this share of the time
-/// since the resume. So a restart long after the resume is not slowed down.
+/// since the resume. So the older the resume, the longer a backlog must be to slow down a restart.
 const BACKLOG_SHARE: f64 = 0.01;
 
 /// Retried jobs of this long a time begin at once.
@@ -109,11 +109,17 @@ impl Limits {
         self.allowed().min(waiting)
     }
 
-    pub(super) fn handle_begun(&mut self, kind: Kind, due: NextAttempt) {
-        let begins_ramp = self.backlog_until.take_if(|time| due.is_due_by(*time));
+    pub(super) fn handle_begun(&mut self, kind: Kind, job: &JobRow) {
+        // `due` is far in the past if it is a mark, such as that of a hastened job.
+        let ready = job.due.time().max(job.since);
+        let is_retried = job.due.meaning() == Due::Retried;
+        // A job that has begun before may have spent its time running, not waiting.
+        let is_new = job.data.attempt == 0;
+        let begins_ramp = self.backlog_until.take_if(|time| is_new && ready <= *time);
+
         // Younger jobs pile up behind those of the pause, and must not begin together either.
         self.spacing = match self.resumed {
-            Some(resumed) if due.is_due_by(resumed) => self.spread_interval(),
+            Some(resumed) if ready <= resumed && !is_retried => self.spread_interval(),
             Some(_) if begins_ramp.is_some() => self.spread_interval(),
             Some(_) if self.spacing > SPACING_MIN => {
                 let growth = RAMP_GROWTH * self.interval().as_secs_f64();
@@ -197,32 +203,5 @@ impl Limits {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::jobs::rows::tests::OPTIONS;
-
-    fn at(seconds: u64) -> StoredTime {
-        StoredTime::floor(Duration::from_secs(seconds))
-    }
-
-    #[test]
-    fn a_new_queue_only_spreads_out_the_jobs_that_a_gradual_resume_may_have_held_back() {
-        let controls = Controls {
-            resumed: Some(at(1_000)),
-            ..Controls::default()
-        };
-        for (due, started, is_spread) in [
-            (900, 90_000, true),
-            (1_001, 1_010, true),
-            (4_000, 4_600, true),
-            (1_010, 1_010, false),
-            (89_940, 90_000, false),
-        ] {
-            let mut limits = Limits::new(OPTIONS);
-            limits.handle_controls(&controls, at(started));
-            limits.begin_round(100, at(started));
-            limits.handle_begun(Kind::Other, NextAttempt::at(at(due)));
-            assert_eq!(limits.allowed() < 99, is_spread, "{due}, {started}");
-        }
-    }
-}
+#[path = "limits_tests.rs"]
+mod tests;

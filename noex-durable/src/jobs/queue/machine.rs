@@ -594,7 +594,7 @@ impl Queue {
 
     fn begin(&mut self, job: JobRow, now: StoredTime) {
         let kind = Kind::of(job.due, job.since, job.failures);
-        self.limits.handle_begun(kind, job.due);
+        self.limits.handle_begun(kind, &job);
         self.order.handle_notice(Notice::Begun(job.id, kind));
 
         let old = job.row_id();
