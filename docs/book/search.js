@@ -78,8 +78,7 @@
     'submit enqueue',
     'insert enqueue',
     'task job',
-    'activity step',
-    'activate start',
+    'activate start step', // `activity` has the same stem
     'shard slot',
     'journal log',
     'pod node',
