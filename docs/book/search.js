@@ -28,6 +28,7 @@
     ['fairly', 'fair'],
     ['behavior', 'behaviour'],
     ['tenancy', 'tenant'],
+    ['big', 'large'],
   ]);
   // A query with the first word also finds the others. Unlike a synonym, it has its own meaning too.
   const RELATED = [
@@ -88,6 +89,8 @@
     'policy strategy',
     'retention keep expire',
     'ui dashboard',
+    'customer tenant',
+    'finish end',
   ];
   // Each of these is also written as one word.
   const COMPOUNDS = /\b(time|back|fail|pub|shut|roll)[- ](out|off|over|sub|down|back|pressure|zone)/g;
@@ -130,6 +133,9 @@
     for (const term of termsOf(doc.breadcrumbs)) add(term, 1);
     for (const term of termsOf(doc.title)) add(term, HEADING_WEIGHT);
     const [page] = globalThis.search.doc_urls[doc.id].split('#');
+    // The file name counts as another heading of the page's first section.
+    const isFirst = !globalThis.search.doc_urls[doc.id - 1]?.startsWith(page);
+    if (isFirst) for (const term of termsOf(page.replace(/\.html$/, ''))) add(term, HEADING_WEIGHT);
 
     // The first section of a page would show its title twice.
     const breadcrumbs = [...new Set(doc.breadcrumbs.split(' » '))].join(' » ');
