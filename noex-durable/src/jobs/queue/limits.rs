@@ -50,7 +50,7 @@ pub(super) struct Limits {
     resumed: Option<StoredTime>,
     /// The time between two beginnings that follows from it.
     spacing: Duration,
-    /// A job that was due by this time shows that an earlier queue has not finished the ramp.
+    /// The first new job that was due by this time restarts the ramp; see [`BACKLOG_SHARE`].
     backlog_until: Option<StoredTime>,
 }
 
@@ -110,7 +110,7 @@ impl Limits {
     }
 
     pub(super) fn handle_begun(&mut self, kind: Kind, job: &JobRow) {
-        // `due` is far in the past if it is a mark, such as that of a hastened job.
+        // `due` can be a special value far in the past, as after an operator has skipped a delay.
         let ready = job.due.time().max(job.since);
         let is_retried = job.due.meaning() == Due::Retried;
         // A job that has begun before may have spent its time running, not waiting.
