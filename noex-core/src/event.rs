@@ -204,6 +204,10 @@ kinds! {
     JobBlocks = "job_blocks",
     /// An owner has cancelled a job that has begun and is not `abortable`, so the job goes on.
     JobNotCancelled = "job_not_cancelled",
+    /// A server has ended with casts in its mailbox, which are dropped.
+    CastsUnhandled = "casts_unhandled",
+    /// The end of a server waits for its thread or one of its tasks, or has stopped waiting.
+    SlowEnd = "slow_end",
 }
 
 /// Something that has happened on a node.

@@ -135,7 +135,7 @@ impl<S: GenServer> Context<S> {
     /// Ends the tasks from [`spawn`](Self::spawn), because the server ends.
     pub(crate) fn end_tasks(&self) {
         if let Some(pending_work) = self.pending_work.get() {
-            pending_work.tasks.end(self.node());
+            pending_work.tasks.end(self.node(), self.pid());
         }
     }
 

@@ -7,11 +7,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use noex_core::mailbox::{Incoming, Info};
-use noex_core::process::{Inbox, drop_contained};
-use noex_core::{CallError, ExitReason, LocalNode, Pid};
+use noex_core::process::{Inbox, current_pid, current_server, drop_contained};
+use noex_core::{CallError, EventKind, ExitReason, LocalNode, Pid, report};
 use parking_lot::{Mutex, MutexGuard};
 
-use crate::durable::is_durable;
+use crate::durable::{is_durable, is_wake_up};
 use crate::mail::{Item, Mail, Unencoded};
 use crate::moving::{State, StopRequest};
 use crate::server_process::ServerProcess;
@@ -151,10 +151,33 @@ impl<'a> Ending<'a> {
         })
     }
 
+    /// Gives up the messages that are left, and logs the casts, whose senders learn nothing of it.
+    #[cold]
+    fn drop_mail(&mut self) {
+        self.take();
+        if self.server.is_durable() {
+            self.refuse_wrapped_calls();
+        }
+
+        let dropped = self.items.iter().filter(|item| is_cast(item)).count();
+        if dropped > 0 {
+            let pid = current_pid();
+            let server = current_server();
+            report!(
+                warn,
+                self.node,
+                EventKind::CastsUnhandled,
+                pid?,
+                server?,
+                dropped,
+                "server ended with casts in its mailbox: dropping them"
+            );
+        }
+    }
+
     /// Tells the callers with an id that their calls were not executed. With the exit reason, they
     /// could not tell the panic of another message from their own.
     fn refuse_wrapped_calls(&mut self) {
-        self.take();
         let is_wrapped = |item: &_| matches!(item, Incoming::Encoded(inbound) if Envelope::of(inbound).is_some());
         for item in self.remove(is_wrapped) {
             if let Incoming::Encoded(call) = item {
@@ -203,6 +226,8 @@ pub(crate) trait AnyServer {
     fn is_durable(&self) -> bool;
     fn has_progressed(&self) -> bool;
     fn take_seat(&self) -> Option<Seat>;
+    /// Seals the mailbox, and returns the number of its items.
+    fn seal(&self) -> usize;
     /// Seals the mailbox, and moves all of its items to `items`.
     fn take_all(&mut self, items: &mut Vec<Item>);
 }
@@ -226,6 +251,10 @@ impl<S: GenServer> AnyServer for Stateless<'_, S> {
         self.cx.take_seat()
     }
 
+    fn seal(&self) -> usize {
+        self.inbox.seal(self.cx.process())
+    }
+
     fn take_all(&mut self, items: &mut Vec<Item>) {
         self.inbox.take_each(self.cx.process(), |item| {
             items.push(match item {
@@ -241,6 +270,14 @@ impl<S: GenServer> AnyServer for Stateless<'_, S> {
 
 const fn is_message(item: &Item) -> bool {
     !matches!(item, Incoming::Info(_))
+}
+
+fn is_cast(item: &Item) -> bool {
+    match item {
+        Incoming::Message(request) => request.guard().is_none(),
+        Incoming::Encoded(inbound) => !inbound.is_call() && !is_wake_up(inbound.protocol()),
+        Incoming::Info(_) => false,
+    }
 }
 
 fn is_stop_request(item: &Item) -> bool {
@@ -309,8 +346,8 @@ impl ExitHook for () {
             remains.has_progressed = has_progressed;
             remains.mail.extend(ending.mail());
             remains.state = remains.state.take().or_else(|| ending.state.take());
-        } else if ending.server.is_durable() {
-            ending.refuse_wrapped_calls();
+        } else if ending.server.seal() > 0 {
+            ending.drop_mail();
         }
     }
 }

@@ -1,7 +1,7 @@
 //! Control requests, which bypass the queue of a mailbox, and state that few mailboxes need.
 
 use std::collections::VecDeque;
-use std::task::Waker;
+use std::task::{Context, Poll, Waker};
 
 use super::congestion::Congestion;
 use super::shared::Header;
@@ -55,6 +55,8 @@ const TRACED_MAX: usize = 20;
 pub(super) struct Control {
     /// The reason of the first exit request. After the process has ended, the actual exit reason.
     exit: Option<ExitReason>,
+    /// Whether any of the exit requests was a kill.
+    is_killed: bool,
     /// The waker with which the receiver was last polled, if it differs from the waker of the
     /// process's task.
     pub(super) receiver: Option<Waker>,
@@ -320,9 +322,29 @@ impl AnyMailbox<'_> {
     /// Makes the process exit before it handles another message. If there are several requests, the
     /// reason of the first one is kept.
     pub(crate) fn request_exit(&self, reason: ExitReason) {
-        self.set_control(EXIT, |control| {
+        let mut locked = self.locked.lock();
+        if locked.state.ended {
+            return;
+        }
+        let is_open = !locked.state.closed;
+        let control = locked.state.control();
+        control.is_killed |= reason == ExitReason::Killed;
+        if is_open {
             control.exit.get_or_insert(reason);
-        });
+            self.header.control_flags.fetch_or(EXIT, Ordering::Release);
+        }
+        self.wake(locked);
+    }
+
+    /// Waits until the process is killed. This also works after the mailbox was closed.
+    pub(crate) fn poll_killed(&self, cx: &Context<'_>) -> Poll<()> {
+        self.with_control(|control, _| {
+            if control.is_killed {
+                return Poll::Ready(());
+            }
+            control.receiver = Some(cx.waker().clone());
+            Poll::Pending
+        })
     }
 
     /// Changes the control state, sets `flag` and wakes the process. Returns `false` if the mailbox

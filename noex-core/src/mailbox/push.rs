@@ -206,10 +206,13 @@ impl AnyMailbox<'_> {
         true
     }
 
-    fn seal(&self) {
+    /// Refuses further messages. Returns the number of items in the queue.
+    pub(crate) fn seal(&self) -> usize {
         let mut locked = self.locked.lock();
         locked.state.sealed = true;
+        let queued = locked.items.len();
         self.wake_senders(locked, usize::MAX);
+        queued
     }
 }
 

@@ -19,6 +19,7 @@ use super::dropped_casts::DroppedCasts;
 use super::exit_hook::ExitHook;
 use super::keyed_table::KeyedTables;
 use super::lease::Lease;
+use super::leftovers::Leftovers;
 use super::observe::Observers;
 use super::peer_quotas::PeerQuotas;
 use super::peers::PeerTable;
@@ -86,6 +87,7 @@ pub(super) struct Inner {
     pub(super) processes: DashMap<u64, Arc<dyn AnyProcess>, RandomState>,
     pub(super) names: DashMap<Arc<str>, Pid, foldhash::quality::RandomState>,
     pub(super) keyed_tables: KeyedTables,
+    pub(super) leftovers: Leftovers,
     pub(super) observers: Observers,
     pub(super) peers: Mutex<PeerTable>,
     pub(super) peer_quotas: Mutex<PeerQuotas>,
@@ -167,6 +169,7 @@ impl LocalNode {
             processes: DashMap::default(),
             names: DashMap::default(),
             keyed_tables: KeyedTables::default(),
+            leftovers: Leftovers::default(),
             observers: Observers::default(),
             peers: Mutex::default(),
             peer_quotas: Mutex::default(),

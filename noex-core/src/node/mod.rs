@@ -8,6 +8,7 @@ mod exit_hook;
 mod flood_handler;
 mod keyed_table;
 mod lease;
+mod leftovers;
 mod local_node;
 mod names;
 mod observe;
@@ -26,6 +27,8 @@ pub use exit_hook::ExitHook;
 #[doc(hidden)]
 pub use flood_handler::FloodHandler;
 pub use keyed_table::{EntityCall, EntityTable};
+#[doc(hidden)]
+pub use leftovers::ThreadEnd;
 pub use local_node::{LocalNode, WeakNode};
 pub use names::NameError;
 pub use observe::Ended;

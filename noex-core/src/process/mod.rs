@@ -1,7 +1,7 @@
 //! Processes: a task with a mailbox, an entry in the node's table, links and monitors.
 //!
 //! `run.rs` is the future of the task: it polls the process within a `Scope` (the current node and
-//! process), catches panics, obeys exit requests, and performs the final steps in a fixed order. A
+//! process), catches panics, and obeys exit requests. `finish.rs` performs the final steps. A
 //! process has two phases: its initialisation, which `spawn.rs` polls once in the code that starts
 //! the process, and its loop.
 
@@ -11,6 +11,7 @@ mod contained;
 mod receiver;
 mod relations;
 mod run;
+mod finish;
 mod scope;
 mod spawn;
 mod time_slice;
@@ -28,10 +29,10 @@ pub use thread::{DroppedReplies, run_as};
 pub(crate) use handle::AnyProcess;
 
 pub(crate) use contained::{Clear, drop_silently};
+pub(crate) use finish::fail_after_end;
 pub(crate) use panic::install_hook;
 pub use panic::{catch, catch_future, note_panic};
 pub(crate) use relations::{ExitEffect, Relations};
-pub(crate) use run::fail_after_end;
 pub(crate) use scope::{
     Scope, Unanswered, bind_thread, current_node, current_process_addr, discard, enter_node,
     fail_unanswered, is_current_node, set_unanswered_error, with_current_node,

@@ -209,6 +209,13 @@ impl<M: Send + 'static> Inbox<M> {
         items
     }
 
+    /// Makes the mailbox of `process` refuse further messages. Returns the number of items that were
+    /// not received.
+    #[doc(hidden)]
+    pub fn seal(&self, process: &Process<M>) -> usize {
+        process.mailbox().as_any().seal() + self.batch.len()
+    }
+
     /// Like [`take_all`](Self::take_all), and passes the items to `take`.
     #[doc(hidden)]
     pub fn take_each(&mut self, process: &Process<M>, mut take: impl FnMut(Incoming<M>)) {

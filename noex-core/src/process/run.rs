@@ -8,6 +8,7 @@ use std::task::{Context, Poll, Waker};
 
 use pin_project_lite::pin_project;
 
+use super::finish::finish;
 use super::scope::begin_time_slice;
 use super::spawn::Phases;
 use super::{AnyProcess, Scope, Unanswered, catch};
@@ -40,7 +41,7 @@ pin_project! {
             // If the process has not ended yet, the runtime is shutting down and dropping its
             // tasks.
             if let Some(process) = this.process.take() {
-                finish(&process, ExitReason::Killed, None, this.body);
+                end(process, ExitReason::Killed, None, this.body);
             }
         }
     }
@@ -159,7 +160,7 @@ fn before_poll(
         if !body.is_starting() {
             warn_of_skipped_terminate(&*process, &reason);
         }
-        finish(&process, reason, None, body);
+        end(process, reason, None, body);
         return ControlFlow::Break(Poll::Ready(()));
     }
     if flags & LEASED != 0 && waker.is_some_and(|waker| is_paused(&*process, waker)) {
@@ -191,7 +192,7 @@ fn after_poll(
             Poll::Pending
         }
         Poll::Ready(reason) => {
-            finish(&process, reason, unanswered, body);
+            end(process, reason, unanswered, body);
             Poll::Ready(())
         }
     }
@@ -228,14 +229,12 @@ pub(super) fn fail_all(unanswered: Vec<Unanswered>) {
     }
 }
 
-/// Cleans up after a process that ends, in this order: drops the state, closes the mailbox, frees
-/// the names, fails open calls with the exit reason, and only then notifies links and monitors.
-#[inline(never)]
-fn finish(
-    process: &Arc<dyn AnyProcess>,
+/// Drops the body of a process, and ends it.
+fn end(
+    process: Arc<dyn AnyProcess>,
     reason: ExitReason,
     unanswered: Option<Vec<Unanswered>>,
-    body: Pin<&mut dyn AnyBody>,
+    mut body: Pin<&mut dyn AnyBody>,
 ) {
     if body.is_starting()
         && let Some(parent) = process.parent()
@@ -244,36 +243,5 @@ fn finish(
         // the failure a second time.
         process.node().unlink(process.pid(), parent);
     }
-    let mut scope = Scope::Process(Arc::clone(process));
-    let ((dropped, left), late) = scope.run(|| (catch(|| body.clear()), catch(|| process.close())));
-    let late_panic = dropped.err().or_else(|| left.err());
-    let reason = match (reason, late_panic) {
-        (ExitReason::Normal, Some(panic)) => ExitReason::Panic(panic),
-        (reason, _) => reason,
-    };
-    let node = process.node();
-    node.free_names(process.pid(), process.relations());
-    for calls in [unanswered, late].into_iter().flatten() {
-        fail_after_end(process, calls, &reason);
-    }
-    node.process_ended(&**process, &reason);
-}
-
-/// Fails calls to a process that has ended, and whose names are free.
-pub(crate) fn fail_after_end(
-    process: &Arc<dyn AnyProcess>,
-    calls: Vec<Unanswered>,
-    reason: &ExitReason,
-) {
-    let is_known = process.relations().lock().is_known;
-    if is_known {
-        let callers = calls.iter().filter_map(Unanswered::remote_node);
-        process.node().announce_end(process.pid(), callers);
-    }
-    // As signals of the process, the errors can't overtake that notice.
-    let mut scope = Scope::Process(Arc::clone(process));
-    let _inside = scope.enter();
-    for call in calls {
-        call.fail(CallError::Exited(reason.clone()));
-    }
+    finish(process, reason, unanswered, &mut || body.as_mut().clear());
 }

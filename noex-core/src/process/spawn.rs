@@ -274,8 +274,22 @@ impl<M: Send + 'static> Unstarted<M> {
     {
         let start = body(Receiver::new(Arc::clone(&self.0)));
         let task = ProcessTask::new(Arc::clone(&self.0) as _, Phases::Start { start });
-        let _detached = self.0.node().spawn_task(Box::pin(task));
+        spawn_after_previous(&*self.0, Box::pin(task));
     }
+}
+
+/// Spawns the task of a process. It begins after the tasks that the previous process with its key
+/// has left.
+fn spawn_after_previous(process: &dyn AnyProcess, task: Pin<Box<dyn Future<Output = ()> + Send>>) {
+    let node = process.node();
+    let Some(tasks) = node.tasks_before(process) else {
+        return drop(node.spawn_task(task));
+    };
+    let own = node.clone();
+    drop(node.spawn_task(Box::pin(async move {
+        let _logged_by_its_owner = own.first_overdue(tasks).await;
+        task.await;
+    })));
 }
 
 /// Why a process of this node was not found.

@@ -63,6 +63,10 @@ impl DroppedReplies {
             Self(Some(Box::new(calls)))
         }
     }
+
+    pub(super) fn into_calls(mut self) -> Vec<Unanswered> {
+        self.0.take().map_or_else(Vec::new, |calls| *calls)
+    }
 }
 
 impl Drop for DroppedReplies {

@@ -4,6 +4,8 @@ mod blocking_server;
 mod call;
 mod server;
 mod thread;
+mod thread_end;
+mod paused_clock;
 
 pub use blocking_server::{AcceptsOnThread, BlockingContext, BlockingServer};
 pub use call::{call, call_detailed, call_within, cast};

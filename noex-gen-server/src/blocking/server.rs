@@ -11,6 +11,7 @@ use noex_core::{ExitReason, Panic, ReplyTo};
 use tokio::sync::oneshot;
 
 use super::thread::{Job, JobResult, QueuedJob, start};
+use super::thread_end::AwaitedThread;
 use super::{AcceptsOnThread, BlockingContext, BlockingServer};
 use crate::{Accepted, Accepts, Flow, GenServer, Protocol};
 
@@ -21,6 +22,7 @@ use crate::{Accepted, Accepts, Flow, GenServer, Protocol};
 /// process.
 pub struct OnThread<B: BlockingServer> {
     thread: Sender<QueuedJob<B>>,
+    _awaited: AwaitedThread,
     /// Whether the thread has panicked or ended. If so, the state is gone and `terminate` is
     /// skipped.
     broken: bool,
@@ -59,9 +61,10 @@ impl<B: BlockingServer> GenServer for OnThread<B> {
     const HAS_TERMINATE: bool = B::HAS_TERMINATE;
 
     async fn init(args: B::Args, cx: &mut BlockingContext<B>) -> Result<Self, ExitReason> {
-        let thread = start(cx.clone_for_thread())?;
+        let (thread, awaited) = start(cx.clone_for_thread())?;
         let mut server = Self {
             thread,
+            _awaited: awaited,
             broken: false,
         };
         match server.perform(Job::Init(args)).await {

@@ -11,6 +11,7 @@ use noex_core::trace::Scope;
 use noex_core::{ExitReason, LocalNode, Panic, Pid, ReplyTo, report};
 use tokio::sync::oneshot;
 
+use super::thread_end::{AwaitedThread, Progress};
 use super::{BlockingContext, BlockingServer};
 use crate::Flow;
 use crate::context::Deadline;
@@ -23,7 +24,7 @@ pub(super) enum Job<B: BlockingServer> {
     Info(Info),
     Continue(Box<dyn Any + Send>),
     Describe(ReplyTo<Option<String>>),
-    /// Call `terminate`, then drop the state.
+    /// Call `terminate`. After an orderly end, also drop the state.
     End(ExitReason),
 }
 
@@ -42,26 +43,34 @@ pub(super) struct JobResult {
 }
 
 /// Starts the thread of a server, and returns the sender for its jobs. The thread ends when the
-/// sender is dropped.
+/// sender is dropped, and the process ends after the thread when the [`AwaitedThread`] is dropped.
 ///
 /// # Errors
 /// An exit reason, if the system can't start another thread.
 pub(super) fn start<B: BlockingServer>(
     cx: BlockingContext<B>,
-) -> Result<Sender<QueuedJob<B>>, ExitReason> {
+) -> Result<(Sender<QueuedJob<B>>, AwaitedThread), ExitReason> {
     // A capacity of one is enough: the process waits for the result of each job before it sends the
     // next one.
     let (tx, jobs) = bounded(1);
-    let name = format!("noex {}", cx.pid());
-    let thread = thread::Builder::new().name(name);
-    let started = thread.spawn(move || work(&jobs, cx));
+    let node = cx.node().clone();
+    let pid = cx.pid();
+    let (progress, watched) = Progress::new();
+    let thread = thread::Builder::new().name(format!("noex {pid}"));
     // The thread is not joined: it can still be in a callback after its process was killed.
-    started
-        .map(|_thread| tx)
-        .map_err(|error| ExitReason::error(format_args!("can't start a thread: {error}")))
+    match thread.spawn(move || work(&jobs, cx, progress)) {
+        Ok(_detached) => Ok((tx, AwaitedThread::new(node, pid, watched))),
+        Err(error) => Err(ExitReason::error(format_args!(
+            "can't start a thread: {error}"
+        ))),
+    }
 }
 
-fn work<B: BlockingServer>(jobs: &Receiver<QueuedJob<B>>, mut cx: BlockingContext<B>) {
+fn work<B: BlockingServer>(
+    jobs: &Receiver<QueuedJob<B>>,
+    mut cx: BlockingContext<B>,
+    progress: Progress,
+) {
     let node = cx.node().clone();
     let pid = cx.pid();
     let mut state = None;
@@ -70,15 +79,13 @@ fn work<B: BlockingServer>(jobs: &Receiver<QueuedJob<B>>, mut cx: BlockingContex
             Some(scope) => scope.enter(|| perform(&mut state, job, &mut cx)),
             None => perform(&mut state, job, &mut cx),
         });
-        if flow.is_err() {
-            let late = drop_state(&node, pid, &mut state);
-            report(done, JobResult { flow, dropped });
-            drop(late);
-            return;
-        }
+        let has_panicked = flow.is_err();
         report(done, JobResult { flow, dropped });
+        if has_panicked {
+            break;
+        }
     }
-    drop(drop_state(&node, pid, &mut state));
+    progress.finish(|| drop_state(&node, pid, &mut state));
 }
 
 fn report(done: oneshot::Sender<JobResult>, outcome: JobResult) {
@@ -134,7 +141,11 @@ fn perform<B: BlockingServer>(
         }
         Job::End(reason) => {
             server.terminate(&reason, cx);
-            *state = None;
+            // After a failure, a supervisor may wait for the end, and nothing would kill a process
+            // whose `Drop` hangs here.
+            if reason.is_orderly() {
+                *state = None;
+            }
             Flow::Continue
         }
         Job::Init(_) => Flow::Continue,

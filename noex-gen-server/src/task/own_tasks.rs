@@ -15,7 +15,8 @@ impl<S: GenServer> Context<S> {
     /// in the meantime. Returns the pid of the task.
     ///
     /// - **The task ends with the server**, also if the server stops normally or moves. Its exit
-    ///   reason is then [`ExitReason::Shutdown`]. A task does not keep an idle entity running.
+    ///   reason is then [`ExitReason::Shutdown`]. `work` is dropped before the server counts as ended,
+    ///   unless the server is killed. A task does not keep an idle entity running.
     /// - **In a durable server, the task begins after the handler's changes are stored.** If they
     ///   are not stored, for example because the handler panics, `work` never runs.
     /// - **The end of the task does not end the server**, even after a panic. To learn of it, use
@@ -97,11 +98,11 @@ impl OwnTasks {
         Self(Mutex::new(Some(Vec::new())))
     }
 
-    /// Ends all tasks. None of them is polled again.
-    pub(crate) fn end(&self, node: &LocalNode) {
+    /// Ends all tasks. None of them is polled again, and the end of `server` waits for them.
+    pub(crate) fn end(&self, node: &LocalNode, server: Pid) {
         let tasks = self.0.lock().take();
-        for task in tasks.into_iter().flatten() {
-            node.end_process(task, ExitReason::Shutdown);
+        if let Some(tasks) = tasks {
+            node.end_tasks_of(server, tasks);
         }
     }
 

@@ -7,4 +7,5 @@ mod errors;
 mod owners;
 mod recipients;
 mod blocking;
+mod endings;
 mod nodes;

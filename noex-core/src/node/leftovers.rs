@@ -1,0 +1,168 @@
+//! `Leftovers`: the tasks and threads that are still ending after their process has dropped its state.
+//!
+//! They can hold a port or a file, which the successor of the process needs. So the process only
+//! counts as ended after them. It keeps its names until then, but its mailbox is closed.
+
+use std::collections::BTreeMap;
+use std::pin::Pin;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use tokio::time::timeout;
+
+use super::LocalNode;
+use crate::exit::ExitReason;
+use crate::id::{EncodedKey, Pid};
+use crate::process::{AnyProcess, DroppedReplies};
+use crate::{EventKind, report};
+
+/// How long the end of a process waits for its tasks. They end as soon as they are polled, so only
+/// code that blocks its thread takes this long.
+const TASKS_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// Waits for a thread, for a limited time. Returns the calls that the thread has left unanswered.
+pub type ThreadEnd = Pin<Box<dyn Future<Output = Option<DroppedReplies>> + Send>>;
+
+/// The type and the key of an entity.
+type Entity = (&'static str, EncodedKey);
+
+/// The leftovers of all processes of a node that are ending.
+#[derive(Default)]
+pub(super) struct Leftovers {
+    /// The length of `Table::by_owner`. It is usually zero, and then no lock is needed.
+    count: AtomicUsize,
+    table: Mutex<Table>,
+}
+
+#[derive(Default)]
+struct Table {
+    by_owner: BTreeMap<Pid, Leftover>,
+    /// The next process of an entity does not wait for the end of the previous one, so it looks up
+    /// the tasks here.
+    owners: BTreeMap<Entity, Pid>,
+}
+
+#[derive(Default)]
+struct Leftover {
+    tasks: Vec<Pid>,
+    thread: Option<ThreadEnd>,
+}
+
+impl Leftovers {
+    #[inline]
+    fn is_empty(&self) -> bool {
+        self.count.load(Ordering::Acquire) == 0
+    }
+
+    fn change<T>(&self, change: impl FnOnce(&mut Table) -> T) -> T {
+        let mut table = self.table.lock();
+        let changed = change(&mut table);
+        self.count.store(table.by_owner.len(), Ordering::Release);
+        changed
+    }
+}
+
+impl LocalNode {
+    /// Ends `tasks`, and lets the end of `owner` wait for them. `owner` must be ending.
+    #[doc(hidden)]
+    pub fn end_tasks_of(&self, owner: Pid, mut tasks: Vec<Pid>) {
+        tasks.retain(|task| self.is_alive(*task));
+        for task in &tasks {
+            self.end_process(*task, ExitReason::Shutdown);
+        }
+        if !tasks.is_empty()
+            && let Some(process) = self.process(owner)
+        {
+            self.inner().leftovers.change(|table| {
+                table.by_owner.entry(owner).or_default().tasks = tasks;
+                if let Some(entity) = entity_of(&*process) {
+                    table.owners.insert(entity, owner);
+                }
+            });
+        }
+    }
+
+    /// Lets the end of `owner` wait for `thread`. `owner` must be ending.
+    #[doc(hidden)]
+    pub fn end_after_thread(&self, owner: Pid, thread: ThreadEnd) {
+        if self.is_alive(owner) {
+            self.inner().leftovers.change(|table| {
+                table.by_owner.entry(owner).or_default().thread = Some(thread);
+            });
+        }
+    }
+
+    #[inline]
+    pub(crate) fn has_leftovers(&self, owner: Pid) -> bool {
+        let leftovers = &self.inner().leftovers;
+        !leftovers.is_empty() && leftovers.table.lock().by_owner.contains_key(&owner)
+    }
+
+    /// Waits for the leftovers of `owner`, and returns the calls that they have left unanswered.
+    pub(crate) async fn leftovers_ended(&self, owner: &dyn AnyProcess) -> Option<DroppedReplies> {
+        let pid = owner.pid();
+        let Leftover { tasks, thread } = self.inner().leftovers.change(|table| {
+            let leftover = table.by_owner.entry(pid).or_default();
+            Leftover {
+                tasks: leftover.tasks.clone(),
+                thread: leftover.thread.take(),
+            }
+        });
+
+        let unanswered = match thread {
+            Some(thread) => thread.await,
+            None => None,
+        };
+        if let Some(task) = self.first_overdue(tasks).await {
+            let server = owner.origin().process_type().server_type();
+            report!(
+                warn, self, EventKind::SlowEnd, %pid, server?, %task,
+                "a task of an ended server blocks its thread, for example in `Drop`: no longer \
+                 waiting for it, so its ports and files may still be in use"
+            );
+        }
+        unanswered
+    }
+
+    pub(crate) fn forget_leftovers(&self, owner: &dyn AnyProcess) {
+        let pid = owner.pid();
+        let _dropped_without_lock = self.inner().leftovers.change(|table| {
+            if let Some(entity) = entity_of(owner)
+                && table.owners.get(&entity) == Some(&pid)
+            {
+                table.owners.remove(&entity);
+            }
+            table.by_owner.remove(&pid)
+        });
+    }
+
+    /// Returns the tasks that the previous process of the same entity has left, if there are any.
+    pub(crate) fn tasks_before(&self, process: &dyn AnyProcess) -> Option<Vec<Pid>> {
+        let leftovers = &self.inner().leftovers;
+        if leftovers.is_empty() {
+            return None;
+        }
+        let entity = entity_of(process)?;
+        let table = leftovers.table.lock();
+        let owner = table.owners.get(&entity)?;
+        Some(table.by_owner.get(owner)?.tasks.clone())
+    }
+
+    /// Waits until `tasks` have ended. Returns the first one that has not ended in time.
+    pub(crate) async fn first_overdue(&self, mut tasks: Vec<Pid>) -> Option<Pid> {
+        let all_ended = async {
+            while let Some(task) = tasks.last() {
+                self.ended(*task).await;
+                tasks.pop();
+            }
+        };
+        let _in_time = timeout(TASKS_TIMEOUT, all_ended).await;
+        tasks.pop()
+    }
+}
+
+fn entity_of(process: &dyn AnyProcess) -> Option<Entity> {
+    let key = process.key()?.clone();
+    Some((process.origin().process_type().server_type()?, key))
+}

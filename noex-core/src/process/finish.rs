@@ -1,0 +1,111 @@
+//! The last steps of a process, in their fixed order.
+//!
+//! 1. The state is dropped, and the mailbox is closed.
+//! 2. The tasks and the thread that the state has left end, unless the process is killed.
+//! 3. The names are freed.
+//! 4. The open calls fail with the exit reason.
+//! 5. Links and monitors are notified.
+
+use std::future::poll_fn;
+use std::sync::Arc;
+
+use super::{AnyProcess, Scope, Unanswered, catch};
+use crate::call::CallError;
+use crate::exit::ExitReason;
+
+/// Ends a process. `drop_state` runs within its scope.
+#[inline(never)]
+pub(super) fn finish(
+    process: Arc<dyn AnyProcess>,
+    reason: ExitReason,
+    unanswered: Option<Vec<Unanswered>>,
+    drop_state: &mut dyn FnMut(),
+) {
+    let mut scope = Scope::Process(Arc::clone(&process));
+    let ((dropped, left), late) = scope.run(|| (catch(drop_state), catch(|| process.close())));
+    let late_panic = dropped.err().or_else(|| left.err());
+    let reason = match (reason, late_panic) {
+        (ExitReason::Normal, Some(panic)) => ExitReason::Panic(panic),
+        (reason, _) => reason,
+    };
+
+    let mut unanswered = unanswered.unwrap_or_default();
+    unanswered.extend(late.into_iter().flatten());
+    if process.node().has_leftovers(process.pid()) {
+        Lingering {
+            process,
+            reason,
+            unanswered,
+        }
+        .begin();
+    } else {
+        announce(&process, &reason, unanswered);
+    }
+}
+
+/// Performs the steps after the wait for tasks and threads.
+fn announce(process: &Arc<dyn AnyProcess>, reason: &ExitReason, unanswered: Vec<Unanswered>) {
+    let node = process.node();
+    node.free_names(process.pid(), process.relations());
+    if !unanswered.is_empty() {
+        fail_after_end(process, unanswered, reason);
+    }
+    node.process_ended(&**process, reason);
+}
+
+/// A process that waits for its tasks or its thread. It ends when this is dropped, so also if its
+/// runtime shuts down.
+struct Lingering {
+    process: Arc<dyn AnyProcess>,
+    reason: ExitReason,
+    unanswered: Vec<Unanswered>,
+}
+
+impl Lingering {
+    #[cold]
+    fn begin(self) {
+        if self.reason != ExitReason::Killed {
+            let node = self.process.node().clone();
+            drop(node.spawn_task(Box::pin(self.wait())));
+        }
+    }
+
+    async fn wait(mut self) {
+        let process = &self.process;
+        let dropped = tokio::select! {
+            biased;
+            () = poll_fn(|cx| process.mailbox().poll_killed(cx)) => None,
+            dropped = process.node().leftovers_ended(&**process) => dropped,
+        };
+        if let Some(dropped) = dropped {
+            self.unanswered.extend(dropped.into_calls());
+        }
+    }
+}
+
+impl Drop for Lingering {
+    fn drop(&mut self) {
+        self.process.node().forget_leftovers(&*self.process);
+        let unanswered = std::mem::take(&mut self.unanswered);
+        announce(&self.process, &self.reason, unanswered);
+    }
+}
+
+/// Fails calls to a process that has ended, and whose names are free.
+pub(crate) fn fail_after_end(
+    process: &Arc<dyn AnyProcess>,
+    calls: Vec<Unanswered>,
+    reason: &ExitReason,
+) {
+    let is_known = process.relations().lock().is_known;
+    if is_known {
+        let callers = calls.iter().filter_map(Unanswered::remote_node);
+        process.node().announce_end(process.pid(), callers);
+    }
+    // As signals of the process, the errors can't overtake that notice.
+    let mut scope = Scope::Process(Arc::clone(process));
+    let _inside = scope.enter();
+    for call in calls {
+        call.fail(CallError::Exited(reason.clone()));
+    }
+}
