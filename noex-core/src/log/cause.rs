@@ -1,6 +1,8 @@
 //! Pure: `Cause`, what the log lines that are folded into one have in common.
 
-use std::hash::{DefaultHasher, Hash, Hasher};
+use std::hash::{BuildHasher, Hash, Hasher};
+
+use foldhash::quality::FixedState;
 
 use super::line::{Line, SUMS};
 use crate::event::EventKind;
@@ -38,27 +40,24 @@ pub(super) struct Cause {
 impl Cause {
     /// Returns `None` if the event gets its own line in any case.
     pub(super) fn of(line: &Line) -> Option<Self> {
-        let fields: Vec<(&str, String)> = line.fields().collect();
         // This line begins a partition, which a later line ends.
-        let is_partition =
-            line.kind() == EventKind::ClaimTaken && fields.iter().any(|(name, _)| *name == "host");
+        let is_partition = line.kind() == EventKind::ClaimTaken && line.field("host").is_some();
         if is_partition || !line.site.is_folded || is_always_logged(line.kind()) {
             return None;
         }
 
-        let key = fields.iter().find(|(name, _)| *name == "key");
-        let key = key.map_or("", |(_, key)| key);
-        let mut subject = DefaultHasher::new();
-        let mut text = DefaultHasher::new();
+        let key = line.field("key").unwrap_or_default();
+        let mut subject = FixedState::default().build_hasher();
+        let mut text = FixedState::default().build_hasher();
         line.message.hash(&mut subject);
-        for (name, value) in &fields {
+        for (name, value) in line.fields() {
             // One node can keep hundreds of items for the same reason.
-            if line.kind() == EventKind::ClaimTaken && *name == "item" {
+            if line.kind() == EventKind::ClaimTaken && name == "item" {
                 continue;
             }
-            if TEXTS.contains(name) {
-                hash_without_details(value, key, &mut text);
-            } else if !DETAILS.contains(name) && !SUMS.contains(name) {
+            if TEXTS.contains(&name) {
+                hash_without_details(&value, &key, &mut text);
+            } else if !DETAILS.contains(&name) && !SUMS.contains(&name) {
                 (name, value).hash(&mut subject);
             }
         }
@@ -105,7 +104,7 @@ const fn is_always_logged(kind: EventKind) -> bool {
 
 /// Hashes the words of `text`, except for those of the key and those with digits. The location of a
 /// panic counts with its digits.
-fn hash_without_details(text: &str, key: &str, hasher: &mut DefaultHasher) {
+fn hash_without_details(text: &str, key: &str, hasher: &mut impl Hasher) {
     for part in text.split_whitespace() {
         if part.contains(".rs:") {
             part.hash(hasher);

@@ -1,8 +1,9 @@
 //! Pure: `Line`, a log line that can be kept and written later.
 
+use std::borrow::Cow;
 use std::fmt::{self, Debug, Display, Write};
 
-use tracing::field::{DisplayValue, Empty, display};
+use tracing::field::{Empty, display};
 
 use super::{Escaped, clip, is_unsafe};
 use crate::event::EventKind;
@@ -53,7 +54,7 @@ impl Line {
         message: fmt::Arguments<'_>,
         arguments: &[Argument<'_>],
     ) -> Self {
-        let mut values = Vec::new();
+        let mut values = Vec::with_capacity(arguments.len());
         for (name, argument) in site.names.iter().zip(arguments) {
             let value = Value::of(argument);
             // A backtrace, and the statements that an operator has to run, are only useful whole.
@@ -90,8 +91,7 @@ impl Line {
                 (Value::Number(sum), Some(Value::Number(more))) if SUMS.contains(&name) => {
                     *sum = sum.saturating_add(*more);
                 }
-                (Value::Text(text), _) => *text = waiting_part(text),
-                (Value::Shown(text), _) => *text = display(waiting_part(&text.to_string())),
+                (Value::Text(text) | Value::Shown(text), _) => cut_for_waiting(text),
                 (Value::Absent | Value::Number(_) | Value::Flag(_), _) => {}
             }
         }
@@ -109,7 +109,7 @@ impl Line {
     }
 
     /// Returns the values of the `N` fields of the site.
-    pub fn values<const N: usize>(&self) -> [&dyn tracing::Value; N] {
+    pub fn values<const N: usize>(&self) -> [Box<dyn tracing::Value + '_>; N] {
         std::array::from_fn(|index| self.values[index].for_tracing())
     }
 
@@ -124,12 +124,18 @@ impl Line {
     }
 
     /// Returns the names and the texts of the fields that have a value.
-    pub(super) fn fields(&self) -> impl Iterator<Item = (&'static str, String)> {
+    pub(super) fn fields(&self) -> impl Iterator<Item = (&'static str, Cow<'_, str>)> {
         self.site
             .names
             .iter()
             .zip(&self.values)
             .filter_map(|(name, value)| Some((*name, value.text()?)))
+    }
+
+    /// Returns the text of the field `name`, if it has a value.
+    pub(super) fn field(&self, name: &str) -> Option<Cow<'_, str>> {
+        let index = self.site.names.iter().position(|own| *own == name)?;
+        self.values[index].text()
     }
 
     /// Returns the text of the [`Event`](crate::Event), and where each field starts in it.
@@ -227,7 +233,7 @@ impl<T: Plain> Plain for Option<T> {
 enum Value {
     Absent,
     Text(String),
-    Shown(DisplayValue<String>),
+    Shown(String),
     Number(u64),
     Flag(bool),
 }
@@ -243,49 +249,51 @@ impl Value {
             Argument::Debug(value) => text_of(format_args!("{value:?}")),
         };
         // Subscribers write a value with `%` as it is, but escape a string in their own way.
-        if shown.contains(is_unsafe) {
+        let is_plain = shown.bytes().all(|byte| (b' '..=b'~').contains(&byte));
+        if !is_plain && shown.contains(is_unsafe) {
             Self::Text(shown)
         } else {
-            Self::Shown(display(shown))
+            Self::Shown(shown)
         }
     }
 
     fn clipped(self) -> Self {
         match self {
             Self::Text(text) => Self::Text(clip(text)),
-            Self::Shown(text) => Self::Shown(display(clip(text.to_string()))),
+            Self::Shown(text) => Self::Shown(clip(text)),
             Self::Absent | Self::Number(_) | Self::Flag(_) => self,
         }
     }
 
-    fn for_tracing(&self) -> &dyn tracing::Value {
+    fn for_tracing(&self) -> Box<dyn tracing::Value + '_> {
         match self {
-            Self::Absent => &Empty,
-            Self::Text(text) => text,
-            Self::Shown(text) => text,
-            Self::Number(number) => number,
-            Self::Flag(flag) => flag,
+            Self::Absent => Box::new(Empty),
+            Self::Text(text) => Box::new(text),
+            Self::Shown(text) => Box::new(display(text)),
+            Self::Number(number) => Box::new(number),
+            Self::Flag(flag) => Box::new(flag),
         }
     }
 
-    fn text(&self) -> Option<String> {
+    fn text(&self) -> Option<Cow<'_, str>> {
         match self {
             Self::Absent => None,
-            Self::Text(text) => Some(text.clone()),
-            Self::Shown(text) => Some(text.to_string()),
-            Self::Number(number) => Some(number.to_string()),
-            Self::Flag(flag) => Some(flag.to_string()),
+            Self::Text(text) | Self::Shown(text) => Some(text.into()),
+            Self::Number(number) => Some(number.to_string().into()),
+            Self::Flag(flag) => Some(flag.to_string().into()),
         }
     }
 }
 
 fn text_of(value: fmt::Arguments<'_>) -> String {
-    let mut text = String::new();
+    // Most fields fit, and growing a string costs more than formatting them.
+    let mut text = String::with_capacity(64);
     // If a value fails to format, the rest of the line is still useful.
     let _incomplete = text.write_fmt(value);
     text
 }
 
-fn waiting_part(text: &str) -> String {
-    text[..text.floor_char_boundary(WAITING_SIZE_MAX)].to_owned()
+fn cut_for_waiting(text: &mut String) {
+    text.truncate(text.floor_char_boundary(WAITING_SIZE_MAX));
+    text.shrink_to(WAITING_SIZE_MAX);
 }
