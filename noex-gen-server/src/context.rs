@@ -133,6 +133,11 @@ impl<S: GenServer> Context<S> {
     }
 
     /// Ends the tasks from [`spawn`](Self::spawn), because the server ends.
+    /// Returns `true` if the server has ever had a timer, a task, a seat or other such work.
+    pub(crate) fn has_created_work(&self) -> bool {
+        self.pending_work.get().is_some()
+    }
+
     pub(crate) fn end_tasks(&self) {
         if let Some(pending_work) = self.pending_work.get() {
             pending_work.tasks.end(self.node(), self.pid());

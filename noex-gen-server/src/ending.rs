@@ -23,6 +23,9 @@ pub trait ExitHook: Interrupt + Send + 'static {
     /// The server stops when it has handled no message for this long.
     const IDLE_TIMEOUT: Option<Duration>;
 
+    /// Whether the hook must be called even if the server leaves nothing behind.
+    const HAS_OWNER: bool = true;
+
     /// Called when the server ends, however it does. It is called again when it is dropped, with
     /// [`Cause::Killed`].
     fn ended(&mut self, ending: &mut Ending<'_>);
@@ -334,6 +337,7 @@ impl Seat {
 /// The hook of the servers that are not entities.
 impl ExitHook for () {
     const IDLE_TIMEOUT: Option<Duration> = None;
+    const HAS_OWNER: bool = false;
 
     fn ended(&mut self, ending: &mut Ending<'_>) {
         // Without an owner of the seat, the calls fail with the exit reason.

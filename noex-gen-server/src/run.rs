@@ -93,6 +93,9 @@ pub(crate) struct ServerLoop<S: GenServer, O: ExitHook = ()> {
 /// Tells the hook of a server that is killed, or that panics outside of a handler.
 impl<S: GenServer, O: ExitHook> Drop for ServerLoop<S, O> {
     fn drop(&mut self) {
+        if self.has_only_mail() && self.inbox.seal(self.cx.process()) == 0 {
+            return self.cx.announce_end();
+        }
         let cause = if thread::panicking() {
             Cause::Itself
         } else {
@@ -130,6 +133,11 @@ impl<S: GenServer, O: ExitHook> ServerLoop<S, O> {
     pub(crate) fn give_up(&mut self, NotStarted { cause, reason }: NotStarted) -> ExitReason {
         self.end(cause, Some(&reason), None);
         reason
+    }
+
+    /// Returns `true` if nothing but the mailbox needs attention at the end, as for most servers.
+    fn has_only_mail(&self) -> bool {
+        (const { !O::HAS_OWNER && !is_durable::<S>() }) && !self.cx.has_created_work()
     }
 
     fn end(&mut self, cause: Cause, reason: Option<&ExitReason>, state: Option<State>) {
@@ -176,6 +184,10 @@ impl<S: GenServer, O: ExitHook> ServerLoop<S, O> {
         }
         if const { is_durable::<S>() } {
             self.cx.keeper().dropped_state();
+        }
+        if self.has_only_mail() {
+            // `drop` looks at the mailbox.
+            return reason;
         }
 
         let cause = if is_asked {

@@ -9,7 +9,6 @@ use std::time::{Duration, SystemTime};
 
 use bytes::Bytes;
 use dashmap::DashMap;
-use foldhash::fast::RandomState;
 use parking_lot::Mutex;
 use tokio::runtime::Handle;
 use tokio::task::JoinHandle;
@@ -25,6 +24,7 @@ use super::peer_quotas::PeerQuotas;
 use super::peers::PeerTable;
 use super::routers::Routers;
 use super::runtimes;
+use super::serial_hasher::BySerial;
 use super::skipped_time::ClockWatch;
 use crate::call::{
     Deadlines, DeadlockReports, ForwardedHandles, InboundCalls, PendingCalls, SkipCounters,
@@ -84,7 +84,7 @@ pub(super) struct Inner {
     runtime: Handle,
     test_control: TestControl,
     serial: AtomicU64,
-    pub(super) processes: DashMap<u64, Arc<dyn AnyProcess>, RandomState>,
+    pub(super) processes: DashMap<u64, Arc<dyn AnyProcess>, BySerial>,
     pub(super) names: DashMap<Arc<str>, Pid, foldhash::quality::RandomState>,
     pub(super) keyed_tables: KeyedTables,
     pub(super) leftovers: Leftovers,

@@ -17,6 +17,7 @@ mod relate;
 mod rest;
 mod routers;
 mod runtimes;
+mod serial_hasher;
 mod shutdown;
 mod skipped_time;
 mod timers;

@@ -181,7 +181,9 @@ impl LocalNode {
     /// Notifies all processes that have a relation with `pid` of its exit.
     pub(super) fn notify_exit(&self, pid: Pid, relations: &Mutex<Relations>, reason: &ExitReason) {
         let mut relations = relations.lock();
-        let notifications = relations.end();
+        let Some(notifications) = relations.end() else {
+            return;
+        };
         let is_known = relations.is_known;
         drop(relations);
         if is_known {

@@ -203,16 +203,16 @@ impl Relations {
     }
 
     /// Takes the links and monitors of the process, because it ended and its names are free.
-    pub(crate) fn end(&mut self) -> ExitNotifications {
+    /// Returns `None` if it never had a relation.
+    #[inline]
+    pub(crate) fn end(&mut self) -> Option<ExitNotifications> {
         self.lifecycle = Lifecycle::Ended;
-        let Some(inner) = &mut self.inner else {
-            return ExitNotifications::default();
-        };
-        ExitNotifications {
+        let inner = self.inner.as_mut()?;
+        Some(ExitNotifications {
             links: std::mem::take(&mut inner.links).into_iter().collect(),
             watchers: std::mem::take(&mut inner.watchers).into_iter().collect(),
             monitoring: std::mem::take(&mut inner.monitoring).into_iter().collect(),
-        }
+        })
     }
 
     /// Removes all monitors between this process and those of the node `lost`, because the

@@ -446,7 +446,7 @@ fn apply(relations: &mut Relations, input: &Input) -> Outcome {
             return Outcome::BrokenRelations(relations.disconnect(pid.creation()));
         }
         Input::EndNames => return Outcome::Names(relations.end_names()),
-        Input::End => return Outcome::ExitNotifications(relations.end()),
+        Input::End => return Outcome::ExitNotifications(relations.end().unwrap_or_default()),
     }
     Outcome::Nothing
 }
@@ -531,7 +531,7 @@ fn names_are_released_before_exits_are_reported() {
     assert_eq!(relations.end_names(), [NAME.into()]);
     assert_eq!(relations.add_name("other".into()), Err(Ended));
     relations.add_watcher(PEER, THEIRS).unwrap();
-    assert_eq!(relations.end().watchers, [(PEER, THEIRS)]);
+    assert_eq!(relations.end().unwrap().watchers, [(PEER, THEIRS)]);
 }
 
 #[test]
@@ -551,5 +551,5 @@ fn a_lost_node_only_breaks_relations_with_its_own_processes() {
         watchers: vec![(PEER, THEIRS)],
         monitoring: vec![(OURS, PEER)],
     };
-    assert_eq!(relations.end(), left);
+    assert_eq!(relations.end(), Some(left));
 }
