@@ -302,7 +302,7 @@ impl<S: GenServer> Dest<S> for (&str, &NodeId) {
 }
 
 /// A name that can be looked up without the type of its process: a local name such as `"store"`, a
-/// name of a registry, or a custom name.
+/// name of a registry, a pool of workers, or a custom name.
 ///
 /// # Examples
 /// ```
@@ -324,6 +324,12 @@ impl<S: GenServer> Dest<S> for (&str, &NodeId) {
 pub trait Whereis {
     /// Returns the process that has the name now, as far as `node` knows.
     fn whereis(&self, node: &LocalNode) -> Option<Pid>;
+
+    /// Returns the local names of the workers, if this is a pool.
+    #[doc(hidden)]
+    fn __workers(&self) -> Option<&[Arc<str>]> {
+        None
+    }
 }
 
 impl Whereis for str {
@@ -341,5 +347,9 @@ impl Whereis for String {
 impl<N: Whereis + ?Sized> Whereis for &N {
     fn whereis(&self, node: &LocalNode) -> Option<Pid> {
         (**self).whereis(node)
+    }
+
+    fn __workers(&self) -> Option<&[Arc<str>]> {
+        (**self).__workers()
     }
 }

@@ -318,6 +318,8 @@ pub trait GenServer: Sized + Send + 'static {
     /// The wait ends after 5 s, unless [`CastWait::timeout`] changes that. Without a limit, two
     /// servers could wait for each other forever. Casts of a server to itself don't wait.
     ///
+    /// With the function `noex::cast_wait`, the message is written like a cast.
+    ///
     /// # Delivery
     /// At most once. `Ok` means that the message was queued, not that it was handled. Messages that
     /// the same process sends during the wait are queued before this one. For order and loss, see

@@ -22,3 +22,4 @@ mod protocol;
 pub mod public;
 mod refusals;
 mod versions;
+mod waiting_casts;

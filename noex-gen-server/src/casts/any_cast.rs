@@ -320,7 +320,7 @@ pub(super) fn push_request<S: GenServer>(
     }
 }
 
-fn request_of<S: GenServer>(message: S::Cast) -> Request<S> {
+pub(super) fn request_of<S: GenServer>(message: S::Cast) -> Request<S> {
     Request::cast(message, TraceContext::current())
 }
 

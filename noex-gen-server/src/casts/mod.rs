@@ -12,4 +12,4 @@ pub use cast_wait::CastWait;
 
 pub(crate) use any_cast::{AnyCast, AnyProcess, Place, into_cast};
 pub(crate) use queueing::{Mode, Queueing, TIMEOUT_DEFAULT};
-pub(crate) use send::{push, send, send_routed};
+pub(crate) use send::{push, send, send_routed, try_push};

@@ -1,11 +1,13 @@
 //! Sends a cast that does not wait for room.
 
+use std::task::Context;
+
 use noex_core::explorer::IS_BUILT;
 use noex_core::mailbox::PushError;
 use noex_core::process::Process;
 use noex_core::{CallError, LocalNode, Target, TraceContext, effects, server_name};
 
-use super::any_cast::{Outgoing, Push, push_request};
+use super::any_cast::{Outgoing, Push, push_request, request_of};
 use super::{AnyCast, Mode, Place, into_cast};
 use crate::durable::hold_cast;
 use crate::entity::table_target;
@@ -44,6 +46,24 @@ pub(crate) fn push<S: GenServer>(
             }
             Err(CastError::NoProcess(into_cast(request)))
         }
+    }
+}
+
+/// Like [`push`], for one of several attempts. If the mailbox is full, the task of `cx` is woken when
+/// there is room.
+pub(crate) fn try_push<S: GenServer>(
+    process: &Process<Request<S>>,
+    message: S::Cast,
+    cx: Option<&Context<'_>>,
+) -> Result<(), CastError<S::Cast>> {
+    let pushed = match cx {
+        Some(cx) => process.mailbox().poll_push(request_of(message), cx),
+        None => push_request(process, message),
+    };
+    match pushed {
+        Ok(()) => Ok(()),
+        Err(PushError::Full(request)) => Err(CastError::Full(into_cast(request))),
+        Err(PushError::Closed(request)) => Err(CastError::NoProcess(into_cast(request))),
     }
 }
 

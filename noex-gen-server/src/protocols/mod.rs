@@ -11,6 +11,7 @@
 
 mod protocol;
 mod protocol_target;
+mod pool;
 mod protocol_ref;
 mod call;
 mod cast_wait;

@@ -11,6 +11,7 @@ use noex_core::process::is_across_test_network;
 use noex_core::{CallError, ExitReason, LocalNode, NodeLocal, Pid, ReplyTo, effects};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
+use super::pool::PoolTarget;
 use super::protocol_target::ProtocolTarget;
 use super::{Accepts, Protocol, ProtocolCall, ProtocolCastWait, protocol_target};
 use crate::call_stats::count_refused_cast;
@@ -114,6 +115,9 @@ impl<P: Protocol + ?Sized> ProtocolRef<P> {
     /// that was restarted. While no process has the name, messages fail with
     /// [`CallError::NoProcess`], also during a move to another node.
     ///
+    /// If `name` is a `PartitionSupervisor`, each message goes to its least busy worker. A cast that
+    /// waits goes to the first worker that has room.
+    ///
     /// Such a reference has no [`pid`](Self::pid), and only equals its clones. Like a
     /// [`NodeLocal`] value, it can't be stored or sent to another node: send the name instead.
     #[must_use]
@@ -182,7 +186,7 @@ impl<P: Protocol + ?Sized> ProtocolRef<P> {
     }
 
     /// Like [`cast`](Self::cast), but waits while the mailbox of the server is full; see
-    /// [`GenServer::cast_wait`].
+    /// [`GenServer::cast_wait`]. The function `noex::cast_wait` needs no enum.
     pub const fn cast_wait(&self, message: P::Cast) -> ProtocolCastWait<'_, P> {
         ProtocolCastWait {
             to: self,
@@ -210,6 +214,12 @@ impl<P: Protocol + ?Sized> ProtocolRef<P> {
             return Ok(ProtocolAddress::Local(Arc::clone(target)));
         }
         let node = LocalNode::current().ok_or(CallError::NoNode)?;
+        if let Referent::Name(name) = &self.to
+            && let Some(pool) = PoolTarget::choose(&node, name)
+        {
+            return Ok(ProtocolAddress::Local(Arc::new(pool)));
+        }
+
         let pid = Self::current_pid(self).ok_or(CallError::NoProcess)?;
         if pid.creation() != node.creation() {
             return Ok(ProtocolAddress::Remote(node, pid));

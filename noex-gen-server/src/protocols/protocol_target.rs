@@ -3,6 +3,7 @@
 use std::any::{Any, TypeId};
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::task::Context;
 use std::time::Duration;
 
 use noex_core::call::{CallEdge, CallGuard};
@@ -33,6 +34,9 @@ pub(super) trait ProtocolTarget<P: Protocol + ?Sized>: Send + Sync {
         guard: CallGuard,
     ) -> Result<Option<Box<dyn AnyUnqueued>>, CallError>;
     fn cast(&self, cast: P::Cast) -> Result<(), CastError<P::Cast>>;
+    /// Like [`cast`](Self::cast), for one of several attempts, so it is neither counted nor
+    /// announced. If the mailbox is full, the task of `cx` is woken when there is room.
+    fn try_cast(&self, cast: P::Cast, cx: Option<&Context<'_>>) -> Result<(), CastError<P::Cast>>;
     /// Holds a cast sent by a durable server until the sender's state is stored.
     fn hold_cast(self: Arc<Self>, cast: P::Cast) -> Result<(), CastError<P::Cast>>;
     fn cast_wait(self: Arc<Self>, cast: P::Cast, timeout: Duration) -> WaitingCast<P::Cast>;
@@ -63,6 +67,10 @@ impl<P: Protocol + ?Sized, S: Accepts<P>> ProtocolTarget<P> for Process<Request<
         let cast = S::wrap_cast(cast);
         announce_sent_cast::<S>(&cast);
         casts::push(self, cast).map_err(unwrap_error::<P, S>)
+    }
+
+    fn try_cast(&self, cast: P::Cast, cx: Option<&Context<'_>>) -> Result<(), CastError<P::Cast>> {
+        casts::try_push(self, S::wrap_cast(cast), cx).map_err(unwrap_error::<P, S>)
     }
 
     fn hold_cast(self: Arc<Self>, cast: P::Cast) -> Result<(), CastError<P::Cast>> {

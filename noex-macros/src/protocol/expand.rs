@@ -5,7 +5,7 @@ use quote::quote;
 use syn::{Error, Item, ItemTrait, parse2};
 
 use super::declaration::{Arguments, Declaration, without_markers};
-use super::{carrier, messages, reference};
+use super::{carrier, messages, reference, waiting_casts};
 use crate::server::imports;
 
 /// Returns the expansion. If there are errors, it also contains everything that can still be
@@ -31,10 +31,11 @@ pub(crate) fn expand(arguments: TokenStream, item: &TokenStream) -> TokenStream 
 
     let messages = messages::expand(&declaration);
     let reference = reference::expand(&declaration);
+    let waiting_casts = waiting_casts::expand(&declaration);
     let carrier = carrier::expand(&declaration, &item);
     let item = without_markers(item, is_sound, declaration.generics);
     let module = imports();
-    quote! { #(#errors)* #item #messages #reference #carrier #module }
+    quote! { #(#errors)* #item #messages #reference #waiting_casts #carrier #module }
 }
 
 fn trait_item(item: TokenStream) -> syn::Result<ItemTrait> {

@@ -6,6 +6,7 @@
 //!                                   StoreCall, StoreCast           messages
 //!                                   impl Protocol for dyn Store
 //!                                   StoreRef                       reference
+//!                                   impl CastWaitDest for StoreRef waiting_casts
 //!                                   macro Store!                   carrier
 //!
 //!   #[noex::server(implements(Store))] ──► Store! { the server } ──► implement! { both }
@@ -20,6 +21,7 @@ mod expand;
 mod declaration;
 mod messages;
 mod reference;
+mod waiting_casts;
 mod carrier;
 mod implement;
 

@@ -55,7 +55,8 @@ pub(super) fn expand(declaration: &Declaration) -> TokenStream {
             }
 
             /// Creates a reference that looks `name` up for each message, so that it also reaches a
-            /// server that was restarted. It has no pid, and can't leave its node.
+            /// server that was restarted. `name` can also be a pool. The reference has no pid, and
+            /// can't leave its node.
             #[must_use]
             pub fn at(
                 name: impl __noex::gen_server::Whereis

@@ -9,7 +9,7 @@ use super::block::Server;
 use super::handler::Kind;
 use super::{
     blocking, casts, client, dispatch, entity, flow, history, jobs, messages, migration,
-    registration, stub,
+    registration, stub, waiting_casts,
 };
 
 /// Returns the expansion, or the errors and a stub of the server.
@@ -29,6 +29,7 @@ pub(crate) fn expand(arguments: &TokenStream, item: &TokenStream) -> TokenStream
         Ok((entity, server)) => {
             let messages = messages::expand(&server);
             let mut client = client::expand(&server);
+            client.extend(waiting_casts::expand(&server));
             if server.blocking {
                 client.extend(blocking::functions_of_type(&server));
                 blocking::adapt_contexts(&mut block);

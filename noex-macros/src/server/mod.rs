@@ -6,6 +6,7 @@
 //!                  (all errors are found here)   CounterCall, CounterCast     messages
 //!                                                impl GenServer for Counter   dispatch
 //!                                                trait CounterClient          client
+//!                                                impl HasWaitingCasts         waiting_casts
 //!                                                impl Durable for Counter     casts
 //!                                                impl HasJobs for Counter     jobs
 //! ```
@@ -26,6 +27,7 @@ pub(crate) mod messages;
 pub(crate) mod message_serde;
 mod dispatch;
 mod client;
+mod waiting_casts;
 mod blocking;
 mod casts;
 mod entity;

@@ -89,6 +89,12 @@ pub(super) fn expand(errors: Error, arguments: &TokenStream, block: &ItemImpl) -
             type Casts<'__a> = #unknown;
             fn casts(_: __noex::store::Delivery<'_, Self>) -> #unknown { loop {} }
         }
+        // With the unknown type, this does not conflict with the impl of another block.
+        #allow_attribute
+        impl __noex::__private::HasWaitingCasts for #unknown {
+            type WaitingCasts<__To> = #unknown;
+            fn waiting_casts<__To>(_: __To) -> #unknown { loop {} }
+        }
         #head __noex::job::HasJobs for #ty #clause {
             type Jobs<'__a> = #unknown;
             const JOB_OPTIONS: &'static [__noex::__private::JobOptions] = &[];

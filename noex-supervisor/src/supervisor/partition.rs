@@ -5,9 +5,9 @@ use std::sync::Arc;
 use std::thread::available_parallelism;
 
 use noex_core::inspect::Status;
-use noex_core::{CallError, LocalNode};
+use noex_core::{CallError, LocalNode, Pid};
 use noex_gen_server::detailed::Addressee;
-use noex_gen_server::{Address, Dest, GenServer, Start};
+use noex_gen_server::{Address, Dest, GenServer, Start, Whereis};
 use serde::Serialize;
 
 use super::child_spec::ChildSpec;
@@ -131,9 +131,20 @@ impl PartitionSupervisor {
     /// when the partition is restarted.
     #[must_use]
     pub fn any(&self) -> Partition {
-        let node = LocalNode::current();
+        let name = self.least_busy(LocalNode::current().as_ref());
+        Partition(Ok(Arc::clone(name)))
+    }
+
+    /// Returns all partitions, ordered by number.
+    pub fn iter(&self) -> impl ExactSizeIterator<Item = Partition> {
+        self.partitions
+            .iter()
+            .map(|name| Partition(Ok(Arc::clone(name))))
+    }
+
+    fn least_busy(&self, node: Option<&LocalNode>) -> &Arc<str> {
         let info = |name: &str| {
-            let node = node.as_ref()?;
+            let node = node?;
             node.process_info(node.whereis(name)?)
         };
         let load = |name: &&Arc<str>| match info(name) {
@@ -143,14 +154,22 @@ impl PartitionSupervisor {
             Some(_) | None => (usize::MAX, 0),
         };
         let least = self.partitions.iter().min_by_key(load);
-        Partition(Ok(Arc::clone(least.unwrap_or(&self.partitions[0]))))
+        least.unwrap_or(&self.partitions[0])
+    }
+}
+
+/// Makes the pool the target of a protocol's reference, as in `SinkRef::at(pool.clone())`.
+///
+/// Each message goes to the [least busy](PartitionSupervisor::any) partition, so messages keep no
+/// order. If all are full, a cast that waits goes to the first one with room; that of a durable
+/// server stays with the least busy one. Messages fail with `NoProcess` while no partition runs.
+impl Whereis for PartitionSupervisor {
+    fn whereis(&self, node: &LocalNode) -> Option<Pid> {
+        node.whereis(self.least_busy(Some(node)))
     }
 
-    /// Returns all partitions, ordered by number.
-    pub fn iter(&self) -> impl ExactSizeIterator<Item = Partition> {
-        self.partitions
-            .iter()
-            .map(|name| Partition(Ok(Arc::clone(name))))
+    fn __workers(&self) -> Option<&[Arc<str>]> {
+        Some(&self.partitions)
     }
 }
 
@@ -185,6 +204,13 @@ impl Partition {
 }
 
 impl DynamicSupervisorClient for Partition {}
+
+impl Whereis for Partition {
+    /// Finds no process if the key can't be encoded.
+    fn whereis(&self, node: &LocalNode) -> Option<Pid> {
+        node.whereis(self.name().ok()?)
+    }
+}
 
 impl<S: GenServer> Dest<S> for Partition {
     /// Fails with [`CallError::Codec`] if the key can't be encoded. Otherwise works like a local

@@ -56,6 +56,7 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     Order::host("url".into()).await?;
     let number = Order::of(1).place(5).once().await?;
     Order::of(number).note(5)?;
+    noex::cast_wait(&Order::of(number)).note(5).await?;
     let store = Store::current()?;
     store.deliver(Order::of(1), |to| to.note(5)).await?;
     store.log::<Order>(1).after(0, 9).await?;

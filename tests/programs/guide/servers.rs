@@ -170,7 +170,7 @@ async fn calls() -> anyhow::Result<()> {
     let price = Price::start(0).mailbox_capacity(CAPACITY).await?;
 
     price.set(1)?; // fails if the mailbox is full
-    price.cast_wait(PriceCast::Set { cents: 2 }).await?; // waits instead
+    noex::cast_wait(&price).set(2).await?; // waits instead
 
     let start = Price::start(0).mailbox_capacity(CAPACITY);
     let price = start.mailbox_overflow(Overflow::DropOldest).await?;

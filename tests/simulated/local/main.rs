@@ -6,5 +6,6 @@ mod streams;
 mod errors;
 mod owners;
 mod recipients;
+mod pools;
 mod blocking;
 mod nodes;
