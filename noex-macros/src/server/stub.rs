@@ -46,6 +46,17 @@ pub(super) fn expand(errors: Error, arguments: &TokenStream, block: &ItemImpl) -
             #head #module::#client for __noex::entity::EntityRef<#ty> #clause {}
         };
     }
+
+    // A block without `init` is probably a second one, whose impl would conflict with the first.
+    let mut waiting_casts = TokenStream::new();
+    if functions(block).any(|function| function.sig.ident == "init") {
+        waiting_casts = quote! {
+            #head __noex::__private::HasWaitingCasts for #ty #clause {
+                type WaitingCasts<__To> = #unknown;
+                fn waiting_casts<__To>(_: __To) -> #unknown { loop {} }
+            }
+        };
+    }
     let generics = Vec::from_iter(&block.generics.params);
 
     quote! {
@@ -70,6 +81,7 @@ pub(super) fn expand(errors: Error, arguments: &TokenStream, block: &ItemImpl) -
         #allow_attribute
         impl<__Name: ::core::convert::AsRef<str>> #module::#client for __noex::Global<__Name> {}
         #entity
+        #waiting_casts
 
         #head __noex::GenServer for #ty #clause {
             type Args = #unknown;
@@ -88,12 +100,6 @@ pub(super) fn expand(errors: Error, arguments: &TokenStream, block: &ItemImpl) -
         #head __noex::store::Durable for #ty #clause {
             type Casts<'__a> = #unknown;
             fn casts(_: __noex::store::Delivery<'_, Self>) -> #unknown { loop {} }
-        }
-        // With the unknown type, this does not conflict with the impl of another block.
-        #allow_attribute
-        impl __noex::__private::HasWaitingCasts for #unknown {
-            type WaitingCasts<__To> = #unknown;
-            fn waiting_casts<__To>(_: __To) -> #unknown { loop {} }
         }
         #head __noex::job::HasJobs for #ty #clause {
             type Jobs<'__a> = #unknown;

@@ -74,7 +74,10 @@ async fn start(pool: &PartitionSupervisor) -> Begun {
         Worker::start((number, Arc::clone(&shared))).mailbox_capacity(NonZeroUsize::MIN)
     };
     let builder = pool.builder(worker);
-    let builder = builder.restart_delay(RestartDelay { first: SECOND, max: SECOND });
+    let builder = builder.restart_delay(RestartDelay {
+        first: SECOND,
+        max: SECOND,
+    });
     builder.start().await.unwrap();
     begun
 }
