@@ -17,6 +17,7 @@ mod rest;
 mod routers;
 mod runtimes;
 mod shutdown;
+mod stop_order;
 mod skipped_time;
 mod timers;
 

@@ -1,11 +1,13 @@
 //! The shutdown of a node: waits for open calls, and stops the processes.
 
+use std::iter::once;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use tokio::time::{Instant, timeout_at};
 
-use super::{LocalNode, runtimes};
+use super::stop_order::{Root, StopOrder};
+use super::{Ended, LocalNode, runtimes};
 use crate::event::EventKind;
 use crate::exit::ExitReason;
 use crate::id::Pid;
@@ -44,6 +46,13 @@ impl LocalNode {
         self.inner().draining.load(Ordering::Relaxed)
     }
 
+    /// Returns `true` for a node of a test cluster.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_simulated(&self) -> bool {
+        self.test_control().is_simulated()
+    }
+
     /// Waits until all calls from other nodes have been answered.
     ///
     /// # Cancel safety
@@ -54,8 +63,8 @@ impl LocalNode {
     }
 
     /// Stops the processes that were started without a link, one after the other, the most recently
-    /// started first. Processes that are linked with them end with them. Returns how many had to be
-    /// killed.
+    /// started first. If time runs short, slow ones of one type stop together. Processes that are
+    /// linked with them end with them. Returns how many had to be killed.
     ///
     /// A process that has not ended after `each` is killed. All that are left after `total` are
     /// killed at once. The method returns at most [`KILL_TIMEOUT`](Self::KILL_TIMEOUT) later, even
@@ -82,27 +91,41 @@ impl LocalNode {
         total: Duration,
     ) -> usize {
         let deadline = Instant::now() + total;
-        let mut left = self.roots();
-        left.retain(|pid| Some(*pid) != kept);
+        let mut order = StopOrder::new(self.roots(kept), total);
 
         let mut killed = Vec::new();
         while Instant::now() < deadline
-            && let Some(pid) = left.pop()
+            && let Some(root) = order.take_next()
         {
-            let mut ended = self.ended(pid);
-            self.ask_to_stop(pid);
-            let stop_by = deadline.min(Instant::now() + each);
-            if timeout_at(stop_by, &mut ended).await.is_err() {
-                let server = self.process_info(pid).and_then(|info| info.server);
-                report!(
-                    warn, self, EventKind::UncleanStop, %pid, server?,
-                    "process did not stop in time: killing it"
-                );
-                self.kill(pid);
-                killed.push((pid, ended));
+            let began = Instant::now();
+            let mut first = self.ask_to_stop(root, deadline.min(began + each));
+            let mut others = Vec::new();
+            if let Some(alone) = order.time_alone(root.server, deadline - began)
+                && began + alone < first.stop_by
+            {
+                if timeout_at(began + alone, &mut first.ended).await.is_ok() {
+                    order.record(began.elapsed());
+                    continue;
+                }
+                let stop_by = deadline.min(Instant::now() + each);
+                others = self.ask_together(order.take_type(root.server), stop_by);
             }
+
+            for mut asked in once(first).chain(others) {
+                if timeout_at(asked.stop_by, &mut asked.ended).await.is_err() {
+                    let Root { pid, server } = asked.root;
+                    report!(
+                        warn, self, EventKind::UncleanStop, %pid, server?,
+                        "process did not stop in time: killing it"
+                    );
+                    self.kill(pid);
+                    killed.push((pid, asked.ended));
+                }
+            }
+            order.record(began.elapsed());
         }
 
+        let left = order.into_left();
         if !left.is_empty() {
             let processes = left.len();
             report!(
@@ -114,7 +137,7 @@ impl LocalNode {
                 "processes did not stop in time: killing all that are left"
             );
         }
-        for pid in left.into_iter().rev() {
+        for Root { pid, .. } in left.into_iter().rev() {
             killed.push((pid, self.ended(pid)));
             self.kill(pid);
         }
@@ -150,20 +173,44 @@ impl LocalNode {
         self.flush_log();
     }
 
-    fn roots(&self) -> Vec<Pid> {
+    /// Returns the processes that were started without a link, the oldest first.
+    fn roots(&self, kept: Option<Pid>) -> Vec<Root> {
         let me = current_pid();
-        self.processes()
-            .into_iter()
-            .filter(|pid| Some(*pid) != me)
-            .filter(|pid| self.process(*pid).is_some_and(|process| process.is_root()))
-            .collect()
+        let mut roots = Vec::new();
+        for pid in self.processes() {
+            if Some(pid) != me
+                && Some(pid) != kept
+                && let Some(process) = self.process(pid)
+                && process.is_root()
+            {
+                let server = process.origin().process_type().server_type();
+                roots.push(Root { pid, server });
+            }
+        }
+        roots
     }
 
-    fn ask_to_stop(&self, pid: Pid) {
+    fn ask_together(&self, roots: Vec<Root>, stop_by: Instant) -> Vec<Asked> {
+        tracing::info!(
+            node = %self.id(), server = roots.first().and_then(|root| root.server),
+            processes = roots.len(),
+            "too little time to stop servers one by one: stopping the rest of this type together"
+        );
+        let ask = |root| self.ask_to_stop(root, stop_by);
+        roots.into_iter().map(ask).collect()
+    }
+
+    fn ask_to_stop(&self, root: Root, stop_by: Instant) -> Asked {
+        let ended = self.ended(root.pid);
         let stop = Signal::Stop {
             reason: ExitReason::Shutdown,
         };
-        self.deliver(self.creation(), &Target::Process(pid), stop);
+        self.deliver(self.creation(), &Target::Process(root.pid), stop);
+        Asked {
+            root,
+            ended,
+            stop_by,
+        }
     }
 
     fn kill(&self, pid: Pid) {
@@ -174,4 +221,12 @@ impl LocalNode {
         };
         self.deliver(self.creation(), &Target::Process(pid), kill);
     }
+}
+
+/// A process that was asked to stop.
+struct Asked {
+    root: Root,
+    ended: Ended,
+    /// When it is killed.
+    stop_by: Instant,
 }
