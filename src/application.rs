@@ -32,7 +32,8 @@ impl fmt::Debug for ApplicationError {
 /// Runs `application` as the main program.
 ///
 /// Starts its root supervisor on the current node, and waits until it ends or, under
-/// [`#[noex::main]`](macro@crate::main), SIGTERM or SIGINT asks the program to stop. A
+/// [`#[noex::main]`](macro@crate::main), SIGTERM or SIGINT asks the program to stop.
+/// [`request_shutdown`](crate::request_shutdown) does so in any program. A
 /// [`SupervisorBuilder`](crate::supervisor::SupervisorBuilder) is an application, too.
 ///
 /// After a signal, this function returns while the application is still running.

@@ -200,6 +200,7 @@ mod readme;
 mod run;
 #[cfg(feature = "testing")]
 mod simulated_store;
+mod shutdown_request;
 mod stopping;
 pub mod store;
 mod store_check;
@@ -577,6 +578,7 @@ pub use noex_supervisor::{ChildSpec, DynamicSupervisor, Restart, Supervisor, Tas
 #[doc(hidden)]
 pub use old_names::*;
 pub use run::spawn;
+pub use shutdown_request::request_shutdown;
 pub use stopping::shutdown_signal;
 
 /// Clusters of nodes: configuration, discovery, events, and the known state of other nodes.

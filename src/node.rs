@@ -25,7 +25,7 @@ use noex_gen_server::StoreError;
 use noex_observe::Observer;
 use noex_placement::{finish_steps, hand_over_by, hand_over_children, route_children};
 use noex_registry::Registry;
-use noex_supervisor::{ApplicationServer, Spawner};
+use noex_supervisor::{ApplicationServer, RootFailure, Spawner};
 use tokio::sync::Mutex;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
@@ -320,6 +320,8 @@ impl Node {
 
     /// Stops the node gracefully. The other nodes are told that it leaves.
     ///
+    /// The program continues. To end it, call [`request_shutdown`](crate::request_shutdown).
+    ///
     /// This takes 20 s at most, in these steps:
     ///
     /// 1. Move entities and the children of [distributed supervisors](crate::DistributedSupervisor)
@@ -328,8 +330,8 @@ impl Node {
     ///    [`CallError::Draining`](crate::CallError::Draining), run the
     ///    [application's](crate::run_application) `prep_stop`, and wait for calls in flight (5 s).
     /// 3. Release the names, and stop the application (10 s).
-    /// 4. Stop the other servers, the most recently started ones first. Servers that still run 16 s
-    ///    after the beginning are killed.
+    /// 4. Stop the other servers, the most recently started ones first. If time runs short, slow
+    ///    servers of one type stop together. Those that still run 16 s after the beginning are killed.
     /// 5. Pass the remaining entities and the messages that still wait to nodes that stay. An entity
     ///    that is still in a callback 15 s after the beginning is killed, and keeps its mailbox.
     ///    Then wait until other nodes have the published values.
@@ -343,12 +345,25 @@ impl Node {
     /// # Cancel safety
     /// Completed steps are not undone. Call this again to continue.
     pub async fn stop(&self) {
+        self.log_that_program_continues();
         stop(self, StopBudget::DIRECT, Instant::now()).await;
     }
 
     /// Like [`stop`](Self::stop), with a `budget` that counts from the time `asked`.
     pub(crate) async fn stop_within(&self, budget: StopBudget, asked: Instant) {
         stop(self, budget, asked).await;
+    }
+
+    /// Logs before the steps, because they may end the process that has called `stop`.
+    fn log_that_program_continues(&self) {
+        // Only the node of `#[noex::main]` has this extension.
+        if self.local().extension::<RootFailure>().is_some() {
+            tracing::info!(
+                node = %self.id(),
+                "`Node::stop` called: the program continues without its node; to end the program, \
+                 call `noex::request_shutdown`"
+            );
+        }
     }
 
     async fn stop_in_steps(&self, budget: StopBudget, asked: Instant) {

@@ -22,7 +22,7 @@ use tokio::time::{Instant, timeout_at};
 #[cfg(feature = "logging")]
 use crate::logging::{init as init_logging, log_panics};
 use crate::stopping::{self, StopSignals};
-use crate::{Node, store_check};
+use crate::{Node, shutdown_request, store_check};
 
 /// Spawns a task that belongs to the current node.
 ///
@@ -76,6 +76,7 @@ fn run_with<G, E: Display, F: Future<Output: Termination>>(
         return code;
     }
 
+    shutdown_request::accept_for_program();
     let root_failure = Arc::new(RootFailure::default());
     let job_time = match job_stop_timeout() {
         Ok(time) => time,
@@ -174,11 +175,17 @@ async fn run_node(
     });
     let stop_requested = async {
         tokio::select! {
+            // A child that asks for the shutdown as it ends must not hide the failure.
+            biased;
+            () = root_failure.happened() => ExitCode::FAILURE,
             signal = signals.next() => {
                 tracing::info!(signal, "signal received: shutting down");
                 ExitCode::SUCCESS
             }
-            () = root_failure.happened() => ExitCode::FAILURE,
+            () = shutdown_request::requested_of_program() => {
+                tracing::info!("shutdown requested: shutting down");
+                ExitCode::SUCCESS
+            }
         }
     };
     let (code, is_requested) = tokio::select! {
@@ -198,7 +205,7 @@ async fn run_node(
         node.prepare_stop();
         if !is_requested {
             finish_steps.await;
-            return node.stop().await;
+            return node.stop_within(StopBudget::DIRECT, Instant::now()).await;
         }
         let finish_main = async {
             if stopping::request_stop() {

@@ -14,6 +14,8 @@ use tokio::signal::windows;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
+use crate::shutdown_request::{requested_of_node, requested_of_program};
+
 /// Becomes `true` when the program has to stop, if it runs under
 /// [`#[noex::main]`](macro@crate::main). Created when it is first used.
 static STOPPING: OnceLock<watch::Sender<bool>> = OnceLock::new();
@@ -22,23 +24,27 @@ fn stopping() -> &'static watch::Sender<bool> {
     STOPPING.get_or_init(|| watch::Sender::new(false))
 }
 
-/// Waits until the program has to stop: after SIGTERM or SIGINT, or because a supervisor without a
-/// parent gave up.
+/// Waits until the program has to stop: after SIGTERM, SIGINT or
+/// [`request_shutdown`](crate::request_shutdown), or because a supervisor without a parent gave up.
 ///
 /// On Windows, the signals are Ctrl+C, Ctrl+Break, the closing of the console, and the shutdown of
 /// the system. After the last two, Windows itself ends the program within about 5 s.
 ///
 /// Under [`#[noex::main]`](macro@crate::main), the body of `main` then has 5 s to return, provided
-/// that some task has called this function at least once. Without `#[noex::main]`, this function
-/// never completes.
+/// that some task has called this function at least once. Without `#[noex::main]`, it only
+/// completes after `request_shutdown` on the same node.
 ///
 /// # Cancel safety
 /// Dropping the future loses nothing: a signal that has arrived is remembered.
 pub async fn shutdown_signal() {
     let mut stop = stopping().subscribe();
-    // The sender is never dropped.
-    if stop.wait_for(|is_stopping| *is_stopping).await.is_err() {
-        std::future::pending::<()>().await;
+    let is_stopping = async { stop.wait_for(|is_stopping| *is_stopping).await.is_ok() };
+    tokio::select! {
+        // A random order would keep a seed from repeating its test.
+        biased;
+        // The sender is never dropped.
+        true = is_stopping => {}
+        () = requested_of_node() => {}
     }
 }
 
@@ -143,7 +149,7 @@ impl StopSignals {
 }
 
 /// Starts a watchdog that exits with code 1 if the program is still running `limit` after the first
-/// signal or `root_failure`, or one second after a further signal.
+/// signal, request or `root_failure`, or one second after a further signal.
 ///
 /// The watchdog has its own thread and runtime, so that it also works if `main` or all workers of
 /// the program's runtime are blocked.
@@ -157,6 +163,7 @@ pub(crate) fn exit_after(limit: Duration, root_failure: Arc<RootFailure>) -> std
 
         tokio::select! {
             _ = signals.next() => {}
+            () = requested_of_program() => {}
             () = root_failure.happened() => {}
         }
         let limit = tokio::select! {

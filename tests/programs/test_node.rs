@@ -5,6 +5,7 @@
 
 mod node;
 mod program;
+mod quitter;
 mod shop;
 mod joiner;
 mod workers;
@@ -21,6 +22,7 @@ fn main() -> std::process::ExitCode {
     match std::env::var("TEST_PROGRAM").as_deref().unwrap_or("node") {
         "node" => node::main(),
         "program" => program::main(),
+        "quitter" => quitter::main(),
         "shop" => shop::main(),
         "joiner" => joiner::main(),
         "workers" => workers::main(),

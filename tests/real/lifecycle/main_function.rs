@@ -183,3 +183,42 @@ async fn panics_that_abort_the_program_are_logged() {
     program.logged(&["the first panic"]).await;
     program.logged(&["the second panic"]).await;
 }
+
+/// Runs `tests/programs/quitter.rs` until it has ended by itself, with the exit code 0. Returns its
+/// output and its log.
+fn quit_by(case: &str) -> (String, String) {
+    let plan = Plan::new("quitter").program("quitter").log("info");
+    let mut process = plan.arguments(&[case]).spawn();
+    let status = process.wait_within(Duration::from_secs(20));
+    let log = process.log().text();
+    assert!(status.success(), "{status}: {log}");
+    assert!(log.contains("shutdown requested"), "{log}");
+    assert!(log.contains("node stopped"), "{log}");
+    (process.output().text(), log)
+}
+
+#[test]
+fn a_handler_can_end_the_program_as_a_signal_does() {
+    let (output, log) = quit_by("handler");
+    let lines = Vec::from_iter(output.lines());
+    assert_eq!(lines, ["replied", "main has ended", "saved"]);
+    assert!(!log.contains("the program continues"), "{log}");
+}
+
+#[test]
+fn a_plain_thread_can_end_a_program_that_waits_for_no_signal() {
+    let (output, _log) = quit_by("thread");
+    assert_eq!(output.trim(), "saved");
+}
+
+#[test]
+fn a_request_to_shut_down_is_remembered_until_the_node_runs() {
+    let (output, _log) = quit_by("before the node");
+    assert_eq!(output, "");
+}
+
+#[test]
+fn a_node_that_its_program_stops_says_how_to_end_the_program() {
+    let (_output, log) = quit_by("stopped node");
+    assert!(log.contains("call `noex::request_shutdown`"), "{log}");
+}

@@ -115,7 +115,8 @@ impl Plan {
         process.log().text()
     }
 
-    fn spawn(self) -> Process {
+    /// Starts the process without waiting for it.
+    pub(crate) fn spawn(self) -> Process {
         let Self(command) = self;
         command.spawn()
     }

@@ -9,3 +9,4 @@ mod recipients;
 mod pools;
 mod blocking;
 mod nodes;
+mod stopping;

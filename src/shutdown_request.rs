@@ -1,0 +1,91 @@
+//! `request_shutdown`: a program ends itself.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use noex_core::{LocalNode, report};
+use tokio::sync::SetOnce;
+
+/// Whether the program runs under `#[noex::main]`.
+static HAS_NOEX_MAIN: AtomicBool = AtomicBool::new(false);
+
+/// The request to a program under `#[noex::main]`.
+static OF_PROGRAM: SetOnce<()> = SetOnce::const_new();
+
+/// The request to any other node. One OS process can run many tests, so it can't be a static.
+#[derive(Default)]
+struct NodeRequest(SetOnce<()>);
+
+/// Ends the program gracefully, as SIGTERM does. Returns at once, so a handler can still reply.
+///
+/// Under [`#[noex::main]`](macro@crate::main), any task or thread can call this.
+/// [`shutdown_signal`](crate::shutdown_signal) then completes, the node stops, and the exit code is
+/// 0. Further calls have no effect, but a signal during the shutdown counts as a second one.
+///
+/// Without the macro, and on a node of a test cluster, this only completes `shutdown_signal` and
+/// [`run_application`](crate::run_application) on the [current node](crate::Node::current). Your
+/// code then calls [`Node::stop`](crate::Node::stop). If there is no current node either, this only
+/// logs a warning.
+///
+/// # Examples
+/// ```no_run
+/// use noex::prelude::*;
+///
+/// struct Console;
+///
+/// #[noex::server]
+/// impl Console {
+///     fn init() -> Self {
+///         Self
+///     }
+///
+///     #[cast]
+///     fn quit(&self) {
+///         noex::request_shutdown();
+///     }
+/// }
+///
+/// #[noex::main]
+/// async fn main() -> Result<(), Box<dyn std::error::Error>> {
+///     Console::start(()).await?.quit()?;
+///     shutdown_signal().await;
+///     Ok(())
+/// }
+/// ```
+pub fn request_shutdown() {
+    let node = LocalNode::current();
+    let is_simulated = node.as_ref().is_some_and(LocalNode::is_simulated);
+    if HAS_NOEX_MAIN.load(Ordering::Acquire) && !is_simulated {
+        let _is_first = OF_PROGRAM.set(());
+    } else if let Some(node) = node {
+        if node.extension_or_default::<NodeRequest>().0.set(()).is_ok() {
+            tracing::info!(node = %node.id(), "shutdown requested: `shutdown_signal` completes");
+        }
+    } else {
+        report!(
+            warn,
+            EventKind::UncleanStop,
+            "shutdown requested without a current node: ignoring it; call `request_shutdown` \
+             within `node.enter()`"
+        );
+    }
+}
+
+/// Makes [`request_shutdown`] end the whole program from now on.
+pub(crate) fn accept_for_program() {
+    HAS_NOEX_MAIN.store(true, Ordering::Release);
+}
+
+/// Waits until the program under `#[noex::main]` was asked to end.
+pub(crate) async fn requested_of_program() {
+    OF_PROGRAM.wait().await;
+}
+
+/// Waits until the current node was asked to end. Never completes if there is none.
+pub(crate) async fn requested_of_node() {
+    let request: Arc<NodeRequest> = match LocalNode::current() {
+        Some(node) => node.extension_or_default(),
+        None => Arc::default(),
+    };
+    request.0.wait().await;
+}
