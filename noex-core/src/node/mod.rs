@@ -19,6 +19,7 @@ mod routers;
 mod runtimes;
 mod serial_hasher;
 mod shutdown;
+mod stop_order;
 mod skipped_time;
 mod timers;
 

@@ -6,6 +6,8 @@ mod streams;
 mod errors;
 mod owners;
 mod recipients;
+mod pools;
 mod blocking;
 mod endings;
 mod nodes;
+mod stopping;
