@@ -204,6 +204,8 @@ kinds! {
     JobBlocks = "job_blocks",
     /// An owner has cancelled a job that has begun and is not `abortable`, so the job goes on.
     JobNotCancelled = "job_not_cancelled",
+    /// A server has stopped, and has dropped casts that were still in its mailbox.
+    CastsUnhandled = "casts_unhandled",
 }
 
 /// Something that has happened on a node.

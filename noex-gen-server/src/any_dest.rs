@@ -20,6 +20,14 @@ pub(crate) trait AnyDest {
     fn holder_change(&self, error: &CallError, refused_by: Option<Pid>) -> Option<HolderChange>;
 }
 
+impl dyn AnyDest + '_ {
+    /// Whether a message that a sealed mailbox has refused goes to the successor of its process. A
+    /// pid goes stale instead, and a name that can move has a next holder.
+    pub(crate) fn follows_kept_mailbox(&self) -> bool {
+        !self.is_process() && !self.can_move()
+    }
+}
+
 /// Where an encoded message goes.
 pub(crate) struct Route {
     pub(crate) edge: CallEdge,

@@ -257,8 +257,17 @@ impl<S: GenServer> Dest<S> for Pid {
 impl<S: GenServer> Dest<S> for str {
     fn resolve(&self) -> Result<Address<S>, CallError> {
         let node = LocalNode::current().ok_or(CallError::NoNode)?;
-        let pid = node.whereis(self).ok_or(CallError::NoProcess)?;
-        Address::of_pid(node, pid)
+        let mut pid = node.whereis(self).ok_or(CallError::NoProcess)?;
+        loop {
+            match node.find(pid) {
+                Ok(process) => return Ok(Address::Local(process)),
+                Err(FindError::OtherMessages) => return Err(CallError::WrongServer),
+                Err(_ended) => match node.next_holder(self, pid) {
+                    Some(next) => pid = next,
+                    None => return Err(CallError::NoProcess),
+                },
+            }
+        }
     }
 
     fn addressee(&self) -> Addressee {

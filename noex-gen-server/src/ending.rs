@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use noex_core::mailbox::{Incoming, Info};
-use noex_core::process::{Inbox, drop_contained};
+use noex_core::process::{Inbox, KeptMailbox, drop_contained};
 use noex_core::{CallError, ExitReason, LocalNode, Pid};
 use parking_lot::{Mutex, MutexGuard};
 
@@ -16,7 +16,7 @@ use crate::mail::{Item, Mail, Unencoded};
 use crate::moving::{State, StopRequest};
 use crate::server_process::ServerProcess;
 use crate::wrapped::Envelope;
-use crate::{Context, GenServer, Request};
+use crate::{Context, GenServer, Request, kept_mailbox};
 
 /// A hook that is called within the process of a server.
 pub trait ExitHook: Interrupt + Send + 'static {
@@ -171,7 +171,7 @@ impl<'a> Ending<'a> {
         mail
     }
 
-    fn remove(&mut self, is_wanted: fn(&Item) -> bool) -> Vec<Item> {
+    pub(crate) fn remove(&mut self, is_wanted: fn(&Item) -> bool) -> Vec<Item> {
         let mut removed = Vec::new();
         for item in std::mem::take(&mut self.items) {
             if is_wanted(&item) {
@@ -239,7 +239,7 @@ impl<S: GenServer> AnyServer for Stateless<'_, S> {
     }
 }
 
-const fn is_message(item: &Item) -> bool {
+pub(crate) const fn is_message(item: &Item) -> bool {
     !matches!(item, Incoming::Info(_))
 }
 
@@ -250,7 +250,8 @@ fn is_stop_request(item: &Item) -> bool {
     matches!(&**info, Info::Other(other) if other.is::<StopRequest>())
 }
 
-/// Keeps the mailbox and the state of a distributed child between two of its processes.
+/// Keeps the mailbox and the state of a distributed child between two of its processes. For a
+/// supervised child, it only leads to its [`KeptMailbox`].
 #[derive(Debug, Clone, Default)]
 pub struct Seat(Arc<Mutex<Remains>>);
 
@@ -266,9 +267,16 @@ pub struct Remains {
     pub state: Option<State>,
     /// The first messages for the next process.
     pub mail: VecDeque<Mail>,
+    pub(crate) kept: Option<KeptMailbox>,
 }
 
 impl Seat {
+    pub(crate) fn of_kept(kept: KeptMailbox) -> Self {
+        let seat = Self::default();
+        seat.lock().kept = Some(kept);
+        seat
+    }
+
     /// Returns the contents. They must not be dropped or encoded under this lock.
     pub fn lock(&self) -> MutexGuard<'_, Remains> {
         self.0.lock()
@@ -280,12 +288,26 @@ impl Seat {
         cx.pending_work().set_seat(self);
     }
 
+    pub(crate) fn kept(&self) -> Option<KeptMailbox> {
+        self.lock().kept.clone()
+    }
+
+    fn leave_kept(&self, ending: &mut Ending<'_>) {
+        let pid = self.lock().pid.expect("the seat is occupied");
+        if let Some(kept) = self.kept() {
+            kept_mailbox::leave(&kept, pid, ending);
+        }
+    }
+
     fn pass_mail_to(&self, node: &LocalNode, pid: Pid) {
         let mail = {
             let mut remains = self.lock();
             remains.pid = Some(pid);
             std::mem::take(&mut remains.mail)
         };
+        if let Some(kept) = self.kept() {
+            kept.occupy(node, pid);
+        }
         for mail in mail {
             if let Err((mail, error)) = mail.deliver(node, pid) {
                 mail.fail(node, &error);
@@ -299,8 +321,13 @@ impl ExitHook for () {
     const IDLE_TIMEOUT: Option<Duration> = None;
 
     fn ended(&mut self, ending: &mut Ending<'_>) {
+        let seat = ending.server.take_seat();
+        if let Some(seat) = &seat {
+            seat.leave_kept(ending);
+        }
+
         // Without an owner of the seat, the calls fail with the exit reason.
-        if let Some(seat) = ending.server.take_seat()
+        if let Some(seat) = seat
             && Arc::strong_count(&seat.0) > 1
         {
             let has_progressed = ending.has_progressed();

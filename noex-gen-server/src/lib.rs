@@ -51,6 +51,7 @@ mod key;
 pub mod mail;
 #[doc(hidden)]
 pub mod ending;
+mod kept_mailbox;
 mod starting;
 #[doc(hidden)]
 pub mod moving;

@@ -65,6 +65,11 @@ impl Unencoded {
         }
     }
 
+    /// Moves the request to the mailbox of `pid`, even if that is full.
+    pub(crate) fn push(&mut self, node: &LocalNode, pid: Pid) -> Result<(), FindError> {
+        self.request.push(node, pid)
+    }
+
     /// Returns the guard of a call, or `None` for a cast.
     pub(crate) fn guard(&self) -> Option<CallGuard> {
         self.request.guard()

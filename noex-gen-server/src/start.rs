@@ -11,7 +11,7 @@ use std::time::Duration;
 use noex_core::call::ReplyFuture;
 use noex_core::mailbox::Overflow;
 use noex_core::node::Ended;
-use noex_core::process::{Process, SpawnOptions, current_pid};
+use noex_core::process::{KeptMailbox, Process, SpawnOptions, current_pid};
 use noex_core::{CallError, ExitReason, LocalNode, NameError, NodeLocal, Pid, ReplyTo};
 use tokio::task::coop::poll_proceed;
 
@@ -161,6 +161,18 @@ impl<S: GenServer> Start<S> {
     pub fn seat(mut self, seat: Seat) -> Self {
         if let Some(options) = &mut self.starter.options {
             options.seat = Some(seat);
+        }
+        self
+    }
+
+    /// Starts the server with the messages and the names in `kept`, and leaves its own there. This
+    /// must be the last option.
+    #[doc(hidden)]
+    pub fn kept_mailbox(mut self, kept: KeptMailbox) -> Self {
+        if let Some(options) = &mut self.starter.options {
+            options.spawn_options.process_type = process_type::<S>();
+            kept.prepare::<Request<S>>(&mut options.spawn_options);
+            options.seat = Some(Seat::of_kept(kept));
         }
         self
     }

@@ -49,6 +49,11 @@ impl Schedule {
         self.times.get(id).copied()
     }
 
+    /// Returns the children with their times, the earliest first.
+    pub(crate) fn iter(&self) -> impl Iterator<Item = &(Instant, ChildId)> {
+        self.by_time.iter()
+    }
+
     /// Returns the earliest time.
     pub fn next(&self) -> Option<Instant> {
         self.by_time.first().map(|(at, _)| *at)

@@ -59,6 +59,16 @@ pub async fn stop_child_with(
 /// Stops all `children` concurrently, each with its own [`Shutdown`], and waits until they have
 /// ended.
 pub async fn stop_children(node: &LocalNode, parent: Pid, children: Vec<(Pid, Shutdown)>) {
+    stop_children_with(node, parent, children, &|_| false).await;
+}
+
+/// Like [`stop_children`], but a child only gets an exit signal if `request` returns `false` for it.
+pub(crate) async fn stop_children_with(
+    node: &LocalNode,
+    parent: Pid,
+    children: Vec<(Pid, Shutdown)>,
+    request: &(dyn Fn(Pid) -> bool + Sync),
+) {
     let mut waiting: Vec<(Option<Instant>, Pid, Ended)> = Vec::with_capacity(children.len());
     let mut killed: Vec<(Pid, Ended)> = Vec::new();
     for (child, shutdown) in children {
@@ -74,7 +84,9 @@ pub async fn stop_children(node: &LocalNode, parent: Pid, children: Vec<(Pid, Sh
                 continue;
             }
         };
-        send_exit(node, parent, child, ExitReason::Shutdown);
+        if !request(child) {
+            send_exit(node, parent, child, ExitReason::Shutdown);
+        }
         let deadline = limit.and_then(|limit| Instant::now().checked_add(limit));
         waiting.push((deadline, child, ended));
     }

@@ -235,10 +235,14 @@ impl Inbound {
     /// Records for deadlock detection that the call is passed on to `process`.
     #[doc(hidden)]
     pub fn note_receiver<M: Send + 'static>(&self, process: &Process<M>) {
+        self.note_any_receiver(process);
+    }
+
+    pub(crate) fn note_any_receiver(&self, process: &dyn AnyProcess) {
         if let Some(call) = self.own_call()
             && let Some(mut receiver) = process.node().inbound_calls().open.get_mut(&call)
         {
-            *receiver = Some(<dyn AnyProcess>::addr(process));
+            *receiver = Some(process.addr());
         }
     }
 

@@ -10,6 +10,7 @@ use crate::call::{ReplyTo, SkipReason, SkippedCalls};
 use crate::exit::ExitReason;
 use crate::id::Pid;
 use crate::inspect::TracedMessage;
+use crate::process::KeptMailbox;
 use crate::sync::{AtomicU8, Ordering};
 
 /// Control flag: the process must exit.
@@ -91,6 +92,8 @@ pub(super) struct MailboxExtras {
     remote_parent: Option<Pid>,
     /// The latest messages that the process took while it was traced, the newest first.
     traced: VecDeque<TracedMessage>,
+    /// Leads to the next process, if this one is a supervised child whose mailbox is kept.
+    kept: Option<KeptMailbox>,
 }
 
 impl Observers {
@@ -139,7 +142,8 @@ impl Control {
     }
 
     /// Returns the state to keep after the process has ended with `reason`. Only an exit reason
-    /// other than `Normal` and non-zero counters are kept. Returns `None` if there is neither.
+    /// other than `Normal`, non-zero counters and the way to a successor are kept. Returns `None` if
+    /// there is none of these.
     fn remains(&self, reason: &ExitReason) -> Option<Box<Self>> {
         let exit = if *reason == ExitReason::Normal {
             None
@@ -148,10 +152,15 @@ impl Control {
         };
 
         let extras = match self.extras.as_deref() {
-            Some(extras) if extras.dropped > 0 || extras.skipped != SkippedCalls::default() => {
+            Some(extras)
+                if extras.dropped > 0
+                    || extras.skipped != SkippedCalls::default()
+                    || extras.kept.is_some() =>
+            {
                 Some(Box::new(MailboxExtras {
                     dropped: extras.dropped,
                     skipped: extras.skipped,
+                    kept: extras.kept.clone(),
                     ..MailboxExtras::default()
                 }))
             }
@@ -253,6 +262,14 @@ impl AnyMailbox<'_> {
 
     pub(crate) fn remote_parent(&self) -> Option<Pid> {
         self.with_extras(|extras| extras.remote_parent)
+    }
+
+    pub(crate) fn set_kept(&self, kept: KeptMailbox) {
+        self.locked.lock().state.extras().kept = Some(kept);
+    }
+
+    pub(crate) fn kept(&self) -> Option<KeptMailbox> {
+        self.with_extras(|extras| extras.kept.clone())
     }
 
     /// Adds an item that bypasses the queue. Returns `false` if the process has ended.

@@ -206,7 +206,19 @@ impl AnyMailbox<'_> {
         true
     }
 
-    fn seal(&self) {
+    /// Queues a message that was in the mailbox of an earlier process, so no limit applies again.
+    pub(crate) fn inherit_encoded(&self, message: Box<Inbound>) {
+        let mut locked = self.locked.lock();
+        self.header.charge(ItemRef::Encoded(&message));
+        locked.items.push_encoded(message);
+        self.announce(locked);
+    }
+
+    pub(crate) fn set_overflow(&self, overflow: Overflow) {
+        self.locked.lock().state.overflow = overflow;
+    }
+
+    pub(crate) fn seal(&self) {
         let mut locked = self.locked.lock();
         locked.state.sealed = true;
         self.wake_senders(locked, usize::MAX);

@@ -128,9 +128,7 @@ impl LocalNode {
     pub(super) fn process_at(&self, target: &Target) -> Option<Arc<dyn AnyProcess>> {
         match target {
             Target::Process(pid) => self.process(*pid),
-            Target::Named { node, name } if *node == self.creation() => {
-                self.whereis(name).and_then(|pid| self.process(pid))
-            }
+            Target::Named { node, name } if *node == self.creation() => self.named_process(name),
             // A name with another creation was meant for an earlier run of this node. The other
             // targets are not processes.
             Target::Named { .. } | Target::Node(_) | Target::Keyed { .. } => None,
@@ -187,11 +185,34 @@ impl LocalNode {
             None => (inbound, CallError::NoProcess),
             Some(process) => match process.post_encoded(inbound) {
                 Ok(()) => return,
-                Err(PushError::Closed(inbound)) => (inbound, CallError::NoProcess),
+                Err(PushError::Closed(inbound)) => {
+                    return self.post_to_successor(from, to, process, inbound);
+                }
                 Err(PushError::Full(inbound)) => (inbound, CallError::Full),
             },
         };
         self.refuse(from, to, *refused, &error);
+    }
+
+    /// Handles a message that the sealed mailbox of `process` has refused. If it was sent to a name,
+    /// it follows the name.
+    #[cold]
+    #[inline(never)]
+    fn post_to_successor(
+        &self,
+        from: Creation,
+        to: &Target,
+        process: &dyn AnyProcess,
+        inbound: Box<Inbound>,
+    ) {
+        if let Target::Named { .. } = to
+            && let Some(successor) = process.successor()
+        {
+            inbound.note_any_receiver(&*successor);
+            self.post_inbound(from, to, Some(&*successor), inbound);
+        } else {
+            self.refuse(from, to, *inbound, &CallError::NoProcess);
+        }
     }
 
     /// Fails the calls in a message that can't be delivered, and counts it if it is a cast.

@@ -7,6 +7,7 @@ use thiserror::Error;
 
 use super::LocalNode;
 use crate::id::Pid;
+use crate::process::AnyProcess;
 
 /// The maximum length of a name in bytes.
 const NAME_SIZE_MAX: usize = 255;
@@ -38,6 +39,10 @@ impl LocalNode {
         let process = self.process(pid).ok_or(NameError::NoProcess)?;
         let name: Arc<str> = name.into();
         match self.inner().names.entry(Arc::clone(&name)) {
+            // The start of a child registers the names again that it has kept.
+            Entry::Occupied(held) if *held.get() == pid && process.mailbox().kept().is_some() => {
+                Ok(())
+            }
             Entry::Occupied(held) => Err(NameError::Taken(*held.get())),
             Entry::Vacant(free) => {
                 let named = process.relations().lock().add_name(Arc::clone(&name));
@@ -77,5 +82,39 @@ impl LocalNode {
             .collect();
         names.sort();
         names
+    }
+
+    /// Returns the holder of a name after `ended`, which had it just now but no longer runs. A name
+    /// that is [kept](crate::process::KeptMailbox) can pass on between two steps of a look-up.
+    #[doc(hidden)]
+    #[cold]
+    #[must_use]
+    pub fn next_holder(&self, name: &str, ended: Pid) -> Option<Pid> {
+        self.whereis(name).filter(|holder| *holder != ended)
+    }
+
+    /// Returns the process that holds a local name.
+    pub(super) fn named_process(&self, name: &str) -> Option<Arc<dyn AnyProcess>> {
+        let mut pid = self.whereis(name)?;
+        loop {
+            match self.process(pid) {
+                Some(process) => return Some(process),
+                None => pid = self.next_holder(name, pid)?,
+            }
+        }
+    }
+
+    /// Moves all local names of `from` to `to`. None of them is free in between.
+    pub(crate) fn pass_names(&self, from: &dyn AnyProcess, to: &dyn AnyProcess) {
+        let names = from.relations().lock().names();
+        for name in names {
+            if let Some(mut holder) = self.inner().names.get_mut(&name)
+                && *holder == from.pid()
+                && to.relations().lock().add_name(Arc::clone(&name)).is_ok()
+            {
+                from.relations().lock().remove_name(&name);
+                *holder = to.pid();
+            }
+        }
     }
 }

@@ -13,11 +13,13 @@ mod relations;
 mod run;
 mod scope;
 mod spawn;
+mod kept_mailbox;
 mod time_slice;
 mod thread;
 
 pub use contained::{Contained, drop_contained};
 pub use handle::Process;
+pub use kept_mailbox::{Keep, KeptMailbox};
 pub use receiver::{Inbox, Receiver};
 pub use scope::{
     EnterGuard, current_key, current_pid, current_server, is_across_test_network, refuse,

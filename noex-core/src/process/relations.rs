@@ -170,6 +170,11 @@ impl Relations {
         }
     }
 
+    pub(crate) fn names(&self) -> Vec<Arc<str>> {
+        let inner = self.inner.as_ref();
+        inner.map_or_else(Vec::new, |inner| inner.names.clone())
+    }
+
     pub(crate) fn trap_exit(&mut self, trap: bool) {
         self.trap_exit = trap;
     }

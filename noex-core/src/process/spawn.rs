@@ -48,6 +48,8 @@ pub struct SpawnOptions {
     /// Describes the process for inspection. [`ProcessType::PLAIN`] by default.
     #[doc(hidden)]
     pub process_type: &'static ProcessType,
+    /// A process without a task, which is started instead of a new one.
+    pub(super) unstarted: Option<Pid>,
 }
 
 impl Default for SpawnOptions {
@@ -57,6 +59,7 @@ impl Default for SpawnOptions {
             overflow: Overflow::Refuse,
             link: None,
             process_type: &ProcessType::PLAIN,
+            unstarted: None,
         }
     }
 }
@@ -201,7 +204,7 @@ impl LocalNode {
         L: Future<Output = ExitReason> + Send + 'static,
         B: FnOnce(Receiver<M>) -> Phases<I, L>,
     {
-        let process = Process::new(self, &options, None);
+        let process = self.process_for(&options);
         let any = self.add_linked(Arc::clone(&process) as _, &options);
         match catch(|| body(Receiver::new(Arc::clone(&process)))) {
             Ok(body) => self.run(Box::pin(ProcessTask::new(any, body))),

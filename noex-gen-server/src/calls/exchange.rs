@@ -10,6 +10,7 @@ use noex_core::flow::{Order, Waiting};
 use noex_core::{CallError, Creation, Encoded, LocalNode, Wire};
 
 use super::{AnyReply, AnyUnqueued, Build, CallOptions};
+use crate::any_dest::AnyDest;
 use crate::call_stats::{Meter, Named, variant_key};
 use crate::detailed::{Addressee, CallFailure, Notes};
 use crate::{GenServer, Protocol};
@@ -126,6 +127,15 @@ impl Exchange {
         message.flow.can_wait = true;
         message.flow.order = order;
         message
+    }
+
+    /// Keeps a request that the process at `to` has refused.
+    #[cold]
+    pub(crate) fn keep_unqueued(&mut self, mut unqueued: Box<dyn AnyUnqueued>, to: &dyn AnyDest) {
+        if to.follows_kept_mailbox() {
+            unqueued.follow_name();
+        }
+        self.unqueued = Some(unqueued);
     }
 
     /// Queues the request if it is not queued yet, and waits until there is a reply to

@@ -89,7 +89,7 @@ where
             push(process, call, guard)
         };
         if let Some(request) = refused {
-            exchange.unqueued = Some(Unqueued::boxed(Arc::clone(process), request));
+            exchange.keep_unqueued(Unqueued::boxed(Arc::clone(process), request), &self.to);
         }
         Ok(())
     }

@@ -17,12 +17,17 @@ pub(crate) struct Unqueued<S: GenServer> {
     process: Arc<Process<Request<S>>>,
     /// `None` after it was queued or taken. It is never locked: the mutex only makes calls `Sync`.
     request: Mutex<Option<Request<S>>>,
+    /// Whether the request goes to the successor of the process, if its mailbox is kept.
+    follows_name: bool,
 }
 
 /// An [`Unqueued`] request, independent of the type of its server.
 pub(crate) trait AnyUnqueued: Any + Send + Sync {
     /// Tries again to queue the request. Keeps the request unless that succeeds.
     fn poll_queued(&mut self, cx: &Context<'_>) -> Poll<Result<(), CallError>>;
+
+    /// Records that the request was sent to a local name, so that it follows a kept mailbox.
+    fn follow_name(&mut self);
 
     /// Returns the process that has refused the request.
     fn pid(&self) -> Pid;
@@ -35,7 +40,11 @@ impl<S: GenServer> Unqueued<S> {
         request: Request<S>,
     ) -> Box<dyn AnyUnqueued> {
         let request = Mutex::new(Some(request));
-        Box::new(Self { process, request })
+        Box::new(Self {
+            process,
+            request,
+            follows_name: false,
+        })
     }
 
     /// Takes the request back, for another process.
@@ -58,8 +67,24 @@ impl<S: GenServer> AnyUnqueued for Unqueued<S> {
             Err(PushError::Full(request)) => (request, Poll::Pending),
             Err(PushError::Closed(request)) => (request, Poll::Ready(Err(CallError::NoProcess))),
         };
+        let guard = request.guard();
         *self.request.get_mut() = Some(request);
+
+        if outcome.is_ready()
+            && self.follows_name
+            && let Some(successor) = self.process.successor()
+        {
+            if let Some(guard) = guard {
+                guard.note_receiver(&successor);
+            }
+            self.process = successor;
+            return self.poll_queued(cx);
+        }
         outcome
+    }
+
+    fn follow_name(&mut self) {
+        self.follows_name = true;
     }
 
     fn pid(&self) -> Pid {

@@ -28,6 +28,10 @@ pub(crate) trait AnyCast {
     /// Returns the process that [`route`](Self::route) has found.
     fn process(&self) -> &dyn AnyProcess;
 
+    /// Replaces that process with the one that has taken over its mailbox. Returns `false` if there
+    /// is none.
+    fn turn_to_successor(&mut self) -> bool;
+
     /// Queues the message for that process.
     fn push(&mut self, how: Push<'_, '_>) -> Result<(), PushError<()>>;
 
@@ -53,6 +57,15 @@ pub(crate) trait AnyCast {
 
     /// If the server is durable, returns the names of the message and of the server's type.
     fn durable_names(&self) -> Option<(&'static str, &'static str)>;
+}
+
+impl dyn AnyCast + '_ {
+    /// Called if the mailbox is sealed. Returns `true` if the cast has found the process that has
+    /// kept the mailbox and the name.
+    #[cold]
+    pub(crate) fn follow_name(&mut self) -> bool {
+        self.to().follows_kept_mailbox() && self.turn_to_successor()
+    }
 }
 
 /// Like [`Address`], without the process.
@@ -212,6 +225,14 @@ impl<S: GenServer> AnyCast for Addressed<'_, S> {
 
     fn process(&self) -> &dyn AnyProcess {
         &**self.outgoing.process()
+    }
+
+    fn turn_to_successor(&mut self) -> bool {
+        let Some(successor) = self.outgoing.process().successor() else {
+            return false;
+        };
+        self.outgoing.process = Some(successor);
+        true
     }
 
     #[cfg_attr(not(debug_assertions), inline(always))]

@@ -10,6 +10,6 @@ mod any_cast;
 
 pub use cast_wait::CastWait;
 
-pub(crate) use any_cast::{AnyCast, AnyProcess, Place, into_cast};
+pub(crate) use any_cast::{AnyCast, Place, into_cast};
 pub(crate) use queueing::{Mode, Queueing, TIMEOUT_DEFAULT};
 pub(crate) use send::{push, send, send_routed};

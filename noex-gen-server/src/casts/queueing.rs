@@ -172,6 +172,7 @@ impl Queueing {
         };
         match cast.push(how) {
             Ok(()) => Poll::Ready(Ok(())),
+            Err(PushError::Closed(())) if cast.follow_name() => self.poll_push(cast, cx),
             Err(PushError::Closed(())) if has_next_process(cast) => {
                 self.wait = Wait::Nothing;
                 cx.waker().wake_by_ref();

@@ -115,6 +115,10 @@ fn next_place(cast: &mut dyn AnyCast) -> Result<Place, CallError> {
         return Ok(place);
     }
 
+    if cast.follow_name() {
+        return Ok(Place::Local);
+    }
+
     // The table of a distributed child keeps the cast for the next process.
     if cast.to().can_move()
         && let Ok(table @ Place::Unplaced(_)) = cast.route()

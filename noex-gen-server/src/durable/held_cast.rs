@@ -9,7 +9,7 @@ use tokio::time::Instant;
 
 use super::durability::Installed;
 use crate::CastError;
-use crate::casts::{AnyCast, AnyProcess, Mode, Place, Queueing, TIMEOUT_DEFAULT};
+use crate::casts::{AnyCast, Mode, Place, Queueing, TIMEOUT_DEFAULT};
 
 /// The released log target, on which users filter.
 const LOG: &str = "noex_gen_server::store::held_cast";
@@ -66,7 +66,7 @@ pub(crate) fn hold_cast(cast: &mut dyn AnyCast, mode: Mode) -> Result<(), CallEr
 fn checked_place(cast: &mut dyn AnyCast) -> Result<Place, CallError> {
     let place = cast.route()?;
     match &place {
-        Place::Local => check_room(cast.process())?,
+        Place::Local => check_room(cast)?,
         Place::Unplaced(entity) => check_table(&entity.node, &entity.target())?,
         Place::Remote { node, target } => {
             check_table(node, target)?;
@@ -80,10 +80,13 @@ fn checked_place(cast: &mut dyn AnyCast) -> Result<Place, CallError> {
 
 /// Fails if a mailbox of this node would refuse a cast now. A held cast that passes this check is
 /// queued later even if the mailbox has become full by then.
-fn check_room(process: &dyn AnyProcess) -> Result<(), CallError> {
-    if process.is_sealed() {
-        Err(CallError::NoProcess)
-    } else if process.is_refusing() {
+fn check_room(cast: &mut dyn AnyCast) -> Result<(), CallError> {
+    while cast.process().is_sealed() {
+        if !cast.follow_name() {
+            return Err(CallError::NoProcess);
+        }
+    }
+    if cast.process().is_refusing() {
         Err(CallError::Full)
     } else {
         Ok(())

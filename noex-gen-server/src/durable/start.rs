@@ -50,7 +50,9 @@ pub(crate) fn serve_named<S: GenServer>(
 
     let mut host = None;
     if let Some(seat) = seat {
-        host = server.cx.parent();
+        if seat.kept().is_none() {
+            host = server.cx.parent();
+        }
         seat.occupy(&server.cx);
     }
     start_named(server, args, names, host, ready)

@@ -12,7 +12,7 @@ use noex_core::{CallError, ReplyTo, Target, Wire, codec, effects};
 use tokio::time::Instant;
 
 use super::protocol_ref::{ProtocolAddress, Remote};
-use super::protocol_target::ProtocolTarget;
+use super::protocol_target::{FoundBy, ProtocolTarget};
 use super::{Protocol, ProtocolRef};
 use crate::call_stats::{Named, variant_name};
 use crate::calls::{Build, CallOptions, CallType, Exchange, Parts};
@@ -124,10 +124,10 @@ fn send<P: Protocol + ?Sized>(
 ) -> Result<(), CallError> {
     exchange.options.begin()?;
     if let Some(target) = to.as_local() {
-        return push(&**target, parts, exchange, caller);
+        return push(&**target, FoundBy::Pid, parts, exchange, caller);
     }
     match to.resolve()? {
-        ProtocolAddress::Local(target) => push(&*target, parts, exchange, caller),
+        ProtocolAddress::Local(target) => push(&*target, to.found_by(), parts, exchange, caller),
         ProtocolAddress::Remote(node, pid) => {
             let target = Target::Process(pid);
             let kind = &const { CallType::of_protocol::<P>() };
@@ -143,6 +143,7 @@ fn send<P: Protocol + ?Sized>(
 #[cfg_attr(not(debug_assertions), inline(always))]
 fn push<P: Protocol + ?Sized>(
     to: &dyn ProtocolTarget<P>,
+    by: FoundBy,
     parts: &mut dyn Build<P::Call>,
     exchange: &mut Exchange,
     caller: &Waker,
@@ -153,7 +154,7 @@ fn push<P: Protocol + ?Sized>(
     }
     let kind = &const { CallType::of_protocol::<P>() };
     let (call, guard) = exchange.build(parts, kind, edge, to.node(), caller);
-    exchange.unqueued = to.call(call, guard)?;
+    exchange.unqueued = to.call(call, guard, by)?;
     Ok(())
 }
 

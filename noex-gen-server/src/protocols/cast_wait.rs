@@ -39,7 +39,9 @@ impl<P: Protocol + ?Sized> Future for ProtocolCastWait<'_, P> {
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
         if let Some(message) = self.message.take() {
             self.waiting = Some(match self.to.resolve() {
-                Ok(ProtocolAddress::Local(target)) => target.cast_wait(message, self.timeout),
+                Ok(ProtocolAddress::Local(target)) => {
+                    target.cast_wait(message, self.timeout, self.to.found_by())
+                }
                 Ok(ProtocolAddress::Remote(_, pid)) => {
                     Box::pin(Remote::<P>::cast_wait(pid, message).timeout(self.timeout))
                 }

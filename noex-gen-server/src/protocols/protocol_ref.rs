@@ -11,12 +11,15 @@ use noex_core::process::is_across_test_network;
 use noex_core::{CallError, ExitReason, LocalNode, NodeLocal, Pid, ReplyTo, effects};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use super::protocol_target::ProtocolTarget;
+use super::protocol_target::{FoundBy, ProtocolTarget};
 use super::{Accepts, Protocol, ProtocolCall, ProtocolCastWait, protocol_target};
 use crate::call_stats::count_refused_cast;
 use crate::casts::{TIMEOUT_DEFAULT, send_routed};
 use crate::request::protocol_id;
 use crate::{CastError, Context, Flow, GenServer, ServerRef, Whereis};
+
+/// How many holders of a name a message tries. A custom name could return ended processes forever.
+const LOOKUPS_MAX: usize = 16;
 
 /// A pid with the protocol that its server accepts. Does not depend on the type of the server.
 /// Cheap to clone, and serialized as the pid. A reference from [`at`](Self::at) has a name instead.
@@ -176,9 +179,9 @@ impl<P: Protocol + ?Sized> ProtocolRef<P> {
         };
 
         if effects::are_held() {
-            return Arc::clone(target).hold_cast(message);
+            return Arc::clone(target).hold_cast(message, self.found_by());
         }
-        target.cast(message)
+        target.cast(message, self.found_by())
     }
 
     /// Like [`cast`](Self::cast), but waits while the mailbox of the server is full; see
@@ -197,6 +200,13 @@ impl<P: Protocol + ?Sized> ProtocolRef<P> {
         Self { to, target }
     }
 
+    pub(super) const fn found_by(&self) -> FoundBy {
+        match self.to {
+            Referent::Process(_) => FoundBy::Pid,
+            Referent::Name(_) => FoundBy::Name,
+        }
+    }
+
     /// Returns the server's process if it is local and has already been looked up.
     pub(super) fn as_local(&self) -> Option<&Arc<dyn ProtocolTarget<P>>> {
         self.target
@@ -210,15 +220,22 @@ impl<P: Protocol + ?Sized> ProtocolRef<P> {
             return Ok(ProtocolAddress::Local(Arc::clone(target)));
         }
         let node = LocalNode::current().ok_or(CallError::NoNode)?;
-        let pid = Self::current_pid(self).ok_or(CallError::NoProcess)?;
-        if pid.creation() != node.creation() {
-            return Ok(ProtocolAddress::Remote(node, pid));
+        let mut pid = Self::current_pid(self).ok_or(CallError::NoProcess)?;
+        for _ in 0..LOOKUPS_MAX {
+            if pid.creation() != node.creation() {
+                return Ok(ProtocolAddress::Remote(node, pid));
+            }
+            match protocol_target::find(&node, pid) {
+                Some(target) => return Ok(ProtocolAddress::Local(target)),
+                None if node.is_alive(pid) => return Err(CallError::WrongServer),
+                // A name that is kept across a restart may have passed on just now.
+                None => match Self::current_pid(self) {
+                    Some(next) if next != pid => pid = next,
+                    Some(_) | None => break,
+                },
+            }
         }
-        match protocol_target::find(&node, pid) {
-            Some(target) => Ok(ProtocolAddress::Local(target)),
-            None if node.is_alive(pid) => Err(CallError::WrongServer),
-            None => Err(CallError::NoProcess),
-        }
+        Err(CallError::NoProcess)
     }
 
     /// Returns the process that a message would go to now, or `None` if no process has the name.

@@ -14,7 +14,14 @@ use super::{Accepts, Protocol};
 use crate::calls::{self, AnyUnqueued, Unqueued};
 use crate::durable::BoxFuture;
 use crate::explored::announce_sent_cast;
-use crate::{CastError, Request, ServerRef, casts};
+use crate::{Address, CastError, Dest, GenServer, Request, ServerRef, casts};
+
+/// How a target was found. Only a message to a name follows a mailbox that its supervisor keeps.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum FoundBy {
+    Pid,
+    Name,
+}
 
 /// A cast of the type `C` that waits for room.
 pub(super) type WaitingCast<C> = BoxFuture<'static, Result<(), CastError<C>>>;
@@ -31,11 +38,17 @@ pub(super) trait ProtocolTarget<P: Protocol + ?Sized>: Send + Sync {
         &self,
         call: P::Call,
         guard: CallGuard,
+        by: FoundBy,
     ) -> Result<Option<Box<dyn AnyUnqueued>>, CallError>;
-    fn cast(&self, cast: P::Cast) -> Result<(), CastError<P::Cast>>;
+    fn cast(&self, cast: P::Cast, by: FoundBy) -> Result<(), CastError<P::Cast>>;
     /// Holds a cast sent by a durable server until the sender's state is stored.
-    fn hold_cast(self: Arc<Self>, cast: P::Cast) -> Result<(), CastError<P::Cast>>;
-    fn cast_wait(self: Arc<Self>, cast: P::Cast, timeout: Duration) -> WaitingCast<P::Cast>;
+    fn hold_cast(self: Arc<Self>, cast: P::Cast, by: FoundBy) -> Result<(), CastError<P::Cast>>;
+    fn cast_wait(
+        self: Arc<Self>,
+        cast: P::Cast,
+        timeout: Duration,
+        by: FoundBy,
+    ) -> WaitingCast<P::Cast>;
 }
 
 impl<P: Protocol + ?Sized, S: Accepts<P>> ProtocolTarget<P> for Process<Request<S>> {
@@ -51,28 +64,84 @@ impl<P: Protocol + ?Sized, S: Accepts<P>> ProtocolTarget<P> for Process<Request<
         &self,
         call: P::Call,
         guard: CallGuard,
+        by: FoundBy,
     ) -> Result<Option<Box<dyn AnyUnqueued>>, CallError> {
         let Some(request) = calls::push(self, S::wrap_call(call), guard) else {
             return Ok(None);
         };
-        let process = self.node().find(self.pid()).or(Err(CallError::NoProcess))?;
-        Ok(Some(Unqueued::boxed(process, request)))
+        let process = match self.node().find(self.pid()) {
+            Ok(process) => process,
+            Err(_ended) => successor(self, by).ok_or(CallError::NoProcess)?,
+        };
+        let mut unqueued = Unqueued::boxed(process, request);
+        if by == FoundBy::Name {
+            unqueued.follow_name();
+        }
+        Ok(Some(unqueued))
     }
 
-    fn cast(&self, cast: P::Cast) -> Result<(), CastError<P::Cast>> {
+    fn cast(&self, cast: P::Cast, by: FoundBy) -> Result<(), CastError<P::Cast>> {
         let cast = S::wrap_cast(cast);
         announce_sent_cast::<S>(&cast);
-        casts::push(self, cast).map_err(unwrap_error::<P, S>)
+        match casts::push(self, cast) {
+            Ok(()) => Ok(()),
+            Err(error) => cast_again(self, error, by).map_err(unwrap_error::<P, S>),
+        }
     }
 
-    fn hold_cast(self: Arc<Self>, cast: P::Cast) -> Result<(), CastError<P::Cast>> {
-        S::cast(ServerRef::local(self), S::wrap_cast(cast)).map_err(unwrap_error::<P, S>)
+    fn hold_cast(self: Arc<Self>, cast: P::Cast, by: FoundBy) -> Result<(), CastError<P::Cast>> {
+        S::cast(Found(ServerRef::local(self), by), S::wrap_cast(cast)).map_err(unwrap_error::<P, S>)
     }
 
-    fn cast_wait(self: Arc<Self>, cast: P::Cast, timeout: Duration) -> WaitingCast<P::Cast> {
-        let waiting = S::cast_wait(ServerRef::local(self), S::wrap_cast(cast)).timeout(timeout);
+    fn cast_wait(
+        self: Arc<Self>,
+        cast: P::Cast,
+        timeout: Duration,
+        by: FoundBy,
+    ) -> WaitingCast<P::Cast> {
+        let to = Found(ServerRef::local(self), by);
+        let waiting = S::cast_wait(to, S::wrap_cast(cast)).timeout(timeout);
         Box::pin(async move { waiting.await.map_err(unwrap_error::<P, S>) })
     }
+}
+
+/// The address of a target.
+struct Found<S: GenServer>(ServerRef<S>, FoundBy);
+
+impl<S: GenServer> Dest<S> for Found<S> {
+    fn resolve(&self) -> Result<Address<S>, CallError> {
+        self.0.resolve()
+    }
+
+    fn as_local(&self) -> Option<&Arc<Process<Request<S>>>> {
+        self.0.as_local()
+    }
+
+    fn is_process(&self) -> bool {
+        self.1 == FoundBy::Pid
+    }
+}
+
+fn successor<M: Send + 'static>(process: &Process<M>, by: FoundBy) -> Option<Arc<Process<M>>> {
+    match by {
+        FoundBy::Name => process.successor(),
+        FoundBy::Pid => None,
+    }
+}
+
+/// Sends a cast that `process` has refused to its successor, if it has one.
+#[cold]
+fn cast_again<S: GenServer>(
+    process: &Process<Request<S>>,
+    error: CastError<S::Cast>,
+    by: FoundBy,
+) -> Result<(), CastError<S::Cast>> {
+    if matches!(error, CastError::NoProcess(_))
+        && let Some(next) = successor(process, by)
+    {
+        return casts::send_routed(&Found(ServerRef::local(next), by), error.into_message());
+    }
+    Err(error)
 }
 
 fn unwrap_error<P: Protocol + ?Sized, S: Accepts<P>>(

@@ -6,7 +6,7 @@ use std::future::{Future, pending, ready};
 use std::pin::Pin;
 use std::sync::Arc;
 
-use noex_core::process::{Contained, catch};
+use noex_core::process::{Contained, KeptMailbox, catch};
 use noex_core::{CallError, ExitReason, LocalNode, Pid, current_pid};
 use noex_durable::Claim;
 use noex_gen_server::durable::format_of;
@@ -26,7 +26,14 @@ use crate::{Restart, Shutdown};
 pub(crate) type ChildId = Arc<str>;
 
 /// A function that starts a child and links it to the supervisor with the given pid.
-type StartChild = dyn Fn(Pid, Option<Placed>) -> StartFuture + Send + Sync;
+type StartChild = dyn Fn(Pid, Given) -> StartFuture + Send + Sync;
+
+/// What a supervisor gives to a child that it starts.
+pub(super) enum Given {
+    Nothing,
+    Mailbox(KeptMailbox),
+    Placed(Placed),
+}
 
 /// What the host of a distributed supervisor gives to a child that it starts.
 pub(super) struct Placed {
@@ -159,13 +166,15 @@ impl ChildSpec {
         id: ChildId,
         start: impl Fn() -> Result<Start<S>, StartError> + Send + Sync + 'static,
     ) -> Self {
-        let begin = move |parent, placed: Option<Placed>| -> StartFuture {
+        let begin = move |parent, given: Given| -> StartFuture {
             match start() {
                 Ok(start) => {
-                    let mut start = start.link_with(parent);
-                    if let Some(placed) = placed {
-                        start = with_placement(start, placed);
-                    }
+                    let start = start.link_with(parent);
+                    let mut start = match given {
+                        Given::Nothing => start,
+                        Given::Mailbox(kept) => start.kept_mailbox(kept),
+                        Given::Placed(placed) => with_placement(start, placed),
+                    };
                     Box::pin(async move {
                         let started = (&mut start).await;
                         started
@@ -200,8 +209,8 @@ impl ChildSpec {
     where
         F: Future<Output: Send> + Send + 'static,
     {
-        let begin = move |parent, placed: Option<Placed>| -> StartFuture {
-            let spawned = catch_panic(&make).and_then(|future| spawn_task(future, parent, placed));
+        let begin = move |parent, given: Given| -> StartFuture {
+            let spawned = catch_panic(&make).and_then(|future| spawn_task(future, parent, given));
             Box::pin(ready(spawned.map_err(FailedStart::Other)))
         };
         Self::with_start(id.into(), begin).restart(Restart::Temporary)
@@ -246,7 +255,7 @@ impl ChildSpec {
 
     pub(super) fn with_start(
         id: ChildId,
-        start: impl Fn(Pid, Option<Placed>) -> StartFuture + Send + Sync + 'static,
+        start: impl Fn(Pid, Given) -> StartFuture + Send + Sync + 'static,
     ) -> Self {
         // The supervisor drops the closure, and must not end if a captured value panics then.
         let start = Contained::new(start);
@@ -257,7 +266,7 @@ impl ChildSpec {
             kind: ChildKind::Worker,
             is_significant: false,
             movable: None,
-            start: Some(Arc::new(move |parent, placed| start(parent, placed))),
+            start: Some(Arc::new(move |parent, given| start(parent, given))),
         }
     }
 
@@ -303,9 +312,9 @@ impl ChildSpec {
     }
 
     /// Starts the child, linked to its supervisor.
-    pub(super) fn start(&self, parent: Pid) -> StartFuture {
+    pub(super) fn start(&self, parent: Pid, given: Given) -> StartFuture {
         let start = self.start.as_ref();
-        start.expect("a temporary child is started once")(parent, None)
+        start.expect("a temporary child is started once")(parent, given)
     }
 
     /// Must be called after the child has started. Drops the closure of a temporary child, and
@@ -363,7 +372,7 @@ impl PlacedSpec {
             .start
             .as_ref()
             .expect("a host keeps the closures of its children");
-        start(host, Some(Placed { item, seat, claim }))
+        start(host, Given::Placed(Placed { item, seat, claim }))
     }
 }
 
@@ -371,10 +380,10 @@ impl PlacedSpec {
 fn spawn_task(
     future: impl Future<Output: Send> + Send + 'static,
     parent: Pid,
-    placed: Option<Placed>,
+    given: Given,
 ) -> Result<Pid, StartError> {
     let node = LocalNode::current().ok_or(StartError::NoNode)?;
-    let Some(Placed { item, claim, .. }) = placed else {
+    let Given::Placed(Placed { item, claim, .. }) = given else {
         return Ok(Task::spawn_child(&node, parent, None, future).pid());
     };
     let (go, gate) = oneshot::channel();

@@ -91,6 +91,8 @@ pub(super) struct Child {
     restarts: u32,
     /// When the child was last started.
     pub(super) started: Option<Instant>,
+    /// Whether the child has not run since it began to stand by.
+    pub(super) is_taking_over: bool,
 }
 
 impl Child {
@@ -145,6 +147,7 @@ impl Children {
             last_pid: None,
             restarts: 0,
             started: None,
+            is_taking_over: false,
         };
         self.by_index.insert(index, child);
         true
@@ -224,6 +227,14 @@ impl Children {
     /// Returns the child that runs as `pid`, or that ran as `pid` and now waits for its next start.
     pub(super) fn find_by_pid(&self, pid: Pid) -> Option<&Child> {
         self.by_index.get(self.by_pid.get(&pid)?)
+    }
+
+    /// Returns `true` if both children exist, and `one` was added before `other`.
+    pub(super) fn is_before(&self, one: &str, other: &str) -> bool {
+        match (self.by_id.get(one), self.by_id.get(other)) {
+            (Some(one), Some(other)) => one < other,
+            _ => false,
+        }
     }
 
     pub(super) fn len(&self) -> usize {

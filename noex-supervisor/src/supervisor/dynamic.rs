@@ -137,6 +137,14 @@ impl DynamicSupervisorBuilder {
         self
     }
 
+    /// Lets the mailbox and the local names of each child outlive its process; see
+    /// [`SupervisorBuilder::keep_mailboxes`](crate::supervisor::SupervisorBuilder::keep_mailboxes).
+    /// A child that fails while this supervisor stops is not restarted.
+    pub const fn keep_mailboxes(mut self) -> Self {
+        self.args.rules.keeps_mailboxes = true;
+        self
+    }
+
     /// Limits the number of children, including those that wait for a restart. There is no limit by
     /// default.
     pub const fn max_children(mut self, children: usize) -> Self {

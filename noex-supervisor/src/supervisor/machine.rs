@@ -15,6 +15,7 @@ use noex_gen_server::StartError;
 use super::child_spec::{ChildId, ChildSpec};
 use super::children::{Child, ChildState, Children};
 use super::error::Answer;
+use super::nested_start::Suspended;
 use super::taken_name::TakenName;
 use crate::intensity::Intensity;
 use crate::schedule::Schedule;
@@ -26,8 +27,10 @@ pub(super) struct Machine {
     pub(super) children: Children,
     pub(super) work: Work,
     pub(super) steps: VecDeque<Step>,
-    in_flight: Option<Step>,
-    schedule: Schedule,
+    pub(super) in_flight: Option<Step>,
+    /// The activities that wait for a nested start, the innermost last.
+    pub(super) suspended: Vec<Suspended>,
+    pub(super) schedule: Schedule,
     pub(super) outputs: VecDeque<Output>,
     /// Whether the significant children have ended, so that the supervisor has to end after the
     /// current work.
@@ -42,6 +45,7 @@ impl Machine {
             work: Work::Idle,
             steps: VecDeque::new(),
             in_flight: None,
+            suspended: Vec::new(),
             schedule: Schedule::default(),
             outputs: VecDeque::new(),
             is_done: false,
@@ -55,12 +59,13 @@ impl Machine {
             Input::StartIgnored => self.start_ignored(),
             Input::NameTaken(name) => self.name_taken(name, now),
             Input::NameReleased(id) => {
-                if self.state(&id) == Some(ChildState::Standby) {
+                if self.state(&id) == Some(ChildState::Standby) && !self.is_ending() {
                     self.schedule.set(id, now);
                 }
             }
             Input::StartFailed(error) => self.start_failed(error, now),
             Input::Stopped => self.stopped(),
+            Input::DrainFailed(reason) => self.drain_failed(&reason, now),
             Input::Exited { pid, reason } => self.exited(pid, &reason, now),
             Input::StartChild(spec) => self.start_child(spec),
             Input::TerminateChild(id) => self.terminate_child(id),
@@ -75,7 +80,7 @@ impl Machine {
     /// to become free.
     pub(super) fn handle_timeout(&mut self, now: Instant) {
         if self.work != Work::Idle {
-            return;
+            return self.start_nested(now);
         }
         let Some(id) = self.schedule.pop(now) else {
             return;
@@ -105,6 +110,17 @@ impl Machine {
                 }
                 return None;
             };
+            if let Step::Stop(id) = &step
+                && self.is_draining()
+                && matches!(
+                    self.state(id),
+                    Some(ChildState::Restarting | ChildState::Standby)
+                )
+            {
+                // The stop is repeated after the start.
+                self.in_flight = Some(Step::Start(Arc::clone(id)));
+                return Some(Output::StartToDrain(Arc::clone(id)));
+            }
             let output = match &step {
                 Step::Start(id) => Some(Output::Start(Arc::clone(id))),
                 Step::Stop(id) => self.stop_output(id),
@@ -117,12 +133,13 @@ impl Machine {
         }
     }
 
-    /// Returns when the next restart is due. Returns `None` while other work is in progress.
+    /// Returns when the next restart is due. While other work is in progress, only the starts count
+    /// that can be [nested](super::nested_start) in it.
     pub(super) fn poll_timeout(&self) -> Option<Instant> {
         if self.work == Work::Idle {
             self.schedule.next()
         } else {
-            None
+            self.next_nested().map(|(at, _)| *at)
         }
     }
 
@@ -137,7 +154,7 @@ impl Machine {
     /// Returns what happens next to a child that has ended, for the log. Must be called right after
     /// [`Input::Exited`], before any output is performed.
     pub(super) fn after_exit(&self, id: &str, now: Instant) -> AfterExit {
-        if let Work::Ending(_) = self.work {
+        if matches!(self.work, Work::Ending(_)) && !self.is_draining() {
             return AfterExit::GivenUp;
         }
         match self.state(id) {
@@ -155,6 +172,18 @@ impl Machine {
         AfterExit::Restarted {
             others: starts.count().saturating_sub(1),
         }
+    }
+
+    /// Whether the supervisor ends as planned, and restarts children until their kept mailboxes are
+    /// empty.
+    pub(super) fn is_draining(&self) -> bool {
+        self.rules.keeps_mailboxes
+            && self.rules.kind == SupervisorKind::Static
+            && *self.outermost_work() == Work::Ending(ExitReason::Shutdown)
+    }
+
+    fn is_ending(&self) -> bool {
+        matches!(self.outermost_work(), Work::Ending(_))
     }
 
     fn begin(&mut self, specs: Vec<ChildSpec>) {
@@ -176,6 +205,7 @@ impl Machine {
         self.schedule.remove(&id);
         if let Some(child) = self.children.find_mut(&id) {
             child.started = Some(now);
+            child.is_taking_over = false;
             child.spec.started();
         }
         self.children.set_state(&id, ChildState::Running(pid));
@@ -206,6 +236,11 @@ impl Machine {
                 if let Some(Step::Start(id)) = self.in_flight.take() {
                     self.schedule.remove(&id);
                     self.children.set_state(&id, ChildState::Standby);
+                    if let Some(child) = self.children.find_mut(&id) {
+                        child.is_taking_over = true;
+                    }
+                    // The name may be taken for days, so messages must not wait for this child.
+                    self.close_mailbox(&id);
                     self.outputs.push_back(Output::StandBy(id, name));
                 }
             }
@@ -248,11 +283,12 @@ impl Machine {
                 if *request == Request::Start {
                     self.children.remove(&id);
                 }
+                self.close_mailbox(&id);
                 self.work = Work::Idle;
                 self.outputs
                     .push_back(Output::Answer(Answer::Failed(error)));
             }
-            Work::Idle | Work::Ending(_) | Work::Ended => {}
+            Work::Idle | Work::Ending(_) | Work::Ended => self.close_mailbox(&id),
         }
     }
 
@@ -264,12 +300,28 @@ impl Machine {
         }
     }
 
+    /// Starts the child again that was being stopped, if its policy and the limit allow that.
+    fn drain_failed(&mut self, reason: &ExitReason, now: Instant) {
+        if let Some(Step::Stop(id)) = &self.in_flight
+            && self.is_draining()
+            && let Some(child) = self.children.find(id)
+            && child.spec.restart.applies_to(reason)
+            && self.rules.intensity.admit(now)
+        {
+            self.children.set_state(id, ChildState::Restarting);
+            self.steps.push_front(Step::Stop(Arc::clone(id)));
+            self.in_flight = None;
+        } else {
+            self.stopped();
+        }
+    }
+
     fn exited(&mut self, pid: Pid, reason: &ExitReason, now: Instant) {
         let Some(child) = self.children.find_running(pid) else {
             return;
         };
         let id = Arc::clone(&child.spec.id);
-        if self.in_flight == Some(Step::Stop(Arc::clone(&id))) {
+        if self.is_stopping(&id) {
             return;
         }
 
@@ -303,7 +355,7 @@ impl Machine {
 
     /// Handles the end of a child that was stopped, either for a restart or permanently.
     fn child_stopped(&mut self, id: &ChildId) {
-        if let Work::Restarting(_) = self.work {
+        if matches!(self.work, Work::Restarting(_)) && !self.is_temporary(id) {
             self.mark_stopped(id);
         } else {
             self.child_finished(id);
@@ -311,10 +363,17 @@ impl Machine {
     }
 
     /// Handles the end of a child that is not restarted.
-    fn child_finished(&mut self, id: &ChildId) {
+    pub(super) fn child_finished(&mut self, id: &ChildId) {
         self.mark_stopped(id);
+        self.close_mailbox(id);
         if let Some(child) = self.children.find_mut(id) {
             child.reset_delay();
+        }
+    }
+
+    fn close_mailbox(&mut self, id: &ChildId) {
+        if self.rules.keeps_mailboxes {
+            self.outputs.push_back(Output::CloseMailbox(Arc::clone(id)));
         }
     }
 
@@ -375,19 +434,47 @@ impl Machine {
 
     /// Stops all children, and then ends the supervisor.
     fn end(&mut self, reason: ExitReason) {
-        let running = self
+        self.work = Work::Ending(reason);
+        if self.rules.keeps_mailboxes {
+            self.finish_idle_children();
+        } else {
+            self.schedule.clear();
+        }
+
+        let left = self
             .children
             .iter()
             .rev()
-            .filter(|child| child.state.pid().is_some());
+            .filter(|child| self.needs_stop(child));
         self.steps = match self.rules.kind {
-            SupervisorKind::Static => running
+            SupervisorKind::Static => left
                 .map(|child| Step::Stop(Arc::clone(&child.spec.id)))
                 .collect(),
             SupervisorKind::Dynamic { .. } => [Step::StopAll].into(),
         };
-        self.schedule.clear();
-        self.work = Work::Ending(reason);
+    }
+
+    /// Whether a child of a supervisor that ends runs, or may have to run again for its messages.
+    fn needs_stop(&self, child: &Child) -> bool {
+        match child.state {
+            ChildState::Running(_) => true,
+            ChildState::Restarting => self.is_draining(),
+            ChildState::Standby => self.is_draining() && !child.is_taking_over,
+            ChildState::Stopped => false,
+        }
+    }
+
+    /// Closes the mailboxes that no process will empty, so that no stopping child waits for them.
+    fn finish_idle_children(&mut self) {
+        let mut idle = Vec::new();
+        for child in self.children.iter() {
+            if !self.needs_stop(child) {
+                idle.push(Arc::clone(&child.spec.id));
+            }
+        }
+        for id in idle {
+            self.child_finished(&id);
+        }
     }
 
     /// Returns the output that stops a child, or `None` if the child has already ended.
@@ -397,10 +484,17 @@ impl Machine {
             self.child_stopped(id);
             return None;
         };
+        let mail = match self.work {
+            _ if !self.rules.keeps_mailboxes => WaitingMail::NotKept,
+            // The child could wait for the sibling that has failed, which starts after this stop.
+            Work::Restarting(_) => WaitingMail::PassedOn,
+            _ => WaitingMail::Handled,
+        };
         Some(Output::Stop {
             child: Arc::clone(id),
             pid,
             shutdown: child.spec.shutdown,
+            mail,
         })
     }
 
@@ -415,6 +509,9 @@ impl Machine {
 
     /// Completes the current work after its last step. Returns `true` if there is more to do.
     fn finish(&mut self) -> bool {
+        if self.resume_suspended() {
+            return true;
+        }
         match std::mem::replace(&mut self.work, Work::Idle) {
             Work::Idle | Work::Starting | Work::Restarting(_) => {
                 if self.is_done {
@@ -458,6 +555,9 @@ pub(super) enum Input {
     StartFailed(StartError),
     /// The stop in progress is complete.
     Stopped,
+    /// The stop in progress is complete, but the child has failed with this reason. It has left
+    /// messages, and a part of its shutdown time.
+    DrainFailed(ExitReason),
     /// A linked process ended.
     Exited { pid: Pid, reason: ExitReason },
     /// Request: add a child and start it.
@@ -476,24 +576,43 @@ pub(super) enum Input {
 }
 
 /// An action that the supervisor must perform. After an output that starts or stops a child, the
-/// machine returns no other outputs until it has received the result.
+/// machine returns no other outputs until it has received the result, except after a time-out: it
+/// may then [nest](super::nested_start) another start, and needs the result of that first.
 #[derive(Debug)]
 pub(super) enum Output {
     Start(ChildId),
+    /// Start the child if messages wait for it. Otherwise it has nothing to do.
+    StartToDrain(ChildId),
+    /// Kill the child whose start is in progress, and report that the start has failed.
+    AbortStart,
     Stop {
         child: ChildId,
         pid: Pid,
         shutdown: Shutdown,
+        mail: WaitingMail,
     },
     /// Stop all these processes concurrently.
     StopAll(Vec<(Pid, Shutdown)>),
     /// Wait until the child's name is free. Stop waiting if the child is no longer in the state
     /// `Standby`.
     StandBy(ChildId, TakenName),
+    /// Drop the messages and free the names that were kept for the child.
+    CloseMailbox(ChildId),
     /// Reply to the current request.
     Answer(Answer),
     /// End the supervisor. All its children have ended.
     End(ExitReason),
+}
+
+/// What becomes of the messages that wait for a child which is stopped.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum WaitingMail {
+    /// The child gets an exit signal, and only handles them if it traps that.
+    NotKept,
+    /// The child handles them first.
+    Handled,
+    /// The next process of the child gets them.
+    PassedOn,
 }
 
 /// The settings of a supervisor's machine.
@@ -504,6 +623,7 @@ pub(super) struct Rules {
     pub(super) auto_shutdown: AutoShutdown,
     pub(super) restart_delay: RestartDelay,
     pub(super) kind: SupervisorKind,
+    pub(super) keeps_mailboxes: bool,
 }
 
 /// Whether the supervisor has a fixed list of children, or starts them at run time.
@@ -656,6 +776,7 @@ impl Machine {
     pub(super) fn delete_child(&mut self, id: &str) {
         let answer = self.why_not_stopped(id).unwrap_or_else(|| {
             self.children.remove(id);
+            self.close_mailbox(&id.into());
             Answer::Done
         });
         self.outputs.push_back(Output::Answer(answer));

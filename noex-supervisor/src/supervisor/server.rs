@@ -20,6 +20,7 @@ use crate::{AutoShutdown, RestartDelay, Strategy};
 ///
 /// It starts the children in order, each after the `init` of the previous one, and stops them in
 /// reverse order. While it starts or stops a child, it handles no other messages, as in Erlang/OTP.
+/// If a start takes 5 s, it logs a warning.
 ///
 /// If children are restarted too often, the supervisor stops all of them and ends with
 /// [`ExitReason::ShutdownWith`]. Under `#[noex::main]`, the program then ends with an error, unless
@@ -29,7 +30,8 @@ use crate::{AutoShutdown, RestartDelay, Strategy};
 /// If another process owns the [`Global`](noex_registry::Global) name of a child, the child does
 /// not start until the name is free. So several nodes can run the same program: one node runs the
 /// child, and another one takes over when this node or the child ends. Such a start does not count
-/// as a restart, and does not affect other children.
+/// as a restart, and does not affect other children. It does not wait for the `init` of a later
+/// child, which may rely on this one.
 ///
 /// This only applies to `Global` names. If the local name of a child is taken, its start fails.
 ///
@@ -160,6 +162,51 @@ impl SupervisorBuilder {
     /// ```
     pub const fn restart_delay(mut self, delay: RestartDelay) -> Self {
         self.args.rules.restart_delay = delay;
+        self
+    }
+
+    /// Lets the mailbox and the local names of each child outlive its process, so that a restart
+    /// loses only the message that has failed. By default, a restarted child has an empty mailbox.
+    ///
+    /// - Calls and casts to a local name are queued during a restart, in order and up to the
+    ///   capacity. A pid or a [`ServerRef`] still goes stale, and a `Global` name is still released.
+    /// - The message that was being handled is never repeated. Timers, signals, items of streams
+    ///   and the postponed events of a state machine end with their process.
+    /// - If no restart follows, the waiting calls fail, and the casts are counted in a log line. A
+    ///   mailbox does not outlive its supervisor, and is dropped when its child stands by.
+    /// - A child that is stopped first handles its waiting messages, within its
+    ///   [shutdown](ChildSpec::shutdown) time and without `trap_exit`. While the supervisor stops,
+    ///   it still restarts a child that fails, within its [limit](Self::intensity).
+    /// - A child that is restarted with a sibling only finishes its current message, also within
+    ///   its shutdown time. Its next process gets the others.
+    ///
+    /// The option has no effect on tasks, or on the children of a nested supervisor.
+    ///
+    /// # Examples
+    /// ```
+    /// use noex::prelude::*;
+    /// # struct Sum(u32);
+    /// # #[noex::server]
+    /// # impl Sum {
+    /// #     fn init() -> Self { Self(0) }
+    /// #     #[cast] fn add_share(&mut self, parts: u32) { self.0 += 100 / parts; }
+    /// #     #[call] fn get(&self) -> u32 { self.0 }
+    /// # }
+    ///
+    /// # #[tokio::main(flavor = "current_thread")]
+    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    /// let _node = Node::start_local().await;
+    /// let child = ChildSpec::new("sum", || Sum::start(()).name("sum"));
+    /// Supervisor::builder().keep_mailboxes().child(child).start().await?;
+    ///
+    /// Sum::at("sum").add_share(0)?; // panics
+    /// Sum::at("sum").add_share(4)?;
+    /// assert_eq!(Sum::at("sum").get().await?, 25);
+    /// # Ok(())
+    /// # }
+    /// ```
+    pub const fn keep_mailboxes(mut self) -> Self {
+        self.args.rules.keeps_mailboxes = true;
         self
     }
 

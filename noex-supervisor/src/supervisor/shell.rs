@@ -2,24 +2,34 @@
 
 use std::collections::BTreeMap;
 use std::fmt::Display;
-use std::future::{Future, pending};
+use std::future::{Future, pending, poll_fn};
+use std::pin::Pin;
 use std::sync::Arc;
+use std::task::Poll;
+use std::time::Duration;
 
 use noex_core::log::Escaped;
 use noex_core::mailbox::Info;
+use noex_core::process::KeptMailbox;
 use noex_core::{EventKind, ExitReason, LocalNode, Pid, report};
 use noex_gen_server::{Context, Flow, GenServer, StartError};
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep_until};
 
-use super::child_spec::{ChildId, ChildSpec};
+use super::child_spec::{ChildId, ChildSpec, Given, StartFuture};
 use super::children::{ChildState, Children};
 use super::error::Answer;
-use super::machine::{AfterExit, Input, Machine, Output};
+use super::kept_child::{KeptChild, drain};
+use super::machine::{AfterExit, Input, Machine, Output, WaitingMail};
+use super::notices::{Notice, Notices};
 use super::taken_name::{FailedStart, TakenName};
+use crate::Shutdown;
 use crate::machine_timer::{MachineTimer, Tick};
 use crate::root_failure::gave_up;
-use crate::stop_child::{stop_child, stop_children};
+use crate::stop_child::{stop_child, stop_children_with};
 use crate::tasks::Tasks;
+
+/// How long a start may take without a warning.
+const SLOW_START: Duration = Duration::from_secs(5);
 
 /// The process of a supervisor. It runs the supervisor's machine, and performs the outputs.
 #[derive(Debug)]
@@ -31,11 +41,31 @@ pub(super) struct Shell {
     /// The children that are waiting for another process to release their name, each with the task
     /// that watches the name.
     standbys: BTreeMap<ChildId, Tasks>,
+    notices: Notices,
+    /// Empty unless the supervisor keeps mailboxes.
+    kept: BTreeMap<ChildId, KeptChild>,
+    /// Whether the exits of children become notices.
+    watches_exits: bool,
 }
 
-/// Posted when the name that a child waits for is free.
-#[derive(Debug, Clone)]
-struct NameReleased(ChildId);
+/// Posted after a [`Notice`], for a supervisor that waits for its mailbox.
+#[derive(Debug)]
+struct NewNotice;
+
+/// A start or a stop that is in progress.
+struct Waiting {
+    child: ChildId,
+    step: Pin<Box<dyn Future<Output = Done> + Send>>,
+    /// When to warn of a slow start.
+    slow_at: Option<Instant>,
+}
+
+/// The result of a [`Waiting`] step.
+enum Done {
+    Start(Result<Pid, FailedStart>),
+    /// Has an exit reason if the process has failed before its mailbox was empty.
+    Stop(Pid, Option<ExitReason>),
+}
 
 /// What the supervisor has to do after an input: reply to a request, or end.
 #[derive(Debug, Default)]
@@ -59,6 +89,9 @@ impl Shell {
             machine,
             timer: MachineTimer::new(cx.node(), cx.pid()),
             standbys: BTreeMap::new(),
+            notices: Notices::default(),
+            kept: BTreeMap::new(),
+            watches_exits: false,
         };
         match shell.handle(Input::Begin(specs)).await.end {
             None => Ok(shell),
@@ -75,10 +108,9 @@ impl Shell {
 
     pub(super) async fn handle_info(&mut self, info: Info) -> Flow {
         let outcome = match info {
-            Info::Other(posted)
-                if let Some(NameReleased(child)) = posted.downcast_ref().cloned() =>
-            {
-                self.handle(Input::NameReleased(child)).await
+            Info::Other(posted) if posted.is::<NewNotice>() => {
+                self.handle_notices();
+                self.perform().await
             }
             Info::Exit(exit) => {
                 self.handle_exit(exit.from, exit.reason);
@@ -145,28 +177,66 @@ impl Shell {
 
     async fn perform(&mut self) -> Outcome {
         let mut outcome = Outcome::default();
-        while let Some(output) = self.machine.poll_output() {
+        // The starts and stops that have to wait, the innermost last.
+        let mut waiting: Vec<Waiting> = Vec::new();
+        loop {
+            let Some(output) = self.machine.poll_output() else {
+                self.end_reservations();
+                if waiting.is_empty() {
+                    break;
+                }
+                Box::pin(self.wait(&mut waiting)).await;
+                continue;
+            };
+
             let input = match output {
-                Output::Start(id) => self.start_child(id).await,
+                Output::StartToDrain(child) if !self.is_start_needed(&child) => Input::StartIgnored,
+                Output::Start(child) | Output::StartToDrain(child) => {
+                    let mut start = self.start_child(&child);
+                    // Most starts don't wait, and so need no timer.
+                    let polled = poll_fn(|cx| Poll::Ready(start.as_mut().poll(cx))).await;
+                    let Poll::Ready(started) = polled else {
+                        waiting.push(Waiting::start(child, start));
+                        continue;
+                    };
+                    self.start_result(&child, started)
+                }
+                Output::AbortStart => {
+                    // Dropping the start kills its process.
+                    let Waiting { child, .. } = waiting.pop().expect("a start is in progress");
+                    let reason = ExitReason::error("an earlier child was restarted too often");
+                    self.start_result(&child, Err(FailedStart::Other(StartError::Init(reason))))
+                }
                 Output::Stop {
                     child,
                     pid,
                     shutdown,
+                    mail,
                 } => {
                     tracing::debug!(
                         supervisor = %self.pid, child = %Escaped(&child), %pid, "stopping child"
                     );
+                    if mail != WaitingMail::NotKept {
+                        waiting.push(self.stop_kept(child, pid, shutdown, mail));
+                        continue;
+                    }
                     stop_child(&self.node, self.pid, pid, shutdown).await;
                     Input::Stopped
                 }
                 Output::StopAll(children) => {
                     let count = children.len();
                     tracing::debug!(supervisor = %self.pid, count, "stopping all children");
-                    stop_children(&self.node, self.pid, children).await;
+                    let kept = self.kept_by_pid();
+                    let request = |pid| kept.get(&pid).is_some_and(drain);
+                    stop_children_with(&self.node, self.pid, children, &request).await;
                     Input::Stopped
                 }
                 Output::StandBy(child, name) => {
                     self.stand_by(child, name);
+                    continue;
+                }
+                Output::CloseMailbox(child) => {
+                    self.kept.remove(&child);
                     continue;
                 }
                 Output::Answer(answer) => {
@@ -174,6 +244,7 @@ impl Shell {
                     continue;
                 }
                 Output::End(reason) => {
+                    self.kept.clear();
                     outcome.end = Some(reason);
                     continue;
                 }
@@ -182,10 +253,104 @@ impl Shell {
         }
 
         self.timer.set(self.machine.poll_timeout());
+        outcome
+    }
+
+    /// Waits for the innermost start or stop, or for something that can't wait until its end.
+    async fn wait(&mut self, waiting: &mut Vec<Waiting>) {
+        let innermost = waiting
+            .last_mut()
+            .expect("a start or a stop is in progress");
+        let due = self.machine.poll_timeout().map(Instant::from_std);
+        tokio::select! {
+            biased;
+            done = &mut innermost.step => {
+                let Waiting { child, .. } = waiting.pop().expect("it was in progress");
+                self.handle_done(&child, done);
+            }
+            () = self.notices.wait() => self.handle_notices(),
+            () = sleep_until_some(due) => self.machine.handle_timeout(now()),
+            () = sleep_until_some(innermost.slow_at) => {
+                innermost.slow_at = None;
+                log_slow_start(&self.node, self.pid, &innermost.child);
+            }
+        }
+    }
+
+    fn handle_done(&mut self, child: &ChildId, done: Done) {
+        match done {
+            Done::Start(started) => {
+                let input = self.start_result(child, started);
+                self.machine.handle_input(input, now());
+            }
+            Done::Stop(_, None) => self.machine.handle_input(Input::Stopped, now()),
+            Done::Stop(pid, Some(reason)) => {
+                let now = now();
+                let input = Input::DrainFailed(reason.clone());
+                self.machine.handle_input(input, now);
+                if self.machine.state(child) == Some(ChildState::Restarting) {
+                    let next = AfterExit::Restarted { others: 0 };
+                    log_exit(&self.node, self.pid, child, pid, &reason, next);
+                }
+            }
+        }
+    }
+
+    fn handle_notices(&mut self) {
+        for notice in self.notices.take() {
+            match notice {
+                Notice::NameReleased(child) => {
+                    self.machine.handle_input(Input::NameReleased(child), now());
+                }
+                Notice::Exited(child, ..) if self.machine.is_stopping(&child) => {}
+                Notice::Exited(_, pid, reason) => self.handle_exit(pid, reason),
+            }
+        }
+    }
+
+    fn end_reservations(&mut self) {
         // Dropping an entry aborts its task, which ends the reservation of the name.
         let stands_by = |child: &str| self.machine.state(child) == Some(ChildState::Standby);
         self.standbys.retain(|child, _| stands_by(child));
-        outcome
+    }
+
+    fn stop_kept(
+        &mut self,
+        child: ChildId,
+        pid: Pid,
+        shutdown: Shutdown,
+        mail: WaitingMail,
+    ) -> Waiting {
+        // The supervisor no longer reads its mailbox, but this child may need the earlier ones.
+        if self.machine.is_draining() && !self.watches_exits {
+            self.watches_exits = true;
+            for kept in self.kept.values_mut() {
+                kept.watch_exit(&self.notices);
+            }
+        }
+
+        let kept = self.kept.get_mut(&child).expect("the child runs");
+        let stop = kept.stop(self.node.clone(), self.pid, pid, shutdown, mail);
+        Waiting {
+            child,
+            step: Box::pin(async move { Done::Stop(pid, stop.await) }),
+            slow_at: None,
+        }
+    }
+
+    fn is_start_needed(&self, child: &str) -> bool {
+        let kept = self.kept.get(child);
+        kept.is_some_and(|kept| kept.mailbox().is_start_needed())
+    }
+
+    fn kept_by_pid(&self) -> BTreeMap<Pid, KeptMailbox> {
+        let mut by_pid = BTreeMap::new();
+        for (child, kept) in &self.kept {
+            if let Some(ChildState::Running(pid)) = self.machine.state(child) {
+                by_pid.insert(pid, kept.mailbox().clone());
+            }
+        }
+        by_pid
     }
 
     fn stand_by(&mut self, child: ChildId, taken: TakenName) {
@@ -213,11 +378,13 @@ impl Shell {
 
         let node = self.node.clone();
         let supervisor = self.pid;
-        let posted = NameReleased(Arc::clone(&child));
+        let notices = self.notices.clone();
+        let notice = Notice::NameReleased(Arc::clone(&child));
         let mut waiting = Tasks::default();
         waiting.spawn(async move {
             (&mut released).await;
-            node.post(supervisor, Info::Other(Box::new(posted)));
+            notices.add(notice);
+            node.post(supervisor, Info::Other(Box::new(NewNotice)));
             drop(node);
             // The name stays reserved while `released` exists. The task is aborted after the start.
             pending::<()>().await;
@@ -225,53 +392,81 @@ impl Shell {
         self.standbys.insert(child, waiting);
     }
 
-    /// Starts a child. Returns the input that tells the machine the result. The future must be
-    /// `Send`, so it can't borrow the machine, which is not `Sync`.
-    fn start_child(&self, child: ChildId) -> impl Future<Output = Input> + Send + use<> {
-        let node = self.node.clone();
-        let supervisor = self.pid;
-        let stood_by = self.standbys.contains_key(&child);
-        let start = self
-            .children()
-            .find(&child)
+    fn start_child(&mut self, child: &ChildId) -> StartFuture {
+        let found = self.machine.children().find(child);
+        let spec = &found
             .expect("the machine only starts children that exist")
-            .spec
-            .start(supervisor);
-        let next = self.machine.work.after_failed_start();
+            .spec;
+        if !self.machine.rules.keeps_mailboxes {
+            return spec.start(self.pid, Given::Nothing);
+        }
+        let entry = self.kept.entry(Arc::clone(child));
+        let kept = entry.or_insert_with(|| KeptChild::new(Arc::clone(child)));
+        spec.start(self.pid, Given::Mailbox(kept.for_start(spec.restart)))
+    }
 
-        async move {
-            match start.await {
-                Ok(pid) => {
-                    if stood_by {
-                        tracing::info!(
-                            %supervisor, child = %Escaped(&child), %pid,
-                            "child takes over: its name is free"
-                        );
-                    } else {
-                        tracing::debug!(
-                            %supervisor, child = %Escaped(&child), %pid, "child started"
-                        );
-                    }
-                    Input::Started(pid)
-                }
-                Err(FailedStart::NameTaken(name)) => Input::NameTaken(name),
-                Err(FailedStart::Other(StartError::Init(ExitReason::Normal))) => {
-                    tracing::debug!(
-                        %supervisor, child = %Escaped(&child), "child has nothing to do"
+    /// Logs the result of a start, and returns it as an input for the machine.
+    fn start_result(&mut self, child: &ChildId, started: Result<Pid, FailedStart>) -> Input {
+        let supervisor = self.pid;
+        match started {
+            Ok(pid) => {
+                if self.standbys.contains_key(child) {
+                    tracing::info!(
+                        %supervisor, child = %Escaped(child), %pid,
+                        "child takes over: its name is free"
                     );
-                    Input::StartIgnored
+                } else {
+                    tracing::debug!(%supervisor, child = %Escaped(child), %pid, "child started");
                 }
-                // The registry has logged the conflict, and the child does not count as failed.
-                Err(FailedStart::Other(error @ StartError::Init(ExitReason::NameConflict(_)))) => {
-                    Input::StartFailed(error)
+                if self.watches_exits
+                    && let Some(kept) = self.kept.get_mut(child)
+                {
+                    kept.watch_exit(&self.notices);
                 }
-                Err(FailedStart::Other(error)) => {
-                    log_failed_start(&node, supervisor, &child, &error, next);
-                    Input::StartFailed(error)
-                }
+                Input::Started(pid)
+            }
+            Err(FailedStart::NameTaken(name)) => Input::NameTaken(name),
+            Err(FailedStart::Other(StartError::Init(ExitReason::Normal))) => {
+                tracing::debug!(%supervisor, child = %Escaped(child), "child has nothing to do");
+                Input::StartIgnored
+            }
+            // The registry has logged the conflict, and the child does not count as failed.
+            Err(FailedStart::Other(error @ StartError::Init(ExitReason::NameConflict(_)))) => {
+                Input::StartFailed(error)
+            }
+            Err(FailedStart::Other(error)) => {
+                let next = self.machine.work.after_failed_start();
+                log_failed_start(&self.node, supervisor, child, &error, next);
+                Input::StartFailed(error)
             }
         }
     }
+}
+
+impl Waiting {
+    fn start(child: ChildId, start: StartFuture) -> Self {
+        Self {
+            child,
+            step: Box::pin(async move { Done::Start(start.await) }),
+            slow_at: Some(Instant::now() + SLOW_START),
+        }
+    }
+}
+
+/// Waits until `deadline`, or forever if there is none.
+async fn sleep_until_some(deadline: Option<Instant>) {
+    match deadline {
+        Some(deadline) => sleep_until(deadline).await,
+        None => pending().await,
+    }
+}
+
+fn log_slow_start(node: &LocalNode, supervisor: Pid, child: &str) {
+    report!(
+        warn, node, EventKind::SlowHandler, %supervisor, %child, waited = ?SLOW_START,
+        "child is slow to start: its supervisor waits for it, and answers no request; move slow \
+         work from `init` to a #[continue_] method"
+    );
 }
 
 fn log_failed_start(

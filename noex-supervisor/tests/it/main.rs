@@ -9,8 +9,10 @@
 mod application;
 mod dynamic;
 mod global_names;
+mod kept_mailboxes;
 mod many;
 mod partition;
+mod slow_starts;
 mod stopping;
 mod supervisor;
 mod support;

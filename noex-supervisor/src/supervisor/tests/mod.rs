@@ -6,5 +6,7 @@ mod numbered;
 mod significant;
 mod delay;
 mod standby;
+mod nested;
+mod kept;
 mod model;
 mod random;

@@ -88,6 +88,7 @@ impl Harness {
             auto_shutdown: settings.auto_shutdown,
             restart_delay: settings.delay,
             kind,
+            keeps_mailboxes: false,
         };
         Self {
             machine: Machine::new(rules),
@@ -129,6 +130,9 @@ impl Harness {
                     Some(Input::Stopped)
                 }
                 Output::StandBy(..) => None,
+                Output::StartToDrain(_) | Output::AbortStart | Output::CloseMailbox(_) => {
+                    panic!("{output:?} needs kept mailboxes, or a time-out during a start")
+                }
                 Output::Answer(answer) => {
                     done.push(format!("{answer:?}"));
                     None

@@ -11,7 +11,7 @@ use crate::Strategy;
 use crate::supervisor::child_spec::ChildSpec;
 use crate::supervisor::children::ChildState;
 use crate::supervisor::error::Answer;
-use crate::supervisor::machine::{Input, Machine, Output, Rules};
+use crate::supervisor::machine::{Input, Machine, Output, Rules, WaitingMail};
 use crate::supervisor::taken_name::TakenName;
 
 struct Dummy;
@@ -57,6 +57,10 @@ pub(super) struct Rig {
     pub(super) idle: BTreeSet<&'static str>,
     /// The children that can't start because another process owns their name.
     pub(super) taken: BTreeSet<&'static str>,
+    /// The children whose starts and stops only end with [`finish`](Self::finish).
+    pub(super) slow: BTreeSet<&'static str>,
+    /// The children that have no messages.
+    pub(super) empty: BTreeSet<&'static str>,
     pids: u64,
     pub(super) now: Instant,
     answer: Option<Answer>,
@@ -77,6 +81,8 @@ impl Rig {
             broken: BTreeSet::new(),
             idle: BTreeSet::new(),
             taken: BTreeSet::new(),
+            slow: BTreeSet::new(),
+            empty: BTreeSet::new(),
             pids: 0,
             now: tokio::time::Instant::now().into_std(),
             answer: None,
@@ -92,7 +98,9 @@ impl Rig {
 
     /// Handles an input and returns the resulting actions: `+a` is a start, `!a` a failed start,
     /// `?a` a start that is ignored, `~a` a start that fails because another process owns the
-    /// name, `=a` the request to wait for that name, and `-a` a stop.
+    /// name, `=a` the request to wait for that name, and `-a` a stop. `a…` is a slow start,
+    /// `-a…` a slow stop, and `abort` kills a start. With kept mailboxes, `-a<` is a stop after the
+    /// waiting messages, `-a>` one that passes them on, and `xa` closes the mailbox.
     pub(super) fn put(&mut self, input: Input) -> String {
         self.machine.handle_input(input, self.now);
         self.perform()
@@ -102,6 +110,12 @@ impl Rig {
         assert!(self.machine.poll_timeout().is_some_and(|at| at <= self.now));
         self.machine.handle_timeout(self.now);
         self.perform()
+    }
+
+    /// Lets the slow start that is in progress succeed.
+    pub(super) fn finish(&mut self) -> String {
+        self.pids += 1;
+        self.put(Input::Started(Pid::new(Creation::from_bits(1), self.pids)))
     }
 
     pub(super) fn perform(&mut self) -> String {
@@ -125,13 +139,34 @@ impl Rig {
                     done.push(format!("={id}"));
                     continue;
                 }
-                Output::Start(id) => {
+                Output::Start(id) if self.slow.contains(&*id) => {
+                    done.push(format!("{id}…"));
+                    continue;
+                }
+                Output::StartToDrain(id) if self.empty.contains(&*id) => Input::StartIgnored,
+                Output::AbortStart => {
+                    done.push("abort".into());
+                    Input::StartFailed(StartError::Timeout)
+                }
+                Output::CloseMailbox(id) => {
+                    done.push(format!("x{id}"));
+                    continue;
+                }
+                Output::Start(id) | Output::StartToDrain(id) => {
                     done.push(format!("+{id}"));
                     self.pids += 1;
                     Input::Started(Pid::new(Creation::from_bits(1), self.pids))
                 }
-                Output::Stop { child, .. } => {
-                    done.push(format!("-{child}"));
+                Output::Stop { child, .. } if self.slow.contains(&*child) => {
+                    done.push(format!("-{child}…"));
+                    continue;
+                }
+                Output::Stop { child, mail, .. } => {
+                    done.push(match mail {
+                        WaitingMail::NotKept => format!("-{child}"),
+                        WaitingMail::Handled => format!("-{child}<"),
+                        WaitingMail::PassedOn => format!("-{child}>"),
+                    });
                     Input::Stopped
                 }
                 Output::StopAll(children) => {

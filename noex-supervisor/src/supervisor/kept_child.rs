@@ -1,0 +1,121 @@
+//! `KeptChild`: a child whose mailbox outlives its processes.
+
+use std::future::Future;
+use std::sync::Arc;
+
+use noex_core::process::{Keep, KeptMailbox};
+use noex_core::{ExitReason, LocalNode, Pid};
+use tokio::time::Instant;
+
+use super::child_spec::ChildId;
+use super::machine::WaitingMail;
+use super::notices::{Notice, Notices};
+use crate::stop_child::stop_child_with;
+use crate::tasks::Tasks;
+use crate::{Restart, Shutdown};
+
+/// Owns the mailbox of a child, and closes it when it is dropped.
+#[derive(Debug)]
+pub(super) struct KeptChild {
+    id: ChildId,
+    mailbox: KeptMailbox,
+    /// When the child began to empty its mailbox. All its processes share one shutdown time.
+    drains_since: Option<Instant>,
+    watching: Tasks,
+}
+
+impl KeptChild {
+    pub(super) fn new(id: ChildId) -> Self {
+        Self {
+            mailbox: KeptMailbox::new(Arc::clone(&id)),
+            id,
+            drains_since: None,
+            watching: Tasks::default(),
+        }
+    }
+
+    /// Adds a notice when the current process has ended.
+    pub(super) fn watch_exit(&mut self, notices: &Notices) {
+        let Some((pid, ended)) = self.mailbox.ended() else {
+            return;
+        };
+        let id = Arc::clone(&self.id);
+        let notices = notices.clone();
+        self.watching
+            .spawn(async move { notices.add(Notice::Exited(id, pid, ended.await)) });
+    }
+
+    /// Stops the process `pid`. Returns its exit reason if it has failed, and another process could
+    /// handle the remaining messages in time.
+    pub(super) fn stop(
+        &mut self,
+        node: LocalNode,
+        supervisor: Pid,
+        pid: Pid,
+        mut shutdown: Shutdown,
+        mail: WaitingMail,
+    ) -> impl Future<Output = Option<ExitReason>> + Send + use<> {
+        let mailbox = self.mailbox.clone();
+        let now = Instant::now();
+        if mail == WaitingMail::Handled
+            && let Shutdown::After(limit) = &mut shutdown
+        {
+            let since = *self.drains_since.get_or_insert(now);
+            *limit = limit.saturating_sub(now - since);
+        }
+
+        async move {
+            let request = || {
+                let is_asked = if mail == WaitingMail::Handled {
+                    drain(&mailbox)
+                } else {
+                    mailbox.keep(Keep::Always);
+                    mailbox.stop_before_messages()
+                };
+                if is_asked {
+                    return Ok(());
+                }
+                // A task has no mailbox.
+                node.exit(supervisor, pid, ExitReason::Shutdown)
+            };
+            stop_child_with(&node, supervisor, pid, shutdown, request).await;
+
+            let has_time = match shutdown {
+                Shutdown::After(limit) => now.elapsed() < limit,
+                Shutdown::Unlimited => true,
+                Shutdown::Kill => false,
+            };
+            if mail != WaitingMail::Handled || !has_time || !mailbox.is_start_needed() {
+                return None;
+            }
+            let (_, ended) = mailbox.ended()?;
+            Some(ended.await)
+        }
+    }
+
+    /// Returns the mailbox for a process that is restarted according to `restart`.
+    pub(super) fn for_start(&self, restart: Restart) -> KeptMailbox {
+        self.mailbox.keep(match restart {
+            Restart::Permanent => Keep::Always,
+            Restart::Transient => Keep::AfterFailure,
+            Restart::Temporary => Keep::Never,
+        });
+        self.mailbox.clone()
+    }
+
+    pub(super) const fn mailbox(&self) -> &KeptMailbox {
+        &self.mailbox
+    }
+}
+
+impl Drop for KeptChild {
+    fn drop(&mut self) {
+        self.mailbox.close();
+    }
+}
+
+/// Asks a child to stop after its waiting messages. Returns `false` if it has no mailbox.
+pub(super) fn drain(mailbox: &KeptMailbox) -> bool {
+    mailbox.keep(Keep::AfterFailure);
+    mailbox.stop_after_messages()
+}

@@ -1,0 +1,90 @@
+//! A supervisor that keeps mailboxes: when it empties, passes on or closes them.
+
+use std::time::Duration;
+
+use noex_core::ExitReason;
+
+use super::rig::{Rig, crash, spec};
+use crate::intensity::Intensity;
+use crate::supervisor::machine::{Input, Rules};
+use crate::{Restart, RestartDelay, Strategy};
+
+const SECOND: Duration = Duration::from_secs(1);
+
+fn keeping(rules: Rules) -> Rig {
+    let mut rig = Rig::with(Rules {
+        keeps_mailboxes: true,
+        ..rules
+    });
+    let b = spec("b").restart(Restart::Transient);
+    let c = spec("c").restart(Restart::Temporary);
+    assert_eq!(rig.put(Input::Begin(vec![spec("a"), b, c])), "+a +b +c");
+    rig
+}
+
+fn limited_to(restarts: usize) -> Rig {
+    keeping(Rules {
+        intensity: Intensity::new(restarts, SECOND),
+        ..Rules::default()
+    })
+}
+
+#[test]
+fn siblings_pass_their_messages_on_unless_they_are_temporary() {
+    let mut rig = keeping(Rules {
+        strategy: Strategy::OneForAll,
+        ..Rules::default()
+    });
+    assert_eq!(rig.exit("a", crash()), "-c> xc -b> +a +b");
+}
+
+#[test]
+fn a_mailbox_is_closed_if_no_restart_follows() {
+    let mut rig = limited_to(3);
+    assert_eq!(rig.exit("b", ExitReason::Normal), "xb");
+    assert_eq!(rig.exit("c", crash()), "xc");
+    assert_eq!(rig.request(Input::TerminateChild("a".into())).0, "-a< xa");
+    rig.broken.insert("a");
+    assert_eq!(rig.request(Input::RestartChild("a".into())).0, "!a xa");
+}
+
+#[test]
+fn a_child_that_stands_by_has_no_mailbox() {
+    let mut rig = limited_to(3);
+    rig.taken.insert("a");
+    assert_eq!(rig.exit("a", crash()), "~a xa =a");
+}
+
+#[test]
+fn a_supervisor_that_gives_up_first_closes_the_mailbox_of_the_failed_child() {
+    assert_eq!(limited_to(0).exit("a", crash()), "xa -c< xc -b< xb");
+}
+
+#[test]
+fn a_supervisor_that_stops_restarts_children_within_its_limit() {
+    let mut rig = limited_to(2);
+    rig.slow.insert("b");
+    assert_eq!(rig.put(Input::Shutdown), "-c< xc -b…");
+    rig.exit("a", crash());
+    assert_eq!(rig.time_out(), "+a");
+    assert_eq!(rig.put(Input::DrainFailed(crash())), "+b -b…");
+    rig.exit("a", crash());
+    assert_eq!(rig.time_out(), "xa");
+    assert_eq!(rig.put(Input::DrainFailed(crash())), "xb xa");
+    assert_eq!(rig.end, Some(ExitReason::Shutdown));
+}
+
+#[test]
+fn a_stop_ends_the_restart_delay_of_a_child_that_has_messages() {
+    let mut rig = keeping(Rules {
+        restart_delay: RestartDelay {
+            first: SECOND,
+            max: SECOND,
+        },
+        ..Rules::default()
+    });
+    rig.exit("a", crash());
+    rig.exit("b", crash());
+    rig.empty.insert("a");
+    assert_eq!(rig.put(Input::Shutdown), "-c< xc +b -b< xb xa");
+}
