@@ -3,6 +3,7 @@
 use std::any::{Any, TypeId};
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::task::Context;
 use std::time::Duration;
 
 use noex_core::call::{CallEdge, CallGuard};
@@ -41,6 +42,9 @@ pub(super) trait ProtocolTarget<P: Protocol + ?Sized>: Send + Sync {
         by: FoundBy,
     ) -> Result<Option<Box<dyn AnyUnqueued>>, CallError>;
     fn cast(&self, cast: P::Cast, by: FoundBy) -> Result<(), CastError<P::Cast>>;
+    /// Like [`cast`](Self::cast), for one of several attempts, so it is neither counted nor
+    /// announced. If the mailbox is full, the task of `cx` is woken when there is room.
+    fn try_cast(&self, cast: P::Cast, cx: Option<&Context<'_>>) -> Result<(), CastError<P::Cast>>;
     /// Holds a cast sent by a durable server until the sender's state is stored.
     fn hold_cast(self: Arc<Self>, cast: P::Cast, by: FoundBy) -> Result<(), CastError<P::Cast>>;
     fn cast_wait(
@@ -86,6 +90,17 @@ impl<P: Protocol + ?Sized, S: Accepts<P>> ProtocolTarget<P> for Process<Request<
         match casts::push(self, cast) {
             Ok(()) => Ok(()),
             Err(error) => cast_again(self, error, by).map_err(unwrap_error::<P, S>),
+        }
+    }
+
+    fn try_cast(&self, cast: P::Cast, cx: Option<&Context<'_>>) -> Result<(), CastError<P::Cast>> {
+        match casts::try_push(self, S::wrap_cast(cast), cx).map_err(unwrap_error::<P, S>) {
+            // Only a pool makes attempts, and it finds its workers by their names.
+            Err(CastError::NoProcess(cast)) => match self.successor() {
+                Some(next) => ProtocolTarget::<P>::try_cast(&*next, cast, cx),
+                None => Err(CastError::NoProcess(cast)),
+            },
+            outcome => outcome,
         }
     }
 

@@ -8,9 +8,9 @@ use std::time::Duration;
 
 use noex_core::{CallError, EventKind, ExitReason, LocalNode, ReplyTo};
 use noex_gen_server::{CastError, Context, Flow, GenServer, ServerRef, Start};
+use noex_supervisor::supervisor::{SupervisorBuilder, SupervisorClient};
 use noex_supervisor::{ChildSpec, DynamicSupervisor, DynamicSupervisorClient, Restart};
 use noex_supervisor::{RestartDelay, Shutdown, Strategy, Supervisor};
-use noex_supervisor::{SupervisorClient, supervisor::SupervisorBuilder};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep};
