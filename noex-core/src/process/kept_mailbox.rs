@@ -110,9 +110,9 @@ impl KeptMailbox {
     }
 
     /// Creates the successor of `pid`, which ends, and gives it the local names. `pass_mail` must
-    /// seal the mailbox, and move its messages to the given process. Returns `false`, and does
-    /// nothing, if the mailbox is not kept.
-    pub fn hand_over(&self, pid: Pid, has_failed: bool, pass_mail: &mut dyn FnMut(Pid)) -> bool {
+    /// seal the mailbox, and move its messages to the given process. Does nothing if the mailbox is
+    /// not kept.
+    pub fn hand_over(&self, pid: Pid, has_failed: bool, pass_mail: &mut dyn FnMut(Pid)) {
         let mut state = self.0.state.lock();
         let is_kept = match state.keep {
             Keep::Always => true,
@@ -120,10 +120,10 @@ impl KeptMailbox {
             Keep::Never => false,
         };
         let (Some(ending), Some(template)) = (&state.started, state.template) else {
-            return false;
+            return;
         };
         if !is_kept || ending.pid() != pid {
-            return false;
+            return;
         }
 
         // No message may be displaced under the lock, because its destructor could send another.
@@ -136,7 +136,6 @@ impl KeptMailbox {
 
         node.pass_names(&**ending, &*next);
         state.next = Some(next);
-        true
     }
 
     /// Asks the process to stop after the messages that wait now. Returns `false` if there is none.
@@ -183,21 +182,6 @@ impl KeptMailbox {
         }
     }
 
-    /// Logs that this many `casts` are dropped.
-    pub fn report_dropped(&self, node: &LocalNode, casts: usize) {
-        if casts > 0 {
-            let child = &*self.0.child;
-            report!(
-                warn,
-                node,
-                EventKind::CastsUnhandled,
-                child,
-                casts,
-                "casts dropped: their child has ended, and is not restarted"
-            );
-        }
-    }
-
     fn set_template(&self, template: Template) -> Option<Pid> {
         let mut state = self.0.state.lock();
         state.template = Some(template);
@@ -216,7 +200,18 @@ impl KeptMailbox {
     fn discard(&self, process: &Arc<dyn AnyProcess>, template: Template) {
         let node = process.node();
         process.mailbox().seal();
-        self.report_dropped(node, (template.count_casts)(Arc::clone(process)));
+        let dropped = (template.count_casts)(Arc::clone(process));
+        if dropped > 0 {
+            let child = &*self.0.child;
+            report!(
+                warn,
+                node,
+                EventKind::CastsUnhandled,
+                child,
+                dropped,
+                "child is not restarted, and has casts in its mailbox: dropping them"
+            );
+        }
 
         let reason = ExitReason::Shutdown;
         let mut scope = Scope::Process(Arc::clone(process));

@@ -139,7 +139,7 @@ fn dropped(node: &LocalNode) -> Vec<String> {
 fn assert_dropped(node: &LocalNode, casts: usize) {
     let lines = dropped(node);
     assert_eq!(lines.len(), 1, "{lines:?}");
-    assert!(lines[0].contains(&format!("casts={casts}")), "{lines:?}");
+    assert!(lines[0].contains(&format!("dropped={casts}")), "{lines:?}");
 }
 
 #[test]

@@ -8,4 +8,5 @@ mod owners;
 mod recipients;
 mod pools;
 mod blocking;
+mod endings;
 mod nodes;
