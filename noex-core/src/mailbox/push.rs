@@ -206,6 +206,18 @@ impl AnyMailbox<'_> {
         true
     }
 
+    /// Queues a message that was in the mailbox of an earlier process, so no limit applies again.
+    pub(crate) fn inherit_encoded(&self, message: Box<Inbound>) {
+        let mut locked = self.locked.lock();
+        self.header.charge(ItemRef::Encoded(&message));
+        locked.items.push_encoded(message);
+        self.announce(locked);
+    }
+
+    pub(crate) fn set_overflow(&self, overflow: Overflow) {
+        self.locked.lock().state.overflow = overflow;
+    }
+
     /// Refuses further messages. Returns the number of items in the queue.
     pub(crate) fn seal(&self) -> usize {
         let mut locked = self.locked.lock();

@@ -11,7 +11,7 @@ use noex_core::{CallError, LocalNode, effects, explorer};
 use tokio::time::sleep;
 
 use super::Protocol;
-use super::protocol_target::{ProtocolTarget, WaitingCast, find};
+use super::protocol_target::{FoundBy, ProtocolTarget, WaitingCast, find};
 use crate::call_stats::count_refused_cast;
 use crate::calls::AnyUnqueued;
 use crate::{CastError, Whereis};
@@ -133,27 +133,33 @@ impl<P: Protocol + ?Sized> ProtocolTarget<P> for PoolTarget<P> {
         &self,
         call: P::Call,
         guard: CallGuard,
+        by: FoundBy,
     ) -> Result<Option<Box<dyn AnyUnqueued>>, CallError> {
-        self.chosen.call(call, guard)
+        self.chosen.call(call, guard, by)
     }
 
-    fn cast(&self, cast: P::Cast) -> Result<(), CastError<P::Cast>> {
-        self.chosen.cast(cast)
+    fn cast(&self, cast: P::Cast, by: FoundBy) -> Result<(), CastError<P::Cast>> {
+        self.chosen.cast(cast, by)
     }
 
     fn try_cast(&self, cast: P::Cast, cx: Option<&Context<'_>>) -> Result<(), CastError<P::Cast>> {
         self.chosen.try_cast(cast, cx)
     }
 
-    fn hold_cast(self: Arc<Self>, cast: P::Cast) -> Result<(), CastError<P::Cast>> {
-        Arc::clone(&self.chosen).hold_cast(cast)
+    fn hold_cast(self: Arc<Self>, cast: P::Cast, by: FoundBy) -> Result<(), CastError<P::Cast>> {
+        Arc::clone(&self.chosen).hold_cast(cast, by)
     }
 
-    fn cast_wait(self: Arc<Self>, cast: P::Cast, timeout: Duration) -> WaitingCast<P::Cast> {
+    fn cast_wait(
+        self: Arc<Self>,
+        cast: P::Cast,
+        timeout: Duration,
+        by: FoundBy,
+    ) -> WaitingCast<P::Cast> {
         // A cast that is held for a commit, or reported to a search for mistakes, needs its receiver
         // now.
         if effects::are_held() || explorer::is_installed() {
-            return Arc::clone(&self.chosen).cast_wait(cast, timeout);
+            return Arc::clone(&self.chosen).cast_wait(cast, timeout, by);
         }
         match self.try_cast(cast, None) {
             Ok(()) => Box::pin(ready(Ok(()))),
@@ -166,7 +172,13 @@ fn find_named<P: Protocol + ?Sized>(
     node: &LocalNode,
     name: &str,
 ) -> Option<Arc<dyn ProtocolTarget<P>>> {
-    find(node, node.whereis(name)?)
+    let mut pid = node.whereis(name)?;
+    loop {
+        match find(node, pid) {
+            Some(worker) => return Some(worker),
+            None => pid = node.next_holder(name, pid)?,
+        }
+    }
 }
 
 /// Counts a cast that has found no room, and returns its error.
