@@ -1,4 +1,4 @@
-//! What the modules of `noex-durable`, and the crates around it, may know.
+//! What the modules of `noex-durable` and of entities, and the crates around them, may know.
 
 use crate::files::{Files, words};
 
@@ -39,17 +39,18 @@ fn a_store_knows_only_what_a_store_must_do() {
     assert!(imports > 0);
 }
 
+/// Returns the modules that a `lib.rs` or a `mod.rs` declares, in their order.
+fn modules(text: &str) -> Vec<&str> {
+    let lines = text.lines().filter(|line| !line.starts_with("//"));
+    lines
+        .filter_map(|line| line.split_once("mod ")?.1.strip_suffix(';'))
+        .collect()
+}
+
 #[test]
 fn each_module_of_noex_durable_imports_only_the_floors_below_it() {
     let files = Files::read();
-    let floors: Vec<&str> = files.0["noex-durable/src/lib.rs"]
-        .lines()
-        .filter_map(|line| {
-            line.trim_start_matches("pub ")
-                .strip_prefix("mod ")?
-                .strip_suffix(';')
-        })
-        .collect();
+    let floors = modules(&files.0["noex-durable/src/lib.rs"]);
     assert_eq!(floors[..3], ["backend", "blame", "leases"]);
     assert!(floors.ends_with(&["store", "tools"]));
 
@@ -77,6 +78,49 @@ fn each_module_of_noex_durable_imports_only_the_floors_below_it() {
                 imports += 1;
                 let imported = rest.split("::").next().unwrap();
                 assert!(floors[..=floor].contains(&imported), "{path}: {line}");
+            }
+        }
+    }
+    assert!(imports > 0);
+}
+
+const ENTITY: &str = "noex-placement/src/entity/";
+
+#[test]
+fn each_file_of_entities_imports_only_the_floors_and_the_files_below_it() {
+    let files = Files::read();
+    let floors = modules(&files.0[&format!("{ENTITY}mod.rs")]);
+    assert_eq!(floors[..3], ["address", "table", "moves"]);
+    assert_eq!(floors.last(), Some(&"api"));
+
+    let mut imports = 0;
+    for (path, text) in files.rust() {
+        let Some(inner) = path.strip_prefix(ENTITY).filter(|it| *it != "mod.rs") else {
+            continue;
+        };
+        let (folder, file) = inner.split_once('/').expect("each file is on a floor");
+        let floor = floors.iter().position(|floor| *floor == folder).unwrap();
+        let code = text.split("#[cfg(test)]").next().unwrap();
+        assert!(!code.contains("super::super"), "{path}");
+        for rest in code.split("crate::entity::").skip(1) {
+            imports += 1;
+            let imported = words(rest).next().unwrap();
+            assert!(floors[..floor].contains(&imported), "{path}: `{imported}`");
+        }
+
+        if folder == "api" || file == "mod.rs" {
+            continue;
+        }
+        let siblings = modules(&files.0[&format!("{ENTITY}{folder}/mod.rs")]);
+        let own = file.trim_end_matches(".rs");
+        let place = siblings.iter().position(|it| *it == own).unwrap();
+        for rest in code.split("super::").skip(1) {
+            let imported = match rest.strip_prefix('{') {
+                Some(list) => list.split('}').next().unwrap(),
+                None => words(rest).next().unwrap(),
+            };
+            for sibling in words(imported).filter(|word| !word.is_empty()) {
+                assert!(siblings[..place].contains(&sibling), "{path}: `{sibling}`");
             }
         }
     }

@@ -21,7 +21,7 @@
 //!
 //! | | lock | an example of what is locked under it |
 //! |---|---|---|
-//! | 1 | `Registry::driver` | `Entities::holder_changed` locks a slot, and afterwards its routes |
+//! | 1 | `Registry::driver` | `holder_changed` locks a slot, and afterwards its routes |
 //! | 2 | `Slots::asking` | `ask_and_open` opens slots |
 //! | 3 | `Shard::routes` | `Seats::accept` delivers to a slot, so that no message overtakes |
 //! | 4 | a `Slot` | `Entities::tell` queues a control message |
@@ -32,7 +32,7 @@
 //!
 //! - Code that has a slot must not touch a route. It leaves `Courier::adopt` to `Later`, or asks
 //!   the worker for a visit. `Courier::is_clear` and `Common::holder` take no lock.
-//! - No thread waits for a second slot. `Entities::find_idle` skips those that are locked.
+//! - No thread waits for a second slot. `find_idle` skips those that are locked.
 //! - Code that has a route or a slot may read the names and groups that the registry has published,
 //!   but must not change them. Nor may it create a table, which locks the registry.
 //! - No code of the user runs under a lock, because it could send a message. This includes

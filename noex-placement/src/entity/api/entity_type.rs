@@ -1,0 +1,105 @@
+//! `Entity`: a server type with one server for each key.
+
+use std::hash::Hash;
+use std::time::Duration;
+
+use noex_core::Wire;
+use noex_durable::JobFunction;
+use noex_gen_server::durable::is_durable;
+use noex_gen_server::{Context, GenServer};
+
+use super::erasure::kind_of;
+use super::{EntityRef, Host};
+use crate::entity::address::AsKey;
+use crate::entity::table::Table;
+
+/// A server type with one server for each key. `#[noex::server(entity)]` implements it.
+///
+/// The first message for a key starts its server, on one of the nodes that [host](Self::host) the
+/// type. If the server ends, the next message starts it again, even one that was already queued.
+/// During a network partition, each side can have a server for the same key.
+///
+/// If the state is [movable](GenServer::STATE_CODEC), it can move to another node when a node joins
+/// or stops gracefully. If a node crashes, the states of its entities are lost, and each entity
+/// starts again on its next use. A durable state survives both moves and crashes.
+///
+/// # Examples
+/// ```
+/// use noex::prelude::*;
+///
+/// struct Room(Vec<String>);
+///
+/// #[noex::server(entity)]
+/// impl Room {
+///     fn init(_name: String) -> Self {
+///         Self(Vec::new())
+///     }
+///
+///     #[call]
+///     fn enter(&mut self, guest: String) -> usize {
+///         self.0.push(guest);
+///         self.0.len()
+///     }
+/// }
+///
+/// # #[tokio::main(flavor = "current_thread")]
+/// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+/// let _node = Node::start_local().await;
+/// Room::host(()).await?;
+/// assert_eq!(Room::of("lobby").enter("Ann".into()).await?, 1);
+/// assert_eq!(Room::of("lobby").enter("Bob".into()).await?, 2);
+/// assert_eq!(Room::of("garden").enter("Eve".into()).await?, 1);
+/// # Ok(())
+/// # }
+/// ```
+pub trait Entity: GenServer {
+    /// Identifies an entity. Keys are compared in their encoded form, which is limited to 1,024
+    /// bytes. Messages for a key that would not reach `init` equal fail with
+    /// [`CallError::Codec`](noex_core::CallError::Codec).
+    type Key: Wire + Eq + Hash;
+
+    /// A value that all entities of this type on one node share, such as a database connection
+    /// pool.
+    type Shared: Clone + Send + Sync + 'static;
+
+    /// An entity that has handled no message for this long is stopped, and its state is dropped. If
+    /// this is `Some`, an entity can change its own time-out with [`Context::set_idle_timeout`].
+    ///
+    /// The default is ten minutes for durable entities, because their state stays in the store, and
+    /// `None` for all other entities.
+    const IDLE_TIMEOUT: Option<Duration> = if is_durable::<Self>() {
+        Some(Duration::from_mins(10))
+    } else {
+        None
+    };
+
+    /// The functions with `#[job]`.
+    #[doc(hidden)]
+    const JOB_FUNCTIONS: &'static [JobFunction] = &[];
+
+    /// Returns the arguments of [`init`](GenServer::init).
+    fn init_args(key: Self::Key, shared: Self::Shared) -> Self::Args;
+
+    /// Lets the current node run entities of this type. The returned `Host` must be awaited.
+    fn host(shared: Self::Shared) -> Host<Self> {
+        Host::new(shared)
+    }
+
+    /// Returns the address of the entity with this key. The address can be used on any node of the
+    /// cluster.
+    #[must_use]
+    fn of(key: impl AsKey<Self::Key>) -> EntityRef<Self> {
+        EntityRef::new(&key)
+    }
+
+    /// Returns the value that was passed to [`host`](Self::host) on this node. A movable entity
+    /// should call this function instead of keeping the value in its state.
+    ///
+    /// # Panics
+    /// Panics if the node does not host this type.
+    #[must_use]
+    fn shared(cx: &Context<Self>) -> Self::Shared {
+        let shared = Table::shared_on(kind_of::<Self>(), cx.node());
+        shared.expect("this node hosts the entity type").value()
+    }
+}

@@ -1,0 +1,228 @@
+//! `Host`: the settings with which a node runs entities.
+
+use std::fmt;
+use std::pin::Pin;
+
+use noex_core::{ExitReason, LocalNode, Pid};
+use noex_durable::{JobFunction, Store};
+use noex_gen_server::durable::{BoxFuture, format_of, has_casts, has_history, has_view};
+use noex_gen_server::{ServerRef, Start, StartError};
+
+use super::Entity;
+use super::erasure::kind_of;
+use super::renamed::warn_if_renamed;
+use crate::entity::address::host_name;
+use crate::entity::due_work::start_scans;
+use crate::entity::jobs::start_queues;
+use crate::entity::moves::{Durable, Slots};
+use crate::entity::table::{Kind, Shared, Table, TableRef};
+use crate::host::{DistributedSupervisor, start_host};
+use crate::plan::Settings;
+
+/// How many slots a stopping node hands over at a time.
+const BATCH_SIZE: usize = 32;
+
+/// Lets the current node run entities of type `E`. Created by [`Entity::host`].
+///
+/// Awaiting a `Host` starts a [`DistributedSupervisor`], which divides the keys between this node
+/// and the other nodes that host the type. If the supervisor ends, the entities on this node end
+/// too.
+///
+/// # Examples
+/// The argument of `host` is passed to the `init` of each entity, after the key:
+/// ```
+/// use noex::prelude::*;
+///
+/// struct Room(String);
+///
+/// #[noex::server(entity)]
+/// impl Room {
+///     fn init(name: String, greeting: String) -> Self {
+///         Self(format!("{greeting} to the {name}"))
+///     }
+///
+///     #[call]
+///     fn greet(&self) -> String {
+///         self.0.clone()
+///     }
+/// }
+///
+/// # #[tokio::main(flavor = "current_thread")]
+/// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+/// let _node = Node::start_local().await;
+/// Room::host("Welcome".into()).limit(10_000).await?;
+/// assert_eq!(Room::of("lobby").greet().await?, "Welcome to the lobby");
+/// # Ok(())
+/// # }
+/// ```
+///
+/// # Errors
+/// [`StartError::AlreadyStarted`] if the node already hosts the type. [`StartError::Init`] if the
+/// node uses another entity type with the same
+/// [protocol name](noex_gen_server::GenServer::protocol), or if the type is durable and the node
+/// has no store, or one without the tables for its log or view.
+#[must_use = "nothing is started unless this is awaited"]
+pub struct Host<E: Entity> {
+    shared: E::Shared,
+    limit: usize,
+    min_hosts: usize,
+}
+
+impl<E: Entity> Host<E> {
+    pub(crate) const fn new(shared: E::Shared) -> Self {
+        Self {
+            shared,
+            limit: usize::MAX,
+            min_hosts: 1,
+        }
+    }
+
+    /// Limits the number of entities of this type on this node. At the limit, calls that would
+    /// start a new entity fail with
+    /// [`CallError::TooManyEntities`](noex_core::CallError::TooManyEntities). Up to 8 MiB of casts
+    /// that were accepted wait for room, and further ones are dropped. Durable entities make room
+    /// instead: an idle one is stopped. Entities that move here or restart are always accepted.
+    pub const fn limit(mut self, entities: usize) -> Self {
+        self.limit = entities;
+        self
+    }
+
+    /// Delays the start of the first entity in a new cluster until `hosts` nodes host the type, but
+    /// by at most 30 s. Without this delay, entities that are not movable may all start on the
+    /// first node and stay there.
+    pub const fn min_hosts(mut self, hosts: usize) -> Self {
+        self.min_hosts = hosts;
+        self
+    }
+
+    /// Returns a `Start` for the distributed supervisor of this host, to be used with
+    /// [`ChildSpec::supervisor`](noex_supervisor::ChildSpec::supervisor).
+    pub fn start(self) -> Start<DistributedSupervisor> {
+        self.erase().start()
+    }
+
+    fn erase(self) -> AnyHost {
+        AnyHost {
+            kind: kind_of::<E>(),
+            format: const { format_of::<E>() },
+            has_casts: has_casts::<E>(),
+            has_view: const { has_view::<E>() },
+            has_history: const { has_history::<E>() },
+            job_functions: E::JOB_FUNCTIONS,
+            start_queues: if const { E::JOB_FUNCTIONS.is_empty() } {
+                None
+            } else {
+                Some(start_queues)
+            },
+            limit: self.limit,
+            min_hosts: self.min_hosts,
+            shared: Shared::new(self.shared),
+        }
+    }
+}
+
+impl<E: Entity> IntoFuture for Host<E> {
+    type Output = Result<ServerRef<DistributedSupervisor>, StartError>;
+    type IntoFuture = Pin<Box<dyn Future<Output = Self::Output> + Send>>;
+
+    fn into_future(self) -> Self::IntoFuture {
+        self.erase().started()
+    }
+}
+
+impl<E: Entity> fmt::Debug for Host<E> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "Host({})", E::protocol())
+    }
+}
+
+/// A [`Host`], independent of the type of its entities.
+struct AnyHost {
+    kind: &'static Kind,
+    /// The format number of the state, if the type is durable.
+    format: Option<u32>,
+    has_casts: bool,
+    has_view: bool,
+    has_history: bool,
+    job_functions: &'static [JobFunction],
+    /// `None` for a type without jobs, so that a program without jobs does not link their code.
+    start_queues: Option<StartQueues>,
+    limit: usize,
+    min_hosts: usize,
+    shared: Shared,
+}
+
+type StartQueues = fn(&LocalNode, Pid, &'static str, &'static [JobFunction]);
+
+impl AnyHost {
+    fn start(self) -> Start<DistributedSupervisor> {
+        let settings = Settings {
+            notice: None,
+            share_min: 0,
+            min_hosts: self.min_hosts,
+            rebalances: true,
+            batch_size: BATCH_SIZE,
+        };
+        let name = host_name((self.kind.protocol)()).into();
+        start_host(name, settings, move |node, host| {
+            Ok(Box::new(self.start_slots(node, host)?))
+        })
+    }
+
+    /// Awaits `start` through this crate's code, so that no program compiles the supervisor again.
+    #[inline(never)]
+    fn started(self) -> BoxFuture<'static, Result<ServerRef<DistributedSupervisor>, StartError>> {
+        Box::pin(async {
+            // Check first whether another entity type has the same protocol name. `start` would
+            // report that as `AlreadyStarted`, which hides the cause.
+            let node = LocalNode::current().ok_or(StartError::NoNode)?;
+            table(self.kind, &node).map_err(StartError::Init)?;
+            self.start().await
+        })
+    }
+
+    /// Makes `node` run entities for the supervisor `host`.
+    fn start_slots(self, node: &LocalNode, host: Pid) -> Result<Slots, ExitReason> {
+        let protocol = (self.kind.protocol)();
+        let store = match self.format {
+            Some(_) => Some(Store::of(node).map_err(ExitReason::error)?),
+            None => None,
+        };
+
+        table(self.kind, node)?.seats.set_shared(self.shared);
+        if protocol == (self.kind.type_name)() {
+            warn_if_renamed(node, protocol);
+        }
+
+        let table = TableRef::of(self.kind, node);
+        let mut slots = Slots::new(table.clone(), host, self.limit);
+        if let Some(store) = store
+            && let Some(format) = self.format
+        {
+            if self.has_view {
+                store.leases().warn_of_encoding(node, protocol);
+            }
+            slots.durable = Some(Durable {
+                scans: start_scans(&table, &store, self.has_casts, self.limit),
+                store,
+                format,
+                has_history: self.has_history || !self.job_functions.is_empty(),
+            });
+        }
+
+        if let Some(start_queues) = self.start_queues {
+            start_queues(node, host, protocol, self.job_functions);
+        }
+        Ok(slots)
+    }
+}
+
+fn table<'a>(kind: &'static Kind, node: &'a LocalNode) -> Result<&'a Table, ExitReason> {
+    Table::of(kind, node).map_err(|_other_type| {
+        let server = (kind.type_name)();
+        let protocol = (kind.protocol)();
+        ExitReason::error(format_args!(
+            "`{server}` and another entity type both have the protocol name `{protocol}`"
+        ))
+    })
+}

@@ -1,0 +1,105 @@
+//! Pure: what happens to the mailbox of an entity when its process ends.
+
+use std::time::{Duration, Instant};
+
+use noex_gen_server::ending::Cause;
+
+use crate::start_limits::{FAILED_STARTS_MAX, doubled, init_timeout};
+
+/// The delay after a failed start. It doubles with each further one.
+const RESTART_DELAY_MIN: Duration = Duration::from_millis(100);
+const RESTART_DELAY_MAX: Duration = Duration::from_secs(30);
+
+/// The casts of a key are only dropped when its starts have failed for this long. Each call tries a
+/// start too, so [`FAILED_STARTS_MAX`] alone could be reached at once.
+const FAILING_TIME_MAX: Duration = Duration::from_secs(50);
+
+/// The starts of a key, since it has last handled a message.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct Failures {
+    count: u32,
+    since: Option<Instant>,
+    slow_inits: u32,
+}
+
+/// What happens to the messages that an entity leaves behind.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Mailbox {
+    /// They go to the next process.
+    Passed,
+    /// The same, but not before this time.
+    Delayed(Instant),
+    /// The calls fail, and the casts wait until this time.
+    CastsWait(Instant),
+    Dropped,
+}
+
+impl Failures {
+    /// Records the end of a process, which `has_progressed` if it has taken a message.
+    pub(crate) fn ended(&mut self, cause: Cause, has_progressed: bool, now: Instant) -> Mailbox {
+        match cause {
+            _ if has_progressed => *self = Self::default(),
+            Cause::Asked => {}
+            Cause::SlowInit => self.slow_inits += 1,
+            // While the runtime shuts down, each new process is killed at once.
+            Cause::Killed => return Mailbox::Delayed(now + RESTART_DELAY_MIN),
+            Cause::Itself => {
+                let delay = doubled(RESTART_DELAY_MIN, self.count).min(RESTART_DELAY_MAX);
+                let since = *self.since.get_or_insert(now);
+                self.count = self.count.saturating_add(1);
+                if self.count >= FAILED_STARTS_MAX && now >= since + FAILING_TIME_MAX {
+                    return Mailbox::Dropped;
+                }
+                return Mailbox::CastsWait(now + delay);
+            }
+        }
+        Mailbox::Passed
+    }
+
+    pub(crate) const fn init_timeout(self) -> Duration {
+        init_timeout(self.slow_inits)
+    }
+
+    pub(crate) const fn is_none(self) -> bool {
+        self.count == 0 && self.slow_inits == 0
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::clock::now;
+
+    #[test]
+    fn casts_are_dropped_after_the_tenth_failed_start_in_a_row() {
+        let mut failures = Failures::default();
+        let mut now = now();
+        let mut starts = 1;
+        while let Mailbox::CastsWait(at) = failures.ended(Cause::Itself, false, now) {
+            now = at;
+            starts += 1;
+        }
+        assert_eq!(starts, 10);
+        assert_eq!(failures.ended(Cause::Itself, true, now), Mailbox::Passed);
+        assert!(failures.is_none());
+    }
+
+    #[test]
+    fn many_calls_that_fail_to_start_a_key_do_not_drop_its_casts() {
+        let mut failures = Failures::default();
+        let now = now();
+        assert!((0..1_000).all(|_| failures.ended(Cause::Itself, false, now) != Mailbox::Dropped));
+    }
+
+    #[test]
+    fn the_time_limit_of_init_doubles() {
+        let mut failures = Failures::default();
+        for seconds in [30, 60, 120] {
+            assert_eq!(failures.init_timeout().as_secs(), seconds);
+            assert_eq!(
+                failures.ended(Cause::SlowInit, false, now()),
+                Mailbox::Passed
+            );
+        }
+    }
+}

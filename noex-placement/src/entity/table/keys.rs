@@ -1,0 +1,47 @@
+//! `Keys`: what this node knows of the keys of one entity type, slot by slot.
+
+use parking_lot::{Mutex, RwLock};
+
+use super::common::Common;
+use super::kind::Kind;
+use super::shared::Shared;
+use super::slot::Slot;
+use crate::courier::SLOTS;
+
+pub(crate) struct Keys {
+    pub(crate) kind: &'static Kind,
+    pub(crate) common: Common,
+    slots: Vec<Mutex<Slot>>,
+    /// `None` if this node does not host the entity type.
+    shared: RwLock<Option<Shared>>,
+}
+
+impl Keys {
+    pub(crate) fn new(kind: &'static Kind) -> Self {
+        Self {
+            kind,
+            common: Common::new((kind.protocol)(), kind.state_kind),
+            slots: (0..SLOTS).map(Slot::new).map(Mutex::new).collect(),
+            shared: RwLock::new(None),
+        }
+    }
+
+    #[inline]
+    pub(crate) fn slot(&self, slot: u16) -> &Mutex<Slot> {
+        &self.slots[usize::from(slot)]
+    }
+
+    pub(crate) fn shared(&self) -> Option<Shared> {
+        self.shared.read().clone()
+    }
+
+    pub(crate) fn set_shared(&self, shared: Shared) {
+        // The old value is dropped after the lock is released.
+        let _old = self.shared.write().replace(shared);
+    }
+
+    pub(crate) fn drop_shared(&self) {
+        // The value is dropped after the lock is released.
+        let _old = self.shared.write().take();
+    }
+}

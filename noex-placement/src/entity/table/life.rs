@@ -1,0 +1,168 @@
+//! What the process of an entity asks its table: whether to give up its start, and where its mailbox
+//! goes when it ends.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use noex_core::id::EncodedKey;
+use noex_core::{CallError, EventKind, ExitReason, LocalNode, report};
+use noex_durable::Blame;
+use noex_gen_server::ending::{Cause, Ending, Phase};
+use noex_gen_server::mail::Mail;
+use noex_gen_server::moving::State;
+
+use super::departure::Urgency;
+use super::entities::Entities;
+use super::failures::Mailbox;
+use super::kind::Kind;
+use super::lookup::Table;
+use super::new_entity::Entry;
+use super::processes::Keyed;
+use super::slot::{Slot, Step, WaitingKey};
+use super::starting;
+use crate::clock::now;
+use crate::courier::{Held, Queue};
+use crate::log_target::entity::LIFE as LOG;
+
+/// Removes a process from its table, and passes on what it leaves behind.
+pub(crate) fn ended(kind: &'static Kind, entry: Entry, ending: &mut Ending<'_>) {
+    let node = ending.node();
+    let table = Table::of(kind, node).expect("the table that created this guard still exists");
+    let entities = table.entities(node);
+    let has_progressed = ending.has_progressed();
+    let cause = match ending.reason {
+        Some(reason) if Blame::of(reason) == Blame::Eviction => Cause::Killed,
+        Some(_) | None => ending.cause,
+    };
+
+    let mut slot = table.seats.slot(entry.slot).lock();
+    let (process, was_current) = slot.processes.remove(entry.number);
+    let key = Keyed::key(&process);
+    let mut dropped = Vec::new();
+    if was_current && !table.erased().is_abandoned() {
+        let count = ending.take();
+        let mailbox = note_end(&mut slot, key, cause, has_progressed);
+        let restarts = if mailbox != Mailbox::Passed {
+            false
+        } else if slot.is_open() {
+            count > 0 || ending.state.is_some()
+        } else {
+            // A resident works off its mailbox here, as it would have done without this end.
+            let is_urgent = slot.departure.urgency >= Urgency::Now;
+            cause == Cause::Itself && !is_urgent && ending.has_work_before_stop()
+        };
+
+        if restarts && starting::start(entities, &mut slot, key, &mut ending.state).is_some() {
+            let next = slot.processes.find(key).expect("it was just started");
+            ending.pass_to(&**next);
+        } else {
+            let mail = match mailbox {
+                Mailbox::Passed | Mailbox::Delayed(_) => ending.mail(),
+                Mailbox::CastsWait(_) | Mailbox::Dropped => ending.casts(),
+            };
+            dropped = keep_waiting(entities, &mut slot, key, mailbox, mail, ending.state.take());
+        }
+    }
+
+    entities.common.running.fetch_sub(1, Ordering::SeqCst);
+    Entities::unlock(slot);
+    report_end(entities, key, ending.cause, ending.reason, dropped);
+}
+
+fn note_end(slot: &mut Slot, key: &EncodedKey, cause: Cause, has_progressed: bool) -> Mailbox {
+    let mut failures = slot.failures.remove(key).unwrap_or_default();
+    let mailbox = failures.ended(cause, has_progressed, now());
+    if !failures.is_none() && mailbox != Mailbox::Dropped {
+        slot.failures.insert(key.clone(), failures);
+    }
+    mailbox
+}
+
+/// Keeps what a process has left behind. Returns the messages that are dropped instead.
+fn keep_waiting(
+    entities: Entities<'_>,
+    slot: &mut Slot,
+    key: &EncodedKey,
+    mailbox: Mailbox,
+    mail: Vec<Mail>,
+    state: Option<State>,
+) -> Vec<Held> {
+    if slot.is_open() && mail.is_empty() && state.is_none() {
+        slot.failures.remove(key);
+        return Vec::new();
+    }
+
+    let to = entities.courier.id(slot.number, key.clone());
+    let mail = mail
+        .into_iter()
+        .map(|mail| Held::new(Arc::clone(&to), mail));
+    let mut queue = Queue::default();
+    let mut dropped = Vec::new();
+    if mailbox == Mailbox::Dropped {
+        dropped.extend(mail);
+    } else {
+        queue.prepend(mail);
+    }
+
+    let at = match mailbox {
+        Mailbox::Delayed(at) | Mailbox::CastsWait(at) if slot.is_open() => at,
+        Mailbox::Passed | Mailbox::Delayed(_) | Mailbox::CastsWait(_) | Mailbox::Dropped => now(),
+    };
+    // A resident is kept even without messages, because its holder has to forget it.
+    slot.waiting
+        .insert(key.clone(), WaitingKey::new(Step::Ready(at), state, queue));
+    entities.visit_soon(slot.number);
+    dropped
+}
+
+/// Logs the end of a process if it has failed, and fails the `dropped` messages.
+fn report_end(
+    entities: Entities<'_>,
+    key: &EncodedKey,
+    cause: Cause,
+    exit: Option<&ExitReason>,
+    dropped: Vec<Held>,
+) {
+    let failure = match exit {
+        Some(ExitReason::NameConflict(_)) => None,
+        Some(reason) if reason.is_orderly() => None,
+        Some(reason) => Some(reason.to_string()),
+        None if cause == Cause::Killed => None,
+        None => Some("panicked".to_owned()),
+    };
+    if let Some(reason) = failure {
+        let entity = entities.common.name;
+        let dropped = dropped.iter().filter(|held| held.mail.is_cast()).count();
+        let state = if entities.common.is_durable() {
+            "unstored changes"
+        } else {
+            "state"
+        };
+        report!(
+            target: LOG, warn, entities.node, EventKind::EntityFailed,
+            entity, ?key, reason, dropped,
+            "entity failed: dropping its {state}; its other messages wait for its next start"
+        );
+    }
+
+    let error = CallError::Exited(exit.cloned().unwrap_or(ExitReason::Killed));
+    for held in dropped {
+        entities.courier.fail(entities.node, held, &error);
+    }
+}
+
+/// Returns `true` if an entity must give up its start, which is in this `phase`.
+pub(crate) fn interrupts(kind: &'static Kind, entry: Entry, phase: Phase) -> bool {
+    let node = LocalNode::current().expect("a guard is only used inside a process");
+    let table = Table::of(kind, &node).expect("the table that created this guard still exists");
+    let slot = table.seats.slot(entry.slot).lock();
+    if slot.is_open() {
+        return false;
+    }
+    let urgency = slot.departure.urgency;
+    match phase {
+        // The next holder may already have the claim in the store, and keep it.
+        Phase::Load => slot.phase().is_claimed_elsewhere() || urgency >= Urgency::Now,
+        Phase::Init => urgency == Urgency::EvenInInit,
+    }
+}

@@ -1,0 +1,214 @@
+//! Pure: `Processes`, the processes of one slot on this node, by their keys.
+
+use std::hash::BuildHasher;
+use std::num::NonZeroU8;
+use std::sync::Arc;
+
+use foldhash::fast::RandomState;
+use hashbrown::HashTable;
+use noex_core::Pid;
+use noex_core::id::EncodedKey;
+use noex_gen_server::entity::ServerProcess;
+use slab::Slab;
+
+pub(crate) type EntityProcess = Arc<dyn ServerProcess>;
+
+/// A handle of a process that knows its key.
+pub(crate) trait Keyed {
+    fn key(&self) -> &EncodedKey;
+}
+
+impl Keyed for EntityProcess {
+    fn key(&self) -> &EncodedKey {
+        ServerProcess::key(&**self).expect("an entity has a key")
+    }
+}
+
+/// The processes of one slot. `P` is the type of a process handle.
+pub(crate) struct Processes<P = EntityProcess> {
+    /// The processes that have not ended. The index in the slab is the *number* of a process.
+    entries: Slab<Entry<P>>,
+    /// The number of the process that receives the new messages of each key. It stores only the
+    /// numbers, not the keys. This saves memory, because up to half of its buckets are empty.
+    current: HashTable<u32>,
+    hasher: RandomState,
+}
+
+impl<P: Keyed> Processes<P> {
+    pub(crate) fn new() -> Self {
+        Self {
+            entries: Slab::new(),
+            current: HashTable::new(),
+            hasher: RandomState::default(),
+        }
+    }
+
+    /// Adds a process whose key has no current process. Returns the number of the new process.
+    pub(crate) fn insert(&mut self, process: P) -> u32 {
+        let short_key = ShortKey::of(&process.key().0);
+        let number = self.entries.insert(Entry { short_key, process });
+        let number = u32::try_from(number).expect("memory limits the number of processes");
+        let hash_of = |number: &u32| self.hasher.hash_one(self.entries[*number as usize].key());
+        self.current
+            .insert_unique(hash_of(&number), number, hash_of);
+        number
+    }
+
+    /// Forgets a process that has ended. Returns it, and whether it was the current process.
+    pub(crate) fn remove(&mut self, number: u32) -> (P, bool) {
+        let was_current = self.retire(number);
+        let entry = self.entries.remove(number as usize);
+        if self.entries.is_empty() {
+            // An empty slot keeps no memory.
+            self.entries = Slab::new();
+            self.current = HashTable::new();
+        }
+        (entry.process, was_current)
+    }
+
+    /// Returns the current process for a key.
+    #[inline]
+    pub(crate) fn find(&self, key: &EncodedKey) -> Option<&P> {
+        let number = self.number_of(&key.0)?;
+        Some(&self.entries[number as usize].process)
+    }
+
+    /// Returns the number of processes that have not ended.
+    pub(crate) fn count(&self) -> usize {
+        self.entries.len()
+    }
+
+    /// Returns all processes that have not ended, each with whether it is the current one. Their
+    /// order does not depend on the hasher, so that tests with the same seed are reproducible.
+    fn all(&self) -> impl Iterator<Item = (&P, bool)> {
+        let are_all_current = self.current.len() == self.entries.len();
+        self.entries.iter().map(move |(number, entry)| {
+            let is_current = || {
+                self.number_of(entry.key())
+                    .is_some_and(|current| current as usize == number)
+            };
+            (&entry.process, are_all_current || is_current())
+        })
+    }
+
+    /// Stops routing new messages to a process. Returns `false` if it was not the current one.
+    fn retire(&mut self, number: u32) -> bool {
+        let hash = self.hasher.hash_one(self.entries[number as usize].key());
+        let Ok(entry) = self.current.find_entry(hash, |current| *current == number) else {
+            return false;
+        };
+        entry.remove();
+        true
+    }
+
+    #[inline]
+    fn number_of(&self, key: &[u8]) -> Option<u32> {
+        let is_key = |number: &u32| self.entries[*number as usize].key() == key;
+        self.current
+            .find(self.hasher.hash_one(key), is_key)
+            .copied()
+    }
+}
+
+impl Processes {
+    /// Stops routing messages to the current process of a key. Its mailbox ends with it.
+    pub(crate) fn evict(&mut self, key: &EncodedKey) -> Option<Pid> {
+        let number = self.number_of(&key.0)?;
+        self.retire(number);
+        let process = &self.entries[number as usize].process;
+        process.seal();
+        Some(process.pid())
+    }
+
+    /// Returns the pid of the current process of a key.
+    pub(crate) fn pid(&self, key: &EncodedKey) -> Option<Pid> {
+        Some(self.find(key)?.pid())
+    }
+
+    /// Calls `visit` with each process that has not ended, and whether it is the current one.
+    pub(crate) fn for_each(&self, visit: &mut dyn FnMut(&EncodedKey, Pid, bool)) {
+        for (process, is_current) in self.all() {
+            visit(Keyed::key(process), process.pid(), is_current);
+        }
+    }
+
+    /// Returns a process that waits for a message.
+    pub(crate) fn idle(&self) -> Option<Pid> {
+        let (process, _) = self.all().find(|(process, _)| process.is_idle())?;
+        Some(process.pid())
+    }
+}
+
+struct Entry<P> {
+    short_key: Option<ShortKey>,
+    process: P,
+}
+
+// Each idle entity has one.
+const _: () = assert!(size_of::<Entry<EntityProcess>>() <= 32);
+
+impl<P: Keyed> Entry<P> {
+    #[inline]
+    fn key(&self) -> &[u8] {
+        match &self.short_key {
+            Some(key) => &key.bytes[..usize::from(key.len.get())],
+            None => &self.process.key().0,
+        }
+    }
+}
+
+/// A copy of a short key, which a lookup compares without following a pointer.
+struct ShortKey {
+    len: NonZeroU8,
+    bytes: [u8; 15],
+}
+
+impl ShortKey {
+    /// Returns `None` if the key does not fit.
+    fn of(key: &[u8]) -> Option<Self> {
+        let mut bytes = [0; 15];
+        bytes.get_mut(..key.len())?.copy_from_slice(key);
+        let len = NonZeroU8::new(u8::try_from(key.len()).ok()?)?;
+        Some(Self { len, bytes })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    impl Keyed for (EncodedKey, &str) {
+        fn key(&self) -> &EncodedKey {
+            &self.0
+        }
+    }
+
+    #[test]
+    fn the_end_of_a_retired_process_does_not_affect_the_next_one() {
+        let mut slot = Processes::new();
+        let key = EncodedKey::from(&b"key"[..]);
+        let old = slot.insert((key.clone(), "old"));
+        assert!(slot.retire(old));
+        assert_eq!(slot.find(&key), None);
+        slot.insert((key.clone(), "new"));
+        assert!(
+            slot.all()
+                .map(|(_, is_current)| is_current)
+                .eq([false, true])
+        );
+        assert_eq!(slot.remove(old), ((key.clone(), "old"), false));
+        assert_eq!(slot.find(&key), Some(&(key.clone(), "new")));
+    }
+
+    #[test]
+    fn keys_of_each_length_find_their_own_process() {
+        let keys = Vec::from_iter((0..300).map(|len| EncodedKey::from(&*vec![0; len])));
+        let mut slot = Processes::new();
+        let numbers = Vec::from_iter(keys.iter().map(|key| slot.insert((key.clone(), ""))));
+        for (key, number) in keys.iter().zip(numbers) {
+            assert_eq!(slot.find(key).map(Keyed::key), Some(key));
+            assert_eq!(slot.remove(number), ((key.clone(), ""), true));
+            assert_eq!(slot.find(key), None);
+        }
+    }
+}
