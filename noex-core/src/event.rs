@@ -204,6 +204,8 @@ kinds! {
     JobBlocks = "job_blocks",
     /// An owner has cancelled a job that has begun and is not `abortable`, so the job goes on.
     JobNotCancelled = "job_not_cancelled",
+    /// An active durable entity has failed too often in a row, and only a message starts it again.
+    EntityNotRestarted = "entity_not_restarted",
 }
 
 /// Something that has happened on a node.

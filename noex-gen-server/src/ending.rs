@@ -66,6 +66,23 @@ pub enum Cause {
     Killed,
 }
 
+/// Whether a durable server does more than wait for messages. If several apply, the last one counts.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[expect(
+    clippy::exhaustive_enums,
+    reason = "noex-placement handles each variant"
+)]
+pub enum Activity {
+    /// It only waits for messages, or has stopped normally.
+    Idle,
+    /// Its tasks have ended, but it may not have handled their results yet.
+    HadTasks,
+    /// It has not loaded its state, or not finished the continuations of its start.
+    Starting,
+    /// It has a plain timer, a task or a stream, or handles the message of a timer.
+    Active,
+}
+
 /// A server that ends.
 pub struct Ending<'a> {
     /// Why the server ends.
@@ -108,6 +125,20 @@ impl<'a> Ending<'a> {
     #[must_use]
     pub fn has_progressed(&self) -> bool {
         self.server.has_progressed()
+    }
+
+    /// Returns what a durable server was doing when it began to end.
+    #[must_use]
+    pub fn activity(&self) -> Activity {
+        self.server.activity()
+    }
+
+    /// Returns `true` if [`take`](Self::take) has found the `Down` of a monitor.
+    #[must_use]
+    pub fn has_down(&self) -> bool {
+        let is_down =
+            |item: &Item| matches!(item, Incoming::Info(info) if matches!(**info, Info::Down(_)));
+        self.items.iter().any(is_down)
     }
 
     /// Seals the mailbox, so that it refuses new messages, and takes all items out of it. Returns
@@ -202,6 +233,7 @@ impl fmt::Debug for Ending<'_> {
 pub(crate) trait AnyServer {
     fn is_durable(&self) -> bool;
     fn has_progressed(&self) -> bool;
+    fn activity(&self) -> Activity;
     fn take_seat(&self) -> Option<Seat>;
     /// Seals the mailbox, and moves all of its items to `items`.
     fn take_all(&mut self, items: &mut Vec<Item>);
@@ -220,6 +252,10 @@ impl<S: GenServer> AnyServer for Stateless<'_, S> {
 
     fn has_progressed(&self) -> bool {
         self.cx.process().mailbox().handled() > 0
+    }
+
+    fn activity(&self) -> Activity {
+        self.cx.lazy_work().last_activity()
     }
 
     fn take_seat(&self) -> Option<Seat> {

@@ -10,14 +10,14 @@ use std::time::Duration;
 use noex_core::mailbox::Info;
 use noex_core::process::Contained;
 use noex_core::trace::Step;
-use noex_core::{LocalNode, Pid, TimerRef, TraceContext};
+use noex_core::{ExitReason, LocalNode, Pid, TimerRef, TraceContext};
 use once_cell::race::OnceBox;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use crate::GenServer;
 use crate::durable::Keeper;
-use crate::ending::Seat;
+use crate::ending::{Activity, Seat};
 use crate::task::{OwnTasks, StreamItem};
 use crate::traced::Traced;
 
@@ -47,6 +47,10 @@ struct State {
     seat: Option<Seat>,
     /// The item of a stream that is being handled.
     streamed: Option<Box<StreamItem>>,
+    /// What the running handler adds to the [`Activity`]. Only valid for a durable server.
+    handler: Activity,
+    /// The activity of a durable server when it began to end.
+    last_activity: Option<Activity>,
 }
 
 /// The message that a timer delivers to its server.
@@ -102,6 +106,13 @@ impl LazyWork {
         self.get().is_some_and(PendingWork::is_asked_to_stop)
     }
 
+    /// Returns the activity of a durable server that ends. It is only recorded once the server has
+    /// a keeper.
+    pub(crate) fn last_activity(&self) -> Activity {
+        let recorded = self.get().and_then(|work| work.state.lock().last_activity);
+        recorded.unwrap_or(Activity::Starting)
+    }
+
     pub(crate) fn next_continuation(&self) -> Option<Continuation> {
         self.get()
             .filter(|work| work.is_pending())?
@@ -155,6 +166,8 @@ impl Default for PendingWork {
             is_asked_to_stop: false,
             seat: None,
             streamed: None,
+            handler: Activity::Starting,
+            last_activity: None,
         };
         Self {
             pending: AtomicBool::new(false),
@@ -244,6 +257,35 @@ impl PendingWork {
         self.state.lock().is_asked_to_stop
     }
 
+    /// Makes sure that [`before_receive`](Self::before_receive) runs before the next message.
+    pub(crate) fn set_pending(&self) {
+        self.pending.store(true, Ordering::Relaxed);
+    }
+
+    /// Records the activity of a durable server that leaves its loop, because `terminate` may cancel
+    /// its timers and tasks, or fail.
+    pub(crate) fn note_stop(&self, node: &LocalNode, reason: &ExitReason) {
+        if *reason == ExitReason::Normal {
+            self.state.lock().last_activity = Some(Activity::Idle);
+        } else {
+            self.note_activity(node);
+        }
+    }
+
+    /// Records the activity of a durable server before its tasks are ended, unless that is done.
+    pub(crate) fn note_activity(&self, node: &LocalNode) {
+        let mut state = self.state.lock();
+        if state.last_activity.is_some() {
+            return;
+        }
+        let activity = if state.timers.is_empty() {
+            state.handler.max(self.tasks.activity(node))
+        } else {
+            Activity::Active
+        };
+        state.last_activity = Some(activity);
+    }
+
     pub(crate) fn keep_streamed(&self, streamed: Box<StreamItem>) {
         self.state.lock().streamed = Some(streamed);
         self.pending.store(true, Ordering::Relaxed);
@@ -287,6 +329,7 @@ impl PendingWork {
         if !state.continuations.is_empty() {
             return false;
         }
+        state.handler = Activity::Idle;
         if let Some(streamed) = state.streamed.take() {
             node.post(owner, Info::Other(streamed));
         }
@@ -326,6 +369,11 @@ impl PendingWork {
         let due = state.due(node, owner, timer);
         if let Some(idle) = &mut state.idle {
             idle.is_message = !matches!(due, None | Some(Due::Idle));
+        }
+        if self.keeper.get().is_some() && matches!(due, Some(Due::Message(..))) {
+            // The handler may fail before it has started the next timer.
+            state.handler = Activity::Active;
+            self.set_pending();
         }
         due
     }

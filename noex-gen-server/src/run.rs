@@ -138,6 +138,7 @@ impl<S: GenServer, O: ExitHook> ServerLoop<S, O> {
             && let Some(keeper) = self.cx.pending_work().keeper.get()
         {
             keeper.refuse_kept_call();
+            self.cx.pending_work().note_activity(self.cx.node());
         }
         self.cx.end_tasks();
         let mut server = Stateless {
@@ -347,6 +348,10 @@ pub(crate) fn run_loop<S: GenServer, O: ExitHook>(
         // Keep the reply handles that the last handler has dropped without a reply until
         // `terminate` has run. Their calls then fail with the exit reason of the server.
         let _unanswered = DroppedReplies::take();
+        if const { is_durable::<S>() } {
+            let cx = &server.cx;
+            cx.pending_work().note_stop(cx.node(), &reason);
+        }
         if const { S::HAS_TERMINATE && !is_durable::<S>() } {
             server.cx.announce(Callback::Terminate);
         }

@@ -158,6 +158,8 @@ impl<S: GenServer> Context<S> {
 impl PendingWork {
     pub(super) fn attach(&self, keeper: Arc<dyn Keeper>) {
         let _attached_before = self.keeper.set(keeper);
+        // This records the end of the start, also for a server without an idle time-out.
+        self.set_pending();
     }
 
     #[inline]

@@ -7,6 +7,7 @@ use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
 use super::task_ref::stop_asked;
+use crate::ending::Activity;
 use crate::{Context, GenServer};
 
 /// Slow work of a server.
@@ -102,6 +103,15 @@ impl OwnTasks {
         let tasks = self.0.lock().take();
         for task in tasks.into_iter().flatten() {
             node.end_process(task, ExitReason::Shutdown);
+        }
+    }
+
+    /// Returns what the tasks add to the activity of their server.
+    pub(crate) fn activity(&self, node: &LocalNode) -> Activity {
+        match self.0.lock().as_deref() {
+            None | Some([]) => Activity::Idle,
+            Some(tasks) if tasks.iter().any(|task| node.is_alive(*task)) => Activity::Active,
+            Some(_) => Activity::HadTasks,
         }
     }
 
