@@ -190,11 +190,22 @@ pub(super) fn handle_leave(entities: Entities<'_>, from: Creation, leave: Leave)
 
 pub(super) fn accept_earlier(entities: Entities<'_>, from: Creation, held: Held) {
     entities.locked(held.to.slot, |slot, later| {
-        match slot.waiting.get_mut(&held.to.key) {
-            Some(waiting) if waiting.is_arriving_from(from) => waiting.earlier.push(held),
-            Some(_) | None => later.then(move || entities.courier.adopt_next(entities.node, held)),
+        let waiting = slot.waiting.get(&held.to.key);
+        if !waiting.is_some_and(|waiting| waiting.is_arriving_from(from)) {
+            return later.then(move || entities.courier.adopt_next(entities.node, held));
         }
+        note_wake_up(entities, slot, &held);
+        let waiting = slot.waiting.get_mut(&held.to.key).expect("it is arriving");
+        waiting.earlier.push(held);
     });
+}
+
+/// Counts a waiting key as active if `held` is a wake-up. The wake-up alone would be lost if this
+/// node stopped, or the load failed, before the entity has started its timers and tasks again.
+pub(super) fn note_wake_up(entities: Entities<'_>, slot: &mut Slot, held: &Held) {
+    if held.mail.is_wake_up() && entities.common.is_durable() {
+        slot.restarts.arrived(&held.to.key, now());
+    }
 }
 
 pub(super) fn handle_left(entities: Entities<'_>, from: Creation, key: &Key) {

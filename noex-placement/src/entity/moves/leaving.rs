@@ -7,6 +7,8 @@
 //!   drop the state ◄───────────────────────────── Accepted, after the last forwarded message
 //!   the mailbox, then Left ─────────────────────► start, with these messages first
 //! ```
+//!
+//! A durable entity has no state to send. If it was active, its mailbox begins with a wake-up.
 
 use std::time::{Duration, Instant};
 
@@ -118,7 +120,7 @@ fn move_to_heir<'a>(
 
 pub(super) fn handle_accepted(entities: Entities<'_>, from: Creation, key: Key) {
     let waiting = entities.locked(key.slot, |slot, _| match slot.waiting.get(&key.key)?.step {
-        Step::Asked(_) | Step::Ready(_) => remove(slot, &key.key),
+        Step::Asked(_) | Step::Ready(_) => remove(entities, slot, &key.key),
         Step::NoRoom | Step::Arriving { .. } => None,
     });
     if let Some(mut waiting) = waiting {
@@ -162,7 +164,7 @@ pub(super) fn handle_later(entities: Entities<'_>, from: Creation, key: &Key) {
 
 pub(super) fn handle_unknown(entities: Entities<'_>, from: Creation, key: &Key) {
     answered(entities, from, key, |slot, later| {
-        let waiting = remove(slot, &key.key).expect("it has asked");
+        let waiting = remove(entities, slot, &key.key).expect("it has asked");
         give_up(entities, waiting, later);
     });
 }
@@ -350,10 +352,13 @@ fn deposit<'a>(
     caretaker: Creation,
 ) {
     slot.forget_empty_keys();
-    for (key, waiting) in slot
+    let resting = slot
         .waiting
-        .extract_if(.., |_, waiting| !waiting.is_moving())
-    {
+        .iter()
+        .filter(|(_, waiting)| !waiting.is_moving());
+    let keys = Vec::from_iter(resting.map(|(key, _)| key.clone()));
+    for key in keys {
+        let waiting = remove(entities, slot, &key).expect("the key is waiting");
         let key = Key::new(slot.number, &key.0);
         // Counted now, so that this node is not done before the key has left.
         entities.courier.count_deposit(0);
@@ -413,9 +418,17 @@ fn answered<'a>(
     });
 }
 
-fn remove(slot: &mut Slot, key: &EncodedKey) -> Option<WaitingKey> {
+/// Removes a waiting key that leaves this node. An active entity gets a wake-up, which starts it on
+/// the next one.
+fn remove(entities: Entities<'_>, slot: &mut Slot, key: &EncodedKey) -> Option<WaitingKey> {
     slot.failures.remove(key);
-    slot.waiting.remove(key)
+    let mut waiting = slot.waiting.remove(key)?;
+    if slot.restarts.remove(key) {
+        // It goes first: after a request to stop, it would start the entity again.
+        let wake_up = starting::wake_up_for(entities, slot.number, key);
+        waiting.queue.push_front(wake_up);
+    }
+    Some(waiting)
 }
 
 fn encode(state: &State) -> Result<Bytes, CallError> {

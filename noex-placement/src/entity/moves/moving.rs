@@ -193,6 +193,7 @@ pub(super) fn abandon(table: &Keys, node: &LocalNode) -> Vec<Held> {
             left.extend(waiting.queue.take());
             states.extend(waiting.state);
         }
+        slot.restarts.clear();
         for away in slot.away.values_mut() {
             left.extend(away.queue.take());
         }

@@ -114,6 +114,7 @@ fn accept_forwarded(entities: Entities<'_>, held: Held) {
             slot.waiting
                 .entry(key.clone())
                 .or_insert_with(|| WaitingKey::empty(Step::Ready(now())));
+            arriving::note_wake_up(entities, slot, &held);
         }
         if let Err(refused) = accept_in(entities, slot, held) {
             later.failed.push(refused.into_failure());
@@ -141,7 +142,9 @@ fn visit(entities: Entities<'_>, slot: u16) -> Option<Instant> {
         arriving::tend_away(entities, slot, later, now);
         arriving::repeat_accepted(entities, slot);
         starting::tend_waiting(entities, slot, later, now);
-        if !slot.is_open() {
+        if slot.is_open() {
+            starting::tend_restarts(entities, slot, later, now);
+        } else {
             leaving::tend_residents(entities, slot, later, now);
         }
         later.next

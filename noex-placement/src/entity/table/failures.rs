@@ -44,7 +44,7 @@ impl Failures {
             // While the runtime shuts down, each new process is killed at once.
             Cause::Killed => return Mailbox::Delayed(now + RESTART_DELAY_MIN),
             Cause::Itself => {
-                let delay = doubled(RESTART_DELAY_MIN, self.count).min(RESTART_DELAY_MAX);
+                let delay = restart_delay(self.count);
                 let since = *self.since.get_or_insert(now);
                 self.count = self.count.saturating_add(1);
                 if self.count >= FAILED_STARTS_MAX && now >= since + FAILING_TIME_MAX {
@@ -63,6 +63,11 @@ impl Failures {
     pub(crate) const fn is_none(self) -> bool {
         self.count == 0 && self.slow_inits == 0
     }
+}
+
+/// Returns the delay before a start that follows the first failure and this many `further` ones.
+pub(super) fn restart_delay(further: u32) -> Duration {
+    doubled(RESTART_DELAY_MIN, further).min(RESTART_DELAY_MAX)
 }
 
 #[cfg(test)]

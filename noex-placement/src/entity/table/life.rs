@@ -1,13 +1,13 @@
-//! What the process of an entity asks its table: whether to give up its start, and where its mailbox
-//! goes when it ends.
+//! What the process of an entity asks its table: whether to give up its start, and what follows
+//! its end.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use noex_core::id::EncodedKey;
 use noex_core::{CallError, EventKind, ExitReason, LocalNode, report};
-use noex_durable::Blame;
-use noex_gen_server::ending::{Cause, Ending, Phase};
+use noex_durable::{Blame, Store};
+use noex_gen_server::ending::{Activity, Cause, Ending, Phase};
 use noex_gen_server::mail::Mail;
 use noex_gen_server::moving::State;
 
@@ -18,11 +18,13 @@ use super::kind::Kind;
 use super::lookup::Table;
 use super::new_entity::Entry;
 use super::processes::Keyed;
+use super::restarts::{End, Outcome};
 use super::slot::{Slot, Step, WaitingKey};
 use super::starting;
 use crate::clock::now;
 use crate::courier::{Held, Queue};
 use crate::log_target::entity::LIFE as LOG;
+use crate::start_limits::FAILED_STARTS_MAX;
 
 /// Removes a process from its table, and passes on what it leaves behind.
 pub(crate) fn ended(kind: &'static Kind, entry: Entry, ending: &mut Ending<'_>) {
@@ -39,8 +41,18 @@ pub(crate) fn ended(kind: &'static Kind, entry: Entry, ending: &mut Ending<'_>) 
     let (process, was_current) = slot.processes.remove(entry.number);
     let key = Keyed::key(&process);
     let mut dropped = Vec::new();
-    if was_current && !table.erased().is_abandoned() {
+    let mut is_given_up = false;
+    let mut continues_elsewhere = false;
+    if !was_current {
+        // Another node has taken the slot without a handover, and does not know of this entity.
+        continues_elsewhere = end_of(entities, &slot, key, ending) != End::Final;
+        if slot.processes.pid(key).is_none() && !slot.waiting.contains_key(key) {
+            slot.restarts.remove(key);
+        }
+    } else if !table.erased().is_abandoned() {
         let count = ending.take();
+        let end = end_of(entities, &slot, key, ending);
+        let outcome = slot.restarts.ended(key, end, now());
         let mailbox = note_end(&mut slot, key, cause, has_progressed);
         let restarts = if mailbox != Mailbox::Passed {
             false
@@ -61,12 +73,68 @@ pub(crate) fn ended(kind: &'static Kind, entry: Entry, ending: &mut Ending<'_>) 
                 Mailbox::CastsWait(_) | Mailbox::Dropped => ending.casts(),
             };
             dropped = keep_waiting(entities, &mut slot, key, mailbox, mail, ending.state.take());
+            match outcome {
+                Outcome::Stopped => {}
+                Outcome::Restarts => entities.visit_soon(slot.number),
+                Outcome::GivenUp => is_given_up = true,
+            }
         }
     }
 
     entities.common.running.fetch_sub(1, Ordering::SeqCst);
     Entities::unlock(slot);
     report_end(entities, key, ending.cause, ending.reason, dropped);
+    if is_given_up {
+        report_given_up(entities, key);
+    }
+    if continues_elsewhere {
+        (kind.send_wake_up)(node, entry.slot, key);
+    }
+}
+
+/// Returns what the end of a process means for its restart without a message.
+fn end_of(entities: Entities<'_>, slot: &Slot, key: &EncodedKey, ending: &Ending<'_>) -> End {
+    if !entities.common.is_durable() {
+        return End::Final;
+    }
+    let is_active = match ending.activity() {
+        Activity::Idle => false,
+        // The handler that has failed, or the `Down` that is lost, might have started the next task.
+        Activity::HadTasks => ending.cause == Cause::Itself || ending.has_down(),
+        // It has had no time to become active, so it counts as what it was before.
+        Activity::Starting => slot.restarts.contains(key),
+        Activity::Active => true,
+    };
+    if !is_active {
+        return End::Final;
+    }
+
+    match ending.reason {
+        Some(ExitReason::Moved) => End::Interrupted,
+        Some(ExitReason::Shutdown) if entities.common.must_go() => End::Interrupted,
+        Some(reason) if reason.is_orderly() => End::Final,
+        Some(reason) => match Blame::of(reason) {
+            Blame::Eviction | Blame::Outage => End::Interrupted,
+            Blame::Server | Blame::Message => End::Failed,
+        },
+        // A kill has no reason here. It can also come from a link, again and again.
+        None if !slot.is_open() || has_lost_lease(entities.node) => End::Interrupted,
+        None => End::Failed,
+    }
+}
+
+fn has_lost_lease(node: &LocalNode) -> bool {
+    Store::of(node).is_ok_and(|store| store.leases().overdue_lease().is_some())
+}
+
+fn report_given_up(entities: Entities<'_>, key: &EncodedKey) {
+    let entity = entities.common.name;
+    report!(
+        target: LOG, warn, entities.node, EventKind::EntityNotRestarted,
+        entity, ?key, failures = FAILED_STARTS_MAX,
+        "entity not restarted: it has failed too often in a row; its timers, tasks and streams stay \
+         stopped until a message starts it"
+    );
 }
 
 fn note_end(slot: &mut Slot, key: &EncodedKey, cause: Cause, has_progressed: bool) -> Mailbox {

@@ -6,6 +6,7 @@
 pub(super) mod phase;
 pub(super) mod departure;
 mod failures;
+mod restarts;
 mod processes;
 mod shared;
 mod new_entity;

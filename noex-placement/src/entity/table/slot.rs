@@ -24,6 +24,7 @@ use super::failures::Failures;
 use super::new_entity::NewEntity;
 use super::phase::{Input, Output, SlotPhase};
 use super::processes::{EntityProcess, Processes};
+use super::restarts::Restarts;
 use crate::courier::{Held, Queue};
 
 /// This node's view of one slot.
@@ -34,6 +35,7 @@ pub(crate) struct Slot {
     pub(crate) waiting: BTreeMap<EncodedKey, WaitingKey>,
     /// The keys that were started again, because they have not handled a message yet.
     pub(crate) failures: BTreeMap<EncodedKey, Failures>,
+    pub(crate) restarts: Restarts,
     pub(crate) departure: Departure,
     /// The entities that were added under the lock. Their tasks are spawned after it is released.
     pub(crate) new: Vec<NewEntity>,
@@ -124,6 +126,7 @@ impl Slot {
             away: BTreeMap::new(),
             waiting: BTreeMap::new(),
             failures: BTreeMap::new(),
+            restarts: Restarts::default(),
             departure: Departure::default(),
             new: Vec::new(),
             processes: Processes::new(),
@@ -174,6 +177,13 @@ impl Slot {
                 }
             }
         }
+        if !self.is_open() {
+            // These keys can't restart here, so they become residents, and follow the slot.
+            for (key, _) in self.due_restarts() {
+                self.waiting
+                    .insert(key, WaitingKey::empty(Step::Ready(now)));
+            }
+        }
         output
     }
 
@@ -191,10 +201,12 @@ impl Slot {
         true
     }
 
-    /// Forgets the waiting keys that have neither a state nor a message, unless they are moving.
+    /// Forgets the waiting keys that have neither a state nor a message, unless they are moving
+    /// or must restart.
     pub(crate) fn forget_empty_keys(&mut self) {
-        self.waiting
-            .retain(|_, waiting| waiting.is_moving() || !waiting.is_empty());
+        self.waiting.retain(|key, waiting| {
+            waiting.is_moving() || !waiting.is_empty() || self.restarts.contains(key)
+        });
     }
 
     /// Repeats what may have been lost with the session to `peer`. Returns `true` if there is work.
@@ -227,6 +239,17 @@ impl Slot {
         running
     }
 
+    /// Returns the keys that wait for nothing but the time of their restart, with that time.
+    pub(crate) fn due_restarts(&self) -> Vec<(EncodedKey, Instant)> {
+        let mut due = Vec::new();
+        for (key, at) in self.restarts.due() {
+            if !self.waiting.contains_key(key) && !self.away.contains_key(key) {
+                due.push((key.clone(), at));
+            }
+        }
+        due
+    }
+
     /// Returns the keys that are on this node.
     pub(crate) fn keys(&self) -> impl Iterator<Item = EncodedKey> {
         self.running()
@@ -241,6 +264,9 @@ impl Slot {
 
     /// Returns `true` if the worker may have something to do here.
     pub(crate) fn has_work(&self) -> bool {
-        !self.away.is_empty() || !self.waiting.is_empty() || (!self.is_open() && self.has_keys())
+        !self.away.is_empty()
+            || !self.waiting.is_empty()
+            || (!self.is_open() && self.has_keys())
+            || self.restarts.due().next().is_some()
     }
 }

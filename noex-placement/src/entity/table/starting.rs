@@ -8,7 +8,8 @@
 //!
 //! Entities only start in a slot that is *open*, which means that this node takes its messages.
 //! [`tend_waiting`] starts the waiting keys when their time has come. It skips those that are on
-//! their way between two nodes, which are the business of `moves/`.
+//! their way between two nodes, which are the business of `moves/`. [`tend_restarts`] starts the
+//! active durable entities that no message has started again.
 
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
@@ -16,6 +17,8 @@ use std::time::{Duration, Instant};
 use noex_core::id::EncodedKey;
 use noex_core::{CallError, Pid};
 use noex_durable::Store;
+use noex_gen_server::durable::wake_up;
+use noex_gen_server::mail::Mail;
 use noex_gen_server::moving::State;
 
 use super::entities::{Entities, Found, Later};
@@ -31,6 +34,9 @@ const LIMITED_BYTES_MAX: usize = 8 << 20;
 /// How soon a key looks for room again: after an idle entity was asked to stop, and otherwise.
 const FREED_DELAY: Duration = Duration::from_millis(2);
 const ROOM_DELAY: Duration = Duration::from_millis(50);
+
+/// How soon a restart is tried again while this node may not run the entity.
+const NO_HOST_DELAY: Duration = Duration::from_secs(1);
 
 /// Returns what happens to a message of this node if it can't go straight to a process.
 pub(crate) fn not_here(entities: Entities<'_>, slot: u16) -> Found {
@@ -125,6 +131,36 @@ pub(crate) fn tend_waiting<'a>(
     }
 }
 
+/// Starts the active entities of an open slot whose back-off is over.
+pub(crate) fn tend_restarts<'a>(
+    entities: Entities<'a>,
+    slot: &mut Slot,
+    later: &mut Later<'a>,
+    now: Instant,
+) {
+    for (key, at) in slot.due_restarts() {
+        if at > now {
+            later.retry_at(Some(at));
+        } else if !entities.common.is_refused(entities.node)
+            && let Some(pid) = start(entities, slot, &key, &mut None)
+        {
+            let wake_up = wake_up_for(entities, slot.number, &key);
+            if let Err(refused) = deliver(entities, pid, wake_up) {
+                later.failed.push(refused.into_failure());
+            }
+        } else {
+            later.retry_at(Some(now + NO_HOST_DELAY));
+        }
+    }
+}
+
+/// Returns the message that restarts a durable entity. Unlike others, it does not run `init` if the
+/// state has been deleted.
+pub(crate) fn wake_up_for(entities: Entities<'_>, slot: u16, key: &EncodedKey) -> Held {
+    let to = entities.courier.id(slot, key.clone());
+    Held::new(to, Mail::new(wake_up(), now().into()))
+}
+
 /// Starts a waiting key with its state and its messages. Returns `false` if this node is no host.
 pub(crate) fn start_waiting<'a>(
     entities: Entities<'a>,
@@ -161,6 +197,7 @@ pub(crate) fn start(
     let process = unstarted.process();
     let pid = process.pid();
     let number = slot.processes.insert(process);
+    slot.restarts.started(key, now);
     entities.common.running.fetch_add(1, Ordering::SeqCst);
 
     let start = EntityStart {
