@@ -1,5 +1,7 @@
 //! Random schedules: all nodes send to random entities while nodes join, stop and crash.
 //!
+//! Some durable rooms tick or listen meanwhile. They get no message, and must still run at the end.
+//!
 //! `NOEX_TEST_SEEDS=0..2000` runs these schedules instead of the first few. `NOEX_TEST_SEEDS=17`
 //! repeats one. Schedules with an even seed have no crash.
 
@@ -23,6 +25,8 @@ use test_servers::lists::{millis, secs};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep, timeout};
+
+use crate::rooms::{self, ENDLESS, Rooms};
 
 const SEEDS_DEFAULT: Range<u64> = 0..4;
 
@@ -77,6 +81,10 @@ fn run(seed: u64) -> Option<Totals> {
     totals
 }
 
+fn room_keys() -> Vec<rooms::Key> {
+    rooms::keys(&ENDLESS, 3)
+}
+
 #[derive(Debug, Clone, Copy)]
 enum Step {
     Join,
@@ -116,6 +124,7 @@ struct Schedule {
     /// The names of the nodes that have ended. New nodes use them again.
     free_names: Vec<String>,
     runs: Run,
+    rooms: Rooms,
     history: Arc<Mutex<Vec<Event>>>,
     began: Instant,
     log: Vec<String>,
@@ -144,6 +153,7 @@ impl Schedule {
             members: Vec::new(),
             free_names: Vec::new(),
             runs: 0,
+            rooms: Rooms::default(),
             history: Arc::default(),
             began: Instant::now(),
             log: vec![format!("delays up to {delay:?}")],
@@ -155,6 +165,9 @@ impl Schedule {
         for index in 0..STEPS {
             while self.members.len() < 4 {
                 self.join().await;
+            }
+            if index == 0 {
+                self.open_rooms().await;
             }
             let pause = self.rng.random_range(0..500) + if index == 0 { 500 } else { 0 };
             sleep(millis(pause)).await;
@@ -178,6 +191,7 @@ impl Schedule {
         sleep(secs(5)).await;
         let Member { name, load, .. } = &self.members[0];
         self.net.run_on(name, load.call_all()).await;
+        assert_eq!(self.rooms.silent(&self.net, name, &room_keys()).await, []);
         std::mem::take(&mut self.history.lock().unwrap())
     }
 
@@ -250,11 +264,16 @@ impl Schedule {
         let send = async move { own.send_at_random(seed, rx).await };
         let senders = Some((tx, task::spawn(node.local(), send)));
         self.members.push(Member {
-            name,
+            name: name.clone(),
             load,
             host,
             senders,
         });
+        self.rooms.host(&self.net, &name).await;
+    }
+
+    async fn open_rooms(&self) {
+        rooms::open(&self.net, &self.members[0].name, &room_keys()).await;
     }
 
     /// Adds a node, and returns at a time when it asks for slots. It does so twice a second.
@@ -312,6 +331,8 @@ impl Schedule {
         sleep(millis(500)).await;
         self.wait_quietly(secs(10)).await;
         self.history.lock().unwrap().push(Event::Recovered);
+        // The rooms of a crashed node only start again for a message.
+        self.open_rooms().await;
     }
 
     fn note(&mut self, text: &str) {
