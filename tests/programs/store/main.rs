@@ -18,6 +18,7 @@ mod poisoned;
 mod shop;
 mod sign_up;
 mod teller;
+mod ticker_host;
 mod wallet_host;
 mod worker;
 
@@ -26,6 +27,7 @@ fn main() -> std::process::ExitCode {
         Some(_) => release::main(),
         None if std::env::var_os("TEST_BANK").is_some() => bank::main(),
         None if std::env::var_os("TEST_INIT_TIME").is_some() => counter_host::main(),
+        None if std::env::var_os("TEST_TICKERS").is_some() => ticker_host::main(),
         None if std::env::var_os("TEST_WALLET").is_some() => wallet_host::main(),
         None if std::env::var_os("TEST_PRINTER").is_some() => printer::main(),
         None if std::env::var_os("TEST_TELLER").is_some() => teller::main(),
