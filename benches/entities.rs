@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! cargo bench --bench entities
-//! cargo bench --bench entities -- local      # or remote, memory, handover
+//! cargo bench --bench entities -- local      # or remote, memory, handover, deployment
 //! ```
 //!
 //! Entities and servers are measured in turn. Each ratio is the median of the rounds.
@@ -38,6 +38,21 @@ impl Sum {
     }
 }
 
+#[derive(Serialize, Deserialize)]
+struct Stored;
+
+#[noex::server(entity, durable, protocol = "stored")]
+impl Stored {
+    const fn init(_key: u64) -> Self {
+        Self
+    }
+
+    #[call]
+    const fn load(&self) -> u64 {
+        0
+    }
+}
+
 /// How many calls a round makes, and how many tasks share them.
 #[derive(Clone, Copy)]
 struct Load {
@@ -57,13 +72,14 @@ fn main() {
     let only = std::env::args()
         .nth(1)
         .filter(|argument| argument != "--bench");
-    for part in ["local", "remote", "memory", "handover"] {
+    for part in ["local", "remote", "memory", "handover", "deployment"] {
         match part {
             _ if only.as_ref().is_some_and(|only| only != part) => {}
             "local" => run(local()),
             "remote" => run(remote()),
             "memory" => memory(),
-            _ => run(handover()),
+            "handover" => run(handover()),
+            _ => deployment(),
         }
     }
 }
@@ -261,6 +277,28 @@ async fn handover() {
         "about {moved} entities moved in {took:.1?}: {failed} of {calls} calls failed or were \
          wrong, p99 {p99:.0?} (goal 250ms), slowest {max:.0?}"
     );
+}
+
+/// Replaces the only host of 100,000 idle durable entities. The test cluster has one thread and a
+/// paused clock, so the real time is that of the processor, without a network or a database.
+#[expect(clippy::disallowed_methods, reason = "the clock of tokio is paused")]
+#[tokio::main(flavor = "current_thread", start_paused = true)]
+async fn deployment() {
+    const KEYS: u64 = 100_000;
+    let net = noex::testing::cluster(2).await;
+    net.open_store("a").await.unwrap();
+    net.open_store("b").await.unwrap();
+    net.run_on("a", Stored::host(())).await.unwrap();
+    let load = |key| async move { Stored::of(key).load().await };
+    net.run_on("a", time(64, 0, KEYS, load)).await;
+    net.run_on("b", Stored::host(())).await.unwrap();
+
+    let began = std::time::Instant::now();
+    net.stop("a").await;
+    net.settle().await;
+    let took = began.elapsed();
+    let processes = net.node("b").local().process_count();
+    println!("{KEYS} idle durable entities deployed in {took:.0?}: {processes} processes run");
 }
 
 fn config() -> ClusterConfig {
