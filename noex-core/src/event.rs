@@ -208,6 +208,8 @@ kinds! {
     CastsUnhandled = "casts_unhandled",
     /// The end of a server waits for its thread or one of its tasks, or has stopped waiting.
     SlowEnd = "slow_end",
+    /// An active durable entity has failed too often in a row, and only a message starts it again.
+    EntityNotRestarted = "entity_not_restarted",
 }
 
 /// Something that has happened on a node.
