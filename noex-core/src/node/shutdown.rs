@@ -125,6 +125,11 @@ impl LocalNode {
             order.record(began.elapsed());
         }
 
+        if killed.is_empty() {
+            let stop_by = deadline.min(Instant::now() + each);
+            let _in_time = timeout_at(stop_by, self.linked_processes_ended()).await;
+        }
+
         let left = order.into_left();
         if !left.is_empty() {
             let processes = left.len();
@@ -188,6 +193,27 @@ impl LocalNode {
             }
         }
         roots
+    }
+
+    /// Waits for the processes that an exit signal ends, because a thread may still be dropping their
+    /// state. Each of them can pass the signal on.
+    async fn linked_processes_ended(&self) {
+        let me = current_pid();
+        loop {
+            let mut exiting = self.processes();
+            exiting.retain(|pid| Some(*pid) != me && self.is_exiting(*pid));
+            if exiting.is_empty() {
+                return;
+            }
+            for pid in exiting {
+                self.ended(pid).await;
+            }
+        }
+    }
+
+    fn is_exiting(&self, pid: Pid) -> bool {
+        self.process(pid)
+            .is_some_and(|process| process.mailbox().header.is_exiting())
     }
 
     fn ask_together(&self, roots: Vec<Root>, stop_by: Instant) -> Vec<Asked> {

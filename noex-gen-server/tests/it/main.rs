@@ -13,6 +13,7 @@ mod handles;
 mod inspect;
 mod life;
 mod order;
+mod ports;
 mod protocols;
 mod refusals;
 mod moving;

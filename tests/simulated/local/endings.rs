@@ -218,6 +218,18 @@ async fn contract_c89_a_blocking_server_has_dropped_its_state_when_its_node_has_
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_node_that_stops_waits_for_a_blocking_server_that_ends_by_a_link() {
+    let node = Node::start_local().await;
+    let port = Arc::new(Port::default());
+    let root = Slow::start(()).await.unwrap();
+    let middle = Slow::start(()).link_with(root.pid()).await.unwrap();
+    let writer = Writer::start(Arc::clone(&port)).link_with(middle.pid());
+    writer.await.unwrap();
+    node.stop().await;
+    assert!(port.is_free());
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn contract_c89_a_restart_finds_the_state_of_a_blocking_server_dropped() {
     let _node = Node::start_local().await;
     let port = Arc::new(Port::default());
