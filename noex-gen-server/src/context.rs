@@ -132,12 +132,12 @@ impl<S: GenServer> Context<S> {
         self.pending_work.is_pending()
     }
 
-    /// Ends the tasks from [`spawn`](Self::spawn), because the server ends.
     /// Returns `true` if the server has ever had a timer, a task, a seat or other such work.
     pub(crate) fn has_created_work(&self) -> bool {
         self.pending_work.get().is_some()
     }
 
+    /// Ends the tasks from [`spawn`](Self::spawn), because the server ends.
     pub(crate) fn end_tasks(&self) {
         if let Some(pending_work) = self.pending_work.get() {
             pending_work.tasks.end(self.node(), self.pid());

@@ -194,9 +194,9 @@ impl<'a> Ending<'a> {
         }
 
         let dropped = self.items.iter().filter(|item| is_cast(item)).count();
-        if dropped > 0 {
+        let server = current_server();
+        if dropped > 0 && !server.is_some_and(is_internal) {
             let pid = current_pid();
-            let server = current_server();
             report!(
                 warn,
                 self.node,
@@ -309,6 +309,20 @@ impl<S: GenServer> AnyServer for Stateless<'_, S> {
 
 pub(crate) const fn is_message(item: &Item) -> bool {
     !matches!(item, Incoming::Info(_))
+}
+
+/// Returns `true` for a server of noex that runs no code of the user, so that its casts are not those
+/// of a program. The server of a dropped subscription, for example, ends with unread values.
+fn is_internal(server: &str) -> bool {
+    const MODULES: [&str; 6] = [
+        "noex_registry::",
+        "noex_durable::",
+        "noex_gen_server::store::",
+        "noex_supervisor::",
+        "noex_placement::",
+        "noex_observe::",
+    ];
+    MODULES.iter().any(|module| server.starts_with(module))
 }
 
 fn is_cast(item: &Item) -> bool {

@@ -91,8 +91,8 @@ impl StopOrder {
         let strict = time_left.saturating_sub(reserve);
 
         // After that, a process that is fast enough for all to finish in order still stops alone.
-        // One more share is for the types with a single process.
-        let shares = types.saturating_mul(others + 1).saturating_add(1);
+        // Other types get half of the time, and one more share is for those with a single process.
+        let shares = types.min(2).saturating_mul(others + 1).saturating_add(1);
         Some(strict.max(time_left / shares))
     }
 

@@ -14,6 +14,10 @@ use super::paused_clock::hold_paused_clock;
 /// How long the end of a process waits for a callback, which may never return.
 const CALLBACK_TIMEOUT: Duration = Duration::from_secs(3);
 
+/// The same while the node stops, after one callback has taken too long. Children stop one after
+/// the other, so each further wait would take time from those that are left.
+const FURTHER_CALLBACK_TIMEOUT: Duration = Duration::from_millis(100);
+
 /// How long it waits for the destructor of the state, which may be writing what it has buffered.
 /// A supervisor that stops the server kills it earlier by default.
 const DROP_TIMEOUT: Duration = Duration::from_secs(30);
@@ -78,9 +82,16 @@ impl Drop for AwaitedThread {
     }
 }
 
+/// An extension of a node that stops, and has waited for a callback in vain.
+struct HasWaitedInVain;
+
 async fn wait(node: LocalNode, pid: Pid, mut thread: Watched) -> Option<DroppedReplies> {
-    let _held = hold_paused_clock(&node, CALLBACK_TIMEOUT);
-    if let Ok(done) = timeout(CALLBACK_TIMEOUT, &mut thread.done).await {
+    let limit = match node.extension::<HasWaitedInVain>() {
+        Some(_) => FURTHER_CALLBACK_TIMEOUT,
+        None => CALLBACK_TIMEOUT,
+    };
+    let _held = hold_paused_clock(&node, limit);
+    if let Ok(done) = timeout(limit, &mut thread.done).await {
         return done.ok();
     }
 
@@ -90,9 +101,11 @@ async fn wait(node: LocalNode, pid: Pid, mut thread: Watched) -> Option<DroppedR
             warn, node, EventKind::SlowEnd, %pid, server?, limit = ?DROP_TIMEOUT,
             "the state of a blocking server is slow to drop: the server ends after that"
         );
-        if let Ok(done) = timeout(DROP_TIMEOUT - CALLBACK_TIMEOUT, thread.done).await {
+        if let Ok(done) = timeout(DROP_TIMEOUT - limit, thread.done).await {
             return done.ok();
         }
+    } else if node.is_draining() {
+        node.extend(Arc::new(HasWaitedInVain));
     }
     report!(
         warn, node, EventKind::SlowEnd, %pid, server?,

@@ -141,6 +141,20 @@ async fn active_entities_continue_on_a_host_that_is_at_its_limit() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_new_key_does_not_wait_until_a_host_is_back_at_its_limit() {
+    let keys = keys(&[Work::Interval], 300);
+    let (net, rooms) = running(&keys).await;
+    net.open_store("b").await.unwrap();
+    let host = Room::host(rooms.clone()).limit(10);
+    net.run_on("b", host).await.unwrap();
+    net.stop("a").await;
+    sleep(secs(2)).await;
+
+    open(&net, "b", &[(Work::Nothing, 0)]).await;
+    assert!(rooms.silent(&net, "b", &keys).await.len() <= 2);
+}
+
+#[tokio::test(start_paused = true)]
 async fn contract_c89_active_entities_continue_after_a_panic() {
     let keys = keys(&ENDLESS, 1);
     let (net, rooms) = running(&keys).await;

@@ -12,6 +12,7 @@ use std::thread;
 use std::time::Duration;
 
 use futures_util::stream::{self, StreamExt};
+use noex::gen_server::NodeLocal;
 use noex::prelude::*;
 use noex_core::EventKind;
 use noex_testkit::eventually;
@@ -195,6 +196,11 @@ impl Writer {
     }
 
     #[cast]
+    fn hang(&self, gate: NodeLocal<mpsc::Receiver<()>>) {
+        _ = gate.0.recv();
+    }
+
+    #[cast]
     fn fail(&self) -> anyhow::Result<()> {
         anyhow::bail!("on purpose")
     }
@@ -291,6 +297,30 @@ async fn a_blocking_server_whose_drop_hangs_is_restarted_later() {
     assert_eq!(slow_ends(&node), 2);
 }
 
+#[tokio::test(start_paused = true)]
+#[ignore = "takes long: waits in real time for handlers that hang"]
+async fn handlers_that_hang_share_one_wait_while_their_node_stops() {
+    let node = Node::start_local().await;
+    let mut supervisor = Supervisor::builder();
+    for number in 0..4 {
+        let start = move || Writer::start(Arc::default()).name(format!("writer {number}"));
+        supervisor = supervisor.child(ChildSpec::new(number.to_string(), start));
+    }
+    supervisor.start().await.unwrap();
+    let mut gates = Vec::new();
+    for number in 0..4 {
+        let (hangs, gate) = mpsc::channel();
+        gates.push(hangs);
+        let writer = Writer::at(format!("writer {number}"));
+        writer.hang(NodeLocal(gate)).unwrap();
+    }
+    sleep(Duration::from_millis(1)).await;
+
+    let began = Instant::now();
+    node.stop().await;
+    assert_eq!(began.elapsed().as_secs(), 3);
+}
+
 #[tokio::test]
 async fn a_kill_ends_the_wait_for_a_thread() {
     let node = Node::start_local().await;
@@ -384,4 +414,17 @@ async fn an_exit_signal_counts_the_casts_that_it_drops_and_a_clean_stop_logs_not
         .unwrap();
     server.ended().await;
     assert_eq!(dropped_casts(&log), [Some(3)]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_unread_values_of_a_dropped_subscription_are_not_reported() {
+    let (log, _guard) = Log::start();
+    let _node = Node::start_local().await;
+    let subscription = Group("news").subscribe::<u8>().await.unwrap();
+    for value in 0..9_u8 {
+        assert!(Group("news").publish(&value).is_empty());
+    }
+    drop(subscription);
+    sleep(Duration::from_secs(1)).await;
+    assert_eq!(dropped_casts(&log), []);
 }

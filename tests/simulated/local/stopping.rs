@@ -112,6 +112,10 @@ async fn servers_that_have_the_time_stop_one_after_the_other() {
 async fn a_few_slow_servers_among_many_fast_ones_keep_the_order() {
     let saved = stop(many(3, 0, SECOND * 2).chain(many(1_000, 0, FAST))).await;
     assert!(saved.len() == 1_003 && is_in_order(&saved));
+
+    let rooms = many(1, 0, SECOND * 3).chain(many(1_000, 0, FAST * 5));
+    let saved = stop(rooms.chain(many(2, 1, FAST)).chain(many(2, 2, FAST))).await;
+    assert!(saved.len() == 1_005 && is_in_order(&saved));
 }
 
 #[tokio::test(start_paused = true)]

@@ -45,6 +45,16 @@ pub(crate) fn free_room(entities: Entities<'_>, locked: &Slot) -> bool {
     entities.node.post(pid, Info::Stop(ExitReason::Normal))
 }
 
+/// Entities that arrive can take a host far over its limit. A new key then does not wait until the
+/// host is below it again: it takes the place of two idle entities. Returns `true` if it may start.
+pub(crate) fn trade_places(entities: Entities<'_>, locked: &Slot) -> bool {
+    let is_over = entities.common.running() > entities.common.limit.load(Ordering::Relaxed);
+    is_over
+        && locked.processes.count() < SLOT_SIZE_MAX
+        && free_room(entities, locked)
+        && free_room(entities, locked)
+}
+
 /// Returns an idle entity, in `locked` or in an open slot that no other thread has locked.
 fn find_idle(entities: Entities<'_>, locked: &Slot) -> Option<Pid> {
     for _ in 0..SLOTS {

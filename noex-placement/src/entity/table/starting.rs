@@ -119,7 +119,10 @@ pub(crate) fn tend_waiting<'a>(
         if waiting.is_empty() {
             slot.waiting.remove(&key);
             slot.failures.remove(&key);
-        } else if waiting.step == Step::NoRoom && room::is_full(entities, slot) {
+        } else if waiting.step == Step::NoRoom
+            && room::is_full(entities, slot)
+            && !(can_free && room::trade_places(entities, slot))
+        {
             if can_free {
                 can_free = room::free_room(entities, slot);
             }
