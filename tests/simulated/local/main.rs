@@ -7,6 +7,8 @@ mod errors;
 mod owners;
 mod recipients;
 mod pools;
+mod kept_mailboxes;
+mod singletons;
 mod blocking;
 mod endings;
 mod nodes;
