@@ -1,20 +1,26 @@
 //! A pipeline within one program: a stream of numbers, a pool that factorizes them, and a printer.
 //!
 //! ```text
-//!   numbers ──► Source ──► Map, one for each core ──► Printer ──► standard output
+//!   numbers ──► read ──► Map, one for each core ──► Printer ──► standard output
 //! ```
 //!
 //! Each stage waits for the next one, so try `cargo run --example pipeline | less`. The program ends
 //! after the number in its argument, or on Ctrl+C. Each number that was read is still printed,
 //! unless the output is then blocked for more than the 5 s that a worker has to stop.
+//!
+//! A panic loses only the number that has caused it. To see that, run the example with the arguments
+//! `20 source=3 worker=7 printer=19`.
 
 use std::io::{self, StdoutLock, Write};
 use std::num::NonZeroUsize;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
 use futures_util::stream::{self, BoxStream, StreamExt};
 use noex::prelude::*;
-use noex::supervisor::PartitionSupervisor;
+use noex::supervisor::{AutoShutdown, PartitionSupervisor};
+use tokio::sync::Mutex;
 
 /// How many items wait before each stage.
 const CAPACITY: NonZeroUsize = NonZeroUsize::new(16).unwrap();
@@ -29,36 +35,17 @@ trait Sink<T> {
     fn put(&mut self, item: T);
 }
 
-/// Reads the numbers, and gives each to the worker with the least to do.
-struct Source {
-    pool: PartitionSupervisor,
-    count: u64,
-}
+/// The input. It outlives each task that reads it.
+type Numbers = Arc<Mutex<BoxStream<'static, u64>>>;
 
-#[noex::server(local)]
-impl Source {
-    fn init(
-        numbers: BoxStream<'static, u64>,
-        pool: PartitionSupervisor,
-        cx: &mut Context<Self>,
-    ) -> Self {
-        cx.monitor(cx.attach(numbers));
-        Self { pool, count: 0 }
+/// Reads the numbers, and passes them on.
+async fn read(numbers: Numbers, next: SinkRef<u64>) -> anyhow::Result<()> {
+    let mut numbers = numbers.lock().await;
+    while let Some(number) = numbers.next().await {
+        panic_if_asked("source", number);
+        noex::cast_wait(&next).put(number).timeout(PATIENCE).await?;
     }
-
-    #[info]
-    async fn number(&mut self, item: u64) -> anyhow::Result<()> {
-        self.count += 1;
-        let worker = Factorizer::at(self.pool.any());
-        let cast = MapCast::Put { item };
-        Ok(worker.cast_wait(cast).timeout(PATIENCE).await?)
-    }
-
-    #[info]
-    fn finished(&self, down: Down) -> Flow {
-        tracing::info!(count = self.count, "numbers read");
-        Flow::Stop(down.reason)
-    }
+    Ok(())
 }
 
 /// Applies a function to each item, and passes the result on.
@@ -71,17 +58,15 @@ type Factorizer = Map<u64, Factors>;
 
 #[noex::server(local, implements(Sink<I>))]
 impl<I: Send + 'static, O: Send + Sync + 'static> Map<I, O> {
-    fn init(function: fn(I) -> O, next: SinkRef<O>, cx: &mut Context<Self>) -> Self {
-        // With this, a stage empties its mailbox when its supervisor stops it.
-        cx.trap_exit(true);
+    fn init(function: fn(I) -> O, next: SinkRef<O>) -> Self {
         Self { function, next }
     }
 
     #[cast]
     async fn put(&mut self, item: I) -> anyhow::Result<()> {
         let item = (self.function)(item);
-        let cast = SinkCast::Put { item };
-        Ok(self.next.cast_wait(cast).timeout(PATIENCE).await?)
+        let sent = noex::cast_wait(&self.next).put(item);
+        Ok(sent.timeout(PATIENCE).await?)
     }
 }
 
@@ -90,13 +75,13 @@ struct Printer(StdoutLock<'static>);
 
 #[noex::server(local, blocking, implements(Sink<Factors>))]
 impl Printer {
-    fn init(cx: &mut Context<Self>) -> Self {
-        cx.trap_exit(true);
+    fn init() -> Self {
         Self(io::stdout().lock())
     }
 
     #[cast]
     fn put(&mut self, item: Factors) -> io::Result<()> {
+        panic_if_asked("printer", item.number);
         writeln!(self.0, "{} = {:?}", item.number, item.primes)
     }
 }
@@ -108,6 +93,7 @@ struct Factors {
 }
 
 fn factorize(number: u64) -> Factors {
+    panic_if_asked("worker", number);
     let mut primes = Vec::new();
     let mut rest = number;
     for divisor in 2..=number.isqrt() {
@@ -122,14 +108,25 @@ fn factorize(number: u64) -> Factors {
     Factors { number, primes }
 }
 
+/// Panics if the program has an argument such as `worker=7`.
+fn panic_if_asked(stage: &str, number: u64) {
+    static FAULTS: LazyLock<Vec<String>> = LazyLock::new(|| std::env::args().skip(2).collect());
+    let fault = format!("{stage}={number}");
+    assert!(!FAULTS.contains(&fault), "asked to panic: {fault}");
+}
+
 #[noex::main]
 async fn main() -> anyhow::Result<()> {
     let last = match std::env::args().nth(1) {
         Some(text) => text.parse()?,
         None => u64::MAX,
     };
+    static COUNT: AtomicU64 = AtomicU64::new(0);
+    let numbers = stream::iter(1..=last)
+        .take_until(shutdown_signal())
+        .inspect(|number| COUNT.store(*number, Ordering::Relaxed));
+    let numbers = Arc::new(Mutex::new(numbers.boxed()));
 
-    // A supervisor stops its children in reverse order, so the last stage comes first.
     let printer = || {
         Printer::start(())
             .name("printer")
@@ -138,19 +135,24 @@ async fn main() -> anyhow::Result<()> {
     let worker =
         |_index| Factorizer::start((factorize, SinkRef::at("printer"))).mailbox_capacity(CAPACITY);
     let pool = PartitionSupervisor::new("workers");
-    let workers = pool.builder(worker);
+    let workers = pool.builder(worker).keep_mailboxes();
+    let source = move || read(Arc::clone(&numbers), SinkRef::at(pool.clone()));
+
+    // When the source has finished, the supervisor stops the other stages in reverse order. So the
+    // last stage comes first here, and each one empties its mailbox while the next still runs.
     let stages = Supervisor::builder()
+        .keep_mailboxes()
+        .auto_shutdown(AutoShutdown::AnySignificant)
         .child(ChildSpec::new("printer", printer).shutdown(Shutdown::Unlimited))
         .child(ChildSpec::supervisor("pool", move || {
             workers.clone().start()
         }))
+        .child(ChildSpec::try_task("source", source).significant())
         .start()
         .await?;
 
-    let numbers = stream::iter(1..=last).take_until(shutdown_signal());
-    let source = Source::start((numbers.boxed(), pool)).await?;
-    let reason = source.ended().await;
-    stages.stop().timeout(PATIENCE).await?;
-    anyhow::ensure!(reason.is_orderly(), reason);
+    let reason = stages.ended().await;
+    tracing::info!(count = COUNT.load(Ordering::Relaxed), "numbers read");
+    anyhow::ensure!(reason == ExitReason::Shutdown, reason);
     Ok(())
 }

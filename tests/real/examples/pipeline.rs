@@ -24,6 +24,22 @@ fn contract_c88_a_pipeline_loses_no_item_when_it_is_stopped() {
     assert_eq!(printed(&pipeline), Vec::from_iter(1..=count));
 }
 
+#[test]
+fn contract_c89_a_pipeline_loses_only_the_items_that_panic() {
+    // The last numbers panic while the supervisors already stop the stages.
+    for [source, worker, printer] in [[100, 200, 300], [3, 2, 1], [500, 499, 470]] {
+        let faults = [
+            format!("source={source}"),
+            format!("worker={worker}"),
+            format!("printer={printer}"),
+        ];
+        let mut pipeline = Example::spawn(command("pipeline").arg("500").args(faults));
+        pipeline.wait_for_success();
+        let others = (1..=500).filter(|number| ![source, worker, printer].contains(number));
+        assert_eq!(printed(&pipeline), Vec::from_iter(others));
+    }
+}
+
 fn printed(pipeline: &Example) -> Vec<u64> {
     let number = |line: &str| line.split_once(" = ")?.0.parse().ok();
     let mut numbers = Vec::from_iter(pipeline.output().lines().filter_map(number));
