@@ -145,6 +145,14 @@ impl LocalNode {
             uptime: process.age(),
         })
     }
+
+    /// Returns the parts of [`process_info`](Self::process_info) that say how busy a process is.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn load_of(&self, pid: Pid) -> Option<(Status, MailboxInfo)> {
+        let process = self.process(pid)?;
+        Some((process.status(), process.mailbox().info()))
+    }
 }
 
 impl dyn AnyProcess {

@@ -257,6 +257,14 @@ impl AnyMailbox<'_> {
         self.with_control(|control, _| control.exit.take())
     }
 
+    pub(super) fn forget_sender(&self, sender: &Waker) {
+        let mut locked = self.locked.lock();
+        if locked.state.has_waiting_senders() {
+            let senders = &mut locked.state.extras().senders;
+            senders.retain(|waker| !waker.will_wake(sender));
+        }
+    }
+
     /// Records that the process was started with a link to `parent`, a process of another node.
     pub(crate) fn set_remote_parent(&self, parent: Pid) {
         self.locked.lock().state.control().extras().remote_parent = Some(parent);

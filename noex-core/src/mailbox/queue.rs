@@ -2,6 +2,7 @@
 
 use std::fmt;
 use std::num::NonZeroUsize;
+use std::task::Waker;
 
 use super::items::Items;
 use super::shared::{AnyMailbox, Header, Locked, Shared, State};
@@ -137,6 +138,12 @@ impl<M> Mailbox<M> {
     #[must_use]
     pub fn is_sealed(&self) -> bool {
         self.as_any().is_sealed()
+    }
+
+    /// Forgets a sender that no longer waits for room. It must be a waker of that sender alone.
+    #[doc(hidden)]
+    pub fn forget_sender(&self, sender: &Waker) {
+        self.as_any().forget_sender(sender);
     }
 
     #[inline]

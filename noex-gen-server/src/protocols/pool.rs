@@ -3,7 +3,7 @@
 use std::future::{poll_fn, ready};
 use std::pin::pin;
 use std::sync::Arc;
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, Wake, Waker};
 use std::time::Duration;
 
 use noex_core::call::{CallEdge, CallGuard};
@@ -92,9 +92,13 @@ impl<P: Protocol + ?Sized> PoolTarget<P> {
         let mut unsent = Some(cast);
         let mut deadline = pin!(sleep(timeout));
         let mut restart_check = pin!(None);
+        let mut place: Option<Place<'_, P>> = None;
         poll_fn(|cx| {
+            place.take_if(|place| !place.task.0.will_wake(cx.waker()));
+            let place = place.get_or_insert_with(|| Place::new(&self, cx.waker()));
+            let own = Context::from_waker(&place.waker);
             let cast = unsent.take().expect("the cast is not finished");
-            let (cast, is_worker_missing) = match self.offer(cast, cx) {
+            let (cast, is_worker_missing) = match self.offer(cast, &own) {
                 Offer::Finished(outcome) => return Poll::Ready(outcome),
                 Offer::Waiting {
                     cast,
@@ -117,6 +121,41 @@ impl<P: Protocol + ?Sized> PoolTarget<P> {
             Poll::Pending
         })
         .await
+    }
+}
+
+/// The place of one cast among the waiting senders of all workers. Only one of them takes the cast,
+/// so a worker that hangs would otherwise collect the wakers of all later senders.
+struct Place<'a, P: Protocol + ?Sized> {
+    pool: &'a PoolTarget<P>,
+    task: Arc<TaskWaker>,
+    /// It differs from the waker of the task, which may wait at the same workers for other messages.
+    waker: Waker,
+}
+
+struct TaskWaker(Waker);
+
+impl Wake for TaskWaker {
+    fn wake(self: Arc<Self>) {
+        self.0.wake_by_ref();
+    }
+}
+
+impl<'a, P: Protocol + ?Sized> Place<'a, P> {
+    fn new(pool: &'a PoolTarget<P>, task: &Waker) -> Self {
+        let task = Arc::new(TaskWaker(task.clone()));
+        let waker = Waker::from(Arc::clone(&task));
+        Self { pool, task, waker }
+    }
+}
+
+impl<P: Protocol + ?Sized> Drop for Place<'_, P> {
+    fn drop(&mut self) {
+        for name in self.pool.pool.__workers().unwrap_or_default() {
+            if let Some(worker) = find_named::<P>(self.pool.node(), name) {
+                worker.forget_sender(&self.waker);
+            }
+        }
     }
 }
 
@@ -144,6 +183,10 @@ impl<P: Protocol + ?Sized> ProtocolTarget<P> for PoolTarget<P> {
 
     fn try_cast(&self, cast: P::Cast, cx: Option<&Context<'_>>) -> Result<(), CastError<P::Cast>> {
         self.chosen.try_cast(cast, cx)
+    }
+
+    fn forget_sender(&self, sender: &Waker) {
+        self.chosen.forget_sender(sender);
     }
 
     fn hold_cast(self: Arc<Self>, cast: P::Cast, by: FoundBy) -> Result<(), CastError<P::Cast>> {

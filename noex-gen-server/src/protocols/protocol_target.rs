@@ -3,7 +3,7 @@
 use std::any::{Any, TypeId};
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::task::Context;
+use std::task::{Context, Waker};
 use std::time::Duration;
 
 use noex_core::call::{CallEdge, CallGuard};
@@ -45,6 +45,8 @@ pub(super) trait ProtocolTarget<P: Protocol + ?Sized>: Send + Sync {
     /// Like [`cast`](Self::cast), for one of several attempts, so it is neither counted nor
     /// announced. If the mailbox is full, the task of `cx` is woken when there is room.
     fn try_cast(&self, cast: P::Cast, cx: Option<&Context<'_>>) -> Result<(), CastError<P::Cast>>;
+    /// Undoes the wait of a [`try_cast`](Self::try_cast) with this waker.
+    fn forget_sender(&self, sender: &Waker);
     /// Holds a cast sent by a durable server until the sender's state is stored.
     fn hold_cast(self: Arc<Self>, cast: P::Cast, by: FoundBy) -> Result<(), CastError<P::Cast>>;
     fn cast_wait(
@@ -91,6 +93,10 @@ impl<P: Protocol + ?Sized, S: Accepts<P>> ProtocolTarget<P> for Process<Request<
             Ok(()) => Ok(()),
             Err(error) => cast_again(self, error, by).map_err(unwrap_error::<P, S>),
         }
+    }
+
+    fn forget_sender(&self, sender: &Waker) {
+        self.mailbox().forget_sender(sender);
     }
 
     fn try_cast(&self, cast: P::Cast, cx: Option<&Context<'_>>) -> Result<(), CastError<P::Cast>> {

@@ -93,6 +93,8 @@ pub(super) struct Child {
     pub(super) started: Option<Instant>,
     /// Whether the child has not run since it began to stand by.
     pub(super) is_taking_over: bool,
+    /// Whether messages are kept for the child.
+    pub(super) has_mailbox: bool,
 }
 
 impl Child {
@@ -148,6 +150,7 @@ impl Children {
             restarts: 0,
             started: None,
             is_taking_over: false,
+            has_mailbox: false,
         };
         self.by_index.insert(index, child);
         true

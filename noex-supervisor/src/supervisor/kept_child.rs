@@ -2,6 +2,7 @@
 
 use std::future::Future;
 use std::sync::Arc;
+use std::time::Duration;
 
 use noex_core::process::{Keep, KeptMailbox};
 use noex_core::{ExitReason, LocalNode, Pid};
@@ -43,6 +44,22 @@ impl KeptChild {
         let notices = notices.clone();
         self.watching
             .spawn(async move { notices.add(Notice::Exited(id, pid, ended.await)) });
+    }
+
+    pub(super) fn stop_watching(&mut self) {
+        self.watching.abort();
+    }
+
+    /// Returns what is left of the child's shutdown time, if that has a limit.
+    pub(super) fn time_to_drain(&self, shutdown: Shutdown) -> Option<Duration> {
+        let used = self
+            .drains_since
+            .map_or(Duration::ZERO, |since| since.elapsed());
+        match shutdown {
+            Shutdown::After(limit) => Some(limit.saturating_sub(used)),
+            Shutdown::Kill => Some(Duration::ZERO),
+            Shutdown::Unlimited => None,
+        }
     }
 
     /// Stops the process `pid`. Returns its exit reason if it has failed, and another process could

@@ -112,10 +112,9 @@ impl Machine {
             };
             if let Step::Stop(id) = &step
                 && self.is_draining()
-                && matches!(
-                    self.state(id),
-                    Some(ChildState::Restarting | ChildState::Standby)
-                )
+                && let Some(child) = self.children.find(id)
+                && (matches!(child.state, ChildState::Restarting | ChildState::Standby)
+                    || waits_for_sibling(child))
             {
                 // The stop is repeated after the start.
                 self.in_flight = Some(Step::Start(Arc::clone(id)));
@@ -206,6 +205,7 @@ impl Machine {
         if let Some(child) = self.children.find_mut(&id) {
             child.started = Some(now);
             child.is_taking_over = false;
+            child.has_mailbox = self.rules.keeps_mailboxes;
             child.spec.started();
         }
         self.children.set_state(&id, ChildState::Running(pid));
@@ -372,8 +372,31 @@ impl Machine {
     }
 
     fn close_mailbox(&mut self, id: &ChildId) {
-        if self.rules.keeps_mailboxes {
-            self.outputs.push_back(Output::CloseMailbox(Arc::clone(id)));
+        if !self.rules.keeps_mailboxes {
+            return;
+        }
+        if let Some(child) = self.children.find_mut(id) {
+            child.has_mailbox = false;
+        }
+        self.outputs.push_back(Output::CloseMailbox(Arc::clone(id)));
+    }
+
+    /// Closes the mailboxes that wait for the restart of a sibling, if a request has cancelled that.
+    fn close_abandoned_mailboxes(&mut self) {
+        if !self.rules.keeps_mailboxes || self.rules.strategy == Strategy::OneForOne {
+            return;
+        }
+        let mut abandoned = Vec::new();
+        for child in self.children.iter() {
+            if child.state == ChildState::Restarting {
+                return;
+            }
+            if waits_for_sibling(child) {
+                abandoned.push(Arc::clone(&child.spec.id));
+            }
+        }
+        for id in abandoned {
+            self.close_mailbox(&id);
         }
     }
 
@@ -460,7 +483,7 @@ impl Machine {
             ChildState::Running(_) => true,
             ChildState::Restarting => self.is_draining(),
             ChildState::Standby => self.is_draining() && !child.is_taking_over,
-            ChildState::Stopped => false,
+            ChildState::Stopped => self.is_draining() && child.has_mailbox,
         }
     }
 
@@ -522,6 +545,7 @@ impl Machine {
                 false
             }
             Work::Requested(_) => {
+                self.close_abandoned_mailboxes();
                 self.outputs.push_back(Output::Answer(Answer::Done));
                 true
             }
@@ -799,6 +823,11 @@ impl Machine {
             self.steps.push_back(step);
         }
     }
+}
+
+/// Whether a child was stopped for the restart of a sibling, and its messages wait for that.
+fn waits_for_sibling(child: &Child) -> bool {
+    child.state == ChildState::Stopped && child.has_mailbox
 }
 
 /// Returns `true` if `reason` means that a child has lost its name: either in a conflict in the

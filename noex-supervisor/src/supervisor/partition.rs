@@ -145,12 +145,12 @@ impl PartitionSupervisor {
     fn least_busy(&self, node: Option<&LocalNode>) -> &Arc<str> {
         let info = |name: &str| {
             let node = node?;
-            node.process_info(node.whereis(name)?)
+            node.load_of(node.whereis(name)?)
         };
         let load = |name: &&Arc<str>| match info(name) {
             // Among idle partitions, the one that has handled the fewest messages comes first.
-            Some(info) if info.status == Status::Waiting => (0, info.mailbox.handled),
-            Some(info) if info.status == Status::Handling => (1 + info.mailbox.len, 0),
+            Some((Status::Waiting, mailbox)) => (0, mailbox.handled),
+            Some((Status::Handling, mailbox)) => (1 + mailbox.len, 0),
             Some(_) | None => (usize::MAX, 0),
         };
         let least = self.partitions.iter().min_by_key(load);

@@ -178,7 +178,8 @@ impl SupervisorBuilder {
     ///   [shutdown](ChildSpec::shutdown) time and without `trap_exit`. While the supervisor stops,
     ///   it still restarts a child that fails, within its [limit](Self::intensity).
     /// - A child that is restarted with a sibling only finishes its current message, also within
-    ///   its shutdown time. Its next process gets the others.
+    ///   its shutdown time. Its next process gets the others. If that message waits for the failed
+    ///   sibling, it is lost too, so give a pipeline the strategy [`OneForOne`](Strategy::OneForOne).
     ///
     /// The option has no effect on tasks, or on the children of a nested supervisor.
     ///

@@ -13,13 +13,13 @@ use noex_core::mailbox::Info;
 use noex_core::process::KeptMailbox;
 use noex_core::{EventKind, ExitReason, LocalNode, Pid, report};
 use noex_gen_server::{Context, Flow, GenServer, StartError};
-use tokio::time::{Instant, sleep_until};
+use tokio::time::{Instant, sleep_until, timeout};
 
-use super::child_spec::{ChildId, ChildSpec, Given, StartFuture};
+use super::child_spec::{ChildId, ChildKind, ChildSpec, Given, StartFuture};
 use super::children::{ChildState, Children};
 use super::error::Answer;
 use super::kept_child::{KeptChild, drain};
-use super::machine::{AfterExit, Input, Machine, Output, WaitingMail};
+use super::machine::{AfterExit, Input, Machine, Output, SupervisorKind, WaitingMail};
 use super::notices::{Notice, Notices};
 use super::taken_name::{FailedStart, TakenName};
 use crate::Shutdown;
@@ -196,7 +196,7 @@ impl Shell {
                     // Most starts don't wait, and so need no timer.
                     let polled = poll_fn(|cx| Poll::Ready(start.as_mut().poll(cx))).await;
                     let Poll::Ready(started) = polled else {
-                        waiting.push(Waiting::start(child, start));
+                        waiting.push(self.waiting_start(child, start));
                         continue;
                     };
                     self.start_result(&child, started)
@@ -252,6 +252,9 @@ impl Shell {
             self.machine.handle_input(input, now());
         }
 
+        if std::mem::take(&mut self.watches_exits) {
+            self.kept.values_mut().for_each(KeptChild::stop_watching);
+        }
         self.timer.set(self.machine.poll_timeout());
         outcome
     }
@@ -314,6 +317,43 @@ impl Shell {
         self.standbys.retain(|child, _| stands_by(child));
     }
 
+    /// Turns the exits of children with kept mailboxes into notices, until the current work is done.
+    /// The child that the supervisor waits for may itself be waiting for an earlier one.
+    fn watch_exits(&mut self) {
+        if !self.watches_exits && self.machine.rules.kind == SupervisorKind::Static {
+            self.watches_exits = true;
+            for kept in self.kept.values_mut() {
+                kept.watch_exit(&self.notices);
+            }
+        }
+    }
+
+    fn waiting_start(&mut self, child: ChildId, mut start: StartFuture) -> Waiting {
+        self.watch_exits();
+        let spec = &self.children().find(&child).expect("it is starting").spec;
+
+        // An `init` that hangs must not use up the time of the children that stop after this one.
+        if self.machine.is_draining()
+            && let Some(kept) = self.kept.get(&child)
+            && let Some(limit) = kept.time_to_drain(spec.shutdown)
+        {
+            let limited = timeout(limit, start);
+            let timed_out = FailedStart::Other(StartError::Timeout);
+            start = Box::pin(async move { limited.await.unwrap_or(Err(timed_out)) });
+        }
+
+        // A nested supervisor names its own slow child.
+        let slow_at = match spec.kind {
+            ChildKind::Worker => Some(Instant::now() + SLOW_START),
+            ChildKind::Supervisor => None,
+        };
+        Waiting {
+            child,
+            step: Box::pin(async move { Done::Start(start.await) }),
+            slow_at,
+        }
+    }
+
     fn stop_kept(
         &mut self,
         child: ChildId,
@@ -321,14 +361,9 @@ impl Shell {
         shutdown: Shutdown,
         mail: WaitingMail,
     ) -> Waiting {
-        // The supervisor no longer reads its mailbox, but this child may need the earlier ones.
-        if self.machine.is_draining() && !self.watches_exits {
-            self.watches_exits = true;
-            for kept in self.kept.values_mut() {
-                kept.watch_exit(&self.notices);
-            }
+        if self.machine.is_draining() {
+            self.watch_exits();
         }
-
         let kept = self.kept.get_mut(&child).expect("the child runs");
         let stop = kept.stop(self.node.clone(), self.pid, pid, shutdown, mail);
         Waiting {
@@ -439,16 +474,6 @@ impl Shell {
                 log_failed_start(&self.node, supervisor, child, &error, next);
                 Input::StartFailed(error)
             }
-        }
-    }
-}
-
-impl Waiting {
-    fn start(child: ChildId, start: StartFuture) -> Self {
-        Self {
-            child,
-            step: Box::pin(async move { Done::Start(start.await) }),
-            slow_at: Some(Instant::now() + SLOW_START),
         }
     }
 }

@@ -386,6 +386,49 @@ fn all_processes_of_a_draining_child_share_its_shutdown_time() {
 }
 
 #[test]
+fn an_init_that_hangs_during_a_stop_takes_only_the_time_of_its_own_child() {
+    on_a_node(async |_node: LocalNode| {
+        let stages = [Stage::slow(), Stage::default()];
+        let hanging = stages[1].child("b").shutdown(Shutdown::After(SECOND));
+        let builder = keeping().child(stages[0].child("a")).child(hanging);
+        let supervisor = builder.restart_delay(DELAY).start().await.unwrap();
+        stages[1].bad_starts.store(9, Ordering::Relaxed);
+        send("b", &[0, 1]);
+        send("a", &Vec::from_iter(1..=20));
+        supervisor.stop().await.unwrap();
+        assert_eq!(stages[0].seen().len(), 20);
+    });
+}
+
+/// Asks "a" in its `init`, after that has failed.
+struct Asker;
+
+impl GenServer for Asker {
+    type Args = ();
+    type Call = ();
+    type Cast = ();
+
+    async fn init((): (), _cx: &mut Context<Self>) -> Result<Self, ExitReason> {
+        send("a", &[0]);
+        ask("a").await.map_err(ExitReason::error)?;
+        Ok(Self)
+    }
+
+    async fn handle_call(&mut self, (): (), _cx: &mut Context<Self>) -> Flow {
+        Flow::Continue
+    }
+}
+
+#[test]
+fn a_child_is_restarted_while_the_init_of_a_later_one_waits_for_it() {
+    on_a_node(async |_node: LocalNode| {
+        let asker = ChildSpec::new("asker", || Asker::start(()));
+        let builder = keeping().child(Stage::default().child("a")).child(asker);
+        builder.start().await.unwrap();
+    });
+}
+
+#[test]
 fn a_stop_during_a_restart_delay_handles_the_waiting_messages() {
     on_a_node(async |node: LocalNode| {
         let stage = Stage::default();

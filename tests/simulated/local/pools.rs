@@ -1,7 +1,9 @@
 //! A pool as the target of a protocol's reference.
 
 use std::num::NonZeroUsize;
+use std::pin::pin;
 use std::sync::Arc;
+use std::task::{Wake, Waker};
 use std::time::Duration;
 
 use noex::CastError;
@@ -170,4 +172,30 @@ async fn the_only_worker_does_not_wait_for_its_own_mailbox() {
     let refused = work.flood(work.clone()).await;
     assert!(matches!(refused, Ok(CastError::Full(_))));
     assert_eq!(began.elapsed(), Duration::ZERO);
+}
+
+struct Sender;
+
+impl Wake for Sender {
+    fn wake(self: Arc<Self>) {}
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_full_worker_keeps_nothing_of_a_cast_that_no_longer_waits() {
+    let _node = Node::start_local().await;
+    let pool = pool_of(2);
+    start(&pool).await;
+    let work = WorkRef::at(pool);
+    for _ in 0..4 {
+        noex::cast_wait(&work).work(3_600, false).await.unwrap();
+    }
+
+    let sender = Arc::new(Sender);
+    {
+        let waker = Waker::from(Arc::clone(&sender));
+        let cast = pin!(noex::cast_wait(&work).work(0, false).into_future());
+        let mut task = std::task::Context::from_waker(&waker);
+        assert!(cast.poll(&mut task).is_pending());
+    }
+    assert_eq!(Arc::strong_count(&sender), 1);
 }

@@ -88,3 +88,20 @@ fn a_stop_ends_the_restart_delay_of_a_child_that_has_messages() {
     rig.empty.insert("a");
     assert_eq!(rig.put(Input::Shutdown), "-c< xc +b -b< xb xa");
 }
+
+#[test]
+fn a_mailbox_that_waits_for_a_failing_sibling_is_emptied_by_a_stop_and_closed_with_that_sibling() {
+    let failing = || {
+        let mut rig = keeping(Rules {
+            strategy: Strategy::RestForOne,
+            ..Rules::default()
+        });
+        rig.broken.insert("a");
+        assert_eq!(rig.exit("a", crash()), "-c> xc -b> !a");
+        rig.empty.insert("a");
+        rig
+    };
+    assert_eq!(failing().put(Input::Shutdown), "+b -b< xb xa");
+    let terminate = Input::TerminateChild("a".into());
+    assert_eq!(failing().request(terminate).0, "xa xb");
+}
