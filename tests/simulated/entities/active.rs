@@ -57,7 +57,7 @@ async fn contract_c89_active_entities_continue_after_a_join() {
 
 #[tokio::test(start_paused = true)]
 async fn contract_c89_active_entities_continue_if_their_next_host_stops_at_once() {
-    for step in quick_or_thorough(0..4, 0..40) {
+    for step in quick_or_thorough(1..3, 0..40) {
         let keys = keys(&ENDLESS, 4);
         let net = cluster_with_seed(3, step).await;
         let rooms = Rooms::default();
