@@ -305,11 +305,12 @@ write_fixtures() {
         "$noex" store copy "file:$files/origin" "$url"
         (exec_node "$node" "$url" '+100y' tenants-write-summary)
         (exec_node "$node" "$url" '+100y' write-receipts)
-        (exec_node "$node" "$url" '-11y x1000' write-parked)
+        write_parked "$node" "$url" "$files/clock"
         (exec_node "$node" "$url" '-10y' write-failed)
         (exec_node "$node" "$url" '-10y' write-diaries)
         write_and_kill "$node" "$url" 'write-from-outside write-jobs'
         write_and_kill "$node" "$url" 'tenants-write tenants-write-timers'
+        (exec_node "$node" "$url" '-10y' write-gradual-resume)
     done
     (exec_node "$node" "file:$files/closed.redb" '-10y' 'write-rows write')
     write_and_kill "$node" "file:$files/killed.redb" 'write-rows write'
@@ -334,6 +335,7 @@ record_readings() {
         'settings STORE'
         'jobs STORE noex.job:release-tenant.import'
         'jobs STORE noex.job:release-tenant.import --by key'
+        'show STORE noex.job:release-tenant.import controls'
         'show STORE release-account log --all'
     )
     for key in delayed ended evicted long paused report timers; do
@@ -348,25 +350,46 @@ record_readings() {
     NOEX_STORE=$url RELEASE_TASK='tenants-use tenants-use-timers' "$node" 2>&1
 }
 
-# Replaces this shell with a node. `clock` is its wall clock, in the syntax of faketime.
+# Parking takes an hour, so the clock jumps over each back-off. It can't just run fast: a node would
+# take that for an endless suspension of its machine, and would not use its lease.
+write_parked() {
+    local node=$1 url=$2 clock=$3 minutes=$((-11 * 365 * 24 * 60)) pid=
+    while [[ -z $pid ]] || kill -0 "$pid" 2>/dev/null; do
+        minutes=$((minutes + 10))
+        echo "${minutes}m" >"$clock.next"
+        mv "$clock.next" "$clock"
+        set_database_clock "$url" "${minutes}m"
+        if [[ -z $pid ]]; then
+            FAKETIME_TIMESTAMP_FILE=$clock FAKETIME_NO_CACHE=1 \
+                exec_faked "$node" "$url" write-parked &
+            pid=$!
+        fi
+        sleep 1.5
+    done
+    wait "$pid"
+}
+
+# Replaces this shell with a node. `clock` is the offset of its wall clock, as faketime takes it.
 exec_node() {
-    local node=$1 url=$2 clock=$3 tasks=$4 library
-    [[ $url == file:* ]] || set_database_clock "$url" "$clock"
-    library=$(faketime -f +0 printenv LD_PRELOAD)
-    LD_PRELOAD=$library FAKETIME=$clock FAKETIME_DONT_FAKE_MONOTONIC=1 \
+    local node=$1 url=$2 clock=$3 tasks=$4
+    set_database_clock "$url" "$clock"
+    FAKETIME=$clock exec_faked "$node" "$url" "$tasks"
+}
+
+exec_faked() {
+    local node=$1 url=$2 tasks=$3 library
+    library=$(env -u FAKETIME faketime -f +0 printenv LD_PRELOAD)
+    LD_PRELOAD=$library FAKETIME_DONT_FAKE_MONOTONIC=1 \
         NOEX_STORE=$url RELEASE_TASK=$tasks exec "$node"
 }
 
 # A node follows the clock of its database, so this hides the function with which it reads that.
 set_database_clock() {
-    local offset speed
-    read -r offset speed <<<"$2 x1"
-    speed=${speed%% *}
-    psql -q -v ON_ERROR_STOP=1 -v offset="$offset" -v speed="${speed#x}" "$1" <<'SQL'
+    [[ $1 != file:* ]] || return 0
+    psql -q -v ON_ERROR_STOP=1 -v offset="$2" "$1" <<'SQL'
 SELECT format('ALTER DATABASE %I SET search_path = public, pg_catalog', current_database()),
     format('CREATE OR REPLACE FUNCTION public.clock_timestamp() RETURNS timestamptz LANGUAGE sql
-        AS $$ SELECT %L::timestamptz + (now() - %L::timestamptz) * %s $$',
-        now() + :'offset'::interval, now(), :speed) \gexec
+        AS $$ SELECT now() + %L::interval $$', :'offset') \gexec
 SQL
 }
 

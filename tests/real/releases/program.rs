@@ -18,6 +18,9 @@ const SECOND: &str = "18fe8c94";
 /// The commit of release 0.1.2.
 const THIRD: &str = "814feb72";
 
+/// The commit of release 0.1.3.
+const FOURTH: &str = "5914e9a5";
+
 /// An entry of `tests/releases/list.txt`.
 #[derive(Debug)]
 pub(super) struct Release {
@@ -83,6 +86,11 @@ impl Release {
     /// Whether the release has filed jobs, controls, series of steps, summaries and derived ids.
     pub(super) fn has_turns(&self) -> bool {
         self.has_jobs() && self.commit != THIRD
+    }
+
+    /// Whether the controls of a job function can have the time of a gradual resume.
+    pub(super) fn has_gradual_resume(&self) -> bool {
+        self.has_turns() && self.commit != FOURTH
     }
 
     pub(super) fn fixture(&self, name: &str) -> PathBuf {

@@ -3,13 +3,18 @@
 //! A file `NAME.readings` has commands of `noex`, each followed by its lines of JSON. It ends with
 //! `$ node`, and the ids of the jobs that the timers of the fixture start.
 
+use std::collections::BTreeMap;
 use std::fs;
 
+use noex_durable::all_controls;
 use serde_json::Value;
 use tempfile::TempDir;
 
 use super::program::{Program, Release};
 use crate::cli::program::noex;
+
+/// The kind of the jobs that were resumed gradually.
+const IMPORTS: &str = "noex.job:release-tenant.import";
 
 /// Reads and uses the filed jobs, controls, series of steps, summaries and timers of a `fixture`,
 /// which the store at `url` has. No server of theirs may have run.
@@ -23,6 +28,10 @@ pub(super) async fn check_readings(release: &Release, fixture: &str, url: &str) 
     for command in commands {
         let (command, recorded) = command.split_once('\n').unwrap();
         check_command(command, url, recorded).await;
+    }
+
+    if release.has_gradual_resume() {
+        assert_eq!(decoded_resume(url).await, recorded_resume(&readings));
     }
 
     let tasks = "tenants-use tenants-use-timers";
@@ -46,6 +55,22 @@ async fn check_command(command: &str, url: &str, recorded: &str) {
         is_contained(&parse(recorded), &parse(&printed)),
         "`{command}` has printed\n{printed}instead of\n{recorded}"
     );
+}
+
+/// Returns the time of the gradual resume, as the release has printed it from the stored controls.
+fn recorded_resume(readings: &str) -> u64 {
+    let command = format!("$ noex store show STORE {IMPORTS} controls\n");
+    let (_before, rest) = readings.split_once(&command).unwrap();
+    let shown: Value = serde_json::from_str(rest.lines().next().unwrap()).unwrap();
+    shown["state"]["resumed"].as_u64().unwrap()
+}
+
+/// Returns that time as a queue gets it. `noex store show` also prints fields that no code reads.
+async fn decoded_resume(url: &str) -> u64 {
+    let rows = noex_store::open_to_read(url).await.unwrap();
+    let functions = BTreeMap::from_iter(all_controls(&*rows).await.unwrap());
+    let controls = serde_json::to_value(&functions[IMPORTS]).unwrap();
+    controls["resumed"].as_u64().unwrap()
 }
 
 /// Returns `true` if `new` is `old`, except that its objects can have more fields.

@@ -154,6 +154,7 @@ fn the_latest_release_and_the_current_code_continue_the_jobs_of_each_other() {
         let url = file_url(&folder, "tenants.redb");
         writer.run("tenants-write-summary", &url).unwrap();
         writer.run_and_stay("tenants-write", &url).kill();
+        writer.run("write-gradual-resume", &url).unwrap();
         reader.run("tenants-use", &url).unwrap();
     }
 }

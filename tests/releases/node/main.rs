@@ -17,10 +17,14 @@ mod jobs;
 mod diaries;
 #[path = "tenants.rs"]
 mod tenants;
+#[path = "gradual_resume.rs"]
+mod gradual_resume;
 #[path = "load.rs"]
 mod load;
 #[path = "echo.rs"]
 mod echo;
+#[path = "mirror.rs"]
+mod mirror;
 #[path = "exactly_once.rs"]
 mod exactly_once;
 
@@ -48,7 +52,9 @@ pub(crate) async fn main() -> Result<(), Box<dyn Error>> {
             "write-diaries" => diaries::write().await?,
             "write-from-outside" => diaries::write_from_outside().await?,
             "use-diaries" => diaries::check().await?,
+            "write-gradual-resume" => gradual_resume::write().await?,
             "echo" => echo::serve().await?,
+            "mirror" => mirror::serve().await?,
             "serve" => load::serve().await?,
             other if other.starts_with("tenants-") => tenants::run(other).await?,
             other => auxiliary::run(other).await?,
