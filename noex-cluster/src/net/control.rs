@@ -9,9 +9,10 @@ use noex_core::task::spawn_on;
 use tokio::runtime::Handle;
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
+use tokio::time::Interval;
 
 use super::driver_event::DriverEvent;
-use super::keep_alive::{KeepAlive, Ticks};
+use super::keep_alive::KeepAlive;
 use super::stream::{Ending, FrameSource, SecureReader, SecureStream, SecureWriter, StreamError};
 use crate::proto::membership::{Message, SessionId, Stream};
 use crate::proto::wire::{Frame, SessionEnds, encode_frame};
@@ -124,7 +125,7 @@ impl Drop for Control {
 async fn write(
     writer: SecureWriter,
     queue: mpsc::Receiver<Frame>,
-    ticks: Ticks,
+    ticks: Interval,
     context: ControlContext,
 ) {
     // Only log the error: the reader also notices that the connection is broken, and reports that
@@ -138,14 +139,14 @@ async fn write(
 async fn write_all(
     mut writer: SecureWriter,
     mut queue: mpsc::Receiver<Frame>,
-    mut ticks: Ticks,
+    mut ticks: Interval,
     context: &ControlContext,
 ) -> io::Result<()> {
     let mut encoded = BytesMut::new();
     loop {
         let frame = tokio::select! {
             biased;
-            () = ticks.next() => {
+            _ = ticks.tick() => {
                 let is_lane_late = context.keep_alive.is_lane_late();
                 Frame::KeepAlive { is_lane_late }
             }
@@ -163,7 +164,7 @@ async fn write_all(
     }
 }
 
-async fn read(reader: SecureReader, ticks: Ticks, context: ControlContext) {
+async fn read(reader: SecureReader, ticks: Interval, context: ControlContext) {
     let error = match read_all(reader, ticks, &context).await {
         Ok(()) => StreamError::Closed,
         Err(error) => error,
@@ -184,7 +185,7 @@ async fn read(reader: SecureReader, ticks: Ticks, context: ControlContext) {
 /// Reports received messages until the connection or the driver ends.
 async fn read_all(
     mut reader: SecureReader,
-    mut ticks: Ticks,
+    mut ticks: Interval,
     context: &ControlContext,
 ) -> Result<(), StreamError> {
     let ControlContext {

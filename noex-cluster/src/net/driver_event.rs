@@ -84,7 +84,7 @@ pub(super) struct Greeting {
     /// The incarnation that this run of the node started with. A node raises its incarnation to
     /// refute a report that it is down.
     pub(super) incarnation: u64,
-    /// How often the peer expects a keep-alive frame, if it does.
+    /// How often the peer expects a keep-alive frame, if it has said so.
     pub(super) keep_alive: Option<Duration>,
     /// The statistics that the peer sent.
     pub(super) stats: NodeStats,

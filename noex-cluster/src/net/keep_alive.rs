@@ -28,39 +28,20 @@ const WRITE_INTERVAL_MIN: Duration = Duration::from_millis(1);
 pub(super) struct KeepAlive {
     interval: Duration,
     miss_threshold: u32,
-    /// `None` if the peer's release has no keep-alive frames.
-    write_interval: Option<Duration>,
+    write_interval: Duration,
     /// When the writer of the lane last found that a frame was due.
     lane_ticked_at: Mutex<Instant>,
     /// Whether the peer has reported since the last check that its writer of the lane is late.
     is_peer_late: AtomicBool,
 }
 
-/// The times at which one task writes a keep-alive frame, or checks that something has arrived.
-/// `None` if the peer's release has no such frames. It gets none either, because the operating
-/// system only probes a connection without unacknowledged data.
-#[derive(Debug)]
-pub(super) struct Ticks(Option<Interval>);
-
-impl Ticks {
-    /// Waits for the next tick.
-    ///
-    /// # Cancel safety
-    /// No tick is lost when the future is dropped.
-    pub(super) async fn next(&mut self) {
-        match &mut self.0 {
-            Some(interval) => _ = interval.tick().await,
-            None => std::future::pending().await,
-        }
-    }
-}
-
 impl KeepAlive {
     pub(super) fn new(interval: Duration, miss_threshold: u32, wanted: Option<Duration>) -> Self {
+        let wanted = wanted.unwrap_or(interval);
         Self {
             interval,
             miss_threshold,
-            write_interval: wanted.map(|wanted| wanted.min(interval).max(WRITE_INTERVAL_MIN)),
+            write_interval: wanted.min(interval).max(WRITE_INTERVAL_MIN),
             lane_ticked_at: Mutex::new(Instant::now()),
             is_peer_late: AtomicBool::new(false),
         }
@@ -68,20 +49,17 @@ impl KeepAlive {
 
     /// Sets the TCP time-outs of a connection. Returns the ticks for its reader and for its writer,
     /// on the current runtime.
-    pub(super) fn start(&self, connection: &SecureStream, stream: Stream) -> [Ticks; 2] {
+    pub(super) fn start(&self, connection: &SecureStream, stream: Stream) -> [Interval; 2] {
         let timeout = self.interval * self.miss_threshold;
         if let Err(error) = set_tcp_timeouts(&connection.socket(), timeout, stream) {
             tracing::debug!(%error, "can't set TCP time-outs: a lost peer is detected late");
         }
 
-        let Some(write_interval) = self.write_interval else {
-            return [Ticks(None), Ticks(None)];
-        };
-        [self.interval, write_interval].map(|period| {
+        [self.interval, self.write_interval].map(|period| {
             let mut ticks = interval_at(Instant::now() + period, period);
             // A pause of this node counts as one interval, because it says nothing about the peer.
             ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-            Ticks(Some(ticks))
+            ticks
         })
     }
 
@@ -92,9 +70,7 @@ impl KeepAlive {
 
     /// Returns `true` if the runtime has not run the writer of the lane in time.
     pub(super) fn is_lane_late(&self) -> bool {
-        let elapsed = self.lane_ticked_at.lock().elapsed();
-        self.write_interval
-            .is_some_and(|interval| elapsed > interval * 3 / 2)
+        self.lane_ticked_at.lock().elapsed() > self.write_interval * 3 / 2
     }
 
     /// Records that the silence of the lane is caused by the peer's runtime.
@@ -109,7 +85,7 @@ impl KeepAlive {
     pub(super) async fn fill(
         &self,
         reader: &mut SecureReader,
-        ticks: &mut Ticks,
+        ticks: &mut Interval,
         stream: Stream,
     ) -> Result<bool, StreamError> {
         let mut misses = 0;
@@ -117,7 +93,7 @@ impl KeepAlive {
             tokio::select! {
                 biased;
                 filled = reader.fill() => return filled,
-                () = ticks.next() => misses += 1,
+                _ = ticks.tick() => misses += 1,
             }
             if stream == Stream::Lane && self.is_peer_late.swap(false, Ordering::Relaxed) {
                 misses = 0;

@@ -147,11 +147,6 @@ impl Machine {
     /// Handles a new change in the entries of another node. It is forwarded to the neighbours even
     /// if it can't be applied yet.
     fn handle_delta(&mut self, from: Creation, delta: Delta, now: Now) {
-        let mut entries = delta.changes.iter().filter_map(Change::entry);
-        if entries.any(Entry::is_stripped_marker) {
-            // It counts as lost. Usually, another neighbour sends a complete copy.
-            return;
-        }
         self.send_delta(self.neighbours.except(Some(from)), &delta);
         let origin = delta.origin;
         for delta in self.origins.take_delta(delta, now.at) {
@@ -161,9 +156,6 @@ impl Machine {
     }
 
     fn handle_state(&mut self, from: Creation, part: State, now: Now) {
-        if from != part.origin && part.entries.iter().any(Entry::is_stripped_marker) {
-            return self.send_fetch(part.origin, part.origin, None);
-        }
         let state = match self.origins.take_part(part, now.at) {
             Some(Part::Complete(state)) => state,
             Some(Part::More { origin, last }) => return self.send_fetch(from, origin, Some(last)),

@@ -100,14 +100,7 @@ impl LocalEntries {
         let part = changes
             .take_while(|change| budget.takes(change.size()))
             .count();
-        let mut changes: Vec<Change> = self.changes.drain(..part).collect();
-        if changes
-            .iter()
-            .filter_map(Change::entry)
-            .any(|entry| entry.value().is_some())
-        {
-            changes.push(Change::Held(Entry::marker(self.me)));
-        }
+        let changes = self.changes.drain(..part).collect();
 
         let before = self.version;
         self.version += 1;

@@ -57,15 +57,6 @@ pub(crate) enum Change {
     Released(Key),
 }
 
-impl Change {
-    pub(crate) const fn entry(&self) -> Option<&Entry> {
-        match self {
-            Self::Held(entry) => Some(entry),
-            Self::Released(_) => None,
-        }
-    }
-}
-
 /// A snapshot of all entries of one node, or one part of the snapshot, sorted by key. Any node that
 /// knows the entries can send it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -1335,27 +1335,20 @@ fn deltas_and_states_with_values_fit_into_the_smallest_messages() {
     }
 }
 
-/// Returns a message as an older release passes it on, which does not know the field `value`.
-fn stripped(message: &Message) -> Message {
-    let mut bytes = rmp_serde::to_vec_named(message).unwrap();
-    while let Some(at) = bytes.windows(5).position(|name| name == b"value") {
-        bytes[at] = b'_';
-    }
-    noex_core::codec::decode_value(&bytes).unwrap()
-}
-
 #[test]
-fn contract_c87_entries_that_an_older_node_has_stripped_of_values_are_not_used() {
+fn contract_c87_the_marker_of_the_latest_release_is_not_shown_as_a_value() {
     let mut origin = Node::with_peers(2, &[1]);
-    let delta = floods(&enter(&mut origin, 1)).remove(0);
-    let state = own_state(&mut origin);
-    for (message, reaction) in [(delta, vec![]), (state, vec![fetch(2, 2)])] {
-        let mut node = Node::with_peers(1, &[2, 3]);
-        assert_eq!(node.message_from(3, stripped(&message)), reaction);
-        assert!(node.members("g").is_empty() && node.passed_on.is_empty());
-        let outputs = node.message(message);
-        assert!(matches!(outputs[..], [Output::PublishValue { .. }]));
-    }
+    let Message::Delta(mut delta) = floods(&enter(&mut origin, 1)).remove(0) else {
+        panic!("a new member is sent in a delta");
+    };
+    delta.changes.push(Change::Held(Entry::Member {
+        group: "\0\0".into(),
+        pid: pid(2, 0),
+        value: Some(Vec::new().into()),
+    }));
+
+    let outputs = Node::with_peers(1, &[2]).message(Message::Delta(delta));
+    assert!(matches!(outputs[..], [Output::PublishValue { .. }]));
 }
 
 // ---- draining ----

@@ -1,35 +1,16 @@
-//! Pure: the values of members, and how they get past nodes of older releases.
-//!
-//! Such a node drops the values from the entries that it passes on. So each delta and each state
-//! with values has a *marker*: a hidden member with an empty value. A message whose marker has lost
-//! its value is not used.
+//! Pure: the values of members.
 
 use std::sync::Arc;
 
 use bytes::Bytes;
-use noex_core::{Creation, Pid};
+use noex_core::Pid;
 
 use super::entry::Entry;
 use super::event::Output;
 use super::machine::Machine;
-use super::node_pid::{is_node_pid, node_pid};
-
-/// In a state, this sorts before the groups of programs.
-const MARKER_GROUP: &str = "\0\0";
+use super::node_pid::is_node_pid;
 
 impl Entry {
-    pub(super) fn marker(node: Creation) -> Self {
-        Self::Member {
-            group: MARKER_GROUP.into(),
-            pid: node_pid(node),
-            value: Some(Bytes::new()),
-        }
-    }
-
-    pub(super) fn is_stripped_marker(&self) -> bool {
-        self.name() == MARKER_GROUP && self.key().is_hidden() && self.value().is_none()
-    }
-
     pub(super) const fn value(&self) -> Option<&Bytes> {
         match self {
             Self::Member { value, .. } => value.as_ref(),
@@ -43,7 +24,6 @@ impl Machine {
         if self.is_draining {
             return;
         }
-        self.table.insert(&Entry::marker(self.me));
         let value = Some(value);
         let entry = Entry::Member { group, pid, value };
         self.publish_value(&entry);
@@ -64,6 +44,7 @@ impl Machine {
 
     /// Must be called before a new member is published, so that it is never seen without its value.
     pub(super) fn publish_value(&mut self, entry: &Entry) {
+        // Release 0.1.4 adds a hidden member with an empty value to each message with values.
         if let Entry::Member { group, pid, value } = entry
             && let Some(value) = value
             && !is_node_pid(*pid)

@@ -61,7 +61,7 @@ fn cast_error<T>(value: T, error: CallError) -> CastError<T> {
 /// The members that a publication does not reach.
 #[derive(Default)]
 struct Rest {
-    /// Those of this node and of nodes without a relay. Each needs a cast.
+    /// Those of this node, and of a node that has no outbox here. Each needs a cast.
     direct: Vec<Pid>,
     refused: Vec<(Pid, CallError)>,
 }

@@ -157,17 +157,6 @@ impl Relay {
             self.topics.lock().confirm(bucket);
         }
         self.has_work.notify_one();
-
-        for peer in node.peers() {
-            let lacks_relay = || !self.peers.lock().contains(peer.creation);
-            // The second look is for entries that have arrived meanwhile.
-            if lacks_relay() && registry.knows_entries_of(peer.creation) && lacks_relay() {
-                report!(
-                    warn, node, EventKind::IncompatibleNode, node = %peer.id,
-                    "listeners get no values that this other node publishes: upgrade it"
-                );
-            }
-        }
     }
 
     /// Adds values to a topic. If too many are unread, drops the old ones of all topics.

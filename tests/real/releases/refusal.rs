@@ -5,7 +5,7 @@ use test_stores::wait::eventually;
 use super::cluster::Cluster;
 use super::program::{Program, Release};
 
-const REFUSAL: &str = "upgrade all nodes to 0.1.3 first";
+const REFUSAL: &str = "upgrade all nodes to 0.1.4 first";
 
 /// Waits for the refusal in the log of a run, and checks that the old node has not joined.
 async fn assert_refuses(cluster: &Cluster, run: usize) {
@@ -23,11 +23,18 @@ async fn assert_refuses(cluster: &Cluster, run: usize) {
 #[tokio::test]
 #[ignore = "needs PostgreSQL, and an older release: `scripts/releases.sh node`"]
 async fn a_node_of_an_older_release_is_refused_no_matter_which_node_dials_and_disturbs_no_call() {
+    for releases in Release::older().chunks(3) {
+        check_refusals(releases).await;
+    }
+}
+
+/// Takes at most three releases. Each dials another member, because a node limits its warnings
+/// about one host.
+async fn check_refusals(releases: &[Release]) {
     let current = Program::current();
     let mut cluster = Cluster::start([&current; 3]).await;
 
-    // Each release dials another member, because a node limits its warnings about one host.
-    for (member, release) in Release::older().iter().enumerate() {
+    for (member, release) in releases.iter().enumerate() {
         let old = release.program();
 
         // It registers the same names as the nodes of the cluster.

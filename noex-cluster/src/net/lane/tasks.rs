@@ -12,7 +12,7 @@ use noex_core::{LocalNode, report};
 use tokio::runtime::Handle;
 use tokio::sync::mpsc;
 use tokio::task::{JoinHandle, yield_now};
-use tokio::time::timeout;
+use tokio::time::{Interval, timeout};
 
 use super::deliver::{Gate, deliver};
 use super::inflow::Inflow;
@@ -20,7 +20,7 @@ use super::queue::{LaneQueue, Work};
 use super::shortage::report_shortages;
 use super::spinner::{Spinner, has_idle_worker};
 use crate::net::driver_event::DriverEvent;
-use crate::net::keep_alive::{KeepAlive, Ticks};
+use crate::net::keep_alive::KeepAlive;
 use crate::net::session::AbortOnDrop;
 use crate::net::stream::{SecureReader, SecureStream, SecureWriter, StreamError};
 use crate::proto::membership::{SessionId, Stream};
@@ -158,7 +158,7 @@ async fn report(events: &mpsc::Sender<DriverEvent>, event: DriverEvent) {
 /// task, so that they show whether it runs, also while it waits for room in the socket.
 async fn write_and_keep_alive(
     writer: SecureWriter,
-    mut ticks: Ticks,
+    mut ticks: Interval,
     queue: Arc<LaneQueue>,
     keep_alive: Arc<KeepAlive>,
 ) -> io::Result<()> {
@@ -167,7 +167,7 @@ async fn write_and_keep_alive(
     loop {
         tokio::select! {
             biased;
-            () = ticks.next() => {}
+            _ = ticks.tick() => {}
             ended = &mut writing => return ended,
         }
         keep_alive.lane_ticked();
@@ -236,7 +236,7 @@ async fn until_write(queue: &LaneQueue) {
 /// Delivers the received signals until the peer ends the lane, and reports this end.
 async fn read_to_end(
     mut reader: SecureReader,
-    mut ticks: Ticks,
+    mut ticks: Interval,
     inflow: &mut Inflow,
     gate: &Gate,
     queue: &LaneQueue,

@@ -44,7 +44,7 @@ pub(crate) struct Hello {
     /// The number of processes on the node.
     #[serde(default)]
     pub(crate) process_count: u64,
-    /// How often the node expects a keep-alive frame. `None` if it neither writes nor expects any.
+    /// How often the node expects a keep-alive frame. `None` leaves that to its peer.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) keep_alive: Option<Duration>,
 }
@@ -117,7 +117,7 @@ mod tests {
             purpose: Purpose::Lane { session: 3 },
             versions,
             handshakes: (1, 1),
-            capabilities: 7,
+            capabilities: 15,
             uptime: Duration::from_millis(1500),
             process_count: 7,
             keep_alive: Some(Duration::from_secs(5)),
@@ -165,7 +165,8 @@ mod tests {
         };
         assert_eq!(agree(1), Err(HandshakeError::TooOld));
         assert_eq!(agree(3), Err(HandshakeError::TooOld));
-        assert_eq!(agree(7), Ok(1));
+        assert_eq!(agree(7), Err(HandshakeError::TooOld));
+        assert_eq!(agree(15), Ok(1));
     }
 
     #[test]
