@@ -10,8 +10,8 @@ use noex_placement::entity::{Entity, EntityRef};
 ///
 /// `to` is a [`ServerRef`], an entity such as `Room::of(7)`, a named server such as
 /// `Counter::at("counter")`, or the reference of a protocol. The methods return the same future as
-/// `to.cast_wait(message)`, which waits for 5 s, or its [`timeout`](crate::gen_server::CastWait::timeout).
-/// [`GenServer::cast_wait`] describes the delivery and the errors.
+/// `to.cast_wait(message)`, which waits for 5 s, or its `.timeout(…)`. [`GenServer::cast_wait`]
+/// describes the delivery and the errors.
 ///
 /// # Examples
 /// ```

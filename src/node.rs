@@ -331,7 +331,8 @@ impl Node {
     ///    [application's](crate::run_application) `prep_stop`, and wait for calls in flight (5 s).
     /// 3. Release the names, and stop the application (10 s).
     /// 4. Stop the other servers, the most recently started ones first. If time runs short, slow
-    ///    servers of one type stop together. Those that still run 16 s after the beginning are killed.
+    ///    servers of one type stop together. Those that still run 16 s after the beginning are
+    ///    killed.
     /// 5. Pass the remaining entities and the messages that still wait to nodes that stay. An entity
     ///    that is still in a callback 15 s after the beginning is killed, and keeps its mailbox.
     ///    Then wait until other nodes have the published values.

@@ -1,8 +1,8 @@
 //! Pure: `StopOrder`, the order in which a node stops the processes that have no parent.
 //!
 //! They stop one after the other, the newest first. If that would leave too little time for the
-//! rest, a slow process no longer stops alone: all others of its type are asked too. An older server
-//! of another type, which they may need, still outlives them.
+//! rest, a slow process no longer stops alone: all others of its type are asked too. An older
+//! server of another type, which they may need, still outlives them.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

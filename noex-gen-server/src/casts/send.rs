@@ -49,8 +49,8 @@ pub(crate) fn push<S: GenServer>(
     }
 }
 
-/// Like [`push`], for one of several attempts. If the mailbox is full, the task of `cx` is woken when
-/// there is room.
+/// Like [`push`], for one of several attempts. If the mailbox is full, the task of `cx` is woken
+/// when there is room.
 pub(crate) fn try_push<S: GenServer>(
     process: &Process<Request<S>>,
     message: S::Cast,

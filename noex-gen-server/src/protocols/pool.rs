@@ -150,8 +150,8 @@ impl<P: Protocol + ?Sized> ProtocolTarget<P> for PoolTarget<P> {
     }
 
     fn cast_wait(self: Arc<Self>, cast: P::Cast, timeout: Duration) -> WaitingCast<P::Cast> {
-        // A cast that is held for a commit, or reported to a search for mistakes, needs its receiver
-        // now.
+        // A cast that is held for a commit, or reported to a search for mistakes, needs its
+        // receiver now.
         if effects::are_held() || explorer::is_installed() {
             return Arc::clone(&self.chosen).cast_wait(cast, timeout);
         }

@@ -115,8 +115,8 @@ impl<P: Protocol + ?Sized> ProtocolRef<P> {
     /// that was restarted. While no process has the name, messages fail with
     /// [`CallError::NoProcess`], also during a move to another node.
     ///
-    /// If `name` is a `PartitionSupervisor`, each message goes to its least busy worker. A cast that
-    /// waits goes to the first worker that has room.
+    /// If `name` is a `PartitionSupervisor`, each message goes to its least busy worker. A cast
+    /// that waits goes to the first worker that has room.
     ///
     /// Such a reference has no [`pid`](Self::pid), and only equals its clones. Like a
     /// [`NodeLocal`] value, it can't be stored or sent to another node: send the name instead.

@@ -62,8 +62,8 @@ impl<const TYPE: usize> Room<TYPE> {
     }
 }
 
-/// Stops a node with a room for each type and time to save, the newest first. Returns what was saved,
-/// in this order.
+/// Stops a node with a room for each type and time to save, the newest first. Returns what was
+/// saved, in this order.
 async fn stop(rooms: impl IntoIterator<Item = (usize, Duration)>) -> Vec<Saved> {
     let node = Node::start_local().await;
     let disk = Arc::default();
