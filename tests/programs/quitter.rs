@@ -20,8 +20,10 @@ impl Console {
 
     #[terminate]
     fn save(&self) {
-        // A request during the shutdown is not a second signal.
-        noex::request_shutdown();
+        if is_case("handler") {
+            // A request during the shutdown is not a second signal.
+            noex::request_shutdown();
+        }
         println!("saved");
     }
 }
