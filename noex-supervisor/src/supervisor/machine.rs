@@ -163,6 +163,9 @@ impl Machine {
             _ => return AfterExit::NotRestarted,
         }
         if let Some(at) = self.schedule.get(id) {
+            if at <= now && self.is_draining() {
+                return AfterExit::Restarted { others: 0 };
+            }
             return AfterExit::RestartedAfter(at.saturating_duration_since(now));
         }
         let starts = self

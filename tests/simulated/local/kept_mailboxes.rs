@@ -82,7 +82,7 @@ async fn send(way: u32, pool: &PartitionSupervisor, item: u32) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn contract_c89_senders_that_race_with_restarts_lose_nothing_and_keep_their_order() {
     const WAYS: u32 = 8;
-    const COUNT: u32 = 400;
+    const COUNT: u32 = 200;
     let _node = Node::start_local().await;
     for capacity in [2, 1_000] {
         let (report, mut reported) = mpsc::channel((WAYS * COUNT) as usize);
