@@ -367,6 +367,13 @@ impl Node {
         }
     }
 
+    /// Waits until no call of [`stop`](Self::stop) is in progress.
+    pub(crate) async fn until_not_stopping(&self) {
+        if self.0.stopping.try_lock().is_err() {
+            drop(self.0.stopping.lock().await);
+        }
+    }
+
     async fn stop_in_steps(&self, budget: StopBudget, asked: Instant) {
         let mut stopped = self.0.stopping.lock().await;
         if *stopped {

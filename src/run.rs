@@ -208,10 +208,17 @@ async fn run_node(
             return node.stop_within(StopBudget::DIRECT, Instant::now()).await;
         }
         let finish_main = async {
-            if stopping::request_stop() {
-                // The entities and children stay until then. If all nodes stop together, the calls
-                // of `main` would otherwise find no host.
-                let _code_is_that_of_the_request = timeout_at(asked + MAIN_TIMEOUT, body).await;
+            // The entities and children stay until then. If all nodes stop together, the calls of
+            // `main` would otherwise find no host.
+            if stopping::request_stop() && timeout_at(asked + MAIN_TIMEOUT, &mut body).await.is_ok()
+            {
+                return;
+            }
+            // `main` may be within `Node::stop`, which only continues while it is polled.
+            tokio::select! {
+                biased;
+                () = node.until_not_stopping() => {}
+                _code_is_that_of_the_request = body => {}
             }
         };
         tokio::join!(finish_main, finish_steps);

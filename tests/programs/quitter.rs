@@ -20,7 +20,7 @@ impl Console {
 
     #[terminate]
     fn save(&self) {
-        if is_case("handler") {
+        if is_case("handler") || is_case("stopping node") {
             // A request during the shutdown is not a second signal.
             noex::request_shutdown();
         }
@@ -46,7 +46,7 @@ pub(crate) async fn main() -> Result<(), Box<dyn std::error::Error>> {
     if is_case("thread") {
         std::thread::spawn(noex::request_shutdown);
         std::future::pending::<()>().await;
-    } else if is_case("stopped node") {
+    } else if is_case("stopped node") || is_case("stopping node") {
         Node::current().ok_or("a main has a node")?.stop().await;
         noex::request_shutdown();
     }

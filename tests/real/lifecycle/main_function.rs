@@ -222,3 +222,9 @@ fn a_node_that_its_program_stops_says_how_to_end_the_program() {
     let (_output, log) = quit_by("stopped node");
     assert!(log.contains("call `noex::request_shutdown`"), "{log}");
 }
+
+#[test]
+fn a_request_to_shut_down_lets_main_finish_its_own_stop_of_the_node() {
+    let (output, _log) = quit_by("stopping node");
+    assert!(output.contains("saved"), "{output}");
+}
