@@ -8,8 +8,8 @@
 //! after the number in its argument, or on Ctrl+C. Each number that was read is still printed,
 //! unless the output is then blocked for more than the 5 s that a worker has to stop.
 //!
-//! A panic loses only the number that has caused it. To see that, run the example with the arguments
-//! `20 source=3 worker=7 printer=19`.
+//! A panic loses only the number that has caused it. To see that, run the example with the
+//! arguments `20 source=3 worker=7 printer=19`.
 
 use std::io::{self, StdoutLock, Write};
 use std::num::NonZeroUsize;

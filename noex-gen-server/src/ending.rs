@@ -69,7 +69,8 @@ pub enum Cause {
     Killed,
 }
 
-/// Whether a durable server does more than wait for messages. If several apply, the last one counts.
+/// Whether a durable server does more than wait for messages. If several apply, the last one
+/// counts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 #[expect(
     clippy::exhaustive_enums,
@@ -311,8 +312,8 @@ pub(crate) const fn is_message(item: &Item) -> bool {
     !matches!(item, Incoming::Info(_))
 }
 
-/// Returns `true` for a server of noex that runs no code of the user, so that its casts are not those
-/// of a program. The server of a dropped subscription, for example, ends with unread values.
+/// Returns `true` for a server of noex that runs no code of the user, so that its casts are not
+/// those of a program. The server of a dropped subscription, for example, ends with unread values.
 fn is_internal(server: &str) -> bool {
     const MODULES: [&str; 6] = [
         "noex_registry::",

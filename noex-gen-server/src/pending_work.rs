@@ -262,8 +262,8 @@ impl PendingWork {
         self.pending.store(true, Ordering::Relaxed);
     }
 
-    /// Records the activity of a durable server that leaves its loop, because `terminate` may cancel
-    /// its timers and tasks, or fail.
+    /// Records the activity of a durable server that leaves its loop, because `terminate` may
+    /// cancel its timers and tasks, or fail.
     pub(crate) fn note_stop(&self, node: &LocalNode, reason: &ExitReason) {
         if *reason == ExitReason::Normal {
             self.state.lock().last_activity = Some(Activity::Idle);

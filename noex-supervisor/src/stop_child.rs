@@ -62,7 +62,8 @@ pub async fn stop_children(node: &LocalNode, parent: Pid, children: Vec<(Pid, Sh
     stop_children_with(node, parent, children, &|_| false).await;
 }
 
-/// Like [`stop_children`], but a child only gets an exit signal if `request` returns `false` for it.
+/// Like [`stop_children`], but a child only gets an exit signal if `request` returns `false` for
+/// it.
 pub(crate) async fn stop_children_with(
     node: &LocalNode,
     parent: Pid,

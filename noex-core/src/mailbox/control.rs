@@ -144,8 +144,8 @@ impl Control {
     }
 
     /// Returns the state to keep after the process has ended with `reason`. Only an exit reason
-    /// other than `Normal`, non-zero counters and the way to a successor are kept. Returns `None` if
-    /// there is none of these.
+    /// other than `Normal`, non-zero counters and the way to a successor are kept. Returns `None`
+    /// if there is none of these.
     fn remains(&self, reason: &ExitReason) -> Option<Box<Self>> {
         let exit = if *reason == ExitReason::Normal {
             None

@@ -194,8 +194,8 @@ impl LocalNode {
         self.refuse(from, to, *refused, &error);
     }
 
-    /// Handles a message that the sealed mailbox of `process` has refused. If it was sent to a name,
-    /// it follows the name.
+    /// Handles a message that the sealed mailbox of `process` has refused. If it was sent to a
+    /// name, it follows the name.
     #[cold]
     #[inline(never)]
     fn post_to_successor(

@@ -1,4 +1,5 @@
-//! `Leftovers`: the tasks and threads that are still ending after their process has dropped its state.
+//! `Leftovers`: the tasks and threads that are still ending after their process has dropped its
+//! state.
 //!
 //! They can hold a port or a file, which the successor of the process needs. So the process only
 //! counts as ended after them. It keeps its names until then, but its mailbox is closed.

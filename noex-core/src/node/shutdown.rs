@@ -195,8 +195,8 @@ impl LocalNode {
         roots
     }
 
-    /// Waits for the processes that an exit signal ends, because a thread may still be dropping their
-    /// state. Each of them can pass the signal on.
+    /// Waits for the processes that an exit signal ends, because a thread may still be dropping
+    /// their state. Each of them can pass the signal on.
     async fn linked_processes_ended(&self) {
         let me = current_pid();
         loop {

@@ -209,8 +209,8 @@ impl<M: Send + 'static> Inbox<M> {
         items
     }
 
-    /// Makes the mailbox of `process` refuse further messages. Returns the number of items that were
-    /// not received.
+    /// Makes the mailbox of `process` refuse further messages. Returns the number of items that
+    /// were not received.
     #[doc(hidden)]
     pub fn seal(&self, process: &Process<M>) -> usize {
         process.mailbox().as_any().seal() + self.batch.len()

@@ -22,9 +22,9 @@ pub type BlockingContext<B> = Context<OnThread<B>>;
 /// of servers, because each one needs a thread.
 ///
 /// The server counts as ended after its thread has dropped the state. If an exit signal ends it, it
-/// waits up to 3 s for a running callback, and up to 30 s for `Drop`. When a server is killed, other
-/// processes see it end immediately, but its thread first finishes the current callback, because
-/// threads can't be stopped from outside.
+/// waits up to 3 s for a running callback, and up to 30 s for `Drop`. When a server is killed,
+/// other processes see it end immediately, but its thread first finishes the current callback,
+/// because threads can't be stopped from outside.
 ///
 /// # Examples
 /// ```

@@ -56,7 +56,8 @@ impl Progress {
     }
 }
 
-/// A part of the state of the process. Dropping it makes the end of the process wait for the thread.
+/// A part of the state of the process. Dropping it makes the end of the process wait for the
+/// thread.
 pub(super) struct AwaitedThread {
     node: LocalNode,
     pid: Pid,

@@ -129,7 +129,8 @@ impl<P: Protocol + ?Sized> PoolTarget<P> {
 struct Place<'a, P: Protocol + ?Sized> {
     pool: &'a PoolTarget<P>,
     task: Arc<TaskWaker>,
-    /// It differs from the waker of the task, which may wait at the same workers for other messages.
+    /// It differs from the waker of the task, which may wait at the same workers for other
+    /// messages.
     waker: Waker,
 }
 
@@ -199,8 +200,8 @@ impl<P: Protocol + ?Sized> ProtocolTarget<P> for PoolTarget<P> {
         timeout: Duration,
         by: FoundBy,
     ) -> WaitingCast<P::Cast> {
-        // A cast that is held for a commit, or reported to a search for mistakes, needs its receiver
-        // now.
+        // A cast that is held for a commit, or reported to a search for mistakes, needs its
+        // receiver now.
         if effects::are_held() || explorer::is_installed() {
             return Arc::clone(&self.chosen).cast_wait(cast, timeout, by);
         }

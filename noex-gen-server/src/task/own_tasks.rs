@@ -16,8 +16,8 @@ impl<S: GenServer> Context<S> {
     /// in the meantime. Returns the pid of the task.
     ///
     /// - **The task ends with the server**, also if the server stops normally or moves. Its exit
-    ///   reason is then [`ExitReason::Shutdown`]. `work` is dropped before the server counts as ended,
-    ///   unless the server is killed. A task does not keep an idle entity running.
+    ///   reason is then [`ExitReason::Shutdown`]. `work` is dropped before the server counts as
+    ///   ended, unless the server is killed. A task does not keep an idle entity running.
     /// - **In a durable server, the task begins after the handler's changes are stored.** If they
     ///   are not stored, for example because the handler panics, `work` never runs.
     /// - **The end of the task does not end the server**, even after a panic. To learn of it, use

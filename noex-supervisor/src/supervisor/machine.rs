@@ -384,7 +384,8 @@ impl Machine {
         self.outputs.push_back(Output::CloseMailbox(Arc::clone(id)));
     }
 
-    /// Closes the mailboxes that wait for the restart of a sibling, if a request has cancelled that.
+    /// Closes the mailboxes that wait for the restart of a sibling, if a request has cancelled
+    /// that.
     fn close_abandoned_mailboxes(&mut self) {
         if !self.rules.keeps_mailboxes || self.rules.strategy == Strategy::OneForOne {
             return;

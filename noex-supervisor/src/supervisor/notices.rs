@@ -8,8 +8,8 @@ use tokio::sync::Notify;
 
 use super::child_spec::ChildId;
 
-/// Events that a start or a stop in progress may depend on. Each task that watches a child adds one,
-/// so their number is limited by that of the children.
+/// Events that a start or a stop in progress may depend on. Each task that watches a child adds
+/// one, so their number is limited by that of the children.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Notices(Arc<Shared>);
 

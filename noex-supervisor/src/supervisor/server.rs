@@ -169,7 +169,8 @@ impl SupervisorBuilder {
     /// loses only the message that has failed. By default, a restarted child has an empty mailbox.
     ///
     /// - Calls and casts to a local name are queued during a restart, in order and up to the
-    ///   capacity. A pid or a [`ServerRef`] still goes stale, and a `Global` name is still released.
+    ///   capacity. A pid or a [`ServerRef`] still goes stale, and a `Global` name is still
+    ///   released.
     /// - The message that was being handled is never repeated. Timers, signals, items of streams
     ///   and the postponed events of a state machine end with their process.
     /// - If no restart follows, the waiting calls fail, and the casts are counted in a log line. A
@@ -179,7 +180,8 @@ impl SupervisorBuilder {
     ///   it still restarts a child that fails, within its [limit](Self::intensity).
     /// - A child that is restarted with a sibling only finishes its current message, also within
     ///   its shutdown time. Its next process gets the others. If that message waits for the failed
-    ///   sibling, it is lost too, so give a pipeline the strategy [`OneForOne`](Strategy::OneForOne).
+    ///   sibling, it is lost too, so give a pipeline the strategy
+    ///   [`OneForOne`](Strategy::OneForOne).
     ///
     /// The option has no effect on tasks, or on the children of a nested supervisor.
     ///

@@ -317,8 +317,8 @@ impl Shell {
         self.standbys.retain(|child, _| stands_by(child));
     }
 
-    /// Turns the exits of children with kept mailboxes into notices, until the current work is done.
-    /// The child that the supervisor waits for may itself be waiting for an earlier one.
+    /// Turns the exits of children with kept mailboxes into notices, until the current work is
+    /// done. The child that the supervisor waits for may itself be waiting for an earlier one.
     fn watch_exits(&mut self) {
         if !self.watches_exits && self.machine.rules.kind == SupervisorKind::Static {
             self.watches_exits = true;

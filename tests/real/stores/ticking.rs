@@ -44,7 +44,8 @@ async fn contract_c89_rooms_tick_after_a_rolling_deployment_and_a_join() {
     all_tick(&store, 100, "the join").await;
 }
 
-/// Waits until each room has stored this many further `ticks`, and prints what each has lost so far.
+/// Waits until each room has stored this many further `ticks`, and prints what each has lost so
+/// far.
 async fn all_tick(store: &Store, ticks: u64, after: &str) {
     let before = read(store).await;
     eventually(&format!("all rooms tick after {after}"), async || {

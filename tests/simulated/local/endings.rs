@@ -4,6 +4,7 @@
     clippy::disallowed_methods,
     reason = "a slow `Drop` blocks its thread in real time"
 )]
+#![expect(clippy::panic, reason = "the servers fail on purpose")]
 
 use std::future::pending;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering::SeqCst};

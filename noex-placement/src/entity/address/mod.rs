@@ -1,5 +1,5 @@
-//! The address of an entity: its encoded key, the slot of that key, and the name of that slot in the
-//! registry.
+//! The address of an entity: its encoded key, the slot of that key, and the name of that slot in
+//! the registry.
 
 pub(super) mod key;
 mod names;

@@ -138,7 +138,7 @@ fn take_back_queues<'a>(
             later.then(move || {
                 entities
                     .courier
-                    .adopt(entities.node, away.queue.take().into_iter())
+                    .adopt(entities.node, away.queue.take().into_iter());
             });
         }
     }

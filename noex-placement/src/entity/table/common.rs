@@ -34,7 +34,8 @@ pub(crate) struct Common {
     /// The next slot in which an idle entity is looked for.
     pub(crate) next_to_free: AtomicU16,
     pub(crate) next_search: Mutex<Option<Instant>>,
-    /// How often this node has stored messages while no node hosted the type, and not logged it yet.
+    /// How often this node has stored messages while no node hosted the type, and not logged it
+    /// yet.
     pub(crate) unhosted: AtomicU64,
     /// The holders that seemed to have no store, and were asked again.
     asked_again: Mutex<BTreeSet<Creation>>,
@@ -101,7 +102,8 @@ impl Common {
         self.must_go.load(Ordering::SeqCst)
     }
 
-    /// Returns `true` if the node does not use these entities, because of a node with another store.
+    /// Returns `true` if the node does not use these entities, because of a node with another
+    /// store.
     pub(crate) fn is_refused(&self, node: &LocalNode) -> bool {
         self.store(node)
             .is_some_and(|store| store.conflicts().refuses_entities(self.name))

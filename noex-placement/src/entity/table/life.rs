@@ -99,7 +99,8 @@ fn end_of(entities: Entities<'_>, slot: &Slot, key: &EncodedKey, ending: &Ending
     }
     let is_active = match ending.activity() {
         Activity::Idle => false,
-        // The handler that has failed, or the `Down` that is lost, might have started the next task.
+        // The handler that has failed, or the `Down` that is lost, might have started the next
+        // task.
         Activity::HadTasks => ending.cause == Cause::Itself || ending.has_down(),
         // It has had no time to become active, so it counts as what it was before.
         Activity::Starting => slot.restarts.contains(key),

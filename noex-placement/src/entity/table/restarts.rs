@@ -20,8 +20,8 @@ use noex_core::id::EncodedKey;
 use super::failures::restart_delay;
 use crate::start_limits::FAILED_STARTS_MAX;
 
-/// A process that runs for this long resets the back-off. A handled message does not, because a tick
-/// that always panics is one.
+/// A process that runs for this long resets the back-off. A handled message does not, because a
+/// tick that always panics is one.
 const HEALTHY_TIME: Duration = Duration::from_secs(30);
 
 #[derive(Debug, Default)]
