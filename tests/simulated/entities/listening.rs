@@ -35,6 +35,7 @@ impl Board {
 
     #[continue_]
     async fn follow(&mut self, cx: &mut Context<Self>) -> Result<(), ExitReason> {
+        cx.set_idle_timeout(None); // it must listen through quiet times too
         let prices = Group("prices").listen::<Price>().await;
         cx.attach(prices.map_err(ExitReason::error)?);
         // Load after `listen`, so that no change falls between the two.
