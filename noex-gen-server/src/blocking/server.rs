@@ -2,7 +2,7 @@
 
 use std::any::Any;
 use std::fmt;
-use std::panic::resume_unwind;
+use std::panic::{AssertUnwindSafe, resume_unwind};
 
 use crossbeam_channel::Sender;
 use noex_core::mailbox::Info;
@@ -22,7 +22,8 @@ use crate::{Accepted, Accepts, Flow, GenServer, Protocol};
 /// process.
 pub struct OnThread<B: BlockingServer> {
     thread: Sender<QueuedJob<B>>,
-    _awaited: AwaitedThread,
+    /// It is only dropped, so a panic can't leave it half changed.
+    _awaited: AssertUnwindSafe<AwaitedThread>,
     /// Whether the thread has panicked or ended. If so, the state is gone and `terminate` is
     /// skipped.
     broken: bool,
@@ -64,7 +65,7 @@ impl<B: BlockingServer> GenServer for OnThread<B> {
         let (thread, awaited) = start(cx.clone_for_thread())?;
         let mut server = Self {
             thread,
-            _awaited: awaited,
+            _awaited: AssertUnwindSafe(awaited),
             broken: false,
         };
         match server.perform(Job::Init(args)).await {
