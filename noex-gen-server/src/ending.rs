@@ -187,7 +187,6 @@ impl<'a> Ending<'a> {
     }
 
     /// Gives up the messages that are left, and logs the casts, whose senders learn nothing of it.
-    #[cold]
     fn drop_mail(&mut self) {
         self.take();
         if self.server.is_durable() {
@@ -262,8 +261,6 @@ pub(crate) trait AnyServer {
     fn has_progressed(&self) -> bool;
     fn activity(&self) -> Activity;
     fn take_seat(&self) -> Option<Seat>;
-    /// Seals the mailbox, and returns the number of its items.
-    fn seal(&self) -> usize;
     /// Seals the mailbox, and moves all of its items to `items`.
     fn take_all(&mut self, items: &mut Vec<Item>);
 }
@@ -289,10 +286,6 @@ impl<S: GenServer> AnyServer for Stateless<'_, S> {
 
     fn take_seat(&self) -> Option<Seat> {
         self.cx.take_seat()
-    }
-
-    fn seal(&self) -> usize {
-        self.inbox.seal(self.cx.process())
     }
 
     fn take_all(&mut self, items: &mut Vec<Item>) {
@@ -428,7 +421,7 @@ impl ExitHook for () {
             remains.has_progressed = has_progressed;
             remains.mail.extend(ending.mail());
             remains.state = remains.state.take().or_else(|| ending.state.take());
-        } else if ending.server.seal() > 0 {
+        } else {
             ending.drop_mail();
         }
     }

@@ -64,7 +64,9 @@ pub(crate) fn serve<S: GenServer>(
 
     async move {
         let ready = ready.ok_or(ExitReason::Normal)?;
-        let state = if let Some(state) = server.resume_from_seat() {
+        let state = if const { S::STATE_CODEC.is_some() }
+            && let Some(state) = server.resume_from_seat()
+        {
             Ok(state)
         } else {
             S::init(args.into_inner(), &mut server.cx).await
@@ -114,9 +116,6 @@ impl<S: GenServer, O: ExitHook> ServerLoop<S, O> {
 
     /// Returns the state that the previous process of a distributed child has left, if any.
     fn resume_from_seat(&mut self) -> Option<S> {
-        if const { S::STATE_CODEC.is_none() } {
-            return None;
-        }
         let state = self.cx.seat()?.lock().state.take();
         Some(self.resume(state?.into_value(&self.cx)?))
     }
