@@ -186,7 +186,7 @@ impl<'a> Ending<'a> {
         })
     }
 
-    /// Gives up the messages that are left, and logs the casts, whose senders learn nothing of it.
+    /// Drops the messages that are left. Logs the number of casts, because they return no error.
     fn drop_mail(&mut self) {
         self.take();
         if self.server.is_durable() {

@@ -94,7 +94,7 @@ pub(super) struct MailboxExtras {
     remote_parent: Option<Pid>,
     /// The latest messages that the process took while it was traced, the newest first.
     traced: VecDeque<TracedMessage>,
-    /// Leads to the next process, if this one is a supervised child whose mailbox is kept.
+    /// Set for a supervised child with a kept mailbox. Senders find the next process through it.
     kept: Option<KeptMailbox>,
 }
 

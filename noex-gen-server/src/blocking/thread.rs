@@ -141,8 +141,8 @@ fn perform<B: BlockingServer>(
         }
         Job::End(reason) => {
             server.terminate(&reason, cx);
-            // After a failure, a supervisor may wait for the end, and nothing would kill a process
-            // whose `Drop` hangs here.
+            // After a failure, the state is dropped later, with a time limit. If `Drop` hung here,
+            // the supervisor would never learn of the failure.
             if reason.is_orderly() {
                 *state = None;
             }

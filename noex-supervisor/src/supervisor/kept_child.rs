@@ -1,4 +1,4 @@
-//! `KeptChild`: a child whose mailbox outlives its processes.
+//! `KeptChild`: keeps the mailbox of a child across its restarts.
 
 use std::future::Future;
 use std::sync::Arc;

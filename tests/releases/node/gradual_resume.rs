@@ -4,7 +4,7 @@ use std::error::Error;
 
 use noex::store::Store;
 
-/// Must follow `tenants-write`, whose jobs then wait from before the resume.
+/// Must run after `tenants-write`, so that its jobs are older than the resume.
 pub(crate) async fn write() -> Result<(), Box<dyn Error>> {
     let import = Store::current()?.job_control("release-tenant", "import");
     import.pause().await?;
