@@ -104,7 +104,7 @@ pub(super) struct Inner {
     pub(super) clock_watch: ClockWatch,
     event_log: EventLog,
     skipped: SkipCounters,
-    pub(super) extensions: Extensions,
+    extensions: DashMap<TypeId, Arc<dyn Any + Send + Sync>>,
     pub(super) exit_hook: OnceLock<Arc<dyn ExitHook>>,
     pub(super) end_counter: OnceLock<EndCounter>,
     inbound: InboundCalls,
@@ -185,7 +185,7 @@ impl LocalNode {
             clock_watch: ClockWatch::default(),
             event_log: EventLog::default(),
             skipped: SkipCounters::default(),
-            extensions: Extensions::default(),
+            extensions: DashMap::default(),
             exit_hook: OnceLock::new(),
             end_counter: OnceLock::new(),
             inbound: InboundCalls::default(),
@@ -421,20 +421,21 @@ impl LocalNode {
     #[doc(hidden)]
     #[must_use]
     pub fn extension<T: Any + Send + Sync>(&self) -> Option<Arc<T>> {
-        self.0.extensions.find()
+        let value = Arc::clone(&*self.0.extensions.get(&TypeId::of::<T>())?);
+        value.downcast().ok()
     }
 
     /// Attaches a value to this node. Replaces a value of the same type.
     #[doc(hidden)]
     pub fn extend<T: Any + Send + Sync>(&self, value: Arc<T>) {
-        self.0.extensions.insert(value);
+        self.0.extensions.insert(TypeId::of::<T>(), value);
     }
 
     /// Returns the extension of this type, and adds it first if the node has none.
     #[doc(hidden)]
     #[must_use]
     pub fn extension_or_default<T: Any + Send + Sync + Default>(&self) -> Arc<T> {
-        let entry = self.0.extensions.0.entry(TypeId::of::<T>());
+        let entry = self.0.extensions.entry(TypeId::of::<T>());
         let value = Arc::clone(&entry.or_insert_with(|| Arc::new(T::default())));
         value.downcast().unwrap_or_default()
     }
@@ -602,25 +603,5 @@ impl AsRef<Self> for LocalNode {
 impl fmt::Debug for LocalNode {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "LocalNode({} {})", self.0.id, self.0.creation)
-    }
-}
-
-#[derive(Default)]
-pub(crate) struct Extensions(DashMap<TypeId, Arc<dyn Any + Send + Sync>>);
-
-impl Extensions {
-    pub(super) fn insert<T: Any + Send + Sync>(&self, value: Arc<T>) {
-        self.0.insert(TypeId::of::<T>(), value);
-    }
-
-    pub(super) fn find<T: Any + Send + Sync>(&self) -> Option<Arc<T>> {
-        let value = Arc::clone(&*self.0.get(&TypeId::of::<T>())?);
-        value.downcast().ok()
-    }
-}
-
-impl fmt::Debug for Extensions {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "Extensions({})", self.0.len())
     }
 }
