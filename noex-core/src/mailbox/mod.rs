@@ -28,5 +28,5 @@ pub use queue::Overflow;
 pub use queue::{CAPACITY_DEFAULT, Mailbox, PushError};
 
 pub(crate) use batch::Batch;
-pub(crate) use control::{EXIT, LEASED, MARKED, Observers, SUSPENDED, UNANSWERED, UNBOUND, URGENT};
+pub(crate) use control::{EXIT, LEASED, MARKED, SUSPENDED, UNANSWERED, UNBOUND, URGENT};
 pub(crate) use shared::AnyMailbox;

@@ -109,7 +109,7 @@ impl LocalNode {
                 if self.handle_flood(from, to, &payload) {
                     return;
                 }
-                if !process.is_some_and(|process| process.post_flood(from, payload)) {
+                if !process.is_some_and(|process| process.mailbox().push_flood(from, payload)) {
                     self.inner().dead_letters.fetch_add(1, Ordering::Relaxed);
                     tracing::debug!(
                         %from, ?to,
@@ -164,10 +164,11 @@ impl LocalNode {
         };
         let from = self.creation();
         let inbound = Inbound::new(self, from, Some(&*process), message, None, Instant::now);
-        process.post_encoded(inbound).map_err(|error| match error {
-            PushError::Closed(inbound) => PushError::Closed(Box::new(inbound.into_encoded())),
-            PushError::Full(inbound) => PushError::Full(Box::new(inbound.into_encoded())),
-        })
+        match process.mailbox().push_encoded(inbound) {
+            Ok(()) => Ok(()),
+            Err(PushError::Closed(back)) => Err(PushError::Closed(Box::new(back.into_encoded()))),
+            Err(PushError::Full(back)) => Err(PushError::Full(Box::new(back.into_encoded()))),
+        }
     }
 
     #[cfg_attr(not(debug_assertions), inline(always))]
@@ -183,7 +184,7 @@ impl LocalNode {
         let (refused, error) = match process {
             _ if is_refused => (inbound, CallError::Draining),
             None => (inbound, CallError::NoProcess),
-            Some(process) => match process.post_encoded(inbound) {
+            Some(process) => match process.mailbox().push_encoded(inbound) {
                 Ok(()) => return,
                 Err(PushError::Closed(inbound)) => {
                     return self.post_to_successor(from, to, process, inbound);
@@ -339,7 +340,7 @@ impl LocalNode {
             ExitEffect::Notify => {
                 process.post(Info::Exit(Exit::new(from, reason)));
             }
-            ExitEffect::End(reason) => process.request_exit(reason),
+            ExitEffect::End(reason) => process.mailbox().request_exit(reason),
         }
     }
 

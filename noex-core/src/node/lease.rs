@@ -77,7 +77,7 @@ impl LocalNode {
     #[doc(hidden)]
     pub fn require_lease(&self, pid: Pid) {
         if let Some(process) = self.process(pid) {
-            process.require_lease();
+            process.mailbox().require_lease();
         }
     }
 
@@ -128,7 +128,7 @@ impl LocalNode {
     #[doc(hidden)]
     pub fn end_process(&self, pid: Pid, reason: ExitReason) {
         if let Some(process) = self.process(pid) {
-            process.request_exit(reason);
+            process.mailbox().request_exit(reason);
         }
     }
 
@@ -140,7 +140,7 @@ impl LocalNode {
                 .parent()
                 .is_some_and(|parent| self.is_fenced(parent))
         {
-            process.require_lease();
+            process.mailbox().require_lease();
         }
     }
 

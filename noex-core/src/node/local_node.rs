@@ -565,7 +565,7 @@ impl LocalNode {
             hook.process_ended(self, pid);
         }
         self.notify_exit(pid, process.relations(), reason);
-        process.end(reason).notify(reason);
+        process.mailbox().end(reason).notify(reason);
     }
 }
 

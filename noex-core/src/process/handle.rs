@@ -6,17 +6,16 @@ use std::sync::Arc;
 use std::task::Waker;
 use std::time::Duration;
 
-use bytes::Bytes;
 use parking_lot::Mutex;
 
 use super::SpawnOptions;
 use super::relations::Relations;
 use super::scope::is_current;
-use crate::call::{Inbound, ReplyFuture, ReplyTo};
+use crate::call::{ReplyFuture, ReplyTo};
 use crate::exit::ExitReason;
-use crate::id::{Creation, EncodedKey, Pid};
+use crate::id::{EncodedKey, Pid};
 use crate::inspect::{MessageKind, Origin};
-use crate::mailbox::{AnyMailbox, Info, Mailbox, Observers, PushError};
+use crate::mailbox::{AnyMailbox, Info, Mailbox};
 use crate::node::{Ended, LocalNode};
 
 /// A process that takes messages of type `M`: its pid, its mailbox and its relations.
@@ -247,36 +246,11 @@ impl dyn AnyProcess {
         self.mailbox().push_urgent(info)
     }
 
-    pub(crate) fn post_encoded(
-        &self,
-        message: Box<Inbound>,
-    ) -> Result<(), PushError<Box<Inbound>>> {
-        self.mailbox().push_encoded(message)
-    }
-
-    pub(crate) fn post_flood(&self, from: Creation, payload: Bytes) -> bool {
-        self.mailbox().push_flood(from, payload)
-    }
-
     /// Sends the exit reason to `observer`, as soon as the process has ended.
     pub(crate) fn observe_end(&self, observer: ReplyTo<ExitReason>) {
         if let Err((observer, reason)) = self.mailbox().observe_end(observer) {
             observer.send_now(reason);
         }
-    }
-
-    /// Records the exit reason, and returns the observers that must be notified. The process must
-    /// already have been removed from the node's table.
-    pub(crate) fn end(&self, reason: &ExitReason) -> Observers {
-        self.mailbox().end(reason)
-    }
-
-    pub(crate) fn request_exit(&self, reason: ExitReason) {
-        self.mailbox().request_exit(reason);
-    }
-
-    pub(crate) fn require_lease(&self) {
-        self.mailbox().require_lease();
     }
 
     /// Returns the flags of the pending control requests.

@@ -214,7 +214,7 @@ impl LocalNode {
     }
 
     fn add_leased(&self, process: Arc<dyn AnyProcess>) {
-        process.require_lease();
+        process.mailbox().require_lease();
         self.process_started(process);
     }
 
