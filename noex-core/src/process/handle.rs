@@ -10,7 +10,7 @@ use parking_lot::Mutex;
 
 use super::SpawnOptions;
 use super::relations::Relations;
-use super::scope::is_current;
+use super::scope::current_process_addr;
 use crate::call::{ReplyFuture, ReplyTo};
 use crate::exit::ExitReason;
 use crate::id::{EncodedKey, Pid};
@@ -134,7 +134,7 @@ impl<M: Send + 'static> Process<M> {
     #[doc(hidden)]
     #[must_use]
     pub fn is_current(&self) -> bool {
-        is_current(self)
+        current_process_addr() == std::ptr::from_ref(self).addr()
     }
 
     /// Returns the mailbox of the process.

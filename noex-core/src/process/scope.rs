@@ -7,8 +7,8 @@ use std::marker::PhantomData;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use super::AnyProcess;
 use super::contained::{Clear, drop_and_log};
-use super::{AnyProcess, Process};
 use crate::call::{CallError, LocalReplier, RemoteReplier};
 use crate::explorer::ForeignTasks;
 use crate::id::{Creation, EncodedKey, Pid};
@@ -204,34 +204,30 @@ pub(super) fn time_slice_began(now: Duration) -> Duration {
 /// Returns the process that the running code belongs to, if any.
 #[must_use]
 pub fn current_pid() -> Option<Pid> {
-    // Access fails while the thread exits. This function can still be called then, by the
-    // destructors of reply handles and futures.
-    CURRENT
-        .try_with(|current| match &current.borrow().scope {
-            Scope::Process(process) => Some(process.pid()),
-            Scope::Node(_) | Scope::None => None,
-        })
-        .unwrap_or_default()
+    with_current_process(|process| Some(process.pid()))
 }
 
 /// Returns the type of the server that the running code belongs to, if any.
 #[must_use]
 pub fn current_server() -> Option<&'static str> {
-    CURRENT
-        .try_with(|current| match &current.borrow().scope {
-            Scope::Process(process) => process.origin().process_type().server_type(),
-            Scope::Node(_) | Scope::None => None,
-        })
-        .unwrap_or_default()
+    with_current_process(|process| process.origin().process_type().server_type())
 }
 
 /// Returns the key of the process that the running code belongs to, if any.
 #[doc(hidden)]
 #[must_use]
 pub fn current_key() -> Option<EncodedKey> {
+    with_current_process(|process| process.key().cloned())
+}
+
+/// Lends the process that the running code belongs to, if any, to `look`.
+#[inline]
+fn with_current_process<T>(look: impl FnOnce(&dyn AnyProcess) -> Option<T>) -> Option<T> {
+    // Access fails while the thread exits. This function can still be called then, by the
+    // destructors of reply handles and futures.
     CURRENT
         .try_with(|current| match &current.borrow().scope {
-            Scope::Process(process) => process.key().cloned(),
+            Scope::Process(process) => look(&**process),
             Scope::Node(_) | Scope::None => None,
         })
         .unwrap_or_default()
@@ -247,11 +243,6 @@ pub(crate) fn current_process_addr() -> usize {
             Scope::Node(_) | Scope::None => 0,
         })
         .unwrap_or_default()
-}
-
-/// Whether the running code belongs to `process`.
-pub(super) fn is_current<M>(process: &Process<M>) -> bool {
-    current_process_addr() == std::ptr::from_ref(process).addr()
 }
 
 pub(crate) fn current_node() -> Option<LocalNode> {
@@ -282,14 +273,7 @@ pub(crate) fn with_current_node<T>(look: impl Fn(&LocalNode) -> Option<T>) -> Op
 /// returns it. Cheaper than that function, because it changes no reference count.
 #[inline]
 pub(crate) fn is_current_node(node: &LocalNode) -> bool {
-    let is_bound =
-        |bound: &Arc<OnceLock<LocalNode>>| bound.get().is_some_and(|bound| bound.is(node));
-    let is_current = CURRENT.try_with(|current| match &current.borrow().scope {
-        Scope::Process(process) => Ok(process.node().is(node)),
-        Scope::Node(entered) => Ok(entered.is(node)),
-        Scope::None => BOUND.try_with(|bound| bound.borrow().as_ref().is_some_and(is_bound)),
-    });
-    is_current == Ok(Ok(true))
+    with_current_node(|current| Some(current.is(node))) == Some(true)
 }
 
 /// Returns `true` if the running code and `target` belong to different nodes of a simulated network.
