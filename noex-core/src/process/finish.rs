@@ -9,6 +9,7 @@
 use std::future::poll_fn;
 use std::sync::Arc;
 
+use super::scope::fail_all;
 use super::{AnyProcess, Scope, Unanswered, catch};
 use crate::call::CallError;
 use crate::exit::ExitReason;
@@ -105,7 +106,5 @@ pub(crate) fn fail_after_end(
     // As signals of the process, the errors can't overtake that notice.
     let mut scope = Scope::Process(Arc::clone(process));
     let _inside = scope.enter();
-    for call in calls {
-        call.fail(CallError::Exited(reason.clone()));
-    }
+    fail_all(calls, &CallError::Exited(reason.clone()));
 }

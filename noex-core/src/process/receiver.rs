@@ -9,9 +9,9 @@ use tokio::task::coop::poll_proceed;
 
 use super::Process;
 use super::handle::ProcessHeader;
-use super::run::fail_all;
-use super::scope::{begin_time_slice, take_unanswered, time_slice_began};
+use super::scope::{begin_time_slice, fail_all, take_unanswered, time_slice_began};
 use super::time_slice::TimeSlice;
+use crate::call::CallError;
 use crate::id::Pid;
 use crate::inspect::{MessageKind, trace_taken};
 use crate::mailbox::{
@@ -357,7 +357,7 @@ fn poll_control(
     }
     if flags & UNANSWERED != 0 {
         mailbox.header.clear_unanswered();
-        fail_all(take_unanswered());
+        fail_all(take_unanswered(), &CallError::ReplyDropped);
     }
 
     if flags & URGENT != 0

@@ -9,7 +9,7 @@ use std::task::{Context, Poll, Waker};
 use pin_project_lite::pin_project;
 
 use super::finish::finish;
-use super::scope::begin_time_slice;
+use super::scope::{begin_time_slice, fail_all};
 use super::spawn::Phases;
 use super::{AnyProcess, Scope, Unanswered, catch};
 use crate::call::CallError;
@@ -187,7 +187,7 @@ fn after_poll(
         Poll::Pending => {
             *place = Some(process);
             if let Some(unanswered) = unanswered {
-                fail_all(unanswered);
+                fail_all(unanswered, &CallError::ReplyDropped);
             }
             Poll::Pending
         }
@@ -219,13 +219,6 @@ fn warn_of_skipped_terminate(process: &dyn AnyProcess, reason: &ExitReason) {
             "server stopped without its #[terminate] method: call `cx.trap_exit(true)` in `init`, \
              or in a #[continue_] method if the server can start without `init`"
         );
-    }
-}
-
-#[cold]
-pub(super) fn fail_all(unanswered: Vec<Unanswered>) {
-    for call in unanswered {
-        call.fail(CallError::ReplyDropped);
     }
 }
 

@@ -154,13 +154,8 @@ pub(super) fn take_unanswered() -> Vec<Unanswered> {
 
 /// Drops a message that doesn't fit into a mailbox. Its calls fail with [`CallError::Full`].
 pub(crate) fn discard<T>(message: T) {
-    fail_as_full(calls_in(&mut Some(message), type_name::<T>()));
-}
-
-fn fail_as_full(calls: Vec<Unanswered>) {
-    for call in calls {
-        call.fail(CallError::Full);
-    }
+    let calls = calls_in(&mut Some(message), type_name::<T>());
+    fail_all(calls, &CallError::Full);
 }
 
 /// Drops a message that can't be delivered, and fails its calls with `error`. Unless the message is
@@ -171,10 +166,14 @@ pub fn refuse<T>(message: T, is_call: bool, error: &CallError) {
 }
 
 fn fail_refused(calls: Vec<Unanswered>, is_call: bool, error: &CallError) {
-    let error = match calls.len() {
-        1 if is_call => error.clone(),
-        _ => error.clone().forwarded(),
-    };
+    match calls.len() {
+        1 if is_call => fail_all(calls, error),
+        _ => fail_all(calls, &error.clone().forwarded()),
+    }
+}
+
+#[cold]
+pub(super) fn fail_all(calls: Vec<Unanswered>, error: &CallError) {
     for call in calls {
         call.fail(error.clone());
     }
