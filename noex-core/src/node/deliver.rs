@@ -294,14 +294,8 @@ impl LocalNode {
             return true;
         }
 
-        let count = || {
-            let processes = self
-                .processes()
-                .into_iter()
-                .filter_map(|pid| self.process(pid));
-            let held = |process: Arc<dyn AnyProcess>| process.relations().lock().count_from(peer);
-            processes.map(held).sum()
-        };
+        let held = |process: Arc<dyn AnyProcess>| process.relations().lock().count_from(peer);
+        let count = || self.live_processes().map(held).sum();
         match self.inner().peer_quotas.lock().admit(peer, count) {
             Admission::Admitted => true,
             Admission::Refused => false,

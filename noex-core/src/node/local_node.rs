@@ -530,6 +530,13 @@ impl LocalNode {
             .collect()
     }
 
+    /// Returns the processes, the oldest first. Skips those that end meanwhile, and holds no lock.
+    pub(crate) fn live_processes(&self) -> impl Iterator<Item = Arc<dyn AnyProcess>> {
+        self.processes()
+            .into_iter()
+            .filter_map(|pid| self.process(pid))
+    }
+
     pub(super) fn inner(&self) -> &Inner {
         &self.0
     }

@@ -182,11 +182,7 @@ impl LocalNode {
         self.fail_calls_via(lost);
         self.inbound_calls().disconnect(lost);
         self.inner().observers.disconnect(lost);
-        for process in self
-            .processes()
-            .into_iter()
-            .filter_map(|pid| self.process(pid))
-        {
+        for process in self.live_processes() {
             let broken = process.relations().lock().disconnect(lost);
             for (monitor, pid) in broken.monitors {
                 let down = Down::new(pid, monitor, ExitReason::NoConnection);
@@ -286,11 +282,7 @@ impl LocalNode {
         let mut peers = self.inner().observers.nodes();
         peers.extend(self.inner().pending.holders());
         self.inbound_calls().callers(&mut peers);
-        for process in self
-            .processes()
-            .into_iter()
-            .filter_map(|pid| self.process(pid))
-        {
+        for process in self.live_processes() {
             peers.extend(process.relations().lock().nodes());
         }
         peers.remove(&self.creation());

@@ -182,12 +182,9 @@ impl LocalNode {
     fn roots(&self, kept: Option<Pid>) -> Vec<Root> {
         let me = current_pid();
         let mut roots = Vec::new();
-        for pid in self.processes() {
-            if Some(pid) != me
-                && Some(pid) != kept
-                && let Some(process) = self.process(pid)
-                && process.is_root()
-            {
+        for process in self.live_processes() {
+            let pid = process.pid();
+            if Some(pid) != me && Some(pid) != kept && process.is_root() {
                 let server = process.origin().process_type().server_type();
                 roots.push(Root { pid, server });
             }

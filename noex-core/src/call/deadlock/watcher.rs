@@ -197,11 +197,9 @@ impl Check<'_> {
     fn find_pids(&self) -> BTreeMap<usize, Pid> {
         let callers: BTreeSet<usize> = self.waits.iter().map(|wait| wait.caller).collect();
         let mut pids = BTreeMap::new();
-        for pid in self.node.processes() {
-            if let Some(process) = self.node.process(pid)
-                && callers.contains(&process.addr())
-            {
-                pids.insert(process.addr(), pid);
+        for process in self.node.live_processes() {
+            if callers.contains(&process.addr()) {
+                pids.insert(process.addr(), process.pid());
             }
         }
         pids
