@@ -100,7 +100,9 @@ impl LocalNode {
                 }
             }
             Signal::Stop { reason } => {
-                post(process, Info::Stop(reason));
+                if let Some(process) = process {
+                    process.post(Info::Stop(reason));
+                }
             }
             Signal::Flood { payload, .. } if *to == Target::Node(self.creation()) => {
                 self.deliver_probe(from, &payload);
@@ -341,7 +343,7 @@ impl LocalNode {
     /// Posts `info` to `pid`, a process of this node, after all earlier messages. Returns `false`
     /// if the process is not running.
     pub fn post(&self, pid: Pid, info: Info) -> bool {
-        post(self.process(pid), info)
+        self.process(pid).is_some_and(|process| process.post(info))
     }
 
     /// Like [`post`](Self::post), but the process receives `info` before its queued messages.
@@ -390,10 +392,6 @@ async fn report_dropped_casts(node: WeakNode) {
         drop(own);
         tokio::time::sleep(REPORT_INTERVAL).await;
     }
-}
-
-fn post(process: Option<Arc<dyn AnyProcess>>, info: Info) -> bool {
-    process.is_some_and(|process| process.post(info))
 }
 
 #[cfg(all(test, not(noex_loom)))]

@@ -184,13 +184,12 @@ impl LocalNode {
     pub fn take_back_entity_call(&self, lost: Creation, call: Box<EntityCall>) -> bool {
         let me = self.creation();
         let pending = &self.inner().pending;
-        let mut entries = self.inner().keyed_tables.entries();
-        if let Some(entry) = entries.find(|entry| entry.protocol == call.to.protocol)
+        if let Some(table) = self.existing_entity_table(call.to.protocol)
             && let Some(own) = call.message.own_call()
             && own.node == me
             && pending.redirect(own.call, lost, me)
         {
-            entry.table.take_back(self, call);
+            table.take_back(self, call);
             return true;
         }
         false
@@ -205,15 +204,9 @@ impl LocalNode {
         let Target::Keyed { node, id } = target else {
             return None;
         };
-        let entry = self
-            .inner()
-            .keyed_tables
-            .entries()
-            .find(|entry| entry.protocol == id.protocol)?;
-        if *node == self.creation() {
-            Some((&*entry.table, id))
-        } else {
-            None
+        if *node != self.creation() {
+            return None;
         }
+        Some((self.existing_entity_table(id.protocol)?, id))
     }
 }

@@ -154,10 +154,6 @@ impl PeerTable {
         }
         self.peers()
     }
-
-    pub(super) fn watchers(&mut self) -> &mut Vec<Pid> {
-        &mut self.watchers
-    }
 }
 
 impl LocalNode {
@@ -266,10 +262,8 @@ impl LocalNode {
         let mut peers = self.inner().peers.lock();
         // Keep the lock while posting, so that a new watcher either receives the event, or gets a
         // list of nodes that already reflects it.
-        peers.watchers().retain(|watcher| {
-            self.process(*watcher)
-                .is_some_and(|process| process.post(Info::Node(event.clone())))
-        });
+        let notify = |watcher: &Pid| self.post(*watcher, Info::Node(event.clone()));
+        peers.watchers.retain(notify);
     }
 
     /// Returns the nodes that are connected to this one by a link, a monitor or a call, in either

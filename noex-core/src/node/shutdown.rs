@@ -11,9 +11,9 @@ use super::{Ended, LocalNode, runtimes};
 use crate::event::EventKind;
 use crate::exit::ExitReason;
 use crate::id::Pid;
+use crate::mailbox::Info;
 use crate::process::current_pid;
 use crate::report;
-use crate::signal::{Signal, Target};
 
 impl LocalNode {
     /// How long [`stop_processes`](Self::stop_processes) waits for processes that it has killed. A
@@ -225,10 +225,7 @@ impl LocalNode {
 
     fn ask_to_stop(&self, root: Root, stop_by: Instant) -> Asked {
         let ended = self.ended(root.pid);
-        let stop = Signal::Stop {
-            reason: ExitReason::Shutdown,
-        };
-        self.deliver(self.creation(), &Target::Process(root.pid), stop);
+        self.post(root.pid, Info::Stop(ExitReason::Shutdown));
         Asked {
             root,
             ended,
@@ -237,12 +234,7 @@ impl LocalNode {
     }
 
     fn kill(&self, pid: Pid) {
-        let kill = Signal::Exit {
-            from: self.pid(),
-            reason: ExitReason::Killed,
-            linked: false,
-        };
-        self.deliver(self.creation(), &Target::Process(pid), kill);
+        self.exit_signal(pid, self.pid(), ExitReason::Killed, false);
     }
 }
 
