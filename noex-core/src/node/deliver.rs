@@ -258,14 +258,7 @@ impl LocalNode {
         if reason == ExitReason::NoProcess {
             self.announce_end(pid, [from.creation()]);
         }
-        self.notify(
-            from,
-            Signal::Down {
-                pid,
-                monitor,
-                reason,
-            },
-        );
+        self.send_down(from, pid, monitor, reason);
     }
 
     fn deliver_link(&self, to: &Target, process: Option<Arc<dyn AnyProcess>>, from: Pid) {
@@ -278,14 +271,7 @@ impl LocalNode {
             if reason == ExitReason::NoProcess {
                 self.announce_end(*to, [from.creation()]);
             }
-            self.notify(
-                from,
-                Signal::Exit {
-                    from: *to,
-                    reason,
-                    linked: true,
-                },
-            );
+            self.send_linked_exit(*to, from, reason);
         }
     }
 

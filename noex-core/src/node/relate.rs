@@ -67,12 +67,7 @@ impl LocalNode {
             // If the process ended in between, it may have sent its exit signal before this `Link`.
             // Send another exit signal.
             self.announce_end(process, [other.creation()]);
-            let signal = Signal::Exit {
-                from: process,
-                reason: ExitReason::NoProcess,
-                linked: true,
-            };
-            self.notify(other, signal);
+            self.send_linked_exit(process, other, ExitReason::NoProcess);
         }
     }
 
@@ -122,6 +117,26 @@ impl LocalNode {
 
     pub(super) fn send_demonitor(&self, from: Pid, monitor: MonitorRef, target: impl Into<Target>) {
         self.notify(target, Signal::Demonitor { from, monitor });
+    }
+
+    /// Tells the watcher `to` that `pid` has ended.
+    pub(super) fn send_down(&self, to: Pid, pid: Pid, monitor: MonitorRef, reason: ExitReason) {
+        let signal = Signal::Down {
+            pid,
+            monitor,
+            reason,
+        };
+        self.notify(to, signal);
+    }
+
+    /// Tells `to` that `from`, which it is linked with, has ended.
+    pub(super) fn send_linked_exit(&self, from: Pid, to: Pid, reason: ExitReason) {
+        let signal = Signal::Exit {
+            from,
+            reason,
+            linked: true,
+        };
+        self.notify(to, signal);
     }
 
     /// Returns the exit reason to report when the node of `target` can't be reached: `NoProcess` if
@@ -201,23 +216,11 @@ impl LocalNode {
         }
 
         for (watcher, monitor) in notifications.watchers {
-            self.notify(
-                watcher,
-                Signal::Down {
-                    pid,
-                    monitor,
-                    reason: reason.clone(),
-                },
-            );
+            self.send_down(watcher, pid, monitor, reason.clone());
         }
 
         for other in notifications.links {
-            let signal = Signal::Exit {
-                from: pid,
-                reason: reason.clone(),
-                linked: true,
-            };
-            self.notify(other, signal);
+            self.send_linked_exit(pid, other, reason.clone());
         }
 
         for (monitor, target) in notifications.monitoring {
