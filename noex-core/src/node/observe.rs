@@ -40,13 +40,8 @@ impl Observers {
                 Target::Process(pid) => *pid == down.pid,
                 other => other.creation() == down.pid.creation(),
             });
-        let waiting = if expected {
-            table.remove(&down.monitor)
-        } else {
-            None
-        };
-        drop(table);
-        if let Some((_, waiting)) = waiting {
+        if expected && let Some((_, waiting)) = table.remove(&down.monitor) {
+            drop(table);
             // Sending fails if the future was dropped in the meantime.
             drop(waiting.send(down.reason.clone()));
         }
@@ -57,8 +52,7 @@ impl Observers {
         let waiting = self.waiting.lock();
         waiting
             .values()
-            .map(|(target, _)| target)
-            .map(Target::creation)
+            .map(|(target, _)| target.creation())
             .collect()
     }
 
@@ -103,7 +97,6 @@ enum Kind {
     Known(ExitReason),
     Remote {
         node: LocalNode,
-        target: Target,
         monitor: MonitorRef,
         reason: oneshot::Receiver<ExitReason>,
     },
@@ -135,11 +128,10 @@ impl Ended {
         let (tx, reason) = oneshot::channel();
         let waiting = (target.clone(), tx);
         observers.waiting.lock().insert(monitor, waiting);
-        node.send_monitor(node.pid(), monitor, target.clone());
+        node.send_monitor(node.pid(), monitor, target);
         let node = node.clone();
         Self(Kind::Remote {
             node,
-            target,
             monitor,
             reason,
         })
@@ -168,20 +160,14 @@ impl Future for Ended {
 
 impl Drop for Ended {
     fn drop(&mut self) {
-        let Kind::Remote {
-            node,
-            target,
-            monitor,
-            ..
-        } = &self.0
-        else {
+        let Kind::Remote { node, monitor, .. } = &self.0 else {
             return;
         };
         let waiting = node.inner().observers.waiting.lock().remove(monitor);
-        if waiting.is_some() {
+        if let Some((target, _)) = waiting {
             // If `target` is a name that has since passed to another process, this does not remove
             // the monitor from the original process. That is harmless: its `Down` is ignored.
-            node.send_demonitor(node.pid(), *monitor, target.clone());
+            node.send_demonitor(node.pid(), *monitor, target);
         }
     }
 }
