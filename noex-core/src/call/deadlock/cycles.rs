@@ -22,15 +22,47 @@ pub(super) fn find<C: Copy + Ord>(mut edges: Vec<Edge<C>>) -> Vec<Cycle<C>> {
     for edge in edges {
         graph.entry(edge.caller).or_default().push(edge);
     }
-    let mut walk = Walk {
-        seen: BTreeMap::new(),
-        path: Vec::new(),
-        cycles: Vec::new(),
-    };
-    for caller in graph.keys() {
-        walk.from(*caller, &graph);
+    search(&graph)
+}
+
+/// Searches depth first along the calls, which `graph` lists for each caller.
+fn search<C: Copy + Ord>(graph: &BTreeMap<usize, Vec<Edge<C>>>) -> Vec<Cycle<C>> {
+    // For each process that the search has reached, how many of its calls have been followed.
+    let mut seen: BTreeMap<usize, usize> = BTreeMap::new();
+    // The calls from the start to the current process.
+    let mut path: Vec<Edge<C>> = Vec::new();
+    let mut cycles = Vec::new();
+
+    for mut at in graph.keys().copied() {
+        loop {
+            let walked = seen.entry(at).or_insert(0);
+            let Some(edge) = graph.get(&at).and_then(|edges| edges.get(*walked)) else {
+                let Some(back) = path.pop() else {
+                    break;
+                };
+                at = back.caller;
+                continue;
+            };
+            *walked += 1;
+
+            path.push(*edge);
+            if let Some(first) = path.iter().position(|way| way.caller == edge.callee) {
+                cycles.push(smallest_first(path[first..].to_vec()));
+            }
+            if seen.contains_key(&edge.callee) {
+                path.pop();
+            } else {
+                at = edge.callee;
+            }
+        }
     }
-    walk.cycles
+    cycles
+}
+
+fn smallest_first<C: Copy + Ord>(mut cycle: Vec<Edge<C>>) -> Cycle<C> {
+    let least = (0..cycle.len()).min_by_key(|index| cycle[*index].call);
+    cycle.rotate_left(least.unwrap_or(0));
+    cycle
 }
 
 /// Removes most of the calls that can't be part of a cycle: those whose caller is not being called,
@@ -49,53 +81,6 @@ fn prune<C>(edges: &mut Vec<Edge<C>>) {
         if edges.is_empty() || edges.len() > before / 2 {
             return;
         }
-    }
-}
-
-/// A depth-first search along the calls.
-struct Walk<C> {
-    /// For each process that the search has reached, how many of its calls have been followed.
-    seen: BTreeMap<usize, usize>,
-    /// The calls from the start to the current process.
-    path: Vec<Edge<C>>,
-    cycles: Vec<Cycle<C>>,
-}
-
-impl<C: Copy + Ord> Walk<C> {
-    fn from(&mut self, start: usize, graph: &BTreeMap<usize, Vec<Edge<C>>>) {
-        let mut at = start;
-        if self.seen.contains_key(&at) {
-            return;
-        }
-
-        loop {
-            let walked = self.seen.entry(at).or_insert(0);
-            if let Some(edge) = graph.get(&at).and_then(|edges| edges.get(*walked)) {
-                *walked += 1;
-                if let Some(first) = self.path.iter().position(|way| way.caller == edge.callee) {
-                    self.close(first, *edge);
-                } else if edge.callee == edge.caller {
-                    self.cycles.push(vec![*edge]);
-                } else if !self.seen.contains_key(&edge.callee) {
-                    self.path.push(*edge);
-                    at = edge.callee;
-                }
-            } else {
-                let Some(back) = self.path.pop() else {
-                    return;
-                };
-                at = back.caller;
-            }
-        }
-    }
-
-    /// Records a cycle that consists of the path from the index `first` on, followed by `last`.
-    fn close(&mut self, first: usize, last: Edge<C>) {
-        let mut cycle: Cycle<C> = self.path.iter().skip(first).copied().collect();
-        cycle.push(last);
-        let least = (0..cycle.len()).min_by_key(|index| cycle[*index].call);
-        cycle.rotate_left(least.unwrap_or(0));
-        self.cycles.push(cycle);
     }
 }
 
