@@ -64,7 +64,8 @@ impl NodeId {
         if !is_name(name) {
             return Err(NodeIdError::Name(name.to_owned()));
         }
-        if host.parse::<Ipv6Addr>().is_err() && !is_host_name(host) {
+        // A host name or an IPv4 address follows the rules for the name of a node.
+        if host.parse::<Ipv6Addr>().is_err() && !is_name(host) {
             return Err(NodeIdError::Host(host.to_owned()));
         }
         if port == 0 {
@@ -102,12 +103,6 @@ fn is_name(name: &str) -> bool {
         && name
             .bytes()
             .all(|b| b.is_ascii_alphanumeric() || b"._-".contains(&b))
-}
-
-/// Returns `true` if `host` can be a host name or an IPv4 address. The rules are those of
-/// [`is_name`].
-fn is_host_name(host: &str) -> bool {
-    is_name(host)
 }
 
 /// Parses a port. Returns `None` if it has leading zeros or a sign, so that each id has exactly one

@@ -284,7 +284,7 @@ impl ProcessType {
     /// A process that is not a server.
     pub const PLAIN: Self = Self {
         server: None,
-        kind: plain,
+        kind: |_| MessageKind::Message,
         name: |_| None,
         state_size: 0,
         has_terminate: false,
@@ -322,10 +322,6 @@ impl ProcessType {
     pub(crate) fn kind_of(&self, message: &dyn Any) -> MessageKind {
         (self.kind)(message)
     }
-}
-
-const fn plain(_message: &dyn Any) -> MessageKind {
-    MessageKind::Message
 }
 
 /// The facts about a process that are fixed when it starts. Kept small, because every process has

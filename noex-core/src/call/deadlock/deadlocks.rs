@@ -130,12 +130,6 @@ impl DeadlockReports {
     }
 }
 
-impl Deadlock {
-    pub(super) const fn new(chain: Vec<DeadlockedProcess>) -> Self {
-        Self { chain }
-    }
-}
-
 impl DeadlockedProcess {
     pub(super) fn of(process: &dyn AnyProcess) -> Self {
         let server = process.origin().process_type().server_type();

@@ -151,7 +151,26 @@ impl<C: Copy + Ord> Probes<C> {
 
     /// Handles a probe that has reached `process` through the calls of `path`.
     pub(super) fn handle_probe(&mut self, process: usize, path: &[Hop]) {
-        self.visit(process, path);
+        let Some(first) = path.first() else {
+            return;
+        };
+        let has_room = self.outputs.len() < FORWARDS_MAX && self.visits.len() < VISITS_MAX;
+        if !has_room || !self.visits.insert((*first, process)) {
+            return;
+        }
+        let is_its_call = |hop: &Hop| self.find(*hop).is_some_and(|wait| wait.caller == process);
+        match path.iter().position(is_its_call) {
+            Some(0) => self.close(path.to_vec()),
+            // The probe has run into a cycle, which the probes of its own calls find.
+            Some(_) => {}
+            None if path.len() >= HOPS_MAX => {}
+            None => {
+                let numbers = self.numbers_by_caller.get(&process).cloned();
+                for number in numbers.unwrap_or_default() {
+                    self.follow(number, path.to_vec());
+                }
+            }
+        }
     }
 
     /// Records that a cycle which begins at `hop` is confirmed. Returns `false` if that is known.
@@ -176,29 +195,6 @@ impl<C: Copy + Ord> Probes<C> {
         Some(self.known.get(&hop.number)?.wait)
     }
 
-    fn visit(&mut self, process: usize, path: &[Hop]) {
-        let Some(first) = path.first() else {
-            return;
-        };
-        let has_room = self.outputs.len() < FORWARDS_MAX && self.visits.len() < VISITS_MAX;
-        if !has_room || !self.visits.insert((*first, process)) {
-            return;
-        }
-        let is_its_call = |hop: &Hop| self.find(*hop).is_some_and(|wait| wait.caller == process);
-        match path.iter().position(is_its_call) {
-            Some(0) => self.close(path.to_vec()),
-            // The probe has run into a cycle, which the probes of its own calls find.
-            Some(_) => {}
-            None if path.len() >= HOPS_MAX => {}
-            None => {
-                let numbers = self.numbers_by_caller.get(&process).cloned();
-                for number in numbers.unwrap_or_default() {
-                    self.follow(number, path.to_vec());
-                }
-            }
-        }
-    }
-
     fn follow(&mut self, number: u64, mut path: Vec<Hop>) {
         let Wait { callee, fails, .. } = self.known[&number].wait;
         let node = self.node;
@@ -208,7 +204,7 @@ impl<C: Copy + Ord> Probes<C> {
             fails,
         });
         match callee {
-            Callee::Process(process) => self.visit(process, &path),
+            Callee::Process(process) => self.handle_probe(process, &path),
             Callee::Remote(..) if self.outputs.len() >= FORWARDS_MAX => {}
             Callee::Remote(to, call) => self.outputs.push_back(Output::Forward { to, call, path }),
         }

@@ -180,7 +180,7 @@ impl Check<'_> {
     }
 
     fn report(&self, chain: Vec<DeadlockedProcess>) {
-        let deadlock = Deadlock::new(chain);
+        let deadlock = Deadlock { chain };
         let chain = &deadlock;
         report!(
             warn, self.node, EventKind::Deadlock, %chain,
