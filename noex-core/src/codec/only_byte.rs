@@ -1,46 +1,29 @@
 //! Pure: `OnlyByte`, a serializer that finds out whether an element of a list is a `u8`.
 
-use std::fmt::{self, Display};
+use std::fmt::{Display, Error};
 
-use serde::ser::{self, Impossible, Serialize, Serializer};
+use serde::ser::{Impossible, Serialize, Serializer};
 
 /// Returns a `u8`, and fails for everything else without looking inside.
 pub(super) struct OnlyByte;
-
-#[derive(Debug)]
-pub(super) struct NoByte;
-
-impl Display for NoByte {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("not a byte")
-    }
-}
-
-impl std::error::Error for NoByte {}
-
-impl ser::Error for NoByte {
-    fn custom<T: Display>(_cause: T) -> Self {
-        Self
-    }
-}
 
 macro_rules! refuse {
     ($($method:ident $(<$value:ident>)? ($($argument:ty),*) -> $output:ty;)*) => {$(
         #[inline]
         fn $method $(<$value: Serialize + ?Sized>)? (
             self, $(_: $argument),*
-        ) -> Result<$output, NoByte> {
-            Err(NoByte)
+        ) -> Result<$output, Error> {
+            Err(Error)
         }
     )*};
 }
 
 type Name = &'static str;
-type Never = Impossible<u8, NoByte>;
+type Never = Impossible<u8, Error>;
 
 impl Serializer for OnlyByte {
     type Ok = u8;
-    type Error = NoByte;
+    type Error = Error;
     type SerializeSeq = Never;
     type SerializeTuple = Never;
     type SerializeTupleStruct = Never;
@@ -50,12 +33,12 @@ impl Serializer for OnlyByte {
     type SerializeStructVariant = Never;
 
     #[inline]
-    fn serialize_u8(self, byte: u8) -> Result<u8, NoByte> {
+    fn serialize_u8(self, byte: u8) -> Result<u8, Error> {
         Ok(byte)
     }
 
-    fn collect_str<T: Display + ?Sized>(self, _text: &T) -> Result<u8, NoByte> {
-        Err(NoByte)
+    fn collect_str<T: Display + ?Sized>(self, _text: &T) -> Result<u8, Error> {
+        Err(Error)
     }
 
     refuse! {
