@@ -102,11 +102,8 @@ impl<'de> Sites<'de> {
         let mut input = Reader::new(bytes);
         let mut fields = Vec::new();
         let mut sites = BTreeMap::new();
-        loop {
+        while sites.len() < SITES_MAX && fields.len() <= DEPTH_MAX {
             let start = input;
-            if sites.len() >= SITES_MAX || fields.len() > DEPTH_MAX {
-                break;
-            }
             let Ok(token) = input.token() else {
                 break;
             };
