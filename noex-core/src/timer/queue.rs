@@ -49,15 +49,9 @@ impl<T> TimerQueue<T> {
     /// Removes all timers of `owner`.
     pub(super) fn remove_all(&mut self, owner: Pid) -> Vec<T> {
         let every = (owner, TimerRef::from_bits(0))..=(owner, TimerRef::from_bits(u64::MAX));
-        let gone: Vec<_> = self
-            .owned
-            .range(every)
-            .map(|((_, timer), _)| *timer)
-            .collect();
-
         let mut values = Vec::new();
-        for timer in gone {
-            if let Some((_, value)) = self.remove(owner, timer) {
+        for ((_, timer), at) in self.owned.extract_if(every, |_, _| true) {
+            if let Some((_, value)) = self.due.remove(&(at, timer)) {
                 values.push(value);
             }
         }

@@ -4,7 +4,6 @@
 //! mailbox. The message thus gets its place in the queue on time, even while the process is busy.
 
 use std::any::Any;
-use std::fmt;
 use std::sync::Weak;
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -53,13 +52,6 @@ impl TimerMessage {
     }
 }
 
-impl fmt::Debug for TimerMessage {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("TimerMessage")
-    }
-}
-
-#[derive(Debug)]
 pub(crate) struct Timers {
     queue: Mutex<TimerQueue<TimerMessage>>,
     /// Whether a timer was ever started. If not, there is nothing to remove when a process ends.
