@@ -29,11 +29,6 @@ impl Schedule {
         }
     }
 
-    pub(crate) fn clear(&mut self) {
-        self.by_time.clear();
-        self.times.clear();
-    }
-
     /// Returns and removes the child with the earliest time, if this time has come.
     pub fn pop(&mut self, now: Instant) -> Option<ChildId> {
         if self.next()? > now {

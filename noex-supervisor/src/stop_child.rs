@@ -29,25 +29,20 @@ pub async fn stop_child_with(
     request: impl FnOnce() -> Result<(), RouteError>,
 ) {
     let mut ended = node.ended(child);
-    let request = || log_unsent(child, request());
-    let in_time = match shutdown {
+    match shutdown {
         Shutdown::After(limit) => {
-            request();
-            let in_time = timeout(limit, &mut ended).await.is_ok();
-            if !in_time {
-                log_overdue(node, child);
+            log_unsent(child, request());
+            if timeout(limit, &mut ended).await.is_ok() {
+                return;
             }
-            in_time
+            log_overdue(node, child);
         }
         Shutdown::Unlimited => {
-            request();
-            (&mut ended).await;
-            true
+            log_unsent(child, request());
+            ended.await;
+            return;
         }
-        Shutdown::Kill => false,
-    };
-    if in_time {
-        return;
+        Shutdown::Kill => {}
     }
 
     send_exit(node, parent, child, ExitReason::Killed);

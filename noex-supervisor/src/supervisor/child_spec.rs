@@ -362,17 +362,9 @@ impl PlacedSpec {
     }
 
     /// Starts the child, linked to its supervisor `host`.
-    #[expect(
-        clippy::missing_panics_doc,
-        reason = "only a local supervisor drops the closure"
-    )]
     pub fn start(&self, host: Pid, item: Item, seat: Seat, claim: Option<Claim>) -> StartFuture {
-        let start = self
-            .0
-            .start
-            .as_ref()
-            .expect("a host keeps the closures of its children");
-        start(host, Given::Placed(Placed { item, seat, claim }))
+        self.0
+            .start(host, Given::Placed(Placed { item, seat, claim }))
     }
 }
 

@@ -458,7 +458,7 @@ impl Machine {
         if self.rules.keeps_mailboxes {
             self.finish_idle_children();
         } else {
-            self.schedule.clear();
+            self.schedule = Schedule::default();
         }
 
         let left = self
@@ -774,10 +774,7 @@ impl Machine {
     pub(super) fn terminate_pid(&mut self, pid: Pid) {
         match self.children.find_by_pid(pid) {
             None => self.outputs.push_back(Output::Answer(Answer::NotFound)),
-            Some(child) => {
-                let id = Arc::clone(&child.spec.id);
-                self.begin_request(Request::Terminate, Step::Stop(id));
-            }
+            Some(child) => self.terminate_child(Arc::clone(&child.spec.id)),
         }
     }
 

@@ -1,7 +1,6 @@
 //! `Shell`: performs the outputs of a supervisor's machine.
 
 use std::collections::BTreeMap;
-use std::fmt::Display;
 use std::future::{Future, pending, poll_fn};
 use std::pin::Pin;
 use std::sync::Arc;
@@ -471,7 +470,11 @@ impl Shell {
             }
             Err(FailedStart::Other(error)) => {
                 let next = self.machine.work.after_failed_start();
-                log_failed_start(&self.node, supervisor, child, &error, next);
+                report!(
+                    warn, self.node, EventKind::ChildFailed, %supervisor, %child,
+                    error = error.to_string(),
+                    "child failed to start: {next}"
+                );
                 Input::StartFailed(error)
             }
         }
@@ -491,20 +494,6 @@ fn log_slow_start(node: &LocalNode, supervisor: Pid, child: &str) {
         warn, node, EventKind::SlowHandler, %supervisor, %child, waited = ?SLOW_START,
         "child is slow to start: its supervisor waits for it, and answers no request; move slow \
          work from `init` to a #[continue_] method"
-    );
-}
-
-fn log_failed_start(
-    node: &LocalNode,
-    supervisor: Pid,
-    child: &str,
-    error: &StartError,
-    next: impl Display,
-) {
-    let error = error.to_string();
-    report!(
-        warn, node, EventKind::ChildFailed, %supervisor, %child, error,
-        "child failed to start: {next}"
     );
 }
 
