@@ -9,7 +9,7 @@ use super::block::Server;
 use super::connections;
 use super::flow::split;
 use super::handler::{Handler, Kind};
-use super::messages::{Shape, checks};
+use super::messages::checks;
 use super::outcome::Outcome;
 
 /// Generates `impl GenServer for Counter`.
@@ -219,16 +219,13 @@ fn mutating_calls(server: &Server) -> TokenStream {
 }
 
 fn arm(server: &Server, handler: &Handler) -> TokenStream {
-    let variant = &handler.variant;
     let names: Vec<Ident> = (0..handler.inputs.len())
         .map(|index| local(&format!("input_{index}")))
         .collect();
     let reply = local("reply");
     let bound: Vec<&Ident> = names.iter().chain([&reply]).collect();
-    let fields = handler.fields();
     let enumeration = server.messages(handler.kind);
-    let path = quote! { #enumeration::#variant };
-    let pattern = Shape::of(handler).fill(&path, &fields, &bound[..fields.len()]);
+    let pattern = handler.fill(&enumeration, &bound[..handler.fields().len()]);
 
     let handled = handled(handler, &names);
     let answer = local("answer");

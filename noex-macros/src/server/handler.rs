@@ -47,20 +47,14 @@ pub(crate) struct Handler {
 impl Kind {
     /// Returns the kind for a marker, or `None` for other attributes.
     pub(crate) fn of(attr: &Attribute) -> Option<Self> {
-        let name = attr.path().get_ident()?;
-        let kinds = [
-            ("call", Self::Call),
-            ("cast", Self::Cast),
-            ("info", Self::Info),
-            ("continue_", Self::Continue),
-            ("terminate", Self::Terminate),
-            ("connect", Self::Call),
-            ("presence", Self::Info),
-        ];
-        kinds
-            .into_iter()
-            .find(|(marker, _)| name == marker)
-            .map(|(_, kind)| kind)
+        match attr.path().get_ident()?.to_string().as_str() {
+            "call" | "connect" => Some(Self::Call),
+            "cast" => Some(Self::Cast),
+            "info" | "presence" => Some(Self::Info),
+            "continue_" => Some(Self::Continue),
+            "terminate" => Some(Self::Terminate),
+            _ => None,
+        }
     }
 }
 
@@ -183,20 +177,29 @@ impl Handler {
         given: &[impl ToTokens],
         reply: &impl ToTokens,
     ) -> TokenStream {
-        let variant = &self.variant;
         let reply_field = self.reply_field();
         let mut given = given.iter().map(ToTokens::to_token_stream);
-        let fields = self.fields();
         let is_reply = |field: &Ident| self.kind == Kind::Call && *field == reply_field;
         let mut values = Vec::new();
-        for field in &fields {
+        for field in &self.fields() {
             if is_reply(field) {
                 values.push(reply.to_token_stream());
             } else {
                 values.push(given.next().unwrap_or_default());
             }
         }
-        Shape::of(self).fill(&quote! { #enumeration::#variant }, &fields, &values)
+        self.fill(enumeration, &values)
+    }
+
+    /// Returns the variant as an expression or a pattern, with a value for each of its fields.
+    pub(crate) fn fill(&self, ty: &impl ToTokens, values: &[impl ToTokens]) -> TokenStream {
+        let variant = &self.variant;
+        let fields = self.fields();
+        match Shape::of(self) {
+            Shape::Unit => quote! { #ty::#variant },
+            Shape::OfReply => quote! { #ty::#variant(#(#values),*) },
+            Shape::Named => quote! { #ty::#variant { #(#fields: #values),* } },
+        }
     }
 
     /// Returns the name of the field that is added to the message for the reply handle. Returns
@@ -433,9 +436,9 @@ impl<'a> Inputs<'a> {
                 continue;
             }
 
-            let (name, pattern) = match name_of(&input.pat) {
-                Some(name) => (name, None),
-                None => (format_ident!("_pattern"), Some((*input.pat).clone())),
+            let (name, pattern) = match &*input.pat {
+                Pat::Ident(named) if named.subpat.is_none() => (named.ident.clone(), None),
+                pattern => (format_ident!("_pattern"), Some(pattern.clone())),
             };
             let ty = (*input.ty).clone();
             inputs.named.push(Input {
@@ -447,12 +450,5 @@ impl<'a> Inputs<'a> {
             });
         }
         Ok(inputs)
-    }
-}
-
-fn name_of(pattern: &Pat) -> Option<Ident> {
-    match pattern {
-        Pat::Ident(named) if named.subpat.is_none() => Some(named.ident.clone()),
-        _ => None,
     }
 }

@@ -276,8 +276,7 @@ fn map_ok(result: &TokenStream, content: &TokenStream, message: &TokenStream) ->
 
 /// Generates the variant of `handler`, with a value or a pattern for each field.
 fn message(handler: &Handler, values: &[impl ToTokens]) -> TokenStream {
-    let variant = &handler.variant;
-    Shape::of(handler).fill(&quote! { Self::#variant }, &handler.fields(), values)
+    handler.fill(&quote! { Self }, values)
 }
 
 /// Returns a variable for each field.

@@ -88,15 +88,10 @@ pub(crate) fn enum_of(
         TokenStream::new()
     };
     let allow_attribute = Server::allow_attribute();
-    let derives = if is_serializable {
-        serde.derives()
-    } else {
-        TokenStream::new()
-    };
-    let impls = match kind {
-        Kind::Continue => None,
-        _ if local => Some(impl_local_serde(generics, name)),
-        _ => Some(serde.impls()),
+    let (derives, impls) = match kind {
+        Kind::Continue => (None, None),
+        _ if local => (None, Some(impl_local_serde(generics, name))),
+        _ => (Some(serde.derives()), Some(serde.impls())),
     };
 
     quote! {
@@ -233,20 +228,6 @@ impl Shape {
             (0, _) => Self::Unit,
             (1, Kind::Call) => Self::OfReply,
             _ => Self::Named,
-        }
-    }
-
-    /// Generates the variant at `path`, with a value or a pattern for each field.
-    pub(crate) fn fill(
-        self,
-        path: &TokenStream,
-        fields: &[Ident],
-        values: &[impl ToTokens],
-    ) -> TokenStream {
-        match self {
-            Self::Unit => quote! { #path },
-            Self::OfReply => quote! { #path(#(#values),*) },
-            Self::Named => quote! { #path { #(#fields: #values),* } },
         }
     }
 }
