@@ -3,8 +3,8 @@
 use proc_macro2::{Ident, Span, TokenStream};
 use quote::{ToTokens, format_ident, quote};
 use syn::{
-    Error, GenericArgument, GenericParam, Generics, ImplItem, ImplItemFn, ItemImpl, PathArguments,
-    Type, Visibility, WhereClause, parse_quote, parse2,
+    Error, Generics, ImplItem, ImplItemFn, ItemImpl, Type, Visibility, WhereClause, parse_quote,
+    parse2,
 };
 
 use super::arguments::Arguments;
@@ -13,7 +13,7 @@ use super::history::History;
 use super::init::Init;
 use super::jobs::{self, JobFunction};
 use super::migration::{self, Migration};
-use super::owned_type::replace_self;
+use super::owned_type::{lifetimes_of, replace_self};
 use super::{blocking, connections};
 use crate::conditions::is_removed;
 
@@ -62,23 +62,16 @@ impl Server {
             errors.push(Error::new(protocol.span(), hint));
         }
 
-        let functions = || functions(block);
-        let init = match functions().find(|function| function.sig.ident == "init") {
-            Some(init) => match Init::read(init, &ty) {
-                Ok(init) => Some(init),
-                Err(error) => {
-                    errors.push(error);
-                    None
-                }
-            },
-            None => {
-                errors.push(Error::new_spanned(&block.self_ty, NO_INIT));
-                None
-            }
+        let init = match functions(block).find(|function| function.sig.ident == "init") {
+            Some(init) => Init::read(init, &ty),
+            None => Err(Error::new_spanned(&block.self_ty, NO_INIT)),
         };
+        if let Err(error) = &init {
+            errors.push(error.clone());
+        }
 
         let mut handlers = Vec::new();
-        for function in functions().filter(|function| function.sig.ident != "init") {
+        for function in functions(block).filter(|function| function.sig.ident != "init") {
             match Handler::read(&function.attrs, &function.sig, &ty, arguments.local) {
                 Ok(handler) => handlers.extend(handler),
                 Err(error) => errors.push(error),
@@ -91,23 +84,22 @@ impl Server {
             connections::check(&handlers, arguments.durable.is_some(), &mut errors);
         }
 
-        match (init, combine(errors)) {
-            (Some(init), None) => Ok(Self {
-                generics: own_generics(block, &ty)?,
-                ty,
-                name,
-                vis: arguments.vis.clone().unwrap_or_else(|| parse_quote!(pub)),
-                arguments,
-                migrations,
-                history,
-                jobs,
-                init,
-                handlers,
-                has_continues: has_continues(block),
-            }),
-            (_, Some(errors)) => Err(errors),
-            (None, None) => unreachable!("an invalid `init` adds an error"),
+        if let Some(errors) = combine(errors) {
+            return Err(errors);
         }
+        Ok(Self {
+            generics: own_generics(block, &ty)?,
+            ty,
+            name,
+            vis: arguments.vis.clone().unwrap_or_else(|| parse_quote!(pub)),
+            arguments,
+            migrations,
+            history,
+            jobs,
+            init: init?,
+            handlers,
+            has_continues: has_continues(block),
+        })
     }
 
     /// Returns the type that implements `GenServer`.
@@ -205,10 +197,8 @@ pub(super) fn name_of(block: &ItemImpl) -> syn::Result<Ident> {
 
     let borrows = "a server must own its state: remove the lifetime, and use `String` or `Arc<T>` \
                    instead of a reference";
-    for parameter in &block.generics.params {
-        if let GenericParam::Lifetime(lifetime) = parameter {
-            return Err(Error::new_spanned(lifetime, borrows));
-        }
+    if let Some(lifetime) = block.generics.lifetimes().next() {
+        return Err(Error::new_spanned(lifetime, borrows));
     }
 
     let last = match &*block.self_ty {
@@ -220,13 +210,9 @@ pub(super) fn name_of(block: &ItemImpl) -> syn::Result<Ident> {
         return Err(Error::new_spanned(&block.self_ty, hint));
     };
 
-    if let PathArguments::AngleBracketed(list) = &last.arguments {
-        for argument in &list.args {
-            if let GenericArgument::Lifetime(lifetime) = argument
-                && lifetime.ident != "static"
-            {
-                return Err(Error::new_spanned(lifetime, borrows));
-            }
+    for lifetime in lifetimes_of(&last.arguments) {
+        if lifetime.ident != "static" {
+            return Err(Error::new_spanned(lifetime, borrows));
         }
     }
     Ok(last.ident.clone())

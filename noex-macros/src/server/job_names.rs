@@ -17,7 +17,8 @@ impl StoredNames {
     pub(super) fn of_all(functions: &[&Handler]) -> Vec<Self> {
         let own = Vec::from_iter(functions.iter().map(|one| one.name.unraw().to_string()));
         let renamed = Vec::from_iter(functions.iter().zip(&own).map(|(function, own)| {
-            let name = function.serde.written_rename().and_then(as_function_name);
+            let written = function.serde.written_rename.as_deref();
+            let name = written.and_then(as_function_name);
             name.unwrap_or_else(|| own.clone())
         }));
 
@@ -34,7 +35,7 @@ impl StoredNames {
         let mut taken = mains.clone();
         let mut all = Vec::new();
         for ((function, own), main) in functions.iter().zip(own).zip(mains) {
-            let written = function.serde.written_aliases();
+            let written = function.serde.written_aliases.iter().map(String::as_str);
             let mut aliases = Vec::new();
             for name in [own]
                 .into_iter()

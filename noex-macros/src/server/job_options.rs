@@ -113,12 +113,9 @@ impl Options {
 impl Per {
     /// Fails if the function has no such parameter.
     pub(super) fn check(&self, inputs: &[Input]) -> syn::Result<()> {
-        let Some(name) = self
-            .parameter
-            .as_ref()
-            .filter(|_| self.index(inputs).is_none())
-        else {
-            return Ok(());
+        let name = match &self.parameter {
+            Some(name) if self.index(inputs).is_none() => name,
+            Some(_) | None => return Ok(()),
         };
         let mut hint = format!("this function has no parameter `{name}`: write ");
         for input in inputs.iter().filter(|input| input.pattern.is_none()) {

@@ -52,15 +52,8 @@ pub(super) fn read_all(
         let Some(marker) = function.attrs.iter().find(|attr| is_marker(attr)) else {
             continue;
         };
-        let migration = match Migration::read(marker, function) {
-            Ok(migration) => migration,
-            Err(error) => {
-                errors.push(error);
-                continue;
-            }
-        };
-        match migration.check(arguments, &all) {
-            Ok(()) => all.push(migration),
+        match Migration::read(marker, function).and_then(|read| read.checked(arguments, &all)) {
+            Ok(migration) => all.push(migration),
             Err(error) => errors.push(error),
         }
     }
@@ -120,7 +113,7 @@ impl Migration {
         })
     }
 
-    fn check(&self, arguments: &Arguments, earlier: &[Self]) -> syn::Result<()> {
+    fn checked(self, arguments: &Arguments, earlier: &[Self]) -> syn::Result<Self> {
         let own = match &arguments.format {
             None => Some(0),
             Some(Expr::Lit(ExprLit {
@@ -151,7 +144,7 @@ impl Migration {
         } else if same.any(|other| other.format == self.format) {
             "there is already a migration from this format: remove one of them".to_owned()
         } else {
-            return Ok(());
+            return Ok(self);
         };
         Err(Error::new(self.span, hint))
     }

@@ -106,7 +106,7 @@ pub(crate) fn type_source(ty: &impl ToTokens) -> String {
     ty.to_token_stream().to_string().replace(' ', "")
 }
 
-fn lifetimes_of(arguments: &PathArguments) -> Vec<&Lifetime> {
+pub(super) fn lifetimes_of(arguments: &PathArguments) -> Vec<&Lifetime> {
     let PathArguments::AngleBracketed(list) = arguments else {
         return Vec::new();
     };

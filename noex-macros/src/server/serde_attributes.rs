@@ -25,8 +25,8 @@ pub(crate) struct SerdeAttributes {
     aliases: Vec<LitStr>,
     options: Vec<TokenStream>,
     /// The names as they are written.
-    written_rename: Option<String>,
-    written_aliases: Vec<String>,
+    pub(super) written_rename: Option<String>,
+    pub(super) written_aliases: Vec<String>,
 }
 
 impl SerdeAttributes {
@@ -69,14 +69,6 @@ impl SerdeAttributes {
     /// Returns `true` if there is an attribute that is not about names.
     pub(crate) const fn has_options(&self) -> bool {
         !self.options.is_empty()
-    }
-
-    pub(crate) fn written_rename(&self) -> Option<&str> {
-        self.written_rename.as_deref()
-    }
-
-    pub(crate) fn written_aliases(&self) -> impl Iterator<Item = &str> {
-        self.written_aliases.iter().map(String::as_str)
     }
 
     /// Returns `false` if `meta` is neither a `rename` nor an `alias`.
