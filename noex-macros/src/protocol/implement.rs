@@ -1,7 +1,7 @@
 //! `implement!`: matches each message of a protocol with the server's handler of the same name.
 
 use proc_macro2::{Ident, Span, TokenStream};
-use quote::{ToTokens, format_ident, quote, quote_spanned};
+use quote::{format_ident, quote, quote_spanned};
 use syn::parse::{Parse, ParseStream};
 use syn::spanned::Spanned;
 use syn::{Error, ItemImpl, ItemTrait, Path, braced, parse2};
@@ -33,8 +33,7 @@ impl Parse for Parts {
         let item: ItemTrait = parse2(group()?)?;
         let path = parse2(group()?)?;
         let arguments = parse2(group()?)?;
-        let block = group()?;
-        let block: ItemImpl = parse2(block)?;
+        let block: ItemImpl = parse2(group()?)?;
         // Ignore errors in the trait, because `#[noex::protocol]` reports them.
         let (declaration, _errors) = Declaration::read(protocol_arguments, &item);
         Ok(Self {
@@ -119,18 +118,16 @@ impl Parts {
         let same_name = |handler: &&Handler| handler.name == *name;
         let Some(handler) = self.server.handlers.iter().find(same_name) else {
             let mut functions = functions(&self.block).map(|function| &function.sig.ident);
-            let hint = match functions.find(|function| *function == name) {
-                Some(unmarked) => {
-                    let hint = format!("`{protocol}` has a message `{name}`: add `{marker}` here");
-                    return Err(Error::new(unmarked.span(), hint));
-                }
-                None => format!(
-                    "`{}` has no handler for a message of `{protocol}`: add `{marker} {}` to this \
-                     block",
-                    self.server.name,
-                    signature(message),
-                ),
-            };
+            if let Some(unmarked) = functions.find(|function| *function == name) {
+                let hint = format!("`{protocol}` has a message `{name}`: add `{marker}` here");
+                return Err(Error::new(unmarked.span(), hint));
+            }
+            let hint = format!(
+                "`{}` has no handler for a message of `{protocol}`: add `{marker} {}` to this \
+                 block",
+                self.server.name,
+                signature(message),
+            );
             return Err(Error::new_spanned(&self.path, hint));
         };
 
@@ -256,14 +253,9 @@ fn signature(message: &Handler) -> String {
         .caller_inputs()
         .map(|input| format!(", {}: {}", input.name, type_source(&input.ty)))
         .collect();
-    let reply = match message.outcome.reply() {
-        Some(reply) => type_source(&reply.to_token_stream()),
-        None => "()".to_owned(),
-    };
-    let reply = if reply == "()" {
-        String::new()
-    } else {
-        format!(" -> {reply}")
+    let reply = match message.outcome.reply().map(type_source) {
+        Some(reply) if reply != "()" => format!(" -> {reply}"),
+        Some(_) | None => String::new(),
     };
     format!("fn {}(&mut self{inputs}){reply}", message.name)
 }

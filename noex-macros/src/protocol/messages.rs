@@ -1,6 +1,6 @@
 //! Generates the message types of a protocol, and `impl Protocol`.
 
-use proc_macro2::TokenStream;
+use proc_macro2::{Ident, TokenStream};
 use quote::quote;
 
 use super::declaration::{Declaration, NO_FLOW};
@@ -16,10 +16,19 @@ pub(super) fn expand(declaration: &Declaration) -> TokenStream {
     let name = &declaration.name;
     let calls = declaration.named("Call");
     let casts = declaration.named("Cast");
-    let doc = format!("The calls of the protocol [`{name}`].");
-    let call_enum = message_enum(declaration, Kind::Call, &doc);
-    let doc = format!("The casts of the protocol [`{name}`].");
-    let cast_enum = message_enum(declaration, Kind::Cast, &doc);
+    let vis = &declaration.vis;
+    let generics = &declaration.generics;
+    let handlers = &declaration.handlers;
+    let is_local = declaration.local;
+
+    // The enums are exhaustive, because servers that accept the protocol must handle all messages.
+    let message_enum = |enumeration: &Ident, kind, what: &str| {
+        let doc = format!("The {what} of the protocol [`{name}`].");
+        let head = quote! { #[doc = #doc] #vis };
+        enum_of(&head, enumeration, generics, handlers, kind, is_local)
+    };
+    let call_enum = message_enum(&calls, Kind::Call, "calls");
+    let cast_enum = message_enum(&casts, Kind::Cast, "casts");
 
     let wire_name = match &declaration.wire_name {
         Some(wire_name) => quote! { #wire_name },
@@ -28,14 +37,12 @@ pub(super) fn expand(declaration: &Declaration) -> TokenStream {
         },
     };
 
-    let is_local = declaration.local;
     let checks = if is_local {
         TokenStream::new()
     } else {
-        checks(&declaration.handlers, &declaration.generics)
+        checks(handlers, generics)
     };
-    let flows = declaration
-        .handlers
+    let flows = handlers
         .iter()
         .filter_map(|handler| match &handler.outcome {
             Outcome::Reply(reply) if is_flow(reply) => Some(refuse(reply, NO_FLOW)),
@@ -44,8 +51,8 @@ pub(super) fn expand(declaration: &Declaration) -> TokenStream {
         });
 
     let protocol = declaration.ty();
-    let (parameters, types, clause) = declaration.generics.split_for_impl();
-    let is_generic = !declaration.generics.params.is_empty();
+    let (parameters, types, clause) = generics.split_for_impl();
+    let is_generic = !generics.params.is_empty();
     let allow_attribute = Server::allow_attribute();
     quote! {
         #(#flows)*
@@ -62,18 +69,4 @@ pub(super) fn expand(declaration: &Declaration) -> TokenStream {
             const IS_LOCAL_PROTOCOL: ::core::primitive::bool = #is_local;
         }
     }
-}
-
-/// Generates the enum for calls or casts. It is exhaustive, because servers that accept the
-/// protocol must handle all messages.
-fn message_enum(declaration: &Declaration, kind: Kind, doc: &str) -> TokenStream {
-    let name = match kind {
-        Kind::Cast => declaration.named("Cast"),
-        Kind::Call | Kind::Info | Kind::Continue | Kind::Terminate => declaration.named("Call"),
-    };
-    let vis = &declaration.vis;
-    let head = quote! { #[doc = #doc] #vis };
-    let generics = &declaration.generics;
-    let handlers = &declaration.handlers;
-    enum_of(&head, &name, generics, handlers, kind, declaration.local)
 }
