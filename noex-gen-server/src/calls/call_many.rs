@@ -96,7 +96,7 @@ where
             self.calls = to
                 .into_iter()
                 .map(|to| {
-                    let call = S::call(to.clone(), make.clone()).options(options);
+                    let call = Call::from_parts(to.clone(), Some(make.clone()), options);
                     (to, State::Waiting(call))
                 })
                 .collect();

@@ -43,11 +43,8 @@ struct Sent<M = Encoded> {
 
 /// The wait for the next holder of the name.
 struct WaitingForHolder {
-    /// Waits for the reply to the next attempt. Until that attempt is made with `reply_to`, this
-    /// future only completes if the call times out. Declared before `reply_to`, because it has to
-    /// be dropped first.
-    reply: ReplyFuture<()>,
-    reply_to: ReplyTo<()>,
+    /// Until the next attempt is made with it, its future only completes if the call times out.
+    channel: ReplyChannel,
     holder_change: HolderChange,
 }
 
@@ -140,8 +137,7 @@ impl HandoverRetry {
             .opening(CallEdge::remote(), &node, cx.waker())
             .open();
         self.waiting = Some(WaitingForHolder {
-            reply,
-            reply_to,
+            channel: ReplyChannel { reply, reply_to },
             holder_change,
         });
         Ok(())
@@ -162,7 +158,7 @@ impl HandoverRetry {
         };
         // The call was not executed, so at its deadline it fails with what it was waiting for,
         // instead of `Timeout`.
-        if Pin::new(&mut waiting.reply).poll(cx).is_ready() {
+        if Pin::new(&mut waiting.channel.reply).poll(cx).is_ready() {
             return Poll::Ready(Err(self.cause.clone()));
         }
         ready!(waiting.holder_change.as_mut().poll(cx));
@@ -175,11 +171,7 @@ impl HandoverRetry {
             return Poll::Ready(Err(self.cause.clone()));
         }
 
-        let channel = self.waiting.take().map(|waiting| ReplyChannel {
-            reply: waiting.reply,
-            reply_to: waiting.reply_to,
-        });
-        Poll::Ready(Ok(channel))
+        Poll::Ready(Ok(self.waiting.take().map(|waiting| waiting.channel)))
     }
 
     /// Sends the stored request again, to `target`, and returns the future of the reply.
@@ -212,6 +204,15 @@ impl HandoverRetry {
 /// The future that waits for the reply to the next attempt, and the handle that sends it. The
 /// handle is encoded, and so is the reply, whatever its type is.
 pub(super) struct ReplyChannel {
+    /// Declared before `reply_to`, because it has to be dropped first.
     reply: ReplyFuture<()>,
     reply_to: ReplyTo<()>,
+}
+
+/// Returns `true` if the call was not delivered, possibly because its server is moving.
+pub(crate) const fn is_move(error: &CallError) -> bool {
+    matches!(
+        error,
+        CallError::Draining | CallError::NoProcess | CallError::NoConnection { sent: false }
+    )
 }

@@ -26,7 +26,7 @@ pub use call::Call;
 pub use call_many::{CallMany, CallManyOutcome};
 
 pub(crate) use exchange::{CallType, Exchange};
-pub(crate) use handover_retry::HELD_MARGIN;
+pub(crate) use handover_retry::{HELD_MARGIN, is_move};
 pub(crate) use options::{CallOptions, Opening};
 pub(crate) use parts::{AnyReply, Build, Parts};
 pub(crate) use unqueued::{AnyUnqueued, Unqueued, push};

@@ -4,7 +4,7 @@ use std::task::{Context, Poll, Waker, ready};
 
 use noex_core::{CallError, Encoded, LocalNode, Target, effects};
 
-use super::handover_retry::{HandoverRetry, ReplyChannel};
+use super::handover_retry::{HandoverRetry, ReplyChannel, is_move};
 use super::{AnyReply, CallOptions, Exchange};
 use crate::any_dest::AnyDest;
 use crate::mail::EncodedLater;
@@ -142,11 +142,7 @@ impl Sending {
         error: CallError,
         cx: &Context<'_>,
     ) -> Result<(), CallError> {
-        let is_unavailable = matches!(
-            error,
-            CallError::Draining | CallError::NoProcess | CallError::NoConnection { sent: false }
-        );
-        if !is_unavailable || !to.can_move() {
+        if !is_move(&error) || !to.can_move() {
             return Err(error);
         }
         let refused_by = match &self.exchange.unqueued {

@@ -265,14 +265,7 @@ impl Attempts {
             self.request = Some((id, message.payload.clone()));
         }
 
-        message.payload = self.wrap(
-            &progress.repeats,
-            Envelope {
-                protocol: callee.protocol().1,
-                if_exists: self.if_exists,
-                id: None,
-            },
-        );
+        message.payload = self.wrap(&progress.repeats, callee.protocol().1);
         let node = progress.node.insert(route.node);
         self.exchange.waiting = node.send_or_wait(&route.target, message)?;
         Ok(())
@@ -285,15 +278,20 @@ impl Attempts {
     }
 
     /// Returns the payload of the next attempt.
-    fn wrap(&self, repeats: &Repeats, mut envelope: Envelope) -> Payload {
+    fn wrap(&self, repeats: &Repeats, protocol: u64) -> Payload {
         let (id, call) = self.request.as_ref().expect("the request was built");
-        envelope.id = id.map(|mut id| {
+        let id = id.map(|mut id| {
             id.is_alone = repeats.is_alone();
             if let Origin::Once { is_first, .. } = &mut id.origin {
                 *is_first = repeats.is_first();
             }
             id
         });
+        let envelope = Envelope {
+            protocol,
+            if_exists: self.if_exists,
+            id,
+        };
         envelope.wrap(call)
     }
 

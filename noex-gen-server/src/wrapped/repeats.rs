@@ -6,7 +6,7 @@ use std::time::Duration;
 use noex_core::{CallError, ExitReason};
 
 use super::absent::Absent;
-use crate::calls::HELD_MARGIN;
+use crate::calls::{HELD_MARGIN, is_move};
 
 /// The pause before a repeat. It doubles with each one.
 const PAUSE_MIN: Duration = Duration::from_millis(10);
@@ -157,13 +157,6 @@ impl Repeats {
             _ => Cause::Final,
         }
     }
-}
-
-const fn is_move(error: &CallError) -> bool {
-    matches!(
-        error,
-        CallError::Draining | CallError::NoProcess | CallError::NoConnection { sent: false }
-    )
 }
 
 #[cfg(test)]
