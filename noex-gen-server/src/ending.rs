@@ -230,15 +230,7 @@ impl<'a> Ending<'a> {
     }
 
     pub(crate) fn remove(&mut self, is_wanted: fn(&Item) -> bool) -> Vec<Item> {
-        let mut removed = Vec::new();
-        for item in std::mem::take(&mut self.items) {
-            if is_wanted(&item) {
-                removed.push(item);
-            } else {
-                self.items.push(item);
-            }
-        }
-        removed
+        self.items.extract_if(.., |item| is_wanted(item)).collect()
     }
 }
 

@@ -86,11 +86,7 @@ impl<S: GenServer> Context<S> {
             let _ended: Result<(), ()> = go.send(());
         };
         explorer::did(|| explorer::Effect::Spawns);
-        if effects::are_held() {
-            effects::hold(Box::new(begin));
-        } else {
-            begin();
-        }
+        effects::hold_or_run(begin);
         task.pid()
     }
 }

@@ -117,17 +117,11 @@ impl Task {
     }
 }
 
-#[expect(
-    clippy::panic,
-    reason = "documented, like the panic of `tokio::spawn` outside of a runtime"
-)]
 fn current_node() -> LocalNode {
-    LocalNode::current().unwrap_or_else(|| {
-        panic!(
-            "no current node: this code runs outside of a node's tokio runtime, or the runtime has \
-             several nodes; start the task with Task::spawn_on(&node, ..), or within node.enter()"
-        )
-    })
+    LocalNode::current().expect(
+        "no current node: this code runs outside of a node's tokio runtime, or the runtime has \
+         several nodes; start the task with Task::spawn_on(&node, ..), or within node.enter()",
+    )
 }
 
 /// The processes to which a new task is linked.
