@@ -167,27 +167,15 @@ impl<S: Eq + Clone, E: From<TimeoutKey>> Machine<S, E> {
     }
 
     fn handled(&mut self, step: Step<S, E>, now: Instant) {
-        let Step {
-            next,
-            postponed,
-            inserted,
-            timeouts,
-        } = step;
-        self.postponed.extend(postponed);
-        match next {
-            Next::Keep => {}
-            Next::Repeat => {
-                self.entering = if self.enter_calls {
-                    Some(self.state.clone())
-                } else {
-                    None
-                }
-            }
+        self.postponed.extend(step.postponed);
+        match step.next {
+            Next::Repeat if self.enter_calls => self.entering = Some(self.state.clone()),
+            Next::Keep | Next::Repeat => {}
             Next::To(state) => self.change(state),
             Next::Stop(reason) => self.stop = Some(reason),
         }
-        self.put_first(inserted);
-        self.set_timeouts(timeouts, now);
+        self.put_first(step.inserted);
+        self.set_timeouts(step.timeouts, now);
     }
 
     fn change(&mut self, state: S) {
