@@ -40,7 +40,7 @@ pub(crate) fn admit<S: GenServer>(guard: CallGuard, cx: &mut Context<S>) -> bool
             true
         }
         Some(why) => {
-            cx.count_skipped(why);
+            cx.process().count_skipped(why);
             false
         }
     }

@@ -128,11 +128,6 @@ impl<S: GenServer> Context<S> {
         self.pending_work.get_or_create()
     }
 
-    /// Returns `true` if there is work to do before the next message.
-    pub(crate) fn has_pending_work(&self) -> bool {
-        self.pending_work.is_pending()
-    }
-
     /// Returns `true` if the server has ever had a timer, a task, a seat or other such work.
     pub(crate) fn has_created_work(&self) -> bool {
         self.pending_work.get().is_some()
@@ -143,10 +138,6 @@ impl<S: GenServer> Context<S> {
         if let Some(pending_work) = self.pending_work.get() {
             pending_work.tasks.end(self.node(), self.pid());
         }
-    }
-
-    pub(crate) fn is_asked_to_stop(&self) -> bool {
-        self.pending_work.is_asked_to_stop()
     }
 
     pub(crate) fn seat(&self) -> Option<Seat> {
@@ -180,11 +171,6 @@ impl<S: GenServer> Context<S> {
             Deadline::At(_) => self.deadline().filter(is_over).map(|_| SkipReason::Expired),
             Deadline::OfCall(guard) => guard.skip_reason(self.node()),
         }
-    }
-
-    /// Counts the current call as skipped.
-    pub(crate) fn count_skipped(&self, why: SkipReason) {
-        self.process.count_skipped(why);
     }
 
     pub(crate) const fn process(&self) -> &Arc<Process<Request<S>>> {

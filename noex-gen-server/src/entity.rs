@@ -120,12 +120,6 @@ pub fn table_target(node: &LocalNode, id: &KeyedId) -> Target {
     }
 }
 
-/// Returns the address of the [`table_target`].
-pub(crate) fn table_address<S: GenServer>(node: LocalNode, id: &KeyedId) -> Address<S> {
-    let target = table_target(&node, id);
-    Address::Remote { node, target }
-}
-
 /// Implements [`Dest::holder_change`] for entities. A call that a process of this node has refused
 /// is retried at once, because the entity table already knows the new destination. Other calls are
 /// retried after a delay.
@@ -193,7 +187,8 @@ impl GenServer for AnyEntity {
 impl Dest<AnyEntity> for KeyedId {
     fn resolve(&self) -> Result<Address<AnyEntity>, CallError> {
         let node = LocalNode::current().ok_or(CallError::NoNode)?;
-        Ok(table_address(node, self))
+        let target = table_target(&node, self);
+        Ok(Address::Remote { node, target })
     }
 
     fn can_move(&self) -> bool {

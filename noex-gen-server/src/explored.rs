@@ -3,7 +3,6 @@
 
 use noex_core::codec::text_of;
 use noex_core::explorer::{self, Callback, IS_BUILT, Message, Sent};
-use noex_core::mailbox::Info;
 use noex_core::{CallError, server_name};
 
 use crate::durable::is_durable;
@@ -43,11 +42,6 @@ impl<S: GenServer> Context<S> {
                 text: &|| text_of(cast),
             }));
         }
-    }
-
-    #[inline]
-    pub(crate) fn announce_info(&self, info: &Info) {
-        self.announce(Callback::Info(info));
     }
 
     #[inline]

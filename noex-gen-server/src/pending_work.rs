@@ -2,7 +2,6 @@
 
 use std::any::Any;
 use std::collections::{BTreeMap, VecDeque};
-use std::fmt;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -108,7 +107,8 @@ impl LazyWork {
     }
 
     pub(crate) fn is_asked_to_stop(&self) -> bool {
-        self.get().is_some_and(PendingWork::is_asked_to_stop)
+        self.get()
+            .is_some_and(|work| work.state.lock().is_asked_to_stop)
     }
 
     /// Returns the activity of a durable server that ends. It is only recorded once the server has
@@ -119,16 +119,19 @@ impl LazyWork {
     }
 
     pub(crate) fn next_continuation(&self) -> Option<Continuation> {
-        self.get()
-            .filter(|work| work.is_pending())?
-            .next_continuation()
+        let work = self.get().filter(|work| work.is_pending())?;
+        let next = work.state.lock().continuations.pop_front();
+        next.map(Contained::into_inner)
     }
 
     /// Prevents the current event from restarting the idle time-out, because the event is not a
     /// message.
     pub(crate) fn keep_idle_timer(&self) {
-        if let Some(work) = self.get() {
-            work.keep_idle_timer();
+        if let Some(work) = self.get()
+            && work.is_pending()
+            && let Some(idle) = &mut work.state.lock().idle
+        {
+            idle.is_message = false;
         }
     }
 }
@@ -236,10 +239,6 @@ impl PendingWork {
         self.state.lock().is_asked_to_stop = true;
     }
 
-    pub(crate) fn is_asked_to_stop(&self) -> bool {
-        self.state.lock().is_asked_to_stop
-    }
-
     /// Makes sure that [`before_receive`](Self::before_receive) runs before the next message.
     pub(crate) fn set_pending(&self) {
         self.pending.store(true, Ordering::Relaxed);
@@ -296,11 +295,6 @@ impl PendingWork {
         self.pending.load(Ordering::Relaxed)
     }
 
-    pub(crate) fn next_continuation(&self) -> Option<Continuation> {
-        let next = self.state.lock().continuations.pop_front();
-        next.map(Contained::into_inner)
-    }
-
     pub(crate) fn has_continuation(&self) -> bool {
         !self.state.lock().continuations.is_empty()
     }
@@ -326,16 +320,6 @@ impl PendingWork {
         }
         self.pending.store(state.idle.is_some(), Ordering::Relaxed);
         std::mem::take(&mut state.hibernate)
-    }
-
-    /// Prevents the current event from restarting the idle time-out, because the event is not a
-    /// message.
-    pub(crate) fn keep_idle_timer(&self) {
-        if self.is_pending()
-            && let Some(idle) = &mut self.state.lock().idle
-        {
-            idle.is_message = false;
-        }
     }
 
     /// Lets the current event restart the idle time-out, as a message does.
@@ -394,15 +378,6 @@ fn next_due(due: Instant, period: Duration, now: Instant) -> Instant {
     let missed = late / period.as_nanos().max(1);
     let ticks = u32::try_from(missed).unwrap_or(u32::MAX - 1) + 1;
     due + period.saturating_mul(ticks)
-}
-
-impl fmt::Debug for PendingWork {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let timers = self.state.lock().timers.len();
-        f.debug_struct("PendingWork")
-            .field("timers", &timers)
-            .finish_non_exhaustive()
-    }
 }
 
 /// Counts a new timer as an effect of a durable server's handler. It can change the state later, so

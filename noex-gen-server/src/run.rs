@@ -173,7 +173,7 @@ impl<S: GenServer, O: ExitHook> ServerLoop<S, O> {
             return self.fail(state, reason);
         }
 
-        let is_asked = self.cx.is_asked_to_stop();
+        let is_asked = self.cx.lazy_work().is_asked_to_stop();
         if is_asked && const { S::STATE_CODEC.is_some() && !is_durable::<S>() } {
             self.end(Cause::Asked, Some(&reason), Some(State::new(state)));
             return reason;
@@ -274,7 +274,7 @@ pub(crate) fn run_loop<S: GenServer, O: ExitHook>(
             if const { !is_durable::<S>() } {
                 server.cx.announce_end();
             }
-            let continues = server.cx.has_pending_work() && server.do_pending_work();
+            let continues = server.cx.lazy_work().is_pending() && server.do_pending_work();
             if continues {
                 // Yield: a server that calls `continue_with` in each `handle_continue` would block
                 // other tasks, and could not be killed.
@@ -329,7 +329,7 @@ pub(crate) fn run_loop<S: GenServer, O: ExitHook>(
                             HandlerFuture::traced(traced.run(work, &mut *state, &mut server.cx))
                         }
                         Action::Info(info) => {
-                            server.cx.announce_info(&info);
+                            server.cx.announce(Callback::Info(&info));
                             HandlerFuture::of_info(state.handle_info(info, &mut server.cx))
                         }
                         Action::Describe(reply) => {

@@ -4,6 +4,7 @@ use std::any::Any;
 use std::panic::resume_unwind;
 use std::pin::Pin;
 
+use noex_core::explorer::Callback;
 use noex_core::mailbox::Info;
 use noex_core::process::{catch, catch_future};
 use noex_core::trace::{Handler, Scope, Step, within};
@@ -66,7 +67,7 @@ impl Traced {
                 Ok(name_of_cast(variant_name(cast)))
             }
             Work::Info(info) => {
-                cx.announce_info(info);
+                cx.announce(Callback::Info(info));
                 Ok("info")
             }
             Work::Continue(_) => Ok("continue"),

@@ -82,17 +82,13 @@ fn work<B: BlockingServer>(
             None => perform(&mut state, job, &mut cx),
         });
         let has_panicked = flow.is_err();
-        report(done, JobResult { flow, dropped });
+        // Ignore the error: sending only fails if the process was killed.
+        drop(done.send(JobResult { flow, dropped }));
         if has_panicked {
             break;
         }
     }
     progress.finish(|| drop_state(&node, pid, &mut state));
-}
-
-fn report(done: oneshot::Sender<JobResult>, outcome: JobResult) {
-    // Ignore the error: sending only fails if the process was killed.
-    drop(done.send(outcome));
 }
 
 /// Drops the state, and returns the reply handles that were dropped with it. A panic is only

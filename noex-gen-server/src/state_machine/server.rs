@@ -158,7 +158,7 @@ impl<M: GenStateMachine> StateMachine<M> {
                     if let Some(reason) = skip_reason
                         && let Event::Call(_) = &*event
                     {
-                        cx.count_skipped(reason);
+                        cx.process().count_skipped(reason);
                         Input::Handled(Step::new(Next::Keep))
                     } else {
                         running.begin(&event, trace.as_ref(), &mut self.timeout_traces);
