@@ -15,6 +15,7 @@ thread_local! {
     static DIRECTOR: OnceCell<Arc<Director>> = const { OnceCell::new() };
 }
 
+#[derive(Default)]
 pub(super) struct Director {
     state: Mutex<State>,
     /// It has no lock, because a panic can happen under that of the state.
@@ -35,13 +36,9 @@ impl Director {
         let state = State::new(plan, &stage.scope, stage.endless.clone());
         Arc::new(Self {
             state: Mutex::new(state),
-            end: OnceLock::new(),
-            changed: Notify::new(),
-            has_node_fault: Notify::new(),
-            has_ended: Notify::new(),
             is_loud: stage.is_loud,
             expected_panics: stage.expected_panics.to_vec(),
-            ticks: AtomicUsize::new(0),
+            ..Self::default()
         })
     }
 

@@ -12,7 +12,7 @@ use super::story::{Line, Weight, Who};
 pub(super) struct DurableWork {
     /// The stored row or the request id that the next handler gets.
     origin: Option<String>,
-    handlers: BTreeMap<Pid, RunningHandler>,
+    pub(super) handlers: BTreeMap<Pid, RunningHandler>,
     /// What the next commit of a server or a function stores.
     unstored: BTreeMap<String, Unstored>,
     deleted: BTreeSet<String>,
@@ -65,14 +65,6 @@ impl DurableWork {
         }
     }
 
-    pub(super) fn begin_handler(&mut self, pid: Pid, handler: RunningHandler) {
-        self.handlers.insert(pid, handler);
-    }
-
-    pub(super) fn end_handler(&mut self, pid: Pid) -> Option<RunningHandler> {
-        self.handlers.remove(&pid)
-    }
-
     pub(super) fn handle_deleted(&mut self, server: String) {
         self.deleted.insert(server);
     }
@@ -113,9 +105,5 @@ impl DurableWork {
 
     pub(super) fn take_lost_reply(&mut self, who: &Who, step: &str) -> Option<Harm> {
         self.lost_steps.remove(&(who.name.clone(), step.into()))
-    }
-
-    pub(super) fn handlers(&self) -> impl Iterator<Item = &RunningHandler> {
-        self.handlers.values()
     }
 }

@@ -9,7 +9,7 @@ use tokio::sync::watch;
 pub(super) struct Hosts {
     names: Vec<String>,
     /// Whether `host` runs. A start may fail in production, but a test unwraps it.
-    is_starting: bool,
+    pub(super) is_starting: bool,
     /// Those that take requests. Each open request has a receiver, and ends with the sender.
     ready: BTreeMap<String, (LocalNode, watch::Sender<()>)>,
     /// Chooses the host of the next request.
@@ -22,10 +22,6 @@ impl Hosts {
             names,
             ..Self::default()
         }
-    }
-
-    pub(super) const fn set_starting(&mut self, is_starting: bool) {
-        self.is_starting = is_starting;
     }
 
     pub(super) fn open(&mut self, node: LocalNode) {
@@ -48,9 +44,5 @@ impl Hosts {
 
     pub(super) fn names(&self) -> Vec<String> {
         self.names.clone()
-    }
-
-    pub(super) const fn is_starting(&self) -> bool {
-        self.is_starting
     }
 }

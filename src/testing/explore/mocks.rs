@@ -128,17 +128,13 @@ async fn disturbed<T>(what: String, work: impl Future<Output = T> + Send + 'stat
 where
     T: Send + 'static,
 {
-    let director = Director::current();
-    if director
-        .as_ref()
-        .is_some_and(|director| director.act(|state| crashes_before(state, &what)))
-    {
+    let Some(director) = Director::current() else {
+        return Ok(work.await);
+    };
+    if director.act(|state| crashes_before(state, &what)) {
         return pending().await;
     }
-    let begun = director
-        .as_ref()
-        .and_then(|director| begin(director, &what));
-    let (Some(director), Some((client, actor, harm))) = (director, begun) else {
+    let Some((client, actor, harm)) = begin(&director, &what) else {
         return Ok(work.await);
     };
     let no_answer = || io::Error::new(io::ErrorKind::TimedOut, "no answer");

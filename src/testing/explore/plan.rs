@@ -85,6 +85,13 @@ impl Plan {
         })
     }
 
+    /// Returns this plan with one more fault.
+    pub(super) fn with(&self, point: Point, harm: Harm) -> Self {
+        let mut plan = self.clone();
+        plan.faults.push(Strike { point, harm });
+        plan
+    }
+
     /// Returns the plans with one fault less, and then those with one milder fault.
     pub(super) fn simpler(&self) -> Vec<Self> {
         let mut plans = Vec::new();

@@ -112,7 +112,7 @@ impl Run {
         }
         if let Some(advice) = self.advice() {
             let _infallible = writeln!(text, "{advice}");
-        } else if let Some(hint) = self.versions.hint().or_else(|| self.versions.last_hint()) {
+        } else if let Some(hint) = self.versions.hint() {
             let _infallible = writeln!(text, "{hint}");
         } else if let Some(hint) = self.restarts.hint(&usual.restarts) {
             let _infallible = writeln!(text, "{}", Escaped(hint));

@@ -31,7 +31,7 @@ use super::rules::Version;
 use super::site::Place;
 use super::state::CLIENT;
 use super::store_hooks::StoreHooks;
-use super::story::{Weight, Who};
+use super::story::Who;
 use super::watch::{Watch, cost_of, quiet};
 use super::woken::only_when_woken;
 use super::words::{harm_to_node, span};
@@ -233,7 +233,7 @@ impl Stage<'_> {
         name: &str,
     ) {
         net.start_with_store(name).await;
-        director.state().hosts.set_starting(true);
+        director.state().hosts.is_starting = true;
         let is_old = director.state().versions.of(name) == Some(Version::Old);
         if is_old && let Some(previous) = self.previous {
             net.run_on(name, previous.host(program.mock())).await;
@@ -241,7 +241,7 @@ impl Stage<'_> {
             net.run_on(name, program.host()).await;
             director.state().hosts.open(net.node(name).local().clone());
         }
-        director.state().hosts.set_starting(false);
+        director.state().hosts.is_starting = false;
     }
 
     async fn harm_nodes(
@@ -270,9 +270,7 @@ impl Stage<'_> {
             }
             if !is_told {
                 let text = harm_to_node(fault).into();
-                director.during_run(|state| {
-                    state.tell(&Who::new(&node, &node), "", text, Weight::Fault)
-                });
+                director.during_run(|state| state.tell_fault(&Who::new(&node, &node), text));
             }
 
             match fault {
@@ -309,7 +307,7 @@ impl Stage<'_> {
         others.retain(|other| other != node);
         let to = &others[index % others.len()];
         let text = format!("its messages to {to} are {} late", span(Harm::LAG));
-        director.during_run(|state| state.tell(&Who::new(node, node), "", text, Weight::Fault));
+        director.during_run(|state| state.tell_fault(&Who::new(node, node), text));
 
         net.cut_one_way(node, to);
         sleep(Harm::LAG).await;

@@ -168,11 +168,7 @@ impl Search {
                 {
                     continue;
                 }
-                let mut plan = plan.clone();
-                plan.faults.push(Strike {
-                    point: site.point,
-                    harm: choice.harm,
-                });
+                let plan = plan.with(site.point, choice.harm);
                 let class = Class {
                     group,
                     site: site.class,
@@ -190,11 +186,7 @@ impl Search {
             return;
         };
         for site in sites.iter().filter(|site| site.place == Place::Handler) {
-            let mut plan = plan.clone();
-            plan.faults.push(Strike {
-                point: site.point,
-                harm: DEPLOY,
-            });
+            let plan = plan.with(site.point, DEPLOY);
             let class = Class {
                 group: Group::WayBack,
                 site: site.class,

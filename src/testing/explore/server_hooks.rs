@@ -94,7 +94,7 @@ impl Explorer for Director {
             return self.act(|state| state.activity.end_handler(pid, state.now()));
         }
         self.during_run(|state| {
-            if let Some(handler) = state.durable.end_handler(pid) {
+            if let Some(handler) = state.durable.handlers.remove(&pid) {
                 state.timeline.handle_change(state.now());
                 will_store(state, handler.line, handler.is_reading);
             }
@@ -112,9 +112,7 @@ impl Explorer for Director {
                 let state = &mut *self.state();
                 state.see_timer(node.wall_clock(), delay);
                 let due = state.now().saturating_add(delay);
-                state
-                    .restarts
-                    .handle_set(&state.teller(), "plain timer", due);
+                state.see_set_up("plain timer", due);
             }
             self.during_run(|state| add_effect(state, effect));
         }
@@ -158,7 +156,7 @@ impl Explorer for Director {
     fn call_ends(&self, server: &'static str, error: Option<&CallError>) {
         self.act(|state| {
             if error == Some(&CallError::Deadlock) {
-                state.stalls.set_deadlock(None);
+                state.stalls.deadlock = None;
             }
             if is_in_scenario(state) {
                 state.stalls.handle_call(error, state.now());
@@ -175,7 +173,7 @@ impl Explorer for Director {
 
     fn finds_deadlock(&self, deadlock: &Deadlock) {
         let state = &mut *self.state();
-        if !state.has_all_servers() || state.stalls.deadlock().is_some() {
+        if !state.has_all_servers() || state.stalls.deadlock.is_some() {
             return;
         }
         let cycle = deadlock.chain.iter().chain(deadlock.chain.first());
@@ -190,7 +188,7 @@ impl Explorer for Director {
                 "deadlock",
                 text.clone(),
             );
-            state.stalls.set_deadlock(Some((text, state.now())));
+            state.stalls.deadlock = Some((text, state.now()));
             self.changed.notify_one();
         }
     }
@@ -322,7 +320,7 @@ fn begin_durable(state: &mut State, pid: Pid, name: String, handler: &Handler) -
         line,
         is_reading: handler.is_call && !handler.is_changing,
     };
-    state.durable.begin_handler(pid, running);
+    state.durable.handlers.insert(pid, running);
 
     if weight != Weight::Usual {
         return false;

@@ -15,7 +15,6 @@ use noex_core::{ExitReason, LocalNode, Pid};
 use tokio::time::{Sleep, sleep};
 
 use super::blind::BlindSpot;
-use super::durable_work::RunningHandler;
 use super::outages::RECOVERY_TIME;
 use super::plan::Harm;
 use super::site::Place;
@@ -336,12 +335,7 @@ pub(super) fn disturb_handler(state: &mut State, pid: Pid, who: &Who, handler: &
     let method = &handler.method;
     disturb_process(state, pid, method);
     if state.servers.is_plain(pid) && state.meet_at(who, method, Place::Message).is_some() {
-        state.tell(
-            who,
-            "",
-            format!("fails at the start of {method}"),
-            Weight::Fault,
-        );
+        state.tell_fault(who, format!("fails at the start of {method}"));
         return true;
     }
 
@@ -359,7 +353,7 @@ pub(super) fn disturb_handler(state: &mut State, pid: Pid, who: &Who, handler: &
         }
         state.recover_after(delay);
         let text = format!("is slow: {method} begins {} late", span(delay));
-        state.tell(who, "", text, Weight::Fault);
+        state.tell_fault(who, text);
     }
     false
 }
@@ -377,10 +371,8 @@ pub(super) fn poll_pause(state: &mut State, cx: &mut Context<'_>) -> Option<bool
     let late = state.story.line(actor.line?).clone();
     let line = state.tell(&late.who, &late.action, late.text, Weight::Usual);
     actor.line = Some(line);
-    if let Some(handler) = state.durable.end_handler(pid) {
-        state
-            .durable
-            .begin_handler(pid, RunningHandler { line, ..handler });
+    if let Some(handler) = state.durable.handlers.get_mut(&pid) {
+        handler.line = line;
         state.set_actor(actor.clone());
     }
     state.servers.set_actor(pid, actor);
@@ -438,26 +430,17 @@ pub(super) fn disturb_hosts(state: &mut State) {
     }
 
     // It would take more kills of its children than a run has.
-    for Supervisor {
-        who,
-        node,
-        pid,
-        parent,
-    } in state.servers.supervisors.clone()
-    {
-        if let Some(parent) = parent
-            && state.meet_at(&who, "", Place::Process).is_some()
+    for supervisor in state.servers.supervisors.clone() {
+        if let Some(parent) = supervisor.parent
+            && state.meet_at(&supervisor.who, "", Place::Process).is_some()
         {
-            state.tell(
-                &who,
-                "",
-                "gives up, and stops its children".into(),
-                Weight::Fault,
-            );
-            state
-                .servers
-                .exits
-                .push((node, parent, pid, ExitReason::Shutdown));
+            state.tell_fault(&supervisor.who, "gives up, and stops its children".into());
+            state.servers.exits.push((
+                supervisor.node,
+                parent,
+                supervisor.pid,
+                ExitReason::Shutdown,
+            ));
         }
     }
 }
@@ -467,7 +450,7 @@ fn disturb_process(state: &mut State, pid: Pid, action: &str) {
         return;
     };
     if state.meet_at(&who, action, Place::Process).is_some() {
-        state.tell(&who, "", "is killed".into(), Weight::Fault);
+        state.tell_fault(&who, "is killed".into());
         let mut targets = state.servers.targets.values().flatten();
         let target = targets.find(|(target, _)| *target == pid);
         let exit = target.map(|(_, node)| (node.clone(), node.pid(), pid, ExitReason::Killed));

@@ -15,7 +15,8 @@ pub(super) struct Stalls {
     failed_calls: Option<(usize, Duration, Duration)>,
     /// The last error that the scenario has got.
     last_error: Option<CallError>,
-    deadlock: Option<(String, Duration)>,
+    /// A deadlock that no call has ended yet, and when it was found.
+    pub(super) deadlock: Option<(String, Duration)>,
 }
 
 impl Stalls {
@@ -37,15 +38,6 @@ impl Stalls {
 
     pub(super) fn handle_error(&mut self, error: &CallError) {
         self.last_error = Some(error.clone());
-    }
-
-    pub(super) fn set_deadlock(&mut self, deadlock: Option<(String, Duration)>) {
-        self.deadlock = deadlock;
-    }
-
-    /// Returns a deadlock that no call has ended yet, and when it was found.
-    pub(super) const fn deadlock(&self) -> Option<&(String, Duration)> {
-        self.deadlock.as_ref()
     }
 
     /// Returns how many calls of the scenario have failed in a row, and when the first and the last

@@ -154,6 +154,11 @@ impl State {
         self.story.add(Line::new(at, who, action, text, weight))
     }
 
+    /// Adds a line for a fault that strikes `who`, and is none of its actions.
+    pub(super) fn tell_fault(&mut self, who: &Who, text: String) {
+        self.tell(who, "", text, Weight::Fault);
+    }
+
     /// Returns `true` if plain servers are in the story by now.
     pub(super) const fn tells_all(&self) -> bool {
         self.has_all_servers() && self.start.is_some()
@@ -178,6 +183,11 @@ impl State {
         self.sight.handle_timer(clock, delay, real_time);
     }
 
+    /// Notes that the current server has `what`, which a restart would lose, until the time `until`.
+    pub(super) fn see_set_up(&mut self, what: &'static str, until: Duration) {
+        self.restarts.handle_set(&self.teller(), what, until);
+    }
+
     /// Handles a site of a server or a host, and returns the fault that strikes there.
     pub(super) fn meet_at(&mut self, who: &Who, action: &str, place: Place) -> Option<Harm> {
         let name = Name {
@@ -197,7 +207,7 @@ impl State {
         place: Place,
         at: Duration,
     ) -> SiteVerdict {
-        if self.hosts.is_starting() && self.has_all_servers() {
+        if self.hosts.is_starting && self.has_all_servers() {
             return SiteVerdict::Unharmed;
         }
         let can_suffer = is_host(node) || node == CLIENT && matches!(place, Place::Link(_));

@@ -73,20 +73,16 @@ impl JobExplorer for Director {
 
     fn step_begins(&self, name: &str) -> Option<StepFault> {
         self.during_run(|state| {
-            let actor = state.actor();
-            state.set_actor(Actor {
-                has_failed_step: false,
-                ..actor.clone()
-            });
+            let mut actor = state.actor();
+            actor.has_failed_step = false;
+            state.set_actor(actor.clone());
             let place = Place::Step(actor.give_up_time());
             let step = format!("step {name:?}");
             match disturb(state, &actor, &step, place)? {
                 Harm::Delay(delay) => Some(StepFault::Delay(delay)),
                 Harm::Fail(Failing::Refused, _) => {
-                    state.set_actor(Actor {
-                        has_failed_step: true,
-                        ..actor
-                    });
+                    actor.has_failed_step = true;
+                    state.set_actor(actor);
                     Some(StepFault::Refused)
                 }
                 harm @ Harm::Fail(..) => {
@@ -100,7 +96,7 @@ impl JobExplorer for Director {
 
     fn step_ends(&self, name: &str, outcome: Result<String, String>) {
         self.during_run(|state| {
-            let actor = state.actor();
+            let mut actor = state.actor();
             let Some(attempt) = &actor.attempt else {
                 return;
             };
@@ -108,10 +104,8 @@ impl JobExplorer for Director {
             let is_first = state.durable.end_step(&attempt.job, name);
             let has_run = if is_first { "" } else { " has run again, and" };
             let lost = state.durable.take_lost_reply(&actor.who, &step);
-            state.set_actor(Actor {
-                has_failed_step: outcome.is_err() || lost.is_some(),
-                ..actor.clone()
-            });
+            actor.has_failed_step = outcome.is_err() || lost.is_some();
+            state.set_actor(actor.clone());
             let text = match outcome {
                 Ok(value) if value == "()" => format!("{step}{has_run} is done"),
                 Ok(value) => format!("{step}{has_run} returns {value}"),
@@ -208,12 +202,7 @@ impl Interceptor for StoreHooks {
                 job: None,
             };
             let harm = state.meet(name, &current_node(), Place::Row, due).harm()?;
-            state.tell(
-                &Who::new(name.actor, ""),
-                "",
-                harm_to(name.action, harm),
-                Weight::Fault,
-            );
+            state.tell_fault(&Who::new(name.actor, ""), harm_to(name.action, harm));
             Some(harm.time())
         })
     }
@@ -226,7 +215,12 @@ pub(super) fn disturb(
     action: &str,
     place: Place,
 ) -> Option<Harm> {
-    let verdict = meet_as(state, actor, action, place);
+    let name = Name {
+        actor: &actor.who.name,
+        action,
+        job: actor.attempt.as_ref().map(|attempt| &*attempt.job),
+    };
+    let verdict = state.meet(name, &current_node(), place, state.now());
     let harm = verdict.harm()?;
     let (action, text, weight) = match (harm, place) {
         _ if verdict == SiteVerdict::InBurst => (action, format!("{action} fails"), Weight::Usual),
@@ -240,15 +234,6 @@ pub(super) fn disturb(
     };
     state.tell(&actor.who, action, text, weight);
     Some(harm)
-}
-
-fn meet_as(state: &mut State, actor: &Actor, action: &str, place: Place) -> SiteVerdict {
-    let name = Name {
-        actor: &actor.who.name,
-        action,
-        job: actor.attempt.as_ref().map(|attempt| &*attempt.job),
-    };
-    state.meet(name, &current_node(), place, state.now())
 }
 
 /// Records that the next commit of a server has the handler with this `line`.
@@ -286,12 +271,7 @@ fn disturb_commit(state: &mut State, key: &Key) -> Option<Harm> {
     }
     let harm = harm?;
     state.recover_after(COMMIT_RETRY_TIME);
-    state.tell(
-        &unstored.who,
-        "",
-        harm_to_commit(&unstored.text, harm),
-        Weight::Fault,
-    );
+    state.tell_fault(&unstored.who, harm_to_commit(&unstored.text, harm));
     if !harm.hits_node() {
         // The node sends the commit again.
         state.durable.will_store(&writer, unstored);

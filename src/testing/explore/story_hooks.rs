@@ -42,16 +42,8 @@ pub(super) fn see(director: &Director, seen: Seen<'_>) {
                 director.state().servers.add_stream(task, server);
             }
         }
-        Seen::SetsUp(what) => director.act(|state| {
-            state
-                .restarts
-                .handle_set(&state.teller(), what, Duration::MAX);
-        }),
-        Seen::Cancels(what) => director.act(|state| {
-            state
-                .restarts
-                .handle_set(&state.teller(), what, Duration::ZERO);
-        }),
+        Seen::SetsUp(what) => director.act(|state| state.see_set_up(what, Duration::MAX)),
+        Seen::Cancels(what) => director.act(|state| state.see_set_up(what, Duration::ZERO)),
         Seen::Reply(encode) => {
             let Actor { who, line, .. } = director.state().actor();
             // The answer to a start is no reply of the program.

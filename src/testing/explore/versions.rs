@@ -158,18 +158,15 @@ impl Versions {
         if !broken.is_empty() && !self.hosts.is_empty() {
             return Some(format!("The guide says:\n- {}", broken.join("\n- ")));
         }
-        None
-    }
-
-    /// Returns the rule that is left if nothing else explains a failure.
-    pub(super) fn last_hint(&self) -> Option<String> {
-        self.has_state_crossed.then(|| {
-            format!(
+        // This rule is left if nothing else explains a failure.
+        if self.has_state_crossed {
+            return Some(format!(
                 "A state has passed between the versions. Do its fields mean the same in both? The \
                  guide says:\n- {}",
                 rules::CHANGE_FIELD
-            )
-        })
+            ));
+        }
+        None
     }
 
     /// Returns `true` if each version has reached a step of one job that the other has not.

@@ -189,12 +189,12 @@ impl<'a> Watch<'a> {
 
     fn check_stuck(&mut self, state: &mut State, work: &[Work]) {
         let now = state.now();
-        if let Some((text, since)) = state.stalls.deadlock()
+        if let Some((text, since)) = &state.stalls.deadlock
             && now > *since + DEADLOCK_TIME
         {
             self.director.fail("deadlock", text.clone());
         }
-        for RunningHandler { since, line, .. } in state.durable.handlers() {
+        for RunningHandler { since, line, .. } in state.durable.handlers.values() {
             if now > *since + STUCK_TIME {
                 let line = state.story.line(*line);
                 let text = format!("`{}` of {} does not return", line.action, line.who);
@@ -319,14 +319,14 @@ impl<'a> Watch<'a> {
 }
 
 fn is_recovering(state: &State) -> bool {
-    state.outages.is_recovering(state.now()) || state.stalls.deadlock().is_some()
+    state.outages.is_recovering(state.now()) || state.stalls.deadlock.is_some()
 }
 
 /// Returns `true` if a handler or a request runs, or a cast may be on its way.
 fn is_busy(state: &mut State) -> bool {
     let now = state.now();
     let mut running = state.activity.requests();
-    for handler in state.durable.handlers() {
+    for handler in state.durable.handlers.values() {
         let line = state.story.line(handler.line);
         running.push((line.who.does(&line.action), handler.since));
     }
