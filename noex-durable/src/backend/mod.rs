@@ -52,7 +52,7 @@ pub(crate) use lane::{Source, timer_id};
 pub(crate) use last_run::{last_run_in, with_last_run};
 pub(crate) use numbers::ceil_millis;
 pub(crate) use queue_lanes::KeyHash;
-pub(crate) use replacing::{Replaced, replace_all};
+pub(crate) use replacing::{Replaced, read_row, replace_all};
 pub(crate) use row_kind::JobState;
 pub(crate) use seed::Seed;
 pub(crate) use written_key::{Arrays, Forms, WrittenKey, bytes_of, with_uuid};

@@ -1,9 +1,10 @@
-//! Writes views without a commit of their server, so that a view that the store refuses ends none.
+//! Reads and replaces rows without a commit of their server. Views are written this way, so that a
+//! view that the store refuses ends no server.
 
 use std::sync::Arc;
 
 use super::auxiliary::{AuxiliaryRows, View};
-use super::{Backend, BackendError, LeaseId, Replacement, Row};
+use super::{Backend, BackendError, Commit, Key, LeaseId, Replacement, Row, Version};
 
 /// What became of a [`Replacement`].
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -18,19 +19,48 @@ pub(crate) enum Replaced {
 }
 
 impl Replacement {
-    /// Returns the replacement of `old` with `new`, which also stores `view`.
-    pub(crate) fn with_view(old: Row, new: Row, view: Option<View>) -> Self {
-        let auxiliary = view.map(|view| {
-            Arc::new(AuxiliaryRows {
-                view: Some(view),
-                ..AuxiliaryRows::default()
-            })
-        });
+    pub(crate) fn new(old: Row, new: Row, rows: Option<AuxiliaryRows>) -> Self {
         Self {
             old,
             new,
-            auxiliary,
+            auxiliary: rows.map(Arc::new),
         }
+    }
+
+    /// Returns the replacement of `old` with `new`, which also stores `view`.
+    pub(crate) fn with_view(old: Row, new: Row, view: Option<View>) -> Self {
+        let rows = view.map(|view| AuxiliaryRows {
+            view: Some(view),
+            ..AuxiliaryRows::default()
+        });
+        Self::new(old, new, rows)
+    }
+
+    /// Stores the new row, even if the old one has no data. Returns `false` if the row has changed
+    /// since it was read.
+    pub(crate) async fn apply(
+        self,
+        backend: &dyn Backend,
+        lease: LeaseId,
+    ) -> Result<bool, BackendError> {
+        let refused = if self.old.data.is_some() {
+            backend.replace(lease, [self].into()).await?
+        } else {
+            let commit = Commit {
+                row: self.new,
+                auxiliary: self.auxiliary,
+            };
+            backend.write(lease, [commit].into()).await?
+        };
+        Ok(refused.is_empty())
+    }
+}
+
+/// Reads one row. A row that does not exist has no data, and [`Version::NONE`].
+pub(crate) async fn read_row(backend: &dyn Backend, key: &Key) -> Result<Row, BackendError> {
+    match backend.read(std::slice::from_ref(key)).await?.pop() {
+        Some(Some(stored)) => Ok(stored.row),
+        Some(None) | None => Ok(Row::deleted(key.clone(), Version::NONE)),
     }
 }
 

@@ -20,7 +20,7 @@ use super::Conflicts;
 use super::standing::{Refusal, Standing};
 use super::store_server::{ServerOf, StoreServer};
 use super::subjects::{NameStatus, States, Subject, Subjects};
-use crate::backend::{Backend, BackendError, Key, Row, Scan, StoredRow, encode_key, is_state};
+use crate::backend::{Backend, BackendError, Key, Row, Scan, encode_key, is_state, read_row};
 use crate::blame::Eviction;
 
 /// The released log target, on which users filter.
@@ -479,12 +479,8 @@ async fn has_any(conflicts: &Conflicts, states: &[States]) -> Result<bool, Backe
         let has_state = if let Some(name) = &states.name
             && let Some(key) = key_of(states)
         {
-            match backend.read(&[key]).await?.pop() {
-                Some(Some(StoredRow { row, .. })) => {
-                    row.data.is_some() && !subjects.read().is_initial(name, &row)
-                }
-                Some(None) | None => false,
-            }
+            let row = read_row(backend, &key).await?;
+            row.data.is_some() && !subjects.read().is_initial(name, &row)
         } else {
             has_kind(backend, Arc::clone(&states.kind)).await?
         };

@@ -24,7 +24,7 @@ pub use functions::{
 pub use reports::{Ends, Failing, GivenUp, JobActivity, JobOutcome, Summary};
 pub use shell::{JobQueue, Jobs, Urgency, VACATE_TIME, Vacate};
 
-pub(crate) use functions::{QueueAddress, Setting, read_controls, write_controls};
+pub(crate) use functions::{QueueAddress, Setting};
 pub(crate) use orders::remove_tickets;
 pub(crate) use queue::CONTROLS_TIME;
 pub(crate) use reports::{error_group, report_dropped_result};

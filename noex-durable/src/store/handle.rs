@@ -20,7 +20,7 @@ use super::patrol::patrol;
 use super::purge::purge;
 use crate::backend::pages::BackendRows;
 use crate::backend::{
-    Backend, BackendError, CLAIMS, Key, Origin, Scan, StateInfo, StoreError, StoredTime,
+    Backend, BackendError, CLAIMS, Key, Origin, Scan, StateInfo, StoreError, StoredTime, read_row,
 };
 use crate::conflicts::{Conflicts, HOLDER_CHECK, Joiner, StoreServer};
 use crate::jobs::{JobActivity, Jobs};
@@ -308,16 +308,8 @@ impl Store {
     }
 
     async fn assemble(node: &LocalNode, leases: Leases) -> Result<Self, StoreError> {
-        let floor = leases
-            .backend()
-            .read(&[Key::epoch_floor()])
-            .await?
-            .pop()
-            .flatten();
-        let origin = Origin::of(
-            leases.backend().id(),
-            floor.as_ref().map(|floor| &floor.row),
-        );
+        let floor = read_row(leases.backend(), &Key::epoch_floor()).await?;
+        let origin = Origin::of(leases.backend().id(), Some(&floor));
         let conflicts = Conflicts::new(node, &leases).await?;
         let records = Arc::new(Records::new(leases.clone(), conflicts.clone(), origin));
 
@@ -341,18 +333,15 @@ impl Store {
         key: EncodedKey,
         decode: fn(u32, &[u8]) -> Result<T, String>,
     ) -> Result<Option<T>, StoreError> {
-        let keys = [Key::new(kind, key)];
-        let Some(Some(stored)) = self.backend().read(&keys).await?.pop() else {
-            return Ok(None);
-        };
-        let Some(data) = stored.row.data else {
+        let row = read_row(self.backend(), &Key::new(kind, key)).await?;
+        let Some(data) = row.data else {
             return Ok(None);
         };
 
-        match decode(stored.row.format, &data) {
+        match decode(row.format, &data) {
             Ok(state) => Ok(Some(state)),
             Err(cause) => {
-                let key = &keys[0].key;
+                let key = row.key.key;
                 let name = type_name::<T>();
                 Err(StoreError::Codec(format!(
                     "the state of {kind} {key:?} can't be loaded as `{name}`: {cause}"

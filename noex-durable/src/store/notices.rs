@@ -172,7 +172,7 @@ async fn handle_all(
             (new.due, new.data) = (old.due, Some(notice.encode()));
         }
         if change.is_some() || !is_needed {
-            replacements.push(Replacement::with_view(old, new, None));
+            replacements.push(Replacement::new(old, new, None));
         }
     }
     if !replacements.is_empty() {

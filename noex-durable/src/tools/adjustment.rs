@@ -7,8 +7,10 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep};
 
-use crate::backend::{Arrays, Backend, LeaseId, StoreError, StoredTime};
-use crate::jobs::{CONTROLS_TIME, Controls, Setting, key_text, read_controls, write_controls};
+use crate::backend::{
+    Arrays, Backend, Key, LeaseId, Replacement, StoreError, StoredTime, read_row,
+};
+use crate::jobs::{CONTROLS_TIME, Controls, Setting, key_text};
 
 /// For how long a change is tried again, because the row is missing or others write it.
 const PATIENCE: Duration = Duration::from_secs(5);
@@ -70,7 +72,7 @@ impl Adjustment {
         let refusal = |cause| StoreError::Refused(format!("{}: {cause}", self.kind.escape_debug()));
         let deadline = Instant::now() + PATIENCE;
         let doubt = loop {
-            let old = read_controls(backend, &self.kind).await?;
+            let old = read_row(backend, &Key::job_controls(&self.kind)).await?;
             // The queues of a type start a moment after its host.
             let is_known = old.data.is_some();
             if is_known {
@@ -80,7 +82,8 @@ impl Adjustment {
                     controls.resumed = if self.gradually { Some(now) } else { None };
                 }
                 let new = controls.encode(&old).map_err(refusal)?;
-                if new.data == old.data || write_controls(backend, lease, old, new).await? {
+                let change = Replacement::new(old, new, None);
+                if change.new.data == change.old.data || change.apply(backend, lease).await? {
                     break doubt;
                 }
             }

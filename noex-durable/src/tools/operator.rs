@@ -15,8 +15,8 @@ use super::selection::Selection;
 use crate::backend::auxiliary::AuxiliaryRows;
 use crate::backend::auxiliary_tables::{LogRead, PARK_DELAY};
 use crate::backend::{
-    Backend, BackendError, Commit, Key, LeaseId, NO_LEASE, Replacement, Row, StoreError,
-    StoredTime, Version, is_state,
+    Backend, BackendError, Key, LeaseId, NO_LEASE, Replacement, Row, StoreError, StoredTime,
+    is_state, read_row,
 };
 use crate::jobs::{job_function_of, remove_tickets};
 use crate::leases::Lease;
@@ -242,68 +242,32 @@ impl<'a> Operator<'a> {
     /// Returns `false` if there was no state. The rows that go with one are removed all the same.
     async fn delete_state(&mut self, key: &Key) -> Result<bool, StoreError> {
         let began = Instant::now();
-        let keys = [key.clone()];
         let logs = [LogRead::bounds(key.clone())];
         let mut attempts = 0;
         while began.elapsed() < BUSY_TIME {
             let lease = self.lease().await?;
             // The state is read first. So if its server has appended since, the deletion is
             // refused.
-            let old = self
-                .backend
-                .read(&keys)
-                .await?
-                .pop()
-                .flatten()
-                .map(|stored| stored.row);
+            let old = read_row(self.backend, key).await?;
+            let had_state = old.data.is_some();
             let log = self
                 .backend
                 .auxiliary()
                 .entries(NO_LEASE, &logs)
                 .await?
                 .pop();
-            let log = log.filter(|log| {
-                log.first < log.next || old.as_ref().is_some_and(|row| row.data.is_some())
-            });
+            let log = log.filter(|log| log.first < log.next || had_state);
             let rows = AuxiliaryRows {
                 first: log.and_then(|log| first_after_deletion(log.next)),
                 ..AuxiliaryRows::default()
             };
 
-            let version = old.as_ref().map_or(Version::NONE, |row| row.version);
-            let new = Row::deleted(key.clone(), version.next());
-            let auxiliary = Some(Arc::new(rows));
-            let old = old.filter(|row| row.data.is_some());
-            let had_state = old.is_some();
-            let refused = match old {
-                Some(old) => {
-                    self.backend
-                        .replace(
-                            lease,
-                            [Replacement {
-                                old,
-                                new,
-                                auxiliary,
-                            }]
-                            .into(),
-                        )
-                        .await?
-                }
-                None if self.has_history(key).await? => {
-                    self.backend
-                        .write(
-                            lease,
-                            [Commit {
-                                row: new,
-                                auxiliary,
-                            }]
-                            .into(),
-                        )
-                        .await?
-                }
-                None => Vec::new(),
-            };
-            if refused.is_empty() {
+            if !had_state && !self.has_history(key).await? {
+                return Ok(false);
+            }
+            let new = Row::deleted(key.clone(), old.version.next());
+            let deletion = Replacement::new(old, new, Some(rows));
+            if deletion.apply(self.backend, lease).await? {
                 return Ok(had_state);
             }
 

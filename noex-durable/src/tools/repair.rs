@@ -4,7 +4,6 @@
 //! either before its replacement and fails, or after it.
 
 use std::any::type_name;
-use std::sync::Arc;
 
 use noex_core::codec::decode_value;
 use noex_core::id::EncodedKey;
@@ -135,42 +134,25 @@ impl Store {
             return Ok(Repair::NotBroken);
         }
 
-        let (format, due, data, done) = match repaired(&old).map_err(refusal)? {
-            Some(new) => (new.format, old.due, Some(new.data), Repair::Replaced),
-            None => (0, None, None, Repair::Deleted),
-        };
-        let new = Row {
-            key: old.key.clone(),
-            version: old.version.next(),
-            format,
-            due,
-            data,
-        };
-        let replacement = if new.data.is_some() {
-            let view = match state_type.examine(&new, &|_| true).map_err(refusal)?.view {
-                Some(Ok(view)) => Some(view),
-                Some(Err(cause)) => return Err(refusal(cause)),
-                None => None,
-            };
-            Replacement::with_view(old, new, view)
+        let mut new = Row::deleted(old.key.clone(), old.version.next());
+        let (replacement, done) = if let Some(state) = repaired(&old).map_err(refusal)? {
+            new.format = state.format;
+            new.due = old.due;
+            new.data = Some(state.data);
+            let examined = state_type.examine(&new, &|_| true).map_err(refusal)?;
+            let view = examined.view.transpose().map_err(refusal)?;
+            (Replacement::with_view(old, new, view), Repair::Replaced)
         } else {
-            let auxiliary = Some(Arc::new(self.rows_of_deletion(&old.key).await?));
-            Replacement {
-                old,
-                new,
-                auxiliary,
-            }
+            let rows = self.rows_of_deletion(&old.key).await?;
+            (Replacement::new(old, new, Some(rows)), Repair::Deleted)
         };
 
-        let replaced = self
-            .backend()
-            .replace(self.leases.lease_number()?, [replacement].into());
-        let refused = match replaced.await {
+        let lease = self.leases.lease_number()?;
+        match replacement.apply(self.backend(), lease).await {
+            Ok(true) => {}
+            Ok(false) => return Ok(Repair::Conflict),
             Err(BackendError::BadData(cause)) => return Err(refusal(cause)),
-            replaced => replaced?,
-        };
-        if !refused.is_empty() {
-            return Ok(Repair::Conflict);
+            Err(error) => return Err(error.into()),
         }
 
         tracing::info!(target: LOG, kind, key = ?keys[0].key, outcome = ?done, "state repaired");
@@ -179,15 +161,10 @@ impl Store {
 
     /// The state was read before this. So if a server has appended since, the deletion is refused.
     async fn rows_of_deletion(&self, key: &Key) -> Result<AuxiliaryRows, BackendError> {
-        let log = self
-            .leases
-            .entries(&[LogRead::bounds(key.clone())])
-            .await?
-            .pop();
-        let mut rows = AuxiliaryRows::default();
-        if let Some(log) = log {
-            rows.first = first_after_deletion(log.next);
-        }
-        Ok(rows)
+        let logs = self.leases.entries(&[LogRead::bounds(key.clone())]).await?;
+        Ok(AuxiliaryRows {
+            first: logs.last().and_then(|log| first_after_deletion(log.next)),
+            ..AuxiliaryRows::default()
+        })
     }
 }

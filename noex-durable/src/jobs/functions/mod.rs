@@ -5,7 +5,6 @@ mod job_key;
 mod failure;
 mod address;
 mod controls;
-mod control_rows;
 
 pub use address::{has_queue, job_function_of, job_host_name, job_kind, job_queue_name};
 pub use controls::Controls;
@@ -14,7 +13,6 @@ pub use function::{JobFunction, StepType, StepWitness};
 pub use job_key::{JobKey, KeyShape, key_text};
 
 pub(crate) use address::QueueAddress;
-pub(crate) use control_rows::{read_controls, write_controls};
 pub(crate) use controls::Setting;
 
 pub(super) use controls::Declared;

@@ -15,12 +15,11 @@ use crate::backend::auxiliary::{Message, MessageId, NextAttempt, Receiver, Recei
 use crate::backend::auxiliary_tables::MessageList;
 use crate::backend::message_page::{LaneRead, MessageRead, RangeRead};
 use crate::backend::{
-    BackendError, Commit, Key, Row, RowKind, RowLane, Stage, StoredTime, Version, encode_key,
+    BackendError, Commit, Key, Replacement, Row, RowKind, RowLane, Stage, StoredTime, Version,
+    encode_key, read_row,
 };
 use crate::conflicts::Conflicts;
-use crate::jobs::functions::{
-    Controls, Declared, QueueAddress, Setting, job_kind, read_controls, write_controls,
-};
+use crate::jobs::functions::{Controls, Declared, QueueAddress, Setting, job_kind};
 use crate::jobs::reports::{
     Activity, Summary, report_changes, report_one_node, report_other_keys, report_unfit_key,
 };
@@ -172,8 +171,9 @@ impl QueueRows {
     pub(crate) async fn controls(&mut self) -> Result<Option<Controls>, BackendError> {
         let JobFunction { owner, options, .. } = self.function;
         let kind = job_kind(owner(), options.alias_of.unwrap_or(options.name));
+        let key = Key::job_controls(&kind);
         let lease = self.lease();
-        let read = || read_controls(lease.backend(), &kind);
+        let read = || read_row(lease.backend(), &key);
         let row = lease.until_known(read).await?;
 
         let mut changed = None;
@@ -223,14 +223,15 @@ impl QueueRows {
         let lease = self.lease();
         let declared = Declared::of(&self.function);
         let declare = || async {
-            let old = read_controls(lease.backend(), &self.key().kind).await?;
+            let old = read_row(lease.backend(), &Key::job_controls(&self.key().kind)).await?;
             let mut controls = Controls::decode(&old);
             if old.data.is_none() || controls.declared != declared {
                 if controls.declare(declared.clone()) {
                     report_other_keys(&lease.node, self.key());
                 }
                 let new = controls.encode(&old).expect("it has no more keys");
-                return write_controls(lease.backend(), lease.number, old, new).await;
+                let change = Replacement::new(old, new, None);
+                return change.apply(lease.backend(), lease.number).await;
             }
             Ok(true)
         };
