@@ -252,10 +252,7 @@ impl Key {
     /// Returns a key of the kind of claims, which are not states.
     #[must_use]
     pub fn claim(item: &[u8]) -> Self {
-        Self {
-            kind: CLAIMS.into(),
-            key: item.into(),
-        }
+        Self::new(CLAIMS, item.into())
     }
 }
 

@@ -74,6 +74,12 @@ pub struct LaneRead {
     pub limit: usize,
 }
 
+impl LaneRead {
+    pub(crate) const fn new(key: Key, from: MessageId, limit: usize) -> Self {
+        Self { key, from, limit }
+    }
+}
+
 /// The answer to a [`LaneRead`] that has found rows.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct LaneFront {

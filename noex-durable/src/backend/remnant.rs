@@ -20,10 +20,7 @@ impl Key {
         let hash = hasher.update(&self.key.0).finalize();
         let mut bytes = [PREFIX; 1 + HASH_BYTES];
         bytes[1..].copy_from_slice(&hash.as_bytes()[..HASH_BYTES]);
-        Self {
-            kind: self.kind.clone(),
-            key: bytes[..].into(),
-        }
+        Self::new(self.kind.clone(), bytes[..].into())
     }
 
     /// Returns `true` if this is the key of a remnant.

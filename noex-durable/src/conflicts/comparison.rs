@@ -464,10 +464,8 @@ impl Drop for Contest {
 
 /// Returns the key of the one state that `states` selects, or `None` if it selects a whole kind.
 fn key_of(states: &States) -> Option<Key> {
-    Some(Key {
-        key: encode_key(states.name.as_ref()?).expect("a text can be encoded"),
-        kind: Arc::clone(&states.kind),
-    })
+    let name = encode_key(states.name.as_ref()?).expect("a text can be encoded");
+    Some(Key::new(Arc::clone(&states.kind), name))
 }
 
 /// Returns `true` if the store has one of these states, apart from those that this node has only

@@ -305,19 +305,15 @@ async fn watch(lease: &Lease, own: &Entry) -> Result<Infallible, BackendError> {
 /// Lists the rows of the roster, in the order of their keys.
 pub(super) async fn list(lease: &Lease) -> Result<Vec<StateInfo>, BackendError> {
     let mut rows = Vec::new();
+    let mut scan = Scan::first_states(CLAIMS.into(), PAGE_SIZE);
+    scan.after = Some(StateInfo {
+        key: [ROSTER][..].into(),
+        ..StateInfo::default()
+    });
     loop {
-        let before_all = || StateInfo {
-            key: [ROSTER][..].into(),
-            ..StateInfo::default()
-        };
-        let scan = Scan {
-            kind: CLAIMS.into(),
-            due_by: None,
-            after: Some(rows.last().cloned().unwrap_or_else(before_all)),
-            limit: PAGE_SIZE,
-        };
         let page = lease.backend().scan(&scan).await?;
         let is_last = page.len() < PAGE_SIZE;
+        scan.after = page.last().cloned();
         rows.extend(page);
         if is_last {
             return Ok(rows);

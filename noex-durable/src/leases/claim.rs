@@ -22,7 +22,7 @@ use super::key_claim;
 use super::key_claim::{KeyClaimant, TakenKey};
 use super::lease::{Lease, State, Writer};
 use crate::backend::{
-    BackendError, CLAIMS, Key, LeaseId, Row, StartRead, StartRows, StoreError, StoredRow, Version,
+    BackendError, Key, LeaseId, Row, StartRead, StartRows, StoreError, StoredRow, Version,
 };
 use crate::blame::Eviction;
 
@@ -48,10 +48,7 @@ pub(crate) fn retry_delay(since: Instant) -> Duration {
 
 /// Returns the key of a row that belongs to a lease. `prefix` is [`PROBE`] or [`ROSTER`].
 pub(crate) fn reserved_key(prefix: u8, lease: LeaseId) -> Key {
-    Key::new(
-        CLAIMS,
-        [&[prefix][..], &lease.get().to_be_bytes()].concat()[..].into(),
-    )
+    Key::claim(&[&[prefix][..], &lease.get().to_be_bytes()].concat())
 }
 
 /// The epoch of a claim that this node has, or the error if another cluster has the claim.

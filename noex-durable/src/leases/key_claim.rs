@@ -120,14 +120,10 @@ impl KeyClaimant {
 
     /// Returns `false` if the row is no longer the `stored` one.
     async fn write(&self, stored: Option<StoredRow>, format: u32) -> Option<bool> {
+        let last = stored.map_or(Version::NONE, |stored| stored.row.version);
         let row = Row {
-            key: self.key.clone(),
-            version: stored
-                .map_or(Version::NONE, |stored| stored.row.version)
-                .next(),
             format,
-            due: None,
-            data: None,
+            ..Row::deleted(self.key.clone(), last.next())
         };
         self.lease.write_and_wait(row).await
     }

@@ -110,8 +110,7 @@ impl Collected {
     /// Takes the rows of the running handler, for its commit.
     pub(super) fn take(&mut self) -> Result<(AuxiliaryRows, Load), String> {
         if let Some(receipt) = self.incidental.take() {
-            self.load
-                .add(receipt.reply.as_ref().map_or(0, |reply| reply.len()));
+            self.load.add(receipt.size());
             self.current.receipts.push(receipt);
         }
         self.limited = Load::default();

@@ -30,10 +30,8 @@ use crate::receipts::{ReadAhead, answer_of};
 /// Returns the key of a state. Keys share their kind, which saves memory and speeds up comparisons.
 pub(super) fn key_of(kind: &'static str, location: &StateLocation) -> Key {
     static KINDS: Mutex<BTreeMap<&str, Arc<str>>> = Mutex::new(BTreeMap::new());
-    Key {
-        kind: Arc::clone(KINDS.lock().entry(kind).or_insert_with(|| kind.into())),
-        key: location.key.clone(),
-    }
+    let kind = Arc::clone(KINDS.lock().entry(kind).or_insert_with(|| kind.into()));
+    Key::new(kind, location.key.clone())
 }
 
 pub(super) async fn open(

@@ -101,9 +101,7 @@ impl Store {
                 format!("it {}: {cause}", describe_formats::<S>(format))
             })
         };
-        let key = S::KEY_CODEC
-            .encode(&key)
-            .map_err(|error| StoreError::Codec(cause_of(&error)))?;
+        let key = key.encoded(S::KEY_CODEC)?;
         self.read_with(S::protocol(), key, decode).await
     }
 
@@ -113,8 +111,7 @@ impl Store {
     pub fn log<S: HasLog>(&self, key: impl StateKey) -> Log<S> {
         match key.encoded(S::KEY_CODEC) {
             Ok(key) => {
-                let kind = S::protocol().into();
-                let log = self.records.log(Key { kind, key });
+                let log = self.records.log(Key::new(S::protocol(), key));
                 Log::new(Ok(Arc::new(log)))
             }
             Err(error) => Log::new(Err(error)),

@@ -154,9 +154,7 @@ async fn handle_all(
                 since: Instant::now(),
                 is_handled: false,
             });
-            let kind = kind.as_str().into();
-            let key = key[..].into();
-            let key = Key { kind, key };
+            let key = Key::new(kind.as_str(), key[..].into());
             if notice.is_busy && !known.is_handled {
                 known.is_handled = true;
                 if let Some(_hold) = Hold::take(lease, &key).await {

@@ -54,10 +54,7 @@ struct Limited {
 
 impl Write for Limited {
     fn write_str(&mut self, part: &str) -> fmt::Result {
-        let mut end = part.len().min(self.size_max - self.text.len());
-        while !part.is_char_boundary(end) {
-            end -= 1;
-        }
+        let end = part.floor_char_boundary(self.size_max - self.text.len());
         self.text.push_str(&part[..end]);
         if end == part.len() {
             Ok(())

@@ -56,11 +56,8 @@ pub(crate) struct QueueAddress<'a> {
 
 impl QueueAddress<'_> {
     pub(crate) fn receiver(self) -> Receiver {
-        let key = Key {
-            kind: job_kind(self.owner, self.function).into(),
-            // A small number is its own MessagePack.
-            key: [self.number][..].into(),
-        };
+        let kind = job_kind(self.owner, self.function);
+        let key = Key::new(kind, [self.number][..].into());
         let slot = ReceiverSlot::of_queue(&key.key);
         Receiver { key, slot }
     }

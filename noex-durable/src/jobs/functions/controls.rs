@@ -122,10 +122,7 @@ impl Controls {
                  {BYTES_MAX}; reset those of some keys"
             ));
         }
-        Ok(Row {
-            data: Some(data),
-            ..Row::deleted(old.key.clone(), old.version.next())
-        })
+        Ok(Row::plain(old.key.clone(), old.version.next(), Some(data)))
     }
 
     fn has_text_keys(&self) -> bool {

@@ -32,11 +32,7 @@ pub(crate) async fn remove_tickets(
                 && job.owner() == owner
             {
                 tickets.push((queue.clone(), ticket.place.into_id()));
-                jobs.push(LaneRead {
-                    key: queue.clone(),
-                    from: job,
-                    limit: 1,
-                });
+                jobs.push(LaneRead::new(queue.clone(), job, 1));
             }
         }
         if tickets.is_empty() {

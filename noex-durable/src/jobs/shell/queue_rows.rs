@@ -308,11 +308,8 @@ impl QueueRows {
         if rows.is_empty() {
             return Ok(found);
         }
-        let reads = Vec::from_iter(rows.into_iter().map(|from| LaneRead {
-            key: self.key().clone(),
-            from,
-            limit: 1,
-        }));
+        let read_of = |row| LaneRead::new(self.key().clone(), row, 1);
+        let reads = Vec::from_iter(rows.into_iter().map(read_of));
         let fronts = self.lease().auxiliary().lanes(&reads).await?;
         for (read, front) in reads.into_iter().zip(fronts) {
             if let Some(front) = front.filter(|front| front.number == read.from.number) {
@@ -398,10 +395,8 @@ impl QueueRows {
             sent.push((to, row));
         }
 
-        let row = Row {
-            data: Some(Bytes::from_static(STATE)),
-            ..Row::deleted(self.key().clone(), self.version.next())
-        };
+        let data = Bytes::from_static(STATE);
+        let row = Row::plain(self.key().clone(), self.version.next(), Some(data));
         let mut rows = rows_of(changes, sent, self.receiver.slot);
         rows.own.extend(order_writes.iter().map(Write::encode));
         let now = self.now();

@@ -17,18 +17,9 @@ const PAUSE_MAX: Duration = Duration::from_secs(1);
 /// How often a paused sender checks its lane.
 const PAUSE_STEP: Duration = Duration::from_millis(50);
 
-/// Returns the question for the length of the `lane` of the server `to`.
-pub(super) fn length_of(to: Key, lane: RowLane, limit: usize) -> LaneRead {
-    LaneRead {
-        key: to,
-        from: lane.into_id(),
-        limit,
-    }
-}
-
 /// Pauses a sender while its `lane` of the server `to` is too long, and moves.
 pub(super) async fn check_lane(sender: Weak<Record>, to: Key, lane: RowLane) -> Option<()> {
-    let read = length_of(to, lane, LANE_MAX + 1);
+    let read = LaneRead::new(to, lane.into_id(), LANE_MAX + 1);
     let check = async {
         loop {
             let front = sender.upgrade()?.lease().reads.lanes.ask(read.clone());

@@ -9,11 +9,11 @@ use noex_core::{effects, task};
 use noex_gen_server::durable::{CastDigest, Destination, Prompted, WakeUp};
 
 use super::aftermath::report_failure;
-use super::pacing::{check_lane, length_of};
+use super::pacing::check_lane;
 use super::state::Post;
 use super::watchdog::watch;
 use crate::backend::auxiliary::{AuxiliaryRows, Message, MessageId, NextAttempt, Receiver};
-use crate::backend::message_page::MessageRead;
+use crate::backend::message_page::{LaneRead, MessageRead};
 use crate::backend::{BackendError, Key, RowLane, StoredTime, Version, timer_id};
 use crate::messages::{
     Output, Task, after_crashes, after_failure, before_attempt, next_run, receiver_of, slot_of,
@@ -208,7 +208,7 @@ impl PostShell<'_> {
     pub(crate) fn backlog(self, to: Destination) -> impl Future<Output = usize> + use<> {
         let Self(record) = self;
         let to = Key::new(to.protocol, to.key);
-        let read = length_of(to, RowLane::of_sender(record.key()), BACKLOG_MAX);
+        let read = LaneRead::new(to, RowLane::of_sender(record.key()).into_id(), BACKLOG_MAX);
         let front = record.lease().reads.lanes.ask(read);
         async {
             match front.await {

@@ -46,11 +46,8 @@ pub(super) async fn watch(record: Weak<Record>, node: LocalNode, limit: Duration
 async fn is_parked(record: &Weak<Record>, running: &Running) -> Option<bool> {
     // The record must not be kept, because the next server of its key waits for its end.
     let front = record.upgrade().map(|record| {
-        record.lease().reads.lanes.ask(LaneRead {
-            key: record.key().clone(),
-            from: running.id.clone(),
-            limit: 1,
-        })
+        let read = LaneRead::new(record.key().clone(), running.id.clone(), 1);
+        record.lease().reads.lanes.ask(read)
     })?;
     let front = front.await.ok()?;
     Some(front.is_none_or(|front| front.number != running.id.number || front.due.is_parked()))
