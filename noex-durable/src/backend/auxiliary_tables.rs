@@ -371,3 +371,15 @@ pub fn page_of<T>(rows: impl IntoIterator<Item = T>, size: impl Fn(&T) -> usize)
     }
     page
 }
+
+/// Lists a page of the messages and timers of one receiver.
+pub(crate) async fn messages_of(
+    tables: &dyn AuxiliaryTables,
+    key: &Key,
+    after: MessageId,
+) -> Result<Vec<Message>, BackendError> {
+    let list = MessageList::all(Arc::clone(&key.kind), Some((key.key.clone(), after)));
+    let mut listed = tables.list_messages(&list).await?;
+    listed.retain(|(to, _)| to.key == *key);
+    Ok(listed.into_iter().map(|(_, row)| row).collect())
+}

@@ -5,11 +5,11 @@ use std::collections::BTreeMap;
 use std::ops::Bound;
 use std::sync::Arc;
 
-use crate::backend::auxiliary::{Message, View};
+use crate::backend::auxiliary::{Message, MessageId, View};
 use crate::backend::auxiliary_tables::{
-    AuxiliaryTables, LogPage, LogPosition, LogRead, MessageList, ViewList,
+    AuxiliaryTables, LogPage, LogPosition, LogRead, ViewList, messages_of,
 };
-use crate::backend::{BackendError, Key, MessageRef, NO_LEASE, StoredTime};
+use crate::backend::{BackendError, Key, NO_LEASE, StoredTime};
 
 /// The number of entries of the log.
 const ENTRIES_MAX: usize = 20;
@@ -73,11 +73,10 @@ impl Details {
             entry_times.extend(tables.entry_times(key, *oldest..newest + 1).await?);
         }
 
-        let waiting = messages(tables, key, MessageRef::before(key.key.clone())).await?;
+        let waiting = messages_of(tables, key, MessageId::MIN).await?;
         let mut has_more_waiting = false;
         if let Some(last) = waiting.last() {
-            let last = MessageRef(key.key.clone(), last.id.clone());
-            has_more_waiting = !messages(tables, key, last).await?.is_empty();
+            has_more_waiting = !messages_of(tables, key, last.id.clone()).await?.is_empty();
         }
 
         Ok(Self {
@@ -101,19 +100,4 @@ impl Details {
     pub const fn is_empty(&self) -> bool {
         self.view.is_none() && self.log.first >= self.log.next && self.waiting.is_empty()
     }
-}
-
-async fn messages(
-    tables: &dyn AuxiliaryTables,
-    key: &Key,
-    after: MessageRef,
-) -> Result<Vec<Message>, BackendError> {
-    let list = MessageList::all(Arc::clone(&key.kind), Some(after.into()));
-    let mut messages = Vec::new();
-    for (to, message) in tables.list_messages(&list).await? {
-        if to.key == *key {
-            messages.push(message);
-        }
-    }
-    Ok(messages)
 }

@@ -1,13 +1,11 @@
 //! Drops the rows that must not create an entity: messages with `if_exists`, results of jobs, and
 //! timers.
 
-use std::sync::Arc;
-
 use noex_gen_server::durable::has_if_exists;
 
 use super::PostShell;
 use crate::backend::auxiliary::{Message, MessageNumber};
-use crate::backend::auxiliary_tables::MessageList;
+use crate::backend::auxiliary_tables::messages_of;
 use crate::backend::message_page::has_reached_a_limit;
 use crate::backend::{BackendError, RowKind, RowLane, StoredTime};
 use crate::jobs::report_dropped_result;
@@ -46,15 +44,12 @@ pub(crate) async fn drop_late_rows(
 
 /// Reads all rows of the entity, a page at a time.
 async fn first_creating_in_store(record: &Record) -> Result<Option<MessageNumber>, BackendError> {
-    let key = record.key();
     let lease = record.lease();
     let mut first = None;
     let mut after = RowLane::FIRST_TIMER.into_id();
     loop {
-        let list = MessageList::all(Arc::clone(&key.kind), Some((key.key.clone(), after)));
-        let listed = lease.until_known(|| lease.auxiliary().list_messages(&list));
-        let own = listed.await?.into_iter().filter(|(to, _)| to.key == *key);
-        let rows = Vec::from_iter(own.map(|(_, row)| row));
+        let list = || messages_of(lease.auxiliary(), record.key(), after.clone());
+        let rows = lease.until_known(list).await?;
 
         let Some(last) = rows.last() else {
             return Ok(first);
