@@ -339,10 +339,18 @@ impl Intake {
             .is_some_and(|row| row.version == self.stored.next())
     }
 
+    /// Returns `true` if rows may be due, and the handling of none of them is stored yet. A server
+    /// with a steady flow of messages may never run out of them.
+    pub(crate) fn is_at_first_row(&self) -> bool {
+        (self.has_work() || self.is_handling()) && !self.has_progressed
+    }
+
+    /// Returns `true` if rows of a page wait for their turn.
     pub(crate) const fn has_page(&self) -> bool {
         matches!(self.phase, Phase::Handling(_))
     }
 
+    /// Returns `true` if the server must wait for its commits before it takes any message.
     pub(crate) const fn is_retrying(&self) -> bool {
         self.is_retrying
     }

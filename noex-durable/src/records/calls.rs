@@ -216,8 +216,7 @@ pub(crate) fn look_up(
     // The read could miss such a receipt, which may be confirmed before its repeat is taken.
     let unconfirmed: BTreeSet<RequestHash> = record.with_collected(|collected| {
         collected
-            .queued()
-            .flat_map(|rows| &rows.receipts)
+            .queued_receipts()
             .map(|receipt| receipt.id)
             .collect()
     });
@@ -262,8 +261,7 @@ fn collect_receipt(record: &Record, handling: &mut Handling, is_quiet: bool) {
 fn unconfirmed_receipts(record: &Record, id: &RequestId) -> Vec<Receipt> {
     record.with_collected(|collected| {
         collected
-            .queued()
-            .flat_map(|rows| &rows.receipts)
+            .queued_receipts()
             .filter(|receipt| receipt.id == id.hash)
             .cloned()
             .collect()

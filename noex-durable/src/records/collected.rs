@@ -147,8 +147,8 @@ impl Collected {
     }
 
     /// Returns the rows of earlier handlers that are not confirmed yet, the oldest first.
-    pub(crate) fn queued(&self) -> impl DoubleEndedIterator<Item = &AuxiliaryRows> {
-        self.queued.iter().map(|queued| &*queued.rows)
+    pub(crate) fn queued_receipts(&self) -> impl Iterator<Item = &Receipt> {
+        self.queued.iter().flat_map(|queued| &queued.rows.receipts)
     }
 
     /// Like [`queued`](Self::queued), for the rows that are written with `version` or before it.

@@ -29,13 +29,14 @@ use super::last_row::LastRow;
 use super::own_jobs::{add_job, cancel_job, lone_job};
 use super::post::{Aftermath, Post, PostShell, Prompt};
 use super::progress::{DueWork, WorkStatus};
-use super::state::{RecordState, Snapshot, Wait};
+use super::state::{RecordState, Snapshot};
 use super::waiters::{MakeRoom, Waiters};
 use crate::backend::{Key, Row, StoreError, StoredTime, Version};
 use crate::blame::blame_message;
 use crate::conflicts::StoreServer;
 use crate::leases::{Lease, OpenKey, Writer};
 use crate::log::News;
+use crate::messages::Intake;
 
 /// The released log target, on which users filter.
 const LOG: &str = "noex_gen_server::store::record";
@@ -177,7 +178,8 @@ impl Record {
             .end_process(self.pid(), self.blame_message(reason));
     }
 
-    /// Like [`save`](Self::save), at the end of a handler.
+    /// Queues the state at the end of a handler, if it has changed. The effects held so far (such
+    /// as replies and casts) are sent once the state is stored.
     fn save_at_end(&self, value: &dyn Storable) -> Result<(), ExitReason> {
         let may_have_changed = self.state.lock().end_handler();
         if may_have_changed || !self.lease().is_valid() {
@@ -185,14 +187,6 @@ impl Record {
         }
         let version = self.state.lock().handle_saved();
         self.effects.seal(version.get());
-        Ok(())
-    }
-
-    /// Queues the state for writing if it has changed. The effects held so far (such as replies and
-    /// casts) are sent once the state is stored.
-    fn save(&self, value: &dyn Storable) -> Result<(), ExitReason> {
-        self.queue_if_changed(value)?;
-        self.seal();
         Ok(())
     }
 
@@ -363,14 +357,14 @@ impl Keeper for Record {
     }
 
     fn poll_room(&self, cx: &Context<'_>) -> Poll<()> {
-        let mut state = self.state.lock();
-        let has_page = state.existing_post().is_some_and(|post| post.has_page());
-        let wait = state.wait();
+        let state = self.state.lock();
+        let has_page = state.intake().is_some_and(Intake::has_page);
+        let awaits_commits = state.awaits_commits();
         drop(state);
         if has_page {
             PostShell(self).queue_resume();
         }
-        if wait == Wait::Commits {
+        if awaits_commits {
             ready!(self.effects.poll_released(cx));
         }
         self.effects.poll_room(cx)
@@ -389,7 +383,7 @@ impl Keeper for Record {
         if is_cast {
             state.begin_cast();
         }
-        let has_page = state.existing_post().is_some_and(|post| post.has_page());
+        let has_page = state.intake().is_some_and(Intake::has_page);
         drop(state);
         if has_page {
             PostShell(self).take_turn_next();
@@ -519,7 +513,8 @@ impl Keeper for Record {
             return Err(self.reject(&mut self.state.lock(), NOT_READ_ONLY));
         }
         self.calls.add_receipt(self);
-        self.save(state)?;
+        self.queue_if_changed(state)?;
+        self.seal();
         if self.has_post() {
             PostShell(self).pace();
         }

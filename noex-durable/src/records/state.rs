@@ -24,6 +24,7 @@ use super::progress::{DueWork, Progress, WorkStatus};
 use super::unconfirmed_casts::UnconfirmedCasts;
 use crate::backend::auxiliary::{AuxiliaryRows, Load};
 use crate::backend::{Commit, Key, Row, StoredTime, Version};
+use crate::messages::Intake;
 
 /// What one running server has stored, and what it has yet to store.
 pub(super) struct RecordState {
@@ -88,14 +89,6 @@ pub(super) struct Drafted {
     hash: Option<u64>,
     alarm: Option<StoredTime>,
     rows: Option<(Arc<AuxiliaryRows>, Load)>,
-}
-
-/// What a server waits for before its next handler, besides room for its effects.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Wait {
-    Nothing,
-    /// All its commits must be stored.
-    Commits,
 }
 
 /// What is left when a server has ended, and all its writes have an outcome.
@@ -272,7 +265,7 @@ impl RecordState {
     /// Records that the store has refused a commit. Returns `true` if that has a message in it.
     pub(super) fn handle_refused(&mut self, reason: &str) -> bool {
         self.fate = Fate::Refused(format!("its commit was refused: {reason}").into());
-        self.post.as_deref().is_some_and(Post::is_committing)
+        self.intake().is_some_and(Intake::is_committing)
     }
 
     /// Records that the server has failed. Returns `true` if it was handling a message.
@@ -283,7 +276,7 @@ impl RecordState {
         if self.fate == Fate::Healthy {
             self.fate = Fate::Failed(cause.to_string().into());
         }
-        post.is_handling()
+        post.intake.is_handling()
     }
 
     pub(super) fn take_remains(&mut self) -> Remains {
@@ -319,24 +312,22 @@ impl RecordState {
 
     /// Returns `true` if the running handler has changed more than the value of the state.
     pub(super) fn has_other_changes(&self) -> bool {
-        let has_rows = self
-            .existing_collected()
-            .is_some_and(Collected::has_changes);
-        has_rows || self.is_deleted() || self.alarm.to_store() != self.last_alarm
+        self.has_new_rows() || self.is_deleted() || self.alarm.to_store() != self.last_alarm
     }
 
     pub(super) const fn is_read_only(&self) -> bool {
         matches!(self.access, Access::Read)
     }
 
-    pub(super) fn wait(&self) -> Wait {
-        let is_retrying = self.post.as_deref().is_some_and(Post::is_retrying);
-        let has_room = self.collected.as_deref().is_none_or(Collected::has_room);
-        if is_retrying || !has_room {
-            Wait::Commits
-        } else {
-            Wait::Nothing
-        }
+    /// Returns `true` if all commits must be stored before the next handler.
+    pub(super) fn awaits_commits(&self) -> bool {
+        let is_retrying = self.intake().is_some_and(Intake::is_retrying);
+        let has_room = self.existing_collected().is_none_or(Collected::has_room);
+        is_retrying || !has_room
+    }
+
+    pub(super) fn intake(&self) -> Option<&Intake> {
+        self.post.as_ref().map(|post| &post.intake)
     }
 
     /// Like [`collected`](Self::collected), if the server has had an auxiliary row.
@@ -362,7 +353,7 @@ impl RecordState {
             (Progress::FirstAlarm, DueWork::Alarm(_)) => true,
             (Progress::PastFirstAlarm, DueWork::Alarm(_)) => false,
             (_, DueWork::Messages(due)) => {
-                now < due || self.post.as_deref().is_some_and(Post::is_at_first_row)
+                now < due || self.intake().is_some_and(Intake::is_at_first_row)
             }
         };
         if is_pending {
@@ -382,11 +373,12 @@ impl RecordState {
 
     /// Returns `true` if there must be a commit, even if the state has not changed.
     fn is_outdated(&self) -> bool {
-        self.last_row.is_outdated()
-            || self
-                .collected
-                .as_deref()
-                .is_some_and(Collected::has_changes)
+        self.last_row.is_outdated() || self.has_new_rows()
+    }
+
+    fn has_new_rows(&self) -> bool {
+        self.existing_collected()
+            .is_some_and(Collected::has_changes)
     }
 
     fn to_store(&self, snapshot: Snapshot<'_>) -> Result<EncodedState, String> {

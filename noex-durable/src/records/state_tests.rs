@@ -170,9 +170,9 @@ fn a_server_waits_while_too_many_rows_are_not_stored() {
         record.collected().append(Ok(Bytes::new()));
     }
     end_handler(&mut record, 1);
-    assert_eq!(record.wait(), Wait::Commits);
+    assert!(record.awaits_commits());
     record.handle_stored(Version::new(8));
-    assert_eq!(record.wait(), Wait::Nothing);
+    assert!(!record.awaits_commits());
 }
 
 #[test]

@@ -64,7 +64,7 @@ impl PostShell<'_> {
         let now = self.0.now();
         self.step(|post| {
             post.intake.handle_page(page, now);
-            post.is_summoned = post.has_page();
+            post.is_summoned = post.intake.has_page();
         });
     }
 

@@ -12,7 +12,7 @@ use crate::messages::{Intake, Lineage, Outflow, Permit};
 
 /// A server has this from its first message, timer or wake-up on.
 pub(crate) struct Post {
-    pub(super) intake: Intake,
+    pub(crate) intake: Intake,
     pub(super) outflow: Outflow<WakeUp>,
     pub(crate) lineage: Lineage,
     pub(crate) job_order: StartOrder,
@@ -90,31 +90,5 @@ impl Post {
             return Poll::Pending;
         }
         Poll::Ready(())
-    }
-
-    /// Returns `true` if the server must wait for its commits before it takes any message.
-    pub(crate) const fn is_retrying(&self) -> bool {
-        self.intake.is_retrying()
-    }
-
-    /// See [`Intake::is_handling`].
-    pub(crate) const fn is_handling(&self) -> bool {
-        self.intake.is_handling()
-    }
-
-    /// Returns `true` if rows may be due, and the handling of none of them is stored yet. A server
-    /// with a steady flow of messages may never run out of them.
-    pub(crate) fn is_at_first_row(&self) -> bool {
-        (self.intake.has_work() || self.intake.is_handling()) && !self.intake.has_progressed()
-    }
-
-    /// See [`Intake::is_committing`].
-    pub(crate) fn is_committing(&self) -> bool {
-        self.intake.is_committing()
-    }
-
-    /// Returns `true` if rows of a page wait for their turn.
-    pub(crate) const fn has_page(&self) -> bool {
-        self.intake.has_page()
     }
 }
