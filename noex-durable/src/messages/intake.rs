@@ -26,8 +26,9 @@ pub(crate) enum Output {
 /// ```text
 ///   Idle ── there may be rows ──► Reading ──► Handling ──► Storing ── stored ──► Idle
 /// ```
-#[derive(Debug)]
+#[derive(Debug, Default)]
 enum Phase {
+    #[default]
     Idle,
     Reading,
     Handling(Page),
@@ -36,8 +37,9 @@ enum Phase {
 }
 
 /// The row whose turn it is.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 enum Attempt {
+    #[default]
     None,
     /// The next commit stores it as [begun](super::failure::before_attempt).
     Counting(Message),
@@ -58,7 +60,7 @@ pub(crate) enum Task {
     Park(Message),
 }
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct Intake {
     phase: Phase,
     /// Where the next page begins.
@@ -100,25 +102,12 @@ struct Queued<T> {
 
 impl Intake {
     /// Creates the intake of a server that has `queued` and `stored` these versions last.
-    pub(crate) const fn new(queued: Version, stored: Version) -> Self {
+    pub(crate) fn new(queued: Version, stored: Version) -> Self {
         Self {
-            phase: Phase::Idle,
-            bookmark: Bookmark::START,
-            taken_count: 0,
             is_in_first_round: true,
             queued,
             stored,
-            has_more: false,
-            is_resuming: false,
-            is_retrying: false,
-            has_progressed: false,
-            changed: BTreeMap::new(),
-            new_data: NewData::NONE,
-            dues: VecDeque::new(),
-            ring_at: None,
-            is_ring_new: false,
-            attempt: Attempt::None,
-            taken: VecDeque::new(),
+            ..Self::default()
         }
     }
 
@@ -146,7 +135,7 @@ impl Intake {
         if let Some(next) = later.iter().map(|row| row.due.time()).min() {
             self.expect(next, now);
         }
-        let page = Page::new(due, mem::replace(&mut self.bookmark, Bookmark::START), now);
+        let page = Page::new(due, mem::take(&mut self.bookmark), now);
         self.phase = if page.is_empty() {
             self.has_more |= page.has_more();
             Phase::Idle
@@ -212,7 +201,7 @@ impl Intake {
 
     pub(crate) fn handle_queued(&mut self, version: Version, rows: Option<&AuxiliaryRows>) {
         self.queued = version;
-        self.attempt = match mem::replace(&mut self.attempt, Attempt::None) {
+        self.attempt = match mem::take(&mut self.attempt) {
             Attempt::Counting(row) => {
                 self.attempt = Attempt::Counted(row);
                 return;

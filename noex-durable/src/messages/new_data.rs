@@ -8,12 +8,10 @@ use crate::backend::auxiliary::{Message, MessageId};
 use crate::backend::{Version, last_run_in, with_last_run};
 
 /// The data that the rows of a page may lack, by timer and by the version that has written it.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct NewData(BTreeMap<MessageId, BTreeMap<Version, Bytes>>);
 
 impl NewData {
-    pub(super) const NONE: Self = Self(BTreeMap::new());
-
     /// Records that `version` writes the data of `timer`, when the version `stored` is stored.
     pub(super) fn insert(&mut self, timer: &Message, version: Version, stored: Version) {
         let versions = self.0.entry(timer.id.clone()).or_default();

@@ -15,15 +15,16 @@ use crate::backend::{RowLane, StoredTime};
 const PAGE_TIME: Duration = Duration::from_secs(1);
 
 /// The parts of a page, in their usual order. Retries come last, because they often end the server.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 enum Part {
+    #[default]
     Timers,
     Messages,
     Retries,
 }
 
-/// Where a page begins.
-#[derive(Debug, Clone, PartialEq, Eq)]
+/// Where a page begins. The default is the start of a round.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct Bookmark {
     /// The messages are those of the lanes after this one.
     pub(super) after: Option<RowLane>,
@@ -32,8 +33,9 @@ pub(super) struct Bookmark {
 }
 
 /// How a page has ended.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 enum Ending {
+    #[default]
     Finished,
     Expired,
     /// It has expired before its first row. The next one must not, or a busy server handles none.
@@ -60,20 +62,12 @@ enum Round {
     Complete,
 }
 
-impl Bookmark {
-    pub(super) const START: Self = Self {
-        after: None,
-        first: Part::Timers,
-        previous: Ending::Finished,
-    };
-}
-
 impl Page {
     /// Takes the `rows` that are due, as the store has returned them for `begin`.
     pub(super) fn new(mut rows: Vec<Message>, begin: Bookmark, now: StoredTime) -> Self {
         let is_full = has_reached_a_limit(&rows);
         // A server that keeps up handles the messages of all senders in the order of their arrival.
-        let keeps_up = !is_full && begin == Bookmark::START;
+        let keeps_up = !is_full && begin == Bookmark::default();
         rows.sort_by_key(|row| {
             let part = Part::of(row);
             let is_by_number = keeps_up && part == Part::Messages;
@@ -194,9 +188,9 @@ mod tests {
             row(2, 4, 0),
             row(1, 3, 0),
         ];
-        let mut page = Page::new(rows, Bookmark::START, StoredTime::from_millis(10));
+        let mut page = Page::new(rows, Bookmark::default(), StoredTime::from_millis(10));
         assert_eq!(numbers(&mut page, 10), [0, 2, 3, 4, 1]);
-        assert_eq!((page.has_more(), page.end()), (false, Bookmark::START));
+        assert_eq!((page.has_more(), page.end()), (false, Bookmark::default()));
     }
 
     #[test]
@@ -208,7 +202,7 @@ mod tests {
             row(2, 5, 0),
             row(1, 2, 0),
         ];
-        let mut begin = Bookmark::START;
+        let mut begin = Bookmark::default();
         let mut taken = Vec::new();
         for _page in 0..8 {
             let is_read =
@@ -231,14 +225,14 @@ mod tests {
     #[test]
     fn the_lanes_after_a_full_page_come_next() {
         let rows = (0..=u8::MAX).map(|lane| row(lane, 1, 0)).collect();
-        let mut page = Page::new(rows, Bookmark::START, StoredTime::ZERO);
+        let mut page = Page::new(rows, Bookmark::default(), StoredTime::ZERO);
         assert_eq!(numbers(&mut page, 0).len(), PAGE_ROWS);
         assert_eq!(page.end().after, Some(RowLane::MAX));
     }
 
     #[test]
     fn two_pages_in_a_row_do_not_expire_unused() {
-        let mut page = Page::new(vec![row(1, 1, 0)], Bookmark::START, StoredTime::ZERO);
+        let mut page = Page::new(vec![row(1, 1, 0)], Bookmark::default(), StoredTime::ZERO);
         assert_eq!(numbers(&mut page, 5_000), [0; 0]);
         let mut page = Page::new(
             vec![row(1, 1, 0), row(1, 2, 0)],

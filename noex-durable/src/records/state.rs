@@ -103,7 +103,7 @@ pub(crate) struct Remains {
 
 impl RecordState {
     /// Creates the record of a key that has a row with this `version`, or 0 if it has none.
-    pub(super) const fn new(version: Version) -> Self {
+    pub(super) fn new(version: Version) -> Self {
         Self {
             queued: version,
             stored: version,
@@ -113,7 +113,7 @@ impl RecordState {
             access: Access::Write,
             fate: Fate::Healthy,
             progress: Progress::Starting,
-            casts: UnconfirmedCasts::NONE,
+            casts: UnconfirmedCasts::default(),
             collected: None,
             post: None,
         }

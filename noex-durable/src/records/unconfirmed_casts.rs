@@ -1,6 +1,6 @@
 //! Pure: `UnconfirmedCasts`, the number of casts whose changes are lost if the lease ends now.
 
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone, Copy, Default)]
 pub(super) struct UnconfirmedCasts {
     /// Whether the running handler is that of a cast.
     is_running: bool,
@@ -10,12 +10,6 @@ pub(super) struct UnconfirmedCasts {
 }
 
 impl UnconfirmedCasts {
-    pub(super) const NONE: Self = Self {
-        is_running: false,
-        last: 0,
-        earlier: 0,
-    };
-
     pub(super) const fn begin_cast(&mut self) {
         self.is_running = true;
     }
