@@ -13,14 +13,14 @@ use std::time::Duration;
 use bytes::Bytes;
 use noex_core::{LocalNode, NameError, Pid, task};
 use noex_gen_server::Name;
-use tokio::sync::{mpsc, watch};
+use tokio::sync::watch;
 use tokio::task::yield_now;
 use tokio::time::{Instant, sleep};
 
 use super::claim_wait::ClaimWait;
 use super::key_claim;
 use super::key_claim::{KeyClaimant, TakenKey};
-use super::lease::{Lease, State, Writer};
+use super::lease::{Lease, State};
 use crate::backend::{
     BackendError, Key, LeaseId, Row, StartRead, StartRows, StoreError, StoredRow, Version,
 };
@@ -494,15 +494,5 @@ impl Claimant {
 
     fn key(&self) -> Key {
         Key::claim(self.item.as_bytes())
-    }
-}
-
-impl Writer for mpsc::Sender<bool> {
-    fn stored(&self, _version: Version) {
-        let _claimant_has_ended = self.try_send(true);
-    }
-
-    fn refused(&self, _reason: &str) {
-        let _claimant_has_ended = self.try_send(false);
     }
 }

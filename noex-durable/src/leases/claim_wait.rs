@@ -13,14 +13,9 @@ const RENEWALS_MAX: u64 = 10;
 /// The wait for one claim.
 #[derive(Debug, Default)]
 pub(super) struct ClaimWait {
-    owner: Option<Owner>,
-}
-
-#[derive(Debug)]
-struct Owner {
-    lease: LeaseId,
-    first_beat: u64,
-    is_reported: bool,
+    owner: Option<LeaseId>,
+    /// The renewal of the owner at which the wait is logged, or `None` once it is.
+    report_at: Option<u64>,
 }
 
 impl ClaimWait {
@@ -34,16 +29,10 @@ impl ClaimWait {
         let Some(&beat) = beats.and_then(|beats| beats.get(&lease)) else {
             return false;
         };
-        self.owner.take_if(|owner| owner.lease != lease);
-        let owner = self.owner.get_or_insert(Owner {
-            lease,
-            first_beat: beat,
-            is_reported: false,
-        });
-        if owner.is_reported || beat < owner.first_beat + RENEWALS_MAX {
-            return false;
+        if self.owner != Some(lease) {
+            self.owner = Some(lease);
+            self.report_at = Some(beat + RENEWALS_MAX);
         }
-        owner.is_reported = true;
-        true
+        self.report_at.take_if(|due| beat >= *due).is_some()
     }
 }

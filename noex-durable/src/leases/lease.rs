@@ -445,9 +445,9 @@ impl Lease {
     /// Writes a row. Returns whether it is stored, or `None` if the lease has ended, or if the row
     /// has replaced a queued one.
     pub(crate) async fn write_and_wait(&self, row: impl Into<Commit>) -> Option<bool> {
-        let (tx, mut rx) = mpsc::channel::<bool>(1);
+        let (tx, mut rx) = mpsc::channel::<Result<(), String>>(1);
         self.write(row.into(), Arc::new(tx)).ok()?;
-        rx.recv().await
+        Some(rx.recv().await?.is_ok())
     }
 
     /// Queues a commit, and returns its version. See [`WriteQueue::push`].
@@ -674,6 +674,17 @@ impl Lease {
             rows.extend(self.connection.backend.read(key).await?);
         }
         Ok((rows, Vec::new()))
+    }
+}
+
+/// Passes the outcome of one write to the task that waits for it.
+impl Writer for mpsc::Sender<Result<(), String>> {
+    fn stored(&self, _version: Version) {
+        let _task_has_ended = self.try_send(Ok(()));
+    }
+
+    fn refused(&self, reason: &str) {
+        let _task_has_ended = self.try_send(Err(reason.into()));
     }
 }
 

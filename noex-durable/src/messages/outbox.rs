@@ -11,7 +11,7 @@ use tokio::sync::{mpsc, oneshot};
 
 use crate::backend::auxiliary::{AuxiliaryRows, Message, Receiver};
 use crate::backend::{Commit, Key, Row, RowLane, StoreError, StoredTime, Version};
-use crate::leases::{Lease, Leases, OUTBOX, Writer, stopped};
+use crate::leases::{Lease, Leases, OUTBOX, stopped};
 
 /// The most messages in the queue, and in one commit.
 const MESSAGES_MAX: usize = 1_024;
@@ -101,24 +101,15 @@ async fn write(lease: &Lease, row: Row, batch: &[Queued]) -> Outcome {
         rows.sent.push((to.clone(), message));
     }
     let auxiliary = Some(Arc::new(rows));
-    let (tx, mut rx) = mpsc::channel::<Outcome>(1);
+    let (tx, mut rx) = mpsc::channel::<Result<(), String>>(1);
     lease.write(Commit { row, auxiliary }, Arc::new(tx))?;
-    rx.recv()
-        .await
-        .unwrap_or_else(|| Err(unconfirmed("the lease of this node has ended")))
+    match rx.recv().await {
+        // After a refusal, an earlier attempt whose answer was lost may still take effect.
+        Some(outcome) => outcome.map_err(StoreError::Unconfirmed),
+        None => Err(unconfirmed("the lease of this node has ended")),
+    }
 }
 
 fn unconfirmed(cause: &str) -> StoreError {
     StoreError::Unconfirmed(cause.into())
-}
-
-impl Writer for mpsc::Sender<Outcome> {
-    fn stored(&self, _version: Version) {
-        let _store_is_closed = self.try_send(Ok(()));
-    }
-
-    /// An earlier attempt whose answer was lost may still take effect.
-    fn refused(&self, reason: &str) {
-        let _store_is_closed = self.try_send(Err(unconfirmed(reason)));
-    }
 }

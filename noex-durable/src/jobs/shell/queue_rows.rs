@@ -496,12 +496,12 @@ fn key_of(id: JobId) -> EncodedKey {
 }
 
 impl Writer for Handle {
-    fn stored(&self, _version: Version) {
-        let _queue_has_ended = self.outcomes.try_send(Ok(()));
+    fn stored(&self, version: Version) {
+        self.outcomes.stored(version);
     }
 
     fn refused(&self, reason: &str) {
-        let _queue_has_ended = self.outcomes.try_send(Err(reason.into()));
+        self.outcomes.refused(reason);
     }
 
     fn take_row(&self, row: &Message) -> bool {
