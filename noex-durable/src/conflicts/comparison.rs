@@ -101,6 +101,10 @@ impl Comparisons {
         })
     }
 
+    fn known(&self, other: Creation) -> Option<OtherStore> {
+        self.others.lock().get(&other).copied()
+    }
+
     fn note(&self, node: &LocalNode, other: Creation, store: OtherStore) {
         let mut others = self.others.lock();
         others.retain(|other, _| node.node_of(*other).is_some());
@@ -140,7 +144,7 @@ impl Conflicts {
     /// Returns `true` if the node `other` had no store when it was asked.
     #[must_use]
     pub fn is_silent(&self, other: Creation) -> bool {
-        self.comparisons.others.lock().get(&other) == Some(&OtherStore::Unknown)
+        self.comparisons.known(other) == Some(OtherStore::Unknown)
     }
 
     /// Forgets that the node `other` had no store, so that it is asked again.
@@ -262,8 +266,7 @@ impl Conflicts {
 
     /// Returns the store of `other`. If it is not known, asks that node in the background.
     fn store_of(&self, node: &LocalNode, other: Creation) -> OtherStore {
-        let known = self.comparisons.others.lock().get(&other).copied();
-        known.unwrap_or_else(|| {
+        self.comparisons.known(other).unwrap_or_else(|| {
             self.comparisons.note(node, other, OtherStore::Asked);
             let conflicts = self.clone();
             let asking = node.clone();
@@ -332,15 +335,8 @@ impl Contest {
     async fn ask(&self) -> Option<()> {
         let conflicts = &self.conflicts;
         let node = &self.node;
-        let known = || {
-            conflicts
-                .comparisons
-                .others
-                .lock()
-                .get(&self.other)
-                .copied()
-        };
-        if !matches!(known(), Some(OtherStore::Id(_))) {
+        let known = conflicts.comparisons.known(self.other);
+        if !matches!(known, Some(OtherStore::Id(_))) {
             conflicts.call(node, self.other, None).await.ok()?;
         }
         if conflicts.is_same(node, self.other)? {

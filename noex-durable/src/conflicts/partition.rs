@@ -201,12 +201,12 @@ impl Rows<'_> {
         let mut leases = LeaseStarts::new();
         let mut down = Vec::new();
         for (number, entry) in &self.nodes {
-            let Some((node, since)) = entry.member_of(&self.own) else {
+            if entry.cluster != self.own.cluster {
                 continue;
-            };
-            leases.insert(node, since);
-            if self.lease.node.node_of(node).is_some() {
-                nodes.insert(node);
+            }
+            leases.insert(entry.creation, entry.since);
+            if self.lease.node.node_of(entry.creation).is_some() {
+                nodes.insert(entry.creation);
             } else {
                 down.push(side_key(*number));
             }

@@ -55,7 +55,7 @@ pub(crate) struct Entry {
     pub(super) creation: Creation,
     /// When the lease began, by the wall clock of its node. Older releases don't write it.
     #[serde(default)]
-    since: Duration,
+    pub(super) since: Duration,
 }
 
 /// How the node of another lease is related to this one.
@@ -87,15 +87,6 @@ impl Entry {
             creation: lease.node.creation(),
             since: lease.since,
         })
-    }
-
-    /// Returns the node and when its lease began, if it has the cluster name of `other`.
-    pub(crate) fn member_of(&self, other: &Self) -> Option<(Creation, Duration)> {
-        if self.cluster == other.cluster {
-            Some((self.creation, self.since))
-        } else {
-            None
-        }
     }
 
     /// Returns the error for a host or an item that the node of this entry runs too.
