@@ -43,6 +43,7 @@ impl Replacement {
         backend: &dyn Backend,
         lease: LeaseId,
     ) -> Result<bool, BackendError> {
+        // A write can't tell two writers of one node apart, so it is only for rows without data.
         let refused = if self.old.data.is_some() {
             backend.replace(lease, [self].into()).await?
         } else {

@@ -146,7 +146,7 @@ impl Collected {
         }
     }
 
-    /// Returns the rows of earlier handlers that are not confirmed yet, the oldest first.
+    /// Returns the receipts of earlier handlers that are not confirmed yet, the oldest first.
     pub(crate) fn queued_receipts(&self) -> impl Iterator<Item = &Receipt> {
         self.queued.iter().flat_map(|queued| &queued.rows.receipts)
     }

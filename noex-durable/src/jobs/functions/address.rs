@@ -57,6 +57,7 @@ pub(crate) struct QueueAddress<'a> {
 impl QueueAddress<'_> {
     pub(crate) fn receiver(self) -> Receiver {
         let kind = job_kind(self.owner, self.function);
+        // A small number is its own MessagePack.
         let key = Key::new(kind, [self.number][..].into());
         let slot = ReceiverSlot::of_queue(&key.key);
         Receiver { key, slot }

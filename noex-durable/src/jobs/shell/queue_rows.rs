@@ -230,6 +230,7 @@ impl QueueRows {
                     report_other_keys(&lease.node, self.key());
                 }
                 let new = controls.encode(&old).expect("it has no more keys");
+                // Only the first queue creates the row.
                 let change = Replacement::new(old, new, None);
                 return change.apply(lease.backend(), lease.number).await;
             }
