@@ -236,11 +236,8 @@ impl Key {
 
     /// Returns the key of the state that has the pauses and limits for the jobs of this `kind`.
     pub(crate) fn job_controls(kind: &str) -> Self {
-        Self {
-            kind: kind.into(),
-            // This is MessagePack. The keys of the queues are numbers.
-            key: b"\xa8controls"[..].into(),
-        }
+        // This is MessagePack. The keys of the queues are numbers.
+        Self::new(kind, b"\xa8controls"[..].into())
     }
 
     /// Returns `true` for the key of the state that has the pauses and limits of a function.

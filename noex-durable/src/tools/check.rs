@@ -140,18 +140,13 @@ impl CheckReport {
         *self.formats.entry(row.format).or_default() += 1;
 
         match outcome {
-            Ok(Examined {
-                dropped,
-                is_named,
-                view,
-                ..
-            }) => {
-                if let Some(Err(error)) = view {
+            Ok(examined) => {
+                if let Some(Err(error)) = examined.view {
                     self.add_unusable(&row.key, &error);
                 }
-                self.named += u64::from(is_named);
-                self.dropping += u64::from(!dropped.is_empty());
-                for path in &dropped {
+                self.named += u64::from(examined.is_named);
+                self.dropping += u64::from(!examined.dropped.is_empty());
+                for path in &examined.dropped {
                     *self.dropped.entry(shortened(path)).or_default() += 1;
                 }
                 if self.dropped.len() > 2 * PATHS_MAX {

@@ -5,7 +5,6 @@ use std::pin::pin;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use noex_core::id::EncodedKey;
 use noex_core::{ExitReason, Pid};
 use noex_gen_server::durable::{JobId, WakeUp, encode_if_exists};
 use parking_lot::Mutex;
@@ -465,7 +464,8 @@ impl QueueRows {
     fn result(&self, id: JobId, owner: &RowLane, cast: Bytes) -> Sent {
         let key = owner.source().key();
         let slot = (self.function.slot_of)(&key);
-        let job = Key::new(Arc::clone(&self.key().kind), key_of(id));
+        let id = encode_key(&id).expect("a text can be encoded");
+        let job = Key::new(Arc::clone(&self.key().kind), id);
         let kind = (self.function.owner)().into();
         Sent {
             to: Receiver {
@@ -490,10 +490,6 @@ fn address_of(function: &JobFunction, number: u8) -> QueueAddress<'static> {
         function: function.options.name,
         number,
     }
-}
-
-fn key_of(id: JobId) -> EncodedKey {
-    encode_key(&id).expect("a text can be encoded")
 }
 
 impl Writer for Handle {
