@@ -151,7 +151,7 @@ impl Collected {
         self.queued.iter().flat_map(|queued| &queued.rows.receipts)
     }
 
-    /// Like [`queued`](Self::queued), for the rows that are written with `version` or before it.
+    /// Returns the unconfirmed rows that are written with `version` or before it.
     pub(super) fn queued_until(
         &self,
         version: Version,
