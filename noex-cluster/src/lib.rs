@@ -19,6 +19,7 @@
 pub mod config;
 pub mod secret;
 pub mod discovery;
+mod abort_on_drop;
 mod proto;
 mod net;
 mod router;

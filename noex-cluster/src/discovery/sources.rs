@@ -9,11 +9,11 @@ use noex_core::task::spawn_on;
 use noex_core::{EventKind, LocalNode, report, text_with_causes};
 use parking_lot::Mutex;
 use tokio::runtime::Handle;
-use tokio::task::JoinHandle;
 use tokio::time::{Instant, timeout};
 
 use super::custom::DynDiscovery;
 use super::{DiscoveryError, Dns, StaticList};
+use crate::abort_on_drop::AbortOnDrop;
 use crate::config::Seed;
 use crate::proto::outages::{Outage, Outages};
 
@@ -99,9 +99,7 @@ impl Source {
         Self {
             label,
             name,
-            discovery,
-            outages: Mutex::new(Outages::new(join_timeout)),
-            is_reported: AtomicBool::new(false),
+            ..Self::of_discovery(discovery, join_timeout)
         }
     }
 
@@ -115,10 +113,8 @@ impl Source {
         }
     }
 
-    async fn query(self: Arc<Self>, runtime: &Handle) -> Vec<SocketAddr> {
-        let source = Arc::clone(&self);
-        let answer = spawn_on(runtime, async move { source.discovery.query().await });
-        match Query(answer).within(ANSWER_TIMEOUT).await {
+    async fn query(&self, runtime: &Handle) -> Vec<SocketAddr> {
+        match self.answer(runtime).await {
             Ok(addresses) => {
                 self.outages.lock().handle_success(());
                 self.outages.lock().handle_started();
@@ -155,24 +151,12 @@ impl Source {
             }
         }
     }
-}
 
-/// A query in progress, which is cancelled when this is dropped.
-struct Query(JoinHandle<Result<Vec<SocketAddr>, DiscoveryError>>);
-
-impl Query {
-    async fn within(mut self, limit: Duration) -> Result<Vec<SocketAddr>, DiscoveryError> {
-        match timeout(limit, &mut self.0).await {
-            Ok(Ok(answer)) => answer,
-            Ok(Err(panicked)) => Err(panicked.into()),
-            Err(elapsed) => Err(elapsed.into()),
-        }
-    }
-}
-
-impl Drop for Query {
-    fn drop(&mut self) {
-        self.0.abort();
+    /// Asks the discovery in a task on `runtime`. Dropping the future aborts this task.
+    async fn answer(&self, runtime: &Handle) -> Result<Vec<SocketAddr>, DiscoveryError> {
+        let discovery = Arc::clone(&self.discovery);
+        let mut task = AbortOnDrop(spawn_on(runtime, async move { discovery.query().await }));
+        timeout(ANSWER_TIMEOUT, &mut task.0).await??
     }
 }
 

@@ -8,12 +8,12 @@ use noex_core::report;
 use noex_core::task::spawn_on;
 use tokio::runtime::Handle;
 use tokio::sync::mpsc;
-use tokio::task::JoinHandle;
 use tokio::time::Interval;
 
 use super::driver_event::DriverEvent;
 use super::keep_alive::KeepAlive;
 use super::stream::{Ending, FrameSource, SecureReader, SecureStream, SecureWriter, StreamError};
+use crate::abort_on_drop::AbortOnDrop;
 use crate::proto::membership::{Input, Message, SessionId, Stream};
 use crate::proto::wire::{Frame, SessionEnds, encode_frame};
 
@@ -31,8 +31,8 @@ pub(super) struct Control {
     /// The queue of frames to write. `None` after [`end`](Self::end).
     frames: Option<mpsc::Sender<Frame>>,
     ending: Ending,
-    reader: JoinHandle<()>,
-    writer: JoinHandle<()>,
+    _reader: AbortOnDrop,
+    writer: AbortOnDrop,
 }
 
 /// Sends the goodbye on a control connection.
@@ -58,12 +58,14 @@ impl Control {
         let [read_ticks, write_ticks] = context.keep_alive.start(&stream, Stream::Control);
         let SecureStream { reader, writer } = stream;
         let (frames, queue) = mpsc::channel(QUEUE_LENGTH);
-        let runtime = Handle::current();
+        let ending = reader.ending();
+        let reading = read(reader, read_ticks, context.clone());
+        let writing = write(writer, queue, write_ticks, context);
         Self {
             frames: Some(frames),
-            ending: reader.ending(),
-            reader: spawn_on(&runtime, read(reader, read_ticks, context.clone())),
-            writer: spawn_on(&runtime, write(writer, queue, write_ticks, context)),
+            ending,
+            _reader: AbortOnDrop(spawn_on(&Handle::current(), reading)),
+            writer: AbortOnDrop(spawn_on(&Handle::current(), writing)),
         }
     }
 
@@ -94,7 +96,7 @@ impl Control {
     /// Waits until the writer has ended, because it has written everything or has failed.
     pub(super) async fn written(&mut self) {
         // An error means that the writer was aborted or panicked, so it has ended too.
-        drop((&mut self.writer).await);
+        drop((&mut self.writer.0).await);
     }
 
     fn queue(&self, frame: Frame) {
@@ -112,13 +114,6 @@ impl GoodbyeSender {
         if !self.0.is_some_and(is_sent) {
             tracing::debug!("goodbye dropped: the queue is full or closed");
         }
-    }
-}
-
-impl Drop for Control {
-    fn drop(&mut self) {
-        self.reader.abort();
-        self.writer.abort();
     }
 }
 

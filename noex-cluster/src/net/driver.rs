@@ -25,8 +25,9 @@ use super::operator_log;
 use super::operator_log::OperatorLog;
 use super::peer_reporter::PeerReporter;
 use super::runtime_watchdog::{RuntimeStall, RuntimeWatchdog};
-use super::session::{AbortOnDrop, Session};
+use super::session::Session;
 use super::stream::SecureStream;
+use crate::abort_on_drop::AbortOnDrop;
 use crate::discovery::Sources;
 use crate::proto::idleness::Idleness;
 use crate::proto::membership::{

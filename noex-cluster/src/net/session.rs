@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use noex_core::task::spawn_on;
 use tokio::runtime::Handle;
-use tokio::task::JoinHandle;
 use tokio::time::timeout;
 
 use super::control::Control;
@@ -13,6 +12,7 @@ use super::driver_event::Greeting;
 use super::keep_alive::KeepAlive;
 use super::lane::{LaneQueue, LaneTasks};
 use super::stream::SecureStream;
+use crate::abort_on_drop::AbortOnDrop;
 
 /// The time-out for writing the queued signals, and for writing the goodbye after them.
 const GOODBYE_TIMEOUT: Duration = Duration::from_millis(1_500);
@@ -34,16 +34,6 @@ pub(super) struct Session {
     pub(super) keep_alive: Arc<KeepAlive>,
     is_leaving: bool,
     is_closing_idle: bool,
-}
-
-/// A task that is aborted when this is dropped.
-#[derive(Debug)]
-pub(super) struct AbortOnDrop(pub(super) JoinHandle<()>);
-
-impl Drop for AbortOnDrop {
-    fn drop(&mut self) {
-        self.0.abort();
-    }
 }
 
 impl Session {

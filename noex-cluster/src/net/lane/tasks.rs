@@ -19,9 +19,9 @@ use super::inflow::Inflow;
 use super::queue::{LaneQueue, Work};
 use super::shortage::report_shortages;
 use super::spinner::{Spinner, has_idle_worker};
+use crate::abort_on_drop::AbortOnDrop;
 use crate::net::driver_event::DriverEvent;
 use crate::net::keep_alive::KeepAlive;
-use crate::net::session::AbortOnDrop;
 use crate::net::stream::{SecureReader, SecureStream, SecureWriter, StreamError};
 use crate::proto::membership::{Input, SessionId, Stream};
 use crate::proto::wire::{Batch, Frame, SessionEnds, encode_frame};
@@ -96,10 +96,10 @@ async fn run(stream: SecureStream, queue: Arc<LaneQueue>, gate: Arc<Gate>, conte
             let mut inflow = Inflow::open(Arc::clone(&queue));
             let keep_alive = Arc::clone(&context.keep_alive);
             let writing = write_and_keep_alive(writer, write_ticks, Arc::clone(&queue), keep_alive);
-            let mut writing = Writing(spawn_on(&Handle::current(), writing));
+            let writing = AbortOnDrop(spawn_on(&Handle::current(), writing));
             let reading = read_to_end(reader, read_ticks, &mut inflow, &gate, &queue, &context);
             tokio::select! {
-                ended = both(reading, writing.ended()) => ended,
+                ended = both(reading, writing) => ended,
                 () = queue.overflowed() => Err(StreamError::Overflow),
             }
         }
@@ -123,24 +123,13 @@ async fn run(stream: SecureStream, queue: Arc<LaneQueue>, gate: Arc<Gate>, conte
 /// Waits until both reading and writing have ended, or one of them has failed.
 async fn both(
     reading: impl Future<Output = Result<(), StreamError>>,
-    writing: impl Future<Output = Result<(), StreamError>>,
+    mut writer: AbortOnDrop<io::Result<()>>,
 ) -> Result<(), StreamError> {
+    let writing = async {
+        let written = (&mut writer.0).await.map_err(io::Error::other)?;
+        written.map_err(StreamError::Io)
+    };
     tokio::try_join!(reading, writing).map(drop)
-}
-
-/// The writer task of a lane. It is aborted when the reader task drops this handle.
-struct Writing(JoinHandle<io::Result<()>>);
-
-impl Writing {
-    async fn ended(&mut self) -> Result<(), StreamError> {
-        Ok((&mut self.0).await.map_err(io::Error::other)??)
-    }
-}
-
-impl Drop for Writing {
-    fn drop(&mut self) {
-        self.0.abort();
-    }
 }
 
 async fn report(events: &mpsc::Sender<DriverEvent>, input: Input) {
