@@ -8,7 +8,7 @@ use std::time::Duration;
 use noex_core::{EventKind, NodeId, report};
 use parking_lot::Mutex;
 use tokio::net::{TcpStream, lookup_host};
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::{Notify, mpsc};
 use tokio::time::timeout;
 
 use super::clock::now;
@@ -22,7 +22,7 @@ use super::stream::{Origin, PlainStream, SecureStream, StreamError};
 use crate::proto::handshake::{
     Dialled, Dialling, HandshakeError, InvalidSecondMessage, Purpose, SupportedVersions,
 };
-use crate::proto::membership::{DialFailure, DialId, Endpoint};
+use crate::proto::membership::{DialFailure, DialId, Endpoint, Input};
 use crate::proto::outages::{Outage, Outages};
 use crate::proto::wire::{AcceptVerdict, Frame, FrameReader, Refusal};
 use crate::secret::LinkKey;
@@ -61,10 +61,9 @@ struct Answered {
 impl Dialer {
     /// Dials `to`. Reports the peer's identity to the driver as soon as it is known, and then the
     /// outcome of the dial.
-    pub(super) async fn dial(self: Arc<Self>, dial: DialId, to: Endpoint) {
-        match self.try_dial(dial, &to).await {
-            Ok(Some(event)) => self.report(event).await,
-            Ok(None) => {}
+    pub(super) async fn dial(self: Arc<Self>, dial: DialId, to: Endpoint, proceed: Arc<Notify>) {
+        match self.try_dial(dial, &to, &proceed).await {
+            Ok(event) => self.report(event).await,
             Err(how) => {
                 tracing::debug!(%to, ?how, "dial failed");
                 match &to {
@@ -129,13 +128,13 @@ impl Dialer {
         }
     }
 
-    /// Opens the connections of a session, and returns the event that reports them. Returns `None`
-    /// if the driver cancelled the dial after it had learned the peer's identity.
+    /// Opens the connections of a session, and returns the event that reports them.
     async fn try_dial(
         &self,
         dial: DialId,
         to: &Endpoint,
-    ) -> Result<Option<DriverEvent>, DialFailure> {
+        proceed: &Notify,
+    ) -> Result<DriverEvent, DialFailure> {
         let addresses = match to {
             Endpoint::Address(address) => vec![*address],
             Endpoint::Node(node) => self.addresses(node.host(), node.port()).await,
@@ -144,16 +143,11 @@ impl Dialer {
         let greeting = Greeting::new(&answered.dialled.peer, answered.dialled.peer_key);
         self.seed_outages.lock().handle_success(answered.address);
 
-        let (proceed, may_proceed) = oneshot::channel();
-        self.report(DriverEvent::Identified {
-            dial,
-            greeting: greeting.clone(),
-            proceed,
-        })
-        .await;
-        if may_proceed.await.is_err() {
-            return Ok(None);
-        }
+        let Greeting { peer, key, .. } = greeting.clone();
+        let identified = Input::Identified { dial, peer, key };
+        self.report(DriverEvent::Input(identified)).await;
+        // If the session is not wanted, the driver aborts this task instead.
+        proceed.notified().await;
 
         let address = answered.address;
         let rest = async {
@@ -166,14 +160,12 @@ impl Dialer {
             Err(_elapsed) => return Err(DialFailure::NoAnswer),
         };
 
-        let control = Box::new(control);
-        let lane = Box::new(lane);
-        Ok(Some(DriverEvent::Dialled {
+        Ok(DriverEvent::Dialled {
             dial,
             greeting,
-            control,
-            lane,
-        }))
+            control: Box::new(control),
+            lane: Box::new(lane),
+        })
     }
 
     async fn addresses(&self, host: &str, port: u16) -> Vec<SocketAddr> {

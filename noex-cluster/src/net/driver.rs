@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use noex_core::task::spawn_on;
 use noex_core::{Creation, EventKind, LocalNode, NodeDownReason, Peer, Router, report};
 use tokio::runtime::Handle;
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::{Notify, mpsc, oneshot};
 use tokio::time::{sleep_until, timeout_at};
 
 use super::clock::now;
@@ -31,7 +31,7 @@ use crate::abort_on_drop::AbortOnDrop;
 use crate::discovery::Sources;
 use crate::proto::idleness::Idleness;
 use crate::proto::membership::{
-    DialId, Input, Machine, Message, NodeStats, Output, SessionId, Status, Via,
+    DialId, Endpoint, Input, Machine, Message, NodeStats, Output, SessionId, Status, Via,
 };
 use crate::proto::wire::{AcceptVerdict, Refusal};
 use crate::router::ClusterRouter;
@@ -81,7 +81,8 @@ pub(super) struct LaneSettings {
 /// A dial in progress.
 #[derive(Debug)]
 pub(super) struct DialTask {
-    proceed: Option<oneshot::Sender<()>>,
+    /// Lets the dial continue after its peer has proved its identity.
+    proceed: Arc<Notify>,
     _task: AbortOnDrop,
 }
 
@@ -214,20 +215,6 @@ impl Driver {
     fn handle_event(&mut self, event: DriverEvent) {
         match event {
             DriverEvent::Input(input) => self.feed(input),
-            DriverEvent::Identified {
-                dial,
-                greeting,
-                proceed,
-            } => {
-                if let Some(task) = self.dials.get_mut(&dial) {
-                    task.proceed = Some(proceed);
-                }
-                self.feed(Input::Identified {
-                    dial,
-                    peer: greeting.peer,
-                    key: greeting.key,
-                });
-            }
             DriverEvent::DialFailed { dial, how } => {
                 self.dials.remove(&dial);
                 self.feed(Input::DialFailed { dial, how });
@@ -316,18 +303,12 @@ impl Driver {
         while let Some(output) = self.machine.poll_output() {
             match output {
                 Output::Resolve { seed } => self.resolve(seed),
-                Output::Dial { dial, to } => {
-                    let task = Arc::clone(&self.dialer).dial(dial, to);
-                    let task = AbortOnDrop(spawn_on(&Handle::current(), task));
-                    self.dials.insert(
-                        dial,
-                        DialTask {
-                            proceed: None,
-                            _task: task,
-                        },
-                    );
+                Output::Dial { dial, to } => self.dial(dial, to),
+                Output::Proceed { dial } => {
+                    if let Some(task) = self.dials.get(&dial) {
+                        task.proceed.notify_one();
+                    }
                 }
-                Output::Proceed { dial } => self.proceed(dial),
                 Output::CancelDial { dial } => drop(self.dials.remove(&dial)),
                 Output::Answer { session, answer } => self.answer(session, answer),
                 Output::Heartbeat { session } => {
@@ -369,15 +350,11 @@ impl Driver {
         drop(spawn_on(&Handle::current(), task));
     }
 
-    fn proceed(&mut self, dial: DialId) {
-        let proceed = self
-            .dials
-            .get_mut(&dial)
-            .and_then(|task| task.proceed.take());
-        if let Some(proceed) = proceed {
-            // An error means that the dial has just failed. Its task reports the failure.
-            let _gone = proceed.send(());
-        }
+    fn dial(&mut self, dial: DialId, to: Endpoint) {
+        let proceed = Arc::new(Notify::new());
+        let dialling = Arc::clone(&self.dialer).dial(dial, to, Arc::clone(&proceed));
+        let _task = AbortOnDrop(spawn_on(&Handle::current(), dialling));
+        self.dials.insert(dial, DialTask { proceed, _task });
     }
 
     fn send(&self, session: SessionId, message: &Message) {

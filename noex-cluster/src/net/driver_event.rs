@@ -15,13 +15,6 @@ use crate::proto::wire::AcceptVerdict;
 pub(super) enum DriverEvent {
     /// An input that the driver only passes on to the membership machine.
     Input(Input),
-    /// The peer of a dial has proved its identity. The dial continues when the driver sends on
-    /// `proceed`.
-    Identified {
-        dial: DialId,
-        greeting: Greeting,
-        proceed: oneshot::Sender<()>,
-    },
     /// A dial failed.
     DialFailed { dial: DialId, how: DialFailure },
     /// A dial was accepted, and all its streams are open.
