@@ -22,7 +22,7 @@ use super::rate_limiter::RateLimiter;
 use super::stream::{Origin, PlainStream, SecureStream, StreamError};
 use crate::proto::handshake::{Accepted, Accepting, HandshakeError, Purpose, version_refusal};
 use crate::proto::handshake_limits::Network;
-use crate::proto::membership::SessionId;
+use crate::proto::membership::{HANDSHAKE_TIMEOUT, SessionId};
 use crate::proto::wire::{AcceptVerdict, Frame, FrameReader, Refusal, encode_frame};
 
 /// How long to wait before a failed handshake is logged. The dialler's next attempt may succeed, if
@@ -39,8 +39,6 @@ pub(super) struct Acceptor {
     pub(super) unauthenticated: RateLimiter<Network>,
     /// Rate-limits warnings about sessions that broke. Shared with the dialer.
     pub(super) broken: Arc<RateLimiter<NodeId>>,
-    /// The time-out of a handshake.
-    pub(super) handshake_timeout: Duration,
     /// The maximum size of a frame on a lane, in bytes.
     pub(super) frame_size_max: usize,
 }
@@ -60,7 +58,7 @@ impl Acceptor {
         };
         let outcome = tokio::select! {
             biased;
-            outcome = timeout(self.handshake_timeout, Box::pin(handshake)) => outcome,
+            outcome = timeout(HANDSHAKE_TIMEOUT, Box::pin(handshake)) => outcome,
             () = permit.displaced() => {
                 return tracing::debug!(%address, "connection dropped: too many pending handshakes");
             }
@@ -71,7 +69,7 @@ impl Acceptor {
             Ok(Ok((stream, accepted))) => {
                 self.handshake_limiter.succeeded(address.ip());
                 let admit = self.admit(stream, address, accepted);
-                if let Ok(Err(error)) = timeout(self.handshake_timeout, admit).await {
+                if let Ok(Err(error)) = timeout(HANDSHAKE_TIMEOUT, admit).await {
                     tracing::debug!(%address, %error, "connection failed before it was accepted");
                 }
             }

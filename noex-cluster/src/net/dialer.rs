@@ -22,7 +22,7 @@ use super::stream::{Origin, PlainStream, SecureStream, StreamError};
 use crate::proto::handshake::{
     Dialled, Dialling, HandshakeError, InvalidSecondMessage, Purpose, SupportedVersions,
 };
-use crate::proto::membership::{DialFailure, DialId, Endpoint, Input};
+use crate::proto::membership::{DialFailure, DialId, Endpoint, HANDSHAKE_TIMEOUT, Input};
 use crate::proto::outages::{Outage, Outages};
 use crate::proto::wire::{AcceptVerdict, Frame, FrameReader, Refusal};
 use crate::secret::LinkKey;
@@ -44,8 +44,6 @@ pub(super) struct Dialer {
     pub(super) key_memory: KeyMemory,
     /// The time-out for the answer to the first handshake message.
     pub(super) answer_timeout: Duration,
-    /// The time-out for the rest of a handshake.
-    pub(super) handshake_timeout: Duration,
     /// The maximum size of a frame on a lane, in bytes.
     pub(super) frame_size_max: usize,
 }
@@ -155,7 +153,7 @@ impl Dialer {
             let lane = self.open_lane(address, session, &greeting).await?;
             Ok::<_, DialFailure>((control, lane))
         };
-        let (control, lane) = match timeout(self.handshake_timeout, Box::pin(rest)).await {
+        let (control, lane) = match timeout(HANDSHAKE_TIMEOUT, Box::pin(rest)).await {
             Ok(opened) => opened?,
             Err(_elapsed) => return Err(DialFailure::NoAnswer),
         };
@@ -169,7 +167,7 @@ impl Dialer {
     }
 
     async fn addresses(&self, host: &str, port: u16) -> Vec<SocketAddr> {
-        match timeout(self.handshake_timeout, lookup_host((host, port))).await {
+        match timeout(HANDSHAKE_TIMEOUT, lookup_host((host, port))).await {
             Ok(Ok(addresses)) => addresses.collect(),
             Ok(Err(error)) => {
                 tracing::debug!(host, %error, "host can't be resolved");

@@ -31,7 +31,8 @@ use crate::abort_on_drop::AbortOnDrop;
 use crate::discovery::Sources;
 use crate::proto::idleness::Idleness;
 use crate::proto::membership::{
-    DialId, Endpoint, Input, Machine, Message, NodeStats, Output, SessionId, Status, Via,
+    DialId, Endpoint, HANDSHAKE_TIMEOUT, Input, Machine, Message, NodeStats, Output, SessionId,
+    Status, Via,
 };
 use crate::proto::wire::{AcceptVerdict, Refusal};
 use crate::router::ClusterRouter;
@@ -59,7 +60,9 @@ pub(super) struct Driver {
     pub(super) initial_sync: InitialSync,
     pub(super) watchdog: RuntimeWatchdog,
     pub(super) sources: Sources,
-    pub(super) lanes: LaneSettings,
+    /// The application's runtime, on which the lanes run.
+    pub(super) runtime: Handle,
+    pub(super) miss_threshold: u32,
     pub(super) sessions: BTreeMap<SessionId, Session>,
     pub(super) dials: BTreeMap<DialId, DialTask>,
     pub(super) asking: BTreeMap<SessionId, (Greeting, oneshot::Sender<AcceptVerdict>)>,
@@ -67,15 +70,6 @@ pub(super) struct Driver {
     pub(super) idleness: Idleness<SessionId>,
     pub(super) notices: OperatorLog,
     pub(super) peers: PeerReporter,
-}
-
-/// The tokio runtime on which the lanes run, and the time-outs of sessions.
-#[derive(Debug)]
-pub(super) struct LaneSettings {
-    pub(super) runtime: Handle,
-    /// How long an accepted session waits for its lane.
-    pub(super) timeout: Duration,
-    pub(super) miss_threshold: u32,
 }
 
 /// A dial in progress.
@@ -278,7 +272,7 @@ impl Driver {
 
     fn new_session(&self, greeting: Greeting) -> Session {
         let interval = self.identity.heartbeat_interval;
-        let keep_alive = KeepAlive::new(interval, self.lanes.miss_threshold, greeting.keep_alive);
+        let keep_alive = KeepAlive::new(interval, self.miss_threshold, greeting.keep_alive);
         Session::new(greeting, Arc::new(keep_alive))
     }
 
@@ -398,10 +392,9 @@ impl Driver {
         let answer = match answer {
             Ok(()) => {
                 let events = self.dialer.events.clone();
-                let timeout = self.lanes.timeout;
                 let mut streams = self.new_session(greeting);
                 streams.task = Some(AbortOnDrop(spawn_on(&Handle::current(), async move {
-                    tokio::time::sleep(timeout).await;
+                    tokio::time::sleep(HANDSHAKE_TIMEOUT).await;
                     // This fails only if the driver has ended. Then the event no longer matters.
                     drop(events.send(DriverEvent::LaneOverdue { session }).await);
                 })));
@@ -517,16 +510,13 @@ impl Driver {
         let Some(stream) = streams.lane_stream.take() else {
             return;
         };
-        let ends = self.identity.ends(streams.greeting.peer.creation);
-        let events = self.dialer.events.clone();
         let context = LaneContext {
             node: self.node.clone(),
-            ends,
             session,
-            events,
+            events: self.dialer.events.clone(),
             keep_alive: Arc::clone(&streams.keep_alive),
         };
-        let lane = LaneTasks::start(&self.lanes.runtime, *stream, Arc::clone(&queue), context);
+        let lane = LaneTasks::start(&self.runtime, *stream, Arc::clone(&queue), context);
         streams.lane = Some((lane, queue));
     }
 
@@ -564,7 +554,7 @@ impl Driver {
         let node = self.node.clone();
         let events = self.dialer.events.clone();
         // Dropping the handle does not stop the task. It ends by itself, or with its runtime.
-        drop(spawn_on(&self.lanes.runtime, async move {
+        drop(spawn_on(&self.runtime, async move {
             let bound = node.dependent_peers();
             for (session, _) in idle.into_iter().filter(|(_, peer)| !bound.contains(peer)) {
                 // This fails only if the driver has ended. Then the event no longer matters.
@@ -591,7 +581,7 @@ impl Driver {
         let node = self.node.clone();
         let router = Arc::clone(&self.view.router);
         // Dropping the handle does not stop the task. It ends by itself, or with its runtime.
-        drop(spawn_on(&self.lanes.runtime, async move {
+        drop(spawn_on(&self.runtime, async move {
             if node.dependent_peers().contains(&peer)
                 && let Err(error) = router.connect(peer)
             {

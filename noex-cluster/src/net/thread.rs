@@ -16,7 +16,7 @@ use tokio::sync::{mpsc, watch};
 use super::accept::{Acceptor, listen};
 use super::commands::{Command, CommandSender, Commands, commands};
 use super::dialer::Dialer;
-use super::driver::{Driver, LaneSettings};
+use super::driver::Driver;
 use super::handshake_limiter::HandshakeLimiter;
 use super::identity::Identity;
 use super::initial_sync::InitialSync;
@@ -192,7 +192,6 @@ async fn drive(parts: ThreadParts, commands: Commands, listener: TcpListener) {
         broken: Arc::default(),
         key_memory: KeyMemory::default(),
         answer_timeout: (detection / 2).clamp(ANSWER_TIMEOUT_MIN, HANDSHAKE_TIMEOUT),
-        handshake_timeout: HANDSHAKE_TIMEOUT,
         frame_size_max: frame_size_max(config.message_size_max),
     });
     let acceptor = Arc::new(Acceptor {
@@ -201,7 +200,6 @@ async fn drive(parts: ThreadParts, commands: Commands, listener: TcpListener) {
         handshake_limiter: HandshakeLimiter::default(),
         unauthenticated: RateLimiter::default(),
         broken: Arc::clone(&dialer.broken),
-        handshake_timeout: HANDSHAKE_TIMEOUT,
         frame_size_max: frame_size_max(config.message_size_max),
     });
 
@@ -236,11 +234,8 @@ async fn drive(parts: ThreadParts, commands: Commands, listener: TcpListener) {
         initial_sync,
         watchdog: RuntimeWatchdog::new(runtime.clone(), rules.heartbeat_interval),
         sources,
-        lanes: LaneSettings {
-            runtime,
-            timeout: HANDSHAKE_TIMEOUT,
-            miss_threshold: config.miss_threshold,
-        },
+        runtime,
+        miss_threshold: config.miss_threshold,
         sessions: BTreeMap::new(),
         dials: BTreeMap::new(),
         asking: BTreeMap::new(),

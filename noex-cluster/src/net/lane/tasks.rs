@@ -24,7 +24,7 @@ use crate::net::driver_event::DriverEvent;
 use crate::net::keep_alive::KeepAlive;
 use crate::net::stream::{SecureReader, SecureStream, SecureWriter, StreamError};
 use crate::proto::membership::{Input, SessionId, Stream};
-use crate::proto::wire::{Batch, Frame, SessionEnds, encode_frame};
+use crate::proto::wire::{Batch, Frame, encode_frame};
 
 /// The reader lets other tasks run after it has read this many bytes.
 const READ_SLICE: u64 = 256 << 10;
@@ -44,8 +44,6 @@ pub(in crate::net) struct LaneTasks {
 pub(in crate::net) struct LaneContext {
     /// The node that signals are delivered to.
     pub(in crate::net) node: LocalNode,
-    /// The creations (run identifiers) of this node and the peer.
-    pub(in crate::net) ends: SessionEnds,
     /// The session that the lane belongs to.
     pub(in crate::net) session: SessionId,
     /// Where to report the lane's end.
@@ -83,7 +81,6 @@ impl Drop for LaneTasks {
 /// Writes and reads until both directions have ended; then reports how the lane ended.
 async fn run(stream: SecureStream, queue: Arc<LaneQueue>, gate: Arc<Gate>, context: LaneContext) {
     let session = context.session;
-    let events = context.events.clone();
     let reports = report_shortages(context.node.clone(), Arc::clone(&queue));
     let _reports = AbortOnDrop(spawn_on(&Handle::current(), reports));
 
@@ -110,14 +107,14 @@ async fn run(stream: SecureStream, queue: Arc<LaneQueue>, gate: Arc<Gate>, conte
     match ended {
         Ok(()) => {}
         Err(error @ (StreamError::Overflow | StreamError::Flow(_))) => {
-            let node = context.node.node_of(context.ends.remote);
+            let node = context.node.node_of(queue.ends.remote);
             report!(warn, EventKind::LimitReached, node?, %error, "closing session");
         }
-        Err(error) => tracing::debug!(peer = %context.ends.remote, %error, "lane closed"),
+        Err(error) => tracing::debug!(peer = %queue.ends.remote, %error, "lane closed"),
     }
 
     let stream = Stream::Lane;
-    report(&events, Input::Closed { session, stream }).await;
+    report(&context.events, Input::Closed { session, stream }).await;
 }
 
 /// Waits until both reading and writing have ended, or one of them has failed.
@@ -227,13 +224,7 @@ async fn read_to_end(
 ) -> Result<(), StreamError> {
     let mut yield_at = READ_SLICE;
     loop {
-        let Some(signals) = deliver(
-            &mut reader,
-            inflow,
-            gate,
-            &context.node,
-            context.ends.remote,
-        )?
+        let Some(signals) = deliver(&mut reader, inflow, gate, &context.node, queue.ends.remote)?
         else {
             let session = context.session;
             report(&context.events, Input::LaneEnded { session }).await;
