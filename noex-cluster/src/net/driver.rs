@@ -183,7 +183,7 @@ impl Driver {
         }
     }
 
-    pub(super) fn handle_command(&mut self, command: Command) {
+    fn handle_command(&mut self, command: Command) {
         match command {
             Command::Reconnect(node) => self.feed(Input::Reconnect { node }),
             Command::Disconnect(node) => self.feed(Input::Disconnect { node }),
@@ -239,7 +239,8 @@ impl Driver {
                 greeting,
                 verdict,
             } => {
-                self.lane_asked(session, &greeting, verdict);
+                // An error means that the peer has disconnected, and needs no answer.
+                drop(verdict.send(self.lane_verdict(session, &greeting)));
             }
             DriverEvent::LaneAccepted { session, lane } => self.lane_accepted(session, lane),
             DriverEvent::LaneOverdue { session } => {
@@ -256,7 +257,7 @@ impl Driver {
         }
     }
 
-    pub(super) fn opened(&mut self, session: SessionId, via: Via) {
+    fn opened(&mut self, session: SessionId, via: Via) {
         let Some(streams) = self.sessions.get(&session) else {
             return;
         };
@@ -282,7 +283,7 @@ impl Driver {
     }
 
     /// Performs the outputs of the machine.
-    pub(super) fn perform(&mut self) {
+    fn perform(&mut self) {
         let counts = &self.view.counts;
         counts
             .sessions
@@ -317,15 +318,22 @@ impl Driver {
                 Output::EndLane { session } => self.close_idle(session),
                 Output::CloseSession { session } => self.close(session),
                 Output::Notice(notice) => self.notices.log(&self.node, &notice),
-                change @ (Output::PeerUp { .. }
-                | Output::SessionOpened { .. }
-                | Output::SessionLost { .. }
-                | Output::IdleSessionClosed { .. }
-                | Output::PeerDown { .. }
-                | Output::Neighbours { .. }
-                | Output::Stats { .. }
-                | Output::Forgotten { .. }
-                | Output::Status(_)) => self.report(change),
+                Output::PeerUp { peer } => {
+                    self.dialer.seed_outages.lock().handle_started();
+                    self.peers.up(&peer, self.handshake_stats(peer.creation));
+                }
+                Output::SessionOpened { peer, session } => self.session_opened(session, &peer),
+                Output::SessionLost { peer } => self.peers.session_lost(&peer),
+                Output::IdleSessionClosed { peer } => self.idle_closed(peer.creation),
+                Output::PeerDown {
+                    peer,
+                    reason: NodeDownReason::GracefulShutdown,
+                } if self.machine.is_leaving() => self.peers.left_behind(&peer),
+                Output::PeerDown { peer, reason } => self.peers.down(&peer, reason),
+                Output::Neighbours { nodes } => self.peers.set_neighbours(nodes),
+                Output::Stats { peer, stats, age } => self.view.update_stats(&peer, stats, age),
+                Output::Forgotten { node } => self.view.forget(&node),
+                Output::Status(status) => self.status_changed(status),
             }
         }
     }
@@ -357,34 +365,28 @@ impl Driver {
         }
     }
 
-    pub(super) fn close(&mut self, session: SessionId) {
+    fn close(&mut self, session: SessionId) {
         if let Some(streams) = self.sessions.remove(&session) {
             streams.close();
         }
     }
 
-    pub(super) fn start_control(
+    fn start_control(
         &self,
         session: SessionId,
         stream: SecureStream,
         streams: &Session,
     ) -> Control {
-        let ends = self.identity.ends(streams.greeting.peer.creation);
-        let events = self.dialer.events.clone();
-        Control::start(
-            stream,
-            ControlContext {
-                session,
-                ends,
-                events,
-                keep_alive: Arc::clone(&streams.keep_alive),
-            },
-        )
+        let context = ControlContext {
+            session,
+            ends: self.identity.ends(streams.greeting.peer.creation),
+            events: self.dialer.events.clone(),
+            keep_alive: Arc::clone(&streams.keep_alive),
+        };
+        Control::start(stream, context)
     }
-}
 
-impl Driver {
-    pub(super) fn answer(&mut self, session: SessionId, answer: Result<(), Refusal>) {
+    fn answer(&mut self, session: SessionId, answer: Result<(), Refusal>) {
         let Some((greeting, verdict)) = self.asking.remove(&session) else {
             return;
         };
@@ -412,7 +414,7 @@ impl Driver {
         let _gone = verdict.send(answer);
     }
 
-    pub(super) fn accepted(&mut self, session: SessionId, control: SecureStream) {
+    fn accepted(&mut self, session: SessionId, control: SecureStream) {
         let Some(streams) = self.sessions.get(&session) else {
             return;
         };
@@ -424,30 +426,23 @@ impl Driver {
 
     /// Answers a request for a lane. It is accepted only if the session is waiting for its lane,
     /// and was opened by the same node with the same key.
-    pub(super) fn lane_asked(
-        &self,
-        session: SessionId,
-        greeting: &Greeting,
-        verdict: oneshot::Sender<AcceptVerdict>,
-    ) {
+    fn lane_verdict(&self, session: SessionId, greeting: &Greeting) -> AcceptVerdict {
         let waiting = self
             .sessions
             .get(&session)
             .filter(|streams| streams.control.is_some() && streams.awaits_lane());
-        let answer = match waiting {
+        match waiting {
             Some(streams) if streams.greeting.is_of(greeting) => {
                 AcceptVerdict::Accepted { session: session.0 }
             }
             Some(_) => AcceptVerdict::Refused(Refusal::WrongKey),
             None => AcceptVerdict::Refused(Refusal::UnknownSession),
-        };
-        // This fails if the peer has disconnected. Then it needs no answer.
-        drop(verdict.send(answer));
+        }
     }
 
     /// Attaches the lane to its session, and reports the session as open. If the peer has opened
     /// two lanes at once, the second one is dropped.
-    pub(super) fn lane_accepted(&mut self, session: SessionId, lane: Box<SecureStream>) {
+    fn lane_accepted(&mut self, session: SessionId, lane: Box<SecureStream>) {
         let waiting = self.sessions.get_mut(&session);
         if let Some(streams) = waiting.filter(|streams| streams.awaits_lane()) {
             streams.lane_stream = Some(lane);
@@ -455,39 +450,16 @@ impl Driver {
             self.opened(session, Via::Accept);
         }
     }
-}
 
-impl Driver {
-    /// Reports a change of the membership to the node and its users.
-    pub(super) fn report(&mut self, output: Output) {
-        match output {
-            Output::PeerUp { peer } => {
-                self.dialer.seed_outages.lock().handle_started();
-                self.peers.up(&peer, self.handshake_stats(peer.creation));
-            }
-            Output::SessionOpened { peer, session } => self.session_opened(session, &peer),
-            Output::SessionLost { peer } => self.peers.session_lost(&peer),
-            Output::IdleSessionClosed { peer } => self.idle_closed(peer.creation),
-            Output::PeerDown {
-                peer,
-                reason: NodeDownReason::GracefulShutdown,
-            } if self.machine.is_leaving() => self.peers.left_behind(&peer),
-            Output::PeerDown { peer, reason } => self.peers.down(&peer, reason),
-            Output::Neighbours { nodes } => self.peers.set_neighbours(nodes),
-            Output::Stats { peer, stats, age } => self.view.update_stats(&peer, stats, age),
-            Output::Forgotten { node } => self.view.forget(&node),
-            Output::Status(status) => {
-                let is_unsynced = self.initial_sync.end();
-                // `prepare_stop` may have changed and logged the status already.
-                if self.view.enter(status) {
-                    operator_log::log_status(&self.identity.node, status);
-                }
-                if status == Status::Running && is_unsynced && !self.sources.is_empty() {
-                    let sessions = self.machine.session_count();
-                    operator_log::log_join_timeout(&self.identity.node, sessions);
-                }
-            }
-            _ => {}
+    fn status_changed(&mut self, status: Status) {
+        let is_unsynced = self.initial_sync.end();
+        // `prepare_stop` may have changed and logged the status already.
+        if self.view.enter(status) {
+            operator_log::log_status(&self.identity.node, status);
+        }
+        if status == Status::Running && is_unsynced && !self.sources.is_empty() {
+            let sessions = self.machine.session_count();
+            operator_log::log_join_timeout(&self.identity.node, sessions);
         }
     }
 
@@ -522,23 +494,18 @@ impl Driver {
 
     /// Returns the statistics that `peer` sent in the handshake of its session.
     fn handshake_stats(&self, peer: Creation) -> NodeStats {
-        match self
-            .sessions
-            .values()
-            .map(|streams| &streams.greeting)
-            .find(|greeting| greeting.peer.creation == peer)
-        {
-            Some(greeting) => greeting.stats,
-            None => NodeStats::default(),
+        for streams in self.sessions.values() {
+            if streams.greeting.peer.creation == peer {
+                return streams.greeting.stats;
+            }
         }
+        NodeStats::default()
     }
-}
 
-impl Driver {
     /// Looks for sessions that are idle and that the membership protocol does not need. Whether a
     /// process still depends on the peer is checked on the application's runtime, because that
     /// takes time if there are many processes.
-    pub(super) fn check_idle_sessions(&mut self) {
+    fn check_idle_sessions(&mut self) {
         let uses = |streams: &Session| Some(streams.lane.as_ref()?.1.uses());
         let sessions = self
             .sessions
@@ -565,7 +532,7 @@ impl Driver {
     }
 
     /// Starts to close an idle session. New signals wait for the next session.
-    pub(super) fn close_idle(&mut self, session: SessionId) {
+    fn close_idle(&mut self, session: SessionId) {
         if let Some(streams) = self.sessions.get_mut(&session) {
             streams.close_idle();
             tracing::debug!(node = %streams.greeting.peer.id, "closing idle session");
@@ -576,7 +543,7 @@ impl Driver {
     /// Finishes closing an idle session. If a process has started to depend on the peer in the
     /// meantime, opens a new session: without a session, this node could not detect a lost
     /// connection and end the affected calls, links and monitors.
-    pub(super) fn idle_closed(&self, peer: Creation) {
+    fn idle_closed(&self, peer: Creation) {
         self.view.router.idle_closed(peer);
         let node = self.node.clone();
         let router = Arc::clone(&self.view.router);
@@ -592,14 +559,14 @@ impl Driver {
 }
 
 /// How long a leave waits for sessions that are being opened.
-pub(super) const SESSION_TIMEOUT: Duration = Duration::from_millis(500);
+const SESSION_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// Waits until no signal is waiting for a session to open, or until `deadline`. Never completes if
 /// `deadline` is `None`.
 ///
 /// # Cancel safety
 /// The future changes nothing, so it can be dropped at any time.
-pub(super) async fn settled(router: &ClusterRouter, deadline: Option<Instant>) {
+async fn settled(router: &ClusterRouter, deadline: Option<Instant>) {
     let Some(deadline) = deadline else {
         return pending().await;
     };

@@ -79,18 +79,14 @@ impl Session {
         self.lane_stream.is_none() && self.lane.is_none()
     }
 
-    /// Stops the lane: no more signals are delivered or queued.
-    pub(super) fn shut(&self) {
+    /// Closes all streams. If the session is ending on purpose, its last control messages are
+    /// written first.
+    pub(super) fn close(mut self) {
+        // From here on, no signals are delivered or queued.
         if let Some((lane, queue)) = &self.lane {
             lane.shut();
             queue.interrupt();
         }
-    }
-
-    /// Closes all streams. If the session is ending on purpose, its last control messages are
-    /// written first.
-    pub(super) fn close(mut self) {
-        self.shut();
         if !self.is_leaving && !self.is_closing_idle {
             return;
         }
