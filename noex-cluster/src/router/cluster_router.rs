@@ -96,13 +96,9 @@ impl ClusterRouter {
     /// the signals that waited for the session, or `None` if the member is not up.
     pub(crate) fn open(&self, peer: Creation) -> Option<Arc<LaneQueue>> {
         let mut route = self.routes.get_mut(&peer)?;
-        let queue = match &*route {
-            PeerRoute::Queue(queue)
-            | PeerRoute::Waiting(queue)
-            | PeerRoute::ClosingIdle(Some(queue)) => Arc::clone(queue),
-            PeerRoute::Unused | PeerRoute::ClosingIdle(None) | PeerRoute::Lost => {
-                self.new_queue(peer)
-            }
+        let queue = match route.queue() {
+            Some(queue) => Arc::clone(queue),
+            None => self.new_queue(peer),
         };
         *route = PeerRoute::Queue(Arc::clone(&queue));
         self.route_changed.notify_waiters();
@@ -112,15 +108,9 @@ impl ClusterRouter {
     /// Drops the signals that are queued for this member, and returns the calls among them. The
     /// session must then be reported as [lost](Self::lose), or the member be removed.
     pub(crate) fn abandon(&self, peer: Creation) -> Vec<UnsentCall> {
-        match self.routes.get(&peer).as_deref() {
-            Some(
-                PeerRoute::Queue(queue)
-                | PeerRoute::Waiting(queue)
-                | PeerRoute::ClosingIdle(Some(queue)),
-            ) => queue.abandon(),
-            Some(PeerRoute::Unused | PeerRoute::ClosingIdle(None) | PeerRoute::Lost) | None => {
-                Vec::new()
-            }
+        match self.routes.get(&peer).as_deref().and_then(PeerRoute::queue) {
+            Some(queue) => queue.abandon(),
+            None => Vec::new(),
         }
     }
 
@@ -252,14 +242,8 @@ impl ClusterRouter {
     /// The queue of signals to this member. Asks for a session if none is open or being opened.
     pub(crate) fn queue_of(&self, peer: Creation) -> Result<Arc<LaneQueue>, RouteError> {
         let route = self.routes.get(&peer).ok_or(RouteError::NoConnection)?;
-        match &*route {
-            PeerRoute::Queue(queue)
-            | PeerRoute::Waiting(queue)
-            | PeerRoute::ClosingIdle(Some(queue)) => {
-                return Ok(Arc::clone(queue));
-            }
-            PeerRoute::Lost => return Err(RouteError::NoConnection),
-            PeerRoute::Unused | PeerRoute::ClosingIdle(None) => {}
+        if let Some(queue) = route.queue() {
+            return Ok(Arc::clone(queue));
         }
         // Unlock the entry, because `create_queue` locks it for writing.
         drop(route);
@@ -308,11 +292,17 @@ impl ClusterRouter {
 impl PeerRoute {
     /// Closes the queue, so that a thread that still holds it can't add signals.
     fn end(&self) {
+        if let Some(queue) = self.queue() {
+            queue.end();
+        }
+    }
+
+    const fn queue(&self) -> Option<&Arc<LaneQueue>> {
         match self {
             Self::Queue(queue) | Self::Waiting(queue) | Self::ClosingIdle(Some(queue)) => {
-                queue.end();
+                Some(queue)
             }
-            Self::Unused | Self::ClosingIdle(None) | Self::Lost => {}
+            Self::Unused | Self::ClosingIdle(None) | Self::Lost => None,
         }
     }
 }
