@@ -5,8 +5,6 @@
 //! earlier ring. So a node has one watcher per ring, or all other nodes if there are fewer. The
 //! idea is from Rapid (Suresh et al., 2018), but the watchers follow different rules here.
 
-use std::cmp::Ordering;
-
 use noex_core::Creation;
 
 use crate::proto::membership::members::{MemberSlot, RingMember};
@@ -18,7 +16,7 @@ pub(super) struct Rings {
     rings: Vec<Vec<RingEntry>>,
 }
 
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct RingEntry {
     at: u64,
     slot: MemberSlot,
@@ -35,10 +33,9 @@ impl Rings {
     /// Adds a node to all rings, unless it is already there.
     pub(super) fn insert(&mut self, place: RingMember) {
         for (number, ring) in (0..).zip(&mut self.rings) {
-            let at = position(number, place.creation);
-            if let Err(index) = ring.binary_search_by(|entry| entry.cmp_to(at, place.slot)) {
-                let slot = place.slot;
-                ring.insert(index, RingEntry { at, slot });
+            let entry = RingEntry::new(number, place);
+            if let Err(index) = ring.binary_search(&entry) {
+                ring.insert(index, entry);
             }
         }
     }
@@ -47,20 +44,17 @@ impl Rings {
     /// [inserting](Self::insert) them one by one.
     pub(super) fn extend(&mut self, places: &[RingMember]) {
         for (number, ring) in (0..).zip(&mut self.rings) {
-            ring.extend(places.iter().map(|place| RingEntry {
-                at: position(number, place.creation),
-                slot: place.slot,
-            }));
-            ring.sort_unstable_by_key(|entry| (entry.at, entry.slot));
-            ring.dedup_by_key(|entry| (entry.at, entry.slot));
+            ring.extend(places.iter().map(|place| RingEntry::new(number, *place)));
+            ring.sort_unstable();
+            ring.dedup();
         }
     }
 
     /// Removes a node from all rings.
     pub(super) fn remove(&mut self, place: RingMember) {
         for (number, ring) in (0..).zip(&mut self.rings) {
-            let at = position(number, place.creation);
-            if let Ok(index) = ring.binary_search_by(|entry| entry.cmp_to(at, place.slot)) {
+            let entry = RingEntry::new(number, place);
+            if let Ok(index) = ring.binary_search(&entry) {
                 ring.remove(index);
             }
         }
@@ -90,8 +84,9 @@ impl Rings {
     ) -> Vec<MemberSlot> {
         let mut found: Vec<MemberSlot> = Vec::new();
         for number in 0..self.rings.len() {
-            let before = self.before(number, of).filter(|slot| is_eligible(*slot));
-            found.extend(before.take(self.rings.len()));
+            let before = self.after(number, of).rev();
+            let eligible = before.filter(|slot| is_eligible(*slot));
+            found.extend(eligible.take(self.rings.len()));
         }
         found.sort_unstable();
         found.dedup();
@@ -110,38 +105,24 @@ impl Rings {
     }
 
     /// All other nodes on a ring, starting after `of`.
-    fn after(&self, number: usize, of: RingMember) -> impl Iterator<Item = MemberSlot> + '_ {
-        let (ring, index) = self.index(number, of);
-        let (before, after) = ring.split_at(index);
+    fn after(&self, number: usize, of: RingMember) -> impl DoubleEndedIterator<Item = MemberSlot> {
+        let ring = &self.rings[number];
+        let at = position(number as u64, of.creation);
+        let (before, after) = ring.split_at(ring.partition_point(|entry| entry.at < at));
         after
             .iter()
             .chain(before)
             .map(|entry| entry.slot)
             .filter(move |slot| *slot != of.slot)
     }
-
-    /// All other nodes on a ring in reverse order, starting before `of`.
-    fn before(&self, number: usize, of: RingMember) -> impl Iterator<Item = MemberSlot> + '_ {
-        let (ring, index) = self.index(number, of);
-        let (before, after) = ring.split_at(index);
-        before
-            .iter()
-            .rev()
-            .chain(after.iter().rev())
-            .map(|entry| entry.slot)
-            .filter(move |slot| *slot != of.slot)
-    }
-
-    fn index(&self, number: usize, of: RingMember) -> (&[RingEntry], usize) {
-        let ring = self.rings.get(number).map_or(&[][..], Vec::as_slice);
-        let at = position(number as u64, of.creation);
-        (ring, ring.partition_point(|entry| entry.at < at))
-    }
 }
 
 impl RingEntry {
-    fn cmp_to(self, at: u64, slot: MemberSlot) -> Ordering {
-        self.at.cmp(&at).then(self.slot.cmp(&slot))
+    fn new(ring: u64, place: RingMember) -> Self {
+        Self {
+            at: position(ring, place.creation),
+            slot: place.slot,
+        }
     }
 }
 
