@@ -45,17 +45,13 @@ where
 /// Waits until one of the futures is ready, and removes it.
 async fn any<F: Future>(running: &mut Vec<Pin<Box<F>>>) -> F::Output {
     poll_fn(|cx| {
-        let ready = running.iter_mut().enumerate().find_map(|(index, attempt)| {
-            let Poll::Ready(output) = attempt.as_mut().poll(cx) else {
-                return None;
-            };
-            Some((index, output))
-        });
-        let Some((index, output)) = ready else {
-            return Poll::Pending;
-        };
-        drop(running.remove(index));
-        Poll::Ready(output)
+        for (index, attempt) in running.iter_mut().enumerate() {
+            if let Poll::Ready(output) = attempt.as_mut().poll(cx) {
+                drop(running.remove(index));
+                return Poll::Ready(output);
+            }
+        }
+        Poll::Pending
     })
     .await
 }

@@ -43,33 +43,23 @@ impl KeyMemory {
     /// Records that `key` worked for this address. The current key is not stored, because it is
     /// tried first by default.
     pub(super) fn key_worked(&self, address: SocketAddr, key: &LinkKey, keys: &Keyring) {
-        let mark = key.mark();
-        let unusual = if mark == keys.current.mark() {
-            None
-        } else {
-            Some(mark)
-        };
-        remember(&mut self.keys.lock(), address, unusual);
+        let usual = keys.current.mark();
+        remember(&mut self.keys.lock(), address, key.mark(), usual);
     }
 
     /// Records that this handshake version worked for this address. The highest version is not
     /// stored, because it is tried first by default.
     pub(super) fn handshake_worked(&self, address: SocketAddr, version: u8, supported: (u8, u8)) {
         let (_, highest) = supported;
-        let unusual = if version == highest {
-            None
-        } else {
-            Some(version)
-        };
-        remember(&mut self.handshakes.lock(), address, unusual);
+        remember(&mut self.handshakes.lock(), address, version, highest);
     }
 }
 
-fn remember<T>(worked: &mut BTreeMap<SocketAddr, T>, address: SocketAddr, what: Option<T>) {
-    match what {
-        None => drop(worked.remove(&address)),
-        Some(what) if worked.len() < ADDRESSES_MAX => drop(worked.insert(address, what)),
-        Some(_) => {}
+fn remember<T: Copy + Eq>(worked: &mut BTreeMap<SocketAddr, T>, at: SocketAddr, what: T, usual: T) {
+    if what == usual {
+        worked.remove(&at);
+    } else if worked.len() < ADDRESSES_MAX {
+        worked.insert(at, what);
     }
 }
 

@@ -10,7 +10,7 @@ use super::channel::Channel;
 use super::error::HandshakeError;
 use super::hello::Hello;
 use super::noise::{self, Side};
-use super::preamble::{FirstMessage, to_wire};
+use super::preamble::{FirstMessage, check_size, to_wire};
 use crate::secret::{Keyring, StaticKey};
 
 /// An acceptor that has answered and waits for the third message.
@@ -51,7 +51,7 @@ impl Accepting {
         hello: &Hello,
         first: &FirstMessage,
     ) -> Result<(Self, Vec<u8>), HandshakeError> {
-        noise::check_size(&first.message)?;
+        check_size(first.message.len())?;
         let prologue = noise::prologue(first.handshake, cluster_name);
         for (key_index, key) in keys.iter().enumerate() {
             let key_index = keys.secret_index(key_index);
@@ -92,7 +92,7 @@ impl Accepting {
     /// * [`HandshakeError::Downgraded`] if both nodes support a later version of the handshake.
     /// * [`HandshakeError::TooOld`] if the peer lacks a required capability.
     pub(crate) fn read_third(mut self, message: &[u8]) -> Result<Accepted, HandshakeError> {
-        noise::check_size(message)?;
+        check_size(message.len())?;
         let payload = noise::read(&mut self.state, message)
             .map_err(|_details_help_forgers| HandshakeError::BadMessage)?;
         let peer = Hello::decode(&payload)?;

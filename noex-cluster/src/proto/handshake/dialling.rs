@@ -10,7 +10,7 @@ use super::channel::Channel;
 use super::error::HandshakeError;
 use super::hello::Hello;
 use super::noise::{self, Side};
-use super::preamble::{preamble, to_wire};
+use super::preamble::{check_size, preamble, to_wire};
 use crate::secret::{LinkKey, StaticKey};
 
 /// A dialler that waits for the second message.
@@ -95,7 +95,7 @@ impl Dialling {
     /// * [`HandshakeError::Downgraded`] if both nodes support a later version of the handshake.
     /// * [`HandshakeError::TooOld`] if the peer lacks a required capability.
     pub(crate) fn read_second(mut self, message: &[u8]) -> Result<Dialled, InvalidSecondMessage> {
-        noise::check_size(message)?;
+        check_size(message.len())?;
         let payload = noise::read(&mut self.state, message)
             .map_err(|_details_help_forgers| HandshakeError::BadMessage)?;
         let peer = Hello::decode(&payload)?;

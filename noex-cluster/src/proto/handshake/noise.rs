@@ -100,17 +100,6 @@ pub(super) fn read(state: &mut HandshakeState, message: &[u8]) -> Result<Vec<u8>
     Ok(payload)
 }
 
-/// Checks the size limit of handshake messages.
-pub(super) fn check_size(message: &[u8]) -> Result<(), HandshakeError> {
-    let size = message.len();
-    let limit = HANDSHAKE_MESSAGE_SIZE_MAX;
-    if size > limit {
-        Err(HandshakeError::TooLarge { size, limit })
-    } else {
-        Ok(())
-    }
-}
-
 /// The peer's static public key, which the handshake has verified.
 pub(super) fn peer_key(state: &HandshakeState) -> Result<[u8; 32], HandshakeError> {
     state

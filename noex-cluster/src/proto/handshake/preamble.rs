@@ -149,12 +149,17 @@ fn message_size(wire: &[u8]) -> Result<Option<usize>, HandshakeError> {
         return Ok(None);
     };
     let size = usize::from(u16::from_be_bytes(*length));
+    check_size(size)?;
+    Ok(Some(size))
+}
+
+/// Checks the size limit of handshake messages.
+pub(super) fn check_size(size: usize) -> Result<(), HandshakeError> {
     let limit = HANDSHAKE_MESSAGE_SIZE_MAX;
     if size > limit {
-        Err(HandshakeError::TooLarge { size, limit })
-    } else {
-        Ok(Some(size))
+        return Err(HandshakeError::TooLarge { size, limit });
     }
+    Ok(())
 }
 
 /// Returns the bytes to send for a handshake message: `before`, then the length of the message,

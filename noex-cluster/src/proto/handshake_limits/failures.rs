@@ -45,16 +45,13 @@ impl Failures {
         if !self.networks.contains_key(&network) && self.networks.len() >= NETWORKS_MAX {
             self.forget_oldest();
         }
-        let failed = self.networks.entry(network).or_insert(Failed {
-            count: 0,
-            at: now,
-            has_recovered: false,
-        });
-        *failed = Failed {
-            count: failed.count.saturating_add(1),
+        let before = self.networks.get(&network).map_or(0, |failed| failed.count);
+        let failed = Failed {
+            count: before.saturating_add(1),
             at: now,
             has_recovered: false,
         };
+        self.networks.insert(network, failed);
     }
 
     /// Records a successful handshake from this network, and clears its failures: they most likely
