@@ -1,6 +1,6 @@
 //! Log messages about the state of the cluster.
 
-use std::net::{SocketAddr, TcpListener};
+use std::net::TcpListener;
 
 use noex_core::{EventKind, LocalNode, NodeDownReason, NodeId, Peer, report};
 
@@ -88,19 +88,18 @@ fn log_notice(own: &LocalNode, notice: &Notice) {
             address,
             expected,
             found,
-        } => log_other_name(*address, expected, found),
+        } => report!(
+            warn, EventKind::BadSetting, %address, expected = expected.as_str(), %found,
+            "seed address belongs to a node with another name: using it anyway; check the seed list"
+        ),
         Notice::IdentityInUse { is_member } => log_name_taken(own, *is_member),
         Notice::KeyMismatch { peer } => report!(
             warn, EventKind::SuspiciousConnection, node = %peer.id, creation = %peer.creation,
             "peer refused: its public key changed without a restart; another program may be \
              impersonating it"
         ),
-        Notice::DuplicatePeer {
-            peer: Peer {
-                id: node, creation, ..
-            },
-        } => report!(
-            warn, own, EventKind::DuplicateNode, %node, %creation,
+        Notice::DuplicatePeer { peer } => report!(
+            warn, own, EventKind::DuplicateNode, node = %peer.id, creation = %peer.creation,
             "peer refused: another live node has the same name, host and port; rename one of the \
              two, or wait if the peer was just restarted"
         ),
@@ -152,13 +151,6 @@ fn log_name_taken(own: &LocalNode, is_member: bool) {
              two, or wait if this node was just restarted"
         );
     }
-}
-
-fn log_other_name(address: SocketAddr, expected: &str, found: &NodeId) {
-    report!(
-        warn, EventKind::BadSetting, %address, expected, %found,
-        "seed address belongs to a node with another name: using it anyway; check the seed list"
-    );
 }
 
 pub(super) fn log_up(own: &LocalNode, peer: &Peer) {

@@ -35,15 +35,7 @@ pub(super) fn put_frame_head(
         let size = out.len() - start - LENGTH_SIZE + rest;
         u32::try_from(size).map_err(|_too_large| EncodeError::TooLarge(size))
     });
-    match (written, out.get_mut(start..start + LENGTH_SIZE)) {
-        (Ok(size), Some(length)) => {
-            length.copy_from_slice(&size.to_be_bytes());
-            Ok(())
-        }
-        (Ok(_), None) => unreachable!("room for the length was made above"),
-        (Err(error), _) => {
-            out.truncate(start);
-            Err(error)
-        }
-    }
+    let size = written.inspect_err(|_| out.truncate(start))?;
+    out[start..start + LENGTH_SIZE].copy_from_slice(&size.to_be_bytes());
+    Ok(())
 }

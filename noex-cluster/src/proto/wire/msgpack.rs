@@ -1,6 +1,5 @@
 //! Pure: exit reasons and call errors on the wire, as MessagePack with named fields.
 
-use std::borrow::Cow;
 use std::sync::Arc;
 
 use bytes::{BufMut, Bytes, BytesMut};
@@ -22,7 +21,7 @@ enum NotExecuted {
 
 /// Appends an exit reason. It has no length prefix, so it must be the last field of a frame.
 pub(super) fn put_reason(out: &mut BytesMut, reason: &ExitReason) {
-    put_msgpack(out, &*bound_reason(reason));
+    put_msgpack(out, &bound_reason(reason));
 }
 
 /// Appends a call error. It has no length prefix, so it must be the last field of a frame.
@@ -86,7 +85,7 @@ fn decode_whole<T: DeserializeOwned>(bytes: &[u8]) -> Option<T> {
 /// Truncates the texts of an error if they are too long.
 fn bound_error(error: &CallError) -> CallError {
     match error {
-        CallError::Exited(reason) => CallError::Exited(bound_reason(reason).into_owned()),
+        CallError::Exited(reason) => CallError::Exited(bound_reason(reason)),
         CallError::Codec(text) => CallError::Codec(bound_text(text)),
         CallError::Forwarded(inner) => CallError::Forwarded(Box::new(bound_error(inner))),
         short => short.clone(),
@@ -94,17 +93,17 @@ fn bound_error(error: &CallError) -> CallError {
 }
 
 /// Truncates the texts of a reason if they are too long.
-fn bound_reason(reason: &ExitReason) -> Cow<'_, ExitReason> {
+fn bound_reason(reason: &ExitReason) -> ExitReason {
     match reason {
-        ExitReason::ShutdownWith(text) => Cow::Owned(ExitReason::ShutdownWith(bound_text(text))),
-        ExitReason::Error(text) => Cow::Owned(ExitReason::Error(bound_text(text))),
+        ExitReason::ShutdownWith(text) => ExitReason::ShutdownWith(bound_text(text)),
+        ExitReason::Error(text) => ExitReason::Error(bound_text(text)),
         ExitReason::Panic(Panic {
             message, location, ..
         }) => {
             let location = location.as_ref().map(bound_text);
-            Cow::Owned(ExitReason::Panic(Panic::new(bound_text(message), location)))
+            ExitReason::Panic(Panic::new(bound_text(message), location))
         }
-        short => Cow::Borrowed(short),
+        short => short.clone(),
     }
 }
 
