@@ -15,9 +15,7 @@ use tokio::task::AbortHandle;
 use tokio::time::Instant;
 
 use crate::item_observer::{ItemObserver, ItemObservers};
-use crate::proto::{
-    ClaimHistory, Clocks, Envelope, GroupEvent, Input, Machine, Message, Now, Output, Replica,
-};
+use crate::proto::{Clocks, Envelope, GroupEvent, Input, Machine, Message, Now, Output, Replica};
 use crate::published::Published;
 use crate::server::{NAME, RegistryServer};
 use crate::skew_log::SkewLog;
@@ -65,7 +63,7 @@ impl Driver {
     /// and which of those are neighbours.
     pub(crate) fn initial_inputs(&self, node: &LocalNode, up: &[Creation]) -> Vec<Input> {
         let gone = self
-            .replica
+            .machine()
             .nodes()
             .filter(|node| !up.contains(node))
             .map(|node| Input::NodeDown { node });
@@ -180,12 +178,7 @@ impl Driver {
     }
 
     pub(crate) fn holder(&self, name: &str) -> Option<Pid> {
-        self.replica.holder(name)
-    }
-
-    /// Returns the history of this node's claim to a name.
-    pub(crate) fn local_claim(&self, name: &str) -> Option<ClaimHistory> {
-        self.replica.local_claim(name)
+        self.machine().holder(name)
     }
 
     pub(crate) fn observe_items(
@@ -211,8 +204,8 @@ impl Driver {
                     is_item,
                 } => {
                     published.set_holder(&name, holder, is_item);
-                    let replica = &self.replica;
-                    let holder = || Some((replica.item_holder(&name)?, replica.holder(&name)?));
+                    let machine = self.replica.machine();
+                    let holder = || Some((machine.item_holder(&name)?, machine.holder(&name)?));
                     self.observers.notify(node, &name, holder);
                 }
                 Output::SetAwaited { name, is_awaited } => published.set_awaited(&name, is_awaited),

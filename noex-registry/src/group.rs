@@ -134,7 +134,8 @@ impl<N: AsRef<str>> Group<N> {
     /// ```
     pub async fn wait_for_members(self, count: usize) -> Result<Vec<Pid>, CallError> {
         let (_, registry) = current_registry()?;
-        Ok(registry.wait_for_members(self.0.as_ref(), count).await)
+        let published = registry.published();
+        Ok(published.wait_for_members(self.0.as_ref(), count).await)
     }
 
     /// Waits until every node that is up now knows the joins, leaves and values of the current node

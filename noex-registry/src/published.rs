@@ -158,16 +158,6 @@ impl Published {
         self.watched.contains(&pid)
     }
 
-    /// Calls `find` with the holder of a name, now and after each change, until it returns `Some`.
-    pub(crate) async fn wait_for_holder<T>(
-        &self,
-        name: &str,
-        find: impl Fn(Option<Pid>) -> Option<T>,
-    ) -> T {
-        let find = || find(self.holder(name));
-        self.name_waiters.wait_for(name, find).await
-    }
-
     /// Calls `find` now and after each change of the claims to a name, until it returns `Some`.
     pub(crate) async fn wait_for_name<T>(&self, name: &str, find: impl Fn() -> Option<T>) -> T {
         self.name_waiters.wait_for(name, find).await

@@ -284,8 +284,8 @@ impl Registry {
             holder.creation() != self.creation || node.is_some_and(|node| node.is_alive(*holder))
         };
         let is_other = |holder: &Pid| Some(*holder) != except && is_running(holder);
-        let find = |holder: Option<Pid>| holder.filter(is_other);
-        self.published.wait_for_holder(name, find).await
+        let find = || self.whereis(name).filter(is_other);
+        self.published.wait_for_name(name, find).await
     }
 
     /// Waits until a process other than `except` owns the name, or until the name belongs to an
@@ -297,11 +297,6 @@ impl Registry {
             _ = self.wait_for_holder(name, except) => {}
             () = self.published.finished(name) => {}
         }
-    }
-
-    /// Waits until the group has at least `count` members.
-    pub(crate) async fn wait_for_members(&self, group: &str, count: usize) -> Vec<Pid> {
-        self.published.wait_for_members(group, count).await
     }
 
     /// Returns the prospect of the standby that has made the reservation `own`, if any.
@@ -459,7 +454,7 @@ impl Registry {
     }
 
     pub(crate) fn local_claim(&self, name: &str) -> Option<ClaimHistory> {
-        self.driver.lock().local_claim(name)
+        self.driver.lock().machine().local_claim(name)
     }
 
     /// Handles an input that makes claims, and returns for each item whether this node has one.

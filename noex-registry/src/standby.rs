@@ -78,8 +78,11 @@ impl Standby {
     async fn released(&self, holder: Pid) {
         let name = &*self.name;
         let published = self.registry.published();
-        let released = |now: Option<Pid>| if now == Some(holder) { None } else { Some(()) };
-        published.wait_for_holder(name, released).await;
+        let released = || match published.holder(name) {
+            Some(now) if now == holder => None,
+            Some(_) | None => Some(()),
+        };
+        published.wait_for_name(name, released).await;
         // The previous holder may still be running, because a stopping node releases its names
         // before it stops its processes. A reservation has no process to wait for.
         if is_node_pid(holder) {

@@ -275,6 +275,11 @@ impl Machine {
         self.items.holders(prefix)
     }
 
+    /// Returns the node that holds an item.
+    pub(crate) fn item_holder(&self, item: &str) -> Option<ItemHolder> {
+        self.items.holder(item)
+    }
+
     /// The processes of this node that have entries or watch a group. May contain duplicates.
     #[cfg(test)]
     pub(crate) fn watched(&self) -> impl Iterator<Item = Pid> {

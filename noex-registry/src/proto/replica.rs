@@ -4,12 +4,10 @@
 use std::time::{Duration, Instant};
 
 use noex_core::node::SkippedTime;
-use noex_core::{Creation, NodeDownReason, PeerEvent, Pid};
+use noex_core::{Creation, NodeDownReason, PeerEvent};
 
-use super::claim::ClaimHistory;
 use super::cluster_time::{Clocks, ClusterTime};
 use super::event::{Input, Now, Output};
-use super::item_table::ItemHolder;
 use super::machine::Machine;
 use super::rank::{RANK_MAX, Rank};
 use super::sharing::Sharing;
@@ -167,7 +165,7 @@ impl Replica {
             return false;
         };
         let is_known = |node| self.machine.knows_entries_of(node);
-        let is_whole = !self.rank.has_lost_nodes() && self.nodes().all(is_known);
+        let is_whole = !self.rank.has_lost_nodes() && self.machine.nodes().all(is_known);
         let is_due = is_whole || self.last >= since + REJOIN_DELAY_MAX;
         if !is_due || self.machine.is_syncing_after_pause() {
             return false;
@@ -188,32 +186,8 @@ impl Replica {
         machine.into_iter().fold(self.pulse_at, Instant::min)
     }
 
-    /// Returns the holder of a name. A process on a stopping node stays the holder until another
-    /// process takes over the name.
-    #[must_use]
-    pub(crate) fn holder(&self, name: &str) -> Option<Pid> {
-        self.machine.holder(name)
-    }
-
-    /// Returns the history of this node's claim to a name.
-    #[must_use]
-    pub(crate) fn local_claim(&self, name: &str) -> Option<ClaimHistory> {
-        self.machine.local_claim(name)
-    }
-
-    /// Returns the holder of an item.
-    #[must_use]
-    pub(crate) fn item_holder(&self, item: &str) -> Option<ItemHolder> {
-        self.machine.items.holder(item)
-    }
-
     pub(crate) const fn machine(&self) -> &Machine {
         &self.machine
-    }
-
-    /// Returns the other nodes that are up.
-    pub(crate) fn nodes(&self) -> impl Iterator<Item = Creation> {
-        self.machine.nodes()
     }
 
     /// Returns the clocks to send with a cast.
