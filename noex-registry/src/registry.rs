@@ -17,7 +17,7 @@ use crate::ItemRouter;
 use crate::driver::Driver;
 use crate::proto::{Clocks, Input, Prospect, is_valid_name};
 use crate::published::{Published, PublishedName, Stats};
-use crate::server::{Connected, NAME, RegistryServer};
+use crate::server::{NAME, RegistryServer};
 use crate::{ClaimHistory, ItemHolder, ItemObserver};
 
 /// The cluster-wide names and groups, as seen by one node.
@@ -112,7 +112,8 @@ impl Registry {
             if let Some(node) = registry.node.upgrade()
                 && let Some(server) = node.whereis(NAME)
             {
-                node.post(server, Info::Other(Box::new(Connected)));
+                // Posted, so that it arrives after the events for the nodes that were found.
+                node.post(server, Info::Other(Box::new(Input::Connected)));
             }
             synced.notified().await;
         }

@@ -34,10 +34,6 @@ pub(crate) enum Never {}
 /// Sent when a time-out of the machine is due.
 struct TimeoutDue;
 
-/// Posted to the registry's process when this node has found its cluster. It arrives after the
-/// events for the nodes that were found.
-pub(crate) struct Connected;
-
 impl GenServer for RegistryServer {
     type Args = Arc<Registry>;
     type Call = Never;
@@ -83,9 +79,6 @@ impl GenServer for RegistryServer {
         match info {
             Info::Other(other) if other.is::<TimeoutDue>() => {
                 self.registry.handle_timeout(cx.node());
-            }
-            Info::Other(other) if other.is::<Connected>() => {
-                self.registry.handle(cx.node(), Input::Connected);
             }
             info => self.handle_event(info, cx.node()),
         }

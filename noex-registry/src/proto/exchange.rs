@@ -37,14 +37,10 @@ impl Machine {
                 }
             }
             Message::Fetch(Fetch { origin, after }) => self.send_state(from, origin, after),
-            Message::Summary(Summary {
-                sum,
-                is_starting,
-                pauses,
-            }) => {
-                if is_starting || sum != sum_of(self.versions()) {
+            Message::Summary(summary) => {
+                if summary.is_starting || summary.sum != sum_of(self.versions()) {
                     let versions = self.versions().collect();
-                    self.send_versions(from, versions, Some(pauses));
+                    self.send_versions(from, versions, Some(summary.pauses));
                 }
             }
             Message::Versions(versions) => self.handle_versions(from, versions, now),

@@ -376,17 +376,15 @@ impl Machine {
     }
 
     fn unwatch_group(&mut self, group: &Arc<str>, watcher: Pid) {
-        let is_watching = self.watchers.is_watching(watcher);
-        self.watchers.remove(group, watcher);
-        if is_watching {
+        if self.watchers.is_watching(watcher) {
+            self.watchers.remove(group, watcher);
             self.unwatch(watcher);
         }
     }
 
     fn process_ended(&mut self, pid: Pid) {
-        let is_watching = self.watchers.is_watching(pid);
-        self.watchers.forget(pid);
-        if is_watching {
+        if self.watchers.is_watching(pid) {
+            self.watchers.forget(pid);
             self.unwatch(pid);
         }
         self.release_all_of(pid);
