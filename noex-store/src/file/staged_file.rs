@@ -71,7 +71,8 @@ impl StagedFile {
         Ok(())
     }
 
-    fn locks(&self) -> Result<&FileBackend, BackendError> {
+    /// Returns the file through which `VerifiedFile` locks ranges.
+    pub(super) fn locks(&self) -> Result<&FileBackend, BackendError> {
         if self.has_locks {
             Ok(&self.file)
         } else {
@@ -151,33 +152,5 @@ impl StorageBackend for StagedFile {
 
     fn close(&self) -> Result<(), BackendError> {
         self.file.close()
-    }
-
-    fn try_lock_range(&self, start: Bound<u64>, end: Bound<u64>) -> Result<bool, BackendError> {
-        self.locks()?.try_lock_range(start, end)
-    }
-
-    fn try_lock_shared_range(
-        &self,
-        start: Bound<u64>,
-        end: Bound<u64>,
-    ) -> Result<bool, BackendError> {
-        self.locks()?.try_lock_shared_range(start, end)
-    }
-
-    fn lock_range(&self, start: Bound<u64>, end: Bound<u64>) -> Result<(), BackendError> {
-        self.locks()?.lock_range(start, end)
-    }
-
-    fn lock_shared_range(&self, start: Bound<u64>, end: Bound<u64>) -> Result<(), BackendError> {
-        self.locks()?.lock_shared_range(start, end)
-    }
-
-    fn unlock_range(&self, start: Bound<u64>, end: Bound<u64>) -> Result<(), BackendError> {
-        self.locks()?.unlock_range(start, end)
-    }
-
-    fn query_lock_range(&self, start: Bound<u64>, end: Bound<u64>) -> Result<bool, BackendError> {
-        self.locks()?.query_lock_range(start, end)
     }
 }
