@@ -5,11 +5,8 @@ use std::sync::atomic::Ordering::Relaxed;
 
 use noex_core::report;
 use noex_durable::backend::BackendError;
-use tokio_postgres::Row;
 
-use super::connection::Parameters;
 use super::reads::Session;
-use super::sql::Statement;
 use super::{auxiliary_sql, row_security};
 
 pub(super) const READER: &[&str] = &["SELECT"];
@@ -111,20 +108,10 @@ impl AuxiliaryAccess {
         }
     }
 
-    /// Runs a statement that uses the tables.
-    pub(super) async fn run(
-        &self,
-        session: &impl Session,
-        statement: &Statement<'_>,
-        parameters: Parameters<'_>,
-    ) -> Result<Vec<Row>, BackendError> {
-        let rows = session.run(statement, parameters).await;
-        if rows
-            .as_ref()
-            .is_err_and(|error| *error != BackendError::Locked)
-        {
+    /// Takes the error of a statement that uses the tables. They are checked again after it.
+    pub(super) fn handle_error(&self, error: &BackendError) {
+        if *error != BackendError::Locked {
             self.is_granted.store(false, Relaxed);
         }
-        rows
     }
 }

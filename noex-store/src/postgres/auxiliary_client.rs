@@ -115,7 +115,10 @@ impl<S: Session> AuxiliaryClient<S> {
         parameters: Parameters<'_>,
     ) -> Result<Vec<Row>, BackendError> {
         match self.access.obstacle(session).await? {
-            None => self.access.run(session, statement, parameters).await,
+            None => session
+                .run(statement, parameters)
+                .await
+                .inspect_err(|error| self.access.handle_error(error)),
             Some(obstacle) if obstacle.may_have_rows && if_denied == IfDenied::Fail => {
                 Err(BackendError::Unavailable(obstacle.remedy))
             }

@@ -16,6 +16,7 @@ use super::dialer::{ATTEMPT_TIMEOUT, Dialer, LOGIN_TIME_MAX};
 use super::hosts;
 use super::lock_queues::LockQueues;
 use super::login::{Cause, LoginError};
+use super::reads::Session;
 use super::sql::{self, Statement};
 
 /// How long a new connection for states waits until its server has renewed the lease.
@@ -37,7 +38,7 @@ pub(super) struct Channel {
     turn: Semaphore,
     lock_queues: LockQueues,
     lock_timeouts: AtomicU64,
-    pub(super) reconnects: AtomicU64,
+    reconnects: AtomicU64,
 }
 
 /// What the channels of a store share.
@@ -85,16 +86,6 @@ impl Channel {
         }
     }
 
-    /// Runs a statement, and repeats it for some seconds while it meets a lock.
-    pub(super) async fn execute(
-        &self,
-        statement: &Statement<'_>,
-        parameters: Parameters<'_>,
-    ) -> Result<Vec<Row>, BackendError> {
-        let attempt = || self.try_execute(statement, parameters);
-        self.lock_queues.run(statement.text, attempt).await
-    }
-
     /// Runs a statement once. On a direct connection, concurrent statements are pipelined.
     pub(super) async fn try_execute(
         &self,
@@ -134,13 +125,13 @@ impl Channel {
         rows
     }
 
-    /// Like [`execute`](Self::execute), but converts every error to [`BackendError::Unavailable`].
+    /// Like [`Session::run`], but converts every error to [`BackendError::Unavailable`].
     pub(super) async fn query(
         &self,
         statement: &Statement<'_>,
         parameters: Parameters<'_>,
     ) -> Result<Vec<Row>, BackendError> {
-        self.execute(statement, parameters)
+        self.run(statement, parameters)
             .await
             .map_err(|error| BackendError::Unavailable(error.to_string()))
     }
@@ -250,6 +241,22 @@ impl Channel {
         self.reconnects.fetch_add(1, Ordering::Relaxed);
         *self.current.lock() = Some(Arc::clone(&connection));
         Ok(connection)
+    }
+}
+
+impl Session for Channel {
+    /// Runs a statement, and repeats it for some seconds while it meets a lock.
+    async fn run(
+        &self,
+        statement: &Statement<'_>,
+        parameters: Parameters<'_>,
+    ) -> Result<Vec<Row>, BackendError> {
+        let attempt = || self.try_execute(statement, parameters);
+        self.lock_queues.run(statement.text, attempt).await
+    }
+
+    fn reconnects(&self) -> u64 {
+        self.reconnects.load(Ordering::Relaxed)
     }
 }
 

@@ -1,13 +1,10 @@
 //! The reads of a store, for nodes and for programs that only read.
 
-use std::sync::atomic::Ordering::Relaxed;
-
 use bytes::Bytes;
 use noex_durable::backend::{
     BackendError, Key, LeaseId, Row, Scan, StateInfo, StoredRow, StoredTime, Version,
 };
 
-use super::channel::Channel;
 use super::connection::Parameters;
 use super::errors::lacks_character;
 use super::patch;
@@ -24,20 +21,6 @@ pub(super) trait Session: Sync {
     /// Counts the connections that have replaced the first one.
     fn reconnects(&self) -> u64 {
         0
-    }
-}
-
-impl Session for Channel {
-    async fn run(
-        &self,
-        statement: &Statement<'_>,
-        parameters: Parameters<'_>,
-    ) -> Result<Vec<tokio_postgres::Row>, BackendError> {
-        self.execute(statement, parameters).await
-    }
-
-    fn reconnects(&self) -> u64 {
-        self.reconnects.load(Relaxed)
     }
 }
 

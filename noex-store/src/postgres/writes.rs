@@ -38,7 +38,7 @@ impl Session for Writer<'_> {
         parameters: Parameters<'_>,
     ) -> Result<Vec<tokio_postgres::Row>, BackendError> {
         if self.waits_for_locks {
-            self.channel.execute(statement, parameters).await
+            self.channel.run(statement, parameters).await
         } else {
             self.channel.try_execute(statement, parameters).await
         }
@@ -144,7 +144,8 @@ impl Writer<'_> {
 
         // A statement also misses a message that is parked or retried while it runs.
         for _attempt in 0..ATTEMPTS_MAX {
-            match self.access.run(&self, &statement, &parameters).await {
+            let answer = Session::run(&self, &statement, &parameters).await;
+            match answer.inspect_err(|error| self.access.handle_error(error)) {
                 Err(BackendError::BadData(cause)) if cause.contains(DISCARDED) => {}
                 answer => return refused(&answer?),
             }
