@@ -250,28 +250,20 @@ impl Connection {
 
     /// Returns the tables and the schema of the store in the database schema `namespace`.
     pub(super) async fn store(&self, namespace: &str) -> Result<(Tables, Schema), BackendError> {
-        let read = |row: Row| {
-            let number = |index, default| {
-                let number: Option<i64> = row.try_get(index)?;
-                Ok::<_, Error>(match number {
-                    Some(number) => number.try_into().unwrap_or(u32::MAX),
-                    None => default,
-                })
-            };
-            let schema = Schema {
-                version: number(1, Schema::FIRST.version)?,
-                revision: number(2, Schema::FIRST.revision)?,
-            };
-            let id = row.try_get(0)?;
-            let namespace = namespace.into();
-            Ok((Tables { id, namespace }, schema))
-        };
         let text = sql::STORE.text(namespace, "true", StandbyWait::Never);
-        match self.client.query_typed_opt(&text, &[]).await {
-            Ok(Some(row)) => read(row).map_err(|error| unavailable(&error)),
-            Ok(None) => Err(BackendError::Unavailable(NO_ROW.into())),
-            Err(error) => Err(unavailable(&error)),
-        }
+        let row = match self.client.query_typed_opt(&text, &[]).await {
+            Ok(Some(row)) => row,
+            Ok(None) => return Err(BackendError::Unavailable(NO_ROW.into())),
+            Err(error) => return Err(unavailable(&error)),
+        };
+        let number = |stored: Option<i64>| Some(u32::try_from(stored?).unwrap_or(u32::MAX));
+        let schema = Schema {
+            version: number(field(&row, 1)?).unwrap_or(Schema::FIRST.version),
+            revision: number(field(&row, 2)?).unwrap_or(Schema::FIRST.revision),
+        };
+        let id = field(&row, 0)?;
+        let namespace = namespace.into();
+        Ok((Tables { id, namespace }, schema))
     }
 
     /// Runs a query of the catalogs, with `text` as its parameter.
