@@ -24,10 +24,10 @@ use super::starting::{StartOutcome, Starting};
 use super::stopping::{Next, Stopping};
 use super::table::courier_of;
 use crate::host::{
-    AnyState, Cause, Change, Decoded, Done, End, Fate, ItemEnded, Leaving, Packed, Servers, Vacated,
+    AnyState, Cause, Change, Decoded, Done, End, Fate, ItemEnded, Leaving, Packed, Posted, Servers,
 };
 use crate::log_target::CHILDREN as LOG;
-use crate::plan::ItemId;
+use crate::plan::{Input, ItemId};
 
 /// The maximum number of child ids in one log line.
 const LOGGED_IDS_MAX: usize = 20;
@@ -247,7 +247,7 @@ impl Children {
             has_progressed,
             cause,
         };
-        ended.post(&self.node, self.host);
+        Posted::Ended(ended).post(&self.node, self.host);
     }
 
     /// Starts a child. `arrival` is `None` if the child had no holder, or is restarted.
@@ -449,11 +449,11 @@ impl Servers for Children {
 
         let node = self.node.clone();
         let host = self.host;
-        let vacated = Info::Other(Box::new(Vacated(Arc::clone(item))));
+        let item = Arc::clone(item);
         let request = Vacate {
             urgency,
             done: Box::new(move || {
-                node.post(host, vacated);
+                Posted::Input(Input::Vacated { item }).post(&node, host);
                 drop(leaving);
             }),
         };

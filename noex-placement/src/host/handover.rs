@@ -41,7 +41,7 @@ impl DistributedSupervisor {
                     "handover not confirmed by all nodes: their late messages are sent back"
                 );
             }
-            Posted::HandoverAnnounced(items).post(&node, host);
+            Posted::Input(Input::HandoverAnnounced { items }).post(&node, host);
         });
     }
 

@@ -35,10 +35,10 @@ pub use shares::{holdings, set_share, share_of};
 pub use stopping::{finish_steps, hand_over_by, hand_over_children};
 pub use transfers::StateChunk;
 
-pub(crate) use server::start_host;
+pub(crate) use server::{Posted, start_host};
 pub(crate) use servers::{
-    AnyState, Cause, Change, Decoded, Done, End, Fate, ItemEnded, Leaving, Packed, Servers, Vacated,
+    AnyState, Cause, Change, Decoded, Done, End, Fate, ItemEnded, Leaving, Packed, Servers,
 };
 pub(crate) use stopping::WorkerHosts;
 #[cfg(feature = "entities")]
-pub(crate) use {server::local_name, servers::PassOn, shares::hosts_named};
+pub(crate) use {server::local_name, shares::hosts_named};

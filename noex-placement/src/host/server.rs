@@ -19,7 +19,7 @@ use super::client::DistributedSupervisorCall;
 use super::handover::ANNOUNCE_TIMEOUT;
 use super::hosts::Hosts;
 use super::message::{Content, HostMessage};
-use super::servers::{AnyState, Change, End, ItemEnded, Leaving, PassOn, Servers, Vacated};
+use super::servers::{AnyState, Change, End, ItemEnded, Leaving, Servers};
 use super::shares::share_group;
 use super::store_checks::{CheckStore, store_of_servers};
 use super::transfers::{Progress, Transfers};
@@ -133,9 +133,10 @@ impl fmt::Debug for DistributedSupervisorArgs {
 }
 
 /// A message that a background task posts to its supervisor.
-pub(super) enum Posted {
-    /// The handover of these items was announced, so their callers now wait for the next holder.
-    HandoverAnnounced(Vec<ItemId>),
+pub(crate) enum Posted {
+    /// An input that only the placement needs.
+    Input(Input),
+    Ended(ItemEnded),
     /// An offer has made a step.
     Offer(OwnOffer, Progress),
     /// The node stops, and other hosts hand over their items first.
@@ -144,8 +145,6 @@ pub(super) enum Posted {
     Vacate(Leaving),
     /// The node must stop soon.
     Hurry,
-    /// The host is about to end, and an offer that is open then would lose its item.
-    KeepTheRest,
     /// The share of this node was set.
     OwnShare,
     /// The share of another host may have changed.
@@ -159,7 +158,7 @@ pub(super) enum Posted {
 }
 
 impl Posted {
-    pub(super) fn post(self, node: &LocalNode, host: Pid) {
+    pub(crate) fn post(self, node: &LocalNode, host: Pid) {
         node.post(host, Info::Other(Box::new(self)));
     }
 }
@@ -275,29 +274,19 @@ impl DistributedSupervisor {
     ) -> Result<(), Box<dyn Any + Send>> {
         if posted.is::<ItemEvent>() {
             self.item_event(*posted.downcast()?, cx);
-        } else if posted.is::<ItemEnded>() {
-            self.server_ended(*posted.downcast()?, cx);
         } else if posted.is::<GroupEvent>() {
             self.group_changed(*posted.downcast()?, cx);
         } else if posted.is::<NewerFormat>() {
             self.give_to_newer_host(*posted.downcast()?, cx);
-        } else if posted.is::<PassOn>() {
-            let PassOn { item, to } = *posted.downcast()?;
-            self.handle(Input::Unloadable { item, to }, cx);
-        } else if posted.is::<Vacated>() {
-            let Vacated(item) = *posted.downcast()?;
-            self.handle(Input::Vacated { item }, cx);
         } else if posted.is::<Tick>() {
             self.timer.fired();
             self.placement.handle_timeout(now());
             self.perform(cx);
         } else {
             match *posted.downcast()? {
-                Posted::HandoverAnnounced(items) => {
-                    self.handle(Input::HandoverAnnounced { items }, cx);
-                }
+                Posted::Input(input) => self.handle(input, cx),
+                Posted::Ended(ended) => self.server_ended(ended, cx),
                 Posted::Offer(offer, progress) => self.continue_offer(offer, progress, cx),
-                Posted::KeepTheRest => self.handle(Input::KeepTheRest, cx),
                 Posted::AwaitTurn => self.begin_to_stop(Input::AwaitTurn, cx),
                 Posted::Vacate(leaving) => {
                     self.begin_to_stop(Input::AwaitTurn, cx);

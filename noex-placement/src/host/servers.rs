@@ -9,7 +9,7 @@ use std::pin::Pin;
 
 use bytes::Bytes;
 use noex_core::mailbox::Info;
-use noex_core::{CallError, Creation, ExitReason, LocalNode, Pid};
+use noex_core::{CallError, Creation, ExitReason, Pid};
 use noex_durable::{States, Store, Urgency};
 use tokio::sync::mpsc;
 
@@ -81,7 +81,7 @@ pub(crate) trait Servers: Debug + Send {
         false
     }
 
-    /// Asks the server of an item to run empty. It posts [`Vacated`] if it does.
+    /// Asks the server of an item to run empty. It posts `Input::Vacated` if it does.
     fn vacate(&mut self, _item: &ItemId, _urgency: Urgency, _leaving: Option<Leaving>) {}
 
     /// Kills what keeps items from moving, because the node must stop soon.
@@ -209,40 +209,4 @@ pub(crate) enum Cause {
     NotStarted(String),
     /// The child's process has ended, with this reason.
     Exited(Pid, ExitReason),
-}
-
-impl ItemEnded {
-    /// Describes the end of an item that was asked to stop.
-    #[cfg(feature = "entities")]
-    pub(crate) const fn quietly(item: ItemId) -> Self {
-        Self {
-            item,
-            is_restarted: true,
-            has_progressed: false,
-            cause: None,
-        }
-    }
-
-    /// Posts this message to the process `host`.
-    pub(crate) fn post(self, node: &LocalNode, host: Pid) {
-        node.post(host, Info::Other(Box::new(self)));
-    }
-}
-
-/// Tells the host that the server of this item has run empty.
-#[derive(Debug)]
-pub(crate) struct Vacated(pub(crate) ItemId);
-
-/// Asks the host to give an item to the host on `to`, which may be able to decode its state.
-#[derive(Debug)]
-pub(crate) struct PassOn {
-    pub(crate) item: ItemId,
-    pub(crate) to: Creation,
-}
-
-#[cfg(feature = "entities")]
-impl PassOn {
-    pub(crate) fn post(self, node: &LocalNode, host: Pid) {
-        node.post(host, Info::Other(Box::new(self)));
-    }
 }

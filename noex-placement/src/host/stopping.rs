@@ -16,6 +16,7 @@ use tokio::time::{Instant, timeout, timeout_at};
 use super::server::Posted;
 use super::{DistributedSupervisor, DistributedSupervisorCall};
 use crate::log_target::HOST as LOG;
+use crate::plan::Input;
 
 /// How many hosts begin to hand over their items together.
 const HOSTS_PER_TURN: usize = 3;
@@ -35,7 +36,8 @@ pub async fn hand_over_by(node: &LocalNode, deadline: Instant) -> bool {
     let mut handover = pin!(async {
         let _rest_begins_together = timeout(turns_timeout(left()), take_turns(node)).await;
         let is_finished = hand_over(node, left()).await;
-        post_to_hosts(node, || Posted::KeepTheRest);
+        // The hosts are about to end, and an offer that is open then would lose its item.
+        post_to_hosts(node, || Posted::Input(Input::KeepTheRest));
         // A host that has just appeared may have begun to take the rest.
         is_finished && hand_over(node, left()).await
     });

@@ -38,7 +38,7 @@ pub struct StateChunk {
 
 /// How far an offer has come.
 #[derive(Debug, Clone, Copy)]
-pub(super) enum Progress {
+pub(crate) enum Progress {
     /// The item can't be encoded for this host.
     NotPacked,
     /// The host has not taken the state, or has ended.

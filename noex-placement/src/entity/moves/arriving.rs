@@ -14,8 +14,9 @@ use crate::courier::{Contact, FORWARDED, Held, Key, KeyMessage, Leave, Refused, 
 use crate::entity::address::slot_name;
 use crate::entity::table::phase::Input;
 use crate::entity::table::{Entities, Later, Slot, Step, WaitingKey};
-use crate::host::{PassOn, hosts_named};
+use crate::host::{Posted, hosts_named};
 use crate::log_target::entity::SLOTS as LOG;
+use crate::plan;
 
 /// What happens to the messages for a key that is away, once they are encoded.
 #[derive(Clone, Copy)]
@@ -353,7 +354,7 @@ fn pass_slot_on(entities: Entities<'_>, slot: u16, except: &[Creation]) -> bool 
         match entities.courier.contact_or_greet(entities.node, to) {
             Contact::Open => {
                 let item = slot_name(&entities.common.host_name, slot);
-                PassOn { item, to }.post(entities.node, own_host);
+                Posted::Input(plan::Input::Unloadable { item, to }).post(entities.node, own_host);
                 return true;
             }
             // The resident sends `Leave` again, and the contact may be known by then.

@@ -25,7 +25,7 @@ use crate::courier::{Key, SLOTS, ask};
 use crate::entity::address::{slot_name, slot_of};
 use crate::entity::table::TableRef;
 use crate::entity::table::phase::Input;
-use crate::host::{AnyState, Change, Decoded, Done, End, ItemEnded, Packed, Servers};
+use crate::host::{AnyState, Change, Decoded, Done, End, ItemEnded, Packed, Posted, Servers};
 use crate::key_slot::slots_in_use;
 use crate::log_target::entity::SLOTS as LOG;
 use crate::plan::ItemId;
@@ -224,7 +224,13 @@ impl Servers for Slots {
             moving::close(entities, slot);
             self.last_batch.push(slot);
             self.handed_over += entities.table.slot(slot).lock().processes.count();
-            ItemEnded::quietly(item).post(entities.node, self.host);
+            let ended = ItemEnded {
+                item,
+                is_restarted: true,
+                has_progressed: false,
+                cause: None,
+            };
+            Posted::Ended(ended).post(entities.node, self.host);
         }
     }
 
