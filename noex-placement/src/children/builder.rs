@@ -16,11 +16,11 @@ use crate::plan::{Notice, Settings};
 #[derive(Debug, Clone)]
 #[must_use = "nothing is started before `start`"]
 pub struct DistributedSupervisorBuilder {
-    name: Arc<str>,
+    pub(super) name: Arc<str>,
     min_hosts: usize,
-    moves_all: bool,
+    pub(super) moves_all: bool,
     pub(crate) workers: Option<Workers>,
-    children: Vec<PlacedSpec>,
+    pub(super) children: Vec<PlacedSpec>,
 }
 
 /// Declares that the children are *workers*: servers of noex itself, which run empty when they are
@@ -108,15 +108,7 @@ impl DistributedSupervisorBuilder {
                 let hosts = node.extension_or_default::<WorkerHosts>();
                 hosts.0.lock().insert(Arc::clone(&self.name));
             }
-            let children = Children::new(
-                node,
-                host,
-                self.name,
-                self.children,
-                self.moves_all,
-                self.workers,
-            )?;
-            Ok(Box::new(children))
+            Ok(Box::new(Children::new(node, host, self)?))
         })
     }
 

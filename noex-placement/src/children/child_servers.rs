@@ -16,7 +16,7 @@ use noex_supervisor::parts::{FailedStart, PlacedSpec, Tasks, stop_child_with, st
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinSet;
 
-use super::builder::Workers;
+use super::builder::{DistributedSupervisorBuilder, Workers};
 use super::kept::report_dropped;
 use super::local_child::{Arrival, LocalChild};
 use super::route_children;
@@ -82,14 +82,11 @@ impl Children {
     pub(super) fn new(
         node: &LocalNode,
         host: Pid,
-        supervisor: Arc<str>,
-        children: Vec<PlacedSpec>,
-        moves_all: bool,
-        workers: Option<Workers>,
+        builder: DistributedSupervisorBuilder,
     ) -> Result<Self, ExitReason> {
         let mut specs = BTreeMap::new();
-        for child in children {
-            let item: ItemId = format!("{supervisor}/{}", child.id()).into();
+        for child in builder.children {
+            let item: ItemId = format!("{}/{}", builder.name, child.id()).into();
             if let Some(child) = specs.insert(item, child) {
                 let text = format!("two children have the id `{}`", child.id());
                 return Err(ExitReason::error(text));
@@ -111,9 +108,9 @@ impl Children {
         Ok(Self {
             node: node.clone(),
             host,
-            supervisor,
-            moves_all,
-            workers,
+            supervisor: builder.name,
+            moves_all: builder.moves_all,
+            workers: builder.workers,
             specs,
             servers: BTreeMap::new(),
             locals: BTreeMap::new(),
@@ -433,10 +430,6 @@ impl Servers for Children {
 
     fn begin_to_stop(&mut self) {
         self.is_stopping = true;
-    }
-
-    fn are_workers(&self) -> bool {
-        self.workers.is_some()
     }
 
     fn vacate(&mut self, item: &ItemId, urgency: Urgency, leaving: Option<Leaving>) {

@@ -204,15 +204,12 @@ impl DistributedSupervisor {
     }
 
     fn introduce(&self, node: Creation, cx: &Context<Self>) {
-        if !self.servers.has_fixed_items() {
-            return self.send_lists(node, cx);
+        if self.placement.settings.has_slots {
+            // Each host of this name can run all slots, so it needs no list of them.
+            let store = self.hosts.own_store.as_ref().map(HostStore::without_list);
+            let nothing = Content::Pull(Vec::new());
+            return self.send_with(node, nothing, Some(AllSlots { store }), cx);
         }
-        let store = self.hosts.own_store.as_ref().map(HostStore::without_list);
-        let nothing = Content::Pull(Vec::new());
-        self.send_with(node, nothing, Some(AllSlots { store }), cx);
-    }
-
-    fn send_lists(&self, node: Creation, cx: &Context<Self>) {
         if let Some(store) = &self.hosts.own_store {
             self.send(node, Content::Store(store.clone()), cx);
         }

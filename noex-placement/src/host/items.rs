@@ -169,6 +169,7 @@ impl DistributedSupervisor {
             .restart_at(item)
             .map(|at| at.saturating_duration_since(now()));
 
+        let is_worker = self.placement.settings.notice.is_some();
         match (cause, restart_in) {
             (Cause::NotStarted(error), _) => {
                 let restart_in = restart_in.map(|time| format!("{time:?}"));
@@ -179,9 +180,7 @@ impl DistributedSupervisor {
                 );
             }
             // The line about the cause, such as a lost lease, is all that users need.
-            (Cause::Exited(_, reason), _)
-                if self.servers.are_workers() && Blame::of(&reason) == Blame::Eviction =>
-            {
+            (Cause::Exited(_, reason), _) if is_worker && Blame::of(&reason) == Blame::Eviction => {
                 let kind = match restart_in {
                     Some(_) => EventKind::ChildBacksOff,
                     None => EventKind::ChildFailed,

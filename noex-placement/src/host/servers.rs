@@ -35,11 +35,6 @@ pub(crate) trait Servers: Debug + Send {
     /// Returns the items that this host can run.
     fn items(&self) -> Vec<ItemId>;
 
-    /// Returns `true` if each host of this name can run the same items, so it needs no list of them.
-    fn has_fixed_items(&self) -> bool {
-        false
-    }
-
     /// Called before this host claims an item. Other nodes can send messages for it from then on.
     fn expect_mail(&self);
 
@@ -75,11 +70,6 @@ pub(crate) trait Servers: Debug + Send {
 
     /// Called before the items are handed over, because the node stops.
     fn begin_to_stop(&mut self);
-
-    /// Returns `true` for servers of noex itself, which can [run empty](Self::vacate).
-    fn are_workers(&self) -> bool {
-        false
-    }
 
     /// Asks the server of an item to run empty. It posts `Input::Vacated` if it does.
     fn vacate(&mut self, _item: &ItemId, _urgency: Urgency, _leaving: Option<Leaving>) {}

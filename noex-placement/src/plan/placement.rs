@@ -23,7 +23,7 @@ pub(super) const REFUSED_DELAY: Duration = Duration::from_millis(100);
 #[derive(Debug)]
 pub(crate) struct Placement {
     pub(super) me: Creation,
-    pub(super) settings: Settings,
+    pub(crate) settings: Settings,
     pub(super) items: BTreeMap<ItemId, Item>,
     pub(super) hosts: BTreeMap<Creation, Host>,
     /// How many of the items each node holds, also if it is no host any more.

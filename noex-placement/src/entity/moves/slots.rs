@@ -169,10 +169,6 @@ impl Servers for Slots {
             .collect()
     }
 
-    fn has_fixed_items(&self) -> bool {
-        true
-    }
-
     fn expect_mail(&self) {
         self.table.entities().courier.expect_mail();
     }
