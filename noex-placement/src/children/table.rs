@@ -115,12 +115,7 @@ impl Seats for Names {
         }
     }
 
-    fn target(
-        &self,
-        node: &LocalNode,
-        to: &Arc<KeyedId>,
-        holder: Creation,
-    ) -> Result<Target, CallError> {
+    fn may_send(&self, node: &LocalNode, to: &KeyedId, holder: Creation) -> Result<(), CallError> {
         const LATER: CallError = CallError::NoConnection { sent: false };
         if let Some(store) = node.extension::<Store>() {
             let pid = match self.whereis(&to.key.0) {
@@ -134,8 +129,7 @@ impl Seats for Names {
                 Err(error) => return Err(error),
             }
         }
-        let id = Arc::clone(to);
-        Ok(Target::Keyed { node: holder, id })
+        Ok(())
     }
 
     fn handle(&self, _: &Courier, node: &LocalNode, _from: Creation, message: KeyMessage) {

@@ -224,7 +224,7 @@ impl Courier {
 
         for (key, queue) in &mut route.queues {
             let has_same_store = |held: &Held| {
-                holder.is_none_or(|holder| self.seats.target(node, &held.to, holder).is_ok())
+                holder.is_none_or(|holder| self.seats.may_send(node, &held.to, holder).is_ok())
             };
             if queue.first().is_some_and(has_same_store)
                 && let Some(heir) = route.heir

@@ -1,11 +1,10 @@
 //! `Seats`: the trait through which a courier reaches the entities or children of its own node.
 
-use std::sync::Arc;
 use std::time::Instant;
 
 use bytes::Bytes;
 use noex_core::id::{EncodedKey, KeyedId};
-use noex_core::{CallError, Creation, LocalNode, Pid, Target};
+use noex_core::{CallError, Creation, LocalNode, Pid};
 
 use super::{Courier, Held, Key, KeyMessage};
 
@@ -21,13 +20,8 @@ pub(crate) trait Seats: Send + Sync + 'static {
     /// Takes a message for an item of this node.
     fn accept(&self, courier: &Courier, node: &LocalNode, held: Held) -> Result<(), Box<Refused>>;
 
-    /// Returns where a message for `holder` is sent. After [`CallError::NoConnection`], it waits.
-    fn target(
-        &self,
-        node: &LocalNode,
-        to: &Arc<KeyedId>,
-        holder: Creation,
-    ) -> Result<Target, CallError>;
+    /// Checks that a message may go to `holder`. After [`CallError::NoConnection`], it waits.
+    fn may_send(&self, node: &LocalNode, to: &KeyedId, holder: Creation) -> Result<(), CallError>;
 
     /// Makes sure that the item is [visited](Courier::visit_soon) when it gets a holder. Fails if it
     /// will never get one.

@@ -6,7 +6,7 @@ use std::sync::atomic::Ordering;
 use noex_core::flow::Waiting;
 use noex_core::id::KeyedId;
 use noex_core::node::EntityCall;
-use noex_core::{CallError, Creation, Encoded, LocalNode};
+use noex_core::{CallError, Creation, Encoded, LocalNode, Target};
 use noex_gen_server::mail::Mail;
 use tokio::time::Instant;
 
@@ -176,8 +176,9 @@ impl Courier {
         message
             .from
             .take_if(|sender| sender.creation() != node.creation());
-        let target = self.seats.target(node, to, holder)?;
-        Ok(node.redirect_message(&target, message)?)
+        self.seats.may_send(node, to, holder)?;
+        let id = Arc::clone(to);
+        Ok(node.redirect_message(&Target::Keyed { node: holder, id }, message)?)
     }
 
     pub(super) fn item_of(&self, to: &KeyedId) -> Key {

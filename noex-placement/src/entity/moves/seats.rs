@@ -1,10 +1,9 @@
 //! What the courier and the registry tell a table, and which step of a move handles it.
 
-use std::sync::Arc;
 use std::time::Instant;
 
 use noex_core::id::{EncodedKey, KeyedId};
-use noex_core::{CallError, Creation, LocalNode, Pid, Target};
+use noex_core::{CallError, Creation, LocalNode, Pid};
 use noex_registry::{ItemHolder, ItemObserver};
 
 use super::{arriving, leaving, moving};
@@ -23,22 +22,34 @@ impl Seats for Keys {
     }
 
     fn accept(&self, courier: &Courier, node: &LocalNode, held: Held) -> Result<(), Box<Refused>> {
-        accept(Entities::new(node, courier, self), held)
+        let mut slot = self.slot(held.to.slot).lock();
+        if !slot.is_open() {
+            return Err(Box::new(Refused::NotHere(held)));
+        }
+        let accepted = accept_in(Entities::new(node, courier, self), &mut slot, held);
+        Entities::unlock(slot);
+        accepted
     }
 
-    fn target(
-        &self,
-        node: &LocalNode,
-        to: &Arc<KeyedId>,
-        holder: Creation,
-    ) -> Result<Target, CallError> {
-        self.common.check_store(node, holder)?;
-        let id = Arc::clone(to);
-        Ok(Target::Keyed { node: holder, id })
+    fn may_send(&self, node: &LocalNode, _to: &KeyedId, holder: Creation) -> Result<(), CallError> {
+        self.common.check_store(node, holder)
     }
 
     fn accept_forwarded(&self, courier: &Courier, node: &LocalNode, held: Held) {
-        accept_forwarded(Entities::new(node, courier, self), held);
+        let entities = Entities::new(node, courier, self);
+        entities.locked(held.to.slot, |slot, later| {
+            let key = &held.to.key;
+            if !slot.is_open() && slot.processes.pid(key).is_none() {
+                // If the key has ended here, the holder learns that from its `Leave`.
+                slot.waiting
+                    .entry(key.clone())
+                    .or_insert_with(|| WaitingKey::empty(Step::Ready(now())));
+                arriving::note_wake_up(entities, slot, &held);
+            }
+            if let Err(refused) = accept_in(entities, slot, held) {
+                later.failed.push(refused.into_failure());
+            }
+        });
     }
 
     fn accept_earlier(&self, courier: &Courier, node: &LocalNode, from: Creation, held: Held) {
@@ -50,11 +61,33 @@ impl Seats for Keys {
     }
 
     fn visit(&self, courier: &Courier, node: &LocalNode, slot: u16) -> Option<Instant> {
-        visit(Entities::new(node, courier, self), slot)
+        let entities = Entities::new(node, courier, self);
+        entities.locked(slot, |slot, later| {
+            if !slot.has_work() {
+                return None;
+            }
+            let now = now();
+            arriving::tend_away(entities, slot, later, now);
+            arriving::repeat_accepted(entities, slot);
+            starting::tend_waiting(entities, slot, later, now);
+            if slot.is_open() {
+                starting::tend_restarts(entities, slot, later, now);
+            } else {
+                leaving::tend_residents(entities, slot, later, now);
+            }
+            later.next
+        })
     }
 
     fn session_lost(&self, courier: &Courier, node: &LocalNode, peer: Creation) {
-        session_lost(Entities::new(node, courier, self), peer);
+        let is_up = node.node_of(peer).is_some();
+        let now = now();
+        for number in 0..SLOTS {
+            let has_work = self.slot(number).lock().session_lost(peer, is_up, now);
+            if has_work {
+                courier.visit_soon(node, Key::slot(number));
+            }
+        }
     }
 
     fn residents(&self, slots: &[u16], asker: Creation) -> Option<Vec<Key>> {
@@ -94,34 +127,6 @@ impl ItemObserver for Table {
     }
 }
 
-/// Takes a message for a slot of this node.
-fn accept(entities: Entities<'_>, held: Held) -> Result<(), Box<Refused>> {
-    let mut slot = entities.table.slot(held.to.slot).lock();
-    if !slot.is_open() {
-        return Err(Box::new(Refused::NotHere(held)));
-    }
-    let accepted = accept_in(entities, &mut slot, held);
-    Entities::unlock(slot);
-    accepted
-}
-
-/// Takes a message that the holder of the slot has forwarded to a resident.
-fn accept_forwarded(entities: Entities<'_>, held: Held) {
-    entities.locked(held.to.slot, |slot, later| {
-        let key = &held.to.key;
-        if !slot.is_open() && slot.processes.pid(key).is_none() {
-            // If the key has ended here, the holder learns that from its `Leave`.
-            slot.waiting
-                .entry(key.clone())
-                .or_insert_with(|| WaitingKey::empty(Step::Ready(now())));
-            arriving::note_wake_up(entities, slot, &held);
-        }
-        if let Err(refused) = accept_in(entities, slot, held) {
-            later.failed.push(refused.into_failure());
-        }
-    });
-}
-
 /// Delivers, forwards or queues a message, depending on where its key is.
 fn accept_in(entities: Entities<'_>, slot: &mut Slot, held: Held) -> Result<(), Box<Refused>> {
     let key = &held.to.key;
@@ -130,25 +135,6 @@ fn accept_in(entities: Entities<'_>, slot: &mut Slot, held: Held) -> Result<(), 
     } else {
         starting::accept(entities, slot, held)
     }
-}
-
-/// Does the work that is due in a slot. Returns when to visit it again.
-fn visit(entities: Entities<'_>, slot: u16) -> Option<Instant> {
-    entities.locked(slot, |slot, later| {
-        if !slot.has_work() {
-            return None;
-        }
-        let now = now();
-        arriving::tend_away(entities, slot, later, now);
-        arriving::repeat_accepted(entities, slot);
-        starting::tend_waiting(entities, slot, later, now);
-        if slot.is_open() {
-            starting::tend_restarts(entities, slot, later, now);
-        } else {
-            leaving::tend_residents(entities, slot, later, now);
-        }
-        later.next
-    })
 }
 
 fn handle(entities: Entities<'_>, from: Creation, message: KeyMessage) {
@@ -190,19 +176,4 @@ fn holder_changed(entities: Entities<'_>, number: u16, claim: Option<(ItemHolder
     entities.visit_if_needed(&slot);
     drop(slot);
     entities.courier.holder_changed(entities.node, number);
-}
-
-fn session_lost(entities: Entities<'_>, peer: Creation) {
-    let is_up = entities.node.node_of(peer).is_some();
-    let now = now();
-    for number in 0..SLOTS {
-        let has_work = entities
-            .table
-            .slot(number)
-            .lock()
-            .session_lost(peer, is_up, now);
-        if has_work {
-            entities.visit_soon(number);
-        }
-    }
 }
