@@ -8,11 +8,9 @@ use noex_core::Pid;
 use super::event::{ItemId, Output};
 use super::item::{Server, State};
 use super::placement::Placement;
+use crate::start_limits::restart_delay;
 
-/// The minimum and maximum delay before a server is restarted. The delay doubles with each restart,
-/// and is reset once the server has run for `GOOD_RUN`.
-const RESTART_DELAY_MIN: Duration = Duration::from_millis(100);
-const RESTART_DELAY_MAX: Duration = Duration::from_secs(30);
+/// The delay of restarts is reset once the server has run for this long.
 const GOOD_RUN: Duration = Duration::from_secs(5);
 
 impl Placement {
@@ -38,23 +36,27 @@ impl Placement {
         };
         let before = std::mem::replace(&mut known.server, Server::Ended);
         known.asked = None;
-        match self.state(item) {
-            Some(State::Running { .. }) if before == Server::Evicted => {
+        match known.state {
+            State::Running { .. } if before == Server::Evicted => {
                 self.start(Arc::clone(item), now);
             }
-            Some(State::Running { since }) => {
-                self.set_state(item, State::Waiting);
+            State::Running { since } => {
+                known.state = State::Waiting;
                 if is_restarted {
-                    let wait = self.restart_delay(item, now.saturating_duration_since(since));
+                    if now.saturating_duration_since(since) >= GOOD_RUN {
+                        known.restarts = 0;
+                    }
+                    let wait = restart_delay(known.restarts);
+                    known.restarts = known.restarts.saturating_add(1);
                     self.schedule.set(Arc::clone(item), now + wait);
                 } else {
                     self.outputs.push_back(Output::Finish(Arc::clone(item)));
                 }
             }
-            Some(State::Announced { to } | State::Stopping { to }) => {
+            State::Announced { to } | State::Stopping { to } => {
                 self.offer(Arc::clone(item), to, 1, now);
             }
-            Some(State::Elsewhere | State::Waiting | State::Offered { .. }) | None => {}
+            State::Elsewhere | State::Waiting | State::Offered { .. } => {}
         }
     }
 
@@ -62,20 +64,6 @@ impl Placement {
         if let Some(item) = self.items.get_mut(item) {
             item.restarts = 0;
         }
-    }
-
-    fn restart_delay(&mut self, item: &str, ran_for: Duration) -> Duration {
-        let Some(item) = self.items.get_mut(item) else {
-            return RESTART_DELAY_MIN;
-        };
-        if ran_for >= GOOD_RUN {
-            item.restarts = 0;
-        }
-        let factor = 1_u32.checked_shl(item.restarts).unwrap_or(u32::MAX);
-        item.restarts = item.restarts.saturating_add(1);
-        RESTART_DELAY_MIN
-            .saturating_mul(factor)
-            .min(RESTART_DELAY_MAX)
     }
 
     pub(super) fn lost(&mut self, item: &ItemId, winner: Pid, now: Instant) {

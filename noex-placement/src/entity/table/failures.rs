@@ -4,11 +4,7 @@ use std::time::{Duration, Instant};
 
 use noex_gen_server::ending::Cause;
 
-use crate::start_limits::{FAILED_STARTS_MAX, doubled, init_timeout};
-
-/// The delay after a failed start. It doubles with each further one.
-const RESTART_DELAY_MIN: Duration = Duration::from_millis(100);
-const RESTART_DELAY_MAX: Duration = Duration::from_secs(30);
+use crate::start_limits::{FAILED_STARTS_MAX, RESTART_DELAY_MIN, init_timeout, restart_delay};
 
 /// The casts of a key are only dropped when its starts have failed for this long. Each call tries a
 /// start too, so [`FAILED_STARTS_MAX`] alone could be reached at once.
@@ -68,11 +64,6 @@ impl Failures {
     pub(crate) const fn is_none(self) -> bool {
         self.count == 0 && self.slow_inits == 0
     }
-}
-
-/// Returns the delay before a start that follows the first failure and this many `further` ones.
-pub(super) fn restart_delay(further: u32) -> Duration {
-    doubled(RESTART_DELAY_MIN, further).min(RESTART_DELAY_MAX)
 }
 
 #[cfg(test)]

@@ -17,8 +17,7 @@ use std::time::{Duration, Instant};
 
 use noex_core::id::EncodedKey;
 
-use super::failures::restart_delay;
-use crate::start_limits::FAILED_STARTS_MAX;
+use crate::start_limits::{FAILED_STARTS_MAX, restart_delay};
 
 /// A process that runs for this long resets the back-off. A handled message does not, because a
 /// tick that always panics is one.
