@@ -14,7 +14,7 @@ use crate::plan::{Input, ItemId, Runnable};
 const ASKED_HOSTS: usize = 3;
 
 /// The hosts on other nodes, including those that are stopping.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct Hosts {
     /// The id of this node's store, if the servers of this host depend on it.
     store_id: Option<u64>,
@@ -34,16 +34,11 @@ pub(super) struct Hosts {
 }
 
 impl Hosts {
-    pub(super) const fn new(store_id: Option<u64>, own_store: Option<HostStore>) -> Self {
+    pub(super) fn new(store_id: Option<u64>, own_store: Option<HostStore>) -> Self {
         Self {
             store_id,
             own_store,
-            pids: BTreeMap::new(),
-            items: BTreeMap::new(),
-            stores: BTreeMap::new(),
-            shares: BTreeMap::new(),
-            heard: BTreeSet::new(),
-            unloadable: BTreeMap::new(),
+            ..Self::default()
         }
     }
 

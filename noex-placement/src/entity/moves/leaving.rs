@@ -176,8 +176,9 @@ pub(super) fn handle_checked(
     number: u16,
     unknown: Option<Vec<Bytes>>,
 ) {
+    let sender = Holder::Claimed(Claim::Other(from));
     entities.locked(number, |slot, _| match unknown {
-        Some(keys) if !slot.is_open() && slot.phase().heir() == Some(from) => {
+        Some(keys) if !slot.is_open() && slot.phase().holder() == sender => {
             for key in keys {
                 entities.evict(slot, &EncodedKey::from(&*key), Pid::new(from, 0));
             }

@@ -9,11 +9,13 @@ use noex_core::Creation;
 use noex_registry::ItemHolder;
 
 /// The phase of one slot on this node: three states, which the same inputs drive.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct SlotPhase {
     holder: Holder,
     gate: Gate,
-    resident_nodes: ResidentNodes,
+    /// When the residents were listed, unless their nodes are known to be members. The transitions
+    /// of [`Gate`] with * set it, and `ResidentNodesChecked` clears it.
+    pub(crate) unchecked_since: Option<Instant>,
 }
 
 /// The claim that holds a slot, as this node sees it.
@@ -34,9 +36,10 @@ pub(crate) enum Claim {
 /// | `None`, `Released` | `Claimed(claim)` | |
 /// | `Claimed(Own)` | `Claimed(claim)` | `None` |
 /// | `Claimed(InTransit)`, `Claimed(Other)` | `Claimed(claim)` | `Released` |
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) enum Holder {
     /// The slot has never had a claim, or this node had the last one.
+    #[default]
     None,
     /// Another node has released its claim at this time. That of the next holder may only be late.
     Released(Instant),
@@ -54,8 +57,9 @@ pub(crate) enum Holder {
 ///
 /// An empty cell is no change. The transitions with * have [`Output::CancelDeparture`] if this node
 /// has the claim. If it has lost the claim in the meantime, they lead to `Closed` instead.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 enum Gate {
+    #[default]
     Closed,
     /// This node asks the others for their residents, and opens the slot after that.
     Asking,
@@ -63,16 +67,6 @@ enum Gate {
     /// next holder needs the residents.
     Cancelled,
     Open,
-}
-
-/// Whether the nodes of the residents are known to be members.
-///
-/// The transitions of [`Gate`] with * lead to `Unchecked`, and `ResidentNodesChecked` to `Checked`.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum ResidentNodes {
-    Checked,
-    /// The list of the residents arrived at this time.
-    Unchecked(Instant),
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -118,14 +112,6 @@ impl Claim {
 }
 
 impl SlotPhase {
-    pub(crate) const fn new() -> Self {
-        Self {
-            holder: Holder::None,
-            gate: Gate::Closed,
-            resident_nodes: ResidentNodes::Checked,
-        }
-    }
-
     #[must_use]
     pub(crate) fn handle_input(&mut self, input: Input, now: Instant) -> Option<Output> {
         match input {
@@ -159,7 +145,7 @@ impl SlotPhase {
                 Gate::Open => self.gate = Gate::Closed,
                 Gate::Closed | Gate::Asking | Gate::Cancelled => {}
             },
-            Input::ResidentNodesChecked => self.resident_nodes = ResidentNodes::Checked,
+            Input::ResidentNodesChecked => self.unchecked_since = None,
         }
         None
     }
@@ -191,27 +177,9 @@ impl SlotPhase {
         self.is_claimed() && !self.is_claimed_here()
     }
 
-    /// Returns the node to which residents go. While the slot moves, there is none.
-    pub(crate) const fn heir(&self) -> Option<Creation> {
-        match self.holder {
-            Holder::Claimed(Claim::Other(node)) => Some(node),
-            Holder::Claimed(Claim::Own | Claim::InTransit) | Holder::None | Holder::Released(_) => {
-                None
-            }
-        }
-    }
-
-    /// Returns when the residents were listed, unless their nodes are known to be members.
-    pub(crate) const fn unchecked_since(&self) -> Option<Instant> {
-        match self.resident_nodes {
-            ResidentNodes::Unchecked(since) => Some(since),
-            ResidentNodes::Checked => None,
-        }
-    }
-
     /// Moves the gate to `next`, unless this node has lost its claim in the meantime.
     fn residents_known(&mut self, next: Gate, now: Instant) -> Option<Output> {
-        self.resident_nodes = ResidentNodes::Unchecked(now);
+        self.unchecked_since = Some(now);
         if self.is_claimed_here() {
             self.gate = next;
             Some(Output::CancelDeparture)
@@ -266,12 +234,12 @@ mod tests {
         ];
         for holder in holders {
             for gate in [Closed, Asking, Cancelled, Open] {
-                for resident_nodes in [ResidentNodes::Checked, ResidentNodes::Unchecked(earlier)] {
+                for unchecked_since in [None, Some(earlier)] {
                     for input in INPUTS {
                         let before = SlotPhase {
                             holder,
                             gate,
-                            resident_nodes,
+                            unchecked_since,
                         };
                         let mut after = before;
                         let output = after.handle_input(input, now);
@@ -347,9 +315,9 @@ mod tests {
             } else if step.input == Input::ResidentNodesChecked {
                 None
             } else {
-                step.before.unchecked_since()
+                step.before.unchecked_since
             };
-            step.assert_eq(&step.after.unchecked_since(), &expected);
+            step.assert_eq(&step.after.unchecked_since, &expected);
         });
     }
 

@@ -35,15 +35,17 @@ pub(crate) struct Processes<P = EntityProcess> {
     hasher: RandomState,
 }
 
-impl<P: Keyed> Processes<P> {
-    pub(crate) fn new() -> Self {
+impl<P> Default for Processes<P> {
+    fn default() -> Self {
         Self {
             entries: Slab::new(),
             current: HashTable::new(),
             hasher: RandomState::default(),
         }
     }
+}
 
+impl<P: Keyed> Processes<P> {
     /// Adds a process whose key has no current process. Returns the number of the new process.
     pub(crate) fn insert(&mut self, process: P) -> u32 {
         let short_key = ShortKey::of(&process.key().0);
@@ -188,7 +190,7 @@ mod tests {
 
     #[test]
     fn the_end_of_a_retired_process_does_not_affect_the_next_one() {
-        let mut slot = Processes::new();
+        let mut slot = Processes::default();
         let key = EncodedKey::from(&b"key"[..]);
         let old = slot.insert((key.clone(), "old"));
         assert!(slot.retire(old));
@@ -206,7 +208,7 @@ mod tests {
     #[test]
     fn keys_of_each_length_find_their_own_process() {
         let keys = Vec::from_iter((0..300).map(|len| EncodedKey::from(&*vec![0; len])));
-        let mut slot = Processes::new();
+        let mut slot = Processes::default();
         let numbers = Vec::from_iter(keys.iter().map(|key| slot.insert((key.clone(), ""))));
         for (key, number) in keys.iter().zip(numbers) {
             assert_eq!(slot.find(key).map(Keyed::key), Some(key));

@@ -28,6 +28,7 @@ use super::restarts::Restarts;
 use crate::courier::{Held, Queue};
 
 /// This node's view of one slot.
+#[derive(Default)]
 pub(crate) struct Slot {
     pub(crate) number: u16,
     phase: SlotPhase,
@@ -122,14 +123,7 @@ impl Slot {
     pub(crate) fn new(number: u16) -> Self {
         Self {
             number,
-            phase: SlotPhase::new(),
-            away: BTreeMap::new(),
-            waiting: BTreeMap::new(),
-            failures: BTreeMap::new(),
-            restarts: Restarts::default(),
-            departure: Departure::default(),
-            new: Vec::new(),
-            processes: Processes::new(),
+            ..Self::default()
         }
     }
 
