@@ -75,7 +75,7 @@ impl Courier {
     /// Encodes a request. If that fails, fails the request. This runs code of the user.
     pub(crate) fn encode(&self, node: &LocalNode, held: Held) -> Option<Held> {
         let is_call = held.mail.is_call();
-        match held.try_map(|mail| mail.encode(node)) {
+        match held.encode(node) {
             Ok(held) => return Some(held),
             Err(_told_to_the_caller) if is_call => {}
             Err(error) => self.count(node, Problem::dropped_cast(&error)),

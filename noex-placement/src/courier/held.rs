@@ -85,12 +85,9 @@ impl Held {
         })
     }
 
-    /// Replaces the message by the result of `change`.
-    pub(super) fn try_map<E>(
-        self,
-        change: impl FnOnce(Mail) -> Result<Mail, E>,
-    ) -> Result<Self, E> {
-        let mail = change(self.mail)?;
+    /// Replaces the message by its encoded form.
+    pub(super) fn encode(self, node: &LocalNode) -> Result<Self, CallError> {
+        let mail = self.mail.encode(node)?;
         Ok(Self { mail, ..self })
     }
 

@@ -58,9 +58,7 @@ impl ItemRoute {
     }
 
     pub(super) fn returned(&mut self, from: Creation, held: Held) {
-        if self.is_using(from) {
-            self.used = None;
-        }
+        self.stop_using(from);
         self.need_sync(from);
         self.returned.push(held);
     }

@@ -62,12 +62,6 @@ pub(super) struct Shard {
     is_used: AtomicBool,
 }
 
-impl Shard {
-    fn all() -> Box<[Self]> {
-        (0..SLOTS).map(|_| Self::default()).collect()
-    }
-}
-
 /// What has become of the earlier messages of this node for one item.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum RouteState {
@@ -86,7 +80,7 @@ impl<S: Seats> Courier<S> {
             holder_of_mail: Weak::clone(this) as _,
             protocol,
             name,
-            shards: Shard::all(),
+            shards: (0..SLOTS).map(|_| Shard::default()).collect(),
             held_bytes: Arc::default(),
             baggage: Mutex::default(),
             channels: Mutex::default(),

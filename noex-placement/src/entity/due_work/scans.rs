@@ -51,7 +51,11 @@ async fn start_due(
     let node = &table.node;
     let common = table.entities().common;
     let mut pacer = AlarmPacer::new(limit);
-    let start = |key: &EncodedKey| start(&table, purpose, key);
+    // The table logs the entities that it can't start.
+    let start = |key: &EncodedKey| match purpose {
+        Purpose::Alarms => start_for_alarm(node, table.table(), key),
+        Purpose::Messages => start_with_wake_up(node, table.table(), key),
+    };
     let look = |started: &StartedEntity, due| started.progress(&table, &store, purpose, due);
     let sought = match purpose {
         Purpose::Alarms => Sought::Alarms,
@@ -115,16 +119,6 @@ fn own_slots(table: &TableRef) -> Vec<u16> {
     (0..SLOTS)
         .filter(|slot| common.holder(*slot) == own)
         .collect()
-}
-
-/// Starts an entity for its work. The table logs the entities that it can't start.
-fn start(table: &TableRef, purpose: Purpose, key: &EncodedKey) -> Attempt<StartedEntity> {
-    let node = &table.node;
-    let table = table.table();
-    match purpose {
-        Purpose::Alarms => start_for_alarm(node, table, key),
-        Purpose::Messages => start_with_wake_up(node, table, key),
-    }
 }
 
 fn start_for_alarm(node: &LocalNode, table: &Table, key: &EncodedKey) -> Attempt<StartedEntity> {

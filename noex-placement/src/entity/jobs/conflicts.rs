@@ -1,7 +1,6 @@
 //! Logs the queues of jobs that a node loses after a partition. Users don't know of queues, so all
 //! of them share one line.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use noex_core::{EventKind, LocalNode, Pid, report};
@@ -17,8 +16,7 @@ const INTERVAL: Duration = Duration::from_secs(10);
 struct LastLine(Mutex<Option<Duration>>);
 
 pub(super) fn report_conflict(node: &LocalNode, winner: Pid) {
-    let last = node.extension::<LastLine>().unwrap_or_default();
-    node.extend(Arc::clone(&last));
+    let last = node.extension_or_default::<LastLine>();
     let now = node.uptime();
     let mut last = last.0.lock();
     if last.is_some_and(|last| now < last + INTERVAL) {

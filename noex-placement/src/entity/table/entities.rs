@@ -90,7 +90,7 @@ impl<'a> Entities<'a> {
         let new = std::mem::take(&mut slot.new);
         drop(slot);
         for entity in new {
-            entity.spawn();
+            entity.unstarted.start(entity.start);
         }
     }
 

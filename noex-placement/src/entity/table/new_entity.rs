@@ -17,12 +17,6 @@ pub(crate) struct NewEntity {
     pub(crate) start: EntityStart,
 }
 
-impl NewEntity {
-    pub(crate) fn spawn(self) {
-        self.unstarted.start(self.start);
-    }
-}
-
 /// What an entity is started with.
 pub(crate) struct EntityStart {
     pub(crate) entry: Entry,
