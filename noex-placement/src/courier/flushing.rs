@@ -12,7 +12,7 @@ use super::sending::needs_confirmation;
 use super::{
     Contact, Control, Courier, Failed, Held, Key, Problem, Queue, RETRY_DELAY, Refused, Sent, Way,
 };
-use crate::clock::now;
+use crate::clock::{earliest, now};
 
 /// What is left to do after the lock of a route is released.
 #[derive(Default)]
@@ -26,11 +26,7 @@ struct Flush {
 
 impl Flush {
     fn retry_at(&mut self, at: Option<Instant>) {
-        if let Some(at) = at
-            && self.next.is_none_or(|next| at < next)
-        {
-            self.next = Some(at);
-        }
+        self.next = earliest(self.next, at);
     }
 }
 

@@ -15,7 +15,7 @@ use tokio::time::timeout_at;
 use super::item_route::ItemRoute;
 use super::queue::CREDIT_DELAY;
 use super::{Answer, Contact, Control, Courier, Held, Key, Request, Way};
-use crate::clock::now;
+use crate::clock::{earliest, now};
 use crate::log_target::COURIER as LOG;
 
 /// What the worker has to do.
@@ -119,9 +119,7 @@ impl Courier {
             for item in due {
                 match self.visit(&node, &item) {
                     Some(at) => {
-                        if next.is_none_or(|next| at < next) {
-                            next = Some(at);
-                        }
+                        next = earliest(next, Some(at));
                         later.insert(item, at);
                     }
                     None => {
@@ -137,8 +135,7 @@ impl Courier {
 
             let mut until = next;
             if self.send_chunks(&node) {
-                let retry_at = now() + CREDIT_DELAY;
-                until = Some(next.unwrap_or(retry_at).min(retry_at));
+                until = earliest(next, Some(now() + CREDIT_DELAY));
             }
             if !self.wait(until).await {
                 return;

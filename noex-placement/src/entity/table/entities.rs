@@ -10,6 +10,7 @@ use parking_lot::MutexGuard;
 use super::common::Common;
 use super::keys::Keys;
 use super::slot::Slot;
+use crate::clock::earliest;
 use crate::courier::{Control, Courier, Failed, Key, KeyMessage, Problem};
 use crate::host::share_of;
 
@@ -47,11 +48,7 @@ impl<'a> Later<'a> {
 
     /// Makes sure that the slot is visited again no later than `at`.
     pub(crate) fn retry_at(&mut self, at: Option<Instant>) {
-        if let Some(at) = at
-            && self.next.is_none_or(|next| at < next)
-        {
-            self.next = Some(at);
-        }
+        self.next = earliest(self.next, at);
     }
 }
 
