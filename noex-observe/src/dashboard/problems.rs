@@ -101,6 +101,14 @@ impl Problem {
         }
     }
 
+    fn warning(subject: Subject, title: String, text: String) -> Self {
+        Self::new(Level::Warning, subject, title, text)
+    }
+
+    fn failure(subject: Subject, title: String, text: String) -> Self {
+        Self::new(Level::Failure, subject, title, text)
+    }
+
     fn about(self, name: Option<&str>) -> Self {
         Self {
             about: name.map(cut),
@@ -182,7 +190,7 @@ pub(super) fn of_no_answer(id: &NodeId, since: Millis) -> Problem {
     let text = "It may be overloaded. Its figures are not up to date.".to_owned();
     Problem {
         since,
-        ..Problem::new(Level::Warning, Subject::Node(id.clone()), title, text)
+        ..Problem::warning(Subject::Node(id.clone()), title, text)
     }
 }
 
@@ -235,12 +243,7 @@ pub(super) fn of_release(release: &Release, ordinary: Work) -> Problem {
     );
     Problem {
         since: release.failing_since.unwrap_or_default(),
-        ..Problem::new(
-            Level::Failure,
-            Subject::Release(program.into()),
-            title,
-            text,
-        )
+        ..Problem::failure(Subject::Release(program.into()), title, text)
     }
 }
 
@@ -283,7 +286,7 @@ pub(super) fn add_given_up(problems: &mut Vec<Problem>, kind: &str, nodes: &[(&N
         problems.push(Problem {
             since: since.max(all.done_at).as_millis(),
             node: Some((*node).clone()),
-            ..Problem::new(Level::Warning, subject, title, text)
+            ..Problem::warning(subject, title, text)
         });
     }
 }
@@ -326,12 +329,7 @@ fn of_runtime(id: &NodeId, delay: Duration) -> Option<Problem> {
     }
     let title = format!("{} is overloaded", id.name());
     let text = format!("New tasks wait {delay:.1?}. Look for blocking code, or add CPU.");
-    Some(Problem::new(
-        Level::Warning,
-        Subject::Node(id.clone()),
-        title,
-        text,
-    ))
+    Some(Problem::warning(Subject::Node(id.clone()), title, text))
 }
 
 fn of_process(process: &Process) -> Option<Problem> {
@@ -379,8 +377,7 @@ fn of_calls(calls: &CallRow) -> Option<Problem> {
     let error = error.replace('_', " ");
     let text = format!("{percent:.0} % of {server}::{message} end with “{error}”.");
     let title = format!("Calls to {server} fail");
-    Some(Problem::new(
-        Level::Failure,
+    Some(Problem::failure(
         Subject::Calls(server.clone()),
         title,
         text,
@@ -400,7 +397,7 @@ fn of_placement(placement: &Placement) -> Option<Problem> {
     let title = format!("{} is not fully placed", placement.name);
     let text = format!("No node holds {count} of its {items}.");
     let subject = Subject::Placement(placement.supervisor.clone());
-    Some(Problem::new(Level::Warning, subject, title, text))
+    Some(Problem::warning(subject, title, text))
 }
 
 fn of_holding(id: &NodeId, holding: &Holding) -> Option<Problem> {
@@ -428,7 +425,7 @@ fn of_holding(id: &NodeId, holding: &Holding) -> Option<Problem> {
     let title = format!("{} {state}", id.name());
     let text = format!("It keeps the {items} that {cause}: {count}.");
     let subject = Subject::Placement(holding.name.clone());
-    Some(Problem::new(Level::Warning, subject, title, text))
+    Some(Problem::warning(subject, title, text))
 }
 
 /// Returns the problem to show while the store is unavailable. The cause is taken from the latest
@@ -443,8 +440,7 @@ fn of_store(recent: &[EventRow]) -> Problem {
         "Durable servers wait for it: {}",
         cause.map_or("no answer", String::as_str)
     );
-    Problem::new(
-        Level::Failure,
+    Problem::failure(
         Subject::Events(kind),
         "The store is unavailable".into(),
         text,
@@ -465,7 +461,7 @@ fn of_backlog(kinds: &[&Backlog]) -> Option<Problem> {
         most.kind
     );
     let subject = Subject::Events(EventKind::MessageParked);
-    Some(Problem::new(Level::Failure, subject, title, text).about(Some(&most.kind)))
+    Some(Problem::failure(subject, title, text).about(Some(&most.kind)))
 }
 
 /// The same for all parked jobs.
@@ -482,7 +478,7 @@ fn of_jobs(functions: &[&Backlog]) -> Option<Problem> {
         job_function_of(&most.kind)?
     );
     let subject = Subject::Events(EventKind::JobParked);
-    Some(Problem::new(Level::Failure, subject, title, text))
+    Some(Problem::failure(subject, title, text))
 }
 
 /// It is a warning, because a failure changes the exit code of `noex status`. Its subject is one
@@ -513,12 +509,7 @@ fn of_function(kind: &str, activity: &JobActivity, backlog: &[Backlog]) -> Optio
         count => text += &format!(" {count} jobs have not ended yet."),
     }
     let title = format!("Jobs of {function} {state}");
-    Some(Problem::new(
-        Level::Warning,
-        Subject::Child(kind.into()),
-        title,
-        text,
-    ))
+    Some(Problem::warning(Subject::Child(kind.into()), title, text))
 }
 
 fn of_event(event: &EventRow) -> Option<Problem> {
@@ -568,7 +559,7 @@ fn of_restart(event: &EventRow, recent: &[EventRow]) -> Option<Problem> {
     let subject = Subject::Child(child.to_owned());
     let title = format!("{child} keeps restarting");
     let text = event.field("reason").to_owned();
-    Some(Problem::new(Level::Warning, subject, title, text).about(Some(supervisor)))
+    Some(Problem::warning(subject, title, text).about(Some(supervisor)))
 }
 
 #[cfg(test)]
