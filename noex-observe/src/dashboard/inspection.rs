@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use noex_core::inspect::{ProcessInfo, Status};
+use noex_core::inspect::Status;
 use noex_core::{LocalNode, NodeId, Pid};
 use noex_gen_server::connections::Counts;
 use noex_gen_server::versions::Catalog;
@@ -166,19 +166,13 @@ impl Scan<'_> {
             .iter()
             .any(|entry| entry.format.is_some() && info.server == Some(entry.server));
         let awaited = self.node.awaited_by(pid);
-        let ProcessInfo {
-            links,
-            monitors,
-            monitored_by,
-            ..
-        } = &info;
 
         let lists = [
             &awaited.processes,
             info.parent.as_slice(),
-            links,
-            monitors,
-            monitored_by,
+            &info.links,
+            &info.monitors,
+            &info.monitored_by,
         ];
         let pids = lists
             .iter()

@@ -344,17 +344,15 @@ fn of_process(process: &Process) -> Option<Problem> {
         ),
     };
 
-    let Process {
-        pid,
-        name,
-        server,
-        mailbox,
-        ..
-    } = process;
-    let name = name.as_ref().or(server.as_ref()).unwrap_or(pid);
-    let text = match mailbox {
+    let pid = &process.pid;
+    let name = process
+        .name
+        .as_ref()
+        .or(process.server.as_ref())
+        .unwrap_or(pid);
+    let text = match process.mailbox {
         0 | 1 => format!("{effect}."),
-        _ => format!("{effect}. {mailbox} messages wait."),
+        count => format!("{effect}. {count} messages wait."),
     };
     let title = format!("{name} {state}");
     Some(Problem::new(level, Subject::Process(pid.clone()), title, text).about(Some(name)))

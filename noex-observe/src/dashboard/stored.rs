@@ -135,18 +135,10 @@ pub(super) fn shown(key: &Key, details: &Details) -> Value {
     })
 }
 
-fn row(
-    StateInfo {
-        key,
-        version,
-        format,
-        size,
-        due,
-    }: &StateInfo,
-) -> Value {
+fn row(state: &StateInfo) -> Value {
     json!({
-        "id": id_of(key), "key": format!("{key:?}"),
-        "version": version, "format": format, "size": size, "due": due,
+        "id": id_of(&state.key), "key": format!("{:?}", state.key), "version": state.version,
+        "format": state.format, "size": state.size, "due": state.due,
     })
 }
 
