@@ -1,4 +1,4 @@
-// Writes a picture of one page of the dashboard, signed in with NOEX_HTTP_TOKEN. Needs chromium.
+// Writes a picture of a live page of the dashboard, signed in with NOEX_HTTP_TOKEN. Needs chromium.
 //
 //   node scripts/screenshot.cjs FILE WIDTH,HEIGHT light|dark URL
 
@@ -8,8 +8,24 @@ const { mkdtempSync, rmSync, writeFileSync } = require('node:fs');
 const { tmpdir } = require('node:os');
 const { setTimeout: sleep } = require('node:timers/promises');
 
-// The page has no end of loading. This leaves time for two of its updates.
-const SETTLE_MILLIS = 4000;
+const POLL_MILLIS = 100;
+const TIMEOUT_MILLIS = 60_000;
+
+// Runs in the page, before its own scripts.
+const PREPARE = `{
+  sessionStorage.setItem('token', ${JSON.stringify(process.env.NOEX_HTTP_TOKEN)});
+  const plainFetch = fetch;
+  window.openRequests = 0;
+  window.fetch = (...request) => {
+    openRequests += 1;
+    return plainFetch(...request).finally(() => (openRequests -= 1));
+  };
+}`;
+
+// The time of the data that the page shows, unless it waits for an answer.
+const SHOWN_TIME = `window.openRequests === 0 &&
+  document.querySelector('main[aria-busy=false]') &&
+  document.querySelector('.clock strong')?.textContent`;
 
 // Chromium reads commands from file descriptor 3, and answers on 4. Each ends with a zero byte.
 function connect(browser) {
@@ -31,6 +47,18 @@ function connect(browser) {
   };
 }
 
+// The page has no end of loading, so this waits for its first data and for two updates.
+async function waitForUpdates(tab) {
+  const deadline = Date.now() + TIMEOUT_MILLIS;
+  const times = new Set();
+  while (times.size < 3) {
+    if (Date.now() > deadline) throw new Error('the page shows no live data');
+    await sleep(POLL_MILLIS);
+    const { result } = await tab('Runtime.evaluate', { expression: SHOWN_TIME });
+    if (result.value) times.add(result.value);
+  }
+}
+
 async function shoot(send, [file, size, theme, url]) {
   const { targetId } = await send('Target.createTarget', { url: 'about:blank' });
   const { sessionId } = await send('Target.attachToTarget', { targetId, flatten: true });
@@ -39,13 +67,13 @@ async function shoot(send, [file, size, theme, url]) {
   const [width, height] = size.split(',').map(Number);
   const screen = { width, height, deviceScaleFactor: 1.5, mobile: false };
   const features = [{ name: 'prefers-color-scheme', value: theme }];
-  const source = `sessionStorage.setItem('token', ${JSON.stringify(process.env.NOEX_HTTP_TOKEN)})`;
   await tab('Emulation.setDeviceMetricsOverride', screen);
   await tab('Emulation.setEmulatedMedia', { features });
   await tab('Page.enable');
-  await tab('Page.addScriptToEvaluateOnNewDocument', { source });
-  await tab('Page.navigate', { url });
-  await sleep(SETTLE_MILLIS);
+  await tab('Page.addScriptToEvaluateOnNewDocument', { source: PREPARE });
+  const { errorText } = await tab('Page.navigate', { url });
+  if (errorText) throw new Error(`${url}: ${errorText}`);
+  await waitForUpdates(tab);
   writeFileSync(file, (await tab('Page.captureScreenshot')).data, 'base64');
 }
 
