@@ -32,7 +32,7 @@ pub enum Status {
     Paying,
     Paid,
     Declined,
-    /// The provider has not answered, but it may have charged the card.
+    /// The provider has not answered, but it may have charged the card. The order keeps its stock.
     Unknown,
 }
 
@@ -128,7 +128,7 @@ impl Product {
     fn drop_old_orders(&mut self) {
         self.orders.retain(|order| {
             let is_recent = order.number + RECENT_ORDERS > self.order_count;
-            is_recent || order.status == Status::Paying
+            is_recent || matches!(order.status, Status::Paying | Status::Unknown)
         });
     }
 }
