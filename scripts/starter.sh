@@ -75,7 +75,7 @@ kill -9 "$server"
 wait "$server" 2>/dev/null || true
 
 block 1 | sed -i '/^pub struct Product {/r /dev/stdin' src/product.rs
-block 2 | sed -i '/^impl Product {/r /dev/stdin' src/product.rs
+{ block 2 && block 4; } | sed -i '/^impl Product {/r /dev/stdin' src/product.rs
 block 3 >>tests/orders.rs
 serve
 eventually has events.out '"tea".*"Paid"'
