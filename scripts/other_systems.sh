@@ -2,8 +2,7 @@
 # Type-checks noex for macOS and Windows, on Linux. Nothing is linked or run.
 #
 #   macOS      the whole workspace, with its tests, examples and benchmarks
-#   Windows    the library with all features, the program `noex`, and the first program of README.md,
-#              which uses the default features
+#   Windows    the library with all features, the program `noex`, and the first program of README.md
 #
 # The script needs the standard libraries of both systems. If `rustup target add` has not installed
 # them, it gets them from conda-forge with micromamba, together with a compiler that matches.
