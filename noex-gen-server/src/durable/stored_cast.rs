@@ -4,7 +4,7 @@ use std::borrow::Cow;
 
 use bytes::Bytes;
 use noex_core::codec::by_table::{
-    Fields, FromFields, Names, Slot, Source, read_struct, take_filled,
+    FieldSlot, Fields, FromFields, Names, Source, read_struct, take_filled,
 };
 use noex_core::codec::{check_state, decode_state, decode_value, encode_state, encode_value};
 use noex_core::effects::discarding;
@@ -246,7 +246,7 @@ impl<'de, C: Deserialize<'de>> FromFields<'de> for StoredCast<C> {
 fn read_fields<'de, S: Source<'de>>(
     fields: &'static Fields,
     source: S,
-    cast: &mut dyn Slot<'de, S>,
+    cast: &mut dyn FieldSlot<'de, S>,
 ) -> Result<StoredTrace, S::Error> {
     let mut trace = None;
     let mut trace_rest = None;

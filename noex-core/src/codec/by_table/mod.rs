@@ -14,7 +14,7 @@ mod slot;
 pub use reading::{
     FromFields, FromVariant, no_variant, read_enum, read_struct, read_struct_variant,
 };
-pub use slot::{Slot, Source, Vacancy};
+pub use slot::{FieldSlot, Source, Vacancy};
 pub use table::{Enum, Fields, Names};
 pub use writing::{Field, write_struct_variant};
 

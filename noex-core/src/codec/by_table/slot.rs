@@ -1,4 +1,4 @@
-//! Pure: `Slot`, the place for the value of one field, and the sources that fill it.
+//! Pure: `FieldSlot`, the place for the value of one field, and the sources that fill it.
 
 use std::marker::PhantomData;
 
@@ -26,10 +26,10 @@ pub trait Source<'de>: Sized {
     fn read<T: Deserialize<'de>>(&mut self, slot: &mut Option<T>) -> Result<(), Self::Error>;
 }
 
-type Slots<'a, 'de, S> = &'a mut [&'a mut dyn Slot<'de, S>];
+type Slots<'a, 'de, S> = &'a mut [&'a mut dyn FieldSlot<'de, S>];
 
 /// An `Option` of any type that can be decoded.
-pub trait Slot<'de, S: Source<'de>>: Vacancy<'de, S::Error> {
+pub trait FieldSlot<'de, S: Source<'de>>: Vacancy<'de, S::Error> {
     /// See [`Source::read`].
     ///
     /// # Errors
@@ -37,7 +37,7 @@ pub trait Slot<'de, S: Source<'de>>: Vacancy<'de, S::Error> {
     fn read_from(&mut self, source: &mut S) -> Result<(), S::Error>;
 }
 
-/// The part of [`Slot`] that all sources of one deserializer share.
+/// The part of [`FieldSlot`] that all sources of one deserializer share.
 pub trait Vacancy<'de, E> {
     /// Returns `true` if the slot has a value.
     fn is_filled(&self) -> bool;
@@ -49,7 +49,7 @@ pub trait Vacancy<'de, E> {
     fn fill_missing(&mut self, name: Name) -> Result<(), E>;
 }
 
-impl<'de, T: Deserialize<'de>, S: Source<'de>> Slot<'de, S> for Option<T> {
+impl<'de, T: Deserialize<'de>, S: Source<'de>> FieldSlot<'de, S> for Option<T> {
     #[inline]
     fn read_from(&mut self, source: &mut S) -> Result<(), S::Error> {
         source.read(self)
