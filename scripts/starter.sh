@@ -81,8 +81,10 @@ serve
 eventually has events.out '"tea".*"Paid"'
 answers '1 202' "${order[@]}"
 answers '"likes":0,"stock":8,' /products/tea
+answers '1 202' /products/honey/orders --json '{"count": 1}'
 kill "$server"
 wait "$server" || fail 'the program has failed'
+! has server.log 'slow handler' || fail 'a stop must wait for a payment without a warning'
 "$noex" store log file:tea-room.redb product tea >orders.out
 [[ $(grep -c Paid orders.out) == 1 ]] || fail 'the log must have the order once'
 

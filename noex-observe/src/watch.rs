@@ -8,6 +8,7 @@ use futures_util::future::join_all;
 use noex_core::inspect::{ProcessSummary, Status};
 use noex_core::{CallError, EventKind, LocalNode, Pid, report, task};
 use noex_gen_server::call_stats;
+use noex_gen_server::ending::is_internal;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::backlog;
@@ -89,8 +90,9 @@ impl Scanner {
             // Only servers are checked for slow handlers. Other processes, such as tasks, may run
             // indefinitely without taking a message.
             let is_handling = process.server.is_some() && process.status == Status::Handling;
-            // On a node that stops, a supervisor waits for its servers, which are reported instead.
-            let is_waiting = node.is_draining() && is_part_of_noex(&server_type(&process));
+            // On a node that stops, a supervisor waits for its servers, and a queue for its jobs.
+            // These are reported instead.
+            let is_waiting = node.is_draining() && is_internal(&server_type(&process));
             let reading = Reading {
                 len: mailbox.len,
                 capacity: mailbox.capacity,
@@ -140,7 +142,7 @@ impl Scanner {
             let handling = process.last_message;
             let busy_for = history.busy_for;
             let key = key();
-            let advice = if is_part_of_noex(&server) {
+            let advice = if is_internal(&server) {
                 "it is a part of noex, and waits for a server that is slow to start, stop or move, \
                  or for the store"
             } else {
@@ -173,10 +175,6 @@ impl Scanner {
             );
         }
     }
-}
-
-fn is_part_of_noex(server: &str) -> bool {
-    server.starts_with("noex_supervisor::") || server.starts_with("noex_entity::")
 }
 
 fn server_type(process: &ProcessSummary) -> ServerType {
