@@ -28,11 +28,12 @@ const QUEUE_LENGTH: usize = 1_024;
 /// A control connection. Dropping it closes the socket.
 #[derive(Debug)]
 pub(super) struct Control {
+    // Declared first, so that the tasks are aborted before the queue closes.
+    _reader: AbortOnDrop,
+    writer: AbortOnDrop,
     /// The queue of frames to write. `None` after [`end`](Self::end).
     frames: Option<mpsc::Sender<Frame>>,
     ending: Ending,
-    _reader: AbortOnDrop,
-    writer: AbortOnDrop,
 }
 
 /// Sends the goodbye on a control connection.

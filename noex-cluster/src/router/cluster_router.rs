@@ -245,6 +245,10 @@ impl ClusterRouter {
         if let Some(queue) = route.queue() {
             return Ok(Arc::clone(queue));
         }
+        // Sends to a lost peer must not take the write lock.
+        if matches!(*route, PeerRoute::Lost) {
+            return Err(RouteError::NoConnection);
+        }
         // Unlock the entry, because `create_queue` locks it for writing.
         drop(route);
         self.create_queue(peer)

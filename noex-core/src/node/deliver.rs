@@ -271,7 +271,7 @@ impl LocalNode {
             if reason == ExitReason::NoProcess {
                 self.announce_end(*to, [from.creation()]);
             }
-            self.send_linked_exit(*to, from, reason);
+            self.send_linked_exit(from, *to, reason);
         }
     }
 

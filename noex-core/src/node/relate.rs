@@ -67,7 +67,7 @@ impl LocalNode {
             // If the process ended in between, it may have sent its exit signal before this `Link`.
             // Send another exit signal.
             self.announce_end(process, [other.creation()]);
-            self.send_linked_exit(process, other, ExitReason::NoProcess);
+            self.send_linked_exit(other, process, ExitReason::NoProcess);
         }
     }
 
@@ -130,7 +130,7 @@ impl LocalNode {
     }
 
     /// Tells `to` that `from`, which it is linked with, has ended.
-    pub(super) fn send_linked_exit(&self, from: Pid, to: Pid, reason: ExitReason) {
+    pub(super) fn send_linked_exit(&self, to: Pid, from: Pid, reason: ExitReason) {
         let signal = Signal::Exit {
             from,
             reason,
@@ -220,7 +220,7 @@ impl LocalNode {
         }
 
         for other in notifications.links {
-            self.send_linked_exit(pid, other, reason.clone());
+            self.send_linked_exit(other, pid, reason.clone());
         }
 
         for (monitor, target) in notifications.monitoring {

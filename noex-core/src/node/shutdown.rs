@@ -234,7 +234,8 @@ impl LocalNode {
     }
 
     fn kill(&self, pid: Pid) {
-        self.exit_signal(pid, self.pid(), ExitReason::Killed, false);
+        let linked = false;
+        self.exit_signal(pid, self.pid(), ExitReason::Killed, linked);
     }
 }
 

@@ -113,6 +113,11 @@ where
     {
         Detailed::new(self)
     }
+
+    pub(crate) const fn options(mut self, options: CallOptions) -> Self {
+        self.sending.exchange.options = options;
+        self
+    }
 }
 
 impl<S: GenServer, R: Send + 'static, D, F> Call<S, R, D, F> {

@@ -96,7 +96,7 @@ where
             self.calls = to
                 .into_iter()
                 .map(|to| {
-                    let call = Call::from_parts(to.clone(), Some(make.clone()), options);
+                    let call = S::call(to.clone(), make.clone()).options(options);
                     (to, State::Waiting(call))
                 })
                 .collect();

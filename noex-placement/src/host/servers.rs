@@ -29,7 +29,7 @@ pub(crate) type AnyState = Box<dyn Any + Send>;
 pub(crate) type Leaving = mpsc::Sender<Infallible>;
 
 /// Runs the items that a host owns: the children of a distributed supervisor, or the slots of an
-/// entity type. An implementation must post one [`ItemEnded`] to the host for each item that it
+/// entity type. An implementation must post one `Posted::Ended` to the host for each item that it
 /// starts.
 pub(crate) trait Servers: Debug + Send {
     /// Returns the items that this host can run.

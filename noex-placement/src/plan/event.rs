@@ -22,7 +22,8 @@ pub(crate) struct Settings {
     /// How many items a stopping host hands over at a time. Only calls to the items of the current
     /// batch have to wait.
     pub batch_size: usize,
-    /// Set if the servers are [asked](Output::Vacate) before they move for balance.
+    /// Set if the servers are [asked](Output::Vacate) before they move for balance. Only workers
+    /// are.
     pub notice: Option<Notice>,
     /// How many items a host asks for even if there are fewer items than hosts.
     pub load_min: usize,

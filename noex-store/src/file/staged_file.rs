@@ -39,6 +39,7 @@ impl StagedFile {
 
     /// Lets redb lock ranges of the file if that is possible, so that other processes can read the
     /// file during writes. Only Linux keeps these locks apart from the lock on the whole file.
+    /// It only takes effect through `VerifiedFile`.
     pub(super) fn with_locks(self) -> Self {
         let start = Bound::Included(0);
         let end = Bound::Included(0);

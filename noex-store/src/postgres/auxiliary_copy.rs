@@ -14,6 +14,24 @@ use super::postgres_store::PostgresStore;
 use super::reads::{number, optional_number};
 use crate::portable::{AuxiliaryRow, AuxiliaryTable, Export, Portable};
 
+/// The position of a row: its kind and key, and what else orders the rows of its table.
+struct Position<'a> {
+    kind: &'a str,
+    key: &'a [u8],
+    bytes: &'a [u8],
+    number: i64,
+}
+
+impl Position<'_> {
+    /// The position before all rows.
+    const START: Self = Self {
+        kind: "",
+        key: &[],
+        bytes: &[],
+        number: -1,
+    };
+}
+
 impl Export for PostgresStore {
     fn export<'a>(
         &'a self,
@@ -28,7 +46,12 @@ impl Export for PostgresStore {
                 AuxiliaryTable::Entries => &sql::EXPORT_ENTRIES,
                 AuxiliaryTable::Views => &sql::EXPORT_VIEWS,
             };
-            let (kind, key, bytes, number) = start_of(after);
+            let Position {
+                kind,
+                key,
+                bytes,
+                number,
+            } = after.map_or(Position::START, position_of);
             let parameters: Parameters<'_> = &[&kind, &key, &bytes, &number];
             let rows = self.auxiliary.scan(IfDenied::Fail, statement, parameters);
             rows.await?.iter().map(|row| row_of(table, row)).collect()
@@ -97,11 +120,7 @@ impl Portable for PostgresStore {
     }
 }
 
-/// Returns the position after which a page starts: a kind, a key, and what else orders the table.
-fn start_of(after: Option<&AuxiliaryRow>) -> (&str, &[u8], &[u8], i64) {
-    let Some(row) = after else {
-        return ("", &[], &[], -1);
-    };
+fn position_of(row: &AuxiliaryRow) -> Position<'_> {
     let (key, bytes, number): (_, &[u8], _) = match row {
         AuxiliaryRow::Receipt(key, receipt) => (key, &receipt.id, receipt.part.into()),
         AuxiliaryRow::Message(to, message) => {
@@ -110,7 +129,12 @@ fn start_of(after: Option<&AuxiliaryRow>) -> (&str, &[u8], &[u8], i64) {
         AuxiliaryRow::Entry(key, number, ..) => (key, &[], *number),
         AuxiliaryRow::Trim(key, _) | AuxiliaryRow::View(key, _) => (key, &[], 0),
     };
-    (&key.kind, &key.key.0, bytes, number.cast_signed())
+    Position {
+        kind: &key.kind,
+        key: &key.key.0,
+        bytes,
+        number: number.cast_signed(),
+    }
 }
 
 fn row_of(table: AuxiliaryTable, row: &Row) -> Result<AuxiliaryRow, BackendError> {

@@ -220,6 +220,7 @@ impl Servers for Slots {
             moving::close(entities, slot);
             self.last_batch.push(slot);
             self.handed_over += entities.table.slot(slot).lock().processes.count();
+            // The slot was asked to stop.
             let ended = ItemEnded {
                 item,
                 is_restarted: true,
