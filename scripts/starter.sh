@@ -80,8 +80,9 @@ block 3 >>tests/orders.rs
 serve
 eventually has events.out '"tea".*"Paid"'
 answers '1 202' "${order[@]}"
+answers 'other arguments 422' /products/tea/orders --json '{"count": 3}' --header 'Idempotency-Key: first'
 answers '"likes":0,"stock":8,' /products/tea
-answers '1 202' /products/honey/orders --json '{"count": 1}'
+answers '1 202' /products/honey/orders --json '{"count": 1}' --header 'Idempotency-Key;'
 kill "$server"
 wait "$server" || fail 'the program has failed'
 ! has server.log 'slow handler' || fail 'a stop must wait for a payment without a warning'

@@ -54,8 +54,8 @@ async fn buy(
     let (product, price) = find(&name)?;
     let call = product.buy(count.get(), price * u64::from(count.get()));
     let reply = match headers.get("idempotency-key") {
-        Some(key) => call.id(key.as_bytes()).await,
-        None => call.once().await,
+        Some(key) if !key.is_empty() => call.id(key.as_bytes()).await,
+        _ => call.once().await,
     };
     match reply.map_err(failed)? {
         Ok(number) => Ok((StatusCode::ACCEPTED, Json(number))),
@@ -69,6 +69,7 @@ async fn restock(
 ) -> Result<(), HttpError> {
     let (product, _price) = find(&name)?;
     // With `once`, noex repeats the call after a crash, and it still takes effect only once.
+    // A panic counts as a crash, so the log can show it several times.
     product.restock(count.get()).once().await.map_err(failed)
 }
 
@@ -100,9 +101,13 @@ fn find(name: &str) -> Result<(EntityRef<Product>, u64), HttpError> {
     }
 }
 
-/// Logs the cause, and tells the client only the status.
+/// Logs the cause. The client only gets it if its own request is wrong.
 fn failed(error: impl noex::HttpStatus) -> HttpError {
     tracing::warn!(%error, "call failed");
     let status = StatusCode::from_u16(error.http_status()).expect("the status is valid");
-    (status, status.to_string())
+    if status.is_client_error() {
+        (status, error.to_string())
+    } else {
+        (status, status.to_string())
+    }
 }
