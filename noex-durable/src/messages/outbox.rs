@@ -104,7 +104,7 @@ async fn write(lease: &Lease, row: Row, batch: &[Queued]) -> Outcome {
     let (tx, mut rx) = mpsc::channel::<Result<(), String>>(1);
     lease.write(Commit { row, auxiliary }, Arc::new(tx))?;
     match rx.recv().await {
-        // After a refusal, an earlier attempt whose answer was lost may still take effect.
+        // The store may still apply an earlier, unanswered attempt, even if it refuses this one.
         Some(outcome) => outcome.map_err(StoreError::Unconfirmed),
         None => Err(unconfirmed("the lease of this node has ended")),
     }
