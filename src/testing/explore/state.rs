@@ -154,7 +154,7 @@ impl State {
         self.story.add(Line::new(at, who, action, text, weight))
     }
 
-    /// Adds a line for a fault. It does not count as an action of the server `who`.
+    /// Adds a fault to the story, with an empty action.
     pub(super) fn tell_fault(&mut self, who: &Who, text: String) {
         self.tell(who, "", text, Weight::Fault);
     }
