@@ -14,6 +14,7 @@ use std::time::Duration;
 use noex::prelude::*;
 use noex::testing::{Fault, explore, quiet};
 use parking_lot::Mutex;
+use tokio::sync::mpsc;
 use tokio::time::sleep;
 
 use client::{Client, Command, Event, Join};
@@ -27,6 +28,7 @@ type Screen = Arc<Mutex<Vec<String>>>;
 struct Visitor {
     commands: VecDeque<Command>,
     screen: Screen,
+    joined: mpsc::Sender<()>,
 }
 
 impl Client for Visitor {
@@ -38,26 +40,41 @@ impl Client for Visitor {
     }
 
     async fn send(&mut self, event: Event<'_>) -> Result<(), Failure> {
-        if let Event::Line { name, text } = event {
-            self.screen.lock().push(format!("{name}: {text}"));
+        match event {
+            Event::Joined { .. } => self.joined.send(()).await?,
+            Event::Line { name, text } => self.screen.lock().push(format!("{name}: {text}")),
+            _ => {}
         }
         Ok(())
     }
 }
 
+/// If the room panics in `join`, the socket is closed. The visitor then connects again, as the page does.
 async fn visit(name: &str, connections: &TaskSupervisor) -> Screen {
+    for _ in 0..5 {
+        if let Some(screen) = try_visit(name, connections).await {
+            return screen;
+        }
+    }
+    panic!("{name} can't join the room");
+}
+
+async fn try_visit(name: &str, connections: &TaskSupervisor) -> Option<Screen> {
     let join = Join {
         room: "tea".into(),
         name: Some(name.into()),
     };
     let say = |text: &str| Command::Say { text: text.into() };
     let screen = Screen::default();
+    let (joined, mut has_joined) = mpsc::channel(1);
     let visitor = Visitor {
         commands: [Command::Join(join), say("hello"), say("bye")].into(),
         screen: Arc::clone(&screen),
+        joined,
     };
     visit::spawn(visitor, connections).await;
-    screen
+    has_joined.recv().await?;
+    Some(screen)
 }
 
 /// Checks that each visitor has seen each line of the room once. Returns the number of these lines.
@@ -68,10 +85,7 @@ async fn talk() -> usize {
         .start()
         .await
         .unwrap();
-    let screens = [
-        visit("ann", &connections).await,
-        visit("bob", &connections).await,
-    ];
+    let (ann, bob) = tokio::join!(visit("ann", &connections), visit("bob", &connections));
     quiet().await;
     // `quiet` does not wait for the visitors, which are tasks.
     sleep(Duration::from_secs(15)).await;
@@ -82,7 +96,7 @@ async fn talk() -> usize {
     };
     for line in &lines {
         let line = format!("{}: {}", line.name, line.text);
-        for screen in &screens {
+        for screen in [&ann, &bob] {
             let screen = screen.lock();
             assert_eq!(
                 screen.iter().filter(|shown| **shown == line).count(),
