@@ -49,9 +49,8 @@ impl Client for Visitor {
     }
 }
 
-/// If the room panics in `join`, the socket is closed. The visitor then connects again, as the page does.
-async fn visit(name: &str, connections: &TaskSupervisor) -> Screen {
-    for _ in 0..5 {
+async fn visit(name: &str, attempts: usize, connections: &TaskSupervisor) -> Screen {
+    for _ in 0..attempts {
         if let Some(screen) = try_visit(name, connections).await {
             return screen;
         }
@@ -78,14 +77,17 @@ async fn try_visit(name: &str, connections: &TaskSupervisor) -> Option<Screen> {
 }
 
 /// Checks that each visitor has seen each line of the room once. Returns the number of these lines.
-async fn talk() -> usize {
+async fn talk(join_attempts: usize) -> usize {
     let connections = TaskSupervisor::new("connections");
     Supervisor::builder()
         .child(connections.child_spec())
         .start()
         .await
         .unwrap();
-    let (ann, bob) = tokio::join!(visit("ann", &connections), visit("bob", &connections));
+    let (ann, bob) = tokio::join!(
+        visit("ann", join_attempts, &connections),
+        visit("bob", join_attempts, &connections)
+    );
     quiet().await;
     // `quiet` does not wait for the visitors, which are tasks.
     sleep(Duration::from_secs(15)).await;
@@ -114,7 +116,8 @@ async fn host((): ()) {
 
 #[tokio::test]
 async fn each_visitor_sees_each_line_of_its_room_once() {
-    explore(|| (), host, async |()| _ = talk().await)
+    // A panic in `join` closes the socket. The visitor then connects again, as the page does.
+    explore(|| (), host, async |()| _ = talk(5).await)
         .faults(Fault::COMMON)
         .runs(super::runs())
         .await;
@@ -122,7 +125,7 @@ async fn each_visitor_sees_each_line_of_its_room_once() {
 
 #[tokio::test]
 async fn a_deployment_loses_no_line() {
-    explore(|| (), host, async |()| assert_eq!(talk().await, 4))
+    explore(|| (), host, async |()| assert_eq!(talk(1).await, 4))
         .faults([Fault::Deploy, Fault::Delay])
         .runs(super::runs())
         .await;
