@@ -216,6 +216,12 @@ kinds! {
     WrongNode = "wrong_node",
     /// `publish` has dropped a value, because there is no current node or the topic is invalid.
     ValueNotPublished = "value_not_published",
+    /// A server gets more calls than it can answer in time, and refuses some.
+    ServerOverloaded = "server_overloaded",
+    /// The store answers, but so slowly that this node sends it less work at a time.
+    StoreSlow = "store_slow",
+    /// The process is near its memory limit, or near the memory of its container or machine.
+    MemoryLow = "memory_low",
 }
 
 /// Something that has happened on a node.

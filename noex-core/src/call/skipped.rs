@@ -28,6 +28,10 @@ pub struct SkippedCalls {
     pub expired: u64,
     /// Calls that the caller cancelled.
     pub cancelled: u64,
+    /// Calls that failed with [`Full`](crate::CallError::Full), because their server was overloaded
+    /// and could not have answered in time.
+    #[serde(default)]
+    pub refused: u64,
 }
 
 impl SkippedCalls {
@@ -44,6 +48,7 @@ impl SkippedCalls {
 pub(crate) struct SkipCounters {
     expired: AtomicU64,
     cancelled: AtomicU64,
+    refused: AtomicU64,
 }
 
 impl SkipCounters {
@@ -59,6 +64,7 @@ impl SkipCounters {
         SkippedCalls {
             expired: self.expired.load(Ordering::Relaxed),
             cancelled: self.cancelled.load(Ordering::Relaxed),
+            refused: self.refused.load(Ordering::Relaxed),
         }
     }
 }

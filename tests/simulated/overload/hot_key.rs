@@ -1,0 +1,1 @@
+//! One server gets more calls than it can answer.

@@ -1,0 +1,1 @@
+//! More entities are wanted than fit into the memory.

@@ -1,0 +1,1 @@
+//! The store is slow, far away, or stalls.
