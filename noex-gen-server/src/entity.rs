@@ -1,6 +1,7 @@
 //! What noex-placement needs to run a server as an entity. This is not part of the public API.
 
 use std::future::ready;
+use std::num::NonZeroUsize;
 use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::time::Duration;
@@ -36,8 +37,15 @@ pub trait EntityDest {}
 impl<D: EntityDest + ?Sized> EntityDest for &D {}
 
 /// Creates the process of an entity, with `host` as its parent.
-pub fn create<S: GenServer>(node: &LocalNode, host: Pid, key: EncodedKey) -> Unstarted<Request<S>> {
-    let mut options = SpawnOptions::default().link(host);
+pub fn create<S: GenServer>(
+    node: &LocalNode,
+    host: Pid,
+    key: EncodedKey,
+    mailbox_capacity: NonZeroUsize,
+) -> Unstarted<Request<S>> {
+    let mut options = SpawnOptions::default()
+        .link(host)
+        .capacity(mailbox_capacity);
     options.process_type = process_type::<S>();
     node.create_keyed(options, Some(key))
 }

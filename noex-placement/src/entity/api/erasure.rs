@@ -3,7 +3,7 @@
 
 use std::any::{TypeId, type_name};
 use std::marker::PhantomData;
-use std::num::NonZeroU32;
+use std::num::{NonZeroU32, NonZeroUsize};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -51,8 +51,9 @@ fn create_process<E: Entity>(
     node: &LocalNode,
     host: Pid,
     key: &EncodedKey,
+    mailbox_capacity: NonZeroUsize,
 ) -> Box<dyn UnstartedEntity> {
-    Box::new(create::<E>(node, host, key.clone()))
+    Box::new(create::<E>(node, host, key.clone(), mailbox_capacity))
 }
 
 fn send_wake_up<E: Entity>(node: &LocalNode, slot: u16, key: &EncodedKey) {

@@ -1,8 +1,10 @@
 //! `Host`: the settings with which a node runs entities.
 
 use std::fmt;
+use std::num::NonZeroUsize;
 use std::pin::Pin;
 
+use noex_core::mailbox::CAPACITY_DEFAULT;
 use noex_core::{ExitReason, LocalNode, Pid};
 use noex_durable::{JobFunction, Store};
 use noex_gen_server::durable::{BoxFuture, format_of, has_casts, has_history, has_view};
@@ -64,6 +66,7 @@ const BATCH_SIZE: usize = 32;
 #[must_use = "nothing is started unless this is awaited"]
 pub struct Host<E: Entity> {
     shared: E::Shared,
+    mailbox_capacity: NonZeroUsize,
     limit: usize,
     min_hosts: usize,
 }
@@ -72,6 +75,7 @@ impl<E: Entity> Host<E> {
     pub(crate) const fn new(shared: E::Shared) -> Self {
         Self {
             shared,
+            mailbox_capacity: CAPACITY_DEFAULT,
             limit: usize::MAX,
             min_hosts: 1,
         }
@@ -84,6 +88,17 @@ impl<E: Entity> Host<E> {
     /// instead: an idle one is stopped. Entities that move here or restart are always accepted.
     pub const fn limit(mut self, entities: usize) -> Self {
         self.limit = entities;
+        self
+    }
+
+    /// Limits the number of messages that wait for each entity on this node, instead of 65,536. If a
+    /// mailbox is full, a cast fails with [`Full`](noex_gen_server::CastError::Full), and a call or
+    /// `cast_wait` waits. Each other node can add as many messages.
+    ///
+    /// Set it if casts can arrive faster than an entity handles them, to about as many as it handles
+    /// in a second. Its calls then wait for no longer than that.
+    pub const fn mailbox_capacity(mut self, messages: NonZeroUsize) -> Self {
+        self.mailbox_capacity = messages;
         self
     }
 
@@ -116,7 +131,7 @@ impl<E: Entity> Host<E> {
             },
             limit: self.limit,
             min_hosts: self.min_hosts,
-            shared: Shared::new(self.shared),
+            shared: Shared::new(self.shared, self.mailbox_capacity),
         }
     }
 }

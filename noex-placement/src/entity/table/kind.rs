@@ -1,6 +1,7 @@
 //! `Kind`: an entity type as a value, so that its table is compiled only once.
 
 use std::any::TypeId;
+use std::num::NonZeroUsize;
 
 use noex_core::id::EncodedKey;
 use noex_core::{CallError, LocalNode, Pid};
@@ -17,8 +18,8 @@ pub(crate) struct Kind {
     pub(crate) protocol_id: fn() -> u64,
     pub(crate) state_kind: StateKind,
     pub(crate) add_to_catalog: fn(&LocalNode),
-    /// Creates the process of a key, with a host as its parent.
-    pub(crate) create: fn(&LocalNode, Pid, &EncodedKey) -> Box<dyn UnstartedEntity>,
+    /// Creates the process of a key, with a host as its parent, and this capacity of its mailbox.
+    pub(crate) create: fn(&LocalNode, Pid, &EncodedKey, NonZeroUsize) -> Box<dyn UnstartedEntity>,
     pub(crate) decode_state: fn(&[u8]) -> Result<State, CallError>,
     pub(crate) send_wake_up: fn(&LocalNode, u16, &EncodedKey),
 }

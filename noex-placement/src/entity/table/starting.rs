@@ -196,7 +196,7 @@ pub(crate) fn start(
     let host = entities.common.host()?;
     let failures = slot.failures.get(key).copied().unwrap_or_default();
 
-    let unstarted = (entities.table.kind.create)(entities.node, host, key);
+    let unstarted = (entities.table.kind.create)(entities.node, host, key, shared.mailbox_capacity);
     let process = unstarted.process();
     let pid = process.pid();
     let number = slot.processes.insert(process);
