@@ -2,12 +2,13 @@
 
 use std::any::Any;
 
-use noex_core::call::{CallGuard, Inbound, SkipReason};
+use noex_core::call::{CallGuard, Inbound};
 use noex_core::inspect::MessageKind;
 use noex_core::mailbox::{Incoming, Info};
 use noex_core::process::Process;
 use noex_core::{CallError, Pid, ReplyTo, TraceContext};
 
+use crate::admission::{Admission, Taker, is_snapshot, refuse_local};
 use crate::context::Deadline;
 use crate::durable::{decode_stored, is_durable};
 use crate::intake::{Intake, Next, Typed};
@@ -29,21 +30,30 @@ pub(crate) enum Action<S: GenServer> {
     Done(Flow),
 }
 
-/// Returns `true` if a call from this node should be handled, and sets its deadline. Returns
-/// `false` if the caller has stopped waiting.
+/// Decides on a call from this node, and sets its deadline if it is handled.
 #[inline]
-pub(crate) fn admit<S: GenServer>(guard: CallGuard, cx: &mut Context<S>) -> bool {
-    cx.process().note_kind(MessageKind::Call);
-    match guard.skip_reason(cx.node()) {
-        None => {
-            cx.set_deadline(Deadline::OfCall(guard));
-            true
-        }
-        Some(why) => {
-            cx.process().count_skipped(why);
-            false
+pub(crate) fn admit<S: GenServer>(
+    call: &S::Call,
+    guard: CallGuard,
+    cx: &mut Context<S>,
+) -> Admission {
+    let (process, deadline, work) = cx.parts();
+    process.note_kind(MessageKind::Call);
+    let overload = process.overload();
+    let skip_reason = guard.skip_reason(process.node());
+    if skip_reason.is_some() || overload.is_behind() {
+        let taker = Taker {
+            overload,
+            work,
+            protocol: S::protocol,
+        };
+        let admission = taker.admit_local(guard, skip_reason, is_snapshot::<S>(call));
+        if !matches!(admission, Admission::Handle) {
+            return admission;
         }
     }
+    *deadline = Deadline::OfCall(guard);
+    Admission::Handle
 }
 
 /// Decides what to do with a message. If the server `stops_when_idle`, it does not get [`Info::Idle`].
@@ -64,6 +74,11 @@ pub(crate) fn into_action<S: GenServer>(
         pid: process.pid(),
         deadline,
         work,
+        taker: Taker {
+            overload: process.overload(),
+            work,
+            protocol: S::protocol,
+        },
         is_durable: const { is_durable::<S>() },
         takes_wake_ups: S::TAKES_WAKE_UPS,
         stops_when_idle,
@@ -97,8 +112,14 @@ pub(crate) fn into_action<S: GenServer>(
 
 fn traced_action<S: GenServer>(request: TracedRequest<S>, cx: &mut Context<S>) -> Action<S> {
     let (work, is_call) = match request.plain {
-        Plain::Call(call, guard) if admit(guard, cx) => (Work::Call(call), true),
-        Plain::Call(..) => return Action::Done(Flow::Continue),
+        Plain::Call(call, guard) => match admit(&call, guard, cx) {
+            Admission::Handle => (Work::Call(call), true),
+            Admission::Skip => return Action::Done(Flow::Continue),
+            Admission::Refuse => {
+                refuse_local(call);
+                return Action::Done(Flow::Continue);
+            }
+        },
         Plain::Cast(cast) => {
             cx.process().note_kind(MessageKind::Cast);
             (Work::Cast(cast), false)
@@ -158,10 +179,6 @@ impl<S: GenServer> Typed for Decoded<'_, S> {
 
     fn note_kind(&self, kind: MessageKind) {
         self.process.note_kind(kind);
-    }
-
-    fn count_skipped(&self, why: SkipReason) {
-        self.process.count_skipped(why);
     }
 
     fn parent(&self) -> Option<Pid> {

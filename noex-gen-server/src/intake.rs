@@ -3,14 +3,14 @@
 
 use std::any::Any;
 
-use noex_core::call::{Inbound, SkipReason};
+use noex_core::call::Inbound;
 use noex_core::explorer::{self, Data, Seen};
 use noex_core::inspect::MessageKind;
 use noex_core::mailbox::Info;
 use noex_core::trace::Step;
 use noex_core::{CallError, ExitReason, LocalNode, Pid, ReplyTo, TraceContext, report};
-use tokio::time::Instant;
 
+use crate::admission::Taker;
 use crate::connections::{AnyClients, Counts, PresenceChanged};
 use crate::context::Deadline;
 use crate::durable::{Alarm, Change, Keeper, Prompted, WokenUp, is_wake_up};
@@ -31,6 +31,7 @@ pub(crate) struct Intake<'a> {
     pub(crate) pid: Pid,
     pub(crate) deadline: &'a mut Deadline,
     pub(crate) work: &'a LazyWork,
+    pub(crate) taker: Taker<'a>,
     pub(crate) is_durable: bool,
     pub(crate) takes_wake_ups: bool,
     pub(crate) stops_when_idle: bool,
@@ -55,8 +56,6 @@ pub(crate) trait Typed {
     fn take_cast(&mut self, cast: &mut dyn Any);
 
     fn note_kind(&self, kind: MessageKind);
-
-    fn count_skipped(&self, why: SkipReason);
 
     fn parent(&self) -> Option<Pid>;
 }
@@ -226,8 +225,11 @@ impl<'a> Intake<'a> {
 
         let is_call = inbound.is_call();
         if is_call {
-            if let Some(why) = inbound.skip_reason(Instant::now()) {
-                return self.skip(*inbound, why);
+            if let Some(error) = self.taker.check_encoded(&inbound) {
+                return fail(*inbound, &error);
+            }
+            if self.taker.overload.is_behind() {
+                self.taker.overload.begin_call();
             }
             *self.deadline = Deadline::new(inbound.deadline(), self.node);
             if self.is_durable {
@@ -286,9 +288,9 @@ impl<'a> Intake<'a> {
         let keeper = self.keeper();
 
         // A server that has fallen behind could not catch up if each skipped call needed a lookup.
-        if let Some(why) = inbound.skip_reason(Instant::now()) {
-            keeper.change(Change::ReadOnly);
-            return self.skip(inbound, why);
+        // A refusal must also come before the receipt, so that the id can be used again.
+        if let Some(error) = self.taker.check_encoded(&inbound) {
+            return fail(inbound, &error);
         }
 
         let next = match keeper.admit(inbound, &id) {
@@ -296,21 +298,13 @@ impl<'a> Intake<'a> {
             None => Next::Nothing,
         };
         match next {
-            Next::Nothing => keeper.change(Change::ReadOnly),
+            Next::Nothing => self.taker.pass(),
             _ => {
                 explorer::sees(Seen::CallWithId(id.hash));
                 keeper.begin_call(id, reply);
             }
         }
         next
-    }
-
-    /// Drops an encoded call, because its caller has stopped waiting.
-    #[cold]
-    fn skip(&self, call: Inbound, why: SkipReason) -> Next {
-        self.typed.count_skipped(why);
-        call.fail(&CallError::Timeout);
-        Next::Nothing
     }
 
     fn clients(&self) -> Option<&'a dyn AnyClients> {
@@ -320,6 +314,13 @@ impl<'a> Intake<'a> {
     fn keeper(&self) -> &'a dyn Keeper {
         &**self.work.get_or_create().keeper()
     }
+}
+
+/// Fails an encoded call instead of handling it.
+#[cold]
+fn fail(call: Inbound, error: &CallError) -> Next {
+    call.fail(error);
+    Next::Nothing
 }
 
 fn wait_for_commit(call: Inbound, keeper: &dyn Keeper) {

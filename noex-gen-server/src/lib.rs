@@ -62,6 +62,7 @@ mod protocols;
 mod request;
 mod run;
 mod action;
+mod admission;
 mod intake;
 mod server;
 mod server_process;

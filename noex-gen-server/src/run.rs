@@ -15,6 +15,7 @@ use pin_project_lite::pin_project;
 use tokio::task::coop::consume_budget;
 
 use crate::action::{Action, admit, into_action};
+use crate::admission::{Admission, refuse_local};
 use crate::context::Deadline;
 use crate::durable::{is_durable, is_wake_up};
 use crate::ending::{Cause, Ending, ExitHook, Seat, Stateless};
@@ -218,7 +219,14 @@ impl<S: GenServer, O: ExitHook> ServerLoop<S, O> {
         if self.cx.pending_work().before_receive(node, pid) {
             self.inbox.shrink(self.cx.process());
         }
-        self.cx.pending_work().has_continuation()
+        if self.cx.pending_work().has_continuation() {
+            return true;
+        }
+        let overload = self.cx.process().overload();
+        if overload.is_behind() && overload.end_message() {
+            self.cx.pending_work().set_pending();
+        }
+        false
     }
 
     /// Makes a durable server wait while too many of its effects (such as replies and casts) have
@@ -305,13 +313,20 @@ pub(crate) fn run_loop<S: GenServer, O: ExitHook>(
                         server.cx.announce_cast(&cast);
                         HandlerFuture::of_cast(state.handle_cast(cast, &mut server.cx))
                     }
-                    Some(Incoming::Message(Request::Call(call, guard)))
-                        if admit(guard, &mut server.cx) =>
-                    {
-                        server.cx.announce_call(&call);
-                        HandlerFuture::of_call(state.handle_call(call, &mut server.cx))
+                    Some(Incoming::Message(Request::Call(call, guard))) => {
+                        match admit(&call, guard, &mut server.cx) {
+                            Admission::Handle => {
+                                server.cx.announce_call(&call);
+                                HandlerFuture::of_call(state.handle_call(call, &mut server.cx))
+                            }
+                            Admission::Skip => HandlerFuture::NOTHING,
+                            Admission::Refuse => {
+                                refuse_local(call);
+                                HandlerFuture::NOTHING
+                            }
+                        }
                     }
-                    Some(Incoming::Message(Request::Call(..))) | None => HandlerFuture::NOTHING,
+                    None => HandlerFuture::NOTHING,
                     Some(other) => match into_action(
                         other,
                         &mut server.cx,

@@ -109,6 +109,10 @@ pub trait GenServer: Sized + Send + 'static {
     #[doc(hidden)]
     const MUTATING_CALLS: &'static [&'static str] = &[];
 
+    /// The [name](Self::call_name) of the `#[connect]` handler. Empty if there is none.
+    #[doc(hidden)]
+    const CONNECT_CALL: &'static str = "";
+
     /// Whether the server has a `#[terminate]` method.
     #[doc(hidden)]
     const HAS_TERMINATE: bool = false;

@@ -138,7 +138,7 @@ impl Deadlines {
         let (at, timeout) = match wait {
             Wait::For(timeout) if timeout > EXACT_UP_TO => (None, timeout),
             Wait::For(timeout) => (Some(self.nanos(Instant::now() + timeout)), timeout),
-            Wait::Until(deadline) => (Some(self.nanos(deadline)), Duration::ZERO),
+            Wait::Until(deadline) => (Some(self.nanos(deadline)), time_until(deadline)),
         };
         let cell = pool::take();
         cell.edge().set(edge);
@@ -374,6 +374,11 @@ impl Deadlines {
     fn nanos(&self, at: Instant) -> u64 {
         nanos_of(at.saturating_duration_since(self.epoch))
     }
+}
+
+#[cold]
+fn time_until(deadline: Instant) -> Duration {
+    deadline.saturating_duration_since(Instant::now())
 }
 
 fn nanos_of(duration: Duration) -> u64 {

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::time::Duration;
 
 use bytes::Bytes;
 use dashmap::DashMap;
@@ -12,7 +13,7 @@ use tokio::sync::Notify;
 use tokio::time::Instant;
 
 use super::reply_to::answer_encoded;
-use super::{CallError, ReplyAddress, SkipReason, deadline_after};
+use super::{CallError, CallTime, ReplyAddress, SkipReason, deadline_after};
 use crate::codec::{self, Payload, Wire};
 use crate::flow::{Account, MessageFlow};
 use crate::id::{Creation, Pid};
@@ -39,6 +40,8 @@ pub struct Inbound {
 #[derive(Debug)]
 struct InboundCall {
     deadline: Option<Instant>,
+    /// The time that a call had left when it arrived.
+    timeout: Duration,
     /// The trace, and when the message arrived.
     trace: Option<Box<(TraceContext, Instant)>>,
     replies: SmallVec<[Option<RemoteReplier>; 1]>,
@@ -98,6 +101,7 @@ impl Inbound {
                 deadline: message
                     .remaining
                     .map(|remaining| deadline_after(now(), remaining)),
+                timeout: message.remaining.unwrap_or_default(),
                 trace: message.trace.map(|trace| Box::new((trace, Instant::now()))),
                 replies: match &*message.replies {
                     [only] => SmallVec::from_buf([open(only)]),
@@ -151,6 +155,19 @@ impl Inbound {
     #[inline]
     pub fn deadline(&self) -> Option<Instant> {
         self.call.as_ref()?.deadline
+    }
+
+    /// Returns the time of a call that has arrived at `node`, or `None` for a cast.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn time(&self, node: &LocalNode) -> Option<CallTime> {
+        let call = self.call.as_ref()?;
+        let mut repliers = call.replies.iter().flatten();
+        Some(CallTime {
+            timeout: call.timeout,
+            left: call.deadline?.saturating_duration_since(Instant::now()),
+            is_remote: repliers.any(|remote| remote.address.node != node.creation()),
+        })
     }
 
     /// Returns why the caller no longer waits at `now`, or `None` if it still waits. A cast is

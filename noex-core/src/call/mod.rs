@@ -16,6 +16,7 @@ mod retry;
 mod inbound;
 mod forwarded;
 mod call_edge;
+mod call_time;
 mod pending;
 #[cfg_attr(noex_loom, path = "pool_modelled.rs")]
 mod pool;
@@ -29,6 +30,7 @@ mod tests;
 
 pub use awaited::Awaited;
 pub use call_edge::CallEdge;
+pub use call_time::CallTime;
 pub use deadline::{Wait, deadline_after};
 pub use deadlock::{Deadlock, DeadlockedProcess, Deadlocks};
 pub use error::{CallError, ReplyAddress};

@@ -9,7 +9,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use super::cell::{CallStatus, Expiry, Generation, Reply, ReplyCell, ReplyReceiver};
-use super::{CallEdge, CallError, ReplyTo, SkipReason, Wait};
+use super::{CallEdge, CallError, CallTime, ReplyTo, SkipReason, Wait};
 use crate::codec::{self, Payload, Wire};
 use crate::id::Creation;
 use crate::node::LocalNode;
@@ -160,6 +160,20 @@ impl CallGuard {
         Some(match expiry {
             Expiry::NotStarted(_) => Instant::now() + wait,
             Expiry::At(nanos) => node.deadlines().instant_of(nanos),
+        })
+    }
+
+    /// Returns the time of the call, or `None` if its caller, which is on `node`, no longer waits.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn time(&self, node: &LocalNode) -> Option<CallTime> {
+        // Read it first, because `deadline` checks that the cell still has this call.
+        let timeout = self.cell.timeout_info().wait();
+        let deadline = self.deadline(node)?;
+        Some(CallTime {
+            timeout,
+            left: deadline.saturating_duration_since(Instant::now()),
+            is_remote: false,
         })
     }
 

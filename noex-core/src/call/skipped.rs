@@ -1,4 +1,4 @@
-//! Calls that were skipped, because the caller no longer waited.
+//! Calls that were skipped: the caller no longer waited, or the server was overloaded.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -20,7 +20,7 @@ pub enum SkipReason {
     Cancelled,
 }
 
-/// The number of calls that were skipped, because the caller no longer waited.
+/// The number of calls for which no handler has run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct SkippedCalls {
@@ -52,12 +52,16 @@ pub(crate) struct SkipCounters {
 }
 
 impl SkipCounters {
-    fn count(&self, why: SkipReason) {
+    pub(crate) fn count(&self, why: SkipReason) {
         let counter = match why {
             SkipReason::Expired => &self.expired,
             SkipReason::Cancelled => &self.cancelled,
         };
         counter.fetch_add(1, Ordering::Relaxed);
+    }
+
+    pub(crate) fn count_refused(&self) {
+        self.refused.fetch_add(1, Ordering::Relaxed);
     }
 
     fn read(&self) -> SkippedCalls {
@@ -70,8 +74,8 @@ impl SkipCounters {
 }
 
 impl LocalNode {
-    /// Returns the number of calls that processes of this node skipped, because the caller no
-    /// longer waited. Many expired calls mean that servers are too slow for their callers.
+    /// Returns the number of calls that processes of this node skipped or refused. Many expired
+    /// or refused calls mean that servers are too slow for their callers.
     #[must_use]
     pub fn skipped_calls(&self) -> SkippedCalls {
         self.skip_counters().read()
@@ -83,7 +87,6 @@ impl<M: Send + 'static> Process<M> {
     #[doc(hidden)]
     #[cold]
     pub fn count_skipped(&self, why: SkipReason) {
-        self.node().skip_counters().count(why);
-        self.mailbox().as_any().count_skipped(why);
+        self.overload().count_skipped(why);
     }
 }

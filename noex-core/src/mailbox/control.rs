@@ -4,7 +4,9 @@ use std::collections::VecDeque;
 use std::task::{Context, Poll, Waker};
 
 use super::congestion::Congestion;
-use super::shared::Header;
+use super::overload::Behind;
+use super::senders::Senders;
+use super::shared::{Header, ROOM_WANTED};
 use super::{AnyMailbox, Info};
 use crate::call::{ReplyTo, SkipReason, SkippedCalls};
 use crate::exit::ExitReason;
@@ -78,8 +80,8 @@ pub(crate) struct Observers {
 pub(super) struct MailboxExtras {
     /// Items that bypass the queue, such as requests for the state of the process.
     urgent: VecDeque<Info>,
-    /// Wakers of senders that wait for room.
-    senders: VecDeque<Waker>,
+    /// The senders that wait for room.
+    pub(super) senders: Senders,
     /// Number of messages that were dropped because the mailbox was full.
     pub(super) dropped: u64,
     /// Tracks the overdraft, which lets local senders exceed the capacity. The first value is the
@@ -87,6 +89,7 @@ pub(super) struct MailboxExtras {
     /// has been used.
     pub(super) overdraft: (u64, u32),
     pub(super) congestion: Option<Box<Congestion>>,
+    pub(super) behind: Option<Box<Behind>>,
     /// Calls that were skipped instead of handled.
     pub(super) skipped: SkippedCalls,
     /// The process with which this one was linked when it was started, if that process is on
@@ -122,8 +125,7 @@ impl Observers {
 impl MailboxExtras {
     /// Takes the wakers of the first `room` waiting senders.
     pub(super) fn take_senders(&mut self, room: usize) -> Wakers {
-        let count = room.min(self.senders.len());
-        Wakers(self.senders.drain(..count).collect())
+        Wakers(self.senders.take(room))
     }
 }
 
@@ -136,11 +138,8 @@ impl Control {
         self.extras.get_or_insert_default()
     }
 
-    pub(super) fn wait_for_room(&mut self, sender: &Waker) {
-        let senders = &mut self.extras().senders;
-        if !senders.iter().any(|waker| waker.will_wake(sender)) {
-            senders.push_back(sender.clone());
-        }
+    pub(super) fn existing_extras_mut(&mut self) -> Option<&mut MailboxExtras> {
+        self.extras.as_deref_mut()
     }
 
     /// Returns the state to keep after the process has ended with `reason`. Only an exit reason
@@ -259,10 +258,15 @@ impl AnyMailbox<'_> {
 
     pub(super) fn forget_sender(&self, sender: &Waker) {
         let mut locked = self.locked.lock();
-        if locked.state.has_waiting_senders() {
-            let senders = &mut locked.state.extras().senders;
-            senders.retain(|waker| !waker.will_wake(sender));
+        if !locked.state.has_waiting_senders() {
+            return;
         }
+        let _dropped_after_the_lock = locked.state.extras().senders.remove(sender);
+        if !locked.state.has_waiting_senders() {
+            let pressure = &self.header.pressure;
+            pressure.fetch_and(!ROOM_WANTED, Ordering::Relaxed);
+        }
+        drop(locked);
     }
 
     /// Records that the process was started with a link to `parent`, a process of another node.

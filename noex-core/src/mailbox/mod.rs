@@ -3,6 +3,7 @@
 //! The queue and the exit request are protected by one lock; the waker of the task is kept
 //! outside of that lock. `push.rs` is the senders' side. `take.rs` is the receiver's side, which
 //! takes all queued messages at once. `control.rs` contains the requests that bypass the queue.
+//! `overload.rs` refuses the calls that a server can't answer in time, by the rules in `lag.rs`.
 //! Messages for handlers keep their order, but a request to end the process overtakes them.
 //! `call/cell/models/mod.rs` shows how to run the loom models.
 //!
@@ -22,8 +23,13 @@ mod shared;
 mod take;
 mod congestion;
 mod control;
+mod senders;
+mod lag;
+mod overload;
 
 pub use incoming::{Down, Exit, Incoming, Info};
+#[doc(hidden)]
+pub use overload::{IsExempt, Overload};
 pub use queue::Overflow;
 pub use queue::{CAPACITY_DEFAULT, Mailbox, PushError};
 

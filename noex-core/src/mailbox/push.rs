@@ -7,7 +7,7 @@ use bytes::Bytes;
 
 use super::incoming::ItemRef;
 use super::items::{AnyItems, Items};
-use super::shared::{Guard, Header, Shared, State, saturating_u32};
+use super::shared::{Guard, Header, ROOM_WANTED, Shared, State, saturating_u32};
 use super::{AnyMailbox, CAPACITY_DEFAULT, Incoming, Info, Mailbox, Overflow, PushError};
 use crate::call::Inbound;
 use crate::id::Creation;
@@ -149,10 +149,12 @@ impl<M> Mailbox<M> {
 
 impl AnyMailbox<'_> {
     /// Queues a message from another node. A message that holds flow control credit, or was
-    /// accepted before, ignores the limits on messages and bytes.
+    /// accepted before, ignores the limits on messages and bytes. For others, the capacity counts as
+    /// at least `capacity_min`.
     pub(crate) fn push_encoded(
         &self,
         message: Box<Inbound>,
+        capacity_min: usize,
     ) -> Result<(), PushError<Box<Inbound>>> {
         let header = &self.header;
         let size = saturating_u32(message.size());
@@ -171,7 +173,7 @@ impl AnyMailbox<'_> {
             drop(locked);
             return Ok(());
         }
-        if !message.is_accepted() && !header.has_room_for(locked.items.len(), size) {
+        if !message.is_accepted() && !header.has_room_for(locked.items.len(), size, capacity_min) {
             return Err(PushError::Full(message));
         }
 
@@ -186,7 +188,7 @@ impl AnyMailbox<'_> {
     pub(crate) fn push_flood(&self, from: Creation, payload: Bytes) -> bool {
         let size = saturating_u32(payload.len());
         let locked = self.locked.lock();
-        if locked.state.closed || !self.header.has_room_for(locked.items.len(), size) {
+        if locked.state.closed || !self.header.has_room_for(locked.items.len(), size, 0) {
             return false;
         }
         self.enqueue_info(locked, Box::new(Info::Flood { from, payload }));
@@ -279,8 +281,8 @@ impl Header {
         match if_full {
             IfFull::Fail => Admission::Full,
             IfFull::Wait(sender) => {
-                state.control().wait_for_room(sender);
-                self.room_wanted.store(true, Ordering::Relaxed);
+                state.extras().senders.add(sender);
+                self.pressure.fetch_or(ROOM_WANTED, Ordering::Relaxed);
                 Admission::Full
             }
             IfFull::Exceed => Admission::Queued,

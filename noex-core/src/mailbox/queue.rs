@@ -140,7 +140,8 @@ impl<M> Mailbox<M> {
         self.as_any().is_sealed()
     }
 
-    /// Forgets a sender that no longer waits for room. It must be a waker of that sender alone.
+    /// Forgets a sender that no longer waits for room. If other senders share its waker, the caller
+    /// must wake it, so that they wait again.
     #[doc(hidden)]
     pub fn forget_sender(&self, sender: &Waker) {
         self.as_any().forget_sender(sender);

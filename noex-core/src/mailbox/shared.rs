@@ -14,11 +14,25 @@ use crate::sync::{AtomicBool, AtomicU8, AtomicU32, Mutex, MutexGuard, Ordering};
 /// credit may exceed it.
 const ENCODED_BYTES_MAX: u32 = 8 * 1024 * 1024;
 
+/// A flag of [`Header::pressure`]: senders wait for room.
+pub(super) const ROOM_WANTED: u8 = 1;
+
+/// A flag of [`Header::pressure`]: the server is [behind](super::Overload::is_behind).
+pub(super) const BEHIND: u8 = 2;
+
 /// The two parts of a mailbox, with the items `Q`.
 pub(crate) struct Shared<'a, Q: ?Sized> {
     pub(crate) header: &'a Header,
     pub(super) locked: &'a Mutex<Locked<Q>>,
 }
+
+impl<Q: ?Sized> Clone for Shared<'_, Q> {
+    fn clone(&self) -> Self {
+        *self
+    }
+}
+
+impl<Q: ?Sized> Copy for Shared<'_, Q> {}
 
 /// A mailbox with any type of messages. Its methods are compiled only once.
 pub(crate) type AnyMailbox<'a> = Shared<'a, dyn AnyItems + 'a>;
@@ -32,7 +46,8 @@ pub(crate) struct Header {
     pub(super) capacity: u32,
     /// Flags of the pending control requests.
     pub(super) control_flags: AtomicU8,
-    pub(super) room_wanted: AtomicBool,
+    /// The flags [`ROOM_WANTED`] and [`BEHIND`]. Written under the lock.
+    pub(super) pressure: AtomicU8,
     /// The kind of the last message that the process took.
     pub(crate) last_kind: LastKind,
     /// Set if the queue is empty and the next push must wake the process. Written under the lock,
@@ -116,7 +131,7 @@ impl Header {
         Self {
             capacity: saturating_u32(capacity.get()),
             control_flags: AtomicU8::new(UNBOUND),
-            room_wanted: AtomicBool::new(false),
+            pressure: AtomicU8::new(0),
             last_kind: LastKind::none(),
             wake_on_push: AtomicBool::new(false),
             task: OnceLock::new(),
@@ -128,6 +143,11 @@ impl Header {
     #[inline]
     pub(crate) fn is_receiver_waiting(&self) -> bool {
         self.wake_on_push.load(Ordering::Relaxed) && !self.last_kind.is_handling()
+    }
+
+    #[inline]
+    pub(crate) fn is_behind(&self) -> bool {
+        self.pressure.load(Ordering::Relaxed) & BEHIND != 0
     }
 
     pub(super) const fn capacity(&self) -> Option<usize> {
@@ -155,10 +175,11 @@ impl Header {
 
     /// Whether there is room for a message of `size` bytes from another node. A message that is
     /// larger than the limit on bytes is accepted if no other message from another node is queued.
-    pub(super) fn has_room_for(&self, queued: usize, size: u32) -> bool {
+    /// The capacity counts as at least `capacity_min`.
+    pub(super) fn has_room_for(&self, queued: usize, size: u32, capacity_min: usize) -> bool {
         let bytes = self.encoded_bytes.load(Ordering::Relaxed);
         let over = bytes > 0 && bytes.saturating_add(size) > ENCODED_BYTES_MAX;
-        !over && self.has_room(queued)
+        !over && (self.has_room(queued) || self.waiting(queued) < capacity_min)
     }
 }
 

@@ -6,7 +6,7 @@ use std::task::{Context, Poll};
 use super::control::Wakers;
 use super::incoming::ItemRef;
 use super::items::{AnyItems, Items};
-use super::shared::{Guard, Header, Locked, Shared, State, saturating_u32};
+use super::shared::{Guard, Header, Locked, ROOM_WANTED, Shared, State, saturating_u32};
 use super::{AnyMailbox, Batch, Incoming, Mailbox, Overflow};
 use crate::sync::Ordering;
 
@@ -146,12 +146,12 @@ impl AnyMailbox<'_> {
     #[inline]
     pub(crate) fn update_batch_len(&self, left: usize) {
         let header = &self.header;
-        let wanted = header.room_wanted.load(Ordering::Relaxed);
+        let pressure = header.pressure.load(Ordering::Relaxed);
         // Don't write the length for every message, because each write costs the senders a cache
         // miss. An outdated length makes the mailbox look slightly fuller, which only matters if it
-        // is small or senders are waiting for room.
+        // is small, senders are waiting for room, or the server is behind.
         if left.is_multiple_of(UPDATE_INTERVAL)
-            || wanted
+            || pressure != 0
             || (header.capacity as usize) < UPDATE_INTERVAL * UPDATE_INTERVAL
         {
             header.publish_batch_len(left);
@@ -161,7 +161,7 @@ impl AnyMailbox<'_> {
             // so the next poll has to take the lock to wake senders and free memory.
             header.wake_on_push.store(false, Ordering::Relaxed);
         }
-        if wanted {
+        if pressure & ROOM_WANTED != 0 {
             self.wake_one_sender();
         }
     }
@@ -239,8 +239,9 @@ impl Header {
     #[cold]
     fn take_senders(&self, state: &mut State, room: usize) -> Wakers {
         let senders = state.extras().take_senders(room);
-        let wanted = state.has_waiting_senders();
-        self.room_wanted.store(wanted, Ordering::Relaxed);
+        if !state.has_waiting_senders() {
+            self.pressure.fetch_and(!ROOM_WANTED, Ordering::Relaxed);
+        }
         senders
     }
 

@@ -12,7 +12,7 @@ use super::{LocalNode, WeakNode};
 use crate::call::{CallError, Inbound};
 use crate::exit::ExitReason;
 use crate::id::{Creation, KeyedId, MonitorRef, Pid};
-use crate::mailbox::{Down, Exit, Info, LEASED, PushError};
+use crate::mailbox::{CAPACITY_DEFAULT, Down, Exit, Info, LEASED, Overload, PushError};
 use crate::process::{AnyProcess, ExitEffect};
 use crate::signal::{Encoded, Signal, Target};
 use crate::{EventKind, report};
@@ -166,7 +166,7 @@ impl LocalNode {
         };
         let from = self.creation();
         let inbound = Inbound::new(self, from, Some(&*process), message, None, Instant::now);
-        match process.mailbox().push_encoded(inbound) {
+        match push_inbound(&*process, inbound) {
             Ok(()) => Ok(()),
             Err(PushError::Closed(back)) => Err(PushError::Closed(Box::new(back.into_encoded()))),
             Err(PushError::Full(back)) => Err(PushError::Full(Box::new(back.into_encoded()))),
@@ -186,7 +186,7 @@ impl LocalNode {
         let (refused, error) = match process {
             _ if is_refused => (inbound, CallError::Draining),
             None => (inbound, CallError::NoProcess),
-            Some(process) => match process.mailbox().push_encoded(inbound) {
+            Some(process) => match push_inbound(process, inbound) {
                 Ok(()) => return,
                 Err(PushError::Closed(inbound)) => {
                     return self.post_to_successor(from, to, process, inbound);
@@ -337,6 +337,28 @@ impl LocalNode {
     pub fn post_urgent(&self, pid: Pid, info: Info) -> bool {
         self.process(pid)
             .is_some_and(|process| process.post_urgent(info))
+    }
+}
+
+/// Queues an encoded message, unless it is a call that an overloaded server refuses at once.
+#[inline]
+fn push_inbound(
+    process: &dyn AnyProcess,
+    inbound: Box<Inbound>,
+) -> Result<(), PushError<Box<Inbound>>> {
+    let mailbox = process.mailbox();
+    if mailbox.header.is_behind()
+        && Overload::new(process.header(), mailbox).refuses_encoded(&inbound)
+    {
+        return Err(PushError::Full(inbound));
+    }
+    match mailbox.push_encoded(inbound, 0) {
+        // An encoded call of this node has no other place to wait. Casts could otherwise keep an
+        // entity with a small mailbox from getting a call with an id, or a request to stop.
+        Err(PushError::Full(call)) if call.is_call() && process.key().is_some() => {
+            mailbox.push_encoded(call, CAPACITY_DEFAULT.get())
+        }
+        pushed => pushed,
     }
 }
 

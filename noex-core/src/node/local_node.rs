@@ -104,6 +104,7 @@ pub(super) struct Inner {
     pub(super) clock_watch: ClockWatch,
     event_log: EventLog,
     skipped: SkipCounters,
+    fails_on_overload: AtomicBool,
     extensions: DashMap<TypeId, Arc<dyn Any + Send + Sync>>,
     pub(super) exit_hook: OnceLock<Arc<dyn ExitHook>>,
     pub(super) end_counter: OnceLock<EndCounter>,
@@ -185,6 +186,7 @@ impl LocalNode {
             clock_watch: ClockWatch::default(),
             event_log: EventLog::default(),
             skipped: SkipCounters::default(),
+            fails_on_overload: AtomicBool::new(false),
             extensions: DashMap::default(),
             exit_hook: OnceLock::new(),
             end_counter: OnceLock::new(),
@@ -492,6 +494,10 @@ impl LocalNode {
 
     pub(crate) fn event_log(&self) -> &EventLog {
         &self.0.event_log
+    }
+
+    pub(crate) fn overload_setting(&self) -> &AtomicBool {
+        &self.0.fails_on_overload
     }
 
     pub(crate) fn skip_counters(&self) -> &SkipCounters {

@@ -15,7 +15,7 @@ use crate::call::{ReplyFuture, ReplyTo};
 use crate::exit::ExitReason;
 use crate::id::{EncodedKey, Pid};
 use crate::inspect::{MessageKind, Origin};
-use crate::mailbox::{AnyMailbox, Info, Mailbox};
+use crate::mailbox::{AnyMailbox, Info, Mailbox, Overload};
 use crate::node::{Ended, LocalNode};
 
 /// A process that takes messages of type `M`: its pid, its mailbox and its relations.
@@ -143,6 +143,14 @@ impl<M: Send + 'static> Process<M> {
         &self.mailbox
     }
 
+    /// Returns what refuses the calls that the process can't answer in time.
+    #[doc(hidden)]
+    #[inline]
+    #[must_use]
+    pub const fn overload(&self) -> Overload<'_> {
+        Overload::new(&self.header, self.mailbox.as_any())
+    }
+
     pub(crate) const fn as_any(&self) -> &dyn AnyProcess {
         self
     }
@@ -167,7 +175,12 @@ impl ProcessHeader {
     }
 
     #[inline]
-    pub(super) fn pid(&self) -> Pid {
+    pub(crate) const fn node(&self) -> &LocalNode {
+        &self.node
+    }
+
+    #[inline]
+    pub(crate) fn pid(&self) -> Pid {
         Pid::new(self.node.creation(), self.serial)
     }
 

@@ -28,7 +28,7 @@ pub use scope::{
 pub use spawn::{FindError, SpawnOptions, Unstarted};
 pub use thread::{DroppedReplies, run_as};
 
-pub(crate) use handle::AnyProcess;
+pub(crate) use handle::{AnyProcess, ProcessHeader};
 
 pub(crate) use contained::{Clear, drop_silently};
 pub(crate) use finish::fail_after_end;

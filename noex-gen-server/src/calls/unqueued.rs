@@ -2,7 +2,7 @@
 
 use std::any::Any;
 use std::sync::Arc;
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, Waker};
 
 use noex_core::call::CallGuard;
 use noex_core::mailbox::PushError;
@@ -10,6 +10,7 @@ use noex_core::process::Process;
 use noex_core::{CallError, Pid, TraceContext};
 use parking_lot::Mutex;
 
+use crate::admission::{is_snapshot, refuse_local, refuses_new};
 use crate::{GenServer, Request};
 
 /// A request that the mailbox of a process has refused.
@@ -19,6 +20,8 @@ pub(crate) struct Unqueued<S: GenServer> {
     request: Mutex<Option<Request<S>>>,
     /// Whether the request goes to the successor of the process, if its mailbox is kept.
     follows_name: bool,
+    /// The waker that the mailbox has while the request waits for room.
+    waker: Option<Waker>,
 }
 
 /// An [`Unqueued`] request, independent of the type of its server.
@@ -44,6 +47,7 @@ impl<S: GenServer> Unqueued<S> {
             process,
             request,
             follows_name: false,
+            waker: None,
         })
     }
 
@@ -62,9 +66,13 @@ impl<S: GenServer> Unqueued<S> {
 impl<S: GenServer> AnyUnqueued for Unqueued<S> {
     fn poll_queued(&mut self, cx: &Context<'_>) -> Poll<Result<(), CallError>> {
         let request = Self::take(self);
+        self.waker = None;
         let (request, outcome) = match self.process.mailbox().poll_push(request, cx) {
             Ok(()) => return Poll::Ready(Ok(())),
-            Err(PushError::Full(request)) => (request, Poll::Pending),
+            Err(PushError::Full(request)) => {
+                self.waker = Some(cx.waker().clone());
+                (request, Poll::Pending)
+            }
             Err(PushError::Closed(request)) => (request, Poll::Ready(Err(CallError::NoProcess))),
         };
         let guard = request.guard();
@@ -92,13 +100,31 @@ impl<S: GenServer> AnyUnqueued for Unqueued<S> {
     }
 }
 
-/// Queues a call for a process of this node. Returns the request if the mailbox refuses it.
+/// Under overload, calls give up faster than the server makes room. Their wakers would pile up, and
+/// be woken instead of the calls that still wait.
+impl<S: GenServer> Drop for Unqueued<S> {
+    fn drop(&mut self) {
+        if let Some(waker) = &self.waker {
+            self.process.mailbox().forget_sender(waker);
+            waker.wake_by_ref();
+        }
+    }
+}
+
+/// Queues a call for a process of this node, or fails it if the server is overloaded. Returns the
+/// request if the mailbox is full or closed.
 #[cfg_attr(not(debug_assertions), inline(always))]
 pub(crate) fn push<S: GenServer>(
     process: &Process<Request<S>>,
     call: S::Call,
     guard: CallGuard,
 ) -> Option<Request<S>> {
+    let overload = process.overload();
+    if overload.is_behind() && !is_snapshot::<S>(&call) && refuses_new(overload, guard) {
+        refuse_local(call);
+        return None;
+    }
+
     let mailbox = process.mailbox();
     let pushed = match TraceContext::current() {
         None => mailbox.push_with(|| Request::Call(call, guard)),

@@ -1,7 +1,7 @@
 //! `AnyCast`: a cast and its address, for code that does not know the type of its server.
 
 use std::sync::Arc;
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, Waker};
 
 use noex_core::mailbox::PushError;
 use noex_core::process::Process;
@@ -103,6 +103,7 @@ pub(crate) trait AnyProcess {
     fn is_current(&self) -> bool;
     fn is_sealed(&self) -> bool;
     fn is_refusing(&self) -> bool;
+    fn forget_sender(&self, sender: &Waker);
 }
 
 impl<M: Send + 'static> AnyProcess for Process<M> {
@@ -120,6 +121,10 @@ impl<M: Send + 'static> AnyProcess for Process<M> {
 
     fn is_refusing(&self) -> bool {
         self.mailbox().is_refusing()
+    }
+
+    fn forget_sender(&self, sender: &Waker) {
+        self.mailbox().forget_sender(sender);
     }
 }
 

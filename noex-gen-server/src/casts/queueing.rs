@@ -292,7 +292,12 @@ impl Queueing {
                 Ok(())
             }
             Wait::Credit { waiting, .. } if !waiting.withdraw() => Ok(()),
-            _ => Err(CallError::Full),
+            Wait::Room => {
+                cast.process().forget_sender(cx.waker());
+                cx.waker().wake_by_ref();
+                Err(CallError::Full)
+            }
+            Wait::Nothing | Wait::Credit { .. } | Wait::Retry(_) => Err(CallError::Full),
         })
     }
 }

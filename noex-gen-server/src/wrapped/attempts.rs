@@ -232,10 +232,27 @@ impl Attempts {
 
             if let Some(error) = error {
                 self.end_attempt(callee);
+                if error == CallError::Full && self.ends_when_full(progress) {
+                    return Poll::Ready(Err(error));
+                }
                 self.exchange.meter.begin_waiting();
                 progress.failed(error)?;
             }
         }
+    }
+
+    /// Whether a call with an id ends after its attempt was refused. A read for `until` goes on.
+    fn ends_when_full(&self, progress: &Progress) -> bool {
+        if matches!(self.naming, Naming::None) {
+            return false;
+        }
+        let left = progress.time_left();
+        let took = self.exchange.options.timeout().saturating_sub(left);
+        let node = progress.node.as_ref();
+        let fails_on_overload = node.is_some_and(LocalNode::fails_on_overload);
+        progress
+            .repeats
+            .ends_when_full(took, left, fails_on_overload)
     }
 
     /// Makes an attempt. The reply will wake `caller`.

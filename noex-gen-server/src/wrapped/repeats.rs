@@ -124,6 +124,17 @@ impl Repeats {
         }
     }
 
+    /// Returns `true` if the call ends because an attempt that `took` this long has failed with
+    /// `Full`. An overloaded server refuses a call near its deadline, so a repeat could only time out.
+    pub(crate) fn ends_when_full(
+        &self,
+        took: Duration,
+        left: Duration,
+        fails_on_overload: bool,
+    ) -> bool {
+        self.is_first() && (fails_on_overload || left < took / 4)
+    }
+
     /// Returns `true` if no attempt so far can have been executed.
     pub(crate) const fn is_first(&self) -> bool {
         self.uncertain.is_none()
@@ -202,6 +213,16 @@ mod tests {
                 kinds.map(|(reach, has_id)| repeats_of(Repeats::new(reach, has_id), &error));
             assert_eq!(counts, expected, "{error}");
         }
+    }
+
+    #[test]
+    fn a_refusal_ends_a_call_near_its_deadline_or_with_the_option_unless_it_may_have_run() {
+        let mut repeats = Repeats::new(Reach::Holder, true);
+        assert!(repeats.ends_when_full(LONG, PAUSE_MAX, false));
+        assert!(repeats.ends_when_full(PAUSE_MAX, LONG, true));
+        assert!(!repeats.ends_when_full(PAUSE_MAX, LONG, false));
+        repeats.failed(LOST, LONG, OUTSIDE);
+        assert!(!repeats.ends_when_full(LONG, PAUSE_MAX, true));
     }
 
     #[test]

@@ -34,6 +34,7 @@ pub(crate) fn expand(server: &Server) -> TokenStream {
         message_name(server, Kind::Call, "call_name"),
         cast_name(server),
         mutating_calls(server),
+        connect_call(server).unwrap_or_default(),
         super::entity::key_codec(server),
         super::casts::has_casts(server),
         super::casts::message_timeout(server),
@@ -216,6 +217,17 @@ fn mutating_calls(server: &Server) -> TokenStream {
     let calls = server.handlers(Kind::Call).filter(|call| call.is_mut);
     let names = calls.map(|call| call.name.to_string());
     quote! { const MUTATING_CALLS: &'static [&'static ::core::primitive::str] = &[#(#names),*]; }
+}
+
+/// Generates `CONNECT_CALL`, so that an overloaded server refuses no request for a snapshot.
+fn connect_call(server: &Server) -> Option<TokenStream> {
+    if server.arguments.blocking {
+        return None;
+    }
+    let mut calls = server.handlers(Kind::Call);
+    let handler = calls.find(|call| connections::connect_of(call).is_some())?;
+    let name = handler.name.to_string();
+    Some(quote! { const CONNECT_CALL: &'static ::core::primitive::str = #name; })
 }
 
 fn arm(server: &Server, handler: &Handler) -> TokenStream {

@@ -2,7 +2,12 @@
 
 #![expect(clippy::unwrap_used, reason = "test helpers may panic, like tests")]
 
+mod tills;
+mod traffic;
 mod hot_key;
+mod spared;
+mod full_mailbox;
+mod schedules;
 
 mod slow_store;
 

@@ -1,0 +1,203 @@
+//! `Overload`: keeps the [`Lag`] of a server in its mailbox, where its senders can see it too.
+//!
+//! A server that is not behind has no `Lag`. It and its senders only read one flag.
+
+use std::fmt;
+
+use super::AnyMailbox;
+use super::items::AnyItems;
+use super::lag::Lag;
+use super::shared::{BEHIND, Locked};
+use crate::call::{CallTime, Inbound, SkipReason};
+use crate::effects;
+use crate::id::Pid;
+use crate::node::LocalNode;
+use crate::process::ProcessHeader;
+use crate::sync::Ordering;
+
+/// Recognizes the encoded calls that are never refused.
+pub type IsExempt = fn(&Inbound) -> bool;
+
+/// The state of a mailbox whose server is behind.
+#[derive(Debug)]
+pub(super) struct Behind {
+    lag: Lag,
+    is_exempt: IsExempt,
+}
+
+/// Refuses the calls that a server can't answer in time. This is not part of the public API.
+#[derive(Clone, Copy)]
+pub struct Overload<'a> {
+    process: &'a ProcessHeader,
+    mailbox: AnyMailbox<'a>,
+}
+
+impl<'a> Overload<'a> {
+    #[inline]
+    pub(crate) const fn new(process: &'a ProcessHeader, mailbox: AnyMailbox<'a>) -> Self {
+        Self { process, mailbox }
+    }
+
+    /// Returns the node of the server.
+    #[inline]
+    #[must_use]
+    pub const fn node(&self) -> &'a LocalNode {
+        self.process.node()
+    }
+
+    /// Returns `true` if a call has timed out in the mailbox, and the server has not caught up since.
+    #[inline]
+    #[must_use]
+    pub fn is_behind(&self) -> bool {
+        self.mailbox.header.is_behind()
+    }
+
+    /// Counts a call that the server has taken and skipped.
+    pub fn count_skipped(&self, why: SkipReason) {
+        self.node().skip_counters().count(why);
+        self.mailbox.count_skipped(why);
+    }
+
+    /// Records that a call has timed out in the mailbox. From now on, the server must call
+    /// [`end_message`](Self::end_message) after each message, until that returns `false`.
+    pub fn fall_behind(&self, is_exempt: IsExempt) {
+        let now = self.node().uptime();
+        let mut locked = self.mailbox.locked.lock();
+        let behind = locked.state.extras().behind.get_or_insert_with(|| {
+            let lag = Lag::new(now);
+            Box::new(Behind { lag, is_exempt })
+        });
+        behind.lag.handle_failed(now);
+        let header = self.mailbox.header;
+        header.pressure.fetch_or(BEHIND, Ordering::Relaxed);
+    }
+
+    /// Records that no handler runs for the current message.
+    pub fn pass_message(&self) {
+        if self.is_behind()
+            && let Some(behind) = behind_of(&mut self.mailbox.locked.lock())
+        {
+            behind.lag.handle_passed();
+        }
+    }
+
+    /// Returns `true` if the call whose turn it is must fail with `Full`, and counts it.
+    #[must_use]
+    pub fn refuses_next(&self, call: CallTime) -> bool {
+        self.refuses(&|behind, waiting| behind.lag.is_too_late(call, waiting))
+    }
+
+    /// Returns `true` if a call must fail with `Full` instead of being queued, and counts it.
+    #[must_use]
+    pub fn refuses_new(&self, call: CallTime) -> bool {
+        self.node().fails_on_overload()
+            && !self.mailbox.is_sealed()
+            && self.refuses(&|behind, waiting| behind.lag.has_no_chance(call, waiting))
+    }
+
+    /// Records that the handler of a call begins.
+    pub fn begin_call(&self) {
+        let now = self.node().uptime();
+        let awaits_commit = match behind_of(&mut self.mailbox.locked.lock()) {
+            Some(behind) => behind.lag.handle_call(effects::are_held(), now),
+            None => false,
+        };
+        if awaits_commit {
+            let node = self.node().clone();
+            let pid = self.process.pid();
+            effects::notify(Box::new(move || note_stored(&node, pid)));
+        }
+    }
+
+    /// Records that the server is done with a message. Returns `true` if it is still behind.
+    #[must_use]
+    pub fn end_message(&self) -> bool {
+        let now = self.node().uptime();
+        let mut locked = self.mailbox.locked.lock();
+        let waiting = self.waiting(&locked);
+        let Some(behind) = behind_of(&mut locked) else {
+            return false;
+        };
+        behind.lag.handle_done(now);
+        if !behind.lag.is_over(waiting, now) {
+            return true;
+        }
+
+        locked.state.extras().behind = None;
+        let header = self.mailbox.header;
+        header.pressure.fetch_and(!BEHIND, Ordering::Relaxed);
+        false
+    }
+
+    /// Like [`refuses_new`](Self::refuses_new), for any encoded message.
+    #[cold]
+    pub(crate) fn refuses_encoded(&self, message: &Inbound) -> bool {
+        let Some(call) = message.time(self.node()) else {
+            return false;
+        };
+        let is_exempt = behind_of(&mut self.mailbox.locked.lock()).map(|behind| behind.is_exempt);
+        is_exempt.is_some_and(|is_exempt| !is_exempt(message)) && self.refuses_new(call)
+    }
+
+    fn refuses(&self, is_refused: &dyn Fn(&Behind, usize) -> bool) -> bool {
+        let mut locked = self.mailbox.locked.lock();
+        let waiting = self.waiting(&locked);
+        match behind_of(&mut locked) {
+            Some(behind) if is_refused(behind, waiting) => {
+                behind.lag.handle_failed(self.node().uptime());
+            }
+            Some(_) | None => return false,
+        }
+        locked.state.extras().skipped.refused += 1;
+        self.node().skip_counters().count_refused();
+        true
+    }
+
+    /// Returns the number of messages that wait in the mailbox, or for room in it.
+    fn waiting(&self, locked: &Locked<dyn AnyItems + '_>) -> usize {
+        let extras = locked.state.existing_extras();
+        let senders = extras.map_or(0, |extras| extras.senders.len());
+        self.mailbox.header.waiting(locked.items.len()) + senders
+    }
+}
+
+impl fmt::Debug for Overload<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "Overload({})", self.process.pid())
+    }
+}
+
+impl LocalNode {
+    /// Sets whether an overloaded server of this node refuses a call at once, if its mailbox has more
+    /// messages than it can handle within the call's time-out. Off by default: such a call then waits,
+    /// and is refused shortly before its deadline. Either way it fails with
+    /// [`CallError::Full`](crate::CallError::Full), and has not run.
+    ///
+    /// With this setting, `Full` also ends a call of this node that has a request id, instead of
+    /// being followed by a repeat. So set it on all nodes.
+    ///
+    /// A server only refuses calls after one has timed out in its mailbox, and until that is empty.
+    pub fn fail_on_overload(&self, fail: bool) {
+        self.overload_setting().store(fail, Ordering::Relaxed);
+    }
+
+    /// Returns the value of [`fail_on_overload`](Self::fail_on_overload).
+    #[doc(hidden)]
+    #[must_use]
+    pub fn fails_on_overload(&self) -> bool {
+        self.overload_setting().load(Ordering::Relaxed)
+    }
+}
+
+fn behind_of<'a>(locked: &'a mut Locked<dyn AnyItems + '_>) -> Option<&'a mut Behind> {
+    let control = locked.state.control.as_deref_mut()?;
+    control.existing_extras_mut()?.behind.as_deref_mut()
+}
+
+fn note_stored(node: &LocalNode, pid: Pid) {
+    if let Some(process) = node.process(pid)
+        && let Some(behind) = behind_of(&mut process.mailbox().locked.lock())
+    {
+        behind.lag.handle_stored(node.uptime());
+    }
+}

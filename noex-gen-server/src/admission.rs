@@ -1,0 +1,142 @@
+//! `Admission`: whether a server runs the handler of a call. It skips a call whose caller has left,
+//! and while it is behind, it refuses one that it can't answer in time.
+
+use noex_core::CallError;
+use noex_core::call::{CallGuard, CallTime, Inbound, SkipReason};
+use noex_core::mailbox::Overload;
+use noex_core::process::refuse;
+use tokio::time::Instant;
+
+use crate::GenServer;
+use crate::durable::Change;
+use crate::entity::AnyEntity;
+use crate::pending_work::LazyWork;
+use crate::request::protocol_of;
+use crate::wrapped::{COMMIT_WAIT, Envelope};
+
+/// How the encoded call of a `#[connect]` handler begins: a map with one entry, and its variant.
+const SNAPSHOT_PREFIX: &[u8] = b"\x81\xa8Connect_";
+
+/// What a server does with a call.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Admission {
+    Handle,
+    /// The caller no longer waits.
+    Skip,
+    /// The call must fail with [`CallError::Full`].
+    Refuse,
+}
+
+/// A server that takes a call.
+#[derive(Clone, Copy)]
+pub(crate) struct Taker<'a> {
+    pub(crate) overload: Overload<'a>,
+    pub(crate) work: &'a LazyWork,
+    pub(crate) protocol: fn() -> &'static str,
+}
+
+impl Taker<'_> {
+    /// Decides on a call of this node, if it has a `skip_reason` or the server is behind.
+    #[cold]
+    pub(crate) fn admit_local(
+        self,
+        guard: CallGuard,
+        skip_reason: Option<SkipReason>,
+        is_exempt: bool,
+    ) -> Admission {
+        if let Some(why) = skip_reason {
+            self.skip(why);
+            return Admission::Skip;
+        }
+        if !is_exempt && self.refuses(guard.time(self.overload.node())) {
+            return Admission::Refuse;
+        }
+        self.overload.begin_call();
+        Admission::Handle
+    }
+
+    /// Returns the error of an encoded call whose handler must not run.
+    #[inline]
+    pub(crate) fn check_encoded(self, call: &Inbound) -> Option<CallError> {
+        if let Some(why) = call.skip_reason(Instant::now()) {
+            self.skip(why);
+            return Some(CallError::Timeout);
+        }
+        if self.overload.is_behind()
+            && !is_exempt(call)
+            && self.refuses(call.time(self.overload.node()))
+        {
+            return Some(CallError::Full);
+        }
+        None
+    }
+
+    /// Records that no handler runs for the current message.
+    pub(crate) fn pass(self) {
+        self.overload.pass_message();
+        // A durable server would otherwise encode its state, and could not catch up.
+        if let Some(work) = self.work.get()
+            && let Some(keeper) = work.keeper.get()
+        {
+            keeper.change(Change::ReadOnly);
+        }
+    }
+
+    #[cold]
+    fn skip(self, why: SkipReason) {
+        self.overload.count_skipped(why);
+        if why == SkipReason::Expired && !is_part_of_noex((self.protocol)()) {
+            self.overload.fall_behind(is_exempt);
+            self.work.get_or_create().set_pending();
+        }
+        self.pass();
+    }
+
+    #[cold]
+    fn refuses(self, time: Option<CallTime>) -> bool {
+        let is_refused = time.is_some_and(|time| self.overload.refuses_next(time));
+        if is_refused {
+            self.pass();
+        }
+        is_refused
+    }
+}
+
+/// Returns `true` if a new call of this node must fail instead of being queued.
+#[cold]
+pub(crate) fn refuses_new(overload: Overload<'_>, guard: CallGuard) -> bool {
+    let time = guard.time(overload.node());
+    time.is_some_and(|time| overload.refuses_new(time))
+}
+
+/// Fails a call of this node with [`CallError::Full`].
+#[cold]
+pub(crate) fn refuse_local<C>(call: C) {
+    refuse(call, true, &CallError::Full);
+}
+
+/// Returns `true` if `call` asks for a snapshot. Each node limits these requests by itself.
+#[inline]
+pub(crate) fn is_snapshot<S: GenServer>(call: &S::Call) -> bool {
+    if const { S::CONNECT_CALL.is_empty() } {
+        return false;
+    }
+    S::call_name(call) == S::CONNECT_CALL
+}
+
+/// Returns `true` for the encoded calls that are never refused: requests for a snapshot, and those
+/// that noex answers without a handler.
+fn is_exempt(call: &Inbound) -> bool {
+    let (protocol, payload) = match Envelope::of(call) {
+        Some(envelope) => (envelope.protocol, &call.payload()[envelope.size()..]),
+        None => (call.protocol(), call.payload()),
+    };
+    protocol == protocol_of::<AnyEntity>()
+        || protocol == COMMIT_WAIT
+        || payload.starts_with(SNAPSHOT_PREFIX)
+}
+
+/// Returns `true` for the protocol names of noex's own servers, whose callers expect no refusal.
+fn is_part_of_noex(protocol: &str) -> bool {
+    protocol.starts_with("noex.") || protocol.starts_with("noex_supervisor::")
+}

@@ -1,0 +1,78 @@
+//! An entity with a `mailbox_capacity` gets more messages than it handles.
+
+use noex::prelude::*;
+use noex_testkit::quick_or_thorough;
+use tokio::time::sleep;
+
+use crate::tills::{
+    CALLER, Desk, DeskClient, Market, Settings, Till, TillClient, capacity, has_begun, note, secs,
+    serve,
+};
+use crate::traffic::{assert_refused_have_not_run, failed_since, goodput, offer};
+
+const HOST: &str = "a";
+
+/// Starts a host whose mailboxes have room for a second of work.
+async fn market() -> Market {
+    let settings = Settings {
+        mailbox_capacity: Some(capacity() as usize),
+        ..Settings::default()
+    };
+    Market::open(1, &[HOST], settings).await
+}
+
+async fn call(number: u64) -> Result<(), CallError> {
+    match number % 3 {
+        0 => Till::of(0).sell(number).await,
+        1 => Till::of(0).sell(number).once().await,
+        _ => Till::of(0).read(number).if_exists().await.map(drop),
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn contract_c93_calls_succeed_beside_too_many_casts_if_the_mailbox_has_a_capacity() {
+    for (casts_from, calls_from) in [(HOST, HOST), (CALLER, HOST), (HOST, CALLER)] {
+        let market = market().await;
+        market.on(CALLER, Till::of(0).sell(u64::MAX)).await.unwrap();
+
+        let time = secs(quick_or_thorough(12, 60));
+        let cast = |number| async move { note(0, number) };
+        let casts = market.on(casts_from, offer(2.0 * capacity(), time, cast));
+        let calls = market.on(calls_from, offer(2.0, time + secs(5), call));
+        let (casts, calls) = tokio::join!(casts, calls);
+
+        let failed = failed_since(&calls, secs(0));
+        assert!(failed.is_empty(), "{casts_from}, {calls_from}: {failed:?}");
+        assert!(failed_since(&casts, secs(0)).len() > casts.len() / 3);
+        for cast in casts {
+            assert!(matches!(cast.result, Ok(()) | Err(CallError::Full)));
+            assert_eq!(has_begun(cast.number), cast.result.is_ok());
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn calls_that_wait_for_room_have_their_goodput_too() {
+    for from in [HOST, CALLER] {
+        let market = market().await;
+        let load = offer(quick_or_thorough(3.0, 10.0) * capacity(), secs(30), serve);
+        let outcomes = market.on(from, load).await;
+        let share = goodput(&outcomes, &(secs(15)..secs(30))) / capacity();
+        assert!(share >= 0.9, "{share} from {from}");
+        assert_refused_have_not_run(&outcomes);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_entity_with_a_full_mailbox_can_be_stopped() {
+    let market = market().await;
+    let desk = Desk::of(0);
+    market.on(HOST, desk.serve(0)).await.unwrap();
+    let stopped = async {
+        while desk.note(1).is_ok() {}
+        desk.stop().await
+    };
+    market.on(HOST, stopped).await.unwrap();
+    sleep(secs(1)).await;
+    assert_eq!(market.on(HOST, desk.handled()).await, Ok(Vec::new()));
+}
