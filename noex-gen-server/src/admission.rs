@@ -48,23 +48,28 @@ impl Taker<'_> {
             self.skip(why);
             return Admission::Skip;
         }
-        if !is_exempt && self.refuses(guard.time(self.overload.node())) {
+        if !is_exempt
+            && let Some(time) = guard.time(self.overload.node())
+            && self.refuses(time)
+        {
             return Admission::Refuse;
         }
         self.overload.begin_call();
         Admission::Handle
     }
 
-    /// Returns the error of an encoded call whose handler must not run.
+    /// Returns the error of an encoded call whose handler must not run. It would look up the receipts
+    /// of so many `followers`.
     #[inline]
-    pub(crate) fn check_encoded(self, call: &Inbound) -> Option<CallError> {
+    pub(crate) fn check_encoded(self, call: &Inbound, followers: usize) -> Option<CallError> {
         if let Some(why) = call.skip_reason(Instant::now()) {
             self.skip(why);
             return Some(CallError::Timeout);
         }
         if self.overload.is_behind()
             && !is_exempt(call)
-            && self.refuses(call.time(self.overload.node()))
+            && let Some(time) = call.time(self.overload.node())
+            && self.refuses(time.with_followers(followers))
         {
             return Some(CallError::Full);
         }
@@ -93,8 +98,8 @@ impl Taker<'_> {
     }
 
     #[cold]
-    fn refuses(self, time: Option<CallTime>) -> bool {
-        let is_refused = time.is_some_and(|time| self.overload.refuses_next(time));
+    fn refuses(self, time: CallTime) -> bool {
+        let is_refused = self.overload.refuses_next(time);
         if is_refused {
             self.pass();
         }

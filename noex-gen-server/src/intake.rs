@@ -20,7 +20,7 @@ use crate::pending_work::{Expired, LazyWork, Message};
 use crate::request::{protocol_id, protocol_of};
 use crate::task::StreamItem;
 use crate::traced::Traced;
-use crate::wrapped::{self, COMMIT_WAIT, Envelope, READING};
+use crate::wrapped::{self, COMMIT_WAIT, Envelope, READ_AHEAD_MAX, READING};
 
 /// The released log target, on which users filter.
 const LOG: &str = "noex_gen_server::run";
@@ -225,7 +225,7 @@ impl<'a> Intake<'a> {
 
         let is_call = inbound.is_call();
         if is_call {
-            if let Some(error) = self.taker.check_encoded(&inbound) {
+            if let Some(error) = self.taker.check_encoded(&inbound, 0) {
                 return fail(*inbound, &error);
             }
             if self.taker.overload.is_behind() {
@@ -287,9 +287,11 @@ impl<'a> Intake<'a> {
         };
         let keeper = self.keeper();
 
+        let looks_up = self.taker.overload.is_behind() && keeper.would_look_up(&id);
+        let followers = if looks_up { READ_AHEAD_MAX } else { 0 };
         // A server that has fallen behind could not catch up if each skipped call needed a lookup.
         // A refusal must also come before the receipt, so that the id can be used again.
-        if let Some(error) = self.taker.check_encoded(&inbound) {
+        if let Some(error) = self.taker.check_encoded(&inbound, followers) {
             return fail(inbound, &error);
         }
 

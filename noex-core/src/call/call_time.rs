@@ -11,4 +11,16 @@ pub struct CallTime {
     pub(crate) left: Duration,
     /// Whether the reply has to cross the network.
     pub(crate) is_remote: bool,
+    /// How many of the next messages should have time to run too.
+    pub(crate) followers: usize,
+}
+
+impl CallTime {
+    /// Records that the call begins work for so many of the next messages, such as a lookup of their
+    /// receipts. That work is wasted if they are refused.
+    #[must_use]
+    pub const fn with_followers(mut self, followers: usize) -> Self {
+        self.followers = followers;
+        self
+    }
 }

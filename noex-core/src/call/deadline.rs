@@ -50,7 +50,7 @@ const SLACK: Duration = Duration::from_millis(1);
 
 /// The upper limit for time-outs in `deadline_after`. It keeps the deadline within the range of
 /// `Instant` on every platform.
-const WAIT_MAX: Duration = Duration::from_secs(365 * 24 * 3600);
+pub(super) const WAIT_MAX: Duration = Duration::from_secs(365 * 24 * 3600);
 
 /// Used in place of the earliest deadline when no call has a deadline.
 const NEVER: u64 = Expiry::MAX;

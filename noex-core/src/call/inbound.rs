@@ -12,6 +12,7 @@ use smallvec::SmallVec;
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
+use super::deadline::WAIT_MAX;
 use super::reply_to::answer_encoded;
 use super::{CallError, CallTime, ReplyAddress, SkipReason, deadline_after};
 use crate::codec::{self, Payload, Wire};
@@ -164,9 +165,10 @@ impl Inbound {
         let call = self.call.as_ref()?;
         let mut repliers = call.replies.iter().flatten();
         Some(CallTime {
-            timeout: call.timeout,
+            timeout: call.timeout.min(WAIT_MAX),
             left: call.deadline?.saturating_duration_since(Instant::now()),
             is_remote: repliers.any(|remote| remote.address.node != node.creation()),
+            followers: 0,
         })
     }
 

@@ -174,6 +174,7 @@ impl CallGuard {
             timeout,
             left: deadline.saturating_duration_since(Instant::now()),
             is_remote: false,
+            followers: 0,
         })
     }
 

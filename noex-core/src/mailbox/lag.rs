@@ -8,8 +8,11 @@ use std::time::Duration;
 
 use crate::call::CallTime;
 
-/// How many calls or messages an estimate rests on, at least.
+/// How many calls or messages an estimate rests on, once there were so many.
 const SAMPLES: usize = 16;
+
+/// With fewer answers, a single slow one would decide.
+const ANSWERS_MIN: usize = 3;
 
 /// The pace is also an average over at least this time, because a durable server can take a thousand
 /// messages at once, and then wait for their commit.
@@ -17,6 +20,13 @@ const PERIOD_MIN: Duration = Duration::from_millis(500);
 
 /// A server whose mailbox never becomes empty has caught up after this time without a failed call.
 const CALM_TIME: Duration = Duration::from_mins(1);
+
+/// The time for the round trip to a remote caller, which is not measured. The part of its time-out
+/// is too short for a call that has spent most of its time waiting for credit.
+const ROUND_TRIP: Duration = Duration::from_millis(150);
+
+/// How long new calls are refused with a margin, at least, after one did not fit even without it.
+const OVERFLOW_TIME: Duration = Duration::from_secs(10);
 
 /// What is known of a server that is behind. Times are those of the node's uptime.
 #[derive(Debug)]
@@ -29,6 +39,8 @@ pub(super) struct Lag {
     handled_at: Duration,
     /// When a call has last timed out, or was refused.
     failed_at: Duration,
+    /// When a new call has last found more messages than fit into its time-out.
+    overflowed_at: Option<Duration>,
     /// Whether no handler runs for the current message.
     is_passed: bool,
     measured: Measured,
@@ -55,6 +67,7 @@ impl Lag {
             answers: VecDeque::with_capacity(SAMPLES),
             handled_at: now,
             failed_at: now,
+            overflowed_at: None,
             is_passed: false,
             measured: Measured::Nothing,
         }
@@ -110,22 +123,31 @@ impl Lag {
         }
     }
 
+    /// Records that a call arrives after so many `waiting` messages. Returns `true` if it would be
+    /// too late at its turn.
+    pub(super) fn handle_new(&mut self, call: CallTime, waiting: usize, now: Duration) -> bool {
+        if waiting == 0 {
+            return false;
+        }
+        if !self.fits(call, waiting) {
+            self.overflowed_at = Some(now);
+            return true;
+        }
+        let wait_max = call.left.saturating_sub(self.time_needed(call));
+        self.has_overflowed(call, now) && self.time_for(waiting) > wait_max
+    }
+
     /// Returns `true` if the server is no longer behind, with so many messages `waiting`.
     pub(super) fn is_over(&self, waiting: usize, now: Duration) -> bool {
         waiting == 0 || now.saturating_sub(self.failed_at) >= CALM_TIME
     }
 
     /// Returns `true` if a call must not begin at its turn, with so many messages `waiting` after it.
-    pub(super) fn is_too_late(&self, call: CallTime, waiting: usize) -> bool {
-        // If the next calls fit, a refusal saves none of them. Without this condition, callers in a
-        // loop that just fit would be refused again and again.
-        let is_overloaded = self.time_for(waiting).saturating_add(self.answer()) > call.timeout;
-        is_overloaded && call.left < self.time_needed(call)
-    }
-
-    /// Returns `true` if a new call would be too late after so many `waiting` messages.
-    pub(super) fn has_no_chance(&self, call: CallTime, waiting: usize) -> bool {
-        waiting > 0 && self.time_for(waiting) > call.left.saturating_sub(self.time_needed(call))
+    pub(super) fn is_too_late(&self, call: CallTime, waiting: usize, now: Duration) -> bool {
+        // If all calls fit, a refusal saves none of them. Without this condition, callers in a loop
+        // that just fit would be refused again and again.
+        let is_overloaded = !self.fits(call, waiting) || self.has_overflowed(call, now);
+        is_overloaded && call.left < self.time_needed(call) + self.head_start(call, waiting)
     }
 
     fn add_answer(&mut self, time: Duration) {
@@ -136,26 +158,54 @@ impl Lag {
         self.measured = Measured::Nothing;
     }
 
+    /// Returns `true` if a call could be answered after so many messages, without any margin.
+    fn fits(&self, call: CallTime, waiting: usize) -> bool {
+        self.time_for(waiting).saturating_add(self.answer()) <= call.timeout
+    }
+
+    /// Returns `true` if a new call did not fit lately. Refusals on arrival keep the mailbox short, so
+    /// this ends regularly, and the mailbox then shows whether the overload lasts.
+    fn has_overflowed(&self, call: CallTime, now: Duration) -> bool {
+        let time = OVERFLOW_TIME.max(2 * call.timeout);
+        self.overflowed_at
+            .is_some_and(|at| now.saturating_sub(at) < time)
+    }
+
     /// Returns how much of its time a call must have left when it begins.
     fn time_needed(&self, call: CallTime) -> Duration {
-        // The caller must be woken, and a remote one is a round trip away, which is not measured.
-        let way_back = call.timeout / if call.is_remote { 20 } else { 50 };
+        let way_back = if call.is_remote {
+            ROUND_TRIP.min(call.timeout / 3).max(call.timeout / 20)
+        } else {
+            call.timeout / 50
+        };
         // A call that has hardly waited always begins. It shows whether the server is fast again.
         let most = call.timeout - call.timeout / 10;
-        (self.answer().saturating_mul(2) + way_back).min(most)
+        (2 * self.answer() + way_back).min(most)
+    }
+
+    /// Returns how much more time a call needs, so that its followers are not too late. They have
+    /// arrived faster than the server handles them.
+    fn head_start(&self, call: CallTime, waiting: usize) -> Duration {
+        let backlog = self.time_for(waiting);
+        if backlog <= call.timeout {
+            return Duration::ZERO;
+        }
+        let surplus = 1.0 - call.timeout.div_duration_f64(backlog);
+        let time = self.time_for(call.followers).mul_f64(surplus);
+        time.min(call.timeout / 8)
     }
 
     /// Returns a time within which three of four calls are answered once they have begun.
     fn answer(&self) -> Duration {
+        if self.answers.len() < ANSWERS_MIN {
+            return Duration::ZERO;
+        }
         let mut times = [Duration::ZERO; SAMPLES];
         let times = &mut times[..self.answers.len()];
-        if times.is_empty() {
-            return self.time_for(1);
-        }
         for (place, time) in times.iter_mut().zip(&self.answers) {
             *place = *time;
         }
-        *times.select_nth_unstable(times.len() * 3 / 4).1
+        *times.select_nth_unstable((times.len() - 1) * 3 / 4).1
     }
 
     /// Returns how long the server takes for so many messages.
@@ -171,6 +221,8 @@ impl Lag {
 mod tests {
     use super::*;
 
+    const NOW: Duration = Duration::from_secs(100);
+
     const fn ms(millis: u64) -> Duration {
         Duration::from_millis(millis)
     }
@@ -181,6 +233,7 @@ mod tests {
             timeout: ms(5_000),
             left: ms(left),
             is_remote: false,
+            followers: 0,
         }
     }
 
@@ -198,17 +251,17 @@ mod tests {
 
     #[test]
     fn nothing_is_refused_before_a_message_was_measured() {
-        let lag = after_calls([]);
-        assert!(!lag.is_too_late(call(1), 10_000));
-        assert!(!lag.has_no_chance(call(5_000), 10_000));
+        let mut lag = after_calls([]);
+        assert!(!lag.is_too_late(call(1), 10_000, NOW));
+        assert!(!lag.handle_new(call(5_000), 10_000, NOW));
     }
 
     #[test]
     fn a_call_is_too_late_if_it_has_little_time_and_the_next_ones_do_not_fit() {
         let lag = after_calls([10; 20]);
-        assert!(lag.is_too_late(call(119), 1_000));
-        assert!(!lag.is_too_late(call(120), 1_000));
-        assert!(!lag.is_too_late(call(20), 499));
+        assert!(lag.is_too_late(call(119), 1_000, NOW));
+        assert!(!lag.is_too_late(call(120), 1_000, NOW));
+        assert!(!lag.is_too_late(call(20), 499, NOW));
     }
 
     #[test]
@@ -217,29 +270,49 @@ mod tests {
             is_remote: true,
             ..call(200)
         };
-        assert!(after_calls([10]).is_too_late(remote, 1_000));
+        assert!(after_calls([10]).is_too_late(remote, 1_000, NOW));
     }
 
     #[test]
     fn a_call_that_has_hardly_waited_begins_however_slow_the_server_was() {
-        let lag = after_calls([60_000]);
-        assert!(!lag.is_too_late(call(4_500), 1_000));
-        assert!(!lag.has_no_chance(call(5_000), 0));
+        let mut lag = after_calls([60_000; 3]);
+        assert!(!lag.is_too_late(call(4_500), 1_000, NOW));
+        assert!(!lag.handle_new(call(5_000), 0, NOW));
     }
 
     #[test]
     fn frequent_slow_calls_set_the_time_that_is_needed_and_rare_ones_do_not() {
         let frequent = after_calls([1, 1, 300].repeat(10));
-        assert!(frequent.is_too_late(call(500), 1_000));
+        assert!(frequent.is_too_late(call(500), 1_000, NOW));
         let rare = after_calls([10; 15].into_iter().chain([1_000]));
-        assert!(!rare.is_too_late(call(500), 1_000));
+        assert!(!rare.is_too_late(call(500), 1_000, NOW));
     }
 
     #[test]
-    fn a_new_call_has_no_chance_after_more_messages_than_fit_into_its_time() {
-        let lag = after_calls([10; 100]);
-        assert!(!lag.has_no_chance(call(5_000), 488));
-        assert!(lag.has_no_chance(call(5_000), 489));
+    fn new_calls_need_a_margin_for_a_while_after_one_did_not_fit() {
+        let mut lag = after_calls([10; 100]);
+        assert!(!lag.handle_new(call(5_000), 499, NOW));
+        assert!(lag.handle_new(call(5_000), 500, NOW));
+
+        assert!(!lag.handle_new(call(5_000), 488, NOW));
+        assert!(lag.handle_new(call(5_000), 489, NOW));
+        assert!(lag.is_too_late(call(20), 488, NOW));
+        assert!(!lag.handle_new(call(5_000), 499, NOW + OVERFLOW_TIME));
+    }
+
+    #[test]
+    fn one_slow_call_does_not_refuse_a_backlog_of_fast_ones() {
+        for fast_calls in 0..20 {
+            let lag = after_calls([1_500].into_iter().chain([1].repeat(fast_calls)));
+            assert!(!lag.is_too_late(call(2_000), 300, NOW));
+        }
+    }
+
+    #[test]
+    fn a_call_with_followers_needs_the_time_that_they_would_lose() {
+        let lag = after_calls([1; 20]);
+        assert!(lag.is_too_late(call(320).with_followers(250), 50_000, NOW));
+        assert!(!lag.is_too_late(call(330).with_followers(250), 50_000, NOW));
     }
 
     #[test]
@@ -262,10 +335,12 @@ mod tests {
     #[test]
     fn the_answer_of_a_durable_server_includes_its_commit() {
         let mut lag = Lag::new(ms(0));
-        assert!(lag.handle_call(true, ms(0)));
-        lag.handle_done(ms(10));
-        assert!(!lag.handle_call(true, ms(10)), "one is measured at a time");
-        lag.handle_stored(ms(400));
+        for began in [0, 400, 800].map(ms) {
+            assert!(lag.handle_call(true, began));
+            lag.handle_done(began + ms(10));
+            assert!(!lag.handle_call(true, began), "one is measured at a time");
+            lag.handle_stored(began + ms(400));
+        }
         assert_eq!(lag.answer(), ms(400));
     }
 

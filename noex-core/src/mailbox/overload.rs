@@ -3,6 +3,7 @@
 //! A server that is not behind has no `Lag`. It and its senders only read one flag.
 
 use std::fmt;
+use std::time::Duration;
 
 use super::AnyMailbox;
 use super::items::AnyItems;
@@ -84,7 +85,7 @@ impl<'a> Overload<'a> {
     /// Returns `true` if the call whose turn it is must fail with `Full`, and counts it.
     #[must_use]
     pub fn refuses_next(&self, call: CallTime) -> bool {
-        self.refuses(&|behind, waiting| behind.lag.is_too_late(call, waiting))
+        self.refuses(&|lag, waiting, now| lag.is_too_late(call, waiting, now))
     }
 
     /// Returns `true` if a call must fail with `Full` instead of being queued, and counts it.
@@ -92,7 +93,7 @@ impl<'a> Overload<'a> {
     pub fn refuses_new(&self, call: CallTime) -> bool {
         self.node().fails_on_overload()
             && !self.mailbox.is_sealed()
-            && self.refuses(&|behind, waiting| behind.lag.has_no_chance(call, waiting))
+            && self.refuses(&|lag, waiting, now| lag.handle_new(call, waiting, now))
     }
 
     /// Records that the handler of a call begins.
@@ -139,15 +140,18 @@ impl<'a> Overload<'a> {
         is_exempt.is_some_and(|is_exempt| !is_exempt(message)) && self.refuses_new(call)
     }
 
-    fn refuses(&self, is_refused: &dyn Fn(&Behind, usize) -> bool) -> bool {
+    fn refuses(&self, is_refused: &dyn Fn(&mut Lag, usize, Duration) -> bool) -> bool {
+        let now = self.node().uptime();
         let mut locked = self.mailbox.locked.lock();
         let waiting = self.waiting(&locked);
-        match behind_of(&mut locked) {
-            Some(behind) if is_refused(behind, waiting) => {
-                behind.lag.handle_failed(self.node().uptime());
-            }
-            Some(_) | None => return false,
+        let Some(behind) = behind_of(&mut locked) else {
+            return false;
+        };
+        if !is_refused(&mut behind.lag, waiting, now) {
+            return false;
         }
+
+        behind.lag.handle_failed(now);
         locked.state.extras().skipped.refused += 1;
         self.node().skip_counters().count_refused();
         true
@@ -173,7 +177,7 @@ impl LocalNode {
     /// and is refused shortly before its deadline. Either way it fails with
     /// [`CallError::Full`](crate::CallError::Full), and has not run.
     ///
-    /// With this setting, `Full` also ends a call of this node that has a request id, instead of
+    /// With this setting, a refusal also ends a call of this node that has a request id, instead of
     /// being followed by a repeat. So set it on all nodes.
     ///
     /// A server only refuses calls after one has timed out in its mailbox, and until that is empty.

@@ -49,6 +49,13 @@ enum Stage {
 type Lookup = Pin<Box<dyn Future<Output = Result<ReadAhead, BackendError>> + Send>>;
 
 impl Calls {
+    /// Returns `true` if the receipts of `id` are needed, and were neither found nor read ahead.
+    pub(crate) fn would_look_up(&self, record: &Record, id: &RequestId) -> bool {
+        id.needs_lookup()
+            && !self.is_busy.load(Ordering::Relaxed)
+            && record.with_collected(|collected| collected.read_ahead.receipts(&id.hash).is_none())
+    }
+
     /// Returns the call if it must be executed now. Otherwise it is answered, or is kept until
     /// [`poll_kept`](Self::poll_kept) returns it.
     pub(crate) fn admit(&self, record: &Record, call: Inbound, id: &RequestId) -> Option<Inbound> {

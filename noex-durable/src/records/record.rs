@@ -414,6 +414,10 @@ impl Keeper for Record {
         Some(prompted)
     }
 
+    fn would_look_up(&self, id: &RequestId) -> bool {
+        self.calls.would_look_up(self, id)
+    }
+
     fn admit(&self, call: Inbound, id: &RequestId) -> Option<Inbound> {
         self.calls.admit(self, call, id)
     }

@@ -26,6 +26,8 @@ pub(crate) struct Exchange {
     /// Tracks a request to another node that had to wait for flow-control credit.
     pub(crate) waiting: Option<Waiting>,
     pub(crate) meter: Meter,
+    /// The node that has failed the last attempt, if its reply handle was encoded.
+    pub(crate) failed_on: Option<Creation>,
     /// `None` unless the call is [`Detailed`](crate::Detailed).
     notes: Option<Box<Notes>>,
 }
@@ -64,6 +66,7 @@ impl Exchange {
             unqueued: None,
             waiting: None,
             meter: Meter::OFF,
+            failed_on: None,
             notes: None,
         }
     }
@@ -238,6 +241,7 @@ impl Exchange {
         if let Some(waiting) = self.waiting.take() {
             error = waiting.call_error(error);
         }
+        self.failed_on = holder;
         if let Some(notes) = &mut self.notes {
             notes.failed(&error, holder);
         }

@@ -60,6 +60,9 @@ pub trait Keeper: Send + Sync {
         decode: &mut dyn FnMut(&[u8]) -> Result<(), String>,
     ) -> Option<Prompted>;
 
+    /// Returns `true` if [`admit`](Self::admit) would have to ask the store for this `id`.
+    fn would_look_up(&self, id: &RequestId) -> bool;
+
     /// Returns a call with an id if it must be executed now. Otherwise the call is answered or kept.
     fn admit(&self, call: Inbound, id: &RequestId) -> Option<Inbound>;
 

@@ -74,6 +74,8 @@ struct Progress {
     step: Step,
     /// The node that has sent the last attempt.
     node: Option<LocalNode>,
+    /// How many calls the servers of that node had refused then.
+    refused_before: u64,
     /// Recognizes the errors that the caller handles by itself. They are returned unchanged.
     is_handled: fn(&CallError) -> bool,
 }
@@ -248,11 +250,13 @@ impl Attempts {
         }
         let left = progress.time_left();
         let took = self.exchange.options.timeout().saturating_sub(left);
-        let node = progress.node.as_ref();
-        let fails_on_overload = node.is_some_and(LocalNode::fails_on_overload);
-        progress
-            .repeats
-            .ends_when_full(took, left, fails_on_overload)
+        let fails_at_once = progress.node.as_ref().is_some_and(|node| {
+            // On this node, `Full` can also mean a full queue, for which the call must wait.
+            let is_elsewhere = matches!(self.exchange.failed_on, Some(on) if on != node.creation());
+            let is_refusal = is_elsewhere || node.skipped_calls().refused > progress.refused_before;
+            node.fails_on_overload() && is_refusal
+        });
+        progress.repeats.ends_when_full(took, left, fails_at_once)
     }
 
     /// Makes an attempt. The reply will wake `caller`.
@@ -284,6 +288,8 @@ impl Attempts {
 
         message.payload = self.wrap(&progress.repeats, callee.protocol().1);
         let node = progress.node.insert(route.node);
+        progress.refused_before = node.skipped_calls().refused;
+        self.exchange.failed_on = None;
         self.exchange.waiting = node.send_or_wait(&route.target, message)?;
         Ok(())
     }
@@ -373,6 +379,7 @@ impl Progress {
             repeats: Repeats::new(reach, is_repeatable),
             step: Step::Due,
             node: None,
+            refused_before: 0,
             is_handled: |_| false,
         }
     }

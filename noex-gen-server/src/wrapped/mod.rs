@@ -31,7 +31,7 @@ pub use until::Until;
 pub(crate) use absent::{answer_absent, answer_first};
 pub(crate) use envelope::{COMMIT_WAIT, Envelope, PROTOCOL, READING};
 pub(crate) use given_id::is_empty_id;
-pub(crate) use queued_ids::{ids_in_mailbox, queued_ids};
+pub(crate) use queued_ids::{READ_AHEAD_MAX, ids_in_mailbox, queued_ids};
 pub(crate) use repeats::{Next, Reach, Repeats};
 
 use wrapped_call::WrappedCall;

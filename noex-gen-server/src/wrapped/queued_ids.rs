@@ -8,7 +8,7 @@ use crate::server_process::{Queued, ServerProcess};
 use crate::{GenServer, Request};
 
 /// How many messages are searched. Their ids and that of the current call fit into one request.
-const MESSAGES_MAX: usize = 255;
+pub(crate) const READ_AHEAD_MAX: usize = 255;
 
 /// Returns the ids of the next calls that need a lookup, in their order.
 pub(crate) fn queued_ids<S: GenServer>(
@@ -29,13 +29,13 @@ fn ids_in<'a>(
 ) -> Vec<RequestId> {
     let mut ids = Vec::new();
     let mut seen = 0;
-    while seen < MESSAGES_MAX
+    while seen < READ_AHEAD_MAX
         && let Some(item) = inbox(seen)
     {
         ids.extend(id_to_look_up(item));
         seen += 1;
     }
-    process.peek(MESSAGES_MAX - seen, &mut |item| {
+    process.peek(READ_AHEAD_MAX - seen, &mut |item| {
         ids.extend(id_to_look_up(item));
     });
     ids

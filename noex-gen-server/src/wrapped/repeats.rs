@@ -130,9 +130,9 @@ impl Repeats {
         &self,
         took: Duration,
         left: Duration,
-        fails_on_overload: bool,
+        fails_at_once: bool,
     ) -> bool {
-        self.is_first() && (fails_on_overload || left < took / 4)
+        self.is_first() && (fails_at_once || left < took / 2)
     }
 
     /// Returns `true` if no attempt so far can have been executed.

@@ -5,8 +5,8 @@ use noex_testkit::quick_or_thorough;
 use tokio::time::sleep;
 
 use crate::tills::{
-    CALLER, Desk, DeskClient, Market, Settings, Till, TillClient, capacity, has_begun, note, secs,
-    serve,
+    CALLER, Desk, DeskClient, Market, Settings, Till, TillClient, capacity, has_begun, ms, note,
+    secs, serve,
 };
 use crate::traffic::{assert_refused_have_not_run, failed_since, goodput, offer};
 
@@ -55,6 +55,7 @@ async fn contract_c93_calls_succeed_beside_too_many_casts_if_the_mailbox_has_a_c
 async fn calls_that_wait_for_room_have_their_goodput_too() {
     for from in [HOST, CALLER] {
         let market = market().await;
+        market.net.set_delay(ms(40)..=ms(50));
         let load = offer(quick_or_thorough(3.0, 10.0) * capacity(), secs(30), serve);
         let outcomes = market.on(from, load).await;
         let share = goodput(&outcomes, &(secs(15)..secs(30))) / capacity();

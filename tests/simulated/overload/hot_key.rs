@@ -47,7 +47,8 @@ async fn overload(settings: Settings, from: &str, kind: Kind, load: f64) -> Vec<
 
     // The first call times out when the mailbox has 5 s of work. Its backlog takes 5 s more.
     let behind_at = secs(5).mul_f64(load / (load - 1.0));
-    let steady = behind_at + secs(6)..behind_at + secs(quick_or_thorough(10, 30));
+    let steady_secs = if settings.fails_on_overload { 16 } else { 10 };
+    let steady = behind_at + secs(6)..behind_at + secs(quick_or_thorough(steady_secs, 36));
     let request = |number| call(kind, number);
     let outcomes = market
         .on(from, offer(load * capacity(), steady.end, request))

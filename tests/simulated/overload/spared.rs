@@ -1,5 +1,6 @@
 //! What a server never refuses, whether it is behind or not.
 
+use std::num::NonZeroUsize;
 use std::time::Duration;
 
 use futures_util::future::join_all;
@@ -47,14 +48,20 @@ async fn contract_c93_a_burst_that_fits_its_time_out_is_answered_also_after_an_o
 
 #[tokio::test(start_paused = true)]
 async fn contract_c93_callers_in_a_loop_stop_failing_after_a_hiccup() {
-    // These callers only just fit.
-    let market = Market::open(1, &[HOST], Settings::default()).await;
+    let by_default = Market::open(1, &[HOST], Settings::default()).await;
+    loop_through_a_hiccup(by_default).await;
+    loop_through_a_hiccup(market().await).await;
+}
+
+/// Lets callers that only just fit call one after the other, through one slow handler.
+async fn loop_through_a_hiccup(market: Market) {
     let began = Instant::now();
     let caller = |_| async move {
         let mut last_failure = Duration::ZERO;
         while began.elapsed() < secs(40) {
             if Desk::of(0).serve(next_number()).await.is_err() {
                 last_failure = began.elapsed();
+                sleep(ms(20)).await;
             }
         }
         last_failure
@@ -68,7 +75,18 @@ async fn contract_c93_callers_in_a_loop_stop_failing_after_a_hiccup() {
     };
     let (last_failures, ()) = tokio::join!(callers, hiccup);
     let last = last_failures.into_iter().max().unwrap();
-    assert!((secs(6)..secs(20)).contains(&last), "{last:?}");
+    assert!((secs(6)..secs(25)).contains(&last), "{last:?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_burst_of_calls_with_an_id_waits_for_a_full_mailbox_also_with_fail_on_overload() {
+    let market = market().await;
+    let burst = async {
+        let start = Till::start(9).name(Global("till"));
+        let till = start.mailbox_capacity(NonZeroUsize::MIN).await.unwrap();
+        join_all((0..10).map(|_| till.sell(next_number()).once())).await
+    };
+    assert_eq!(market.on(HOST, burst).await, vec![Ok(()); 10]);
 }
 
 #[tokio::test(start_paused = true)]
@@ -114,7 +132,8 @@ async fn send_each_kind() {
 
     desk.note(u64::MAX).unwrap();
     noex::cast_wait(&desk).note(u64::MAX - 1).await.unwrap();
-    desk.serve(u64::MAX - 2).timeout(secs(60)).await.unwrap();
+    let patient = desk.serve(u64::MAX - 2).timeout(Duration::MAX);
+    patient.await.unwrap();
     assert!(has_begun(u64::MAX) && has_begun(u64::MAX - 1));
 }
 
