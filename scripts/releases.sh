@@ -5,6 +5,7 @@
 #   scripts/releases.sh node                  # builds a node of the release, for the upgrade tests
 #   scripts/releases.sh items                 # compares the public items and their signatures
 #   scripts/releases.sh programs              # builds and runs its examples and its guide
+#   scripts/releases.sh starter               # builds and tests the project of its `noex new`
 #   scripts/releases.sh fixtures COMMIT URL NOEX
 #
 # The last one is for a new release. URL is an empty database, and NOEX its program `noex`.
@@ -41,6 +42,7 @@ main() {
                 node) build_node "$release" ;;
                 items) compare_items "$release" ;;
                 programs) run_programs "$release" ;;
+                starter) test_starter "$release" ;;
                 *) fail "there is no step '$step'" ;;
             esac
         done
@@ -202,7 +204,7 @@ run_programs() (
     done <targets
     echo "of $(wc -l <targets) programs, these have changed: ${examples[*]} ${tests[*]}"
     ((${#examples[@]} == 0)) || cargo build --quiet "${examples[@]}"
-    ((${#tests[@]} == 0)) || cargo test --quiet "${tests[@]}"
+    ((${#tests[@]} == 0)) || cargo test --quiet --all-features "${tests[@]}"
     run_changed_pages
 
     "$built/examples/million" 10000
@@ -292,6 +294,30 @@ is_example_unchanged() {
 is_same_code() {
     diff --recursive --exclude='*.md' --ignore-matching-lines='^ *//' "$1" "$2" &>/dev/null
 }
+
+# Builds and tests the project that `noex new` of the release writes, against the working tree. With its
+# own manifest, it shares no build with the other steps, but most of that of scripts/starter.sh.
+test_starter() (
+    local template=$place/$1/source/noex-cli/template project=$place/$1/starter
+    if [[ ! -d $template ]]; then
+        echo 'it has no starter'
+        return
+    elif is_same_code "$template" "$tree/noex-cli/template"; then
+        echo 'its starter is unchanged, so scripts/starter.sh covers it'
+        return
+    fi
+
+    rm -rf "$project"
+    mkdir "$project"
+    cd "$project"
+    cp -r "$template"/{src,tests} .
+    sed -e 's|{{name}}|shop|' -e '/{{rust}}/d' -e "s|{{source}}|path = \"$tree\"|" \
+        "$template/Cargo.toml.in" >Cargo.toml
+    merge_lock_files "$tree/Cargo.lock" ../source/Cargo.lock >Cargo.lock
+    # Only the first command shows whether the program builds without the feature `testing`.
+    cargo build --quiet
+    cargo test --quiet
+)
 
 # Each time in a fixture is years in the past, or a century ahead, so its tests pass on any day.
 write_fixtures() {

@@ -49,6 +49,7 @@ fn check_keys_and_variables(releases: Vec<Release>) {
             "HTTP_TOKEN",
             "CHECK_STORE",
             "JOB_STOP_TIMEOUT",
+            "SHARE",
         ];
         let names = variables.keys().cloned();
         let names: Vec<_> = names

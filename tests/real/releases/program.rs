@@ -21,9 +21,6 @@ const THIRD: &str = "814feb72";
 /// The commit of release 0.1.3.
 const FOURTH: &str = "5914e9a5";
 
-/// The commit of release 0.1.4.
-const FIFTH: &str = "8794ada4";
-
 /// An entry of `tests/releases/list.txt`.
 #[derive(Debug)]
 pub(super) struct Release {
@@ -62,13 +59,6 @@ impl Release {
     pub(super) fn third() -> Self {
         Self {
             commit: THIRD.into(),
-        }
-    }
-
-    /// Returns release 0.1.4.
-    pub(super) fn fifth() -> Self {
-        Self {
-            commit: FIFTH.into(),
         }
     }
 
