@@ -23,7 +23,7 @@ pub(crate) struct Moment {
     pub(crate) releases: Vec<Release>,
 }
 
-/// The nodes with one version and one share. Nodes before 0.1.5 report no numbers.
+/// The nodes with one version and one share. Those that have not reported yet have no numbers.
 #[derive(Debug, Deserialize, Serialize)]
 pub(crate) struct Release {
     pub(crate) program: Option<String>,

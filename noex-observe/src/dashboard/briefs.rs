@@ -34,7 +34,7 @@ pub(crate) struct Brief {
     pub(super) more_problems: usize,
     /// `None` if the node, or one that has forwarded the brief, runs a release without this field.
     pub(super) versions: Option<Versions>,
-    /// `None` before 0.1.5, which has no shares.
+    /// `None` until the first report of the node is known.
     pub(super) standing: Option<Standing>,
     /// The rates of each kind of jobs that has had a recent end or failure.
     pub(super) jobs: BTreeMap<String, JobRates>,

@@ -74,6 +74,8 @@ pub(super) struct Problem {
 }
 
 /// What a problem is about. The dashboard opens the subject when the user clicks the problem.
+///
+/// A node of the previous release can't decode a brief that has a new variant.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(super) enum Subject {
@@ -84,7 +86,6 @@ pub(super) enum Subject {
     Calls(String),
     Placement(String),
     Events(EventKind),
-    /// Only the node that serves a client adds it, because nodes before 0.1.5 can't decode it.
     Release(String),
 }
 

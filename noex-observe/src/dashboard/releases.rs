@@ -50,7 +50,7 @@ impl WorkWindow {
     }
 }
 
-/// The numbers are `None` for nodes before 0.1.5, which don't report them.
+/// The numbers are `None` for nodes whose first report is not known.
 #[derive(Debug, Default, Serialize)]
 pub(super) struct Release {
     pub(super) program: Option<String>,
@@ -154,7 +154,7 @@ mod tests {
     }
 
     #[test]
-    fn equal_nodes_add_up_and_those_of_an_earlier_noex_have_no_numbers() {
+    fn equal_nodes_add_up_and_those_without_a_standing_have_no_numbers() {
         let old = json!({ "versions": { "program": "1" } });
         let all = releases(&[node("1", "off", 1), old, node("1", "off", 2)]);
         assert_eq!((all[0].slots, all[0].work), (None, None));

@@ -40,13 +40,13 @@ pub(crate) enum Request {
     Inspect(Pid, ReplyTo<Option<Inspection>>),
     Search(String, ReplyTo<Matches>),
     Act(Pid, Action, ReplyTo<Result<(), ActionError>>),
-    /// Requests the number of connections to a durable server. Nodes before 0.1.5 can't decode it.
+    /// Requests the number of connections to a durable server.
     Clients {
         kind: String,
         key: Vec<u8>,
         reply: ReplyTo<usize>,
     },
-    /// Sets the share, or only reads it. Nodes before 0.1.5 can't decode it.
+    /// Sets the share, or only reads it.
     Share(Option<Share>, ReplyTo<ShareState>),
 }
 

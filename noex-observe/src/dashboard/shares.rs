@@ -23,7 +23,6 @@ const LOCAL_TIMEOUT: Duration = Duration::from_millis(1_200);
 
 const NO_ANSWER: &str = "no answer; its share is not known, so repeat the request";
 const NO_OBSERVER: &str = "no answer; it is stopping, or has no observer (NOEX_HTTP)";
-const TOO_OLD: &str = "its release of noex has no shares; upgrade it to 0.1.5 first";
 
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct ShareState {
@@ -81,11 +80,10 @@ pub(super) async fn request(
     for (id, brief) in briefs {
         calls.push(async move {
             let request = |reply| Request::Share(share, reply);
-            let state = match brief.map(|brief| brief.standing) {
-                Ok(Some(_)) => ask(node, id, ANSWER_TIMEOUT, request)
+            let state = match brief {
+                Ok(_) => ask(node, id, ANSWER_TIMEOUT, request)
                     .await
                     .ok_or(NO_ANSWER),
-                Ok(None) => Err(TOO_OLD),
                 Err(error) => Err(error),
             };
             Outcome {
