@@ -52,8 +52,6 @@ impl<S: GenServer, D: Dest<S>> CastWait<S, D> {
 
     /// Lets an entity without a state drop the cast, instead of running `init`. So a late message
     /// leaves a deleted entity deleted; see [`Call::if_exists`](crate::Call::if_exists).
-    ///
-    /// All hosts need noex 0.1.5 or later. An older one creates the entity, and drops the cast.
     pub const fn if_exists(mut self) -> Self
     where
         D: EntityDest,

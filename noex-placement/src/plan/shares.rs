@@ -103,7 +103,7 @@ impl Placement {
         self.give_back_at = Some(now + BALANCE_INTERVAL);
         for (node, host) in &mut self.hosts {
             host.trusted_at.take_if(|at| *at <= now);
-            // A host of release 0.1.4 does not see this one, and only introduces itself on request.
+            // A request or its answer can be lost, and a silent host gets no item.
             if *node != self.me && !host.has_answered {
                 self.outputs.push_back(Output::Probe(*node));
             }

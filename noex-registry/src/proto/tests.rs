@@ -1335,22 +1335,6 @@ fn deltas_and_states_with_values_fit_into_the_smallest_messages() {
     }
 }
 
-#[test]
-fn contract_c87_the_marker_of_the_latest_release_is_not_shown_as_a_value() {
-    let mut origin = Node::with_peers(2, &[1]);
-    let Message::Delta(mut delta) = floods(&enter(&mut origin, 1)).remove(0) else {
-        panic!("a new member is sent in a delta");
-    };
-    delta.changes.push(Change::Held(Entry::Member {
-        group: "\0\0".into(),
-        pid: pid(2, 0),
-        value: Some(Vec::new().into()),
-    }));
-
-    let outputs = Node::with_peers(1, &[2]).message(Message::Delta(delta));
-    assert!(matches!(outputs[..], [Output::PublishValue { .. }]));
-}
-
 // ---- draining ----
 
 fn drain(node: &mut Node, asked: &[u64]) -> Vec<Output> {

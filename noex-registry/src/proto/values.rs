@@ -8,7 +8,6 @@ use noex_core::Pid;
 use super::entry::Entry;
 use super::event::Output;
 use super::machine::Machine;
-use super::node_pid::is_node_pid;
 
 impl Entry {
     pub(super) const fn value(&self) -> Option<&Bytes> {
@@ -44,10 +43,8 @@ impl Machine {
 
     /// Must be called before a new member is published, so that it is never seen without its value.
     pub(super) fn publish_value(&mut self, entry: &Entry) {
-        // Release 0.1.4 adds a hidden member with an empty value to each message with values.
         if let Entry::Member { group, pid, value } = entry
             && let Some(value) = value
-            && !is_node_pid(*pid)
         {
             self.outputs.push_back(Output::PublishValue {
                 group: Arc::clone(group),
