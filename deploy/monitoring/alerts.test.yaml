@@ -380,3 +380,16 @@ tests:
       - { eval_time: 12m, expr: 'count(ALERTS{alertname="NoexCanaryFails",alertstate="firing"})', exp_samples: [{ value: 1 }] }
       - { eval_time: 15m, expr: 'count(ALERTS{program_version="3"})', exp_samples: [{ value: 1 }] }
       - { eval_time: 16m, expr: 'count(ALERTS{alertname="NoexCanaryFails"})', exp_samples: [] }
+
+  # The warnings of an overload raise no alert by themselves, also on a node that has stopped since.
+  - interval: 1m
+    input_series:
+      - { series: 'noex_events_total{job="shop",instance="a",event="server_overloaded"}', values: 0+10x20 }
+      - { series: 'noex_events_total{job="shop",instance="a",event="store_slow"}', values: 0+10x20 }
+      - { series: 'noex_events_total{job="shop",instance="a",event="memory_low"}', values: 0+10x20 }
+      - { series: 'noex_stopped_peer_event{job="shop",instance="a",peer="b",event="memory_low"}', values: 1x20 }
+      - { series: 'noex_refused_calls_total{job="shop",instance="a"}', values: 0+100x20 }
+      - { series: 'noex_overloaded_servers{job="shop",instance="a",server="Till"}', values: 1x20 }
+    promql_expr_test:
+      - { eval_time: 15m, expr: 'count(noex:recent_events)', exp_samples: [{ value: 4 }] }
+      - { eval_time: 15m, expr: ALERTS, exp_samples: [] }

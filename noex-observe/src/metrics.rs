@@ -384,6 +384,11 @@ fn processes(out: &mut Exposition, state: &State) {
         |totals| totals.slow_handlers,
     );
     each(
+        "noex_overloaded_servers",
+        "Servers that have refused a call in the last 20 s, because they are overloaded.",
+        |totals| totals.overloaded,
+    );
+    each(
         "noex_mailbox_messages",
         "Messages that wait in all mailboxes.",
         |totals| totals.queued,
@@ -480,6 +485,11 @@ fn open_and_lost_messages(out: &mut Exposition, node: &LocalNode) {
     );
     out.sample(&[("reason", "expired")], skipped.expired);
     out.sample(&[("reason", "cancelled")], skipped.cancelled);
+    out.metric(
+        "noex_refused_calls_total",
+        "Calls that overloaded servers on this node have refused, and have not run.",
+    )
+    .value(skipped.refused);
 }
 
 fn connections(out: &mut Exposition, node: &LocalNode) {

@@ -51,6 +51,7 @@ pub(crate) struct ServerTotals {
     pub(crate) high_water: u64,
     pub(crate) full_mailboxes: u64,
     pub(crate) slow_handlers: u64,
+    pub(crate) overloaded: u64,
     /// The number of messages dropped from full mailboxes, including those of ended processes.
     pub(crate) dropped: u64,
 }

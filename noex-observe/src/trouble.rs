@@ -1,5 +1,5 @@
-//! Pure: detects slow handlers, long mailboxes and frequent time-outs, and limits how often they
-//! are reported.
+//! Pure: detects slow handlers, long mailboxes, refused calls and frequent time-outs, and limits
+//! how often they are reported.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -29,6 +29,10 @@ const FULL_PERCENT: u64 = 90;
 /// find a small mailbox full by chance.
 const FULL_SCANS: u32 = 2;
 
+/// A server counts as overloaded for this time after its last refusal. Its callers report their
+/// failures for 10 s, and those reports take some seconds to reach other nodes.
+const OVERLOAD_TIME: Duration = Duration::from_secs(20);
+
 /// Time-outs are reported if there are at least `TIMEOUTS_MIN` of them, and they make up at least
 /// `TIMEOUTS_PERCENT` percent of the calls.
 const TIMEOUTS_MIN: u64 = 3;
@@ -43,6 +47,8 @@ pub(crate) struct Reading {
     pub(crate) len: usize,
     pub(crate) capacity: Option<usize>,
     pub(crate) dropped: u64,
+    /// The calls that the process has refused since its start.
+    pub(crate) refused: u64,
     /// Whether the process is still handling the same message as in the previous scan.
     pub(crate) is_same_handler: bool,
 }
@@ -58,6 +64,18 @@ pub(crate) struct History {
     pub(crate) dropped: u64,
     /// The current handler has been running for at least this long.
     pub(crate) busy_for: Duration,
+    refused: u64,
+    /// `None` unless the process is overloaded.
+    pub(crate) refusals: Option<Refusals>,
+}
+
+/// The calls that a server has refused since it became overloaded.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) struct Refusals {
+    pub(crate) count: u64,
+    pub(crate) in_last_scan: u64,
+    /// The time since the last scan that found a refusal.
+    age: Duration,
 }
 
 impl History {
@@ -67,6 +85,7 @@ impl History {
             len,
             capacity,
             dropped,
+            refused,
             is_same_handler,
         } = reading;
         let long_len = if len >= GROWING_LEN { len } else { 0 };
@@ -84,6 +103,8 @@ impl History {
             } else {
                 Duration::ZERO
             },
+            refused,
+            refusals: self.refusals_after(refused.saturating_sub(self.refused), elapsed),
         }
     }
 
@@ -111,6 +132,26 @@ impl History {
     pub(crate) fn grows_unusually(self, server: &str) -> bool {
         let is_registry = server.starts_with("noex_registry::");
         self.is_growing() && (!is_registry || self.growing_scans >= REGISTRY_GROWING_SCANS)
+    }
+
+    pub(crate) const fn is_overloaded(self) -> bool {
+        self.refusals.is_some()
+    }
+
+    fn refusals_after(self, new: u64, elapsed: Duration) -> Option<Refusals> {
+        let age = if new > 0 {
+            Duration::ZERO
+        } else {
+            self.refusals?.age + elapsed
+        };
+        if age >= OVERLOAD_TIME {
+            return None;
+        }
+        Some(Refusals {
+            count: self.refusals.unwrap_or_default().count + new,
+            in_last_scan: new,
+            age,
+        })
     }
 }
 
@@ -205,6 +246,22 @@ mod tests {
             )
             .is_full()
         );
+    }
+
+    #[test]
+    fn an_overload_ends_20_seconds_after_its_last_refusal_and_the_next_one_counts_from_zero() {
+        let count = |totals: &[u64]| {
+            let readings = totals.iter().map(|&refused| Reading {
+                refused,
+                ..Reading::default()
+            });
+            after(readings).refusals.map(|refusals| refusals.count)
+        };
+        assert_eq!(count(&[0, 0]), None);
+        assert_eq!(count(&[0, 5, 5, 7]), Some(7));
+        assert_eq!(count(&[7; 20]), Some(7));
+        assert_eq!(count(&[7; 21]), None);
+        assert_eq!(count(&[&[7; 21][..], &[9]].concat()), Some(2));
     }
 
     #[test]

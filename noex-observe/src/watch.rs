@@ -97,6 +97,7 @@ impl Scanner {
                 len: mailbox.len,
                 capacity: mailbox.capacity,
                 dropped: mailbox.dropped,
+                refused: mailbox.skipped_calls.refused,
                 is_same_handler: is_handling && !is_waiting && node.mark_handler(pid),
             };
 
@@ -115,6 +116,7 @@ impl Scanner {
             totals.high_water = totals.high_water.max(mailbox.high_water as u64);
             totals.full_mailboxes += u64::from(history.is_full());
             totals.slow_handlers += u64::from(history.is_slow());
+            totals.overloaded += u64::from(history.is_overloaded());
             totals.dropped += history.dropped.saturating_sub(before.dropped);
 
             if history != History::default() {
@@ -155,6 +157,22 @@ impl Scanner {
             );
         }
 
+        if let Some(refusals) = history.refusals
+            && refusals.in_last_scan > 0
+            && is_due(EventKind::ServerOverloaded)
+        {
+            let name = name();
+            let key = key();
+            report!(
+                warn, node, EventKind::ServerOverloaded,
+                %server, name?, key?, %pid, refused = refusals.count, queued,
+                "server overloaded: it refuses the calls that it can't answer in time; make its \
+                 handler faster, divide its work, or send it fewer calls"
+            );
+        }
+
+        // The mailbox of an overloaded server is long, which needs no further line.
+        let is_growing = history.grows_unusually(&server) && !history.is_overloaded();
         if history.is_full() && is_due(EventKind::MailboxFull) {
             let name = name();
             let key = key();
@@ -164,7 +182,7 @@ impl Scanner {
                 "mailbox full: casts are refused and calls wait; the process is slower than its \
                  senders"
             );
-        } else if history.grows_unusually(&server) && is_due(EventKind::MailboxGrowing) {
+        } else if is_growing && is_due(EventKind::MailboxGrowing) {
             let name = name();
             let key = key();
             report!(

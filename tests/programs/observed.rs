@@ -17,7 +17,7 @@ use tokio::io::{copy, sink, stdin};
 use tokio::net::TcpListener;
 use tokio::time::sleep;
 
-use crate::observed_shop;
+use crate::{observed_overload, observed_shop};
 
 const CAPACITY: NonZeroUsize = NonZeroUsize::new(1_000).unwrap();
 
@@ -65,6 +65,10 @@ async fn act(Path((node, action)): Path<(String, String)>) -> String {
         "block" => format!("{:?}", till.block()),
         "fail" => format!("{:?}", till.fail()),
         "flood" => format!("{:?}", noex::spawn(flood(till))),
+        "host-stalls" => format!("{:?}", observed_overload::host().await),
+        "rush-one" => format!("{:?}", noex::spawn(observed_overload::rush(0..1, 6))),
+        "rush-many" => format!("{:?}", noex::spawn(observed_overload::rush(1..5, 2))),
+        "lack" => format!("{:?}", observed_overload::report_shortages()),
         _ => format!("{:?}", observed_shop::act(&node, &action).await),
     }
 }

@@ -13,6 +13,7 @@ mod ledgers;
 mod handover;
 mod observed;
 mod observed_shop;
+mod observed_overload;
 mod next_service;
 mod web_server;
 mod logging;

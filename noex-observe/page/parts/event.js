@@ -21,6 +21,7 @@ const TITLES = {
   slow_handler: (it) => `Slow handler in ${server(it)}`,
   mailbox_growing: (it) => `Mailbox of ${server(it)} grows`,
   mailbox_full: (it) => `Mailbox of ${server(it)} is full`,
+  server_overloaded: (it) => `${server(it)}${it.key ? ` ${it.key}` : ''} is overloaded`,
   calls_time_out: (it) => `Calls to ${server(it)} time out`,
   child_restarted: (it) => `${it.child} restarted`,
   child_backs_off: (it) => `${it.child} restarts after a delay`,

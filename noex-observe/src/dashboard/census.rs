@@ -9,6 +9,7 @@ use noex_core::inspect::{ProcessSummary, Status};
 use serde::{Deserialize, Serialize};
 
 use super::names::{Names, short_type};
+use super::overload::Overload;
 use super::report::{Millis, millis};
 use crate::supervisors::Forest;
 use crate::trouble::History;
@@ -30,6 +31,7 @@ pub(crate) struct Census {
     pub(super) troubled: BTreeMap<Pid, Trouble>,
     /// The number of processes in trouble that `troubled` has no room for.
     pub(super) more_troubled: usize,
+    pub(super) overload: Option<Overload>,
     pub(super) forest: Forest,
     pub(super) message_rate: f32,
     pub(super) longest_mailbox: usize,
@@ -52,6 +54,16 @@ pub(super) enum Trouble {
     Stuck,
     Full,
     Behind,
+}
+
+impl Trouble {
+    /// Whether an overload can cause it. The others are causes themselves.
+    pub(super) const fn is_symptom(self) -> bool {
+        match self {
+            Self::Suspended | Self::Stuck => false,
+            Self::Full | Self::Behind => true,
+        }
+    }
 }
 
 /// A process in a list.
@@ -78,6 +90,7 @@ impl Census {
         CensusBuilder {
             activity: &self.activity,
             troubled: &self.troubled,
+            overload: self.overload.as_ref(),
             frequency,
             census: Self {
                 uptime: Some(uptime),
@@ -117,6 +130,7 @@ pub(crate) struct CensusBuilder<'a> {
     /// The entries of the previous census for the pids that this scan has not reached yet.
     activity: &'a [Activity],
     troubled: &'a BTreeMap<Pid, Trouble>,
+    overload: Option<&'a Overload>,
     /// The reciprocal of the seconds since the previous scan. Converts a message count to a rate.
     frequency: f32,
     census: Census,
@@ -126,7 +140,8 @@ impl CensusBuilder<'_> {
     /// Adds a process to the census. Processes must be added in pid order.
     pub(crate) fn add(&mut self, process: &ProcessSummary, history: History) {
         let rate = self.count(process.pid.serial(), process.mailbox.handled as u32);
-        if let Some(trouble) = self.trouble(process, history) {
+        let trouble = self.trouble(process, history);
+        if let Some(trouble) = trouble {
             let listed = self
                 .census
                 .troubled
@@ -134,10 +149,21 @@ impl CensusBuilder<'_> {
                 .filter(|other| **other == trouble);
             if listed.count() < TROUBLED_MAX {
                 self.census.troubled.insert(process.pid, trouble);
-            } else {
+            } else if !(trouble.is_symptom() && self.is_overloaded(process, history)) {
                 self.census.more_troubled += 1;
             }
         }
+
+        if let Some(refusals) = history.refusals
+            && trouble.is_none_or(Trouble::is_symptom)
+        {
+            let overload = Overload::of(process, refusals, self.frequency);
+            match &mut self.census.overload {
+                Some(known) => known.add(overload),
+                None => self.census.overload = Some(overload),
+            }
+        }
+
         let census = &mut self.census;
         census.message_rate += rate;
         census.longest_mailbox = census.longest_mailbox.max(process.mailbox.len);
@@ -173,6 +199,15 @@ impl CensusBuilder<'_> {
             rate,
         });
         rate
+    }
+
+    /// Whether the process refuses calls, or is like many others that did in the previous scan.
+    fn is_overloaded(&self, process: &ProcessSummary, history: History) -> bool {
+        let covers = |overload: &Overload| {
+            let server = process.server.as_deref().map(short_type);
+            overload.covers(&process.pid.to_string(), server.as_deref())
+        };
+        history.is_overloaded() || self.overload.is_some_and(covers)
     }
 
     fn trouble(&self, process: &ProcessSummary, history: History) -> Option<Trouble> {

@@ -13,6 +13,7 @@ use serde::{Deserialize, Serialize};
 use super::census::{Census, Process};
 use super::events::{EventLog, Restarts};
 use super::names::{Names, cut};
+use super::overload::Overload;
 use super::placement::{self, Placement};
 use super::recording::Recording;
 use crate::TreeRow;
@@ -31,6 +32,7 @@ pub(super) struct Inventory {
     pub(super) processes: Arc<[Process]>,
     pub(super) tree: Arc<[Branch]>,
     pub(super) placement: Arc<[Placement]>,
+    pub(super) overload: Option<Overload>,
     /// How many names and children were read to build this inventory. It determines the pause
     /// before the next one.
     pub(super) effort: usize,
@@ -69,6 +71,7 @@ impl Inventory {
                 .top
                 .pids()
                 .chain(census.troubled.keys().copied())
+                .chain(census.overload.as_ref().map(|overload| overload.worst.pid))
                 .collect();
             let supervised = rows.iter().map(|row| row.process.pid);
             let mut names = Names::find(node, supervised.chain(listed.iter().copied()));
@@ -85,6 +88,13 @@ impl Inventory {
             }
             for (pid, id) in &ids {
                 names.add(*pid, id);
+            }
+
+            let mut overload = census.overload.clone();
+            if let Some(overload) = &mut overload
+                && let Some(name) = names.of(overload.worst.pid)
+            {
+                overload.worst.name = name;
             }
 
             let describe = |process: &ProcessSummary| census.describe(process, &names);
@@ -116,6 +126,7 @@ impl Inventory {
                     .take(BRANCHES_MAX)
                     .collect(),
                 placement: placement.into(),
+                overload,
                 effort: names.searched + ids.len() + placed.values().flatten().count(),
             }
         })

@@ -21,6 +21,7 @@
 
 // What a node records.
 mod report;
+mod overload;
 mod census;
 mod names;
 mod inventory;

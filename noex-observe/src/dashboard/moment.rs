@@ -107,7 +107,7 @@ impl<'a> Moment<'a> {
                 figures: brief.map(|brief| brief.figures),
                 versions: brief.and_then(|brief| brief.versions.as_ref()),
                 share: brief.and_then(|brief| Some(brief.standing?.share)),
-                level: brief.and_then(|brief| Some(brief.problems.first()?.level)),
+                level: brief.and_then(|brief| problems::level_of(&brief.problems, &problems)),
                 lists: parts.get(&member.id).map(|part| Lists {
                     connections: &part.connections,
                     processes: &part.processes,
@@ -116,6 +116,7 @@ impl<'a> Moment<'a> {
                 }),
             }
         });
+        let nodes = nodes.collect();
 
         let mut events = Vec::new();
         for (node, part) in parts {
@@ -135,7 +136,7 @@ impl<'a> Moment<'a> {
             figures,
             problems,
             more_problems,
-            nodes: nodes.collect(),
+            nodes,
             releases,
             placement,
             calls: calls(parts),
@@ -186,6 +187,8 @@ fn summarize<'a>(
     for (kind, ends) in ends {
         problems::add_given_up(&mut problems, kind, &ends);
     }
+    problems::merge_symptoms(&mut problems);
+    problems::add_node_counts(&mut problems);
     let (releases, ordinary) = releases::compare(&briefs);
     for release in releases.iter().filter(|release| release.is_worse) {
         problems.push(problems::of_release(release, ordinary));

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use noex_core::{EventKind, NodeId};
+use noex_core::{CallError, EventKind, NodeId};
 use noex_durable::{Backlog, Ends, Failing, JobActivity, job_function_of};
 use noex_placement::Holding;
 use noex_registry::HostName;
@@ -16,6 +16,7 @@ use super::census::{Process, Trouble};
 use super::events::EventRow;
 use super::members::{Member, MemberState};
 use super::names::cut;
+use super::overload::Overload;
 use super::placement::Placement;
 use super::releases::Release;
 use super::report::{MINUTE, Millis, Report};
@@ -71,6 +72,12 @@ pub(super) struct Problem {
     /// this name.
     #[serde(default)]
     about: Option<String>,
+    /// If the problem is an overload, the types of the servers that refuse calls.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    overloaded: BTreeSet<String>,
+    /// A type of servers whose overload would explain this problem.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    symptom_of: Option<String>,
 }
 
 /// What a problem is about. The dashboard opens the subject when the user clicks the problem.
@@ -99,6 +106,8 @@ impl Problem {
             subject,
             node: None,
             about: None,
+            overloaded: BTreeSet::new(),
+            symptom_of: None,
         }
     }
 
@@ -115,6 +124,11 @@ impl Problem {
             about: name.map(cut),
             ..self
         }
+    }
+
+    fn explains(&self, other: &Self) -> bool {
+        let server = other.symptom_of.as_ref();
+        server.is_some_and(|server| self.overloaded.contains(server))
     }
 }
 
@@ -150,10 +164,26 @@ pub(super) fn of_node(
     let recent = &report.events[..recent.count()];
 
     let mut found = Vec::new();
+    let mut processes = Vec::from_iter(report.processes.iter());
+    if let Some(overload) = &report.overload {
+        let is_symptom = |process: &&Process| {
+            process.trouble.is_some_and(Trouble::is_symptom)
+                && overload.covers(&process.pid, process.server.as_deref())
+        };
+        let symptoms: Vec<_>;
+        (symptoms, processes) = processes.into_iter().partition(is_symptom);
+        found.push(of_overload(id, overload, &symptoms));
+    }
     found.extend(of_runtime(id, runtime_delay));
     if lacks_store {
         found.push(of_store(recent));
+    } else {
+        let title = format!("The store is slow for {}", id.name());
+        found.extend(of_shortage(EventKind::StoreSlow, title, recent));
     }
+    let title = format!("{} is low on memory", id.name());
+    found.extend(of_shortage(EventKind::MemoryLow, title, recent));
+
     let is_job = |backlog: &&Backlog| job_function_of(&backlog.kind).is_some();
     let (jobs, messages): (Vec<_>, Vec<_>) = backlog.iter().partition(is_job);
     found.extend(of_backlog(&messages));
@@ -163,8 +193,11 @@ pub(super) fn of_node(
             .iter()
             .filter_map(|(kind, activity)| of_function(kind, activity, backlog)),
     );
-    found.extend(report.processes.iter().filter_map(of_process));
-    found.extend(report.calls.iter().filter_map(of_calls));
+    found.extend(processes.into_iter().filter_map(of_process));
+    // Only the first problem of a type stays. Prefer one that no overload can hide.
+    let mut calls = Vec::from_iter(report.calls.iter().filter_map(of_calls));
+    calls.sort_by_key(|problem| problem.symptom_of.is_some());
+    found.extend(calls);
     found.extend(report.placement.iter().filter_map(of_placement));
     found.extend(
         report
@@ -292,6 +325,53 @@ pub(super) fn add_given_up(problems: &mut Vec<Problem>, kind: &str, nodes: &[(&N
     }
 }
 
+/// Removes the problems that an overload on any node explains. The overload takes their level, so
+/// that the exit code of `noex status` is the same as with them.
+pub(super) fn merge_symptoms(problems: &mut Vec<Problem>) {
+    let (mut overloads, mut others): (Vec<_>, Vec<_>) = problems
+        .drain(..)
+        .partition(|problem| !problem.overloaded.is_empty());
+    for overload in &mut overloads {
+        for other in &others {
+            if overload.explains(other) {
+                overload.level = overload.level.max(other.level);
+            }
+        }
+    }
+    others.retain(|other| !overloads.iter().any(|overload| overload.explains(other)));
+    problems.extend(overloads);
+    problems.extend(others);
+}
+
+/// Says how many nodes have a slow store or low memory, because only one of them is listed.
+pub(super) fn add_node_counts(problems: &mut [Problem]) {
+    for kind in [EventKind::StoreSlow, EventKind::MemoryLow] {
+        let is_of_kind = |problem: &&mut Problem| problem.subject == Subject::Events(kind);
+        let same = Vec::from_iter(problems.iter_mut().filter(is_of_kind));
+        let count = same.len();
+        if count > 1 {
+            for problem in same {
+                problem.text += &format!(" (on {count} nodes)");
+            }
+        }
+    }
+}
+
+/// Returns the worst level of the problems `of_node`, after symptoms were merged in `of_cluster`.
+pub(super) fn level_of(of_node: &[Problem], of_cluster: &[Problem]) -> Option<Level> {
+    let mut worst = None;
+    for problem in of_node {
+        if of_cluster.iter().any(|other| other.explains(problem)) {
+            continue;
+        }
+        let is_same =
+            |other: &&Problem| other.subject == problem.subject && other.node == problem.node;
+        let merged = of_cluster.iter().find(is_same).unwrap_or(problem);
+        worst = worst.max(Some(merged.level));
+    }
+    worst
+}
+
 /// Sorts the problems, and removes duplicates. Failures come before warnings.
 /// Within a level, lost nodes come first, and then the oldest problem, because it often causes the
 /// others.
@@ -333,6 +413,52 @@ fn of_runtime(id: &NodeId, delay: Duration) -> Option<Problem> {
     Some(Problem::warning(Subject::Node(id.clone()), title, text))
 }
 
+/// Returns one problem for the servers that refuse calls, and for the long mailboxes of `symptoms`.
+/// Its subjects are ones that the previous release can decode.
+fn of_overload(id: &NodeId, overload: &Overload, symptoms: &[&Process]) -> Problem {
+    let Overload { servers, worst, .. } = overload;
+    let name = &worst.name;
+    let refused = match overload.refused {
+        1 => "a call".to_owned(),
+        count => format!("{count} calls, now {:.0} a second", overload.rate),
+    };
+
+    let mut problem = if overload.is_of_node() {
+        let title = format!("{} is overloaded", id.name());
+        let text = format!(
+            "{servers} servers have refused {refused}; {name} has refused most. Add nodes or CPU, \
+             look for a slow service that their handlers wait for, or send fewer calls."
+        );
+        Problem::warning(Subject::Node(id.clone()), title, text)
+    } else {
+        let title = format!("{name} is overloaded");
+        let waiting = match worst.queued {
+            0 | 1 => String::new(),
+            count => format!(", and {count} messages wait"),
+        };
+        let text = format!(
+            "It has refused {refused}{waiting}. Make its handler faster, divide its work among \
+             more keys or servers, or send it fewer calls."
+        );
+        Problem::warning(Subject::Process(worst.pid.to_string()), title, text)
+    };
+
+    let is_full = |process: &&Process| process.trouble == Some(Trouble::Full);
+    if symptoms.iter().any(is_full) {
+        problem.level = Level::Failure;
+        problem.text += " A mailbox is full, so casts are refused too.";
+    }
+    problem.overloaded.clone_from(&overload.types);
+    problem.about(Some(name))
+}
+
+/// Returns the problem of the latest event of `kind`, which says that the node lacks a resource.
+fn of_shortage(kind: EventKind, title: String, recent: &[EventRow]) -> Option<Problem> {
+    let event = recent.iter().find(|event| event.kind == kind)?;
+    let text = event.message.clone();
+    Some(Problem::warning(Subject::Events(kind), title, text))
+}
+
 fn of_process(process: &Process) -> Option<Problem> {
     let (level, state, effect) = match process.trouble? {
         Trouble::Suspended => (Level::Warning, "is suspended", "It takes no messages"),
@@ -372,15 +498,16 @@ fn of_calls(calls: &CallRow) -> Option<Problem> {
     let CallRow {
         server, message, ..
     } = calls;
+    let is_symptom = [CallError::Full.name(), CallError::Timeout.name()].contains(&error.as_str());
     let percent = share * 100.0;
     let error = error.replace('_', " ");
     let text = format!("{percent:.0} % of {server}::{message} end with “{error}”.");
     let title = format!("Calls to {server} fail");
-    Some(Problem::failure(
-        Subject::Calls(server.clone()),
-        title,
-        text,
-    ))
+    let mut problem = Problem::failure(Subject::Calls(server.clone()), title, text);
+    if is_symptom {
+        problem.symptom_of = Some(server.clone());
+    }
+    Some(problem)
 }
 
 fn of_placement(placement: &Placement) -> Option<Problem> {

@@ -93,7 +93,10 @@ async fn take_inventories(recording: &Arc<Recording>) {
     let mut troubled = None;
     while scans.changed().await.is_ok() {
         let census = Arc::clone(&scans.borrow_and_update());
-        let has_changed = troubled.as_ref() != Some(&census.troubled);
+        // The figures of an overload change with each scan.
+        let has_changed = troubled.as_ref() != Some(&census.troubled)
+            || census.overload.is_some()
+            || recording.inventory.lock().overload.is_some();
         if has_changed || recording.is_watched() || Instant::now() >= due {
             troubled = Some(census.troubled.clone());
             let inventory = Inventory::take(recording, census).await;
@@ -195,6 +198,7 @@ impl Recorder {
             processes: inventory.processes,
             tree: inventory.tree,
             placement: inventory.placement,
+            overload: inventory.overload,
             calls: self.calls.advance(call_stats::read(), node.uptime()).into(),
             publishing: Registry::of(node).map(|registry| registry.publishing_stats()),
             members: self.members.list(own, &state.cluster.nodes(), time).into(),

@@ -16,6 +16,7 @@ use super::census::Process;
 use super::events::EventRow;
 use super::inventory::Branch;
 use super::members::Member;
+use super::overload::Overload;
 use super::placement::{Placement, first_named};
 
 /// A duration or a Unix timestamp in milliseconds, the unit that JavaScript uses.
@@ -43,6 +44,9 @@ pub(crate) struct Report {
     /// What the hosts of the node have. Only its problems are kept and sent.
     #[serde(skip)]
     pub(super) holdings: Arc<[Holding]>,
+    /// Only its problem is kept and sent.
+    #[serde(skip)]
+    pub(super) overload: Option<Overload>,
     /// All nodes of the cluster, as this node sees them. Not sent to other nodes.
     pub(super) members: Arc<[Member]>,
     /// The latest summaries received from other nodes. Not sent to other nodes.

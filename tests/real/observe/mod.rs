@@ -7,6 +7,7 @@ mod nginx;
 mod dashboard_proxy;
 mod dashboard_text;
 mod dashboard_versions;
+mod overload;
 mod publishing;
 mod connections;
 mod logging;

@@ -62,7 +62,7 @@ impl Observed {
         get(self.port, "/metrics").await.unwrap().1
     }
 
-    async fn metric(&self, series: &str) -> Option<f64> {
+    pub(crate) async fn metric(&self, series: &str) -> Option<f64> {
         let metrics = self.metrics().await;
         let mut lines = metrics.lines();
         lines.find_map(|line| line.strip_prefix(series)?.trim().parse().ok())
@@ -74,7 +74,7 @@ impl Observed {
 
     /// Waits until an event is logged with these words. It must also be counted, and its message
     /// must be in the troubleshooting guide.
-    async fn reports(&self, event: &str, message: &str, words: &[&str]) {
+    pub(crate) async fn reports(&self, event: &str, message: &str, words: &[&str]) {
         let field = format!("event={event}");
         self.node
             .logged(&[&[&field, message], words].concat())
