@@ -12,5 +12,3 @@ mod schedules;
 mod slow_store;
 
 mod memory;
-
-mod operator;
