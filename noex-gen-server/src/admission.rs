@@ -131,7 +131,7 @@ pub(crate) fn is_snapshot<S: GenServer>(call: &S::Call) -> bool {
 
 /// Returns `true` for the encoded calls that are never refused: requests for a snapshot, and those
 /// that noex answers without a handler.
-fn is_exempt(call: &Inbound) -> bool {
+pub(crate) fn is_exempt(call: &Inbound) -> bool {
     let (protocol, payload) = match Envelope::of(call) {
         Some(envelope) => (envelope.protocol, &call.payload()[envelope.size()..]),
         None => (call.protocol(), call.payload()),

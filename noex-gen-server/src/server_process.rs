@@ -5,12 +5,12 @@ use std::iter::once;
 
 use noex_core::call::{CallGuard, Inbound};
 use noex_core::id::EncodedKey;
-use noex_core::mailbox::Incoming;
+use noex_core::mailbox::{Incoming, Overload};
 use noex_core::node::Ended;
 use noex_core::process::Process;
 use noex_core::{LocalNode, Pid};
 
-use crate::mail::Item;
+use crate::mail::{Item, Unencoded};
 use crate::{GenServer, Request};
 
 /// The process of a server, for code that is compiled once for all types.
@@ -47,6 +47,12 @@ pub trait ServerProcess: Any + Send + Sync {
 
     /// Removes the first item that `is_wanted` from its mailbox, and returns it if it is encoded.
     fn take_first(&self, is_wanted: &mut dyn FnMut(Queued<'_>) -> bool) -> Option<Box<Inbound>>;
+
+    /// Like [`take_first`](Self::take_first), but returns any item.
+    fn take_item(&self, is_wanted: &mut dyn FnMut(Queued<'_>) -> bool) -> Option<Item>;
+
+    /// Returns what counts its skipped and refused calls.
+    fn overload(&self) -> Overload<'_>;
 
     /// Queues an item of an earlier process of the same type, even if the mailbox is full.
     fn inherit(&self, item: Item);
@@ -123,6 +129,24 @@ impl<S: GenServer> ServerProcess for Process<Request<S>> {
             Some(Incoming::Encoded(inbound)) => Some(inbound),
             Some(Incoming::Message(_) | Incoming::Info(_)) | None => None,
         }
+    }
+
+    fn take_item(&self, is_wanted: &mut dyn FnMut(Queued<'_>) -> bool) -> Option<Item> {
+        match self
+            .mailbox()
+            .take_first(|item| is_wanted(Queued::of(item)))
+        {
+            Some(Incoming::Message(request)) => {
+                Some(Incoming::Message(Unencoded::new(request, 0, None)))
+            }
+            Some(Incoming::Encoded(inbound)) => Some(Incoming::Encoded(inbound)),
+            Some(Incoming::Info(info)) => Some(Incoming::Info(info)),
+            None => None,
+        }
+    }
+
+    fn overload(&self) -> Overload<'_> {
+        Self::overload(self)
     }
 
     fn inherit(&self, item: Item) {

@@ -59,6 +59,11 @@ impl<'a> Overload<'a> {
         self.mailbox.count_skipped(why);
     }
 
+    /// Counts a call that was refused before the server has started.
+    pub fn count_refused(&self) {
+        self.node().skip_counters().count_refused();
+    }
+
     /// Records that a call has timed out in the mailbox. From now on, the server must call
     /// [`end_message`](Self::end_message) after each message, until that returns `false`.
     pub fn fall_behind(&self, is_exempt: IsExempt) {

@@ -10,8 +10,10 @@ use super::own_hosts::OwnHosts;
 use super::partition::Partition;
 use super::rival::Rival;
 use super::roster;
-use crate::backend::{BackendError, Key, StartRead, StoreError};
-use crate::leases::{Claim, Lease, Leases, OpenKey, StoredState, Taken, Until, stopped};
+use crate::backend::{BackendError, Key, StoreError};
+use crate::leases::{
+    Claim, Lease, Leases, Load, OpenKey, StoredState, Taken, TooLate, Until, stopped,
+};
 
 /// Decides whether this node may run a durable server. This handle is cheap to clone.
 #[derive(Debug, Clone)]
@@ -57,25 +59,33 @@ impl Conflicts {
         }
     }
 
-    /// Waits until the server `pid` is the only one with this `key`, and reads its row with `start`.
+    /// Waits until the server `pid` is the only one with this `key`, and reads its row.
+    ///
+    /// If the load is dropped, this refuses its calls and fails with [`ExitReason::Moved`]. So the start
+    /// does not count as failed, and later messages go to a new process.
     pub(crate) async fn claim_and_read(
         &self,
         pid: Pid,
         item: &Arc<str>,
         key: Key,
-        start: Option<StartRead>,
+        load: Load,
     ) -> Result<(OpenKey, StoredState), ExitReason> {
         let (open_key, read) = loop {
             let claim = self
                 .claim(item, Until::Writing)
                 .await
                 .map_err(ExitReason::error)?;
-            let opened = claim.open(pid, key.clone(), start.clone()).await;
+            let opened = claim.open(pid, key.clone(), load.clone()).await;
             match opened.map_err(ExitReason::error)? {
                 Ok(opened) => break opened,
                 // The claim of the item is not kept meanwhile, so that the item can move on.
                 Err(Taken::Key(taken)) => taken.released().await,
                 Err(Taken::Item) => {}
+                Err(Taken::Turn(TooLate(deadline))) => {
+                    let calls = load.calls.expect("only the load for calls is dropped");
+                    calls.refuse_until(deadline);
+                    return Err(ExitReason::Moved);
+                }
             }
         };
         let lease = &open_key.fenced.claim.lease;

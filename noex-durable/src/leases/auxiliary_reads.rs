@@ -10,11 +10,13 @@ use parking_lot::Mutex;
 use tokio::sync::{Notify, oneshot};
 
 use super::lease::Lease;
+use super::reads::in_parts;
 use crate::backend::auxiliary::{Message, Receipt, RequestHash};
 use crate::backend::auxiliary_tables::{LogPage, LogRead};
 use crate::backend::message_page::{LaneFront, LaneRead, MessageRead, RangeRead};
 use crate::backend::{
-    Answer, BackendError, Commit, Key, Replaced, Replacement, StoredTime, replace_all,
+    Answer, Answered, BackendError, Commit, Key, Pace, Replaced, Replacement, StoredTime,
+    replace_all,
 };
 
 /// How far ahead timers are read.
@@ -138,29 +140,39 @@ impl<Q: Send + Sync, A: Send> Questions<Q, A> {
         count_max: usize,
         request: impl for<'a> Fn(&'a Lease, &'a [Q]) -> Answer<'a, Vec<A>> + Sync,
     ) -> Option<Infallible> {
+        let pace = Mutex::new(Pace::new(count_max));
         loop {
-            let (questions, askers): (Vec<_>, Vec<_>) = self.take(count_max)?.into_iter().unzip();
+            let limit = pace.lock().limit();
+            let (questions, askers): (Vec<_>, Vec<_>) = self.take(limit)?.into_iter().unzip();
             if questions.is_empty() {
                 self.has_some.notified().await;
                 continue;
             }
 
             let attempt = || async {
-                let all = request(lease, &questions).await;
-                if all.is_ok() || questions.len() == 1 {
+                let count = questions.len().min(pace.lock().limit());
+                let sent = &questions[..count];
+                let answered = |_: &_, time| Answered::items(count, time);
+                let all = request(lease, sent);
+                let all = lease
+                    .connection
+                    .paced(&lease.node, &pace, all, answered)
+                    .await;
+                if all.is_ok() || count == 1 || pace.lock().limit() < count {
                     return all;
                 }
-                // All answers together may be too large for the time-out of one request.
-                let mut answers = Vec::new();
-                for one in questions.chunks(1) {
-                    answers.extend(request(lease, one).await?);
-                }
-                Ok(answers)
+                in_parts(sent, |part| request(lease, part)).await
             };
 
             let answers = lease.until_known(attempt).await.ok()?;
-            for (asker, answer) in askers.into_iter().zip(answers) {
+            let mut taken = questions.into_iter().zip(askers);
+            for (answer, (_, asker)) in answers.into_iter().zip(&mut taken) {
                 let _asker_has_ended = asker.send(answer);
+            }
+            let mut waiting = self.waiting.lock();
+            let waiting = waiting.as_mut()?;
+            for unanswered in taken.rev() {
+                waiting.push_front(unanswered);
             }
         }
     }

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use parking_lot::Mutex;
@@ -10,13 +11,17 @@ use tokio::sync::{Notify, mpsc};
 use tokio::task::coop::consume_budget;
 use tokio::time::{Instant, timeout_at};
 
-use super::lease::{Lease, Waiter};
+use super::lease::{Lease, State, Waiter};
 use super::set_aside::{SetAside, Unwritten};
-use crate::backend::{BackendError, Commit, Key};
+use super::write_queue::{BatchSize, FAST_TIME};
+use crate::backend::{Answered, BackendError, Commit, Key};
 
 /// How often commits are sent although they are known to be locked. The store can only name the
 /// client that has a lock while a request waits for it.
 const KNOCK_INTERVAL: Duration = Duration::from_millis(700);
+
+/// The time that is left for the way of a reply.
+const SLACK: Duration = Duration::from_millis(50);
 
 /// A commit, and the writer that waits for its outcome.
 type Write = (Commit, Waiter);
@@ -63,6 +68,52 @@ impl Lease {
             Err(_) => Some(BTreeSet::new()),
         }
     }
+
+    /// Takes the next batch out of the queue.
+    fn take_batch(&self, state: &mut State) -> Vec<Write> {
+        let now = Instant::now();
+        if let Some(first) = state.writes.first_writer()
+            && first.has_no_caller_after(now)
+        {
+            self.handle_late_caller(state, now);
+        }
+
+        let pace = self.write_pace.lock().clone();
+        let batch_time = pace.expected_time() * 3 / 2 + SLACK;
+        state
+            .writes
+            .put_off(|waiter, batches| waiter.has_no_caller_after(now + batches * batch_time));
+        let batch = state.writes.take_batch(pace.limit(), now.into_std());
+        self.are_writes_behind
+            .store(state.writes.is_behind(), Ordering::Relaxed);
+        batch
+    }
+
+    /// Notices if a call has run out of time while it waited for one of these commits.
+    fn check_callers(&self, batch: &[Write]) {
+        let now = Instant::now();
+        if batch
+            .iter()
+            .any(|(_, waiter)| waiter.has_no_caller_after(now))
+        {
+            self.with(|state| self.handle_late_caller(state, now));
+        }
+    }
+
+    fn handle_late_caller(&self, state: &mut State, now: Instant) {
+        state.writes.handle_late_caller();
+        state.reads.handle_late_caller(now.into_std());
+        self.write_pace.lock().handle_late_callers();
+    }
+}
+
+impl Waiter {
+    /// Returns `true` if only calls wait for the commit, and all have a deadline up to this `time`.
+    fn has_no_caller_after(&self, time: Instant) -> bool {
+        self.writer
+            .deadline()
+            .is_some_and(|deadline| deadline <= time)
+    }
 }
 
 impl Batches<'_> {
@@ -75,19 +126,20 @@ impl Batches<'_> {
             }
 
             let (batch, asks_first) = lease.with(|state| {
-                let batch = state.writes.take_batch(Instant::now().into_std());
+                let batch = lease.take_batch(state);
                 // A lock that one commit has met probably concerns others too.
                 (batch, !state.writes.keys_aside().is_empty())
             })?;
             let (first, _) = &batch[0];
             let first = first.row.key.clone();
-            let unwritten = self.write(batch, asks_first).await?;
+            let (unwritten, unsent) = self.write(batch, asks_first).await?;
 
             let now = Instant::now().into_std();
             lease.with(|state| {
                 for key in keys_of(&unwritten) {
                     state.writes.set_aside(key.clone());
                 }
+                state.writes.give_back(unsent);
                 state.writes.close(&first, now);
             })?;
             if keys_of(&unwritten).next().is_some() {
@@ -112,7 +164,8 @@ impl Batches<'_> {
             if knocks {
                 knocked = Instant::now();
             }
-            let unwritten = self.write(group, !knocks).await?;
+            self.lease.check_callers(&group);
+            let (unwritten, unsent) = self.write(group, !knocks).await?;
             for key in keys_of(&unwritten) {
                 ended.remove(key);
             }
@@ -124,6 +177,7 @@ impl Batches<'_> {
                 self.aside.lock().handle_retry(unwritten, now);
             }
             self.lease.with(|state| {
+                state.writes.give_back(unsent);
                 for key in ended {
                     state.writes.resume(key);
                 }
@@ -147,9 +201,13 @@ impl Batches<'_> {
         }
     }
 
-    /// Writes the commits that meet no lock, and passes the stored ones on to be confirmed. Returns
-    /// `None` if the lease is lost.
-    async fn write(&self, mut batch: Vec<Write>, asks_first: bool) -> Option<Unwritten<Waiter>> {
+    /// Writes the commits that meet no lock, and passes the stored ones on to be confirmed. Also
+    /// returns those that were too many for the store. Returns `None` if the lease is lost.
+    async fn write(
+        &self,
+        mut batch: Vec<Write>,
+        asks_first: bool,
+    ) -> Option<(Unwritten<Waiter>, Vec<Write>)> {
         batch.retain(|(_, waiter)| !waiter.writer.has_failed());
         let mut locked = Vec::new();
         if asks_first {
@@ -160,11 +218,15 @@ impl Batches<'_> {
         let mut parts = vec![&batch[..]];
         let mut refused = BTreeMap::new();
         let mut waiting = BTreeSet::new();
+        let mut left_out = BTreeSet::new();
         while let Some(part) = parts.pop()
             && !part.is_empty()
         {
             let conflict = |key| (key, "the store has another version of it".to_owned());
-            match (self.commit(part).await, part) {
+            let (outcome, count) = self.commit(part).await;
+            let (part, others) = part.split_at(count);
+            left_out.extend(others.iter().map(|(commit, _)| commit.row.key.clone()));
+            match (outcome, part) {
                 (Ok(keys), _) => refused.extend(keys.into_iter().map(conflict)),
                 (Err(BackendError::LeaseLost), _) => return None,
                 (Err(BackendError::Locked), _) => {
@@ -184,17 +246,41 @@ impl Batches<'_> {
         }
         let is_waiting = |(commit, _): &mut Write| waiting.contains(&commit.row.key);
         let suspects = batch.extract_if(.., is_waiting).collect();
+        let is_left_out = |(commit, _): &mut Write| left_out.contains(&commit.row.key);
+        let unsent = batch.extract_if(.., is_left_out).collect();
         self.stored.send(batch).await.ok()?;
-        Some(Unwritten { locked, suspects })
+        Some((Unwritten { locked, suspects }, unsent))
     }
 
-    async fn commit(&self, batch: &[Write]) -> Result<Vec<Key>, BackendError> {
+    /// Sends the first commits of `batch`, as many as the pace allows at each attempt. Returns their
+    /// outcome and their number. An earlier attempt may have stored the others.
+    async fn commit(&self, batch: &[Write]) -> (Result<Vec<Key>, BackendError>, usize) {
         let lease = self.lease;
-        let rows = commits_of(batch);
+        let count = AtomicUsize::new(0);
         let write = || async {
+            let limit = lease.write_pace.lock().limit();
+            let mut size = BatchSize::default();
+            let fitting = batch
+                .iter()
+                .take_while(|(commit, _)| size.try_add(commit, limit));
+            let sent = &batch[..fitting.count()];
+            count.store(sent.len(), Ordering::Relaxed);
+
+            let answered = |_: &_, time| {
+                if time >= FAST_TIME {
+                    lease.check_callers(sent);
+                }
+                Answered {
+                    work: size.work(),
+                    is_single: sent.len() == 1,
+                    time,
+                }
+            };
+            let request = lease.backend().try_write(lease.number, commits_of(sent));
+            let pace = &lease.write_pace;
             match lease
-                .backend()
-                .try_write(lease.number, Arc::clone(&rows))
+                .connection
+                .paced(&lease.node, pace, request, answered)
                 .await
             {
                 // As an error, this would be retried with the same commits.
@@ -202,13 +288,15 @@ impl Batches<'_> {
                 outcome => outcome.map(Some),
             }
         };
+
         let began = Instant::now();
-        let refused = lease
-            .retry(|state| &mut state.write_stall, write)
-            .await?
-            .ok_or(BackendError::Locked)?;
-        lease.connection.count_commit(rows.len(), began.elapsed());
-        Ok(refused)
+        let outcome = lease.retry(|state| &mut state.write_stall, write).await;
+        let outcome = outcome.and_then(|refused| refused.ok_or(BackendError::Locked));
+        let count = count.into_inner();
+        if outcome.is_ok() {
+            lease.connection.count_commit(count, began.elapsed());
+        }
+        (outcome, count)
     }
 }
 

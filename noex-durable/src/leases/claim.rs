@@ -21,9 +21,8 @@ use super::claim_wait::ClaimWait;
 use super::key_claim;
 use super::key_claim::{KeyClaimant, TakenKey};
 use super::lease::{Lease, State};
-use crate::backend::{
-    BackendError, Key, LeaseId, Row, StartRead, StartRows, StoreError, StoredRow, Version,
-};
+use super::reads::{Load, TooLate};
+use crate::backend::{BackendError, Key, LeaseId, Row, StartRows, StoreError, StoredRow, Version};
 use crate::blame::Eviction;
 
 /// The first bytes of the keys of other rows of the kind of claims. No name of an item starts with them,
@@ -200,13 +199,13 @@ impl Claim {
         self,
         pid: Pid,
         key: Key,
-        start: Option<StartRead>,
+        load: Load,
     ) -> Result<Result<(OpenKey, StoredState), Taken>, BackendError> {
         let is_stored = self.is_stored;
         if is_stored {
             self.fence(pid);
         }
-        match (Fenced { claim: self, pid }).open(key, start).await {
+        match (Fenced { claim: self, pid }).open(key, load).await {
             // A server that has no claim yet does not end with the lease, but waits for the next one.
             Err(BackendError::LeaseLost) if !is_stored => Ok(Err(Taken::Item)),
             opened => opened,
@@ -247,7 +246,7 @@ impl Fenced {
     async fn open(
         self,
         key: Key,
-        start: Option<StartRead>,
+        load: Load,
     ) -> Result<Result<(OpenKey, StoredState), Taken>, BackendError> {
         let lease = Arc::clone(&self.claim.lease);
         lease.lock_key(&key, self.pid).await?;
@@ -267,7 +266,10 @@ impl Fenced {
 
         // The claim is read first: if it is free, the last write of its owner has an outcome.
         let keys = vec![key_claim::row_key(&key), key.clone()];
-        let (rows, auxiliary) = lease.read_for_start(keys, start).await?;
+        let (rows, auxiliary) = match lease.read_for_start(keys, load).await? {
+            Ok(read) => read,
+            Err(too_late) => return Ok(Err(Taken::Turn(too_late))),
+        };
         if !claim.is_stored {
             if !is_stored(&mut wanted, claim.epoch).await? {
                 return Ok(Err(Taken::Item));
@@ -309,11 +311,13 @@ impl Drop for Fenced {
     }
 }
 
-/// What another node may have claimed, so that a key can't be opened.
+/// What another node or server has taken, so that a key can't be opened.
 #[derive(Debug)]
 pub(crate) enum Taken {
     Item,
     Key(TakenKey),
+    /// The turn to read, because more servers wait than the store can load in time.
+    Turn(TooLate),
 }
 
 /// Waits for the outcome of the write with which the node takes a claim.

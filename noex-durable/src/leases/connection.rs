@@ -11,14 +11,14 @@ use tokio::task::AbortHandle;
 use tokio::time::{Instant, sleep};
 
 use super::stored_time::stored_time;
-use crate::backend::{Backend, BackendError};
+use crate::backend::{Answer, Answered, Backend, BackendError, Pace};
 
 /// The released log target, on which users filter.
 const LOG: &str = "noex_gen_server::store::connection";
 
 const RETRY_DELAY: Duration = Duration::from_millis(100);
 
-/// The minimum time between two log lines about the same cause of an outage.
+/// The minimum time between two log lines about the same cause of an outage, or about a slow store.
 const REPORT_INTERVAL: Duration = Duration::from_secs(30);
 
 /// How many causes are logged in that time. An error may have another text each time.
@@ -47,6 +47,8 @@ pub(crate) struct Connection {
     stats: Mutex<StoreStats>,
     /// When each cause of the current outage was last logged.
     reported: Mutex<BTreeMap<String, Instant>>,
+    /// When it was last logged that the store is slow.
+    reported_slow: Mutex<Option<Instant>>,
     /// The kinds that were warned of the store's encoding.
     warned_kinds: Mutex<BTreeSet<&'static str>>,
     /// Counts the requests that are being retried: each of them has a clone of this `Arc`.
@@ -68,6 +70,7 @@ impl Connection {
             has_tables: AtomicBool::new(false),
             stats: Mutex::default(),
             reported: Mutex::default(),
+            reported_slow: Mutex::default(),
             warned_kinds: Mutex::default(),
             retrying: Arc::default(),
         }
@@ -118,6 +121,31 @@ impl Connection {
         outcome
     }
 
+    /// Sends a request once, and tells `pace` how long it has taken. `answered` describes a success.
+    pub(crate) async fn paced<T>(
+        &self,
+        node: &LocalNode,
+        pace: &Mutex<Pace>,
+        request: Answer<'_, T>,
+        answered: impl FnOnce(&T, Duration) -> Answered,
+    ) -> Result<T, BackendError> {
+        let sent = Instant::now();
+        let outcome = request.await;
+        let time = sent.elapsed();
+        match &outcome {
+            Ok(answer) => {
+                let answered = answered(answer, time);
+                let is_slow = pace.lock().handle_answer(answered);
+                if is_slow {
+                    self.report_slow(node, answered);
+                }
+            }
+            Err(BackendError::Unavailable(_)) => pace.lock().handle_failure(time),
+            Err(BackendError::LeaseLost | BackendError::BadData(_) | BackendError::Locked) => {}
+        }
+        outcome
+    }
+
     /// Returns the time since 1970 that stored times are computed from, and compared with. It
     /// follows the clock of the store if there is one, so that all its nodes agree.
     pub(crate) fn now(&self, node: &LocalNode) -> Duration {
@@ -153,6 +181,20 @@ impl Connection {
 
     fn is_available(&self) -> bool {
         Arc::strong_count(&self.retrying) == 1
+    }
+
+    fn report_slow(&self, node: &LocalNode, answered: Answered) {
+        let mut reported = self.reported_slow.lock();
+        if reported.is_none_or(|at| at.elapsed() >= REPORT_INTERVAL) {
+            *reported = Some(Instant::now());
+            let rows = answered.work;
+            let took = answered.time;
+            report!(
+                target: LOG, warn, node, EventKind::StoreSlow, rows, ?took,
+                "store slow: sending it less work at a time; calls to durable servers wait longer, \
+                 and some may fail; check the load of the database"
+            );
+        }
     }
 
     fn report_outage(&self, node: &LocalNode, error: &str) {

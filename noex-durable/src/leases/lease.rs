@@ -3,11 +3,11 @@
 //! When a lease ends, its servers end, and its queued requests are dropped.
 
 use std::any::Any;
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
 use std::fmt;
 use std::future::pending;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
@@ -22,20 +22,16 @@ use super::blockers::watch_blockers;
 use super::claim::{ItemClaim, PROBE, reserved_key};
 use super::connection::Connection;
 use super::lease_watch::{LeaseWatch, OWN_LEASE_TIME};
+use super::read_queue::ReadQueue;
+use super::reads::Read;
 use super::stall::Stall;
-use super::write_queue::WriteQueue;
+use super::write_queue::{BATCH_WORK, WriteQueue};
 use crate::backend::auxiliary::Message;
 use crate::backend::auxiliary_tables::AuxiliaryTables;
-use crate::backend::{
-    Backend, BackendError, Commit, Key, LeaseId, Row, StartRead, StartRows, StoredRow, StoredTime,
-    Version,
-};
+use crate::backend::{Backend, BackendError, Commit, Key, LeaseId, Pace, Row, StoredTime, Version};
 
 /// The released log target, on which users filter.
 const LOG: &str = "noex_gen_server::store::lease";
-
-/// The maximum number of reads in one request. Each has at most one state.
-const READS_MAX: usize = 64;
 
 /// For how long the lease is renewed while the application's runtime runs no tasks. It then expires
 /// after 15 s in all, when other nodes consider this one down by default.
@@ -54,6 +50,11 @@ pub(crate) trait Writer: Any + Send + Sync {
     /// state.
     fn has_failed(&self) -> bool {
         false
+    }
+
+    /// Returns the latest deadline of the calls that wait for its commits, if nothing else does.
+    fn deadline(&self) -> Option<Instant> {
+        None
     }
 
     /// Returns the number of casts that the server has taken, and whose changes are not confirmed.
@@ -86,13 +87,6 @@ pub(crate) struct Waiter {
     _unconfirmed: watch::Receiver<()>,
 }
 
-/// Keys to read, and the way to their reader.
-struct Read {
-    keys: Vec<Key>,
-    start: Option<StartRead>,
-    reader: oneshot::Sender<(Vec<Option<StoredRow>>, Option<StartRows>)>,
-}
-
 pub(crate) struct Lease {
     pub(crate) number: LeaseId,
     /// When the lease began, by the wall clock.
@@ -102,7 +96,10 @@ pub(crate) struct Lease {
     /// `None` after the lease has ended.
     state: Mutex<Option<State>>,
     pub(crate) has_writes: Notify,
-    has_reads: Notify,
+    pub(super) write_pace: Mutex<Pace>,
+    /// Repeats [`WriteQueue::is_behind`], so that a handler needs no lock to know it.
+    pub(super) are_writes_behind: AtomicBool,
+    pub(super) has_reads: Notify,
     pub(crate) reads: AuxiliaryReads,
     /// See [`Lease::crashed_at`].
     crashed_at: AtomicU64,
@@ -129,7 +126,7 @@ pub(crate) struct State {
     /// See [`Lease::settle`].
     pub(crate) unsettled: BTreeSet<Key>,
     pub(crate) writes: WriteQueue<Waiter>,
-    reads: VecDeque<Read>,
+    pub(super) reads: ReadQueue<Read>,
     /// The time until which this node may rely on the lease. `None` if the lease needs no renewal.
     valid_until: Option<Instant>,
     /// The [skipped time](LocalNode::skipped_time) before the last renewal.
@@ -137,7 +134,7 @@ pub(crate) struct State {
     watch: LeaseWatch,
     /// The nodes of this cluster that had a lease when the store last answered.
     pub(crate) members: Vec<Creation>,
-    read_stall: Stall,
+    pub(super) read_stall: Stall,
     pub(crate) write_stall: Stall,
 }
 
@@ -169,6 +166,8 @@ impl Lease {
             connection: Arc::clone(connection),
             state: Mutex::new(Some(State::default())),
             has_writes: Notify::new(),
+            write_pace: Mutex::new(Pace::new(BATCH_WORK)),
+            are_writes_behind: AtomicBool::new(false),
             has_reads: Notify::new(),
             reads: AuxiliaryReads::default(),
             crashed_at: AtomicU64::new(0),
@@ -474,38 +473,11 @@ impl Lease {
         Ok(version)
     }
 
-    pub(crate) async fn read(&self, key: Key) -> Result<Option<StoredRow>, BackendError> {
-        Ok(self.read_all(vec![key]).await?.pop().flatten())
-    }
-
-    /// Reads rows in one request. If that fails, they are read in their order.
-    pub(crate) async fn read_all(
-        &self,
-        keys: Vec<Key>,
-    ) -> Result<Vec<Option<StoredRow>>, BackendError> {
-        if keys.is_empty() {
-            return Ok(Vec::new());
+    /// See [`WriteQueue::hurry`].
+    pub(crate) fn hurry(&self, key: &Key) {
+        if self.are_writes_behind.load(Ordering::Relaxed) {
+            self.with(|state| state.writes.hurry(key));
         }
-        let (rows, _) = self.read_for_start(keys, None).await?;
-        Ok(rows)
-    }
-
-    /// Like [`read_all`](Self::read_all). Also answers `start`, if the store can do that for the same
-    /// moment.
-    pub(crate) async fn read_for_start(
-        &self,
-        keys: Vec<Key>,
-        start: Option<StartRead>,
-    ) -> Result<(Vec<Option<StoredRow>>, Option<StartRows>), BackendError> {
-        let (reader, rx) = oneshot::channel();
-        let read = Read {
-            keys,
-            start,
-            reader,
-        };
-        self.with(|state| state.reads.push_back(read));
-        self.has_reads.notify_one();
-        rx.await.map_err(|_dropped| BackendError::LeaseLost)
     }
 
     /// Makes [`states_flushed`](Self::states_flushed) wait until the result is dropped.
@@ -623,57 +595,6 @@ impl Lease {
             sleep_until((next + self.node.rested()).into()).await;
             self.node.until_awake().await;
         }
-    }
-
-    async fn read_forever(&self) -> Option<Infallible> {
-        loop {
-            let reads: Vec<Read> = self.with(|state| {
-                let count = state.reads.len().min(READS_MAX);
-                state.reads.drain(..count).collect()
-            })?;
-            if reads.is_empty() {
-                self.has_reads.notified().await;
-                continue;
-            }
-
-            let keys = Vec::from_iter(reads.iter().flat_map(|read| &read.keys).cloned());
-            let starts = Vec::from_iter(reads.iter().filter_map(|read| read.start.clone()));
-            let batch = || self.read_batch(&keys, &starts);
-            let (rows, started) = self
-                .retry(|state| &mut state.read_stall, batch)
-                .await
-                .ok()?;
-
-            let mut rows = rows.into_iter();
-            let mut started = started.into_iter();
-            for read in reads {
-                let own = rows.by_ref().take(read.keys.len()).collect();
-                let auxiliary = if read.start.is_some() {
-                    started.next()
-                } else {
-                    None
-                };
-                let _reader_has_ended = read.reader.send((own, auxiliary));
-            }
-        }
-    }
-
-    async fn read_batch(
-        &self,
-        keys: &[Key],
-        starts: &[StartRead],
-    ) -> Result<(Vec<Option<StoredRow>>, Vec<StartRows>), BackendError> {
-        let all = self.backend().read_for_starts(keys, starts).await;
-        if all.is_ok() || keys.len() == 1 {
-            return all;
-        }
-        // Retry the keys one by one: all states together may be too large to read within the
-        // time-out of one request.
-        let mut rows = Vec::new();
-        for key in keys.chunks(1) {
-            rows.extend(self.connection.backend.read(key).await?);
-        }
-        Ok((rows, Vec::new()))
     }
 }
 

@@ -8,6 +8,9 @@ mod stored_time;
 mod lease;
 mod lease_watch;
 mod stall;
+mod read_queue;
+mod reads;
+mod late_keys;
 mod write_queue;
 mod set_aside;
 mod batches;
@@ -29,5 +32,6 @@ pub(crate) use claim::{
 };
 pub(crate) use connection::Connection;
 pub(crate) use lease::{Lease, Writer};
+pub(crate) use reads::{Load, TooLate};
 pub(crate) use stored_time::RecentReadings;
 pub(crate) use succession::stopped;

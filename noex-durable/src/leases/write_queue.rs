@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 
+use super::late_keys::LateKeys;
 use crate::backend::{Commit, Key, Row, Version};
 
 /// The limits of a batch: it is full when it reaches one of them.
@@ -14,12 +15,15 @@ const BATCH_ROWS: usize = 1_024;
 const BATCH_AUXILIARY_ROWS: usize = 8_192;
 const BATCH_BYTES: usize = 3 << 20;
 
+/// The [work](BatchSize::work) of a batch that reaches all three limits.
+pub(super) const BATCH_WORK: usize = 2 * BATCH_ROWS + BATCH_AUXILIARY_ROWS;
+
 /// The smallest batch that is sent while another one is being written.
 const SECOND_ROWS_MIN: usize = 16;
 
 /// A second batch is only sent while batches take less than this. It waits for the first, and a
 /// slow store could not write both within the time-out of one request.
-const FAST_TIME: Duration = Duration::from_millis(100);
+pub(super) const FAST_TIME: Duration = Duration::from_millis(100);
 
 /// Queued commits, at most one for each key. Each has a writer `W`, which waits for the outcome of
 /// the write.
@@ -27,11 +31,19 @@ const FAST_TIME: Duration = Duration::from_millis(100);
 /// Up to two batches are open, so that the store need not wait between them. No key is in both: a
 /// commit only gets its place in the order when no open batch has its key, and no commit of its key is
 /// [set aside](super::set_aside).
+///
+/// Commits are taken in their order. Once a caller has waited for one in vain, the queue is *behind*
+/// until it runs empty. It then [puts off](Self::put_off) the commits that no caller can get in time.
 #[derive(Debug)]
 pub(crate) struct WriteQueue<W> {
     rows: BTreeMap<Key, (Commit, W)>,
-    /// The keys that the next batch can have.
+    /// Commits that were taken, and are [given back](Self::give_back). The store may have them, so no
+    /// later commit is merged into them.
+    repeats: BTreeMap<Key, (Commit, W)>,
+    /// The keys that the next batch can have are in one of these two.
     order: VecDeque<Key>,
+    late: LateKeys,
+    is_behind: bool,
     open: Vec<OpenBatch>,
     /// The keys of commits that have left their batch without an outcome.
     aside: BTreeSet<Key>,
@@ -67,6 +79,22 @@ impl BatchSize {
         self.bytes += commit.row.data.as_ref().map_or(0, Bytes::len);
     }
 
+    /// Adds `commit`, unless other commits are there and the work would exceed `work_max`.
+    pub(super) fn try_add(&mut self, commit: &Commit, work_max: usize) -> bool {
+        let mut larger = *self;
+        larger.add(commit);
+        let fits = self.rows == 0 || work_max == BATCH_WORK || larger.work() <= work_max;
+        if fits {
+            *self = larger;
+        }
+        fits
+    }
+
+    /// Returns the number of rows, in which large values count as several.
+    pub(super) const fn work(&self) -> usize {
+        self.rows + self.auxiliary_rows + self.bytes / (BATCH_BYTES / BATCH_ROWS)
+    }
+
     pub(super) const fn has_room(&self) -> bool {
         self.rows < BATCH_ROWS
             && self.auxiliary_rows < BATCH_AUXILIARY_ROWS
@@ -78,7 +106,10 @@ impl<W> Default for WriteQueue<W> {
     fn default() -> Self {
         Self {
             rows: BTreeMap::new(),
+            repeats: BTreeMap::new(),
             order: VecDeque::new(),
+            late: LateKeys::default(),
+            is_behind: false,
             open: Vec::new(),
             aside: BTreeSet::new(),
             is_fast: false,
@@ -97,7 +128,7 @@ impl<W> WriteQueue<W> {
                 let has_key = |batch: &&mut OpenBatch| batch.keys.binary_search(&key).is_ok();
                 match self.open.iter_mut().find(has_key) {
                     Some(batch) => batch.waiting.push(key),
-                    None if self.aside.contains(&key) => {}
+                    None if self.aside.contains(&key) || self.repeats.contains_key(&key) => {}
                     None => self.order.push_back(key),
                 }
                 entry.insert((commit, writer));
@@ -126,38 +157,88 @@ impl<W> WriteQueue<W> {
     /// because batches would otherwise get smaller and smaller.
     pub(crate) fn is_due(&self) -> bool {
         match &self.open[..] {
-            [] => !self.order.is_empty(),
+            [] => !self.order.is_empty() || !self.late.is_empty(),
             [first] => self.is_fast && self.order.len() >= SECOND_ROWS_MIN.max(first.keys.len()),
             _ => false,
         }
     }
 
-    /// Takes the oldest commits, which are open until they are [closed](Self::close). They are
-    /// sorted by key, so that transactions can't deadlock.
-    pub(crate) fn take_batch(&mut self, now: Instant) -> Vec<(Commit, W)> {
+    /// Records that a call has run out of time while it waited for a commit.
+    pub(crate) const fn handle_late_caller(&mut self) {
+        self.is_behind = true;
+    }
+
+    /// If the queue is behind, lets the commits that are too late wait for the others. `is_too_late`
+    /// also gets the number of batches that the commits of the key need.
+    pub(crate) fn put_off(&mut self, is_too_late: impl Fn(&W, u32) -> bool) {
+        let mut kept = Vec::new();
+        while self.is_behind
+            && kept.len() < BATCH_ROWS
+            && let Some(key) = self.order.pop_front()
+        {
+            let (_, writer) = self.next_of(&key);
+            let has_two = self.repeats.contains_key(&key) && self.rows.contains_key(&key);
+            if is_too_late(writer, if has_two { 2 } else { 1 }) {
+                self.late.insert(key);
+            } else {
+                kept.push(key);
+            }
+        }
+        for key in kept.into_iter().rev() {
+            self.order.push_front(key);
+        }
+    }
+
+    /// Gives the commit of `key` a place in the order again, if it was put off.
+    pub(crate) fn hurry(&mut self, key: &Key) {
+        if self.late.remove(key) {
+            self.order.push_back(key.clone());
+        }
+    }
+
+    /// Takes the next commits, which are open until they are [closed](Self::close). They are sorted
+    /// by key, so that transactions can't deadlock. Only a single one can exceed `work_max`.
+    pub(crate) fn take_batch(&mut self, work_max: usize, now: Instant) -> Vec<(Commit, W)> {
         debug_assert!(self.open.len() < 2, "at most two batches are open");
 
         let mut batch = Vec::new();
+        let mut waiting = Vec::new();
         let mut size = BatchSize::default();
         while size.has_room()
-            && let Some(key) = self.order.pop_front()
+            && let Some(key) = self.next_key()
         {
             debug_assert!(!self.is_open(&key), "no key is in two open batches");
             debug_assert!(
                 !self.aside.contains(&key),
                 "later commits wait for one that is set aside"
             );
-            let (commit, writer) = self.rows.remove(&key).expect("each queued key has a row");
-            size.add(&commit);
-            batch.push((commit, writer));
+            let repeat = self.repeats.remove(&key);
+            let is_repeat = repeat.is_some();
+            let next = repeat.or_else(|| self.rows.remove(&key));
+            let next = next.expect("each queued key has a commit");
+            if !size.try_add(&next.0, work_max) {
+                self.order.push_front(key.clone());
+                if is_repeat {
+                    self.repeats.insert(key, next);
+                } else {
+                    self.rows.insert(key, next);
+                }
+                break;
+            }
+            if is_repeat && self.rows.contains_key(&key) {
+                waiting.push(key);
+            }
+            batch.push(next);
         }
+        self.is_behind &= !self.order.is_empty() || !self.late.is_empty();
+
         batch.sort_unstable_by(|(one, _), (other, _)| one.row.key.cmp(&other.row.key));
         self.open.push(OpenBatch {
             keys: batch
                 .iter()
                 .map(|(commit, _)| commit.row.key.clone())
                 .collect(),
-            waiting: Vec::new(),
+            waiting,
             since: now,
         });
         batch
@@ -171,8 +252,19 @@ impl<W> WriteQueue<W> {
             .open
             .extract_if(.., |batch| batch.keys.first() == Some(first))
         {
-            let is_free = |key: &Key| !self.aside.contains(key);
+            let is_free = |key: &Key| !self.aside.contains(key) && !self.repeats.contains_key(key);
             self.order.extend(batch.waiting.into_iter().filter(is_free));
+        }
+    }
+
+    /// Takes commits back that have no outcome, from a batch that is about to be closed, or from
+    /// those that are set aside. They are the next to be taken.
+    pub(crate) fn give_back(&mut self, commits: Vec<(Commit, W)>) {
+        for (commit, writer) in commits.into_iter().rev() {
+            let key = commit.row.key.clone();
+            self.aside.remove(&key);
+            self.order.push_front(key.clone());
+            self.repeats.insert(key, (commit, writer));
         }
     }
 
@@ -198,6 +290,26 @@ impl<W> WriteQueue<W> {
 
     pub(crate) const fn keys_aside(&self) -> &BTreeSet<Key> {
         &self.aside
+    }
+
+    pub(crate) const fn is_behind(&self) -> bool {
+        self.is_behind
+    }
+
+    /// Returns the writer of the commit that is first in the order.
+    pub(crate) fn first_writer(&self) -> Option<&W> {
+        let (_, writer) = self.next_of(self.order.front()?);
+        Some(writer)
+    }
+
+    fn next_key(&mut self) -> Option<Key> {
+        let late = self.late.take_turn(self.order.is_empty());
+        late.or_else(|| self.order.pop_front())
+    }
+
+    fn next_of(&self, key: &Key) -> &(Commit, W) {
+        let next = self.repeats.get(key).or_else(|| self.rows.get(key));
+        next.expect("each queued key has a commit")
     }
 
     fn is_open(&self, key: &Key) -> bool {
@@ -244,7 +356,7 @@ mod tests {
         let mut queue = WriteQueue::default();
         assert_eq!(queue.push(row(1, 5, 1), ()), Version::new(5));
         assert_eq!(queue.push(row(1, 6, 2), ()), Version::new(5));
-        assert_eq!(queue.take_batch(now()), [(row(1, 5, 2), ())]);
+        assert_eq!(queue.take_batch(BATCH_WORK, now()), [(row(1, 5, 2), ())]);
         assert_eq!(queue.push(row(1, 6, 3), ()), Version::new(6));
     }
 
@@ -257,7 +369,7 @@ mod tests {
     fn take_keys(queue: &mut WriteQueue<u8>, now: Instant) -> Vec<u8> {
         assert!(queue.is_due());
         queue
-            .take_batch(now)
+            .take_batch(BATCH_WORK, now)
             .iter()
             .map(|(_, writer)| *writer)
             .collect()
@@ -301,6 +413,39 @@ mod tests {
         queue.resume(key(1));
         queue.resume(key(0));
         assert_eq!(take_keys(&mut queue, now), [0, 1]);
+    }
+
+    #[test]
+    fn a_commit_that_is_given_back_is_sent_again_as_it_was_and_before_the_next_one() {
+        let now = now();
+        let mut queue = WriteQueue::default();
+        push_all(&mut queue, 0..3);
+        let batch = queue.take_batch(BATCH_WORK, now);
+        queue.push(row(0, 2, 2), 0);
+        queue.give_back(batch);
+        queue.close(&key(0), now);
+        queue.push(row(1, 2, 2), 1);
+
+        assert_eq!(queue.take_batch(1, now), [(row(0, 1, 1), 0)]);
+        queue.close(&key(0), now);
+        let second = [(row(0, 2, 2), 0), (row(1, 1, 1), 1), (row(2, 1, 1), 2)];
+        assert_eq!(queue.take_batch(BATCH_WORK, now), second);
+        queue.close(&key(0), now);
+        assert_eq!(queue.take_batch(BATCH_WORK, now), [(row(1, 2, 2), 1)]);
+    }
+
+    #[test]
+    fn a_queue_that_is_behind_gives_late_commits_a_small_share() {
+        let now = now();
+        let mut queue = WriteQueue::default();
+        push_all(&mut queue, 0..40);
+        queue.handle_late_caller();
+        queue.put_off(|writer, _| *writer < 10);
+        let taken = queue.take_batch(16, now).into_iter();
+        assert!(taken.map(|(_, key)| key).eq([0].into_iter().chain(10..25)));
+        queue.close(&key(0), now);
+        assert_eq!(take_keys(&mut queue, now).len(), 24);
+        assert!(!queue.is_behind());
     }
 
     #[test]
@@ -362,7 +507,7 @@ mod tests {
                 (),
             );
         }
-        let (commit, ()) = queue.take_batch(now()).remove(0);
+        let (commit, ()) = queue.take_batch(BATCH_WORK, now()).remove(0);
         let auxiliary = commit.auxiliary.unwrap();
         assert_eq!(auxiliary.entries, [(1, Bytes::new()), (2, Bytes::new())]);
         assert_eq!(auxiliary.own, [(id, None)].into());

@@ -11,6 +11,7 @@ mod collected;
 mod history;
 mod record;
 mod calls;
+mod callers;
 mod post;
 mod own_jobs;
 mod explored;

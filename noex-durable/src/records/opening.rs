@@ -10,7 +10,7 @@ use noex_core::explorer::{self, Data, Seen};
 use noex_core::process::Contained;
 use noex_core::{CallError, ExitReason};
 use noex_gen_server::durable::{
-    Absent, Home, Keeper, Opened, StartingServer, StateLocation, wake_up,
+    Absent, Demand, Home, Keeper, Opened, StartingServer, StateLocation, wake_up,
 };
 use noex_gen_server::moving::cause_of;
 use noex_gen_server::versions::EncodedState;
@@ -24,7 +24,7 @@ use super::{Record, Records};
 use crate::backend::message_page::has_reached_a_limit;
 use crate::backend::{Key, Row, StartRead, StartRows, StoredTime, Version};
 use crate::blame::Eviction;
-use crate::leases::StoredState;
+use crate::leases::{Load, StoredState};
 use crate::receipts::{ReadAhead, answer_of};
 
 /// Returns the key of a state. Keys share their kind, which saves memory and speeds up comparisons.
@@ -50,9 +50,18 @@ pub(super) async fn open(
         calls: calls.iter().copied().collect(),
     };
     let start = if start.is_empty() { None } else { Some(start) };
+    // An entity that starts with an empty mailbox has other work, such as an alarm.
+    let waiting = match location.home {
+        Home::Entity(_) => Some(server.waiting_calls()),
+        Home::Named => None,
+    };
+    let wanted = Load {
+        start,
+        calls: waiting.filter(|waiting| waiting.demand() != Demand::Always),
+    };
     let (open_key, stored) = records
         .conflicts
-        .claim_and_read(server.pid(), &location.item, key, start)
+        .claim_and_read(server.pid(), &location.item, key, wanted)
         .await?;
 
     let StoredState { row, mut auxiliary } = stored;

@@ -20,8 +20,10 @@ use noex_gen_server::durable::{
 use noex_gen_server::moving::cause_of;
 use noex_gen_server::versions::{EncodedState, Loaded, Storable, check_size};
 use parking_lot::Mutex;
+use tokio::time::Instant;
 
 use super::Records;
+use super::callers::Callers;
 use super::calls::Calls;
 use super::collected::Collected;
 use super::explored::effect_of;
@@ -47,6 +49,9 @@ const ALARM_CHECK_INTERVAL: Duration = Duration::from_mins(1);
 /// Posted to a server when its alarm may be due.
 struct AlarmTimer;
 
+/// Returns the deadline of the call for which the running callback works.
+type Deadline<'a> = &'a dyn Fn() -> Option<Instant>;
+
 /// Stores the state of one running server. On each node, only one record of a key exists at a time.
 pub(crate) struct Record {
     pub(super) shared: Arc<Records>,
@@ -62,6 +67,7 @@ pub(crate) struct Record {
     /// Whether the running handler is that of a call with `until`.
     must_only_read: AtomicBool,
     calls: Calls,
+    callers: Callers,
     waiters: OnceLock<Arc<Waiters>>,
     open: Arc<OpenKey>,
     pub(crate) home: Home,
@@ -90,6 +96,7 @@ impl Record {
             is_refused: AtomicBool::new(false),
             must_only_read: AtomicBool::new(false),
             calls: Calls::default(),
+            callers: Callers::new(&open.fenced.claim.lease.node),
             waiters: OnceLock::new(),
             open: Arc::new(open),
             home,
@@ -114,7 +121,7 @@ impl Record {
     pub(super) fn delete_again(&self) -> Result<(), ExitReason> {
         let mut state = self.state.lock();
         state.collected();
-        self.queue(&mut state, None)?;
+        self.queue(&mut state, None, &|| None)?;
         drop(state);
         self.seal();
         Ok(())
@@ -180,17 +187,38 @@ impl Record {
 
     /// Queues the state at the end of a handler, if it has changed. The effects held so far (such
     /// as replies and casts) are sent once the state is stored.
-    fn save_at_end(&self, value: &dyn Storable) -> Result<(), ExitReason> {
+    fn save_at_end(&self, value: &dyn Storable, deadline: Deadline<'_>) -> Result<(), ExitReason> {
         let may_have_changed = self.state.lock().end_handler();
         if may_have_changed || !self.lease().is_valid() {
-            self.queue_if_changed(value)?;
+            self.queue_if_changed(value, deadline)?;
         }
+        // The reply of a call that has changed nothing waits for the earlier commits.
+        let has_commit = self.callers.has_commit();
+        if has_commit && let Some(deadline) = deadline() {
+            self.await_commit(Some(deadline));
+        }
+        if let Some(time) = self.callers.take_start_time(self.node())
+            && deadline().is_some()
+        {
+            self.lease().handle_start(time, has_commit);
+        }
+
         let version = self.state.lock().handle_saved();
         self.effects.seal(version.get());
         Ok(())
     }
 
-    fn queue_if_changed(&self, value: &dyn Storable) -> Result<(), ExitReason> {
+    /// Records that a call with this `deadline`, or other work, waits for the queued commits.
+    fn await_commit(&self, deadline: Option<Instant>) {
+        self.callers.add(self.node(), deadline);
+        self.lease().hurry(self.key());
+    }
+
+    fn queue_if_changed(
+        &self,
+        value: &dyn Storable,
+        deadline: Deadline<'_>,
+    ) -> Result<(), ExitReason> {
         let snapshot = if self.is_deleted() {
             None
         } else {
@@ -204,7 +232,7 @@ impl Record {
         // lease is overdue, write even an unchanged state, and reply only after the store has
         // accepted it.
         if state.needs_commit(snapshot.as_ref()) || !self.lease().is_valid() {
-            self.queue(&mut state, snapshot)?;
+            self.queue(&mut state, snapshot, deadline)?;
         }
         Ok(())
     }
@@ -221,10 +249,12 @@ impl Record {
         &self,
         state: &mut RecordState,
         snapshot: Option<Snapshot<'_>>,
+        deadline: Deadline<'_>,
     ) -> Result<(), ExitReason> {
         let (commit, drafted) = state
             .draft(self.key(), snapshot)
             .map_err(|cause| self.reject(state, &cause))?;
+        self.await_commit(deadline());
         let writer = self.this.upgrade().expect("the server has its record");
         let version = self
             .lease()
@@ -517,7 +547,7 @@ impl Keeper for Record {
             return Err(self.reject(&mut self.state.lock(), NOT_READ_ONLY));
         }
         self.calls.add_receipt(self);
-        self.queue_if_changed(state)?;
+        self.queue_if_changed(state, &|| None)?;
         self.seal();
         if self.has_post() {
             PostShell(self).pace();
@@ -555,12 +585,13 @@ impl Keeper for Record {
         &self,
         state: &dyn Storable,
         continues: &dyn Fn() -> bool,
+        deadline: Deadline<'_>,
     ) -> Result<Flow, ExitReason> {
         if self.must_only_read.load(Ordering::Relaxed) {
             self.check_only_read(state, continues())?;
         }
         self.calls
-            .with_receipt(self, continues, || self.save_at_end(state))?;
+            .with_receipt(self, continues, || self.save_at_end(state, deadline))?;
         if self.is_deleted() {
             Ok(Flow::Stop(ExitReason::Normal))
         } else {
@@ -584,6 +615,8 @@ impl Keeper for Record {
     }
 
     fn ended(&self, reason: ExitReason) -> ExitReason {
+        // A move, or the next server of the key, waits for the last commit.
+        self.await_commit(None);
         if !reason.is_orderly() && self.state.lock().handle_failed(&reason) {
             return self.blame_message(reason);
         }
@@ -607,6 +640,9 @@ impl Writer for Record {
             );
         }
         state.handle_stored(version);
+        if state.version() == version {
+            self.callers.clear();
+        }
         let has_post = state.existing_post().is_some();
         drop(state);
         if has_post {
@@ -628,6 +664,10 @@ impl Writer for Record {
 
     fn has_failed(&self) -> bool {
         self.is_refused.load(Ordering::Relaxed)
+    }
+
+    fn deadline(&self) -> Option<Instant> {
+        self.callers.deadline(self.node())
     }
 
     fn unconfirmed_casts(&self) -> u64 {

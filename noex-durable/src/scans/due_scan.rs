@@ -3,14 +3,16 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use noex_core::LocalNode;
 use noex_core::id::EncodedKey;
+use parking_lot::Mutex;
 use tokio::time::sleep;
 
 use crate::backend::auxiliary_tables::MessageScan;
-use crate::backend::{DueRows, Key, Scan, StoredTime};
+use crate::backend::{Answer, Answered, DueRows, Key, Pace, Scan, StoredTime};
 use crate::leases::Leases;
 
-const PAGE_SIZE: usize = 1_000;
+pub(super) const PAGE_SIZE: usize = 1_000;
 
 /// The pause between two pages of messages, so that a large backlog leaves the store to other
 /// requests.
@@ -29,8 +31,16 @@ pub struct DueServer {
 /// One pass over the servers of a kind that have work due soon.
 #[derive(Debug)]
 pub struct DueScan<'a> {
-    leases: &'a Leases,
+    pages: Pages<'a>,
     position: Position,
+}
+
+/// Reads the pages of one table, which are smaller while the store is slow.
+#[derive(Debug)]
+pub(super) struct Pages<'a> {
+    pub(super) leases: &'a Leases,
+    pub(super) node: LocalNode,
+    pub(super) pace: &'a Mutex<Pace>,
 }
 
 /// The request for the next page.
@@ -43,7 +53,7 @@ enum Position {
 
 impl<'a> DueScan<'a> {
     /// Begins a pass over `rows`. With `None`, the pass is empty, and sends no request.
-    pub(super) fn new(leases: &'a Leases, rows: Option<DueRows>, due_by: StoredTime) -> Self {
+    pub(super) fn new(pages: Pages<'a>, rows: Option<DueRows>, due_by: StoredTime) -> Self {
         let position = match rows {
             Some(DueRows::Alarms(kind)) => {
                 Position::Alarms(Scan::first_alarms(&kind, due_by, PAGE_SIZE))
@@ -57,7 +67,7 @@ impl<'a> DueScan<'a> {
             }),
             None => Position::End,
         };
-        Self { leases, position }
+        Self { pages, position }
     }
 
     /// Returns the next page, which can be empty. A server that has a message and runs on this node
@@ -67,15 +77,27 @@ impl<'a> DueScan<'a> {
     /// own outages.
     pub async fn next_page(&mut self) -> Option<Vec<DueServer>> {
         match &mut self.position {
-            Position::Alarms(scan) => next_alarms(self.leases, scan).await,
-            Position::Messages(scan) => next_messages(self.leases, scan).await,
+            Position::Alarms(scan) => next_alarms(&self.pages, scan).await,
+            Position::Messages(scan) => next_messages(&self.pages, scan).await,
             Position::End => None,
         }
     }
 }
 
-async fn next_alarms(leases: &Leases, scan: &mut Scan) -> Option<Vec<DueServer>> {
-    let page = leases.backend().scan(scan).await.ok()?;
+impl Pages<'_> {
+    async fn read<T>(&self, request: Answer<'_, Vec<T>>) -> Option<Vec<T>> {
+        let answered = |page: &Vec<T>, time| Answered::items(page.len(), time);
+        let connection = &self.leases.connection;
+        connection
+            .paced(&self.node, self.pace, request, answered)
+            .await
+            .ok()
+    }
+}
+
+async fn next_alarms(pages: &Pages<'_>, scan: &mut Scan) -> Option<Vec<DueServer>> {
+    scan.limit = pages.pace.lock().limit();
+    let page = pages.read(pages.leases.backend().scan(scan)).await?;
     scan.after = Some(page.last()?.clone());
     let servers = page.into_iter().map(|state| DueServer {
         key: state.key,
@@ -84,7 +106,7 @@ async fn next_alarms(leases: &Leases, scan: &mut Scan) -> Option<Vec<DueServer>>
     Some(servers.collect())
 }
 
-async fn next_messages(leases: &Leases, scan: &mut MessageScan) -> Option<Vec<DueServer>> {
+async fn next_messages(pages: &Pages<'_>, scan: &mut MessageScan) -> Option<Vec<DueServer>> {
     if scan.slots.is_empty() {
         return None;
     }
@@ -92,15 +114,12 @@ async fn next_messages(leases: &Leases, scan: &mut MessageScan) -> Option<Vec<Du
     if scan.after.is_some() {
         sleep(PAGE_PAUSE).await;
     }
-    let page = leases
-        .backend()
-        .auxiliary()
-        .scan_messages(scan)
-        .await
-        .ok()?;
+    scan.limit = pages.pace.lock().limit();
+    let tables = pages.leases.backend().auxiliary();
+    let page = pages.read(tables.scan_messages(scan)).await?;
     scan.after = Some(page.last()?.clone());
 
-    let lease = leases.lease();
+    let lease = pages.leases.lease();
     let mut asleep = Vec::new();
     for message in page {
         let key = Key::new(Arc::clone(&scan.kind), message.key);

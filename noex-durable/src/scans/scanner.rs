@@ -12,8 +12,9 @@ use tokio::sync::oneshot;
 use tokio::time::Instant;
 
 use super::DueScan;
+use super::due_scan::{PAGE_SIZE, Pages};
 use crate::backend::auxiliary::{JOB_KINDS, ReceiverSlot};
-use crate::backend::{DueRows, Key, StoredTime};
+use crate::backend::{DueRows, Key, Pace, StoredTime};
 use crate::leases::{LEAD_TIME, Leases};
 
 /// The pause between two rounds.
@@ -26,6 +27,8 @@ pub struct Scanner {
     /// The passes that wait for the next round. A task waits for one at a time.
     for_alarms: Mutex<Vec<Request>>,
     for_messages: Mutex<Vec<Request>>,
+    alarm_pace: Mutex<Pace>,
+    message_pace: Mutex<Pace>,
     /// The kinds of named servers that have such a task.
     named_kinds: Mutex<BTreeSet<Arc<str>>>,
 }
@@ -58,6 +61,8 @@ impl Scanner {
             leases,
             for_alarms: Mutex::default(),
             for_messages: Mutex::default(),
+            alarm_pace: Mutex::new(Pace::new(PAGE_SIZE)),
+            message_pace: Mutex::new(Pace::new(PAGE_SIZE)),
             named_kinds: Mutex::default(),
         }
     }
@@ -65,9 +70,11 @@ impl Scanner {
     /// Waits for the next round, and returns a pass over the servers with the protocol name `kind`.
     /// There is no round after the store is closed.
     pub async fn next_pass(&self, node: &LocalNode, kind: &str, sought: Sought) -> DueScan<'_> {
-        let waiting = match sought {
-            Sought::Alarms => &self.for_alarms,
-            Sought::MessagesOfSlots(_) | Sought::MessagesOfNames => &self.for_messages,
+        let (waiting, pace) = match sought {
+            Sought::Alarms => (&self.for_alarms, &self.alarm_pace),
+            Sought::MessagesOfSlots(_) | Sought::MessagesOfNames => {
+                (&self.for_messages, &self.message_pace)
+            }
         };
         let sought = Arc::new(sought);
         let (found, rows) = oneshot::channel();
@@ -78,7 +85,12 @@ impl Scanner {
         });
 
         let rows = rows.await.ok();
-        DueScan::new(&self.leases, rows, self.due_by(node))
+        let pages = Pages {
+            leases: &self.leases,
+            node: node.clone(),
+            pace,
+        };
+        DueScan::new(pages, rows, self.due_by(node))
     }
 
     /// In the next round, wakes the servers that run on this node and have messages or timers due

@@ -139,7 +139,8 @@ impl<S: GenServer> Context<S> {
 
     /// Queues the state for writing after a callback. Returns what the server does next.
     pub(crate) fn save(&self, state: &S, flow: Flow) -> Result<Flow, ExitReason> {
-        self.pending_work().save(self.pid(), state, flow)
+        self.pending_work()
+            .save(self.pid(), state, flow, &|| self.deadline())
     }
 
     pub(crate) fn keeper(&self) -> &Arc<dyn Keeper> {
@@ -176,10 +177,11 @@ impl PendingWork {
         pid: Pid,
         state: &dyn Storable,
         flow: Flow,
+        deadline: &dyn Fn() -> Option<tokio::time::Instant>,
     ) -> Result<Flow, ExitReason> {
         explorer::with(|explorer| explorer.handler_ends(pid));
         let continues = || self.has_continuation();
-        let flow_of_keeper = self.keeper().end_handler(state, &continues)?;
+        let flow_of_keeper = self.keeper().end_handler(state, &continues, deadline)?;
         Ok(match flow {
             Flow::Continue => flow_of_keeper,
             Flow::Stop(reason) => Flow::Stop(reason),

@@ -15,7 +15,7 @@ use tokio::sync::watch;
 
 use super::plain_casts::PlainCasts;
 use super::wake_up::take_wake_up;
-use super::{Keeper, ServerType, StateLocation};
+use super::{Keeper, ServerType, StateLocation, WaitingCalls};
 use crate::Name;
 use crate::server_process::ServerProcess;
 use crate::versions::{EncodedState, Loaded, Storable};
@@ -38,7 +38,8 @@ pub trait Durability: Send + Sync + 'static {
     /// Waits until `server` is the only one for its state, [attaches](StartingServer::attach) its
     /// keeper, and loads the state. The keeper sends `effects` when their commits are stored.
     ///
-    /// Fails with [`ExitReason::Moved`] if the state is left to another node.
+    /// Fails with [`ExitReason::Moved`] if the state is left to another node, or if the store is
+    /// overloaded and no message needs the state any more.
     fn open<'a>(
         &'a self,
         server: &'a dyn StartingServer,
@@ -78,6 +79,9 @@ pub trait StartingServer: Sync {
 
     /// Returns its process.
     fn process(&self) -> &dyn ServerProcess;
+
+    /// Returns its mailbox, for another task.
+    fn waiting_calls(&self) -> WaitingCalls;
 
     /// Gives the server its keeper, which it drops after it has ended.
     fn attach(&self, keeper: Arc<dyn Keeper>);

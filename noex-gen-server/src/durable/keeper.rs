@@ -122,7 +122,8 @@ pub trait Keeper: Send + Sync {
     fn initialized(&self, state: &dyn Storable);
 
     /// Begins the commit of a callback that has returned, if it needs one. `continues` returns
-    /// whether the callback has left work for later. Returns [`Flow::Stop`] if the state is deleted.
+    /// whether the callback has left work for later, and `deadline` that of the call for which it
+    /// has worked. Returns [`Flow::Stop`] if the state is deleted.
     ///
     /// # Errors
     /// The same as [`commit`](Self::commit).
@@ -130,6 +131,7 @@ pub trait Keeper: Send + Sync {
         &self,
         state: &dyn Storable,
         continues: &dyn Fn() -> bool,
+        deadline: &dyn Fn() -> Option<tokio::time::Instant>,
     ) -> Result<Flow, ExitReason>;
 
     /// Returns the cause if the commit of the running handler can't be encoded, or is over a limit.

@@ -15,6 +15,7 @@ mod location;
 mod server_type;
 mod start;
 mod new_server;
+mod waiting_calls;
 mod stand_in;
 mod context;
 mod held_cast;
@@ -52,6 +53,7 @@ pub use stored_cast::{check_cast, decode_stored, encode_stored, stored_cast_of, 
 pub use stored_cast::{encode_if_exists, has_if_exists};
 pub use stored_series::schedule_of;
 pub use view::{HasView, View};
+pub use waiting_calls::{Demand, WaitingCalls};
 pub use wake_up::{WokenUp, is_wake_up, wake_up};
 
 pub use crate::wrapped::{Absent, Answer, Origin, OutsideCauses, RequestId};

@@ -10,7 +10,7 @@ use noex_core::process::Contained;
 use noex_core::{CallError, ExitReason};
 
 use super::stand_in::refuse_all;
-use super::{BoxFuture, Keeper, ServerType, StartingServer, UNCONFIRMED, load_state};
+use super::{BoxFuture, Keeper, ServerType, StartingServer, UNCONFIRMED, WaitingCalls, load_state};
 use crate::ending::{ExitHook, Interrupt};
 use crate::pending_work::PendingWork;
 use crate::run::{ServerLoop, run_loop};
@@ -139,6 +139,10 @@ impl<S: GenServer> StartingServer for Context<S> {
 
     fn process(&self) -> &dyn ServerProcess {
         &**Self::process(self)
+    }
+
+    fn waiting_calls(&self) -> WaitingCalls {
+        WaitingCalls(Arc::clone(Self::process(self)) as _)
     }
 
     fn attach(&self, keeper: Arc<dyn Keeper>) {

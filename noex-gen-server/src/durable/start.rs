@@ -12,7 +12,7 @@ use tokio::time::timeout;
 use super::durability::Installed;
 use super::location::key_of_name;
 use super::new_server::{AnyArgs, NewNamedServer, NewServer, Running, erase_args};
-use super::{BoxFuture, Home, Keeper, Opened, Registration, StartingServer};
+use super::{BoxFuture, Demand, Home, Keeper, Opened, Registration, StartingServer};
 use super::{StateLocation, StoreError};
 use crate::ending::{Cause, Phase};
 use crate::run::{ServerLoop, StartArgs};
@@ -188,9 +188,14 @@ async fn start(
 
         // The state from `init` is stored too, because `init` may return a different state next
         // time.
+        let calls = server.context().waiting_calls();
+        let deadline = || match calls.demand() {
+            Demand::Until(deadline) => Some(deadline.into()),
+            Demand::Cancelled | Demand::Always => None,
+        };
         match server
             .pending_work()
-            .save(process.pid(), &*state, Flow::Continue)?
+            .save(process.pid(), &*state, Flow::Continue, &deadline)?
         {
             Flow::Continue => Ok(state),
             Flow::Stop(reason) => Err(NotStarted::from(reason)),

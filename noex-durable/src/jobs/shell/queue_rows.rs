@@ -26,7 +26,7 @@ use crate::jobs::rows::{
     Change, Effect, PagePart, QueueRow, Reason, Sought, StoredJob, Write, rows_of, rows_under,
 };
 use crate::jobs::{JobError, JobFunction};
-use crate::leases::{Lease, OpenKey, Writer};
+use crate::leases::{Lease, Load, OpenKey, Writer};
 
 /// MessagePack's nil. The state of a queue only exists for its version, which fences the commits.
 const STATE: &[u8] = &[0xc0];
@@ -88,7 +88,7 @@ impl QueueRows {
         let receiver = address.receiver();
         let item = address.item().into();
         let (open, stored) = conflicts
-            .claim_and_read(pid, &item, receiver.key.clone(), None)
+            .claim_and_read(pid, &item, receiver.key.clone(), Load::default())
             .await?;
 
         let (outcomes_tx, outcomes) = mpsc::channel(1);
