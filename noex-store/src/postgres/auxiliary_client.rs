@@ -25,9 +25,13 @@ use super::auxiliary_sql as sql;
 use super::connection::Parameters;
 use super::cursors::Cursors;
 use super::errors::lacks_character;
+use super::purges::Purge;
 use super::reads::{Session, column, kind_of, number, optional_number, unavailable};
 use super::search_sql;
 use super::sql::Statement;
+
+/// How many receipts or entries a statement removes at most.
+const PURGED_MAX: usize = 5_000;
 
 pub(super) const EMPTY_LOG: LogPage = LogPage {
     first: 1,
@@ -45,6 +49,8 @@ pub(super) struct AuxiliaryClient<S> {
     cursors: Mutex<Cursors>,
     /// Counts the leases that have begun.
     leases: AtomicU64,
+    /// Those of receipts and of entries.
+    purges: [Purge; 2],
 }
 
 /// What a request gets if the tables have rows that this user may not read.
@@ -64,6 +70,7 @@ impl<S: Session> AuxiliaryClient<S> {
             scans,
             cursors: Mutex::default(),
             leases: AtomicU64::new(0),
+            purges: [Purge::new(PURGED_MAX), Purge::new(PURGED_MAX)],
         }
     }
 
@@ -386,10 +393,14 @@ impl<S: Session + Send> AuxiliaryTables for AuxiliaryClient<S> {
     fn purge(&self, now: StoredTime) -> Answer<'_, bool> {
         Box::pin(async move {
             let mut has_more = false;
-            for statement in [&sql::PURGE_RECEIPTS, &sql::PURGE_ENTRIES] {
-                let parameters: Parameters<'_> = &[&signed(now.as_millis())];
-                let rows = self.scan(IfDenied::Empty, statement, parameters).await?;
-                has_more |= rows.first().is_some_and(|row| row.get(0));
+            let statements = [&sql::PURGE_RECEIPTS, &sql::PURGE_ENTRIES];
+            for (purge, statement) in self.purges.iter().zip(statements) {
+                let remove = |limit: i64| async move {
+                    let parameters: Parameters<'_> = &[&signed(now.as_millis()), &limit];
+                    let rows = self.scan(IfDenied::Empty, statement, parameters).await?;
+                    Ok(rows.first().is_some_and(|row| row.get(0)))
+                };
+                has_more |= purge.step(remove).await?;
             }
             Ok(has_more)
         })

@@ -640,7 +640,7 @@ pub(super) static VIEWS: Statement<'_> = Statement {
     types: &[Type::TEXT, Type::BYTEA, Type::INT8],
 };
 
-/// Removes up to 5,000 receipts that have expired by `$1`, or 16 MiB of them. Returns whether it has
+/// Removes up to `$2` receipts that have expired by `$1`, or 16 MiB of them. Returns whether it has
 /// reached a limit.
 pub(super) static PURGE_RECEIPTS: Statement<'_> = Statement {
     text: concat!(
@@ -648,17 +648,17 @@ pub(super) static PURGE_RECEIPTS: Statement<'_> = Statement {
         page!(
             16777216; "reply",
             "SELECT ctid place, reply FROM {schema}.noex_receipt WHERE expires <= $1 AND {guard}
-            ORDER BY expires LIMIT 5000 FOR UPDATE SKIP LOCKED"
+            ORDER BY expires LIMIT $2 FOR UPDATE SKIP LOCKED"
         ),
         ", removed AS (
             DELETE FROM {schema}.noex_receipt WHERE ctid = ANY (ARRAY(SELECT place FROM expired))
         )
-        SELECT (count(*) = 5000 OR max(bytes) >= 16777216) IS TRUE FROM expired"
+        SELECT (count(*) = $2 OR max(bytes) >= 16777216) IS TRUE FROM expired"
     ),
-    types: &[Type::INT8],
+    types: &[Type::INT8, Type::INT8],
 };
 
-/// Removes up to 5,000 trimmed entries, or 16 MiB of them. Returns whether more may be left.
+/// Removes up to `$2` trimmed entries, or 16 MiB of them. Returns whether more may be left.
 ///
 /// A trim with nothing below it goes too, unless it is all that has the next number of a state's
 /// log, or is a remnant that an earlier release has copied. The row of a deleted state counts for a
@@ -667,15 +667,16 @@ pub(super) static PURGE_ENTRIES: Statement<'_> = Statement {
     text: concat!(
         "WITH trims AS (
             SELECT ctid place, kind, key, first FROM {schema}.noex_trim
-            WHERE purge <= $1 AND {guard} ORDER BY purge LIMIT 500 FOR UPDATE SKIP LOCKED
+            WHERE purge <= $1 AND {guard} ORDER BY purge LIMIT ($2 + 9) / 10
+            FOR UPDATE SKIP LOCKED
         ), trimmed AS ",
         page!(
             16777216; "data",
             "SELECT entry, data FROM trims, LATERAL (
                 SELECT ctid entry, data FROM {schema}.noex_log
                 WHERE (kind, key) = (trims.kind, trims.key) AND number < first
-                ORDER BY number LIMIT 5000
-            ) below LIMIT 5000"
+                ORDER BY number LIMIT $2
+            ) below LIMIT $2"
         ),
         ", removed AS (
             DELETE FROM {schema}.noex_log WHERE ctid = ANY (ARRAY(SELECT entry FROM trimmed))
@@ -702,9 +703,9 @@ pub(super) static PURGE_ENTRIES: Statement<'_> = Statement {
             UPDATE {schema}.noex_trim SET purge = least($1, 9223372036768375807) + 86400000
             WHERE ctid = ANY (ARRAY(SELECT place FROM done WHERE is_needed))
         )
-        SELECT count(*) = 500 OR count(*) > (SELECT count(*) FROM done) FROM trims"
+        SELECT count(*) = ($2 + 9) / 10 OR count(*) > (SELECT count(*) FROM done) FROM trims"
     ),
-    types: &[Type::INT8],
+    types: &[Type::INT8, Type::INT8],
 };
 
 /// Reads the page of a table that follows the kind `$1`, the key `$2`, the bytes `$3` and the number

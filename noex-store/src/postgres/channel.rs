@@ -1,13 +1,13 @@
 //! `Channel`: a connection to the primary that reconnects after a failure.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
-use noex_durable::backend::BackendError;
+use noex_durable::backend::{BackendError, Pace};
 use parking_lot::Mutex;
 use tokio::sync::{Semaphore, watch};
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 use tokio_postgres::Row;
 
 use super::address::Address;
@@ -17,6 +17,7 @@ use super::hosts;
 use super::lock_queues::LockQueues;
 use super::login::{Cause, LoginError};
 use super::reads::Session;
+use super::settings;
 use super::sql::{self, Statement};
 
 /// How long a new connection for states waits until its server has renewed the lease.
@@ -39,6 +40,8 @@ pub(super) struct Channel {
     lock_queues: LockQueues,
     lock_timeouts: AtomicU64,
     reconnects: AtomicU64,
+    /// Whether the last large commit has timed out.
+    needs_more_time: AtomicBool,
 }
 
 /// What the channels of a store share.
@@ -83,6 +86,7 @@ impl Channel {
             lock_queues: LockQueues::default(),
             lock_timeouts: AtomicU64::new(0),
             reconnects: AtomicU64::new(0),
+            needs_more_time: AtomicBool::new(false),
         }
     }
 
@@ -136,6 +140,36 @@ impl Channel {
             .map_err(|error| BackendError::Unavailable(error.to_string()))
     }
 
+    /// Runs the `write` of one large commit. If the last one has timed out, the server gives this one
+    /// more time.
+    ///
+    /// The request keeps its own time-out, so an outage is noticed as early as ever. The server then
+    /// finishes the statement by itself, and a later attempt finds that the commit is stored.
+    pub(super) async fn write_large<T>(
+        &self,
+        write: impl Future<Output = Result<T, BackendError>>,
+    ) -> Result<T, BackendError> {
+        let mut extended = None;
+        if self.needs_more_time.load(Ordering::Relaxed) {
+            let connection = self.connection().await?;
+            self.set(&connection, settings::LONG_TIMEOUT).await?;
+            extended = Some(connection);
+        }
+
+        let sent = Instant::now();
+        let outcome = write.await;
+        if outcome.is_ok() {
+            self.needs_more_time.store(false, Ordering::Relaxed);
+        } else if Pace::is_timeout(sent.elapsed()) {
+            self.needs_more_time.store(true, Ordering::Relaxed);
+        }
+
+        if let Some(connection) = extended {
+            let _disconnected_otherwise = self.set(&connection, settings::USUAL_TIMEOUT).await;
+        }
+        outcome
+    }
+
     /// Counts the attempts that have failed with [`BackendError::Locked`].
     pub(super) fn lock_timeouts(&self) -> u64 {
         self.lock_timeouts.load(Ordering::Relaxed)
@@ -157,6 +191,17 @@ impl Channel {
         if let Some(connection) = connection.and_then(Arc::into_inner) {
             connection.close().await;
         }
+    }
+
+    /// Changes a setting of `connection`, or else closes it.
+    async fn set(&self, connection: &Arc<Connection>, sql: &str) -> Result<(), BackendError> {
+        let mut request = Request {
+            channel: self,
+            connection: Some(connection),
+        };
+        within(self.request_timeout, connection.set(sql)).await?;
+        request.connection = None;
+        Ok(())
     }
 
     async fn change_lease(

@@ -185,6 +185,15 @@ impl Connection {
         self.run(tables, statement, parameters, limit).await
     }
 
+    /// Changes a setting of the session. Behind a pooler, this does nothing.
+    pub(super) async fn set(&self, sql: &str) -> Result<(), BackendError> {
+        if self.is_pooled {
+            return Ok(());
+        }
+        let set = self.client.batch_execute(sql).await;
+        set.map_err(|error| unavailable(&error))
+    }
+
     /// Runs several statements in one transaction.
     pub(super) async fn run_script(&self, sql: &str) -> Result<(), BackendError> {
         self.script(sql).await.map_err(|error| unavailable(&error))

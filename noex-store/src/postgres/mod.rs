@@ -6,6 +6,7 @@ mod reads;
 mod start_reads;
 mod due_rows;
 mod writes;
+mod purges;
 mod patch;
 mod bases;
 mod patches;

@@ -29,6 +29,7 @@ use super::history_check::{explain, keep_checking};
 use super::lease_thread::LeaseThread;
 use super::outside_insert::OutsideInsert;
 use super::patches::Patches;
+use super::purges::Purge;
 use super::reads::{self, column, number};
 use super::server_clock::ServerClock;
 use super::writes::Writer;
@@ -48,6 +49,9 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(6);
 
 /// How often a node removes the rows of states that were deleted more than a day ago.
 const PURGE_INTERVAL: Duration = Duration::from_mins(10);
+
+/// How many of them a statement removes at most.
+const PURGED_MAX: usize = 500;
 
 /// The PostgreSQL backend. It has separate connections for leases, writes and reads, so that lease
 /// renewals and reads don't wait for a batch of writes. A fourth one is opened at the first scan or
@@ -388,10 +392,15 @@ async fn maintain(
 }
 
 async fn purge(channel: &Channel) {
+    let purge = Purge::new(PURGED_MAX);
+    let remove = |limit: i64| async move {
+        let purged = channel.query(&sql::PURGE, &[&limit]).await?;
+        Ok(purged.len() as i64 == limit)
+    };
     loop {
-        match channel.query(&sql::PURGE, &[]).await {
-            Ok(purged) if !purged.is_empty() => continue,
-            Ok(_) => {}
+        match purge.step(remove).await {
+            Ok(true) => continue,
+            Ok(false) => {}
             Err(error) => report!(
                 warn, EventKind::StoreNotPurged,
                 %error, "deleted states not purged: trying again later"

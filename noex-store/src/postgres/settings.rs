@@ -37,6 +37,10 @@ const SESSION: &str = "
     SET enable_sort = off;
     SET jit = off";
 
+/// Set and reset the time limit for a large commit, which can't be divided.
+pub(super) const LONG_TIMEOUT: &str = "SET statement_timeout = '60s'";
+pub(super) const USUAL_TIMEOUT: &str = "SET statement_timeout = '5s'";
+
 /// How long a statement for states waits for a lock. Those after it on its connection wait too.
 pub(super) const LOCK_TIMEOUT: &str = "50ms";
 

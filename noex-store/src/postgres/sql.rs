@@ -452,11 +452,12 @@ pub(super) static KINDS: Statement<'_> = Statement {
     types: &[],
 };
 
+/// Removes up to `$1` rows of states that were deleted more than a day ago.
 pub(super) static PURGE: Statement<'_> = Statement {
     text: "
     DELETE FROM {schema}.noex_state WHERE {guard} AND ctid = ANY (ARRAY(
         SELECT ctid FROM {schema}.noex_state WHERE deleted < now() - interval '1 day'
-        LIMIT 500 FOR UPDATE SKIP LOCKED
+        LIMIT $1 FOR UPDATE SKIP LOCKED
     )) RETURNING 1",
-    types: &[],
+    types: &[Type::INT8],
 };

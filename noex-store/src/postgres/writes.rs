@@ -20,6 +20,9 @@ use super::sql::{self, Frame, Statement};
 /// How often a statement runs that does not find a message.
 const ATTEMPTS_MAX: usize = 2;
 
+/// A commit with this many auxiliary rows may be too large for the usual time limit of a slow server.
+const LARGE_ROWS: usize = 16;
+
 #[derive(Clone, Copy)]
 pub(super) struct Writer<'a> {
     pub(super) channel: &'a Channel,
@@ -47,6 +50,17 @@ impl Session for Writer<'_> {
 
 impl Writer<'_> {
     pub(super) async fn write(self, all: &[Commit]) -> Result<Vec<Key>, BackendError> {
+        match all {
+            [only] if is_large(only) => {
+                self.channel
+                    .write_large(Box::pin(self.write_all(all)))
+                    .await
+            }
+            _ => self.write_all(all).await,
+        }
+    }
+
+    async fn write_all(self, all: &[Commit]) -> Result<Vec<Key>, BackendError> {
         let fence = self.history.lock().fence(self.lease)?;
         let rows = column(all, |commit| &commit.row);
         let mut outcome = if self.patches.are_on(&self, &rows).await? {
@@ -238,6 +252,15 @@ impl Writer<'_> {
             outcome => outcome,
         }
     }
+}
+
+/// Returns `true` if a commit writes many rows. The deletion of a state removes all its timers.
+fn is_large(commit: &Commit) -> bool {
+    let Some(auxiliary) = &commit.auxiliary else {
+        return false;
+    };
+    let is_deletion = commit.row.data.is_none() && is_state(&commit.row.key.kind);
+    is_deletion || auxiliary.load().rows >= LARGE_ROWS
 }
 
 fn refused(answer: &[tokio_postgres::Row]) -> Result<Vec<i64>, BackendError> {
