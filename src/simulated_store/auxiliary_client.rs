@@ -23,7 +23,7 @@ impl Client {
         answer: impl Fn(&AuxiliaryData, &Q) -> A + Send + 'static,
     ) -> Answer<'_, Vec<A>> {
         let questions = questions.to_vec();
-        self.request(move |database| {
+        self.read_rows(&self.reads, move |database| {
             if lease != NO_LEASE {
                 database.check_lease(lease)?;
             }
@@ -61,7 +61,9 @@ impl AuxiliaryTables for Client {
 
     fn scan_messages<'a>(&'a self, scan: &'a MessageScan) -> Answer<'a, Vec<DueMessage>> {
         let scan = scan.clone();
-        self.request(move |database| Ok(database.auxiliary.scan(&scan)))
+        self.read_rows(&self.scans, move |database| {
+            Ok(database.auxiliary.scan(&scan))
+        })
     }
 
     fn lanes<'a>(&'a self, reads: &'a [LaneRead]) -> Answer<'a, Vec<Option<LaneFront>>> {

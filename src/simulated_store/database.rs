@@ -19,6 +19,7 @@ use tokio::time::{Instant, sleep};
 use super::auxiliary_rows::AuxiliaryData;
 use super::interceptor::{Fate, Interceptor};
 use super::outside::insert_of;
+use super::speed::{Speed, Statements};
 use super::table::Table;
 
 /// The range of the one-way delay of a request or an answer.
@@ -47,6 +48,7 @@ pub(crate) struct Database {
     /// The names of the nodes that can't reach the store.
     pub(crate) cut_off: BTreeSet<String>,
     pub(crate) failure_rate: f64,
+    pub(crate) speed: Speed,
     pub(crate) interceptor: Option<Box<dyn Interceptor>>,
     /// The stored rows, each with the lease under which it was written.
     pub(super) rows: Table<Key, (Row, LeaseId)>,
@@ -65,6 +67,7 @@ impl SimulatedStore {
         let database = Database {
             cut_off: BTreeSet::new(),
             failure_rate: 0.0,
+            speed: Speed::default(),
             interceptor: None,
             rows: Table::default(),
             auxiliary: AuxiliaryData::new(clock),
@@ -86,6 +89,9 @@ impl SimulatedStore {
             store: self.clone(),
             node: node.into(),
             node_clock,
+            writes: Statements::default(),
+            reads: Statements::default(),
+            scans: Statements::default(),
         })
     }
 
@@ -117,11 +123,14 @@ impl Database {
         self.auxiliary.undo(lag);
     }
 
-    /// Returns `true` if requests can fail, or a late one is on its way.
+    /// Returns `true` if requests can fail or are slow, or a late one is on its way.
     pub(crate) fn has_faults(&self) -> bool {
         let usual = Instant::now() + *DELAY.end();
         let has_late_request = self.in_flight.keys().any(|arrival| *arrival > usual);
-        has_late_request || self.failure_rate > 0.0 || !self.cut_off.is_empty()
+        has_late_request
+            || self.failure_rate > 0.0
+            || self.speed.is_slow()
+            || !self.cut_off.is_empty()
     }
 
     pub(crate) fn lease_count(&self) -> usize {
@@ -282,6 +291,9 @@ pub(super) struct Client {
     pub(super) store: SimulatedStore,
     node: String,
     node_clock: WallClock,
+    writes: Statements,
+    pub(super) reads: Statements,
+    pub(super) scans: Statements,
 }
 
 impl Client {
@@ -290,6 +302,19 @@ impl Client {
         execute: impl FnOnce(&mut Database) -> Result<T, BackendError> + Send + 'static,
     ) -> Answer<'_, T> {
         Box::pin(self.exchange(Fate::Usual, execute))
+    }
+
+    /// Like [`request`](Self::request), and then waits for the time of each row of the answer.
+    pub(super) fn read_rows<'a, T: Send + 'static>(
+        &'a self,
+        statements: &'a Statements,
+        execute: impl FnOnce(&mut Database) -> Result<Vec<T>, BackendError> + Send + 'static,
+    ) -> Answer<'a, Vec<T>> {
+        Box::pin(async move {
+            let rows = self.exchange(Fate::Usual, execute).await?;
+            statements.read(self.speed(), rows.len()).await?;
+            Ok(rows)
+        })
     }
 
     /// Returns `true` if the store has no clock of its own, and that of no other node is ahead.
@@ -312,6 +337,10 @@ impl Client {
             Ok(answer) if is_connected && fate == Fate::Usual => answer,
             Ok(_) | Err(_) => Err(BackendError::Unavailable("no answer".into())),
         }
+    }
+
+    fn speed(&self) -> Speed {
+        self.store.database().speed
     }
 
     fn fate_of(&self, batch: &[Commit]) -> Fate {
@@ -347,7 +376,7 @@ impl Client {
             .entry(Instant::now() + delay)
             .or_default()
             .push(request);
-        there + back
+        there + back + database.speed.round_trip
     }
 }
 
@@ -400,6 +429,7 @@ impl Backend for Client {
     fn write(&self, lease: LeaseId, commits: Arc<[Commit]>) -> Answer<'_, Vec<Key>> {
         self.store.rest.interrupt();
         Box::pin(async move {
+            self.writes.write(self.speed(), &commits).await?;
             let fate = self.fate_of(&commits);
             let write = move |database: &mut Database| database.write(lease, &commits);
             self.exchange(fate, write).await
@@ -413,7 +443,9 @@ impl Backend for Client {
 
     fn read<'a>(&'a self, keys: &'a [Key]) -> Answer<'a, Vec<Option<StoredRow>>> {
         let keys = keys.to_vec();
-        self.request(move |database| Ok(keys.iter().map(|key| database.read(key)).collect()))
+        self.read_rows(&self.reads, move |database| {
+            Ok(keys.iter().map(|key| database.read(key)).collect())
+        })
     }
 
     fn read_for_starts<'a>(
@@ -423,16 +455,22 @@ impl Backend for Client {
     ) -> Answer<'a, (Vec<Option<StoredRow>>, Vec<StartRows>)> {
         let keys = keys.to_vec();
         let starts = starts.to_vec();
-        self.request(move |database| {
+        let count = keys.len();
+        let read = self.request(move |database| {
             let rows = keys.iter().map(|key| database.read(key));
             let started = starts.iter().map(|start| database.read_start(start));
             Ok((rows.collect(), started.collect()))
+        });
+        Box::pin(async move {
+            let answer = read.await?;
+            self.reads.read(self.speed(), count).await?;
+            Ok(answer)
         })
     }
 
     fn scan<'a>(&'a self, scan: &'a Scan) -> Answer<'a, Vec<StateInfo>> {
         let scan = scan.clone();
-        self.request(move |database| Ok(database.scan(&scan)))
+        self.read_rows(&self.reads, move |database| Ok(database.scan(&scan)))
     }
 
     fn are_due<'a>(&'a self, rows: &'a [DueRows], due_by: StoredTime) -> Answer<'a, Vec<bool>> {

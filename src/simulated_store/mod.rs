@@ -2,6 +2,7 @@
 
 mod database;
 mod interceptor;
+mod speed;
 mod table;
 mod auxiliary_rows;
 mod auxiliary_client;

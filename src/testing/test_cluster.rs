@@ -245,6 +245,32 @@ impl TestCluster {
         self.store().database().fail_over(lag);
     }
 
+    /// Makes each row that the store writes take this `time`. A node writes one batch at a time, and
+    /// a batch fails after 5 s.
+    #[doc(hidden)]
+    pub fn set_store_write_time(&self, time: Duration) {
+        self.store().database().speed.written_row = time;
+    }
+
+    /// Like [`set_store_write_time`](Self::set_store_write_time), for each row that is read. A load
+    /// reads two.
+    #[doc(hidden)]
+    pub fn set_store_read_time(&self, time: Duration) {
+        self.store().database().speed.read_row = time;
+    }
+
+    /// Makes each request to the store take longer by `time`.
+    #[doc(hidden)]
+    pub fn set_store_round_trip(&self, time: Duration) {
+        self.store().database().speed.round_trip = time;
+    }
+
+    /// Lets no commit begin for this `time` from now. Reads and leases keep working.
+    #[doc(hidden)]
+    pub fn stall_commits(&self, time: Duration) {
+        self.store().database().speed.stalled_until = Some(Instant::now() + time);
+    }
+
     /// Shows all later commits to `interceptor`.
     #[doc(hidden)]
     pub fn intercept_commits(&self, interceptor: impl Interceptor) {
