@@ -22,6 +22,7 @@ mod transfers;
 mod orders;
 mod outside;
 mod handover;
+mod slow;
 mod ticking;
 mod healthy;
 mod aborting;

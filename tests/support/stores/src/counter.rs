@@ -1,4 +1,4 @@
-//! `Counter`: a durable entity for the tests of handovers.
+//! `Counter`: a durable entity for the tests of handovers and of a slow store.
 
 use std::time::Duration;
 
@@ -19,6 +19,12 @@ impl Counter {
     pub async fn add(&mut self, amount: u64, time: Duration) {
         sleep(time).await;
         self.0 += amount;
+    }
+
+    #[call]
+    pub const fn increment(&mut self) -> u64 {
+        self.0 += 1;
+        self.0
     }
 
     #[call]
