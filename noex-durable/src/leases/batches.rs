@@ -21,7 +21,7 @@ use crate::backend::{Answered, BackendError, Commit, Key};
 const KNOCK_INTERVAL: Duration = Duration::from_millis(700);
 
 /// The time that is left for the way of a reply.
-const SLACK: Duration = Duration::from_millis(50);
+const SLACK: Duration = Duration::from_millis(250);
 
 /// A commit, and the writer that waits for its outcome.
 type Write = (Commit, Waiter);
@@ -80,9 +80,9 @@ impl Lease {
 
         let pace = self.write_pace.lock().clone();
         let batch_time = pace.expected_time() * 3 / 2 + SLACK;
-        state
-            .writes
-            .put_off(|waiter, batches| waiter.has_no_caller_after(now + batches * batch_time));
+        state.writes.put_off(pace.limit(), |waiter, batches| {
+            waiter.has_no_caller_after(now + batches * batch_time)
+        });
         let batch = state.writes.take_batch(pace.limit(), now.into_std());
         self.are_writes_behind
             .store(state.writes.is_behind(), Ordering::Relaxed);

@@ -18,6 +18,9 @@ const BATCH_BYTES: usize = 3 << 20;
 /// The [work](BatchSize::work) of a batch that reaches all three limits.
 pub(super) const BATCH_WORK: usize = 2 * BATCH_ROWS + BATCH_AUXILIARY_ROWS;
 
+/// A queue with more batches than this can't be written within the usual time-out of a call.
+const LONG_BATCHES: usize = 12;
+
 /// The smallest batch that is sent while another one is being written.
 const SECOND_ROWS_MIN: usize = 16;
 
@@ -169,8 +172,10 @@ impl<W> WriteQueue<W> {
     }
 
     /// If the queue is behind, lets the commits that are too late wait for the others. `is_too_late`
-    /// also gets the number of batches that the commits of the key need.
-    pub(crate) fn put_off(&mut self, is_too_late: impl Fn(&W, u32) -> bool) {
+    /// also gets the number of batches to allow for.
+    pub(crate) fn put_off(&mut self, work_max: usize, is_too_late: impl Fn(&W, u32) -> bool) {
+        // A long queue has enough commits with more time, which also covers a batch that is late.
+        let is_long = self.order.len() > LONG_BATCHES * work_max;
         let mut kept = Vec::new();
         while self.is_behind
             && kept.len() < BATCH_ROWS
@@ -178,7 +183,7 @@ impl<W> WriteQueue<W> {
         {
             let (_, writer) = self.next_of(&key);
             let has_two = self.repeats.contains_key(&key) && self.rows.contains_key(&key);
-            if is_too_late(writer, if has_two { 2 } else { 1 }) {
+            if is_too_late(writer, if has_two || is_long { 2 } else { 1 }) {
                 self.late.insert(key);
             } else {
                 kept.push(key);
@@ -440,7 +445,7 @@ mod tests {
         let mut queue = WriteQueue::default();
         push_all(&mut queue, 0..40);
         queue.handle_late_caller();
-        queue.put_off(|writer, _| *writer < 10);
+        queue.put_off(16, |writer, _| *writer < 10);
         let taken = queue.take_batch(16, now).into_iter();
         assert!(taken.map(|(_, key)| key).eq([0].into_iter().chain(10..25)));
         queue.close(&key(0), now);
