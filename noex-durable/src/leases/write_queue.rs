@@ -68,6 +68,8 @@ struct OpenBatch {
     keys: Vec<Key>,
     /// Those of the keys that have another commit.
     waiting: Vec<Key>,
+    /// The same, if that commit has waited in the order together with a repeat. It is the next one.
+    next: Vec<Key>,
     since: Instant,
 }
 
@@ -207,7 +209,7 @@ impl<W> WriteQueue<W> {
         debug_assert!(self.open.len() < 2, "at most two batches are open");
 
         let mut batch = Vec::new();
-        let mut waiting = Vec::new();
+        let mut followed = Vec::new();
         let mut size = BatchSize::default();
         while size.has_room()
             && let Some(key) = self.next_key()
@@ -231,7 +233,7 @@ impl<W> WriteQueue<W> {
                 break;
             }
             if is_repeat && self.rows.contains_key(&key) {
-                waiting.push(key);
+                followed.push(key);
             }
             batch.push(next);
         }
@@ -243,7 +245,8 @@ impl<W> WriteQueue<W> {
                 .iter()
                 .map(|(commit, _)| commit.row.key.clone())
                 .collect(),
-            waiting,
+            waiting: Vec::new(),
+            next: followed,
             since: now,
         });
         batch
@@ -258,6 +261,9 @@ impl<W> WriteQueue<W> {
             .extract_if(.., |batch| batch.keys.first() == Some(first))
         {
             let is_free = |key: &Key| !self.aside.contains(key) && !self.repeats.contains_key(key);
+            for key in batch.next.into_iter().rev().filter(is_free) {
+                self.order.push_front(key);
+            }
             self.order.extend(batch.waiting.into_iter().filter(is_free));
         }
     }

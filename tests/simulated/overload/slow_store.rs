@@ -166,7 +166,8 @@ async fn contract_c93_a_slow_store_answers_nearly_as_many_calls_as_it_can_write(
     for percent in quick_or_thorough(vec![200], vec![120, 200, 1_000]) {
         let net = with_tallies(keys).await;
         net.set_store_write_time(millis(1_000 / capacity));
-        let seconds = if percent == 120 { 60 } else { 40 };
+        // Until about 30 s, the commits of the batch that has timed out take a part of the capacity.
+        let seconds = 60;
         let outcomes = offer(capacity * percent / 100, seconds, keys).await;
         let goodput = outcomes.goodput(seconds - 25..seconds - 5) / capacity as f64;
         println!("{percent} % of the capacity: {goodput}");
