@@ -574,6 +574,7 @@ pub use noex_macros::protocol;
 /// [`PeerEvent`]: process::PeerEvent
 pub use noex_macros::server;
 pub use noex_placement::DistributedSupervisor;
+pub use noex_placement::{MemoryLimit, MemoryLimitError};
 pub use noex_registry::{Global, Group};
 pub use noex_supervisor::{ChildSpec, DynamicSupervisor, Restart, Supervisor, TaskSupervisor};
 #[doc(hidden)]

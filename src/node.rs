@@ -14,7 +14,7 @@ use noex_core::process::EnterGuard;
 use noex_core::stop_budget::{
     AfterHandover, HELD_TIMEOUT, NAMES_TIMEOUT, PROCESS_TIMEOUT, StopBudget,
 };
-use noex_core::{EventKind, ExitReason, LocalNode, NodeId, Share, effects, report, task};
+use noex_core::{EventKind, ExitReason, LocalNode, NodeId, Share, effects, report, setting, task};
 use noex_durable::Store;
 #[cfg(feature = "cluster")]
 use noex_durable::{ClusterName, JoinScope, Joiner};
@@ -23,7 +23,10 @@ use noex_gen_server::ServerRef;
 use noex_gen_server::StoreError;
 #[cfg(feature = "observe")]
 use noex_observe::Observer;
-use noex_placement::{finish_steps, hand_over_by, hand_over_children, route_children};
+use noex_placement::{
+    MemoryLimit, MemoryLimitError, finish_steps, hand_over_by, hand_over_children, route_children,
+    stop_watching_memory,
+};
 use noex_registry::Registry;
 use noex_supervisor::{ApplicationServer, RootFailure, Spawner};
 use tokio::sync::Mutex;
@@ -37,6 +40,8 @@ use crate::store_check::DurableType;
 /// The least time that a node with the seed `store` has to open its store, before it logs a warning.
 #[cfg(feature = "cluster")]
 const STORE_SEED_DELAY: Duration = Duration::from_secs(10);
+
+pub(crate) const MEMORY_LIMIT_VARIABLE: &str = "NOEX_MEMORY_LIMIT";
 
 /// How often a stopping node checks whether durable servers still hold casts.
 const HELD_CHECK_INTERVAL: Duration = Duration::from_millis(10);
@@ -98,6 +103,7 @@ impl Drop for Inner {
     fn drop(&mut self) {
         // Kill the processes explicitly, because they would keep the `LocalNode` alive forever.
         self.local.kill_processes();
+        stop_watching_memory(&self.local);
         if let Ok(store) = Store::of(&self.local) {
             store.abort();
         }
@@ -144,13 +150,19 @@ impl Node {
     /// other nodes. If the [advertised address](ClusterConfig::advertise) depends on the seeds, this
     /// method first looks them up, which can take some seconds.
     ///
-    /// With any `config`, the node begins with the [share](Self::set_share) in `NOEX_SHARE`.
+    /// With any `config`, the node begins with the [share](Self::set_share) in `NOEX_SHARE`,
+    /// and the [memory limit](Self::set_memory_limit) in `NOEX_MEMORY_LIMIT`.
     ///
     /// # Errors
-    /// [`BindError`] if the configuration or that share is not valid, or the port can't be bound.
+    /// [`BindError`] if the configuration or one of these is not valid, or the port can't be bound.
     #[cfg(feature = "cluster")]
     pub async fn start(config: ClusterConfig) -> Result<Self, BindError> {
         let share = Share::from_env().map_err(ConfigError::Share)?;
+        let memory_limit = memory_limit_from_env().map_err(|(value, error)| ConfigError::Form {
+            place: MEMORY_LIMIT_VARIABLE.into(),
+            value,
+            rule: error.rule(),
+        })?;
         let bound = Cluster::bind_after_lookup(config, store_addrs()).await?;
         let local = LocalNode::start(bound.node_id().clone());
         local.extend(Arc::new(ClusterName(bound.cluster_name().into())));
@@ -169,6 +181,7 @@ impl Node {
         let cluster = bound.start_with_sync(&local, Arc::clone(&registry).initial_sync());
         let node = Self::new(local, registry, cluster);
         node.set_share(share);
+        node.set_memory_limit(memory_limit);
         if let Some(scope) = scope {
             join_by_store(&node, scope, join_timeout);
         }
@@ -311,6 +324,34 @@ impl Node {
     #[must_use]
     pub fn share(&self) -> Share {
         noex_placement::share_of(self.local())
+    }
+
+    /// Keeps the memory of this process below `limit`, as far as durable entities are the cause.
+    ///
+    /// Near the limit, a durable entity only starts after an idle one has stopped, and its messages
+    /// wait until then. A call that finds no room within its time-out fails with
+    /// [`CallError::TooManyEntities`](crate::CallError::TooManyEntities), and has not run. Entities
+    /// that have clients or are not durable are never stopped or refused for it.
+    ///
+    /// A node from [`start`](Self::start) or [`#[noex::main]`](macro@crate::main) begins with the
+    /// limit in `NOEX_MEMORY_LIMIT`. Memory is only measured on Linux. On other systems, and in a
+    /// test with a paused clock, the limit has no effect.
+    ///
+    /// # Examples
+    /// ```
+    /// # #[tokio::main(flavor = "current_thread")] async fn main() {
+    /// let node = noex::Node::start_local().await;
+    /// node.set_memory_limit(noex::MemoryLimit::percent(80.0));
+    /// # }
+    /// ```
+    pub fn set_memory_limit(&self, limit: MemoryLimit) {
+        noex_placement::set_memory_limit(self.local(), limit);
+    }
+
+    /// Returns the [memory limit](Self::set_memory_limit) of this node.
+    #[must_use]
+    pub fn memory_limit(&self) -> MemoryLimit {
+        noex_placement::memory_limit_of(self.local())
     }
 
     /// Waits until the node has joined its cluster, or runs alone.
@@ -461,6 +502,7 @@ impl Node {
         }
 
         let killed = stop_processes(local, budget, asked, limits).await;
+        stop_watching_memory(local);
         if let Ok(store) = Store::of(local) {
             store.close(limits.store_timeout(asked.elapsed())).await;
         }
@@ -473,6 +515,15 @@ impl Node {
         local.flush_log();
         tracing::info!(node = %self.id(), "node stopped");
         *stopped = true;
+    }
+}
+
+/// Returns the limit in `NOEX_MEMORY_LIMIT`. An error has the value.
+pub(crate) fn memory_limit_from_env() -> Result<MemoryLimit, (String, MemoryLimitError)> {
+    match setting::variable(MEMORY_LIMIT_VARIABLE) {
+        Ok(Some(text)) => text.parse().map_err(|error| (text, error)),
+        Ok(None) => Ok(MemoryLimit::OFF),
+        Err(_not_text) => Err((String::new(), MemoryLimitError::Malformed)),
     }
 }
 
@@ -541,7 +592,7 @@ const fn pass_on_events(_node: &Node) {}
 #[inline(never)]
 fn store_addrs() -> Compiled<'static, Vec<std::net::IpAddr>> {
     Box::pin(async {
-        match noex_core::setting::variable("NOEX_STORE") {
+        match setting::variable("NOEX_STORE") {
             Ok(Some(url)) => noex_store::host_addrs(&url).await,
             // Opening the store reports the error.
             Ok(None) | Err(_) => Vec::new(),

@@ -285,8 +285,18 @@ async fn start_node() -> Result<Node, BindError> {
 /// Starts a node without a network, because without the feature `cluster` there is no other kind.
 /// This is an exception to the rule that features only add something.
 #[cfg(not(feature = "cluster"))]
-async fn start_node() -> Result<Node, Infallible> {
-    Ok(Node::start_local().await)
+async fn start_node() -> Result<Node, String> {
+    use crate::node::{MEMORY_LIMIT_VARIABLE, memory_limit_from_env};
+
+    let memory_limit = memory_limit_from_env().map_err(|(value, error)| {
+        format!(
+            "{MEMORY_LIMIT_VARIABLE} `{}`: {error}",
+            value.escape_debug()
+        )
+    })?;
+    let node = Node::start_local().await;
+    node.set_memory_limit(memory_limit);
+    Ok(node)
 }
 
 /// Starts the HTTP server and opens the store, if `NOEX_HTTP` and `NOEX_STORE` are set.

@@ -9,6 +9,7 @@
 //!   plan/       pure: which items this host claims, hands over and asks for
 //!
 //!   courier/    brings the messages to children and entities, also while they move
+//!   memory/     the memory limit: how many durable entities a node runs
 //! ```
 //!
 //! This crate may know processes, servers, the `Store` of their node, the items and groups of the
@@ -23,6 +24,7 @@ mod plan;
 mod host;
 mod courier;
 mod key_slot;
+mod memory;
 mod children;
 #[cfg(feature = "entities")]
 pub mod entity;
@@ -35,4 +37,7 @@ pub use host::{
 };
 #[doc(hidden)]
 pub use key_slot::slot_holder;
+#[doc(hidden)]
+pub use memory::{MemoryGauge, set_memory_gauge, stop_watching_memory};
+pub use memory::{MemoryLimit, MemoryLimitError, memory_limit_of, set_memory_limit};
 pub use plan::Holding;

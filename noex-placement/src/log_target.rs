@@ -8,6 +8,7 @@ pub(crate) const TRANSFERS: &str = "noex_supervisor::distributed::transfers";
 pub(crate) const CHILDREN: &str = "noex_supervisor::distributed::children";
 pub(crate) const PROBLEMS: &str = "noex_entity::problems";
 pub(crate) const COURIER: &str = "noex_entity::routing";
+pub(crate) const MEMORY: &str = "noex_entity::memory";
 
 #[cfg(feature = "entities")]
 pub(crate) mod entity {

@@ -11,13 +11,14 @@ use super::fields::{names, nearest};
 const PREFIX: &str = "NOEX_";
 
 /// The names of the variables that other parts of noex read.
-const OTHERS: [&str; 8] = [
+const OTHERS: [&str; 9] = [
     "store",
     "check_store",
     "http",
     "http_token",
     "job_stop_timeout",
     "log",
+    "memory_limit",
     "program_version",
     "share",
 ];
@@ -102,6 +103,7 @@ mod tests {
         for (variable, nearest) in [
             ("NOEX_STOER", "NOEX_STORE"),
             ("NOEX_SHARD", "NOEX_SHARE"),
+            ("NOEX_MEMORY_LIMT", "NOEX_MEMORY_LIMIT"),
             ("NOEX_STORE ", "NOEX_STORE"),
             ("noex_port", "NOEX_PORT"),
             ("\u{feff}NOEX_SECRET", "NOEX_SECRET"),

@@ -85,7 +85,8 @@ impl<E: Entity> Host<E> {
     /// start a new entity fail with
     /// [`CallError::TooManyEntities`](noex_core::CallError::TooManyEntities). Up to 8 MiB of casts
     /// that were accepted wait for room, and further ones are dropped. Durable entities make room
-    /// instead: an idle one is stopped. Entities that move here or restart are always accepted.
+    /// instead: an idle one that has not been used lately is stopped. Entities that move here or
+    /// restart are always accepted.
     pub const fn limit(mut self, entities: usize) -> Self {
         self.limit = entities;
         self

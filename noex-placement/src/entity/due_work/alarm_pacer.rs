@@ -90,14 +90,10 @@ struct Failure {
 impl<P> AlarmPacer<P> {
     /// Creates the pacer of a host that runs at most `limit` entities.
     pub(super) fn new(limit: usize) -> Self {
-        let total_max = (limit - limit.div_ceil(10)).max(1);
-        Self {
-            share: (limit / 2).max(1),
-            total_max,
-            reserve: (limit / 2)
-                .div_ceil(10)
-                .max(1)
-                .min(limit.max(3) - 1 - total_max),
+        let mut pacer = Self {
+            share: 0,
+            total_max: 0,
+            reserve: 0,
             others: 0,
             waiting: VecDeque::new(),
             loading: BTreeMap::new(),
@@ -106,7 +102,19 @@ impl<P> AlarmPacer<P> {
             failed: BTreeMap::new(),
             pause: PAUSE_MIN,
             blocked_since: None,
-        }
+        };
+        pacer.set_limit(limit);
+        pacer
+    }
+
+    /// Changes the limit, because the memory of the node has room for more or fewer entities.
+    pub(super) fn set_limit(&mut self, limit: usize) {
+        self.share = (limit / 2).max(1);
+        self.total_max = (limit - limit.div_ceil(10)).max(1);
+        self.reserve = (limit / 2)
+            .div_ceil(10)
+            .max(1)
+            .min(limit.max(3) - 1 - self.total_max);
     }
 
     /// Records the progress of all started entities, and forgets failures that were not repeated.
@@ -171,7 +179,7 @@ impl<P> AlarmPacer<P> {
             self.waiting.push_front(alarm);
         }
         debug_assert!(
-            self.unfinished() <= self.total_max,
+            started == 0 || self.unfinished() <= self.total_max,
             "entities with unfinished alarms leave a part of the limit to calls"
         );
 

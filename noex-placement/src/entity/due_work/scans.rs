@@ -18,6 +18,7 @@ use crate::clock::now;
 use crate::courier::{Problem, SLOTS};
 use crate::entity::address::key;
 use crate::entity::table::{Found, Table, TableRef, make_room};
+use crate::memory::Gate;
 
 /// Starts the task of each [`Purpose`].
 pub(crate) fn start_scans(
@@ -50,11 +51,15 @@ async fn start_due(
 ) {
     let node = &table.node;
     let common = table.entities().common;
+    let memory = Gate::of(node);
     let mut pacer = AlarmPacer::new(limit);
     // The table logs the entities that it can't start.
-    let start = |key: &EncodedKey| match purpose {
-        Purpose::Alarms => start_for_alarm(node, table.table(), key),
-        Purpose::Messages => start_with_wake_up(node, table.table(), key),
+    let start = |key: &EncodedKey| {
+        memory.before_scan_start();
+        match purpose {
+            Purpose::Alarms => start_for_alarm(node, table.table(), key),
+            Purpose::Messages => start_with_wake_up(node, table.table(), key),
+        }
     };
     let look = |started: &StartedEntity, due| started.progress(&table, &store, purpose, due);
     let sought = match purpose {
@@ -67,6 +72,7 @@ async fn start_due(
 
     let mut counted = 0;
     let mut advance = |pacer: &mut AlarmPacer<StartedEntity>| {
+        pacer.set_limit(limit.min(memory.places()));
         pacer.others = unfinished.load(Ordering::Relaxed) - counted;
         let pause = pacer.advance(start, look, now());
         unfinished.fetch_add(pacer.unfinished(), Ordering::Relaxed);

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU16, AtomicU64, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::time::Instant;
 
 use noex_core::{CallError, Creation, LocalNode, Pid};
@@ -10,8 +10,10 @@ use noex_durable::Store;
 use parking_lot::{Mutex, RwLock};
 
 use super::kind::StateKind;
+use super::search::Search;
 use crate::courier::SLOTS;
 use crate::entity::address::host_name;
+use crate::memory::Gate;
 
 /// The data of a table that all of its slots share.
 pub(crate) struct Common {
@@ -31,9 +33,10 @@ pub(crate) struct Common {
     pub(crate) running: AtomicUsize,
     /// The size of the casts that wait because of the limit.
     pub(crate) limited_bytes: Arc<AtomicUsize>,
-    /// The next slot in which an idle entity is looked for.
-    pub(crate) next_to_free: AtomicU16,
-    pub(crate) next_search: Mutex<Option<Instant>>,
+    /// Where and when an idle entity is looked for next.
+    pub(crate) next_search: Mutex<Search>,
+    /// The gate of the node's memory limit. Only set for a durable type.
+    pub(crate) memory: Option<Arc<Gate>>,
     /// How often this node has stored messages while no node hosted the type, and not logged it
     /// yet.
     pub(crate) unhosted: AtomicU64,
@@ -42,8 +45,12 @@ pub(crate) struct Common {
 }
 
 impl Common {
-    pub(crate) fn new(name: &'static str, kind: StateKind) -> Self {
+    pub(crate) fn new(name: &'static str, kind: StateKind, node: &LocalNode) -> Self {
         let host_name = host_name(name);
+        let memory = match kind {
+            StateKind::Durable => Some(Gate::of(node)),
+            StateKind::Local | StateKind::Movable => None,
+        };
         Self {
             name,
             kind,
@@ -55,8 +62,8 @@ impl Common {
             limit: AtomicUsize::new(usize::MAX),
             running: AtomicUsize::new(0),
             limited_bytes: Arc::default(),
-            next_to_free: AtomicU16::new(0),
-            next_search: Mutex::new(None),
+            next_search: Mutex::default(),
+            memory,
             unhosted: AtomicU64::new(0),
             asked_again: Mutex::default(),
             host_name,

@@ -1,5 +1,6 @@
 //! `Keys`: what this node knows of the keys of one entity type, slot by slot.
 
+use noex_core::LocalNode;
 use parking_lot::{Mutex, RwLock};
 
 use super::common::Common;
@@ -17,10 +18,10 @@ pub(crate) struct Keys {
 }
 
 impl Keys {
-    pub(crate) fn new(kind: &'static Kind) -> Self {
+    pub(crate) fn new(kind: &'static Kind, node: &LocalNode) -> Self {
         Self {
             kind,
-            common: Common::new((kind.protocol)(), kind.state_kind),
+            common: Common::new((kind.protocol)(), kind.state_kind, node),
             slots: (0..SLOTS).map(Slot::new).map(Mutex::new).collect(),
             shared: RwLock::new(None),
         }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use noex_core::id::EncodedKey;
+use noex_core::process::current_pid;
 use noex_core::{CallError, EventKind, ExitReason, LocalNode, report};
 use noex_durable::{Blame, Store};
 use noex_gen_server::ending::{Activity, Cause, Ending, Phase};
@@ -40,6 +41,9 @@ pub(crate) fn ended(kind: &'static Kind, entry: Entry, ending: &mut Ending<'_>) 
     let mut slot = table.seats.slot(entry.slot).lock();
     let (process, was_current) = slot.processes.remove(entry.number);
     let key = Keyed::key(&process);
+    if let Some(memory) = &entities.common.memory {
+        memory.note_end(process.pid());
+    }
     let mut dropped = Vec::new();
     let mut is_given_up = false;
     let mut continues_elsewhere = false;
@@ -235,6 +239,13 @@ fn report_end(
 pub(crate) fn interrupts(kind: &'static Kind, entry: Entry, phase: Phase) -> bool {
     let node = LocalNode::current().expect("a guard is only used inside a process");
     let table = Table::of(kind, &node).expect("the table that created this guard still exists");
+    if phase == Phase::Init
+        && let Some(memory) = &table.seats.common.memory
+        && let Some(pid) = current_pid()
+    {
+        memory.note_init(pid);
+    }
+
     let slot = table.seats.slot(entry.slot).lock();
     if slot.is_open() {
         return false;

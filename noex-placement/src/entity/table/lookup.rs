@@ -66,7 +66,14 @@ impl Table {
 
     fn create(kind: &'static Kind, node: &LocalNode) -> Arc<Self> {
         (kind.add_to_catalog)(node);
-        let table = Self::new((kind.protocol_id)(), (kind.protocol)(), Keys::new(kind));
+        let table = Self::new(
+            (kind.protocol_id)(),
+            (kind.protocol)(),
+            Keys::new(kind, node),
+        );
+        if let Some(memory) = &table.seats.common.memory {
+            memory.add_type(kind);
+        }
         if let Some(registry) = Registry::of(node) {
             let prefix = format!("{}/", table.seats.common.host_name);
             registry.observe_items(prefix, Arc::clone(&table) as _);

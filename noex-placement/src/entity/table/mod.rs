@@ -7,6 +7,7 @@ pub(super) mod phase;
 pub(super) mod departure;
 mod failures;
 mod restarts;
+mod search;
 mod processes;
 mod shared;
 mod new_entity;
@@ -19,6 +20,7 @@ mod room;
 pub(super) mod starting;
 mod lookup;
 mod table_ref;
+mod memory_limit;
 mod life;
 
 pub(super) use common::Common;

@@ -1,14 +1,13 @@
 //! Pure: `Processes`, the processes of one slot on this node, by their keys.
 
+use std::cell::Cell;
 use std::hash::BuildHasher;
-use std::num::NonZeroU8;
 use std::sync::Arc;
 
 use foldhash::fast::RandomState;
 use hashbrown::HashTable;
 use noex_core::Pid;
 use noex_core::id::EncodedKey;
-use noex_gen_server::connections::Counts;
 use noex_gen_server::entity::ServerProcess;
 use slab::Slab;
 
@@ -48,8 +47,7 @@ impl<P> Default for Processes<P> {
 impl<P: Keyed> Processes<P> {
     /// Adds a process whose key has no current process. Returns the number of the new process.
     pub(crate) fn insert(&mut self, process: P) -> u32 {
-        let short_key = ShortKey::of(&process.key().0);
-        let number = self.entries.insert(Entry { short_key, process });
+        let number = self.entries.insert(Entry::new(process));
         let number = u32::try_from(number).expect("memory limits the number of processes");
         let hash_of = |number: &u32| self.hasher.hash_one(self.entries[*number as usize].key());
         self.current
@@ -74,6 +72,22 @@ impl<P: Keyed> Processes<P> {
     pub(crate) fn find(&self, key: &EncodedKey) -> Option<&P> {
         let number = self.number_of(&key.0)?;
         Some(&self.entries[number as usize].process)
+    }
+
+    /// Like [`find`](Self::find), and records that the process is used.
+    #[inline]
+    pub(crate) fn find_for_message(&self, key: &EncodedKey) -> Option<&P> {
+        let entry = &self.entries[self.number_of(&key.0)? as usize];
+        entry.tag.note_use();
+        Some(&entry.process)
+    }
+
+    /// Returns the processes from the number `first` on, with their numbers and their tags.
+    pub(crate) fn starting_at(&self, first: usize) -> impl Iterator<Item = (usize, &P, &Tag)> {
+        (first..self.entries.capacity()).filter_map(|number| {
+            let entry = self.entries.get(number)?;
+            Some((number, &entry.process, &entry.tag))
+        })
     }
 
     /// Returns the number of processes that have not ended.
@@ -134,47 +148,82 @@ impl Processes {
             visit(Keyed::key(process), process.pid(), is_current);
         }
     }
-
-    /// Returns a process that waits for a message, and has no clients.
-    pub(crate) fn idle(&self, connections: &Counts) -> Option<Pid> {
-        let (process, _) = self
-            .all()
-            .find(|(process, _)| process.is_idle() && !connections.is_in_use(process.pid()))?;
-        Some(process.pid())
-    }
 }
 
 struct Entry<P> {
-    short_key: Option<ShortKey>,
+    tag: Tag,
+    /// A copy of a short key, which a lookup compares without following a pointer.
+    short_key: [u8; Tag::LEN as usize],
     process: P,
 }
 
-// Each idle entity has one.
-const _: () = assert!(size_of::<Entry<EntityProcess>>() <= 32);
+// Each idle entity has one. The slab keeps it in an enum like this.
+const _: () = assert!(size_of::<Result<Entry<EntityProcess>, usize>>() <= 32);
 
 impl<P: Keyed> Entry<P> {
+    fn new(process: P) -> Self {
+        let key = &process.key().0;
+        let mut short_key = [0; Tag::LEN as usize];
+        let mut tag = 0;
+        if let Some(copy) = short_key.get_mut(..key.len()) {
+            copy.copy_from_slice(key);
+            tag = key.len() as u8;
+        }
+        Self {
+            tag: Tag(Cell::new(tag)),
+            short_key,
+            process,
+        }
+    }
+
     #[inline]
     fn key(&self) -> &[u8] {
-        match &self.short_key {
-            Some(key) => &key.bytes[..usize::from(key.len.get())],
-            None => &self.process.key().0,
+        match self.tag.0.get() & Tag::LEN {
+            0 => &self.process.key().0,
+            len => &self.short_key[..usize::from(len)],
         }
     }
 }
 
-/// A copy of a short key, which a lookup compares without following a pointer.
-struct ShortKey {
-    len: NonZeroU8,
-    bytes: [u8; 15],
-}
+/// The length of an entry's short key or 0, and how its process was used lately. They share a byte,
+/// to keep idle entities small.
+pub(crate) struct Tag(Cell<u8>);
 
-impl ShortKey {
-    /// Returns `None` if the key does not fit.
-    fn of(key: &[u8]) -> Option<Self> {
-        let mut bytes = [0; 15];
-        bytes.get_mut(..key.len())?.copy_from_slice(key);
-        let len = NonZeroU8::new(u8::try_from(key.len()).ok()?)?;
-        Some(Self { len, bytes })
+impl Tag {
+    /// The hand of a search passes an entity at most this often before it can stop it.
+    pub(crate) const USES_MAX: u8 = 3;
+
+    const LEN: u8 = 0x0f;
+    const ONE_USE: u8 = 0x10;
+    const USES: u8 = Self::USES_MAX * Self::ONE_USE;
+    const TICKS: u8 = 0x40;
+
+    /// Forgets one use. Returns `false` if there was none.
+    pub(crate) fn take_use(&self) -> bool {
+        let bits = self.0.get();
+        if bits & Self::USES == 0 {
+            return false;
+        }
+        self.0.set(bits - Self::ONE_USE);
+        true
+    }
+
+    /// Records that the process ticks. That is forgotten when it is used.
+    pub(crate) fn set_ticks(&self) {
+        self.0.set(self.0.get() | Self::TICKS);
+    }
+
+    pub(crate) const fn ticks(&self) -> bool {
+        self.0.get() & Self::TICKS != 0
+    }
+
+    /// A process that is used all the time costs no write.
+    #[inline]
+    fn note_use(&self) {
+        let bits = self.0.get();
+        if bits & Self::USES != Self::USES {
+            self.0.set((bits & !Self::TICKS) + Self::ONE_USE);
+        }
     }
 }
 
@@ -203,6 +252,20 @@ mod tests {
         );
         assert_eq!(slot.remove(old), ((key.clone(), "old"), false));
         assert_eq!(slot.find(&key), Some(&(key.clone(), "new")));
+    }
+
+    #[test]
+    fn up_to_three_uses_are_counted_beside_the_key() {
+        let mut slot = Processes::default();
+        let key = EncodedKey::from(&[7; 15][..]);
+        slot.insert((key.clone(), ""));
+        let (_, _, tag) = slot.starting_at(0).next().unwrap();
+        for (messages, uses) in [(0, 0), (1, 1), (100, 3)] {
+            tag.set_ticks();
+            assert!((0..messages).all(|_| slot.find_for_message(&key).is_some()));
+            assert_eq!(tag.ticks(), messages == 0);
+            assert_eq!((0..).take_while(|_| tag.take_use()).count(), uses);
+        }
     }
 
     #[test]

@@ -1,49 +1,48 @@
-//! The limit of a host, and how an idle durable entity makes room at that limit.
+//! The limits of a host and of its node's memory, and how an idle durable entity makes room.
 
 use std::sync::atomic::Ordering;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
+use noex_core::id::EncodedKey;
+use noex_core::inspect::MessageKind;
 use noex_core::mailbox::Info;
 use noex_core::{ExitReason, Pid};
 use noex_durable::MakeRoom;
 use noex_gen_server::connections::Counts;
 
 use super::entities::Entities;
+use super::processes::{EntityProcess, Keyed, Tag};
+use super::search::{Hand, Scope};
 use super::slot::Slot;
 use crate::clock::now;
-use crate::courier::SLOTS;
+use crate::courier::{Held, SLOTS};
+use crate::entity::address::slot_name;
+use crate::memory::Need;
 
 /// The maximum number of entities in one slot. In practice, it is only reached if keys are
 /// deliberately chosen to hash to the same slot.
 const SLOT_SIZE_MAX: usize = 1 << 20;
 
-/// The pause after a search through all slots that has found no idle entity.
-const SEARCH_DELAY: Duration = Duration::from_millis(10);
-
-/// If the node is at its limit, asks an idle entity to stop, and returns `true`.
+/// Called after a scan could not start an entity. If the node is at one of its limits, asks for
+/// room, and returns `true`.
 pub(crate) fn make_room(entities: Entities<'_>, slot: u16) -> bool {
     let slot = entities.table.slot(slot).lock();
-    if !slot.is_open() || !is_full(entities, &slot) {
+    if !slot.is_open() {
         return false;
     }
-    // If no entity is idle, the caller tries again later.
-    free_room(entities, &slot);
-    true
+    if is_full(entities, &slot) {
+        // If no entity is idle, the caller tries again later.
+        free_room(entities, &slot);
+        return true;
+    }
+    let memory = entities.common.memory.as_ref();
+    memory.is_some_and(|memory| memory.wait_for_scan())
 }
 
 /// Asks an idle durable entity to stop. Returns `false` if there is none.
 pub(crate) fn free_room(entities: Entities<'_>, locked: &Slot) -> bool {
-    let next_search = *entities.common.next_search.lock();
-    if next_search.is_some_and(|at| at > now()) {
-        return false;
-    }
-    let Some(pid) = find_idle(entities, locked) else {
-        *entities.common.next_search.lock() = Some(now() + SEARCH_DELAY);
-        return false;
-    };
-    *entities.common.next_search.lock() = None;
-    entities.node.post(pid, Info::Other(Box::new(MakeRoom)));
-    entities.node.post(pid, Info::Stop(ExitReason::Normal))
+    stop_idle(entities, Some(locked), Scope::WithoutTickers)
+        || (has_only_tickers(entities) && stop_idle(entities, Some(locked), Scope::WithTickers))
 }
 
 /// Entities that arrive can take a host far over its limit. A new key then does not wait until the
@@ -56,25 +55,146 @@ pub(crate) fn trade_places(entities: Entities<'_>, locked: &Slot) -> bool {
         && free_room(entities, locked)
 }
 
-/// Returns an idle entity, in `locked` or in an open slot that no other thread has locked.
-fn find_idle(entities: Entities<'_>, locked: &Slot) -> Option<Pid> {
-    let connections = Counts::of(entities.node);
-    for _ in 0..SLOTS {
-        let number = entities.common.next_to_free.fetch_add(1, Ordering::Relaxed) % SLOTS;
-        let idle = if number == locked.number {
-            locked.processes.idle(&connections)
-        } else if let Some(slot) = entities.table.slot(number).try_lock()
-            && slot.is_open()
-        {
-            slot.processes.idle(&connections)
-        } else {
-            None
-        };
-        if idle.is_some() {
-            return idle;
-        }
+/// Returns `true` if the memory limit lets one entity start now.
+pub(crate) fn take_memory(entities: Entities<'_>) -> bool {
+    let memory = entities.common.memory.as_ref();
+    memory.is_none_or(|memory| memory.admit())
+}
+
+/// Gives a waiting key a turn, after [`take_memory`] has failed.
+pub(crate) fn wait_for_memory(entities: Entities<'_>, slot: &mut Slot, key: &EncodedKey) {
+    let memory = entities.common.memory.as_ref();
+    let memory = memory.expect("only durable entities wait for memory");
+    let waiting = slot.waiting.get_mut(key).expect("the key is waiting");
+    let mut need = Need::default();
+    for held in waiting.queue.take() {
+        need.add(wait_of(&held));
+        waiting.queue.push(held);
     }
-    None
+
+    let item = slot_name(&entities.common.host_name, slot.number);
+    let kind = entities.table.kind;
+    waiting.turn = Some(memory.wait(entities.node, kind, slot.number, key.clone(), item, need));
+}
+
+/// Returns when the wait of a call began, and its time-out.
+pub(crate) fn wait_of(held: &Held) -> Option<(Instant, Duration)> {
+    let (since, timeout) = held.mail.timeout()?;
+    Some((since.into_std(), timeout))
+}
+
+/// Asks the idle entity to stop that has been used least lately. Returns `false` if there is none.
+/// `locked` is the slot that this thread has locked.
+pub(crate) fn stop_idle(entities: Entities<'_>, locked: Option<&Slot>, scope: Scope) -> bool {
+    let mut search = entities.common.next_search.lock();
+    if search.is_paused(scope, now()) {
+        return false;
+    }
+    let mut sweep = Sweep {
+        entities,
+        connections: &Counts::of(entities.node),
+        scope,
+        has_used: false,
+        has_busy: false,
+    };
+    let Some(pid) = sweep.find_idle(&mut search.hand, locked) else {
+        search.failed(scope, sweep.has_busy, now());
+        return false;
+    };
+    search.found(scope);
+    drop(search);
+
+    if let Some(memory) = &entities.common.memory {
+        memory.note_stop(pid);
+    }
+    entities.node.post(pid, Info::Other(Box::new(MakeRoom)));
+    entities.node.post(pid, Info::Stop(ExitReason::Normal))
+}
+
+/// Returns `true` if an entity that ticks may make room, because no other one will.
+pub(crate) fn has_only_tickers(entities: Entities<'_>) -> bool {
+    entities.common.next_search.lock().has_only_tickers()
+}
+
+/// One search for an idle entity, with what it has seen.
+struct Sweep<'a> {
+    entities: Entities<'a>,
+    connections: &'a Counts,
+    scope: Scope,
+    /// Whether an entity was only spared because of its uses, in the current circle.
+    has_used: bool,
+    /// Whether one was spared because it is busy.
+    has_busy: bool,
+}
+
+impl Sweep<'_> {
+    /// Moves the hand to an idle entity, in `locked` or in an open slot that no other thread has
+    /// locked.
+    fn find_idle(&mut self, hand: &mut Hand, locked: Option<&Slot>) -> Option<Pid> {
+        for _circle in 0..=Tag::USES_MAX {
+            self.has_used = false;
+            // The hand can begin in the middle of a slot.
+            for _ in 0..=SLOTS {
+                let idle = if let Some(slot) = locked.filter(|slot| slot.number == hand.slot) {
+                    self.find_in(slot, &mut hand.number)
+                } else if let Some(slot) = self.entities.table.slot(hand.slot).try_lock()
+                    && slot.is_open()
+                {
+                    self.find_in(&slot, &mut hand.number)
+                } else {
+                    None
+                };
+                if idle.is_some() {
+                    return idle;
+                }
+                hand.slot = (hand.slot + 1) % SLOTS;
+                hand.number = 0;
+            }
+            if !self.has_used {
+                break;
+            }
+        }
+        None
+    }
+
+    fn find_in(&mut self, slot: &Slot, next: &mut usize) -> Option<Pid> {
+        for (number, process, tag) in slot.processes.starting_at(*next) {
+            let was_used = tag.take_use();
+            let is_idle = process.is_idle();
+            if was_used {
+                self.has_used |= is_idle;
+                self.has_busy |= !is_idle;
+            } else if !self.is_spared(slot, process, tag) {
+                if is_idle {
+                    *next = number + 1;
+                    return Some(process.pid());
+                }
+                self.has_busy = true;
+            }
+        }
+        None
+    }
+
+    /// Returns `true` for an entity that has clients, or that ticks and is out of the scope.
+    fn is_spared(&self, slot: &Slot, process: &EntityProcess, tag: &Tag) -> bool {
+        if self.scope == Scope::WithoutTickers {
+            if !tag.ticks() && self.ticks(slot, process) {
+                tag.set_ticks();
+            }
+            if tag.ticks() {
+                return true;
+            }
+        }
+        self.connections.is_in_use(process.pid())
+    }
+
+    /// Returns `true` if the last message of an entity was that of a plain timer, or if the entity
+    /// was started again because it was active.
+    fn ticks(&self, slot: &Slot, process: &EntityProcess) -> bool {
+        let summary = self.entities.node.process_summary(process.pid());
+        summary.is_some_and(|summary| summary.last_message == Some(MessageKind::Timer))
+            || slot.restarts.contains(Keyed::key(process))
+    }
 }
 
 /// Returns `true` if a new entity must wait until another one ends by itself.

@@ -26,6 +26,7 @@ use super::phase::{Input, Output, SlotPhase};
 use super::processes::{EntityProcess, Processes};
 use super::restarts::Restarts;
 use crate::courier::{Held, Queue};
+use crate::memory::Turn;
 
 /// This node's view of one slot.
 #[derive(Default)]
@@ -66,6 +67,8 @@ pub(crate) struct WaitingKey {
     pub(crate) refused_by: Vec<Creation>,
     /// How often the holder has answered `Later`.
     pub(crate) postponed: u8,
+    /// Set while the key waits because of the memory limit. Only in an open slot.
+    pub(crate) turn: Option<Turn>,
 }
 
 /// What a key without a process waits for.
@@ -73,7 +76,7 @@ pub(crate) struct WaitingKey {
 pub(crate) enum Step {
     /// From this time on, it starts if the slot is open, and asks to leave otherwise.
     Ready(Instant),
-    /// The node has reached its limit of entities.
+    /// The node has reached its limit of entities, or of memory.
     NoRoom,
     /// It has sent `Leave` to this node.
     Asked(Creation),
@@ -90,6 +93,7 @@ impl WaitingKey {
             earlier: Vec::new(),
             refused_by: Vec::new(),
             postponed: 0,
+            turn: None,
         }
     }
 
@@ -141,7 +145,7 @@ impl Slot {
     /// an entity only takes its own messages.
     #[inline]
     pub(crate) fn receiver(&self, key: &EncodedKey) -> Option<&EntityProcess> {
-        let process = self.processes.find(key)?;
+        let process = self.processes.find_for_message(key)?;
         if self.is_open() || process.is_current() {
             Some(process)
         } else {
@@ -172,6 +176,9 @@ impl Slot {
             }
         }
         if !self.is_open() {
+            for waiting in self.waiting.values_mut() {
+                waiting.turn = None;
+            }
             // These keys can't restart here, so they become residents, and follow the slot.
             for (key, _) in self.due_restarts() {
                 self.waiting

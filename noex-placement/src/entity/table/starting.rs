@@ -4,7 +4,7 @@
 //! |---|---|
 //! | has a process | goes to its mailbox |
 //! | is *waiting*: it has no process, but messages or a state | joins its queue |
-//! | is unknown | starts it; at the limit of the host, the key waits for room |
+//! | is unknown | starts it; at the limit of the host or of the memory, the key waits for room |
 //!
 //! Entities only start in a slot that is *open*, which means that this node takes its messages.
 //! [`tend_waiting`] starts the waiting keys when their time has come. It skips those that are on
@@ -27,6 +27,7 @@ use super::room;
 use super::slot::{Slot, Step, WaitingKey};
 use crate::clock::now;
 use crate::courier::{Held, Problem, Refused};
+use crate::memory::Turn;
 
 /// The maximum total size of the casts that wait until an entity ends, at the limit of entities.
 const LIMITED_BYTES_MAX: usize = 8 << 20;
@@ -92,17 +93,10 @@ pub(crate) fn tend_waiting<'a>(
     let is_open = slot.is_open();
     let mut ready = Vec::new();
     for (key, waiting) in &mut slot.waiting {
-        let error = if waiting.step == Step::NoRoom {
-            CallError::TooManyEntities
-        } else {
-            CallError::NoHost
-        };
-        let sweep_at = waiting
-            .queue
-            .sweep(entities.node, now, &error, &mut later.failed);
-        later.retry_at(sweep_at);
-
-        if let Step::Ready(at) = waiting.step
+        fail_expired(entities, waiting, later, now);
+        if waiting.turn.is_some() && !waiting.is_empty() {
+            // It starts in its turn.
+        } else if let Step::Ready(at) = waiting.step
             && at > now
             && !waiting.is_empty()
         {
@@ -119,18 +113,73 @@ pub(crate) fn tend_waiting<'a>(
         if waiting.is_empty() {
             slot.waiting.remove(&key);
             slot.failures.remove(&key);
-        } else if waiting.step == Step::NoRoom
-            && room::is_full(entities, slot)
-            && !(can_free && room::trade_places(entities, slot))
-        {
+            continue;
+        }
+
+        let is_full = waiting.step == Step::NoRoom && room::is_full(entities, slot);
+        if is_full && !(can_free && room::trade_places(entities, slot)) {
             if can_free {
                 can_free = room::free_room(entities, slot);
             }
             let delay = if can_free { FREED_DELAY } else { ROOM_DELAY };
             later.retry_at(Some(now + delay));
+        } else if !is_full && !room::take_memory(entities) {
+            room::wait_for_memory(entities, slot, &key);
         } else if !start_waiting(entities, slot, &key, later) {
             later.retry_at(Some(now + ROOM_DELAY));
         }
+    }
+}
+
+/// Starts a key that has waited for memory, and returns its turn. Returns `None` if the key no
+/// longer waits, has no message left, or must wait for something else.
+pub(crate) fn start_in_turn<'a>(
+    entities: Entities<'a>,
+    slot: &mut Slot,
+    key: &EncodedKey,
+    later: &mut Later<'a>,
+) -> Option<Turn> {
+    let is_full = room::is_full(entities, slot);
+    let waiting = slot.waiting.get_mut(key)?;
+    waiting.turn.as_ref()?;
+    fail_expired(entities, waiting, later, now());
+    let turn = waiting.turn.take();
+
+    let is_at_limit = is_full && waiting.step == Step::NoRoom;
+    if !is_at_limit && !waiting.is_empty() && start_waiting(entities, slot, key, later) {
+        return turn;
+    }
+    entities.visit_soon(slot.number);
+    None
+}
+
+/// Fails the calls of a waiting key that have expired or were cancelled.
+fn fail_expired(
+    entities: Entities<'_>,
+    waiting: &mut WaitingKey,
+    later: &mut Later<'_>,
+    now: Instant,
+) {
+    let lacks_room = match &waiting.turn {
+        Some(turn) => turn.is_ready(),
+        None => waiting.step == Step::NoRoom,
+    };
+    let error = if lacks_room {
+        CallError::TooManyEntities
+    } else {
+        CallError::NoHost
+    };
+    let failed_before = later.failed.len();
+    let sweep_at = waiting
+        .queue
+        .sweep(entities.node, now, &error, &mut later.failed);
+    later.retry_at(sweep_at);
+
+    if lacks_room
+        && waiting.turn.is_some()
+        && let Some(memory) = &entities.common.memory
+    {
+        memory.note_refused(later.failed.len() - failed_before);
     }
 }
 
@@ -144,9 +193,14 @@ pub(crate) fn tend_restarts<'a>(
     for (key, at) in slot.due_restarts() {
         if at > now {
             later.retry_at(Some(at));
-        } else if !entities.common.is_refused(entities.node)
-            && let Some(pid) = start(entities, slot, &key, &mut None)
-        {
+        } else if entities.common.is_refused(entities.node) {
+            later.retry_at(Some(now + NO_HOST_DELAY));
+        } else if !room::take_memory(entities) {
+            let mut waiting = WaitingKey::empty(Step::Ready(now));
+            waiting.queue.push(wake_up_for(entities, slot.number, &key));
+            slot.waiting.insert(key.clone(), waiting);
+            room::wait_for_memory(entities, slot, &key);
+        } else if let Some(pid) = start(entities, slot, &key, &mut None) {
             let wake_up = wake_up_for(entities, slot.number, &key);
             if let Err(refused) = deliver(entities, pid, wake_up) {
                 later.failed.push(refused.into_failure());
@@ -202,6 +256,9 @@ pub(crate) fn start(
     let number = slot.processes.insert(process);
     slot.restarts.started(key, now);
     entities.common.running.fetch_add(1, Ordering::SeqCst);
+    if let Some(memory) = &entities.common.memory {
+        memory.note_start(entities.table.kind, key, pid);
+    }
 
     let start = EntityStart {
         entry: Entry {
@@ -225,7 +282,7 @@ pub(crate) fn accept(
     held: Held,
 ) -> Result<(), Box<Refused>> {
     let key = &held.to.key;
-    if let Some(pid) = slot.processes.pid(key) {
+    if let Some(process) = slot.processes.find_for_message(key) {
         // A wake-up goes straight to the record of a running entity. A new process gets it as a
         // message, because the record could still be that of its predecessor.
         if held.mail.is_wake_up()
@@ -234,7 +291,7 @@ pub(crate) fn accept(
         {
             return Ok(());
         }
-        return deliver(entities, pid, held);
+        return deliver(entities, process.pid(), held);
     }
 
     if let Some(waiting) = slot.waiting.get(key) {
@@ -281,6 +338,9 @@ fn queue_for_waiting(
         // A caller does not wait for the back-off after a failed start.
         waiting.step = Step::Ready(now());
     }
+    if let Some(turn) = &waiting.turn {
+        turn.add_message(room::wait_of(&held));
+    }
     waiting.queue.push(held);
     entities.visit_soon(slot.number);
     Ok(())
@@ -309,6 +369,9 @@ fn start_new(entities: Entities<'_>, slot: &mut Slot, key: &EncodedKey) -> Resul
         if !entities.common.is_durable() {
             entities.courier.count(entities.node, Problem::LimitReached);
         }
+        return Err(CallError::TooManyEntities);
+    }
+    if !room::take_memory(entities) {
         return Err(CallError::TooManyEntities);
     }
     start(entities, slot, key, &mut None).ok_or(CallError::NoHost)

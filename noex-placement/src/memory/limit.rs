@@ -1,0 +1,195 @@
+//! Pure: `MemoryLimit`, the memory that a node's process should stay below.
+
+use std::error::Error;
+use std::fmt;
+use std::str::FromStr;
+
+use noex_core::setting;
+use noex_core::units::parse_size;
+
+/// No node runs with less. A smaller number is probably a percentage, or lacks its unit.
+const BYTES_MIN: usize = 16 << 20;
+
+/// The memory that the process of a node should stay below.
+///
+/// Near this limit, the node starts a durable entity only after it has stopped an idle one. See
+/// `Node::set_memory_limit`.
+///
+/// # Examples
+/// ```
+/// use noex::MemoryLimit;
+///
+/// assert_eq!("80%".parse(), Ok(MemoryLimit::percent(80.0)));
+/// assert_eq!("400MiB".parse(), Ok(MemoryLimit::bytes(400 << 20)));
+/// assert_eq!("off".parse(), Ok(MemoryLimit::OFF));
+/// ```
+#[derive(Debug, Clone, Copy, Default, PartialEq)]
+pub struct MemoryLimit(Amount);
+
+// A percentage is never NaN.
+impl Eq for MemoryLimit {}
+
+#[derive(Debug, Clone, Copy, Default, PartialEq)]
+enum Amount {
+    #[default]
+    Off,
+    Percent(f64),
+    Bytes(usize),
+}
+
+/// Why a text is not a [`MemoryLimit`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum MemoryLimitError {
+    /// The percentage is not above 0 and at most 100.
+    OutOfRange,
+    /// The size is below 16 MiB, for example because its unit is missing.
+    TooSmall,
+    /// The text is neither a percentage, nor a size, nor `off`.
+    Malformed,
+}
+
+impl MemoryLimit {
+    /// No limit. This is the default.
+    pub const OFF: Self = Self(Amount::Off);
+
+    /// Returns a limit of `percent` % of the memory of the container, or else of the machine.
+    ///
+    /// # Panics
+    /// If `percent` is not above 0 and at most 100. For input, use [`str::parse`].
+    #[must_use]
+    #[track_caller]
+    pub fn percent(percent: f64) -> Self {
+        Self::try_percent(percent).expect("a memory limit is above 0% and at most 100%")
+    }
+
+    /// Returns a limit of this size.
+    ///
+    /// # Panics
+    /// If `bytes` is less than 16 MiB. For input, use [`str::parse`].
+    #[must_use]
+    #[track_caller]
+    pub fn bytes(bytes: usize) -> Self {
+        Self::try_bytes(bytes).expect("a memory limit is at least 16 MiB")
+    }
+
+    /// Returns the limit in bytes, if the container or the machine has this `total`.
+    pub(super) fn in_bytes(self, total: usize) -> Option<usize> {
+        match self.0 {
+            Amount::Off => None,
+            Amount::Percent(percent) => {
+                Some(((total as f64 * percent / 100.0) as usize).max(BYTES_MIN))
+            }
+            Amount::Bytes(bytes) => Some(bytes),
+        }
+    }
+
+    fn try_percent(percent: f64) -> Result<Self, MemoryLimitError> {
+        if percent > 0.0 && percent <= 100.0 {
+            Ok(Self(Amount::Percent(percent)))
+        } else {
+            Err(MemoryLimitError::OutOfRange)
+        }
+    }
+
+    const fn try_bytes(bytes: usize) -> Result<Self, MemoryLimitError> {
+        if bytes >= BYTES_MIN {
+            Ok(Self(Amount::Bytes(bytes)))
+        } else {
+            Err(MemoryLimitError::TooSmall)
+        }
+    }
+}
+
+impl FromStr for MemoryLimit {
+    type Err = MemoryLimitError;
+
+    fn from_str(text: &str) -> Result<Self, MemoryLimitError> {
+        let text = setting::clean(text);
+        if text.eq_ignore_ascii_case("off") {
+            return Ok(Self::OFF);
+        }
+        let Some(number) = text.strip_suffix('%') else {
+            return Self::try_bytes(parse_size(text).ok_or(MemoryLimitError::Malformed)?);
+        };
+        match number.trim_end().parse() {
+            Ok(percent) => Self::try_percent(percent),
+            Err(_) => Err(MemoryLimitError::Malformed),
+        }
+    }
+}
+
+impl fmt::Display for MemoryLimit {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.0 {
+            Amount::Off => f.pad("off"),
+            Amount::Percent(percent) => f.pad(&format!("{percent}%")),
+            Amount::Bytes(bytes) if bytes.is_multiple_of(1 << 20) => {
+                f.pad(&format!("{}MiB", bytes >> 20))
+            }
+            Amount::Bytes(bytes) => f.pad(&bytes.to_string()),
+        }
+    }
+}
+
+impl MemoryLimitError {
+    /// Returns the message.
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn rule(self) -> &'static str {
+        match self {
+            Self::OutOfRange => "must be above 0% and at most 100%; for no limit, write `off`",
+            Self::TooSmall => {
+                "is less than 16MiB; add a percent sign or a unit, as in 80% or 400MiB"
+            }
+            Self::Malformed => {
+                "write a percentage such as 80%, a size such as 400MiB or 1.5GiB, or `off`"
+            }
+        }
+    }
+}
+
+impl fmt::Display for MemoryLimitError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.rule())
+    }
+}
+
+impl Error for MemoryLimitError {}
+
+#[cfg(test)]
+mod tests {
+    use super::MemoryLimitError::{Malformed, OutOfRange, TooSmall};
+    use super::*;
+
+    #[test]
+    fn a_limit_is_a_percentage_or_a_size() {
+        for (text, mebibytes) in [
+            ("80%", Some(800)),
+            ("' 12.5 % '\r", Some(125)),
+            ("100%", Some(1_000)),
+            ("400MiB", Some(400)),
+            ("1.5 Gi", Some(1_536)),
+            ("536870912", Some(512)),
+            ("OFF", None),
+        ] {
+            let limit: MemoryLimit = text.parse().unwrap();
+            let bytes = limit.in_bytes(1_000 << 20);
+            assert_eq!(bytes.map(|bytes| bytes >> 20), mebibytes, "{text}");
+            assert_eq!(limit.to_string().parse(), Ok(limit));
+        }
+    }
+
+    #[test]
+    fn any_other_text_is_refused() {
+        for (error, texts) in [
+            (OutOfRange, &["0%", "-1%", "101%", "NaN%", "inf%"][..]),
+            (TooSmall, &["0", "80", "400KiB"]),
+            (Malformed, &["0.8", "400MB", "400m", "80,5%", "%", "on"]),
+        ] {
+            for text in texts {
+                assert_eq!(text.parse::<MemoryLimit>(), Err(error), "{text}");
+            }
+        }
+    }
+}

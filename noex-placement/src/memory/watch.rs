@@ -1,0 +1,400 @@
+//! `Watch`: the task that measures the memory of a node, starts the keys that wait, and stops idle
+//! entities.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, VecDeque};
+use std::mem;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::{Duration, Instant};
+
+use noex_core::{EventKind, LocalNode, Pid, report, task};
+use noex_durable::backend::{Key, StoredTime};
+use noex_durable::{DueWork, Store, WorkStatus};
+use parking_lot::Mutex;
+use tokio::task::JoinHandle;
+use tokio::time::sleep;
+
+use super::capacity::{Capacity, Census};
+use super::gate::{EntityType, Gate, Start, Turn, Waiter};
+use super::gauge::{MemoryGauge, SystemGauge};
+use super::limit::MemoryLimit;
+use super::shortage::{Shortage, Shortages};
+use crate::clock::now;
+use crate::log_target::MEMORY as LOG;
+
+/// The limits of the pause while keys wait. It grows while nothing changes.
+const PAUSE_MIN: Duration = Duration::from_millis(1);
+const PAUSE_MAX: Duration = Duration::from_millis(10);
+
+/// The pause while no key waits, with a limit and without one.
+const LIMITED_PAUSE: Duration = Duration::from_millis(100);
+const UNLIMITED_PAUSE: Duration = Duration::from_secs(1);
+
+/// A start that has no claim after this time is *blocked*.
+const CLAIM_TIME: Duration = Duration::from_millis(250);
+
+/// An entity that takes longer in `init`, or to stop, may hang. It then counts as running.
+const CALLBACK_TIME: Duration = Duration::from_secs(1);
+
+/// How long starts are kept for the scans, which try again within 200 ms.
+const SCAN_TIME: Duration = Duration::from_millis(300);
+
+/// How long a turn keeps the claim of its slot after the start, so that the entity finds it taken.
+const HANDOVER_TIME: Duration = Duration::from_millis(50);
+
+/// How many entities are stopped at most between two measurements.
+const STOPS_MAX: usize = 512;
+
+/// The memory limit of a node, and what enforces it.
+#[derive(Default)]
+struct Settings(Mutex<Setting>);
+
+#[derive(Default)]
+struct Setting {
+    limit: MemoryLimit,
+    gauge: Option<Arc<dyn MemoryGauge>>,
+    task: Option<JoinHandle<()>>,
+}
+
+/// Sets the memory limit of `node`, and begins to watch its memory, even with
+/// [`MemoryLimit::OFF`].
+pub fn set_memory_limit(node: &LocalNode, limit: MemoryLimit) {
+    let settings = node.extension_or_default::<Settings>();
+    let mut setting = settings.0.lock();
+    setting.limit = limit;
+
+    // The memory of a test's process must not influence its simulated nodes.
+    if setting.gauge.is_none() && !task::is_clock_paused() {
+        setting.gauge = SystemGauge::new().map(|gauge| Arc::new(gauge) as _);
+    }
+    let Some(gauge) = setting.gauge.clone() else {
+        if limit != MemoryLimit::OFF {
+            tracing::info!(target: LOG, %limit, "memory limit ignored: nothing measures it here");
+        }
+        return;
+    };
+
+    // Entities wait from now on, until the task has measured.
+    let gate = Gate::of(node);
+    gate.is_limited
+        .store(limit != MemoryLimit::OFF, Ordering::Relaxed);
+    gate.changed.notify_one();
+    let total = gauge.total();
+    if setting.task.is_none() {
+        let watch = Watch::new(node.clone(), gate, gauge);
+        setting.task = Some(task::spawn(node, watch.run()));
+    }
+    drop(setting);
+
+    if limit.in_bytes(total).is_some_and(|bytes| bytes > total) {
+        report!(
+            target: LOG, warn, node, EventKind::BadSetting, %limit, total_mib = total >> 20,
+            "the memory limit is above the memory of the container or machine: using that instead; \
+             set NOEX_MEMORY_LIMIT to 80%"
+        );
+    }
+}
+
+/// Returns the memory limit of `node`.
+#[must_use]
+pub fn memory_limit_of(node: &LocalNode) -> MemoryLimit {
+    match node.extension::<Settings>() {
+        Some(settings) => settings.0.lock().limit,
+        None => MemoryLimit::OFF,
+    }
+}
+
+/// Lets `node` use `gauge`. A test calls this before it sets a limit.
+pub fn set_memory_gauge(node: &LocalNode, gauge: Arc<dyn MemoryGauge>) {
+    node.extension_or_default::<Settings>().0.lock().gauge = Some(gauge);
+}
+
+/// Ends the task that watches the memory of `node`, because the node ends.
+pub fn stop_watching_memory(node: &LocalNode) {
+    if let Some(settings) = node.extension::<Settings>()
+        && let Some(task) = &settings.0.lock().task
+    {
+        task.abort();
+        Gate::of(node).is_limited.store(false, Ordering::Relaxed);
+    }
+}
+
+struct Watch {
+    node: LocalNode,
+    gate: Arc<Gate>,
+    gauge: Arc<dyn MemoryGauge>,
+    /// `None` without a limit.
+    capacity: Option<Capacity>,
+    shortages: Shortages,
+    used: usize,
+    /// Whether the last round has had too few places.
+    was_short: bool,
+    /// The starts that are in flight, each with the time since which it waits in `init`.
+    starts: BTreeMap<Pid, (Start, Option<Instant>)>,
+    /// The turns of the latest starts, with the times of these.
+    turns: VecDeque<(Instant, Turn)>,
+    /// When the starts that are kept for the scans are given up.
+    scans_until: Instant,
+    /// For each type, how far it is behind its part of the stops.
+    debts: Vec<isize>,
+    pause: Duration,
+}
+
+impl Watch {
+    fn new(node: LocalNode, gate: Arc<Gate>, gauge: Arc<dyn MemoryGauge>) -> Self {
+        Self {
+            node,
+            gate,
+            gauge,
+            capacity: None,
+            shortages: Shortages::default(),
+            used: 0,
+            was_short: false,
+            starts: BTreeMap::new(),
+            turns: VecDeque::new(),
+            scans_until: now(),
+            debts: Vec::new(),
+            pause: PAUSE_MIN,
+        }
+    }
+
+    /// Runs until its task is aborted.
+    async fn run(mut self) {
+        loop {
+            let total = self.gauge.total();
+            let pause = match memory_limit_of(&self.node).in_bytes(total) {
+                Some(limit) => self.enforce(limit.min(total)),
+                None => self.only_warn(total),
+            };
+            sleep(PAUSE_MIN).await;
+            if pause > PAUSE_MIN {
+                tokio::select! {
+                    biased;
+                    () = self.gate.changed.notified() => {}
+                    () = self.node.sleep_or_rest(pause - PAUSE_MIN) => {}
+                }
+            }
+        }
+    }
+
+    /// One round without a limit. Returns the pause before the next one.
+    fn only_warn(&mut self, total: usize) -> Duration {
+        // Keys can still wait from the time of a limit.
+        self.capacity = None;
+        self.start_waiting(usize::MAX, now());
+        self.starts.clear();
+        self.turns.clear();
+
+        self.measure();
+        if let Some(shortage) = self.shortages.without_limit(self.used, total, now()) {
+            self.report(shortage, total);
+        }
+        UNLIMITED_PAUSE
+    }
+
+    /// One round with a limit. Returns the pause before the next one.
+    fn enforce(&mut self, limit: usize) -> Duration {
+        let now = now();
+        let mut capacity = match self.capacity.take() {
+            Some(capacity) if capacity.limit() == limit => capacity,
+            Some(_) | None => Capacity::new(limit, now),
+        };
+        let mut census = self.take_census(now);
+        self.measure();
+        capacity.measured(self.used, &census, self.was_short, now);
+        self.gate.places.store(capacity.places(), Ordering::Relaxed);
+
+        // Entities have gone on starting during the census.
+        let mut state = self.gate.state.lock();
+        state.free = 0;
+        census.loading += state.new_starts.len() + state.scans.kept;
+        drop(state);
+        let started = self.start_waiting(capacity.starts(&census), now);
+        census.loading += started;
+
+        let mut state = self.gate.state.lock();
+        let waiting = state.line.ready();
+        // While starts are blocked, each key first takes its claim, which a scan can't wait for.
+        if waiting == 0 && census.blocked == 0 {
+            state.free = capacity.starts(&census);
+        }
+        state.scans.max = if census.blocked < capacity.loads_max() {
+            capacity.loads_max() / 2
+        } else {
+            0
+        };
+        let refused = mem::take(&mut state.refused);
+        drop(state);
+
+        let stops = capacity.stops(&census, waiting).min(STOPS_MAX);
+        let stopped = self.stop_idle(stops);
+        self.was_short = stops > 0;
+
+        // Far from the limit, calls only expire in the line if the store is slow.
+        let refused = if capacity.is_near() { refused } else { 0 };
+        if let Some(shortage) = self.shortages.with_limit(self.used > limit, refused, now) {
+            self.report(shortage, limit);
+        }
+        self.capacity = Some(capacity);
+
+        self.pause = if started + stopped > 0 {
+            PAUSE_MIN
+        } else if waiting > 0 {
+            PAUSE_MAX.min(self.pause * 3 / 2)
+        } else {
+            LIMITED_PAUSE
+        };
+        self.pause
+    }
+
+    fn measure(&mut self) {
+        // A process can be out of file descriptors for a while.
+        self.used = self.gauge.used().unwrap_or(self.used);
+    }
+
+    /// Counts the durable entities, and forgets the starts and the ends that are complete.
+    fn take_census(&mut self, now: Instant) -> Census {
+        let is_old = |(at, _): &mut (Instant, Turn)| now >= *at + HANDOVER_TIME;
+        while self.turns.pop_front_if(is_old).is_some() {}
+
+        let mut state = self.gate.state.lock();
+        for start in state.new_starts.drain(..) {
+            self.starts.insert(start.pid, (start, None));
+        }
+        for pid in state.new_inits.drain(..) {
+            if let Some((_, init)) = self.starts.get_mut(&pid) {
+                init.get_or_insert(now);
+            }
+        }
+        if now >= self.scans_until {
+            state.scans.kept = 0;
+        }
+        state.stopping.retain(|_, at| now < *at + CALLBACK_TIME);
+        let stopping = state.stopping.len();
+        let mut ending = mem::take(&mut state.ending);
+        let types = state.types.clone();
+        drop(state);
+
+        let in_tables: usize = types.iter().map(|entity| entity.running(&self.node)).sum();
+        let mut census = self.count_starts(now);
+        let starting = census.loading + census.initializing + census.blocked;
+        census.running = in_tables.saturating_sub(starting + stopping);
+
+        ending.retain(|pid| self.node.is_alive(*pid));
+        census.leaving = stopping + ending.len();
+        self.gate.state.lock().ending.append(&mut ending);
+        census
+    }
+
+    fn count_starts(&mut self, now: Instant) -> Census {
+        let mut census = Census::default();
+        let Ok(store) = Store::of(&self.node) else {
+            self.starts.clear();
+            return census;
+        };
+        let any_work = DueWork::Alarm(StoredTime::from_millis(0));
+        self.starts.retain(|pid, (start, init)| {
+            let name = start.entity.name();
+            if !self.node.is_alive(*pid)
+                || init.is_some_and(|since| now >= since + CALLBACK_TIME)
+                || store.status_of(name, &start.key, *pid, any_work) != WorkStatus::Loading
+            {
+                return false;
+            }
+            if init.is_some() {
+                census.initializing += 1;
+            } else if now >= start.since + CLAIM_TIME
+                && store.server_of(&Key::new(name, start.key.clone())) != Some(*pid)
+            {
+                census.blocked += 1;
+            } else {
+                census.loading += 1;
+            }
+            true
+        });
+        census
+    }
+
+    /// Gives up to `count` entries of the line their turn. Returns their number.
+    fn start_waiting(&mut self, count: usize, now: Instant) -> usize {
+        let mut started = 0;
+        while started < count {
+            let next = self.gate.state.lock().line.pop(now);
+            match next {
+                Some(Waiter::Key(entity, slot, key)) => {
+                    if let Some(turn) = entity.start(&self.node, slot, &key) {
+                        self.turns.push_back((now, turn));
+                        started += 1;
+                    }
+                }
+                Some(Waiter::Scan) => {
+                    let mut state = self.gate.state.lock();
+                    state.scans.waiting -= 1;
+                    state.scans.kept += 1;
+                    self.scans_until = now + SCAN_TIME;
+                    started += 1;
+                }
+                None => break,
+            }
+        }
+        started
+    }
+
+    /// Asks up to `count` idle entities to stop. Returns their number.
+    fn stop_idle(&mut self, count: usize) -> usize {
+        let types = self.gate.state.lock().types.clone();
+        self.debts.resize(types.len(), 0);
+        (0..count).take_while(|_| self.stop_one(&types)).count()
+    }
+
+    /// Takes the entities from each type in proportion to its number, and tickers last.
+    fn stop_one(&mut self, types: &[&'static dyn EntityType]) -> bool {
+        let node = &self.node;
+        let mut order = Vec::new();
+        let mut total = 0;
+        for (index, entity) in types.iter().enumerate() {
+            let running = entity.running(node).cast_signed();
+            if running > 0 {
+                self.debts[index] += running;
+                total += running;
+                order.push(index);
+            }
+        }
+        order.sort_by_key(|index| Reverse(self.debts[*index]));
+        // A type without idle entities also pays, so that it builds up no debt.
+        if let Some(first) = order.first() {
+            self.debts[*first] -= total;
+        }
+
+        let types = || order.iter().map(|index| types[*index]);
+        if types().any(|entity| entity.stop_unused(node)) {
+            return true;
+        }
+        types().all(|entity| entity.has_only_tickers(node))
+            && types().any(|entity| entity.stop_ticker(node))
+    }
+
+    /// `available` is the limit, or the total of a node without one.
+    fn report(&self, shortage: Shortage, available: usize) {
+        let used_mib = self.used >> 20;
+        let limit_mib = available >> 20;
+        match shortage {
+            Shortage::NoLimit => report!(
+                target: LOG, warn, self.node, EventKind::MemoryLow, used_mib, total_mib = limit_mib,
+                "memory is nearly full: the node may be killed; set NOEX_MEMORY_LIMIT=80% to stop \
+                 idle durable entities in time, or add memory"
+            ),
+            Shortage::AboveLimit => report!(
+                target: LOG, warn, self.node, EventKind::MemoryLow, used_mib, limit_mib,
+                "memory stays above NOEX_MEMORY_LIMIT: stopping idle durable entities has not \
+                 lowered it; look for other memory that grows, or add memory"
+            ),
+            Shortage::Refused(count) => report!(
+                target: LOG, warn, self.node, EventKind::MemoryLow, count, used_mib, limit_mib,
+                "calls refused: their entities found no room under NOEX_MEMORY_LIMIT in time; add \
+                 memory or nodes"
+            ),
+        }
+    }
+}
