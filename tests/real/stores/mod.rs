@@ -24,6 +24,7 @@ mod outside;
 mod handover;
 mod slow;
 mod ticking;
+mod memory_limit;
 mod healthy;
 mod aborting;
 pub(crate) mod crashed_jobs;

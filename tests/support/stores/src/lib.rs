@@ -28,6 +28,7 @@ pub mod nodes;
 
 pub mod counter;
 pub mod ticker;
+pub mod heavy;
 pub mod courier;
 pub mod inbox;
 pub mod wallet;
