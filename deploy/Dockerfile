@@ -20,6 +20,8 @@ RUN apt-get update \
 COPY --from=build /service /service
 COPY --from=build /cli/bin/noex /noex
 USER 10001:10001
+# Idle durable entities are stopped before they fill the memory of the container.
+ENV NOEX_MEMORY_LIMIT=80%
 # Requests, other nodes, and health and metrics.
 EXPOSE 3000 4369 9464
 # Without a shell in between, the program receives SIGTERM and can stop in order.

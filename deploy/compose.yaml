@@ -14,6 +14,8 @@ x-node: &node
     NOEX_HTTP_TOKEN: ${NOEX_HTTP_TOKEN:-}
     # How long a stop waits for the running steps of jobs. See "Long jobs" in README.md.
     NOEX_JOB_STOP_TIMEOUT: 60s
+    # Idle durable entities are stopped before they fill `mem_limit`.
+    NOEX_MEMORY_LIMIT: 80%
     # With these two, the queues fit into the memory limit. See "Memory" in README.md.
     NOEX_MEMORY_BUDGET: 96Mi
     NOEX_SEND_QUEUE_SIZE_MAX: 16Mi

@@ -71,6 +71,9 @@ spec:
             # How long a stop waits for the running steps of jobs. See "Long jobs" in README.md.
             - name: NOEX_JOB_STOP_TIMEOUT
               value: 60s
+            # Idle durable entities are stopped before they fill the memory of the container.
+            - name: NOEX_MEMORY_LIMIT
+              value: 80%
             # With these two, the queues of up to five pods fit into the memory limit.
             - name: NOEX_MEMORY_BUDGET
               value: 96Mi

@@ -3,6 +3,7 @@
 use std::cell::RefCell;
 use std::time::Duration;
 
+use noex::MemoryLimit;
 use noex::observe::parse_address;
 use noex::prelude::*;
 use noex_core::units::parse_duration;
@@ -44,6 +45,7 @@ fn unknown(variables: &Pairs) -> Vec<String> {
     assert_eq!(http, ([0, 0, 0, 0], port("metrics")).into());
     unread.remove("NOEX_HTTP_TOKEN");
     unread.remove("NOEX_JOB_STOP_TIMEOUT");
+    unread.remove("NOEX_MEMORY_LIMIT");
     assert!(unread.remove("NOEX_LOG").is_none_or(|log| log == "json"));
     unread
         .into_keys()
@@ -246,6 +248,19 @@ fn contract_c73_full_queues_fit_into_the_memory_limit() {
     let per_peer = queued_max(&variables, 100) / 100;
     let advice = format!("Add {} MiB for each further node", per_peer >> 20);
     assert!(read("README.md").contains(&advice), "{advice}");
+}
+
+#[test]
+fn contract_c93_each_container_has_a_memory_limit() {
+    let mut values = vec![pod_variables(SECRET).0["NOEX_MEMORY_LIMIT"].clone()];
+    for name in ["a", "b", "c"] {
+        let service = Manifest::read("compose.yaml").at("services").at(name);
+        values.push(service.pairs("environment")["NOEX_MEMORY_LIMIT"].clone());
+    }
+    for value in values {
+        assert_eq!(value.parse(), Ok(MemoryLimit::percent(80.0)));
+    }
+    assert!(read("Dockerfile").contains("\nENV NOEX_MEMORY_LIMIT=80%\n"));
 }
 
 #[test]
