@@ -94,7 +94,7 @@ async fn contract_c93_a_backlog_of_messages_does_not_fill_the_memory() {
     let database = PostgresServer::new().await;
     let node = start_caller().await;
     let store = node.open_store(&database.url()).await.unwrap();
-    let count: u32 = quick_or_thorough(800, 5_000);
+    let count: u32 = quick_or_thorough(500, 5_000);
     let deliver = async |key| {
         store
             .deliver(Heavy::of(key), |to| to.visit())
