@@ -30,16 +30,29 @@ use crate::{CallFailure, CastError, StartError};
 /// use noex::{CallError, HttpStatus};
 ///
 /// assert_eq!(CallError::Timeout.http_status(), 504);
+/// assert!(CallError::Full.is_overload() && !CallError::Timeout.is_overload());
 /// assert_eq!(LogError::Trimmed { first: 5 }.http_status(), 410);
 /// ```
 pub trait HttpStatus: Error {
     /// Returns the status, from 400 to 599.
     fn http_status(&self) -> u16;
+
+    /// Returns `true` if the request was refused because of too much load: for [`CallError::Full`]
+    /// and [`CallError::TooManyEntities`]. It has not run, and its status is 503.
+    ///
+    /// Such errors come in great numbers, so don't write a log line for each.
+    fn is_overload(&self) -> bool {
+        false
+    }
 }
 
 impl<E: HttpStatus + ?Sized> HttpStatus for &E {
     fn http_status(&self) -> u16 {
         (**self).http_status()
+    }
+
+    fn is_overload(&self) -> bool {
+        (**self).is_overload()
     }
 }
 
@@ -54,17 +67,29 @@ impl HttpStatus for CallError {
             Retry::Never => 500,
         }
     }
+
+    fn is_overload(&self) -> bool {
+        matches!(self, Self::Full | Self::TooManyEntities)
+    }
 }
 
 impl HttpStatus for CallFailure {
     fn http_status(&self) -> u16 {
         self.error().http_status()
     }
+
+    fn is_overload(&self) -> bool {
+        self.error().is_overload()
+    }
 }
 
 impl<C> HttpStatus for CastError<C> {
     fn http_status(&self) -> u16 {
         self.cause().http_status()
+    }
+
+    fn is_overload(&self) -> bool {
+        self.cause().is_overload()
     }
 }
 
@@ -78,6 +103,10 @@ impl HttpStatus for StartError {
                 500
             }
         }
+    }
+
+    fn is_overload(&self) -> bool {
+        matches!(self, Self::Node(error) if error.is_overload())
     }
 }
 
