@@ -113,7 +113,9 @@ fn idempotency_key(headers: &HeaderMap) -> Result<&str, Failure> {
 
 /// The text of the error is only for the log, because it can name a node.
 fn failure(error: impl HttpStatus) -> Failure {
-    tracing::warn!("{error}");
+    if !error.is_overload() {
+        tracing::warn!("{error}");
+    }
     let status = StatusCode::from_u16(error.http_status()).expect("the status is valid");
     (status, status.to_string())
 }

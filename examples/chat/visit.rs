@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use noex::HttpStatus;
 use noex::prelude::*;
 use tokio::time::{Instant, sleep_until, timeout};
 
@@ -152,7 +153,9 @@ impl<'a, C: Client> Visit<'a, C> {
         };
         let text = clean(text, TEXT_CHARS_MAX);
         if let Err(error) = Room::of(self.room.as_str()).say(name, text).await {
-            tracing::warn!(room = self.room, %error, "cannot send a line: telling its author");
+            if !error.is_overload() {
+                tracing::warn!(room = self.room, %error, "cannot send a line: telling its author");
+            }
             self.notify("Your last line may not have been sent.")
                 .await?;
         }

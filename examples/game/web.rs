@@ -12,6 +12,7 @@ use axum::routing::{get, post};
 use axum::{BoxError, Json, Router};
 use futures_util::stream::{self, SplitSink, SplitStream};
 use futures_util::{SinkExt, StreamExt, TryStreamExt};
+use noex::HttpStatus;
 use noex::prelude::*;
 use serde_json::json;
 use tokio::time::{sleep, timeout};
@@ -42,6 +43,7 @@ async fn open(Json(token): Json<Token>) -> Result<Json<u64>, StatusCode> {
     match Game::of(id).open(token).once().await {
         Ok(Ok(())) => Ok(Json(id)),
         Ok(Err(_refusal)) => Err(StatusCode::CONFLICT),
+        Err(error) if error.is_overload() => Err(StatusCode::SERVICE_UNAVAILABLE),
         Err(error) => {
             tracing::warn!(%error, "cannot open a match: the page tries again");
             Err(StatusCode::SERVICE_UNAVAILABLE)

@@ -141,6 +141,8 @@ async fn account(Path(user): Path<i64>) -> Answer<Account> {
 }
 
 fn failure(error: impl HttpStatus) -> StatusCode {
-    tracing::warn!("{error}");
+    if !error.is_overload() {
+        tracing::warn!("{error}");
+    }
     StatusCode::from_u16(error.http_status()).expect("the status is valid")
 }

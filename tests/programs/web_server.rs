@@ -44,7 +44,9 @@ fn viewers(topic: &str) -> Group<String> {
 
 /// Logs an error, and tells the client whether to try again.
 fn status(error: impl HttpStatus) -> StatusCode {
-    tracing::warn!("{error}");
+    if !error.is_overload() {
+        tracing::warn!("{error}");
+    }
     StatusCode::from_u16(error.http_status()).expect("the status is valid")
 }
 
