@@ -5,6 +5,7 @@
 
 mod local;
 mod measure;
+mod overload;
 #[cfg(feature = "remote")]
 mod remote;
 #[cfg(feature = "remote")]
@@ -15,6 +16,7 @@ pub use measure::{
     arg, emit, pct, processor_time, rss_bytes, rss_bytes_of, scaled, timed, tokio_builder,
     tokio_rt, wanted,
 };
+pub use overload::{Overload, overload_main, work};
 #[cfg(feature = "remote")]
 pub use remote::{Remote, remote_main};
 #[cfg(feature = "remote")]
