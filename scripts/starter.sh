@@ -91,6 +91,7 @@ wait "$server" || fail 'the program has failed'
 
 cargo test >test.log 2>&1 || fail 'a test fails'
 has test.log 'a_like_is_counted ... ok' || fail 'the new test has not run'
+has test.log 'a_hot_product_.* ... ok' || fail 'the test of the hot product has not run'
 ! has test.log '^warning' || fail 'the tests have warnings'
 
 mistake='format!("{id}/{}", job.attempt())'

@@ -22,6 +22,7 @@ const FILES: &[(&str, &str)] = &[
     (".gitignore", include_str!("../template/gitignore.in")),
     ("README.md", include_str!("../template/README.md")),
     ("src/lib.rs", include_str!("../template/src/lib.rs")),
+    ("src/limit.rs", include_str!("../template/src/limit.rs")),
     ("src/main.rs", include_str!("../template/src/main.rs")),
     ("src/page.html", include_str!("../template/src/page.html")),
     (
@@ -43,7 +44,7 @@ const RESERVED: &str = "\
     self static struct super trait true try type typeof unsafe unsized use virtual where while \
     yield alloc core proc_macro std test \
     build deps examples incremental \
-    axum futures_util io noex serde testing tokio tracing";
+    axum futures_util io noex serde testing tokio tower tracing";
 
 const HELP: &str = "\
 Without --path and --git, the project depends on the noex from which this program was built.

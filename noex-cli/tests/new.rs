@@ -51,7 +51,9 @@ fn a_project_has_the_name_of_its_folder() {
     for (file, part) in [
         ("Cargo.toml", "name = \"tea-room\""),
         (".cargo/config.toml", "file:tea-room.redb"),
+        (".cargo/config.toml", "NOEX_MEMORY_LIMIT = \"80%\""),
         ("README.md", "# tea-room\n"),
+        ("src/limit.rs", "struct Limit"),
         ("src/main.rs", "tea_room::host("),
         ("src/page.html", "<title>tea-room<"),
         ("tests/orders.rs", "tea_room::host("),

@@ -1,16 +1,19 @@
-//! The routes. They share no state, because a key leads to the same entity from every node.
+//! The routes. They share only a limit, because a key leads to the same entity from every node.
 
 use std::num::NonZeroU32;
+use std::sync::Arc;
 
-use axum::extract::Path;
+use axum::extract::{Path, State};
+use axum::http::header::RETRY_AFTER;
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::sse::{Event, KeepAlive, Sse};
-use axum::response::{Html, IntoResponse};
+use axum::response::{ErrorResponse, Html, IntoResponse};
 use axum::routing::{get, post};
 use axum::{Json, Router, middleware};
 use futures_util::{StreamExt, TryStreamExt, stream};
 use noex::prelude::*;
 
+use crate::limit::Limit;
 use crate::product::{Product, ProductClient, TooFew};
 
 /// The names of the products, and their prices in cents.
@@ -24,9 +27,8 @@ pub fn routes() -> Router {
         .route("/products/{name}/orders", post(buy))
         .route("/products/{name}/stock", post(restock))
         .layer(middleware::from_fn(noex::observe::trace_request))
+        .with_state(Arc::new(Limit::new()))
 }
-
-type HttpError = (StatusCode, String);
 
 #[derive(Deserialize)]
 struct Amount {
@@ -40,37 +42,46 @@ struct Update {
     product: Product,
 }
 
-async fn show(Path(name): Path<String>) -> Result<Json<Product>, HttpError> {
+async fn show(
+    State(limit): State<Arc<Limit>>,
+    Path(name): Path<String>,
+) -> Result<Json<Product>, ErrorResponse> {
     let (product, _price) = find(&name)?;
-    Ok(Json(product.show().await.map_err(failed)?))
+    let reply = limit.run(&name, product.show()).await;
+    Ok(Json(reply.map_err(failed)?))
 }
 
 /// A client that sends an `Idempotency-Key` can repeat its request without ordering twice.
 async fn buy(
+    State(limit): State<Arc<Limit>>,
     Path(name): Path<String>,
     headers: HeaderMap,
     Json(Amount { count }): Json<Amount>,
-) -> Result<(StatusCode, Json<u64>), HttpError> {
+) -> Result<(StatusCode, Json<u64>), ErrorResponse> {
     let (product, price) = find(&name)?;
     let call = product.buy(count.get(), price * u64::from(count.get()));
     let reply = match headers.get("idempotency-key") {
-        Some(key) if !key.is_empty() => call.id(key.as_bytes()).await,
-        _ => call.once().await,
+        Some(key) if !key.is_empty() => limit.run(&name, call.id(key.as_bytes())).await,
+        _ => limit.run(&name, call.once()).await,
     };
     match reply.map_err(failed)? {
         Ok(number) => Ok((StatusCode::ACCEPTED, Json(number))),
-        Err(TooFew { left }) => Err((StatusCode::UNPROCESSABLE_ENTITY, format!("{left} left"))),
+        Err(TooFew { left }) => {
+            Err((StatusCode::UNPROCESSABLE_ENTITY, format!("{left} left")).into())
+        }
     }
 }
 
 async fn restock(
+    State(limit): State<Arc<Limit>>,
     Path(name): Path<String>,
     Json(Amount { count }): Json<Amount>,
-) -> Result<(), HttpError> {
+) -> Result<(), ErrorResponse> {
     let (product, _price) = find(&name)?;
     // With `once`, noex repeats the call after a crash, and it still takes effect only once.
     // A panic counts as a crash, so the log can show it several times.
-    product.restock(count.get()).once().await.map_err(failed)
+    let call = product.restock(count.get()).once();
+    limit.run(&name, call).await.map_err(failed)
 }
 
 /// Sends each product, and then its changes. After an error, the browser connects again.
@@ -94,20 +105,25 @@ async fn events() -> impl IntoResponse {
 
 /// Returns a product and its price. The first call to a key creates its entity, so a name from a
 /// request must be checked.
-fn find(name: &str) -> Result<(EntityRef<Product>, u64), HttpError> {
+fn find(name: &str) -> Result<(EntityRef<Product>, u64), (StatusCode, &'static str)> {
     match CATALOGUE.iter().find(|(known, _price)| *known == name) {
         Some(&(name, price)) => Ok((Product::of(name), price)),
-        None => Err((StatusCode::NOT_FOUND, "no such product".into())),
+        None => Err((StatusCode::NOT_FOUND, "no such product")),
     }
 }
 
 /// Logs the cause. The client only gets it if its own request is wrong.
-fn failed(error: impl noex::HttpStatus) -> HttpError {
-    tracing::warn!(%error, "call failed");
+fn failed(error: impl noex::HttpStatus) -> ErrorResponse {
+    // A line for each refusal would flood the log.
+    if !error.is_overload() {
+        tracing::warn!(%error, "call failed");
+    }
     let status = StatusCode::from_u16(error.http_status()).expect("the status is valid");
     if status.is_client_error() {
-        (status, error.to_string())
+        (status, error.to_string()).into()
+    } else if status == StatusCode::SERVICE_UNAVAILABLE {
+        (status, [(RETRY_AFTER, "1")], status.to_string()).into()
     } else {
-        (status, status.to_string())
+        (status, status.to_string()).into()
     }
 }

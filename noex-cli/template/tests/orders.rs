@@ -3,11 +3,14 @@
 use std::collections::BTreeMap;
 use std::io;
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
-use futures_util::future::BoxFuture;
+use axum::http::{Request, StatusCode};
+use futures_util::future::{BoxFuture, join_all};
 use noex::prelude::*;
 use noex::store::Store;
 use noex::testing::{self, Fault};
+use tower::ServiceExt;
 
 use shop::payments::Provider;
 use shop::product::{Product, ProductClient, Status, TooFew};
@@ -82,6 +85,32 @@ async fn the_log_keeps_the_orders_that_the_state_drops() {
     let log = Store::current().unwrap().log::<Product>("tea");
     assert_eq!(log.before(u64::MAX, 100).await.unwrap().len(), 7);
     assert_eq!(tea.show().await.unwrap().orders.len(), 5);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_hot_product_refuses_requests_and_the_others_are_served() {
+    let node = testing::node().await;
+    host(Bank::default()).await;
+    let routes = shop::web::routes();
+    let restock = async |name: &str| {
+        let request = Request::post(format!("/products/{name}/stock"))
+            .header("content-type", "application/json")
+            .body(r#"{"count": 1}"#.to_owned());
+        routes.clone().oneshot(request.unwrap()).await.unwrap()
+    };
+
+    // The node stalls, so the product has been slow when the rush begins.
+    node.freeze("a", Duration::from_secs(2));
+    restock("tea").await;
+    let rush = join_all((0..600).map(|_| restock("tea")));
+    let (tea, coffee) = tokio::join!(rush, restock("coffee"));
+
+    assert_eq!(coffee.status(), StatusCode::OK);
+    let (served, refused): (Vec<_>, Vec<_>) = tea.iter().partition(|tea| tea.status().is_success());
+    assert_eq!(refused[0].status(), StatusCode::SERVICE_UNAVAILABLE);
+    assert_eq!(refused[0].headers()["retry-after"], "1");
+    let stock = Product::of("tea").show().await.unwrap().stock;
+    assert_eq!(stock as usize, 11 + served.len());
 }
 
 /// `explore` runs the scenario in a new cluster each time, with other crashes, deployments and
