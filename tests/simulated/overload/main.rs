@@ -9,6 +9,8 @@ mod spared;
 mod full_mailbox;
 mod schedules;
 
+mod web_server;
+
 mod slow_store;
 
 mod memory;

@@ -1,0 +1,80 @@
+//! `Limit`: how many calls the web server makes at once.
+//!
+//! noex refuses the calls that one entity can't answer in time. But if the processor or a pool is
+//! too small, all entities are slow, and all calls time out. So the others wait here instead.
+
+use std::hash::{DefaultHasher, Hash, Hasher};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use noex::CallError;
+use tokio::sync::Semaphore;
+use tokio::time::{Instant, timeout};
+
+/// The calls that run at once: about as many as a node answers in a second when it is slowest.
+const RUNNING_MAX: usize = 64;
+/// How many of those one key can take. Its further calls wait in its mailbox, and don't count.
+const KEY_RUNNING_MAX: usize = 8;
+/// The open calls of a slow key, each of which keeps a socket open. A fast key takes any burst.
+const KEY_OPEN_MAX: usize = 500;
+/// A key is slow if its latest answer has taken longer than this.
+const SLOW: Duration = Duration::from_secs(1);
+/// The time-out of a plain call, so that a burst which fits into it is not refused.
+const WAIT_MAX: Duration = Duration::from_secs(5);
+/// Keys are counted by their hash, so that any number of them takes the same memory.
+const HASHES: usize = 4_096;
+
+pub(crate) struct Limit {
+    running: Semaphore,
+    keys: Vec<KeyLimit>,
+}
+
+struct KeyLimit {
+    running: Semaphore,
+    open: Semaphore,
+    is_slow: AtomicBool,
+}
+
+impl Limit {
+    pub(crate) fn new() -> Self {
+        let keys = (0..HASHES).map(|_| KeyLimit {
+            running: Semaphore::new(KEY_RUNNING_MAX),
+            open: Semaphore::new(KEY_OPEN_MAX),
+            is_slow: AtomicBool::new(false),
+        });
+        Self {
+            running: Semaphore::new(RUNNING_MAX),
+            keys: keys.collect(),
+        }
+    }
+
+    /// Makes a call to `key` when there is room. After `Full`, the call has not run.
+    pub(crate) async fn run<T>(
+        &self,
+        key: impl Hash,
+        call: impl IntoFuture<Output = Result<T, CallError>>,
+    ) -> Result<T, CallError> {
+        let mut hasher = DefaultHasher::new();
+        key.hash(&mut hasher);
+        let key = &self.keys[hasher.finish() as usize % HASHES];
+
+        let open = key.open.try_acquire();
+        if open.is_err() && key.is_slow.load(Ordering::Relaxed) {
+            return Err(CallError::Full);
+        }
+        let Ok(Ok(running)) = timeout(WAIT_MAX, self.running.acquire()).await else {
+            return Err(CallError::Full);
+        };
+        let key_running = key.running.try_acquire();
+        if key_running.is_err() {
+            drop(running);
+        }
+
+        let began = Instant::now();
+        let reply = call.await;
+        if reply.is_ok() {
+            key.is_slow.store(began.elapsed() > SLOW, Ordering::Relaxed);
+        }
+        reply
+    }
+}
