@@ -4,11 +4,12 @@
 //! too small, all entities are slow, and all calls time out. So the others wait here instead.
 
 use std::hash::{DefaultHasher, Hash, Hasher};
+use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use noex::CallError;
-use tokio::sync::Semaphore;
+use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::{Instant, timeout};
 
 /// The calls that run at once: about as many as a node answers in a second when it is slowest.
@@ -21,11 +22,16 @@ const KEY_OPEN_MAX: usize = 500;
 const SLOW: Duration = Duration::from_secs(1);
 /// The time-out of a plain call, so that a burst which fits into it is not refused.
 const WAIT_MAX: Duration = Duration::from_secs(5);
+/// If that was not enough, calls wait only briefly for some time. Otherwise retries would keep the
+/// queue long after the overload has ended.
+const BRIEF_WAIT: Duration = Duration::from_millis(500);
+const BRIEF_WAITS_FOR: Duration = Duration::from_secs(30);
 /// Keys are counted by their hash, so that any number of them takes the same memory.
 const HASHES: usize = 4_096;
 
 pub(crate) struct Limit {
     running: Semaphore,
+    brief_waits_until: Mutex<Instant>,
     keys: Vec<KeyLimit>,
 }
 
@@ -44,6 +50,7 @@ impl Limit {
         });
         Self {
             running: Semaphore::new(RUNNING_MAX),
+            brief_waits_until: Mutex::new(Instant::now()),
             keys: keys.collect(),
         }
     }
@@ -62,9 +69,7 @@ impl Limit {
         if open.is_err() && key.is_slow.load(Ordering::Relaxed) {
             return Err(CallError::Full);
         }
-        let Ok(Ok(running)) = timeout(WAIT_MAX, self.running.acquire()).await else {
-            return Err(CallError::Full);
-        };
+        let running = self.wait_for_room().await.ok_or(CallError::Full)?;
         let key_running = key.running.try_acquire();
         if key_running.is_err() {
             drop(running);
@@ -76,5 +81,16 @@ impl Limit {
             key.is_slow.store(began.elapsed() > SLOW, Ordering::Relaxed);
         }
         reply
+    }
+
+    async fn wait_for_room(&self) -> Option<SemaphorePermit<'_>> {
+        let until = || self.brief_waits_until.lock().expect("no holder panics");
+        let is_brief = Instant::now() < *until();
+        let wait = if is_brief { BRIEF_WAIT } else { WAIT_MAX };
+        let room = timeout(wait, self.running.acquire()).await;
+        if room.is_err() && !is_brief {
+            *until() = Instant::now() + BRIEF_WAITS_FOR;
+        }
+        room.ok()?.ok()
     }
 }

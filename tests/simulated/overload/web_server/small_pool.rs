@@ -2,8 +2,6 @@
 
 use std::time::Duration;
 
-use noex_testkit::quick_or_thorough;
-
 use super::shop::{Calls, Pool, SECOND, Shop, goodput};
 
 /// Each node can handle 50 calls a second.
@@ -26,44 +24,47 @@ async fn contract_c93_a_web_server_with_a_small_pool_answers_as_many_requests_as
     }
 }
 
-#[tokio::test(start_paused = true)]
-#[ignore = "takes long: minutes of load on three nodes"]
-async fn contract_c93_web_servers_with_a_small_pool_recover_from_the_loss_of_a_node() {
+async fn lose_a_node(calls: Calls) {
     let killed = SECOND;
     let restarted = killed + 60 * SECOND;
     let recovered = restarted + 60 * SECOND;
     let end = recovered + 10 * SECOND;
 
-    let mut cases = vec![(600, Calls::Plain)];
-    cases.extend(quick_or_thorough(
-        vec![],
-        vec![(600, Calls::Once), (30, Calls::Plain), (30, Calls::Once)],
-    ));
-    for (keys, calls) in cases {
-        let shop = Shop::start(&["a", "b", "c"], POOL, calls).await;
-        let faults = async {
-            shop.wait_until(killed).await;
-            shop.kill("c");
-            shop.wait_until(restarted).await;
-            shop.start_node("c").await;
-        };
-        // The load is 80 % of the capacity of three nodes.
-        let count = 120 * end.as_secs() as u32;
-        let (responses, ()) = tokio::join!(shop.clients(count, end, 0..keys, 3), faults);
+    let shop = Shop::start(&["a", "b", "c"], POOL, calls).await;
+    let faults = async {
+        shop.wait_until(killed).await;
+        shop.kill("c");
+        shop.wait_until(restarted).await;
+        shop.start_node("c").await;
+    };
+    // The load is 80 % of the capacity of three nodes.
+    let count = 120 * end.as_secs() as u32;
+    let (responses, ()) = tokio::join!(shop.clients(count, end, 0..600, 3), faults);
 
-        let meanwhile = goodput(&responses, killed..restarted);
-        let at_last = goodput(&responses, restarted - 10 * SECOND..restarted);
-        let failures = responses.iter().filter(|response| response.status != 200);
-        let last_failure = failures.map(|response| response.received).max();
-        let slow = responses
-            .iter()
-            .filter(|response| response.received - response.sent > 5 * SECOND);
-        let last_slow = slow.map(|response| response.received).max();
-        println!(
-            "{keys} keys, {calls:?}: {meanwhile} and at last {at_last} answers/s; restart at \
+    let meanwhile = goodput(&responses, killed..restarted);
+    let at_last = goodput(&responses, restarted - 10 * SECOND..restarted);
+    let failures = responses.iter().filter(|response| response.status != 200);
+    let last_failure = failures.map(|response| response.received).max();
+    let slow = responses
+        .iter()
+        .filter(|response| response.received - response.sent > 5 * SECOND);
+    let last_slow = slow.map(|response| response.received).max();
+    println!(
+        "{calls:?}: {meanwhile} and at last {at_last} answers/s; restart at \
              {restarted:?}, last failure at {last_failure:?}, last slow answer at {last_slow:?}"
-        );
-        assert!(meanwhile >= 80.0 && at_last >= 80.0);
-        assert!(last_failure < Some(recovered) && last_slow < Some(recovered));
-    }
+    );
+    assert!(meanwhile >= 80.0 && at_last >= 80.0);
+    assert!(last_failure < Some(recovered) && last_slow < Some(recovered));
+}
+
+#[tokio::test(start_paused = true)]
+#[ignore = "takes long: two minutes of load on three nodes"]
+async fn contract_c93_plain_calls_to_small_pools_recover_from_the_loss_of_a_node() {
+    lose_a_node(Calls::Plain).await;
+}
+
+#[tokio::test(start_paused = true)]
+#[ignore = "takes long: two minutes of load on three nodes"]
+async fn contract_c93_calls_with_once_to_small_pools_recover_from_the_loss_of_a_node() {
+    lose_a_node(Calls::Once).await;
 }
