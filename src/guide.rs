@@ -39,6 +39,9 @@ mod testing_supervision {}
 #[doc = include_str!("../docs/guide/in-production.md")]
 mod in_production {}
 
+#[doc = include_str!("../docs/guide/overload.md")]
+mod overload {}
+
 #[doc = include_str!("../docs/guide/blocking-work.md")]
 mod blocking_work {}
 

@@ -125,6 +125,20 @@ async fn contract_c93_with_fail_on_overload_a_refusal_comes_at_once() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn calls_with_an_id_have_their_goodput_with_a_distant_store() {
+    let market = Market::open(1, &[HOST], Settings::default()).await;
+    market.net.set_store_round_trip(ms(300));
+    let request = |number| call(Kind::WithId, number);
+    let load = offer(10.0 * capacity(), secs(24), request);
+    let outcomes = market.on(HOST, load).await;
+    let share = goodput(&outcomes, &(secs(12)..secs(24))) / capacity();
+    println!("goodput with a distant store: {share:.2}");
+    // The server also waits for the lookups of receipts.
+    assert!(share >= 0.75, "{share}");
+    assert_refused_have_not_run(&outcomes);
+}
+
+#[tokio::test(start_paused = true)]
 async fn slow_handlers_have_their_goodput_too() {
     for time in [ms(400), secs(2)] {
         let market = Market::open(1, &[HOST], Settings::default()).await;

@@ -40,7 +40,9 @@ thread_local! {
 #[derive(Debug, Clone, Copy)]
 enum Fault {
     Slowdown,
+    SlowStore,
     Stall,
+    Outage,
     Crash,
     Deployment,
 }
@@ -98,7 +100,9 @@ async fn disturb(market: &Market, seed: u64) {
     let mut rng = StdRng::seed_from_u64(seed);
     let kinds = [
         Fault::Slowdown,
+        Fault::SlowStore,
         Fault::Stall,
+        Fault::Outage,
         Fault::Crash,
         Fault::Deployment,
     ];
@@ -115,7 +119,18 @@ async fn disturb(market: &Market, seed: u64) {
                 sleep(time).await;
                 set_handler_time(HANDLER_TIME);
             }
+            Fault::SlowStore => {
+                market.net.set_store_write_time(ms(150));
+                market.net.set_store_read_time(ms(50));
+                sleep(time).await;
+                market.net.set_store_write_time(Duration::ZERO);
+                market.net.set_store_read_time(Duration::ZERO);
+            }
             Fault::Stall => {
+                market.net.stall_commits(time);
+                sleep(time).await;
+            }
+            Fault::Outage => {
                 for name in HOSTS {
                     market.net.cut_store(name);
                 }
