@@ -171,7 +171,8 @@ async fn contract_c93_a_slow_store_answers_nearly_as_many_calls_as_it_can_write(
         let outcomes = offer(capacity * percent / 100, seconds, keys).await;
         let goodput = outcomes.goodput(seconds - 25..seconds - 5) / capacity as f64;
         println!("{percent} % of the capacity: {goodput}");
-        assert!(goodput >= 0.9);
+        // The quick form has only 200 answers to count.
+        assert!(goodput >= quick_or_thorough(0.85, 0.9));
     }
 }
 
