@@ -43,7 +43,42 @@ impl LateKeys {
         Some(key)
     }
 
+    /// Takes back the key of the last turn, whose commit did not fit. It begins the next batch.
+    pub(super) fn keep_turn(&mut self, key: Key) {
+        self.last = self.keys.range::<Key, _>(..&key).next_back().cloned();
+        self.keys.insert(key);
+        self.passed = SHARE;
+    }
+
     pub(super) fn is_empty(&self) -> bool {
         self.keys.is_empty()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use noex_core::id::EncodedKey;
+
+    use super::*;
+
+    fn key(number: u8) -> Key {
+        Key {
+            kind: "order".into(),
+            key: EncodedKey::from(&[number][..]),
+        }
+    }
+
+    #[test]
+    fn a_key_that_keeps_its_turn_is_taken_next_although_others_wait() {
+        let mut late = LateKeys::default();
+        for number in 0..3 {
+            late.insert(key(number));
+        }
+        for number in 0..3 {
+            let taken = late.take_turn(true).unwrap();
+            late.keep_turn(taken);
+            assert_eq!(late.take_turn(false), Some(key(number)));
+            assert_eq!(late.take_turn(false), None);
+        }
     }
 }

@@ -211,9 +211,12 @@ impl<W> WriteQueue<W> {
         let mut batch = Vec::new();
         let mut followed = Vec::new();
         let mut size = BatchSize::default();
-        while size.has_room()
-            && let Some(key) = self.next_key()
-        {
+        while size.has_room() {
+            let late = self.late.take_turn(self.order.is_empty());
+            let is_late = late.is_some();
+            let Some(key) = late.or_else(|| self.order.pop_front()) else {
+                break;
+            };
             debug_assert!(!self.is_open(&key), "no key is in two open batches");
             debug_assert!(
                 !self.aside.contains(&key),
@@ -224,7 +227,11 @@ impl<W> WriteQueue<W> {
             let next = repeat.or_else(|| self.rows.remove(&key));
             let next = next.expect("each queued key has a commit");
             if !size.try_add(&next.0, work_max) {
-                self.order.push_front(key.clone());
+                if is_late {
+                    self.late.keep_turn(key.clone());
+                } else {
+                    self.order.push_front(key.clone());
+                }
                 if is_repeat {
                     self.repeats.insert(key, next);
                 } else {
@@ -311,11 +318,6 @@ impl<W> WriteQueue<W> {
     pub(crate) fn first_writer(&self) -> Option<&W> {
         let (_, writer) = self.next_of(self.order.front()?);
         Some(writer)
-    }
-
-    fn next_key(&mut self) -> Option<Key> {
-        let late = self.late.take_turn(self.order.is_empty());
-        late.or_else(|| self.order.pop_front())
     }
 
     fn next_of(&self, key: &Key) -> &(Commit, W) {

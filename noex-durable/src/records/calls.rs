@@ -78,6 +78,7 @@ impl Calls {
             return Some(call);
         };
         explorer::sees(Seen::RepeatedId(id.hash));
+        record.await_earlier_commits(call.deadline());
         call.answer(answer);
         None
     }
@@ -193,6 +194,7 @@ impl Stage {
             Self::Waiting { id, lookup, .. } => {
                 let lookup = lookup.get_or_insert_with(|| look_up(record, id.hash, queued_ids));
                 if id.is_alone {
+                    record.await_earlier_commits(None);
                     ready!(record.effects.poll_released(cx));
                 }
                 let mut read = ready!(lookup.as_mut().poll(cx))?;
@@ -201,7 +203,10 @@ impl Stage {
                 record.with_collected(|collected| collected.read_ahead = read);
                 return Poll::Ready(Ok(receipts));
             }
-            Self::Alone => ready!(record.effects.poll_released(cx)),
+            Self::Alone => {
+                record.await_earlier_commits(None);
+                ready!(record.effects.poll_released(cx));
+            }
             Self::Found(_) | Self::Running(_) => {}
         }
         Poll::Ready(Ok(Vec::new()))

@@ -214,6 +214,13 @@ impl Record {
         self.lease().hurry(self.key());
     }
 
+    /// Like [`await_commit`](Self::await_commit), for a wait that has no commit of its own.
+    pub(super) fn await_earlier_commits(&self, deadline: Option<Instant>) {
+        if self.callers.has_commit() {
+            self.await_commit(deadline);
+        }
+    }
+
     fn queue_if_changed(
         &self,
         value: &dyn Storable,
@@ -281,7 +288,8 @@ impl Record {
             report!(
                 target: LOG, warn, self.node(), EventKind::LimitReached, %kind, ?key,
                 "entity stopped to make room while a caller waits with `until`: the caller starts \
-                 it again after a pause; raise the limit of the host, or add nodes"
+                 it again after a pause; raise the limit of the host or NOEX_MEMORY_LIMIT, or add \
+                 nodes"
             );
         }
     }
@@ -394,10 +402,14 @@ impl Keeper for Record {
         if has_page {
             PostShell(self).queue_resume();
         }
-        if awaits_commits {
-            ready!(self.effects.poll_released(cx));
+        let is_blocked = (awaits_commits && self.effects.poll_released(cx).is_pending())
+            || self.effects.poll_room(cx).is_pending();
+        if is_blocked {
+            // No message could hurry a commit that was put off, because the server takes none.
+            self.await_earlier_commits(None);
+            return Poll::Pending;
         }
-        self.effects.poll_room(cx)
+        Poll::Ready(())
     }
 
     fn poll_kept_call(
@@ -548,6 +560,7 @@ impl Keeper for Record {
         }
         self.calls.add_receipt(self);
         self.queue_if_changed(state, &|| None)?;
+        self.await_earlier_commits(None);
         self.seal();
         if self.has_post() {
             PostShell(self).pace();
@@ -610,6 +623,8 @@ impl Keeper for Record {
     }
 
     fn refuse_kept_call(&self) {
+        // The next server of the key waits for the last commit, also if this one is killed.
+        self.await_earlier_commits(None);
         self.calls.refuse_kept();
         self.wake_waiters();
     }
