@@ -391,6 +391,15 @@ impl Mail {
         }
     }
 
+    /// Returns the sender, if it was a process.
+    #[must_use]
+    pub const fn sender(&self) -> Option<Pid> {
+        match &self.form {
+            Form::Encoded(message) => message.from,
+            Form::Local(local) => local.from,
+        }
+    }
+
     /// Returns when the wait of a call began, and its time-out at that time.
     #[must_use]
     pub fn timeout(&self) -> Option<(Instant, Duration)> {

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use noex_core::id::EncodedKey;
 use noex_core::{LocalNode, Pid, task};
@@ -12,7 +12,7 @@ use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::task::JoinHandle;
 
-use super::line::{Line, Need, Ticket};
+use super::line::{Line, Need, Ticket, WaitingCall};
 use crate::clock::now;
 
 /// With fewer free starts than this, the task measures again at once.
@@ -242,15 +242,15 @@ impl Gate {
         }
     }
 
-    fn is_limited(&self) -> bool {
+    pub(crate) fn is_limited(&self) -> bool {
         self.is_limited.load(Ordering::Relaxed)
     }
 }
 
 impl Turn {
     /// Records a further message for the key. See [`Need::add`].
-    pub(crate) fn add_message(&self, wait: Option<(Instant, Duration)>) {
-        self.gate.state.lock().line.add_message(self.ticket, wait);
+    pub(crate) fn add_message(&self, call: Option<WaitingCall>) {
+        self.gate.state.lock().line.add_message(self.ticket, call);
     }
 
     /// Returns `true` if the key waits for nothing but memory.

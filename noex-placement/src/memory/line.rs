@@ -2,30 +2,42 @@
 //!
 //! Keys with calls take turns with the others, so that a backlog of messages delays no call, and
 //! the other way round. Within each group, the oldest key is first. But a key whose calls would
-//! probably be answered too late only starts if no other call waits.
+//! probably be answered too late only starts if no other call waits. And a key that an entity has
+//! called starts before those with other calls, because its caller keeps a place until then.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use noex_core::call::deadline_after;
 
+/// A call that waits for the start of its entity.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct WaitingCall {
+    pub(crate) since: Instant,
+    pub(crate) timeout: Duration,
+    /// Whether its caller may be another entity.
+    pub(crate) is_nested: bool,
+}
+
 /// What the messages of a waiting key need.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct Need {
     has_call: bool,
+    has_nested_call: bool,
     has_cast: bool,
     /// When the last of the calls has used three quarters of its time.
     late_at: Option<Instant>,
 }
 
 impl Need {
-    /// Adds a message. A call has a `wait`: when it began, and its time-out.
-    pub(crate) fn add(&mut self, wait: Option<(Instant, Duration)>) {
-        let Some((since, timeout)) = wait else {
+    /// Adds a call, or a cast for `None`.
+    pub(crate) fn add(&mut self, call: Option<WaitingCall>) {
+        let Some(call) = call else {
             self.has_cast = true;
             return;
         };
-        let late_at = deadline_after(since.into(), timeout - timeout / 4).into_std();
+        let late_at = deadline_after(call.since.into(), call.timeout - call.timeout / 4).into_std();
+        self.has_nested_call |= call.is_nested;
         self.has_call = true;
         self.late_at = self.late_at.max(Some(late_at));
     }
@@ -44,6 +56,7 @@ pub(super) struct Line<T> {
     last: Ticket,
     /// The entries that could not start yet even with memory.
     unready: BTreeMap<Ticket, (T, Need)>,
+    nested_calls: BTreeMap<Ticket, (T, Need)>,
     calls: BTreeMap<Ticket, (T, Need)>,
     others: BTreeMap<Ticket, (T, Need)>,
     is_turn_of_others: bool,
@@ -54,6 +67,7 @@ impl<T> Default for Line<T> {
         Self {
             last: Ticket::default(),
             unready: BTreeMap::new(),
+            nested_calls: BTreeMap::new(),
             calls: BTreeMap::new(),
             others: BTreeMap::new(),
             is_turn_of_others: false,
@@ -76,42 +90,54 @@ impl<T> Line<T> {
     }
 
     /// Adds a message to the [`Need`] of an entry.
-    pub(super) fn add_message(&mut self, ticket: Ticket, wait: Option<(Instant, Duration)>) {
+    pub(super) fn add_message(&mut self, ticket: Ticket, call: Option<WaitingCall>) {
         if let Some((_, need)) = self.unready.get_mut(&ticket) {
-            need.add(wait);
+            need.add(call);
         } else if let Some((value, mut need)) = self.remove(ticket) {
-            need.add(wait);
+            need.add(call);
             self.insert_ready(ticket, value, need);
         }
     }
 
     pub(super) fn remove(&mut self, ticket: Ticket) -> Option<(T, Need)> {
-        let groups = [&mut self.calls, &mut self.others, &mut self.unready];
+        let groups = [
+            &mut self.nested_calls,
+            &mut self.calls,
+            &mut self.others,
+            &mut self.unready,
+        ];
         groups.into_iter().find_map(|group| group.remove(&ticket))
     }
 
     /// Removes and returns the entry that starts next.
     pub(super) fn pop(&mut self, now: Instant) -> Option<T> {
-        if self.calls.is_empty() || (self.is_turn_of_others && !self.others.is_empty()) {
+        let calls = if self.nested_calls.is_empty() {
+            &mut self.calls
+        } else {
+            &mut self.nested_calls
+        };
+        if calls.is_empty() || (self.is_turn_of_others && !self.others.is_empty()) {
             self.is_turn_of_others = false;
             let (_, (value, _)) = self.others.pop_first()?;
             return Some(value);
         }
 
         self.is_turn_of_others = true;
-        let in_time = self.calls.iter().find(|(_, (_, need))| !need.is_late(now));
-        let (&ticket, _) = in_time.or_else(|| self.calls.first_key_value())?;
-        let (value, _) = self.calls.remove(&ticket)?;
+        let in_time = calls.iter().find(|(_, (_, need))| !need.is_late(now));
+        let (&ticket, _) = in_time.or_else(|| calls.first_key_value())?;
+        let (value, _) = calls.remove(&ticket)?;
         Some(value)
     }
 
     /// Returns the number of entries that are ready.
     pub(super) fn ready(&self) -> usize {
-        self.calls.len() + self.others.len()
+        self.nested_calls.len() + self.calls.len() + self.others.len()
     }
 
     fn insert_ready(&mut self, ticket: Ticket, value: T, need: Need) {
-        if need.has_call {
+        if need.has_nested_call {
+            self.nested_calls.insert(ticket, (value, need));
+        } else if need.has_call {
             self.calls.insert(ticket, (value, need));
         } else {
             self.others.insert(ticket, (value, need));
@@ -126,10 +152,18 @@ mod tests {
 
     const SECOND: Duration = Duration::from_secs(1);
 
+    const fn call(since: Instant, timeout: Duration) -> WaitingCall {
+        WaitingCall {
+            since,
+            timeout,
+            is_nested: false,
+        }
+    }
+
     /// Adds a ready entry with a cast, or with a call that has this time-out.
     fn add(line: &mut Line<&'static str>, name: &'static str, seconds: Option<u32>) -> Ticket {
         let ticket = line.add(name, Need::default());
-        line.add_message(ticket, seconds.map(|seconds| (now(), seconds * SECOND)));
+        line.add_message(ticket, seconds.map(|seconds| call(now(), seconds * SECOND)));
         line.set_ready(ticket);
         ticket
     }
@@ -143,7 +177,7 @@ mod tests {
         let mut line = Line::default();
         let tickets = ["a", "b", "c", "d"].map(|name| add(&mut line, name, None));
         add(&mut line, "call", Some(60));
-        line.add_message(tickets[3], Some((now(), Duration::MAX)));
+        line.add_message(tickets[3], Some(call(now(), Duration::MAX)));
         assert_eq!(order(&mut line, now()), ["d", "a", "call", "b", "c"]);
     }
 
@@ -152,7 +186,7 @@ mod tests {
         let mut line = Line::default();
         let tickets = ["late", "again", "cast"].map(|name| add(&mut line, name, Some(40)));
         add(&mut line, "patient", Some(600));
-        line.add_message(tickets[1], Some((now() + 20 * SECOND, 40 * SECOND)));
+        line.add_message(tickets[1], Some(call(now() + 20 * SECOND, 40 * SECOND)));
         line.add_message(tickets[2], None);
         let expected = ["again", "cast", "patient", "late"];
         assert_eq!(order(&mut line, now() + 31 * SECOND), expected);

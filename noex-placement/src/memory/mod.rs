@@ -26,5 +26,5 @@ mod watch;
 pub(crate) use gate::{EntityType, Gate, Turn};
 pub use gauge::MemoryGauge;
 pub use limit::{MemoryLimit, MemoryLimitError};
-pub(crate) use line::Need;
+pub(crate) use line::{Need, WaitingCall};
 pub use watch::{memory_limit_of, set_memory_gauge, set_memory_limit, stop_watching_memory};

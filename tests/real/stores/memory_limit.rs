@@ -99,7 +99,7 @@ async fn contract_c93_a_backlog_of_messages_does_not_fill_the_memory() {
         store
             .deliver(Heavy::of(key), |to| to.visit())
             .await
-            .unwrap()
+            .unwrap();
     };
     let stored = stream::iter(0..count).map(deliver).buffer_unordered(64);
     stored.count().await;

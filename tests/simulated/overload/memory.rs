@@ -104,6 +104,15 @@ impl Page {
         self.memory.push(Allocation::new(cx.node(), MIB));
     }
 
+    /// Reads another page, which reads the next one, to this `depth`.
+    #[call]
+    async fn follow_links(&self, depth: u8) -> Result<(), CallError> {
+        match depth {
+            0 => Ok(()),
+            _ => Self::of(self.key + 1_000).follow_links(depth - 1).await?,
+        }
+    }
+
     #[call]
     async fn work(&self, time: Duration) {
         sleep(time).await;
@@ -516,4 +525,44 @@ async fn the_memory_of_the_test_itself_has_no_effect() {
     net.run_on("a", Page::host(Duration::ZERO)).await.unwrap();
     assert_eq!(crawl(&net, 0..100, Duration::ZERO).await, 0);
     assert_eq!(running(&net, "a"), 100);
+}
+
+#[tokio::test(start_paused = true)]
+async fn entities_that_call_new_keys_do_not_take_all_places() {
+    let net = limited(&["a"]).await;
+    let follow = |key| async move { Page::of(key).follow_links(2).await? };
+    let results = net.run_on("a", join_all((0..150).map(follow))).await;
+    assert_eq!(results, vec![Ok(()); 150]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_last_host_handles_the_casts_that_wait_for_room_before_it_stops() {
+    let net = limited(&["a"]).await;
+    RINGS.take();
+    let send = async { (0..150).try_for_each(|key| Page::of(key).ring(false)) };
+    net.run_on("a", send).await.unwrap();
+    net.stop("a").await;
+    assert_eq!(RINGS.take().len(), 150);
+}
+
+#[tokio::test(start_paused = true)]
+async fn new_keys_that_are_busy_for_a_while_get_the_places_of_tickers() {
+    let net = cluster(0).await;
+    start(&net, "a", "off").await;
+    let host = Page::host(Duration::ZERO).limit(40);
+    net.run_on("a", host).await.unwrap();
+    for key in 0..40 {
+        net.run_on("a", Page::of(key).begin_to_tick())
+            .await
+            .unwrap();
+    }
+    sleep(secs(1)).await;
+
+    // They need ten places.
+    let work = |index: u32| async move {
+        sleep(millis(50) * index).await;
+        Page::of(1_000 + u64::from(index)).work(millis(500)).await
+    };
+    let results = net.run_on("a", join_all((0..200).map(work))).await;
+    assert_eq!(results, vec![Ok(()); 200]);
 }

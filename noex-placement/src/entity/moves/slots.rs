@@ -17,14 +17,14 @@ use noex_gen_server::moving::stop_request;
 use parking_lot::Mutex;
 use tokio::task::JoinHandle;
 use tokio::task::coop::consume_budget;
-use tokio::time::{sleep, timeout};
+use tokio::time::{sleep, timeout, timeout_at};
 
 use super::moving::{self, REST_INTERVAL, Residents};
 use crate::clock::now;
 use crate::courier::{Key, SLOTS, ask};
 use crate::entity::address::{slot_name, slot_of};
-use crate::entity::table::TableRef;
 use crate::entity::table::phase::Input;
+use crate::entity::table::{Entities, Step, TableRef};
 use crate::host::{AnyState, Change, Decoded, Done, End, ItemEnded, Packed, Posted, Servers};
 use crate::key_slot::slots_in_use;
 use crate::log_target::entity::SLOTS as LOG;
@@ -280,6 +280,12 @@ impl Servers for Slots {
         Box::pin(async move {
             let entities = table.entities();
             let node = &table.node;
+            let deadline = now() + HOST_BACKLOG_TIMEOUT;
+            // Without the memory limit, these keys would have processes, and handle their casts.
+            while has_keys_in_line(entities) && now() + HOST_BACKLOG_TIMEOUT / 2 < deadline {
+                sleep(LEFT_INTERVAL).await;
+            }
+
             let mut pids = Vec::new();
             entities.common.must_go.store(true, Ordering::SeqCst);
             for slot in 0..SLOTS {
@@ -296,7 +302,7 @@ impl Servers for Slots {
                     sleep(LEFT_INTERVAL).await;
                 }
             };
-            if timeout(HOST_BACKLOG_TIMEOUT, ended()).await.is_err() && !node.is_draining() {
+            if timeout_at(deadline.into(), ended()).await.is_err() && !node.is_draining() {
                 for slot in 0..SLOTS {
                     for (_, pid) in entities.locked(slot, |slot, _| slot.running()) {
                         node.post_urgent(pid, last_request(node));
@@ -414,4 +420,17 @@ impl fmt::Debug for Slots {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "Slots({})", self.table.entities().common.name)
     }
+}
+
+/// Returns `true` if a key of an open slot waits for room under the memory limit.
+fn has_keys_in_line(entities: Entities<'_>) -> bool {
+    let memory = entities.common.memory.as_ref();
+    if !memory.is_some_and(|memory| memory.is_limited()) {
+        return false;
+    }
+    (0..SLOTS).any(|number| {
+        let slot = entities.table.slot(number).lock();
+        let mut keys = slot.waiting.values();
+        slot.is_open() && keys.any(|key| key.turn.is_some() || key.step == Step::NoRoom)
+    })
 }

@@ -1,7 +1,6 @@
 //! The limits of a host and of its node's memory, and how an idle durable entity makes room.
 
 use std::sync::atomic::Ordering;
-use std::time::{Duration, Instant};
 
 use noex_core::id::EncodedKey;
 use noex_core::inspect::MessageKind;
@@ -17,7 +16,7 @@ use super::slot::Slot;
 use crate::clock::now;
 use crate::courier::{Held, SLOTS};
 use crate::entity::address::slot_name;
-use crate::memory::Need;
+use crate::memory::{Need, WaitingCall};
 
 /// The maximum number of entities in one slot. In practice, it is only reached if keys are
 /// deliberately chosen to hash to the same slot.
@@ -68,7 +67,7 @@ pub(crate) fn wait_for_memory(entities: Entities<'_>, slot: &mut Slot, key: &Enc
     let waiting = slot.waiting.get_mut(key).expect("the key is waiting");
     let mut need = Need::default();
     for held in waiting.queue.take() {
-        need.add(wait_of(&held));
+        need.add(waiting_call(entities, &held));
         waiting.queue.push(held);
     }
 
@@ -77,10 +76,16 @@ pub(crate) fn wait_for_memory(entities: Entities<'_>, slot: &mut Slot, key: &Enc
     waiting.turn = Some(memory.wait(entities.node, kind, slot.number, key.clone(), item, need));
 }
 
-/// Returns when the wait of a call began, and its time-out.
-pub(crate) fn wait_of(held: &Held) -> Option<(Instant, Duration)> {
+/// Describes a call for the line. Returns `None` for a cast.
+pub(crate) fn waiting_call(entities: Entities<'_>, held: &Held) -> Option<WaitingCall> {
     let (since, timeout) = held.mail.timeout()?;
-    Some((since.into_std(), timeout))
+    let node = entities.node;
+    let may_be_entity = |pid: Pid| pid.creation() != node.creation() || node.key_of(pid).is_some();
+    Some(WaitingCall {
+        since: since.into_std(),
+        timeout,
+        is_nested: held.mail.sender().is_some_and(may_be_entity),
+    })
 }
 
 /// Asks the idle entity to stop that has been used least lately. Returns `false` if there is none.
@@ -101,7 +106,6 @@ pub(crate) fn stop_idle(entities: Entities<'_>, locked: Option<&Slot>, scope: Sc
         search.failed(scope, sweep.has_busy, now());
         return false;
     };
-    search.found(scope);
     drop(search);
 
     if let Some(memory) = &entities.common.memory {

@@ -30,7 +30,8 @@ pub(crate) enum Scope {
 #[derive(Debug, Default)]
 pub(crate) struct Search {
     pub(crate) hand: Hand,
-    /// Set while the searches without tickers find nothing.
+    /// The latest run of searches without tickers that have found nothing. Successes in between don't
+    /// end it: a few entities that are idle now and then would keep the tickers from making room.
     failures: Option<Failures>,
     /// When a search with tickers has last found nothing.
     tickers_failed_at: Option<Instant>,
@@ -45,12 +46,6 @@ struct Failures {
 }
 
 impl Search {
-    pub(crate) const fn found(&mut self, scope: Scope) {
-        if let Scope::WithoutTickers = scope {
-            self.failures = None;
-        }
-    }
-
     pub(crate) fn failed(&mut self, scope: Scope, has_busy: bool, now: Instant) {
         if scope == Scope::WithTickers {
             self.tickers_failed_at = Some(now);
@@ -100,7 +95,5 @@ mod tests {
         let verdicts = [0, 300, 600, 5_000].map(|millis| fail(millis, true));
         assert_eq!(verdicts, [false, false, true, false]);
         assert!(fail(5_010, false));
-        search.found(Scope::WithoutTickers);
-        assert!(!search.has_only_tickers());
     }
 }

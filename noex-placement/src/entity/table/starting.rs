@@ -339,7 +339,7 @@ fn queue_for_waiting(
         waiting.step = Step::Ready(now());
     }
     if let Some(turn) = &waiting.turn {
-        turn.add_message(room::wait_of(&held));
+        turn.add_message(room::waiting_call(entities, &held));
     }
     waiting.queue.push(held);
     entities.visit_soon(slot.number);
