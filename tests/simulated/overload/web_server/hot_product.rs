@@ -76,3 +76,11 @@ async fn a_web_server_refuses_no_burst_that_fits_the_time_out() {
         assert!(responses.iter().all(|response| response.status == 200));
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_web_server_refuses_no_call_that_outlasts_a_stall_of_the_store() {
+    let shop = Shop::start(&["a"], LARGE_POOL, Calls::Once).await;
+    shop.stall_commits(9 * SECOND);
+    let responses = shop.clients(300, 10 * SECOND, 0..40, 0).await;
+    assert!(responses.iter().all(|response| response.status == 200));
+}

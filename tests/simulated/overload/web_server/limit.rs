@@ -5,7 +5,7 @@
 
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::Mutex;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use noex::CallError;
@@ -18,7 +18,7 @@ const RUNNING_MAX: usize = 64;
 const KEY_RUNNING_MAX: usize = 8;
 /// The open calls of a slow key, each of which keeps a socket open. A fast key takes any burst.
 const KEY_OPEN_MAX: usize = 500;
-/// A key is slow if its latest answer has taken longer than this.
+/// A key is slow if its latest call has taken longer than this.
 const SLOW: Duration = Duration::from_secs(1);
 /// The time-out of a plain call, so that a burst which fits into it is not refused.
 const WAIT_MAX: Duration = Duration::from_secs(5);
@@ -31,6 +31,7 @@ const HASHES: usize = 4_096;
 
 pub(crate) struct Limit {
     running: Semaphore,
+    finished: AtomicU64,
     brief_waits_until: Mutex<Instant>,
     keys: Vec<KeyLimit>,
 }
@@ -50,6 +51,7 @@ impl Limit {
         });
         Self {
             running: Semaphore::new(RUNNING_MAX),
+            finished: AtomicU64::new(0),
             brief_waits_until: Mutex::new(Instant::now()),
             keys: keys.collect(),
         }
@@ -69,7 +71,7 @@ impl Limit {
         if open.is_err() && key.is_slow.load(Ordering::Relaxed) {
             return Err(CallError::Full);
         }
-        let running = self.wait_for_room().await.ok_or(CallError::Full)?;
+        let running = self.wait_for_room().await?;
         let key_running = key.running.try_acquire();
         if key_running.is_err() {
             drop(running);
@@ -77,20 +79,32 @@ impl Limit {
 
         let began = Instant::now();
         let reply = call.await;
-        if reply.is_ok() {
-            key.is_slow.store(began.elapsed() > SLOW, Ordering::Relaxed);
+        self.finished.fetch_add(1, Ordering::Relaxed);
+        // A quick refusal does not show that the key is fast again.
+        let is_slow = began.elapsed() > SLOW;
+        if is_slow || reply.is_ok() {
+            key.is_slow.store(is_slow, Ordering::Relaxed);
         }
         reply
     }
 
-    async fn wait_for_room(&self) -> Option<SemaphorePermit<'_>> {
+    async fn wait_for_room(&self) -> Result<Option<SemaphorePermit<'_>>, CallError> {
         let until = || self.brief_waits_until.lock().expect("no holder panics");
         let is_brief = Instant::now() < *until();
         let wait = if is_brief { BRIEF_WAIT } else { WAIT_MAX };
-        let room = timeout(wait, self.running.acquire()).await;
-        if room.is_err() && !is_brief {
+        let finished = self.finished.load(Ordering::Relaxed);
+        if let Ok(permit) = timeout(wait, self.running.acquire()).await {
+            return Ok(permit.ok());
+        }
+
+        if !is_brief {
+            // If no call has finished, the cause is a stall, such as that of the database. The call
+            // then goes on without a permit, and can outlast the stall.
+            if self.finished.load(Ordering::Relaxed) == finished {
+                return Ok(None);
+            }
             *until() = Instant::now() + BRIEF_WAITS_FOR;
         }
-        room.ok()?.ok()
+        Err(CallError::Full)
     }
 }

@@ -113,6 +113,10 @@ impl Shop {
         self.net.kill(name);
     }
 
+    pub(super) fn stall_commits(&self, time: Duration) {
+        self.net.stall_commits(time);
+    }
+
     pub(super) async fn wait_until(&self, time: Duration) {
         sleep_until(self.began + time).await;
     }
