@@ -5,7 +5,6 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use noex::CallError;
-use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep_until};
 
 use crate::tills::has_begun;
@@ -43,31 +42,28 @@ where
     F: Future<Output = Result<(), CallError>> + Send + 'static,
 {
     let began = Instant::now();
-    let (tx, mut rx) = mpsc::unbounded_channel();
+    let mut tasks = Vec::new();
     let times = (0..).map(|index| Duration::from_secs_f64(f64::from(index) / rate));
     for due in times.take_while(|due| goes_on(*due)) {
         sleep_until(began + due).await;
         let sent = began.elapsed();
         let number = next_number();
         let request = request(number);
-        let tx = tx.clone();
-        drop(noex::spawn(async move {
+        tasks.push(noex::spawn(async move {
             let result = request.await;
             let ended = began.elapsed();
-            let outcome = Outcome {
+            Outcome {
                 number,
                 sent,
                 ended,
                 result,
-            };
-            tx.send(outcome).unwrap();
+            }
         }));
     }
 
-    drop(tx);
     let mut outcomes = Vec::new();
-    while let Some(outcome) = rx.recv().await {
-        outcomes.push(outcome);
+    for task in tasks {
+        outcomes.push(task.await.unwrap());
     }
     outcomes
 }
