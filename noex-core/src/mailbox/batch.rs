@@ -81,12 +81,19 @@ impl<M> Batch<M> {
         }
     }
 
-    /// Removes an item. Moves the items before or after it, whichever are fewer.
+    /// Removes an item. Moves the items before it, which the search for it has passed too.
     pub(super) fn remove(&mut self, index: usize) -> Option<Incoming<M>> {
-        match &mut self.0 {
-            Some(queue) => queue.remove(index),
-            None => None,
+        let mut earlier = Self::new();
+        while earlier.len() < index
+            && let Some(item) = self.pop_front()
+        {
+            earlier.push_front(item);
         }
+        let removed = self.pop_front();
+        while let Some(item) = earlier.pop_front() {
+            self.push_front(item);
+        }
+        removed
     }
 
     /// Removes the first item that `is_wanted`, after the first `skipped` ones. Moves the items
