@@ -63,7 +63,10 @@ pub enum CallError {
     },
     /// The mailbox of the server, or the queue to its node, is full. Or the server is overloaded,
     /// and has refused the call because it could not have answered in time.
-    #[error("the mailbox is full, or too much data for its node is still waiting")]
+    #[error(
+        "the server is overloaded, the mailbox is full, or too much data for its node is still \
+         waiting"
+    )]
     Full,
     /// The server dropped the reply handle without a reply.
     #[error("the server dropped the call without a reply")]
