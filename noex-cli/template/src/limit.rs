@@ -12,8 +12,9 @@ use noex::CallError;
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::{Instant, timeout};
 
-/// The calls that run at once: about as many as a node answers in a second when it is slowest.
-const RUNNING_MAX: usize = 64;
+/// The calls that run at once. Those of all nodes can end up on the slowest one, which must answer
+/// them well within their time-out.
+const RUNNING_MAX: usize = 32;
 /// How many of those one key can take. Its further calls wait in its mailbox, and don't count.
 const KEY_RUNNING_MAX: usize = 8;
 /// The open calls of a slow key, each of which keeps a socket open. A fast key takes any burst.
