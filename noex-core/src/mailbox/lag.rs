@@ -35,6 +35,8 @@ pub(super) struct Lag {
     periods: [Period; 2],
     /// How long the latest calls took from their start to their reply.
     answers: VecDeque<Duration>,
+    /// A time within which three of four of them were answered. Each refusal needs it.
+    answer: Duration,
     /// When the last handler has ended.
     handled_at: Duration,
     /// When a call has last timed out, or was refused.
@@ -65,6 +67,7 @@ impl Lag {
         Self {
             periods: [Period::default(); 2],
             answers: VecDeque::with_capacity(SAMPLES),
+            answer: Duration::ZERO,
             handled_at: now,
             failed_at: now,
             overflowed_at: None,
@@ -156,11 +159,17 @@ impl Lag {
         }
         self.answers.push_back(time);
         self.measured = Measured::Nothing;
+
+        if self.answers.len() >= ANSWERS_MIN {
+            let mut times = Vec::from_iter(self.answers.iter().copied());
+            times.sort_unstable();
+            self.answer = times[(times.len() - 1) * 3 / 4];
+        }
     }
 
     /// Returns `true` if a call could be answered after so many messages, without any margin.
     fn fits(&self, call: CallTime, waiting: usize) -> bool {
-        self.time_for(waiting).saturating_add(self.answer()) <= call.timeout
+        self.time_for(waiting).saturating_add(self.answer) <= call.timeout
     }
 
     /// Returns `true` if a new call did not fit lately. Refusals on arrival keep the mailbox short, so
@@ -180,7 +189,7 @@ impl Lag {
         };
         // A call that has hardly waited always begins. It shows whether the server is fast again.
         let most = call.timeout - call.timeout / 10;
-        (2 * self.answer() + way_back).min(most)
+        (2 * self.answer + way_back).min(most)
     }
 
     /// Returns how much more time a call needs, so that its followers are not too late. They have
@@ -192,20 +201,7 @@ impl Lag {
         }
         let surplus = 1.0 - call.timeout.div_duration_f64(backlog);
         let time = self.time_for(call.followers).mul_f64(surplus);
-        time.min(call.timeout / 8)
-    }
-
-    /// Returns a time within which three of four calls are answered once they have begun.
-    fn answer(&self) -> Duration {
-        if self.answers.len() < ANSWERS_MIN {
-            return Duration::ZERO;
-        }
-        let mut times = [Duration::ZERO; SAMPLES];
-        let times = &mut times[..self.answers.len()];
-        for (place, time) in times.iter_mut().zip(&self.answers) {
-            *place = *time;
-        }
-        *times.select_nth_unstable((times.len() - 1) * 3 / 4).1
+        time.min(call.timeout / 5)
     }
 
     /// Returns how long the server takes for so many messages.
@@ -329,7 +325,7 @@ mod tests {
     fn the_pace_follows_a_server_that_is_fast_again() {
         let lag = after_calls([1_000; 20].into_iter().chain([10; 100]));
         assert_eq!(lag.time_for(1), ms(10));
-        assert_eq!(lag.answer(), ms(10));
+        assert_eq!(lag.answer, ms(10));
     }
 
     #[test]
@@ -341,7 +337,7 @@ mod tests {
             assert!(!lag.handle_call(true, began), "one is measured at a time");
             lag.handle_stored(began + ms(400));
         }
-        assert_eq!(lag.answer(), ms(400));
+        assert_eq!(lag.answer, ms(400));
     }
 
     #[test]
