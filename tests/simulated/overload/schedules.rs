@@ -29,8 +29,9 @@ const HOSTS: [&str; 3] = ["a", "b", "c"];
 const HANDLER_TIME: Duration = ms(200);
 const REQUESTS_PER_SECOND: f64 = 0.8 * 5.0 * KEYS.len() as f64;
 
-/// No request fails that begins this long after the last fault.
-const RECOVERY_TIME: Duration = secs(30);
+/// No request fails that begins this long after the last fault. Faults in a row leave a backlog of
+/// retries, for which only a fifth of the capacity is spare.
+const RECOVERY_TIME: Duration = secs(60);
 
 thread_local! {
     /// Whether all attempts to send the message with a number were refused.
