@@ -18,7 +18,7 @@ const READS_MAX: usize = 64;
 /// state from `init`, and that with the change of the call.
 const FIRST_REPLY_BATCHES: u32 = 3;
 
-/// What a starting server reads besides its state, and for whom.
+/// What a starting server reads besides its state, and which calls wait for it.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Load {
     pub(crate) start: Option<StartRead>,

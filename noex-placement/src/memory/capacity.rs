@@ -69,7 +69,7 @@ pub(super) struct Capacity {
 }
 
 /// A number of places slightly below one at which the memory has grown. Each attempt to pass it can
-/// enlarge the process for good, so these attempts become rare.
+/// enlarge the process permanently, so these attempts become rare.
 #[derive(Debug, Clone, Copy)]
 struct Ceiling {
     places: usize,
