@@ -126,3 +126,29 @@ fn each_file_of_entities_imports_only_the_floors_and_the_files_below_it() {
     }
     assert!(imports > 0);
 }
+
+#[test]
+fn the_two_sides_of_connections_import_nothing_from_each_other() {
+    let files = Files::read();
+    let mut imports = 0;
+    for (path, text) in files.rust() {
+        let inner = path.strip_prefix("noex-gen-server/src/connections/");
+        if !inner.is_some_and(|inner| inner.contains('/')) {
+            continue;
+        }
+        assert!(!text.contains("super::super"), "{path}");
+        let shared = [
+            "message",
+            "local_push",
+            "client_monitor",
+            "ClientId",
+            "Counts",
+        ];
+        for rest in text.split("use crate::connections::").skip(1) {
+            imports += 1;
+            let imported = words(rest).find(|word| !word.is_empty()).unwrap();
+            assert!(shared.contains(&imported), "{path}: `{imported}`");
+        }
+    }
+    assert!(imports > 0);
+}

@@ -9,29 +9,20 @@
 //! ```
 //!
 //! Whatever goes wrong *cuts* the connection. The client then opens it again, and gets a new snapshot.
+//!
+//! The two sides import nothing from each other. They only share the first four modules.
 
-// What both sides know.
 mod message;
+mod local_push;
+mod client_monitor;
 mod counts;
-// The server.
-mod context;
-mod clients;
-mod outlet;
-// The client.
-mod connect;
-mod connection;
-mod opening;
-mod turns;
-mod receivers;
-mod receiver;
-mod routes;
-mod backlog;
-mod batch;
 
-pub use connect::{Connect, NoRefusal, Refusable, connect, connect_or_refusal};
-pub use connection::Connection;
-pub use context::{HasConnections, PresenceChanged, answer, begin_presence, prepare};
+mod server;
+mod client;
+
+pub use client::{Connect, Connection, NoRefusal, Refusable, connect, connect_or_refusal};
 pub use counts::Counts;
 pub use message::ClientId;
+pub use server::{HasConnections, PresenceChanged, answer, begin_presence, prepare};
 
-pub(crate) use clients::AnyClients;
+pub(crate) use server::AnyClients;

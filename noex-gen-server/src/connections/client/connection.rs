@@ -17,6 +17,9 @@ use super::backlog::Front;
 use super::opening::{Answer, Opened, Opening};
 use super::receiver::Reader;
 
+/// The released log target, on which users filter.
+const LOG: &str = "noex_gen_server::connections::connection";
+
 /// After a connection that has lasted less than this, the pause before the next one doubles.
 const SHORT_LIFE: Duration = Duration::from_secs(1);
 const PAUSE_MIN: Duration = Duration::from_millis(10);
@@ -142,7 +145,7 @@ impl<T: Wire + Clone> Connection<T> {
                         }
                         Front::Undecodable(error) => {
                             report!(
-                                warn, self.opening.node, EventKind::BadMessage, %error,
+                                target: LOG, warn, self.opening.node, EventKind::BadMessage, %error,
                                 "pushed value can't be decoded: asking for a new snapshot"
                             );
                             self.reconnect(since);

@@ -14,7 +14,7 @@ use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use super::outlet::Outlet;
-use super::{ClientId, Counts};
+use crate::connections::{ClientId, Counts};
 
 /// `#[presence]` runs this long after the last change, and at most that long after the first.
 const PRESENCE_DELAY: Duration = Duration::from_millis(250);

@@ -1,7 +1,15 @@
 //! `Routes`: which clients of one receiver get the values of which server.
+//!
+//! | a client | is in `clients` | is in `sources`, and listed by its server | until |
+//! |---|---|---|---|
+//! | waits for its mark | without a server | no | the mark arrives |
+//! | is open | with its server | yes | the server closes the connection, or it is cut |
+//! | reads what is left | with its server | no | its reader is dropped |
+//!
+//! A client never goes back: a reconnect is a new one, with another number. It stays in `clients`
+//! after its end, so that the limit on unread values can still drop its backlog.
 
 use std::collections::BTreeMap;
-use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -10,8 +18,9 @@ use noex_core::{ExitReason, LocalNode, MonitorRef, Pid};
 
 use super::backlog::{Backlog, Phase};
 use super::batch::{Batch, Usage};
-use super::message::{OVERHEAD, Push};
-use super::outlet::end_monitor;
+use super::sources::{OpenClient, Removed, Sources};
+use crate::connections::client_monitor::end_monitor;
+use crate::connections::message::{OVERHEAD, Push};
 
 /// Values for all clients of a server are passed on together until they have this many bytes.
 const BATCH_SIZE_MAX: usize = 256 << 10;
@@ -22,21 +31,20 @@ pub(super) struct Routes {
     receiver: Pid,
     usage: Arc<Usage>,
     last_number: u64,
-    /// All clients by their numbers, each with its server from its mark on.
-    clients: BTreeMap<u64, (Arc<Backlog>, Option<Pid>)>,
-    /// The clients that get values, each with the monitor by which its server lists it.
-    open: BTreeMap<(Pid, u64), (Arc<Backlog>, MonitorRef)>,
-    /// The servers in `open`.
-    sources: BTreeMap<Pid, Source>,
+    /// By their numbers.
+    clients: BTreeMap<u64, Client>,
+    sources: Sources,
     collected: Option<Collected>,
 }
 
-struct Source {
-    monitor: MonitorRef,
-    next_number: u64,
+struct Client {
+    backlog: Arc<Backlog>,
+    /// `None` until its mark arrives.
+    server: Option<Pid>,
 }
 
-/// The latest values, which are all for all clients of one server.
+/// The latest values, which are all for all clients of one server. They are flushed before anything
+/// else reaches these clients, and when the mailbox is empty.
 struct Collected {
     server: Pid,
     values: Vec<Bytes>,
@@ -51,8 +59,7 @@ impl Routes {
             usage,
             last_number: 0,
             clients: BTreeMap::new(),
-            open: BTreeMap::new(),
-            sources: BTreeMap::new(),
+            sources: Sources::default(),
             collected: None,
         }
     }
@@ -62,33 +69,35 @@ impl Routes {
         self.node.as_ref()?;
         self.last_number += 1;
         let backlog = Arc::<Backlog>::default();
-        self.clients
-            .insert(self.last_number, (Arc::clone(&backlog), None));
+        let client = Client {
+            backlog: Arc::clone(&backlog),
+            server: None,
+        };
+        self.clients.insert(self.last_number, client);
         Some((self.last_number, backlog))
     }
 
     pub(super) fn remove(&mut self, number: u64) {
-        if let Some((_, Some(server))) = self.clients.remove(&number) {
+        if let Some(client) = self.clients.remove(&number)
+            && let Some(server) = client.server
+        {
             self.leave(server, number, Phase::Cut);
         }
     }
 
     /// Drops the unread values of a client, which then needs a new snapshot.
     pub(super) fn drop_backlog(&mut self, number: u64) {
-        if let Some((backlog, Some(server))) = self.clients.get(&number) {
-            backlog.clear();
-            self.leave(*server, number, Phase::Cut);
+        if let Some(client) = self.clients.get(&number)
+            && let Some(server) = client.server
+        {
+            client.backlog.clear();
+            self.leave(server, number, Phase::Cut);
         }
     }
 
     pub(super) fn handle_push(&mut self, server: Pid, number: u64, push: Push) {
-        let next_number = number.wrapping_add(1);
-        if let Some(source) = self.sources.get_mut(&server) {
-            if source.next_number == number {
-                source.next_number = next_number;
-            } else {
-                self.cut(server);
-            }
+        if !self.sources.take_number(server, number) {
+            self.cut(server);
         }
 
         if !matches!(push, Push::All(_)) {
@@ -99,12 +108,14 @@ impl Routes {
             Push::To(clients, value) => {
                 let batch = Batch::new(vec![value.0], clients.len(), &self.usage);
                 for client in clients {
-                    if let Some((backlog, _)) = self.open.get(&(server, client)) {
+                    if let Some(backlog) = self.sources.backlog(server, client) {
                         backlog.push(&batch);
                     }
                 }
             }
-            Push::Mark(client, monitor) => self.handle_mark(server, client, monitor, next_number),
+            Push::Mark(client, monitor) => {
+                self.handle_mark(server, client, monitor, number.wrapping_add(1));
+            }
             Push::Cut(clients) => {
                 for client in clients {
                     self.leave(server, client, Phase::Cut);
@@ -119,8 +130,7 @@ impl Routes {
     }
 
     pub(super) fn handle_down(&mut self, down: &Down) {
-        let source = self.sources.get(&down.pid);
-        if source.is_some_and(|source| source.monitor == down.monitor) {
+        if self.sources.has_monitor(down.pid, down.monitor) {
             self.cut(down.pid);
         }
     }
@@ -128,7 +138,8 @@ impl Routes {
     /// Cuts all connections to `server`. Their clients can still read what has arrived.
     pub(super) fn cut(&mut self, server: Pid) {
         self.flush();
-        while let Some((&(_, number), _)) = self.open.range(clients_of(server)).next() {
+        let numbers = Vec::from_iter(self.sources.clients_of(server).map(|(number, _)| number));
+        for number in numbers {
             self.leave(server, number, Phase::Cut);
         }
     }
@@ -138,9 +149,9 @@ impl Routes {
         let Some(Collected { server, values, .. }) = self.collected.take() else {
             return;
         };
-        let clients = self.open.range(clients_of(server));
+        let clients = self.sources.clients_of(server);
         let batch = Batch::new(values, clients.clone().count(), &self.usage);
-        for (_, (backlog, _)) in clients {
+        for (_, backlog) in clients {
             backlog.push(&batch);
         }
     }
@@ -148,7 +159,7 @@ impl Routes {
     /// Cuts all connections, because the receiver ends. Its monitors tell the servers.
     pub(super) fn stop(&mut self) {
         self.node = None;
-        while let Some((&server, _)) = self.sources.first_key_value() {
+        while let Some(server) = self.sources.first_server() {
             self.cut(server);
         }
     }
@@ -157,7 +168,7 @@ impl Routes {
     pub(super) fn weights(&self) -> impl Iterator<Item = (u64, u128)> {
         self.clients
             .iter()
-            .map(|(number, (backlog, _))| (*number, backlog.weight()))
+            .map(|(number, client)| (*number, client.backlog.weight()))
             .filter(|(_, weight)| *weight > 0)
     }
 
@@ -180,19 +191,20 @@ impl Routes {
         let Some(node) = &self.node else {
             return;
         };
-        let Some((backlog, own_server @ None)) = self.clients.get_mut(&number) else {
+        let Some(client @ Client { server: None, .. }) = self.clients.get_mut(&number) else {
             // The client has given up its call.
             return end_monitor(node, server, self.receiver, monitor);
         };
 
-        *own_server = Some(server);
-        backlog.set_phase(Phase::Open);
-        self.open
-            .insert((server, number), (Arc::clone(backlog), monitor));
-        self.sources.entry(server).or_insert_with(|| Source {
-            monitor: node.monitor(self.receiver, server),
-            next_number,
-        });
+        client.server = Some(server);
+        client.backlog.set_phase(Phase::Open);
+        let open = OpenClient {
+            backlog: Arc::clone(&client.backlog),
+            monitor,
+        };
+        let monitor_server = || node.monitor(self.receiver, server);
+        self.sources
+            .add(server, number, open, next_number, monitor_server);
 
         // The session may have been lost before the receiver has set its monitor, and the server
         // has then forgotten the client. If the server has ended instead, its last values are in
@@ -205,24 +217,21 @@ impl Routes {
 
     /// Ends an open connection, and tells its server.
     fn leave(&mut self, server: Pid, number: u64, phase: Phase) {
-        let Some((backlog, monitor)) = self.open.remove(&(server, number)) else {
+        let Some(Removed {
+            client,
+            unused_monitor,
+        }) = self.sources.remove(server, number)
+        else {
             return;
         };
-        if let Some(node) = &self.node
-            && node.is_monitored_by(self.receiver, server, monitor)
-        {
-            end_monitor(node, server, self.receiver, monitor);
+        if let Some(node) = &self.node {
+            if node.is_monitored_by(self.receiver, server, client.monitor) {
+                end_monitor(node, server, self.receiver, client.monitor);
+            }
+            if let Some(monitor) = unused_monitor {
+                node.demonitor(self.receiver, monitor);
+            }
         }
-        if self.open.range(clients_of(server)).next().is_none()
-            && let Some(source) = self.sources.remove(&server)
-            && let Some(node) = &self.node
-        {
-            node.demonitor(self.receiver, source.monitor);
-        }
-        backlog.set_phase(phase);
+        client.backlog.set_phase(phase);
     }
-}
-
-const fn clients_of(server: Pid) -> RangeInclusive<(Pid, u64)> {
-    (server, 0)..=(server, u64::MAX)
 }

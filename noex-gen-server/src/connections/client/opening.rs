@@ -1,5 +1,6 @@
 //! `Opening`: sends the request for a connection until it has a snapshot and a mark.
 
+use std::any::Any;
 use std::future::poll_fn;
 use std::sync::Arc;
 use std::time::Duration;
@@ -8,11 +9,10 @@ use noex_core::call::deadline_after;
 use noex_core::{CallError, LocalNode};
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
-use super::connect::Refusal;
 use super::receiver::Reader;
 use super::receivers::Receivers;
 use super::turns::Turns;
-use super::{ClientId, Counts};
+use crate::connections::{ClientId, Counts};
 use crate::durable::BoxFuture;
 use crate::wrapped::{Next, OutsideCauses, Reach, Repeats};
 
@@ -41,6 +41,9 @@ pub(super) struct Server {
     pub(super) is_process: bool,
     pub(super) is_durable: bool,
 }
+
+/// The error of a `#[connect]` handler.
+pub(super) type Refusal = Box<dyn Any + Send>;
 
 pub(super) enum Answer<T> {
     Accepted(T),

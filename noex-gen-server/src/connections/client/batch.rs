@@ -12,7 +12,7 @@ use noex_core::process::Contained;
 use noex_core::{CallError, Wire, codec};
 use parking_lot::Mutex;
 
-use super::message::OVERHEAD;
+use crate::connections::message::OVERHEAD;
 
 /// A decoded value can be thirty times as large as its bytes. So only the latest values stay decoded,
 /// up to this estimated size.

@@ -1,6 +1,5 @@
 //! `Connect`: the request for a connection, which can be sent any number of times.
 
-use std::any::Any;
 use std::fmt;
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::sync::Arc;
@@ -9,16 +8,14 @@ use std::time::Duration;
 use noex_core::{CallError, LocalNode, ReplyTo, Wire};
 use serde::{Deserialize, Serialize};
 
-use super::opening::{Answer, Opening, Request, Server};
-use super::{ClientId, Connection};
+use super::Connection;
+use super::opening::{Answer, Opening, Refusal, Request, Server};
+use crate::connections::ClientId;
 use crate::durable::{BoxFuture, is_durable};
 use crate::{CallIfExists, Dest, GenServer};
 
 /// It outlasts the move after a crash.
 const TIMEOUT_DEFAULT: Duration = Duration::from_secs(30);
-
-/// The error of a `#[connect]` handler.
-pub(super) type Refusal = Box<dyn Any + Send>;
 
 /// Opens a [`Connection`] when it is awaited. Returned by the method of a `#[connect]` handler. If
 /// the handler returns `Result<T, E>`, then `O` is `Result<Connection<T>, E>`.

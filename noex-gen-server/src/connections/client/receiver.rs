@@ -9,12 +9,12 @@ use noex_core::process::{self, SpawnOptions};
 use noex_core::{CallError, ExitReason, LocalNode, Pid};
 use parking_lot::Mutex;
 
-use super::ClientId;
 use super::backlog::Backlog;
-use super::message::PROTOCOL;
-use super::outlet::LocalPush;
 use super::receivers::Receivers;
 use super::routes::Routes;
+use crate::connections::ClientId;
+use crate::connections::local_push::LocalPush;
+use crate::connections::message::PROTOCOL;
 
 pub(super) struct Receiver {
     pid: Pid,

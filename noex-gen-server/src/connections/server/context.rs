@@ -7,11 +7,11 @@ use noex_core::codec::{self, Bytes, text_of};
 use noex_core::{CallError, ReplyTo, Wire, effects, explorer};
 use parking_lot::{Mutex, MutexGuard};
 
-use super::ClientId;
 use super::clients::{Addressed, Clients};
-use super::message::Push;
 use super::outlet::report_unsent;
 use crate::blocking::{BlockingServer, OnThread};
+use crate::connections::ClientId;
+use crate::connections::message::Push;
 use crate::{Context, GenServer};
 
 /// A server with a `#[connect]` handler. Implemented by `#[noex::server]`.
