@@ -275,7 +275,7 @@ impl Header {
             state.extras().dropped += 1;
             return Admission::Displacing;
         }
-        if self.take_overdraft(state, queued) {
+        if self.has_room_for_start(state, queued) || self.take_overdraft(state, queued) {
             return Admission::Queued;
         }
         match if_full {

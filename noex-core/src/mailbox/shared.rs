@@ -10,6 +10,9 @@ use super::items::AnyItems;
 use crate::inspect::{LastKind, MailboxInfo};
 use crate::sync::{AtomicBool, AtomicU8, AtomicU32, Mutex, MutexGuard, Ordering};
 
+/// By how many casts the start of a process may exceed the capacity of its own mailbox.
+const START_CASTS_MAX: usize = 1_024;
+
 /// The maximum total size of the encoded messages in a mailbox. Messages that hold flow control
 /// credit may exceed it.
 const ENCODED_BYTES_MAX: u32 = 8 * 1024 * 1024;
@@ -121,7 +124,11 @@ impl AnyMailbox<'_> {
 
     pub(super) fn is_refusing(&self) -> bool {
         let locked = self.locked.lock();
-        locked.state.overflow == Overflow::Refuse && !self.header.has_room(locked.items.len())
+        locked.state.overflow == Overflow::Refuse
+            && !self.header.has_room(locked.items.len())
+            && !self
+                .header
+                .has_room_for_start(&locked.state, locked.items.len())
     }
 }
 
@@ -160,6 +167,14 @@ impl Header {
 
     pub(super) fn handled(&self, state: &State) -> u64 {
         state.received - u64::from(self.taken.load(Ordering::Relaxed))
+    }
+
+    /// Returns `true` if the sender is the start of this mailbox's own process, and may exceed the
+    /// capacity. A restart can inherit a full mailbox, and would then fail each time.
+    pub(super) fn has_room_for_start(&self, state: &State, queued: usize) -> bool {
+        self.handled(state) == 0
+            && self.waiting(queued) < (self.capacity as usize).saturating_add(START_CASTS_MAX)
+            && crate::process::is_mailbox_of_current_child(std::ptr::from_ref(self).addr())
     }
 
     /// Returns the number of items that wait to be handled, if `queued` items are in the queue.

@@ -232,6 +232,16 @@ fn with_current_process<T>(look: impl FnOnce(&dyn AnyProcess) -> Option<T>) -> O
         .unwrap_or_default()
 }
 
+/// Returns `true` if the running code belongs to a process with a parent, and the header of its
+/// mailbox has this address.
+pub(crate) fn is_mailbox_of_current_child(header_addr: usize) -> bool {
+    let is_own = with_current_process(|process| {
+        let own_addr = std::ptr::from_ref(process.mailbox().header).addr();
+        Some(own_addr == header_addr && !process.is_root())
+    });
+    is_own == Some(true)
+}
+
 /// Returns the address of the current process, or 0 if there is none. This is cheaper than getting
 /// its pid.
 #[inline]

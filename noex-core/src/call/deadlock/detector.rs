@@ -4,6 +4,10 @@
 //! confirmed if the same calls still form it in a second check, at least `AGE` later. This proves
 //! that all of these calls were waiting at the same time, and that none of them could end. There is
 //! no check unless new calls have begun.
+//!
+//! After one of its calls has failed, a deadlock often forms again at once: the caller takes its next
+//! message, and makes the same call. Such a cycle is confirmed after `SOON`, so that the other calls
+//! don't time out while that caller works off its mailbox.
 
 use std::time::{Duration, Instant};
 
@@ -13,17 +17,25 @@ use super::cycles::{self, Cycle, Edge};
 /// checks.
 pub(super) const AGE: Duration = Duration::from_millis(100);
 
+/// The time between two checks, while a deadlock may form again.
+const SOON: Duration = Duration::from_millis(5);
+
 /// Limits the cost of checks: they use at most `1 / SHARE` of the elapsed time.
 const SHARE: u32 = 50;
 
 #[derive(Debug)]
 pub(super) struct Detector<C> {
-    suspected: Vec<Cycle<C>>,
+    /// With the time at which each was first found.
+    suspected: Vec<(Cycle<C>, Instant)>,
     /// Confirmed deadlocks that still exist. Each one is reported once.
     believed: Vec<Cycle<C>>,
     next: Option<Instant>,
     /// The earliest time of the next check.
     not_before: Option<Instant>,
+    /// The pause that keeps the last check within its share of the time.
+    pause_min: Duration,
+    /// The calls of the last deadlock in which one has failed, and until when it may form again.
+    broken: Option<(Cycle<C>, Instant)>,
 }
 
 impl<C: Copy + Ord> Detector<C> {
@@ -33,6 +45,8 @@ impl<C: Copy + Ord> Detector<C> {
             believed: Vec::new(),
             next: None,
             not_before: None,
+            pause_min: Duration::ZERO,
+            broken: None,
         }
     }
 
@@ -55,26 +69,58 @@ impl<C: Copy + Ord> Detector<C> {
     ) -> Vec<Cycle<C>> {
         let found = cycles::find(edges);
         self.believed.retain(|cycle| found.contains(cycle));
-        let is_new = |cycle: &Cycle<C>| !self.believed.contains(cycle);
-        let (confirmed, suspected): (Vec<_>, Vec<_>) = found
-            .into_iter()
-            .filter(is_new)
-            .partition(|cycle| self.suspected.contains(cycle));
+        self.broken.take_if(|(_, until)| now >= *until);
+
+        let earlier = std::mem::take(&mut self.suspected);
+        let mut confirmed = Vec::new();
+        for cycle in found {
+            if self.believed.contains(&cycle) {
+                continue;
+            }
+            match earlier.iter().find(|(other, _)| *other == cycle) {
+                Some((_, since)) if now >= *since + AGE || self.forms_again(&cycle) => {
+                    confirmed.push(cycle);
+                }
+                Some((_, since)) => self.suspected.push((cycle, *since)),
+                None => self.suspected.push((cycle, now)),
+            }
+        }
         self.believed.extend(confirmed.iter().cloned());
-        let pause = AGE.max(took.saturating_mul(SHARE));
-        self.not_before = Some(now + pause);
-        self.next = if suspected.is_empty() {
-            None
-        } else {
-            Some(now + pause)
-        };
-        self.suspected = suspected;
+
+        self.pause_min = took.saturating_mul(SHARE);
+        self.schedule(now);
         confirmed
+    }
+
+    /// Records that a call of this confirmed deadlock has been made to fail. With its report, the
+    /// check has lasted for `took`.
+    pub(super) fn handle_broken(&mut self, cycle: Cycle<C>, now: Instant, took: Duration) {
+        // A slow report only takes the haste away.
+        self.pause_min = self.pause_min.max(AGE.min(took.saturating_mul(SHARE)));
+        self.broken = Some((cycle, now + AGE));
+        self.schedule(now);
     }
 
     /// When the next check is due.
     pub(super) const fn poll_timeout(&self) -> Option<Instant> {
         self.next
+    }
+
+    fn forms_again(&self, cycle: &Cycle<C>) -> bool {
+        let broken = self.broken.as_ref();
+        broken.is_some_and(|(earlier, _)| cycle.iter().any(|edge| earlier.contains(edge)))
+    }
+
+    /// Sets the time of the check after that at `now`.
+    fn schedule(&mut self, now: Instant) {
+        let pause = if self.broken.is_some() { SOON } else { AGE };
+        let at = now + pause.max(self.pause_min);
+        self.not_before = Some(at);
+        self.next = if self.suspected.is_empty() && self.broken.is_none() {
+            None
+        } else {
+            Some(at)
+        };
     }
 }
 
@@ -134,6 +180,25 @@ mod tests {
         check(&mut detector, cycle(2), now);
         check(&mut detector, Vec::new(), now + AGE);
         assert!(check(&mut detector, cycle(2), now + 2 * AGE).is_empty());
+    }
+
+    #[test]
+    fn only_a_broken_deadlock_that_forms_again_is_confirmed_sooner() {
+        let mut detector = Detector::new();
+        let now = begin();
+        detector.handle_broken(cycle(2), now, Duration::ZERO);
+        assert_eq!(detector.poll_timeout(), Some(now + SOON));
+
+        let edge = |call, caller, callee| Edge {
+            call,
+            caller,
+            callee,
+        };
+        let both = [cycle(3), vec![edge(7, 7, 8), edge(8, 8, 7)]].concat();
+        assert!(check(&mut detector, both.clone(), now + SOON).is_empty());
+        assert_eq!(check(&mut detector, both, now + 2 * SOON), [cycle(3)]);
+        check(&mut detector, Vec::new(), now + AGE);
+        assert_eq!(detector.poll_timeout(), None);
     }
 
     #[test]

@@ -2,6 +2,7 @@
 
 use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use tokio::time::Instant;
 
@@ -14,6 +15,7 @@ use super::waiting_call::{WaitingCall, waits_of};
 use crate::call::ReplyAddress;
 use crate::id::Pid;
 use crate::node::{LocalNode, WeakNode};
+use crate::process::AnyProcess;
 use crate::{EventKind, report};
 
 /// Checks the calls of a node for deadlocks.
@@ -56,7 +58,10 @@ impl DeadlockWatcher {
             check.run_probes(probes, now);
             let took = Instant::now().into_std() - now;
             for cycle in self.detector.handle_edges(check.local_edges(), now, took) {
-                check.report_local(&cycle);
+                if check.report_local(&cycle) {
+                    let took = Instant::now().into_std() - now;
+                    self.detector.handle_broken(cycle, now, took);
+                }
             }
             if probes.poll_timeout().is_some() {
                 self.detector.handle_calls(now);
@@ -89,8 +94,8 @@ impl Check<'_> {
     }
 
     /// Reports a cycle, and fails one of its calls: one that was made with `fail_on_deadlock`, or any
-    /// one if that is set for the node.
-    fn report_local(&self, cycle: &Cycle<WaitingCall>) {
+    /// one if that is set for the node. Returns `true` if a call has failed.
+    fn report_local(&self, cycle: &Cycle<WaitingCall>) -> bool {
         // Skip the cycle if one of its processes has ended in the meantime, because that has ended
         // its call too.
         let Some(chain) = cycle
@@ -98,16 +103,23 @@ impl Check<'_> {
             .map(|edge| self.describe(edge.caller))
             .collect()
         else {
-            return;
+            return false;
         };
         self.report(chain);
-        let failing = match cycle.iter().find(|edge| edge.call.asks_to_fail()) {
-            None if self.node.deadlock_reports().fails_calls() => cycle.first(),
-            asked => asked,
-        };
-        if let Some(edge) = failing {
-            edge.call.fail();
+
+        let mut may_fail = Vec::from_iter(cycle.iter().filter(|edge| edge.call.asks_to_fail()));
+        if may_fail.is_empty() && self.node.deadlock_reports().fails_calls() {
+            may_fail.extend(cycle);
         }
+        // A start that fails is repeated, and would meet the same deadlock.
+        let failing = may_fail
+            .iter()
+            .min_by_key(|edge| self.is_starting(edge.caller));
+        let Some(edge) = failing else {
+            return false;
+        };
+        edge.call.fail();
+        true
     }
 
     fn run_probes(&self, probes: &mut Probes<WaitingCall>, now: std::time::Instant) {
@@ -190,8 +202,17 @@ impl Check<'_> {
     }
 
     fn describe(&self, caller: usize) -> Option<DeadlockedProcess> {
+        Some(DeadlockedProcess::of(&*self.process(caller)?))
+    }
+
+    fn is_starting(&self, caller: usize) -> bool {
+        let process = self.process(caller);
+        process.is_some_and(|process| process.mailbox().info().handled == 0)
+    }
+
+    fn process(&self, caller: usize) -> Option<Arc<dyn AnyProcess>> {
         let pid = *self.pids.get_or_init(|| self.find_pids()).get(&caller)?;
-        Some(DeadlockedProcess::of(&*self.node.process(pid)?))
+        self.node.process(pid)
     }
 
     fn find_pids(&self) -> BTreeMap<usize, Pid> {
