@@ -21,6 +21,8 @@ impl TestControl {
         false
     }
 
+    pub(crate) const fn shuffle<T>(&self, _ending: &mut [T]) {}
+
     pub(crate) fn wrap<F>(self, future: F) -> F {
         future
     }

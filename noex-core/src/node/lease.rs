@@ -118,6 +118,7 @@ impl LocalNode {
     pub fn end_fenced(&self, reason: &ExitReason) {
         let mut fenced = self.processes();
         fenced.retain(|pid| self.is_fenced(*pid));
+        self.test_control().shuffle(&mut fenced);
         for pid in fenced {
             self.end_process(pid, reason.clone());
         }

@@ -13,7 +13,7 @@ use tokio::runtime::Handle;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
-use super::Rest;
+use super::{Rest, Rng};
 use crate::explorer::ForeignTasks;
 use crate::id::{Creation, NodeId};
 use crate::node::{LocalNode, WeakNode};
@@ -28,7 +28,7 @@ const WALL_CLOCK_START: Duration = Duration::from_secs(1_700_000_000);
 /// Panics outside of a tokio runtime.
 #[must_use]
 pub fn start_node(id: NodeId, creation: Creation, clock: WallClock) -> LocalNode {
-    let shared = Arc::new(Shared::new(clock));
+    let shared = Arc::new(Shared::new(clock, creation));
     let control = TestControl(Some(Arc::clone(&shared)));
     let node = LocalNode::start_controlled(id, creation, control);
     shared.node.get_or_init(|| node.downgrade());
@@ -101,12 +101,13 @@ struct Shared {
 }
 
 impl Shared {
-    fn new(clock: WallClock) -> Self {
+    fn new(clock: WallClock, creation: Creation) -> Self {
         let state = State {
             condition: Condition::Running,
             woken: Vec::new(),
             tasks: BTreeMap::new(),
             last_task: 0,
+            rng: Rng::new(creation.bits()),
         };
         Self {
             node: OnceLock::new(),
@@ -149,9 +150,11 @@ struct State {
     condition: Condition,
     /// The tasks that were woken while the node was frozen.
     woken: Vec<Waker>,
-    /// The tasks that have begun to run, by their numbers. A kill wakes them in this order.
+    /// The tasks that have begun to run, by their numbers. A kill wakes them.
     tasks: BTreeMap<u64, Waker>,
     last_task: u64,
+    /// Its seed is the creation of the node, which follows from the seed of the test.
+    rng: Rng,
 }
 
 /// Whether the tasks of a node run.
@@ -182,6 +185,7 @@ impl TestControl {
         let mut woken = std::mem::take(&mut state.woken);
         if condition == Condition::Killed {
             woken.extend(std::mem::take(&mut state.tasks).into_values());
+            state.rng.shuffle(&mut woken);
         }
         drop(state);
         woken.into_iter().for_each(Waker::wake);
@@ -210,6 +214,14 @@ impl TestControl {
 
     pub(crate) fn is_killed(&self) -> bool {
         (self.0.as_ref()).is_some_and(|control| control.state.lock().condition == Condition::Killed)
+    }
+
+    /// Shuffles processes that are about to end together. On several threads they end in any order,
+    /// and on the one thread of a test in the order in which they are woken.
+    pub(crate) fn shuffle<T>(&self, ending: &mut [T]) {
+        if let Some(shared) = &self.0 {
+            shared.state.lock().rng.shuffle(ending);
+        }
     }
 
     /// Returns a future that only runs while the node runs.

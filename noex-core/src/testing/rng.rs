@@ -22,6 +22,14 @@ impl Rng {
         mixed ^ (mixed >> 31)
     }
 
+    /// Puts `items` into a random order.
+    pub(super) fn shuffle<T>(&mut self, items: &mut [T]) {
+        for last in (1..items.len()).rev() {
+            let other = self.next_u64() % (last as u64 + 1);
+            items.swap(last, other as usize);
+        }
+    }
+
     /// Returns a time within `range`, in whole microseconds.
     pub fn duration(&mut self, range: &RangeInclusive<Duration>) -> Duration {
         let width = range.end().saturating_sub(*range.start()).as_micros();
