@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::fmt;
 use std::future::Future;
+use std::pin::pin;
 use std::sync::{Arc, OnceLock};
 
 use noex_core::mailbox::Info;
@@ -11,12 +12,13 @@ use noex_core::{Creation, LocalNode, NameError, PeerEvent, Pid, Target, WeakNode
 use noex_gen_server::{GenServer, StartError};
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::Notify;
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout};
 
 use crate::ItemRouter;
 use crate::driver::Driver;
 use crate::proto::{Clocks, Input, Prospect, is_valid_name};
 use crate::published::{Published, PublishedName, Stats};
+use crate::publishing::ANNOUNCE_TIMEOUT;
 use crate::server::{NAME, RegistryServer};
 use crate::{ClaimHistory, ItemHolder, ItemObserver};
 
@@ -436,6 +438,21 @@ impl Registry {
         drop(node);
         let _guard = RequestGuard(self, request);
         confirmed.notified().await;
+    }
+
+    /// Waits until the nodes that have a session with this node know its members, but only briefly.
+    /// A node that has let such a wait time out is not waited for until it has answered.
+    pub(crate) async fn announce_members(&self) {
+        let number = OnceLock::new();
+        let mut confirmed = pin!(self.confirmed(|asked, request| {
+            number.get_or_init(|| request);
+            Input::AnnounceMembers { asked, request }
+        }));
+        if timeout(ANNOUNCE_TIMEOUT, &mut confirmed).await.is_err()
+            && let Some(&request) = number.get()
+        {
+            self.handle_now(Input::RequestOverdue { request });
+        }
     }
 
     /// Registers a process of this node as the server of an item that this node owns.

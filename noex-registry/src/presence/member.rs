@@ -9,12 +9,10 @@ use noex_core::explorer::tell_of_group;
 use noex_core::mailbox::Info;
 use noex_core::{ExitReason, LocalNode, Pid, Wire, effects};
 use noex_gen_server::{Context, Flow, GenServer};
-use tokio::time::timeout;
 
 use super::PresenceError;
 use crate::global::current_registry;
 use crate::proto::{Input, is_valid_name};
-use crate::publishing::ANNOUNCE_TIMEOUT;
 use crate::server::Never;
 use crate::{Group, Registry};
 
@@ -27,8 +25,9 @@ impl<N: AsRef<str>> Group<N> {
     ///
     /// # Delivery
     /// The member exists at once, also in the handler of a durable server. This method then waits
-    /// until the connected nodes know of it, but at most 0.5 s. While this node hands over its names
-    /// in a stop, the call succeeds but adds no member.
+    /// until the connected nodes know of it, but at most 0.5 s. A node that has taken longer is not
+    /// waited for again until it has answered. While this node hands over its names in a stop, the
+    /// call succeeds but adds no member.
     ///
     /// # Errors
     /// [`PresenceError`], for example if the encoded value is larger than 1 KiB.
@@ -52,7 +51,7 @@ impl<N: AsRef<str>> Group<N> {
             value: PhantomData,
         };
         registry.handle(&node, Input::Enter { group, pid, value });
-        let _unconfirmed = timeout(ANNOUNCE_TIMEOUT, registry.announce_entries()).await;
+        registry.announce_members().await;
         Ok(presence)
     }
 }

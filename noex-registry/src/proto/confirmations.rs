@@ -21,6 +21,10 @@ pub(crate) struct Confirmations {
     /// For each of these requests, the number of its nodes.
     missing: BTreeMap<u64, usize>,
     complete: Vec<u64>,
+    /// The nodes that have let a request time out, and have not answered since.
+    late: BTreeSet<Creation>,
+    /// The late nodes that get the next question, although no request waits for them.
+    unawaited: BTreeSet<Creation>,
     retry_at: Option<Instant>,
 }
 
@@ -28,6 +32,23 @@ impl Confirmations {
     /// Adds a request. The nodes are asked when the changes are sent.
     pub(super) fn add(&mut self, request: u64, nodes: BTreeSet<Creation>) {
         self.unasked.insert(request, nodes);
+    }
+
+    /// Like [`add`](Self::add), but does not wait for late nodes. They are still asked, so that their
+    /// answer shows when they are back.
+    pub(super) fn add_without_late(&mut self, request: u64, mut nodes: BTreeSet<Creation>) {
+        self.unawaited.extend(nodes.intersection(&self.late));
+        nodes.retain(|node| !self.late.contains(node));
+        self.add(request, nodes);
+    }
+
+    /// Records that the nodes which have not confirmed this request are late.
+    pub(super) fn set_overdue(&mut self, request: u64) {
+        for (node, requests) in &self.asked {
+            if requests.contains_key(&request) {
+                self.late.insert(*node);
+            }
+        }
     }
 
     pub(super) fn cancel(&mut self, request: u64) {
@@ -41,6 +62,7 @@ impl Confirmations {
 
     /// Records that the nodes [to ask](Self::to_ask) were asked about this version.
     pub(super) fn set_asked(&mut self, version: u64) {
+        self.unawaited.clear();
         for (request, nodes) in mem::take(&mut self.unasked) {
             self.set_missing(request, nodes.len());
             for node in nodes {
@@ -54,11 +76,13 @@ impl Confirmations {
         for nodes in self.unasked.values_mut() {
             nodes.remove(&node);
         }
+        self.unawaited.remove(&node);
         self.confirm(node, u64::MAX);
     }
 
     /// Records that the node `of` knows this node's entries up to `version`.
     pub(super) fn confirm(&mut self, of: Creation, version: u64) {
+        self.late.remove(&of);
         let mut requests = self.asked.remove(&of).unwrap_or_default();
         while let Some(first) = requests.first_entry()
             && *first.get() <= version
@@ -99,7 +123,8 @@ impl Confirmations {
 
     /// Returns the nodes of the requests that were not sent yet.
     pub(super) fn to_ask(&self) -> BTreeSet<Creation> {
-        self.unasked.values().flatten().copied().collect()
+        let awaited = self.unasked.values().flatten();
+        awaited.chain(&self.unawaited).copied().collect()
     }
 
     pub(super) fn has_unasked(&self) -> bool {

@@ -45,6 +45,13 @@ pub(crate) enum Input {
         pid: Pid,
         value: Bytes,
     },
+    /// The nodes in `asked` have to confirm the members of this node, unless they are late.
+    AnnounceMembers {
+        asked: BTreeSet<Creation>,
+        request: u64,
+    },
+    /// The nodes that have not confirmed this request are late.
+    RequestOverdue { request: u64 },
     /// The caller no longer waits for the confirmations of this request.
     CancelRequest { request: u64 },
     /// This node is stopping: offer the names of its processes to other nodes, and remove the

@@ -126,6 +126,10 @@ impl Machine {
             Input::Leave { group, pid } => self.leave(group, pid),
             Input::Enter { group, pid, value } => self.enter(group, pid, value),
             Input::SetValue { group, pid, value } => self.set_value(group, pid, value),
+            Input::AnnounceMembers { asked, request } => {
+                self.confirmations.add_without_late(request, asked);
+            }
+            Input::RequestOverdue { request } => self.confirmations.set_overdue(request),
             Input::CancelRequest { request } => self.confirmations.cancel(request),
             Input::Drain { asked, request } => self.drain(asked, request),
             Input::ClaimItem {

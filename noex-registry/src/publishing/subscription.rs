@@ -11,12 +11,10 @@ use noex_core::mailbox::Info;
 use noex_core::{ExitReason, LocalNode, Pid, Wire, codec};
 use noex_gen_server::{Context, Flow, GenServer, StartError};
 use tokio::sync::mpsc;
-use tokio::time::timeout;
 
 use super::relay::Relay;
 use super::shared_value::report_undecodable;
 use super::subscribers::Parcel;
-use super::topics::ANNOUNCE_TIMEOUT;
 use crate::server::Never;
 use crate::{Group, Registry};
 
@@ -30,7 +28,8 @@ impl<N: AsRef<str>> Group<N> {
     /// on. A subscription is a member of the group, and is not told of gaps. Prefer
     /// [`listen`](Self::listen), which is, and needs far less memory.
     ///
-    /// Waits until the connected nodes know of the subscription, but at most 0.5 s.
+    /// Waits until the connected nodes know of the subscription, but at most 0.5 s. A node that has
+    /// taken longer is not waited for again until it has answered.
     ///
     /// # Errors
     /// [`StartError::InvalidName`] if the group's name is not 1 to 255 bytes long,
@@ -43,7 +42,7 @@ impl<N: AsRef<str>> Group<N> {
         let pid = start.name(group).await?.pid();
         let subscription = Subscription { node, pid, values };
         if let Some(registry) = Registry::of(&subscription.node) {
-            let _unconfirmed = timeout(ANNOUNCE_TIMEOUT, registry.announce_entries()).await;
+            registry.announce_members().await;
         }
         Ok(subscription)
     }

@@ -203,6 +203,29 @@ async fn contract_c87_announced_asks_again_after_a_lost_session() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_frozen_node_delays_only_the_first_member_until_it_has_answered() {
+    let net = cluster(3).await;
+    net.freeze("b", Duration::from_secs(3));
+    let began = Instant::now();
+    let mut members = Vec::new();
+    for value in 0..12 {
+        members.push(enter(&net, "a", value).await);
+        assert_eq!(values(&net, "c").await.len(), members.len());
+        net.run_on("a", Group("news").subscribe::<u32>())
+            .await
+            .unwrap();
+    }
+    assert!(began.elapsed() < Duration::from_secs(1));
+
+    sleep(Duration::from_secs(10)).await;
+    net.settle().await;
+    net.freeze("b", Duration::from_millis(300));
+    let began = Instant::now();
+    members.push(enter(&net, "a", 12).await);
+    assert!(began.elapsed() >= Duration::from_millis(300));
+}
+
+#[tokio::test(start_paused = true)]
 async fn announced_ends_when_a_silent_node_is_down() {
     let net = cluster(2).await;
     net.power_off("b");
