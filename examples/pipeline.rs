@@ -5,8 +5,8 @@
 //! ```
 //!
 //! Each stage waits for the next one, so try `cargo run --example pipeline | less`. The program ends
-//! after the number in its argument, or on Ctrl+C. Each number that was read is still printed,
-//! unless the output is then blocked for more than the 5 s that a worker has to stop.
+//! after the number in its argument, or on Ctrl+C. Each number that was read is still printed. After
+//! Ctrl+C, that must not take more than 10 s, unless you set a time such as `NOEX_STOP_TIMEOUT=5m`.
 //!
 //! A panic loses only the number that has caused it. To see that, run the example with the
 //! arguments `20 source=3 worker=7 printer=19`.
@@ -27,6 +27,10 @@ const CAPACITY: NonZeroUsize = NonZeroUsize::new(16).unwrap();
 
 /// A pipeline has no cycle, so its stages can wait without a limit.
 const PATIENCE: Duration = Duration::MAX;
+
+/// Each bad item causes a restart, and the default limit is three of those in this time.
+const RESTARTS_MAX: usize = 1_000;
+const RESTART_PERIOD: Duration = Duration::from_secs(5);
 
 /// Any server that takes items of the type `T`.
 #[noex::protocol(local)]
@@ -135,13 +139,18 @@ async fn main() -> anyhow::Result<()> {
     let worker =
         |_index| Factorizer::start((factorize, SinkRef::at("printer"))).mailbox_capacity(CAPACITY);
     let pool = PartitionSupervisor::new("workers");
-    let workers = pool.builder(worker).keep_mailboxes();
+    let workers = pool
+        .builder(worker)
+        .keep_mailboxes()
+        .intensity(RESTARTS_MAX, RESTART_PERIOD)
+        .shutdown(Shutdown::Unlimited);
     let source = move || read(Arc::clone(&numbers), SinkRef::at(pool.clone()));
 
     // When the source has finished, the supervisor stops the other stages in reverse order. So the
     // last stage comes first here, and each one empties its mailbox while the next still runs.
     let stages = Supervisor::builder()
         .keep_mailboxes()
+        .intensity(RESTARTS_MAX, RESTART_PERIOD)
         .auto_shutdown(AutoShutdown::AnySignificant)
         .child(ChildSpec::new("printer", printer).shutdown(Shutdown::Unlimited))
         .child(ChildSpec::supervisor("pool", move || {

@@ -200,6 +200,7 @@ mod run;
 #[cfg(feature = "testing")]
 mod simulated_store;
 mod shutdown_request;
+mod stop_times;
 mod stopping;
 pub mod store;
 mod store_check;
@@ -215,8 +216,8 @@ pub use noex_core::codec::Bytes;
 pub use noex_core::mailbox::Info;
 pub use noex_core::{ExitReason, Pid, Share, ShareError, Wire, inspect};
 pub use noex_gen_server::{
-    Agent, CallError, CallFailure, CastError, Connection, Context, Flow, GenServer, HttpStatus,
-    ReplyTo, Retry, ServerRef, StartError, blocking, state_machine, task,
+    Agent, CallError, CallFailure, CastError, Connection, ConnectionEnd, Context, Flow, GenServer,
+    HttpStatus, ReplyTo, Retry, ServerRef, StartError, blocking, state_machine, task,
 };
 /// Makes an async function the entry point of a cluster node.
 ///
@@ -640,10 +641,10 @@ pub mod gen_server {
     pub use noex_core::codec::{NodeLocal, Wire};
     pub use noex_gen_server::{
         Accepted, Accepts, Address, At, Call, CallError, CallFailure, CallIfExists, CallMany,
-        CallManyOutcome, CallOnce, CastError, CastWait, Connect, Connection, Context, Dest,
-        Detailed, Flow, GenServer, HasConnections, HasKey, Inspect, Migration, Name, Protocol,
-        ProtocolCall, ProtocolCastWait, ProtocolRef, ReplyTo, Retry, ServerRef, Start, StartError,
-        StateCodec, Stop, StopOnDrop, Until, Whereis,
+        CallManyOutcome, CallOnce, CastError, CastWait, Connect, Connection, ConnectionEnd,
+        Context, Dest, Detailed, Flow, GenServer, HasConnections, HasKey, Inspect, Migration, Name,
+        Protocol, ProtocolCall, ProtocolCastWait, ProtocolRef, ReplyTo, Retry, ServerRef, Start,
+        StartError, StateCodec, Stop, StopOnDrop, Until, Whereis,
     };
 }
 

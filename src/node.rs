@@ -456,6 +456,7 @@ impl Node {
             "stopping node: handing over its names"
         );
         cluster.prepare_stop();
+        let earlier_kills = local.overdue_kills();
         let is_handed_over = hand_over_by(local, asked + budget.handover_end()).await;
         let limits = budget.after_handover(asked.elapsed());
         if timeout(NAMES_TIMEOUT, registry.drain()).await.is_err() {
@@ -501,12 +502,13 @@ impl Node {
             }
         }
 
-        let killed = stop_processes(local, budget, asked, limits).await;
+        stop_processes(local, budget, asked, limits).await;
         stop_watching_memory(local);
         if let Ok(store) = Store::of(local) {
             store.close(limits.store_timeout(asked.elapsed())).await;
         }
 
+        let killed = local.overdue_kills() - earlier_kills;
         tracing::info!(node = %self.id(), killed, "servers stopped: leaving the cluster");
         pass_on_events(self);
         cluster.stop().await;
@@ -648,18 +650,16 @@ async fn log_running_entities(node: &LocalNode) {
     }
 }
 
-/// Stops the remaining processes, and returns how many were killed. The registry ends last, because
-/// the tables need it.
+/// Stops the remaining processes. The registry ends last, because the tables need it.
 async fn stop_processes(
     node: &LocalNode,
     budget: StopBudget,
     asked: Instant,
     limits: AfterHandover,
-) -> usize {
+) {
     let left = limits.processes_timeout(asked.elapsed());
     let kept = node.whereis(Registry::SERVER_NAME);
-    let killed = node
-        .stop_processes_except(kept, PROCESS_TIMEOUT, left)
+    node.stop_processes_except(kept, limits.process_timeout, left)
         .await;
     close_tables(node, budget, asked).await;
 
@@ -677,11 +677,9 @@ async fn stop_processes(
     }
 
     let limit = limits.registry_timeout(asked.elapsed());
-    let killed_last = node
-        .stop_processes_except(None, PROCESS_TIMEOUT, limit)
+    node.stop_processes_except(None, PROCESS_TIMEOUT, limit)
         .await;
     node.flush_log();
-    killed + killed_last
 }
 
 /// Passes the remaining entities and the waiting messages to other nodes, and drops the rest.

@@ -7,12 +7,10 @@ use std::io::Write;
 use std::pin::{Pin, pin};
 use std::process::{ExitCode, Termination};
 use std::sync::{Arc, OnceLock};
-use std::time::Duration;
 
 #[cfg(feature = "cluster")]
 use noex_cluster::{BindError, ClusterConfig};
-use noex_core::stop_budget::{MAIN_TIMEOUT, RUNTIME_TIMEOUT, StopBudget};
-use noex_core::units::parse_duration;
+use noex_core::stop_budget::{RUNTIME_TIMEOUT, StopBudget};
 use noex_core::{EventKind, LocalNode, report, setting, task};
 use noex_supervisor::RootFailure;
 use tokio::runtime::{Builder, Runtime};
@@ -21,6 +19,7 @@ use tokio::time::{Instant, timeout_at};
 
 #[cfg(feature = "logging")]
 use crate::logging::{init as init_logging, log_panics};
+use crate::stop_times::StopTimes;
 use crate::stopping::{self, StopSignals};
 use crate::{Node, shutdown_request, store_check};
 
@@ -78,11 +77,13 @@ fn run_with<G, E: Display, F: Future<Output: Termination>>(
 
     shutdown_request::accept_for_program();
     let root_failure = Arc::new(RootFailure::default());
-    let job_time = match job_stop_timeout() {
-        Ok(time) => time,
+    let times = match StopTimes::from_env() {
+        Ok(times) => times,
         Err(error) => return refuse(&error),
     };
-    let budget = StopBudget::AFTER_SIGNAL.after_jobs(job_time);
+    let budget = times
+        .extend(StopBudget::AFTER_SIGNAL)
+        .after_jobs(times.jobs);
     if let Err(error) = stopping::exit_after(budget.program_end(), Arc::clone(&root_failure)) {
         return refuse(&format!("cannot start the shutdown timer: {error}"));
     }
@@ -98,7 +99,7 @@ fn run_with<G, E: Display, F: Future<Output: Termination>>(
     let code = match logging() {
         Ok(_guard) => {
             let body = Box::pin(async { body().await.report() });
-            run_on(&runtime, &node, root_failure, job_time, body)
+            run_on(&runtime, &node, root_failure, times, body)
         }
         Err(error) => refuse(&format!("cannot set up logging: {error}")),
     };
@@ -118,10 +119,10 @@ fn run_on(
     runtime: &Runtime,
     node: &OnceLock<LocalNode>,
     root_failure: Arc<RootFailure>,
-    job_time: Duration,
+    times: StopTimes,
     body: Body<'_>,
 ) -> ExitCode {
-    let code = runtime.block_on(run_node(node, root_failure, job_time, body));
+    let code = runtime.block_on(run_node(node, root_failure, times, body));
     if let Some(node) = node.get() {
         node.flush_log();
     }
@@ -146,7 +147,7 @@ fn runtime(
 async fn run_node(
     bound: &OnceLock<LocalNode>,
     root_failure: Arc<RootFailure>,
-    job_time: Duration,
+    times: StopTimes,
     body: Body<'_>,
 ) -> ExitCode {
     let mut signals = match StopSignals::listen() {
@@ -173,6 +174,9 @@ async fn run_node(
         node.running().await;
         body.await
     });
+    // A program that ends by itself may have stopped its servers before. After a signal, earlier
+    // kills are no part of the stop.
+    let mut earlier_kills = 0;
     let stop_requested = async {
         tokio::select! {
             // A child that asks for the shutdown as it ends must not hide the failure.
@@ -180,6 +184,7 @@ async fn run_node(
             () = root_failure.happened() => ExitCode::FAILURE,
             signal = signals.next() => {
                 tracing::info!(signal, "signal received: shutting down");
+                earlier_kills = node.local().overdue_kills();
                 ExitCode::SUCCESS
             }
             () = shutdown_request::requested_of_program() => {
@@ -196,8 +201,8 @@ async fn run_node(
     };
 
     let finish_steps = async {
-        if !job_time.is_zero() {
-            node.finish_steps(job_time).await;
+        if !times.jobs.is_zero() {
+            node.finish_steps(times.jobs).await;
         }
     };
     let stop = async {
@@ -205,14 +210,17 @@ async fn run_node(
         node.prepare_stop();
         if !is_requested {
             finish_steps.await;
-            return node.stop_within(StopBudget::DIRECT, Instant::now()).await;
+            let budget = times.extend(StopBudget::DIRECT);
+            return node.stop_within(budget, Instant::now()).await;
         }
+
+        let budget = times.extend(StopBudget::AFTER_SIGNAL);
         let finish_main = async {
             // The entities and children stay until then. If all nodes stop together, the calls of
             // `main` would otherwise find no host.
-            if stopping::request_stop() && timeout_at(asked + MAIN_TIMEOUT, &mut body).await.is_ok()
-            {
-                return;
+            let main_end = asked + budget.main_end();
+            if stopping::request_stop() && timeout_at(main_end, &mut body).await.is_ok() {
+                return asked.elapsed();
             }
             // `main` may be within `Node::stop`, which only continues while it is polled.
             tokio::select! {
@@ -220,11 +228,13 @@ async fn run_node(
                 () = node.until_not_stopping() => {}
                 _code_is_that_of_the_request = body => {}
             }
+            asked.elapsed()
         };
-        tokio::join!(finish_main, finish_steps);
+        let (main_time, ()) = tokio::join!(finish_main, finish_steps);
 
         // The later steps don't get the time that the jobs have left.
-        let budget = StopBudget::AFTER_SIGNAL.after_jobs(job_time.min(asked.elapsed()));
+        let job_time = times.jobs.min(asked.elapsed());
+        let budget = budget.after_main(main_time).after_jobs(job_time);
         let stopped = timeout_at(asked + budget.leave_end(), node.stop_within(budget, asked)).await;
         if stopped.is_err() {
             report!(
@@ -236,7 +246,14 @@ async fn run_node(
     };
 
     tokio::select! {
-        () = stop => code,
+        () = stop => {
+            let killed = node.local().overdue_kills() - earlier_kills;
+            if times.extra.is_some() && killed > 0 {
+                report_killed(node.local(), killed);
+                return ExitCode::FAILURE;
+            }
+            code
+        }
         signal = signals.next() => {
             report!(
                 warn, EventKind::UncleanStop,
@@ -247,18 +264,15 @@ async fn run_node(
     }
 }
 
-/// Returns how long a stop waits for the running steps of jobs.
-fn job_stop_timeout() -> Result<Duration, String> {
-    const NAME: &str = "NOEX_JOB_STOP_TIMEOUT";
-    let Some(text) = setting::variable(NAME).map_err(|error| error.to_string())? else {
-        return Ok(Duration::ZERO);
-    };
-    parse_duration(setting::clean(&text))
-        .filter(|time| *time <= Duration::from_hours(24))
-        .ok_or_else(|| {
-            let text = text.escape_debug();
-            format!("{NAME} `{text}`: write a time with its unit, such as 90s or 5m, up to 24h")
-        })
+fn report_killed(node: &LocalNode, killed: u64) {
+    report!(
+        error,
+        *node,
+        EventKind::UncleanStop,
+        killed,
+        "servers were killed because they did not stop in time: exiting with code 1; earlier \
+         lines name them"
+    );
 }
 
 /// Returns the exit code of `main`. A failure is reported while the node still runs, so that its

@@ -31,8 +31,8 @@ fn stopping() -> &'static watch::Sender<bool> {
 /// the system. After the last two, Windows itself ends the program within about 5 s.
 ///
 /// Under [`#[noex::main]`](macro@crate::main), the body of `main` then has 5 s to return, provided
-/// that some task has called this function at least once. Without `#[noex::main]`, it only
-/// completes after `request_shutdown` on the same node.
+/// that some task has called this function at least once. `NOEX_STOP_TIMEOUT` adds to that. Without
+/// `#[noex::main]`, it only completes after `request_shutdown` on the same node.
 ///
 /// # Cancel safety
 /// Dropping the future loses nothing: a signal that has arrived is remembered.

@@ -93,6 +93,9 @@ pub struct StopBudget {
     /// The time for the steps before the handover, which can use what they leave. All ends move
     /// with it, so a longer lead time takes nothing from the later steps.
     lead_time: Duration,
+    /// The time that the application and the other servers have in addition, together. All ends
+    /// after the handover move with it.
+    extra_time: Duration,
 }
 
 /// The limits that depend on how long the handover has taken.
@@ -105,6 +108,8 @@ pub struct AfterHandover {
     pub application_timeout: Duration,
     /// For the children of the application.
     pub children_timeout: Duration,
+    /// For each process outside of the application.
+    pub process_timeout: Duration,
     /// When the remaining processes are killed.
     pub processes_end: Duration,
 }
@@ -113,18 +118,46 @@ impl StopBudget {
     /// The budget of `Node::stop`, which begins with the handover.
     pub const DIRECT: Self = Self {
         lead_time: Duration::ZERO,
+        extra_time: Duration::ZERO,
     };
 
     /// The budget after a signal, or after the topmost supervisor has given up.
     pub const AFTER_SIGNAL: Self = Self {
         lead_time: MAIN_TIMEOUT,
+        extra_time: Duration::ZERO,
     };
 
     /// Returns the budget if the jobs have until `time` after the request to finish their steps.
     #[must_use]
     pub fn after_jobs(self, time: Duration) -> Self {
         let lead_time = self.lead_time.max(time);
-        Self { lead_time }
+        Self { lead_time, ..self }
+    }
+
+    /// Returns the budget of a stop that has this much more `time`.
+    #[must_use]
+    pub const fn with_extra_time(self, time: Duration) -> Self {
+        Self {
+            extra_time: time,
+            ..self
+        }
+    }
+
+    /// Returns when the program no longer waits for `main`, which can use all of the extra time.
+    #[must_use]
+    pub fn main_end(self) -> Duration {
+        MAIN_TIMEOUT + self.extra_time
+    }
+
+    /// Returns the budget after a `main` that has returned `elapsed` after the request. The later
+    /// steps get the extra time that it has left.
+    #[must_use]
+    pub fn after_main(self, elapsed: Duration) -> Self {
+        let used = elapsed.saturating_sub(MAIN_TIMEOUT).min(self.extra_time);
+        Self {
+            lead_time: self.lead_time.max(MAIN_TIMEOUT + used),
+            extra_time: self.extra_time - used,
+        }
     }
 
     /// Returns when the node no longer waits for the handover.
@@ -141,40 +174,42 @@ impl StopBudget {
         // application gives 6 s. They give the same shares of a shorter handover.
         let handover = elapsed.saturating_sub(self.lead_time);
         let calls_timeout = CALLS_TIMEOUT.saturating_sub(handover * 35 / 100);
-        let application_timeout = APPLICATION_TIMEOUT.saturating_sub(handover * 60 / 100);
+        let application_timeout =
+            APPLICATION_TIMEOUT.saturating_sub(handover * 60 / 100) + self.extra_time;
 
         AfterHandover {
             calls_timeout,
             application_timeout,
             children_timeout: application_timeout.saturating_sub(STOP_HOOK_RESERVE),
+            process_timeout: PROCESS_TIMEOUT + self.extra_time,
             // Processes that hang don't get the lead time that is still left.
-            processes_end: elapsed.min(self.lead_time) + PROCESSES_END,
+            processes_end: elapsed.min(self.lead_time) + self.extra_time + PROCESSES_END,
         }
     }
 
     /// Returns when entities in a callback are killed, so that their mailboxes can move.
     #[must_use]
     pub fn entities_end(self) -> Duration {
-        self.lead_time + ENTITIES_END
+        self.lead_time + self.extra_time + ENTITIES_END
     }
 
     /// Returns when the entities and messages are dropped that no other node has taken.
     #[must_use]
     pub fn tables_end(self) -> Duration {
-        self.lead_time + PROCESSES_END + KILL_TIMEOUT
+        self.lead_time + self.extra_time + PROCESSES_END + KILL_TIMEOUT
     }
 
     /// Returns when a program no longer waits for its node, so that it can still exit by itself.
     #[must_use]
     pub fn leave_end(self) -> Duration {
-        self.lead_time + LEAVE_END
+        self.lead_time + self.extra_time + LEAVE_END
     }
 
     /// Returns when a program is forced to exit. This is a second before the documented limit,
     /// because a busy machine needs time to end a process.
     #[must_use]
     pub fn program_end(self) -> Duration {
-        self.lead_time + PROGRAM_END
+        self.lead_time + self.extra_time + PROGRAM_END
     }
 }
 
@@ -289,7 +324,7 @@ mod tests {
     #[test]
     fn the_application_has_ended_when_the_processes_are_killed() {
         for lead_time in [0, 5_000, 60_000].map(millis) {
-            let budget = StopBudget { lead_time };
+            let budget = StopBudget::DIRECT.after_jobs(lead_time);
             for elapsed in handover_ends(budget) {
                 let limits = budget.after_handover(elapsed);
                 let steps = NAMES_TIMEOUT + limits.calls_timeout + limits.application_timeout;
@@ -319,6 +354,20 @@ mod tests {
         assert_eq!(after(3_000).program_end(), millis(24_000));
         assert_eq!(after(60_000).entities_end(), millis(75_000));
         assert_eq!(after(60_000).program_end(), millis(79_000));
+    }
+
+    #[test]
+    fn main_and_the_servers_share_the_extra_time() {
+        let budget = StopBudget::AFTER_SIGNAL.with_extra_time(millis(60_000));
+        assert_eq!(budget.main_end(), millis(65_000));
+        for (main, children) in [(1_000, 69_000), (25_000, 49_000), (65_000, 9_000)] {
+            let rest = budget.after_main(millis(main));
+            let limits = rest.after_handover(millis(main));
+            assert_eq!(limits.children_timeout, millis(children));
+            assert_eq!(limits.process_timeout, millis(children - 4_000));
+            assert_eq!(rest.program_end(), millis(84_000));
+            assert!(latest_leave(rest, KILL_TIMEOUT) < rest.leave_end());
+        }
     }
 
     #[test]

@@ -35,7 +35,7 @@ pub async fn stop_child_with(
             if timeout(limit, &mut ended).await.is_ok() {
                 return;
             }
-            log_overdue(node, child);
+            note_overdue(node, child);
         }
         Shutdown::Unlimited => {
             log_unsent(child, request());
@@ -95,7 +95,7 @@ pub(crate) async fn stop_children_with(
             continue;
         };
         if timeout_at(deadline, &mut ended).await.is_err() {
-            log_overdue(node, child);
+            note_overdue(node, child);
             send_exit(node, parent, child, ExitReason::Killed);
             killed.push((child, ended));
         }
@@ -122,7 +122,8 @@ fn log_unsent(child: Pid, sent: Result<(), RouteError>) {
     }
 }
 
-fn log_overdue(node: &LocalNode, pid: Pid) {
+fn note_overdue(node: &LocalNode, pid: Pid) {
+    node.count_overdue_kills(1);
     let info = node.process_info(pid);
     let server = info.as_ref().and_then(|info| info.server);
     let unhandled = info.map(|info| info.mailbox.len);

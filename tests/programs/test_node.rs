@@ -6,6 +6,7 @@
 mod node;
 mod program;
 mod quitter;
+mod batch;
 mod shop;
 mod joiner;
 mod workers;
@@ -24,6 +25,7 @@ fn main() -> std::process::ExitCode {
         "node" => node::main(),
         "program" => program::main(),
         "quitter" => quitter::main(),
+        "batch" => batch::main(),
         "shop" => shop::main(),
         "joiner" => joiner::main(),
         "workers" => workers::main(),

@@ -11,7 +11,7 @@ use super::fields::{names, nearest};
 const PREFIX: &str = "NOEX_";
 
 /// The names of the variables that other parts of noex read.
-const OTHERS: [&str; 9] = [
+const OTHERS: [&str; 10] = [
     "store",
     "check_store",
     "http",
@@ -21,6 +21,7 @@ const OTHERS: [&str; 9] = [
     "memory_limit",
     "program_version",
     "share",
+    "stop_timeout",
 ];
 
 pub(super) fn variable_of(field: &str) -> String {

@@ -100,6 +100,9 @@ pub(super) struct Inner {
     /// Whether new calls from other nodes are refused.
     pub(super) draining: AtomicBool,
     pub(super) began_draining: tokio::sync::Notify,
+    pub(super) is_stopping_processes: AtomicBool,
+    /// How many processes were killed because they did not stop in time.
+    pub(super) overdue_kills: AtomicU64,
     pub(super) lease: Lease,
     pub(super) clock_watch: ClockWatch,
     event_log: EventLog,
@@ -182,6 +185,8 @@ impl LocalNode {
             dropped_casts: Mutex::default(),
             draining: AtomicBool::new(false),
             began_draining: tokio::sync::Notify::new(),
+            is_stopping_processes: AtomicBool::new(false),
+            overdue_kills: AtomicU64::new(0),
             lease: Lease::new(),
             clock_watch: ClockWatch::default(),
             event_log: EventLog::default(),

@@ -46,6 +46,27 @@ impl LocalNode {
         self.inner().draining.load(Ordering::Relaxed)
     }
 
+    /// Returns `true` once the node has begun to [stop its processes](Self::stop_processes).
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_stopping_processes(&self) -> bool {
+        self.inner().is_stopping_processes.load(Ordering::Relaxed)
+    }
+
+    /// Records that this many processes are killed, because they did not stop in time.
+    #[doc(hidden)]
+    pub fn count_overdue_kills(&self, count: usize) {
+        let kills = &self.inner().overdue_kills;
+        kills.fetch_add(count as u64, Ordering::Relaxed);
+    }
+
+    /// Returns how many processes were killed so far, because they did not stop in time.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn overdue_kills(&self) -> u64 {
+        self.inner().overdue_kills.load(Ordering::Relaxed)
+    }
+
     /// Returns `true` for a node of a test cluster.
     #[doc(hidden)]
     #[must_use]
@@ -90,6 +111,8 @@ impl LocalNode {
         each: Duration,
         total: Duration,
     ) -> usize {
+        let is_stopping = &self.inner().is_stopping_processes;
+        is_stopping.store(true, Ordering::Relaxed);
         let deadline = Instant::now() + total;
         let mut order = StopOrder::new(self.roots(kept), total);
 
@@ -147,6 +170,7 @@ impl LocalNode {
             self.kill(pid);
         }
         let count = killed.len();
+        self.count_overdue_kills(count);
 
         // All killed processes share one deadline, so that the waits for blocked processes don't
         // add up.
@@ -172,7 +196,9 @@ impl LocalNode {
         }
         // Kill the oldest processes first, so that a supervisor is killed before its children and
         // can't restart them.
-        for pid in self.processes() {
+        let mut processes = self.processes();
+        self.test_control().shuffle(&mut processes);
+        for pid in processes {
             self.kill(pid);
         }
         self.flush_log();

@@ -469,6 +469,7 @@ impl Servers for Children {
                     "child did not stop in time: killing it; it loses its current message and a \
                      state that is not stored"
                 );
+                self.node.count_overdue_kills(1);
                 self.node.end_process(pid, ExitReason::Killed);
             }
         }

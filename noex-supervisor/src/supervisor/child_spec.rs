@@ -111,6 +111,8 @@ pub struct ChildSpec {
     pub(crate) id: ChildId,
     pub(crate) restart: Restart,
     pub(crate) shutdown: Shutdown,
+    /// Whether `shutdown` was set, so that the default of its supervisor does not apply.
+    has_own_shutdown: bool,
     pub(crate) kind: ChildKind,
     pub(crate) is_significant: bool,
     movable: Option<&'static Movable>,
@@ -263,6 +265,7 @@ impl ChildSpec {
             id,
             restart: Restart::default(),
             shutdown: Shutdown::default(),
+            has_own_shutdown: false,
             kind: ChildKind::Worker,
             is_significant: false,
             movable: None,
@@ -293,6 +296,15 @@ impl ChildSpec {
     /// Sets how the supervisor stops the child.
     pub const fn shutdown(mut self, shutdown: Shutdown) -> Self {
         self.shutdown = shutdown;
+        self.has_own_shutdown = true;
+        self
+    }
+
+    /// Applies the default of the child's supervisor.
+    pub(super) const fn or_shutdown(mut self, default: Shutdown) -> Self {
+        if !self.has_own_shutdown {
+            self.shutdown = default;
+        }
         self
     }
 

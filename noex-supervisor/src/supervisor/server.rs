@@ -14,7 +14,7 @@ use super::error::{DeleteChildError, RestartChildError, StartChildError, Termina
 use super::machine::{Input, Machine, Rules};
 use super::shell::Shell;
 use crate::intensity::Intensity;
-use crate::{AutoShutdown, RestartDelay, Strategy};
+use crate::{AutoShutdown, RestartDelay, Shutdown, Strategy};
 
 /// A server that keeps its children, which are processes on the same node, running.
 ///
@@ -63,13 +63,18 @@ use crate::{AutoShutdown, RestartDelay, Strategy};
 /// # }
 /// ```
 #[derive(Debug)]
-pub struct Supervisor(Shell);
+pub struct Supervisor {
+    shell: Shell,
+    /// For the children that set none.
+    shutdown: Shutdown,
+}
 
 /// The arguments of a [`Supervisor`]. Created by its [builder](Supervisor::builder).
 #[derive(Debug, Clone, Default)]
 pub struct SupervisorArgs {
     pub(super) rules: Rules,
     pub(super) children: Vec<ChildSpec>,
+    shutdown: Shutdown,
 }
 
 impl Supervisor {
@@ -87,27 +92,32 @@ impl GenServer for Supervisor {
 
     async fn init(args: SupervisorArgs, cx: &mut Context<Self>) -> Result<Self, ExitReason> {
         let machine = Machine::new(args.rules);
-        Shell::begin(machine, args.children, cx).await.map(Self)
+        let shutdown = args.shutdown;
+        let children = args.children.into_iter();
+        let children = children.map(|spec| spec.or_shutdown(shutdown)).collect();
+        let shell = Shell::begin(machine, children, cx).await?;
+        Ok(Self { shell, shutdown })
     }
 
     async fn handle_call(&mut self, call: SupervisorCall, _cx: &mut Context<Self>) -> Flow {
         match call {
-            SupervisorCall::WhichChildren(reply) => reply.send(self.0.children().infos()),
-            SupervisorCall::CountChildren(reply) => reply.send(self.0.children().counts()),
+            SupervisorCall::WhichChildren(reply) => reply.send(self.shell.children().infos()),
+            SupervisorCall::CountChildren(reply) => reply.send(self.shell.children().counts()),
             SupervisorCall::StartChild(spec, reply) => {
-                let answer = self.0.request(Input::StartChild(spec.0)).await;
+                let spec = spec.0.or_shutdown(self.shutdown);
+                let answer = self.shell.request(Input::StartChild(spec)).await;
                 reply.send(answer.into_started());
             }
             SupervisorCall::TerminateChild(id, reply) => {
-                let answer = self.0.request(Input::TerminateChild(id.into())).await;
+                let answer = self.shell.request(Input::TerminateChild(id.into())).await;
                 reply.send(answer.into_terminated());
             }
             SupervisorCall::RestartChild(id, reply) => {
-                let answer = self.0.request(Input::RestartChild(id.into())).await;
+                let answer = self.shell.request(Input::RestartChild(id.into())).await;
                 reply.send(answer.into_restarted());
             }
             SupervisorCall::DeleteChild(id, reply) => {
-                let answer = self.0.request(Input::DeleteChild(id.into())).await;
+                let answer = self.shell.request(Input::DeleteChild(id.into())).await;
                 reply.send(answer.into_deleted());
             }
         }
@@ -115,11 +125,11 @@ impl GenServer for Supervisor {
     }
 
     async fn handle_info(&mut self, info: Info, _cx: &mut Context<Self>) -> Flow {
-        self.0.handle_info(info).await
+        self.shell.handle_info(info).await
     }
 
     async fn terminate(&mut self, _reason: &ExitReason, _cx: &mut Context<Self>) {
-        self.0.shut_down().await;
+        self.shell.shut_down().await;
     }
 }
 
@@ -165,6 +175,14 @@ impl SupervisorBuilder {
         self
     }
 
+    /// Sets how the supervisor stops the children that don't [set that](ChildSpec::shutdown)
+    /// themselves, such as the workers of a [pool](super::PartitionSupervisor). By default, each has
+    /// 5 s.
+    pub const fn shutdown(mut self, shutdown: Shutdown) -> Self {
+        self.args.shutdown = shutdown;
+        self
+    }
+
     /// Lets the mailbox and the local names of each child outlive its process, so that a restart
     /// loses only the message that has failed. By default, a restarted child has an empty mailbox.
     ///
@@ -174,7 +192,8 @@ impl SupervisorBuilder {
     /// - The message that was being handled is never repeated. Timers, signals, items of streams
     ///   and the postponed events of a state machine end with their process.
     /// - If no restart follows, the waiting calls fail, and the casts are counted in a log line. A
-    ///   mailbox does not outlive its supervisor, and is dropped when its child stands by.
+    ///   mailbox does not outlive its supervisor, and is dropped when its child stands by. Each
+    ///   message that fails is a restart, so set an [`intensity`](Self::intensity) that allows them.
     /// - A child that is stopped first handles its waiting messages, within its
     ///   [shutdown](ChildSpec::shutdown) time and without `trap_exit`. While the supervisor stops,
     ///   it still restarts a child that fails, within its [limit](Self::intensity).

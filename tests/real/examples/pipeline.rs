@@ -40,6 +40,17 @@ fn contract_c89_a_pipeline_loses_only_the_items_that_panic() {
     }
 }
 
+#[test]
+fn a_pipeline_survives_many_bad_items_in_a_row() {
+    let faults = (100..110).map(|number| format!("worker={number}"));
+    let mut pipeline = Example::spawn(command("pipeline").arg("500").args(faults));
+    pipeline.wait_for_success();
+    assert_eq!(
+        printed(&pipeline),
+        Vec::from_iter((1..100).chain(110..=500))
+    );
+}
+
 fn printed(pipeline: &Example) -> Vec<u64> {
     let number = |line: &str| line.split_once(" = ")?.0.parse().ok();
     let mut numbers = Vec::from_iter(pipeline.output().lines().filter_map(number));

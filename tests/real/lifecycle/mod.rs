@@ -3,4 +3,5 @@
 mod main_function;
 mod application;
 mod shutdown;
+mod stop_timeout;
 mod share_variable;

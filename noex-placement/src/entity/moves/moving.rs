@@ -169,6 +169,7 @@ pub(super) fn kill(table: &Keys, node: &LocalNode) {
             count += 1;
         });
     }
+    node.count_overdue_kills(count);
     let entity = table.common.name;
     if let Some(key) = first_key {
         report!(

@@ -1,0 +1,56 @@
+//! A program whose worker needs a tenth of a second for each item. Its arguments are the number of
+//! items, how the program ends, and the milliseconds that the worker has to stop.
+
+use std::error::Error;
+use std::num::NonZeroUsize;
+use std::time::Duration;
+
+use noex::prelude::*;
+use noex::supervisor::PartitionSupervisor;
+
+struct Worker;
+
+#[noex::server]
+impl Worker {
+    const fn init() -> Self {
+        Self
+    }
+
+    #[cast]
+    async fn put(&self, item: u32) {
+        tokio::time::sleep(Duration::from_millis(100)).await;
+        println!("item {item}");
+    }
+}
+
+#[noex::main(worker_threads = 2)]
+pub(crate) async fn main() -> Result<(), Box<dyn Error>> {
+    let arguments = Vec::from_iter(std::env::args().skip(1));
+    let [items, end, millis] = &*arguments else {
+        return Err("three arguments are needed".into());
+    };
+    let items: u32 = items.parse()?;
+    let pool = PartitionSupervisor::new("workers").partitions(NonZeroUsize::MIN);
+    let workers = pool
+        .builder(|_index| Worker::start(()))
+        .keep_mailboxes()
+        .shutdown(Shutdown::After(Duration::from_millis(millis.parse()?)));
+    let fill = || (0..items).try_for_each(|item| Worker::at(pool.any()).put(item));
+
+    if end == "application" {
+        let _application = noex::supervisor::ApplicationServer::start(workers).await?;
+        fill()?;
+        shutdown_signal().await;
+        return Ok(());
+    }
+
+    let supervisor = workers.start().await?;
+    fill()?;
+    if end.starts_with("signal") {
+        shutdown_signal().await;
+    }
+    if end.ends_with("stop") {
+        supervisor.stop().timeout(Duration::MAX).await?;
+    }
+    Ok(())
+}

@@ -1,0 +1,57 @@
+//! `NOEX_STOP_TIMEOUT`, with `tests/programs/batch.rs`.
+
+use std::time::Duration;
+
+use noex_testkit::{Process, TIMEOUT};
+use rustix::process::Signal;
+
+use crate::nodes::plan::Plan;
+
+fn plan(items: usize, end: &str, worker_millis: &str) -> Plan {
+    let plan = Plan::new("batch").program("batch");
+    plan.arguments(&[&items.to_string(), end, worker_millis])
+}
+
+/// Starts a program, and sends it a signal unless it ends by itself.
+fn start(plan: Plan, end: &str) -> Process {
+    let process = plan.spawn();
+    assert_eq!(process.read_line(TIMEOUT).as_deref(), Some("item 0"));
+    if !["return", "stop"].contains(&end) {
+        process.signal(Signal::TERM);
+    }
+    process
+}
+
+#[test]
+#[ignore = "takes 12 s, which is more than a stop has by default"]
+fn contract_c89_with_more_time_a_stop_loses_no_item() {
+    let programs = ["return", "signal", "signal and stop", "application"].map(|end| {
+        let plan = plan(115, end, "60000").variable("NOEX_STOP_TIMEOUT", "1m");
+        (end, start(plan, end))
+    });
+    for (end, mut process) in programs {
+        let status = process.wait_within(Duration::from_mins(1));
+        assert!(status.success(), "{end}: {}", process.log().text());
+        assert_eq!(process.output().text().lines().count(), 115, "{end}");
+    }
+}
+
+#[test]
+fn contract_c89_with_the_setting_a_stop_that_kills_a_server_exits_with_1() {
+    for end in ["return", "stop", "signal", "application"] {
+        let strict = plan(1_000, end, "300").variable("NOEX_STOP_TIMEOUT", "0s");
+        let mut strict = start(strict, end);
+        let mut default = start(plan(1_000, end, "300"), end);
+
+        assert_eq!(strict.wait_within(TIMEOUT).code(), Some(1), "{end}");
+        assert!(strict.log().text().contains("servers were killed"), "{end}");
+        assert_eq!(default.wait_within(TIMEOUT).code(), Some(0), "{end}");
+    }
+}
+
+#[test]
+fn a_time_without_a_unit_is_refused() {
+    let plan = plan(1, "return", "1").variable("NOEX_STOP_TIMEOUT", "60");
+    let error = plan.refused();
+    assert!(error.contains("NOEX_STOP_TIMEOUT `60`"), "{error}");
+}
