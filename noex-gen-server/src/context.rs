@@ -26,7 +26,7 @@ use crate::{GenServer, Request, ServerRef};
 /// | do something later | [`cast_after`] | [`schedule`]; [`alarm_at`] if one time is enough |
 /// | do something regularly | [`cast_interval`] | [`repeat`] |
 /// | cancel a timer | [`cancel_timer`] | [`unschedule`], [`cancel_alarm`] |
-/// | do slow or outside work | [`spawn`] | [`job`], in an entity |
+/// | do slow or outside work | [`spawn`], [`cast_when`] | [`job`], in an entity |
 /// | tell another server | [a cast](ServerRef::cast) | [`deliver`], to a durable server |
 ///
 /// The methods in the middle work in every server, and write nothing to the store. Their timers and
@@ -44,6 +44,7 @@ use crate::{GenServer, Request, ServerRef};
 /// [`unschedule`]: Self::unschedule
 /// [`cancel_alarm`]: Self::cancel_alarm
 /// [`spawn`]: Self::spawn
+/// [`cast_when`]: Self::cast_when
 /// [`job`]: Self::job
 /// [`deliver`]: Self::deliver
 ///
@@ -272,6 +273,11 @@ impl<S: GenServer> Context<S> {
     /// Asks `pid` to exit with this `reason`. [`ExitReason::Killed`] can't be
     /// [trapped](Self::trap_exit). [`ExitReason::Normal`] has no effect unless it is trapped.
     pub fn exit(&self, pid: Pid, reason: ExitReason) {
+        if let Some(pending_work) = self.pending_work.get()
+            && reason != ExitReason::Normal
+        {
+            pending_work.tasks.forget_result(pid);
+        }
         let node = self.node().clone();
         let from = self.pid();
         let exit = move || {

@@ -81,10 +81,12 @@ pub enum Activity {
     Idle,
     /// Its tasks have ended, but it may not have handled their results yet.
     HadTasks,
-    /// It has not loaded its state, or not finished the continuations of its start.
+    /// It has not loaded its state, has not finished the continuations of its start, or still
+    /// waits for the clients of its previous process.
     #[default]
     Starting,
-    /// It has a plain timer, a task or a stream, or handles the message of a timer.
+    /// It has a plain timer, a task, a stream or clients, or handles the message of a timer or the
+    /// result of a task.
     Active,
 }
 

@@ -11,14 +11,14 @@ use noex_core::trace::Step;
 use noex_core::{CallError, ExitReason, LocalNode, Pid, ReplyTo, TraceContext, report};
 
 use crate::admission::Taker;
-use crate::connections::{AnyClients, Counts, PresenceChanged};
+use crate::connections::{AnyClients, OnTimer, PresenceChanged};
 use crate::context::Deadline;
 use crate::durable::{Alarm, Change, Keeper, Prompted, WokenUp, is_wake_up};
 use crate::entity::{AnyEntity, answer_locate};
 use crate::moving::{StopRequest, cause_of};
 use crate::pending_work::{Expired, LazyWork, Message};
 use crate::request::{protocol_id, protocol_of};
-use crate::task::StreamItem;
+use crate::task::{StreamItem, TaskResult};
 use crate::traced::Traced;
 use crate::wrapped::{self, COMMIT_WAIT, Envelope, READ_AHEAD_MAX, READING};
 
@@ -88,7 +88,7 @@ impl<'a> Intake<'a> {
 
     pub(crate) fn take_info(&mut self, info: Info) -> Next {
         match info {
-            Info::Stop(reason) => Next::Stop(reason),
+            Info::Stop(reason) => self.stop(reason),
             Info::Exit(exit) if Some(exit.from) == self.typed.parent() => Next::Stop(exit.reason),
             // The registry of this node stops a server that has lost its cluster-wide name.
             Info::Exit(exit)
@@ -108,15 +108,17 @@ impl<'a> Intake<'a> {
                 Next::Nothing
             }
             Info::Timer(timer)
-                if self
-                    .clients()
-                    .is_some_and(|clients| clients.handle_timer(timer)) =>
+                if let Some(clients) = self.clients()
+                    && let Some(on_timer) = clients.handle_timer(timer) =>
             {
-                Next::Info(Info::Other(Box::new(PresenceChanged)), None)
+                self.take_timer_of_clients(&on_timer)
             }
             Info::Timer(timer) => match self.work.get_or_create().due(self.node, self.pid, timer) {
                 Some(Expired::Idle) => self.take_idle(),
-                Some(Expired::Message(message, trace)) => self.take_timer(message, trace),
+                Some(Expired::Message(message, trace)) => {
+                    let traced = trace.map(|trace| Traced::new(Step::Timer, trace));
+                    self.take_own_message(message, traced)
+                }
                 // The timer was cancelled after it had expired, or it was the idle timer and has been
                 // restarted.
                 None => Next::Nothing,
@@ -131,12 +133,42 @@ impl<'a> Intake<'a> {
         }
     }
 
+    /// Follows a request to stop. `#[presence]` may have to run before that.
+    fn stop(&self, reason: ExitReason) -> Next {
+        if self
+            .clients()
+            .is_some_and(|clients| clients.handle_stop(&reason))
+        {
+            self.node.post_urgent(self.pid, Info::Stop(reason));
+            return Next::Info(Info::Other(Box::new(PresenceChanged)), None);
+        }
+        Next::Stop(reason)
+    }
+
+    fn take_timer_of_clients(&self, on_timer: &OnTimer) -> Next {
+        // An entity whose last message is a timer would count as one that ticks.
+        self.typed.note_kind(MessageKind::Other);
+        match on_timer {
+            OnTimer::RunPresence => {
+                self.work.get_or_create().note_own_message();
+                Next::Info(Info::Other(Box::new(PresenceChanged)), None)
+            }
+            OnTimer::Nothing => {
+                self.work.keep_idle_timer();
+                if self.is_durable {
+                    self.keeper().change(Change::ReadOnly);
+                }
+                Next::Nothing
+            }
+        }
+    }
+
     /// An idle entity stops, unless it has clients, or a caller waits for its next commit.
     fn take_idle(&self) -> Next {
         if !self.stops_when_idle {
             return Next::Info(Info::Idle, None);
         }
-        let has_clients = self.clients().is_some() && Counts::of(self.node).is_in_use(self.pid);
+        let has_clients = self.clients().is_some_and(AnyClients::is_in_use);
         if has_clients || (self.is_durable && self.keeper().is_awaited()) {
             self.work.get_or_create().restart_idle_timer();
             return Next::Nothing;
@@ -144,8 +176,8 @@ impl<'a> Intake<'a> {
         Next::Stop(ExitReason::Normal)
     }
 
-    fn take_timer(&mut self, message: Message, trace: Option<TraceContext>) -> Next {
-        let traced = trace.map(|trace| Traced::new(Step::Timer, trace));
+    /// Takes the message of a timer, or the result of a task.
+    fn take_own_message(&mut self, message: Message, traced: Option<Traced>) -> Next {
         match message {
             Message::Cast(mut cast) => {
                 self.typed.take_cast(&mut *cast);
@@ -165,13 +197,28 @@ impl<'a> Intake<'a> {
             Ok(streamed) => return self.take_stream_item(streamed),
             Err(other) => other,
         };
+        let posted = match posted.downcast::<TaskResult>() {
+            Ok(result) => return self.take_task_result(*result),
+            Err(other) => other,
+        };
         match posted.downcast::<StopRequest>() {
             Ok(request) => {
                 self.work.get_or_create().set_asked_to_stop();
-                Next::Stop(request.0)
+                self.stop(request.0)
             }
             Err(other) => Next::Info(Info::Other(other), None),
         }
+    }
+
+    fn take_task_result(&mut self, result: TaskResult) -> Next {
+        let work = self.work.get_or_create();
+        if !work.tasks.forget_result(result.task) {
+            // The task is cancelled.
+            return Next::Nothing;
+        }
+        work.note_own_message();
+        let traced = result.trace.map(|trace| Traced::new(Step::Cast, trace));
+        self.take_own_message(result.cast, traced)
     }
 
     /// Takes the item of an attached stream, or lets the stream go on. Only the item is a message.
@@ -207,7 +254,10 @@ impl<'a> Intake<'a> {
                 return Some(Next::Nothing);
             }
             Prompted::Alarm => return Some(Next::Info(Info::Other(Box::new(Alarm)), None)),
-            Prompted::Message => Step::Delivery,
+            Prompted::Message => {
+                self.typed.note_kind(MessageKind::Cast);
+                Step::Delivery
+            }
             Prompted::Timer => Step::Timer,
         };
         Some(Next::Request(trace.map(|trace| Traced::new(step, trace))))
@@ -220,7 +270,10 @@ impl<'a> Intake<'a> {
             if inbound.protocol() == wrapped::PROTOCOL {
                 return self.decode_wrapped(*inbound);
             }
-            return handle_other_protocol(*inbound, self.pid).map_or(Next::Nothing, Next::Stop);
+            return match handle_other_protocol(*inbound, self.pid) {
+                Some(reason) => self.stop(reason),
+                None => Next::Nothing,
+            };
         }
 
         let is_call = inbound.is_call();

@@ -88,7 +88,7 @@ pub use at::At;
 pub use calls::{Call, CallMany, CallManyOutcome};
 pub use casts::CastWait;
 #[doc(inline)]
-pub use connections::{Connect, Connection, HasConnections};
+pub use connections::{Connect, Connection, ConnectionEnd, HasConnections};
 pub use context::Context;
 pub use dest::Whereis;
 pub use dest::{Address, Dest, HolderChange};

@@ -17,7 +17,7 @@ use tokio::time::Instant;
 use crate::GenServer;
 use crate::connections::AnyClients;
 use crate::durable::Keeper;
-use crate::ending::{Activity, Seat};
+use crate::ending::{Activity, Cause, Seat};
 use crate::task::{OwnTasks, StreamItem};
 use crate::traced::Traced;
 
@@ -57,7 +57,7 @@ struct State {
     last_activity: Option<Activity>,
 }
 
-/// The message that a timer delivers to its server.
+/// The message that a timer or a task delivers to its server.
 pub(crate) enum Message {
     /// An `Option` with a cast of the server's type.
     Cast(Box<dyn Any + Send>),
@@ -247,25 +247,51 @@ impl PendingWork {
     /// Records the activity of a durable server that leaves its loop, because `terminate` may
     /// cancel its timers and tasks, or fail.
     pub(crate) fn note_stop(&self, node: &LocalNode, reason: &ExitReason) {
+        if let Some(clients) = self.clients.get() {
+            clients.handle_loop_ended();
+        }
         if *reason == ExitReason::Normal {
             self.state.lock().last_activity = Some(Activity::Idle);
         } else {
-            self.note_activity(node);
+            self.note_activity(node, Cause::Itself);
         }
     }
 
     /// Records the activity of a durable server before its tasks are ended, unless that is done.
-    pub(crate) fn note_activity(&self, node: &LocalNode) {
+    pub(crate) fn note_activity(&self, node: &LocalNode, cause: Cause) {
         let mut state = self.state.lock();
         if state.last_activity.is_some() {
             return;
         }
+        let of_clients = match self.clients.get() {
+            // Each start waits for clients, also one that always fails.
+            Some(clients) if clients.is_in_use() && state.handler != Activity::Starting => {
+                Activity::Active
+            }
+            Some(clients) if !clients.is_complete() => Activity::Starting,
+            Some(_) | None => Activity::Idle,
+        };
         let activity = if state.timers.is_empty() {
-            state.handler.max(self.tasks.activity(node))
+            let of_tasks = self.tasks.activity(node, cause);
+            state.handler.max(of_tasks).max(of_clients)
         } else {
             Activity::Active
         };
         state.last_activity = Some(activity);
+    }
+
+    /// Records that the next handler is `#[presence]`, or takes the result of a task. If it fails, its
+    /// work is not done, and no message would start it again.
+    pub(crate) fn note_own_message(&self) {
+        self.state.lock().handler = Activity::Active;
+        self.set_pending();
+    }
+
+    /// Tells the clients of a durable entity that ends, if it has deleted its state.
+    pub(crate) fn announce_deletion(&self) {
+        if let Some(clients) = self.clients.get() {
+            clients.announce_deletion();
+        }
     }
 
     pub(crate) fn keep_streamed(&self, streamed: Box<StreamItem>) {

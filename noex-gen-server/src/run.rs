@@ -146,7 +146,7 @@ impl<S: GenServer, O: ExitHook> ServerLoop<S, O> {
             && let Some(keeper) = self.cx.pending_work().keeper.get()
         {
             keeper.refuse_kept_call();
-            self.cx.pending_work().note_activity(self.cx.node());
+            self.cx.pending_work().note_activity(self.cx.node(), cause);
         }
         self.cx.end_tasks();
         let mut server = Stateless {
@@ -168,10 +168,11 @@ impl<S: GenServer, O: ExitHook> ServerLoop<S, O> {
 
     /// Ends the server after `terminate`.
     fn finish(&mut self, state: Contained<S>, reason: ExitReason) -> ExitReason {
-        if const { is_durable::<S>() }
-            && let Err(reason) = self.cx.save(&state, Flow::Continue)
-        {
-            return self.fail(state, reason);
+        if const { is_durable::<S>() } {
+            self.cx.pending_work().announce_deletion();
+            if let Err(reason) = self.cx.save(&state, Flow::Continue) {
+                return self.fail(state, reason);
+            }
         }
 
         let is_asked = self.cx.lazy_work().is_asked_to_stop();

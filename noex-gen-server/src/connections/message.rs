@@ -11,9 +11,49 @@ pub(super) const PROTOCOL: u64 = protocol_id("noex.push");
 /// What a queued value costs besides its bytes.
 pub(super) const OVERHEAD: usize = 128;
 
+/// Takes the place of a value that can't be sent. No client can decode it, so each gets a new snapshot,
+/// and stays listed meanwhile.
+pub(super) const UNSENT: Bytes = Bytes::new();
+
 /// Identifies one attempt to connect: the receiver on the client's node, and a number there.
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
 pub struct ClientId(pub(super) Pid, pub(super) u64);
+
+/// Why a client connects. It is sent in the highest bits of the client's number, which a server of
+/// 0.1.5 only passes back.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Occasion {
+    /// The client is new, or its node runs 0.1.5.
+    First,
+    /// Its last connection was cut.
+    Return,
+    /// It can't decode a value. It keeps its last connection until it has the next one.
+    Replacement,
+}
+
+impl Occasion {
+    const RETURN: u64 = 1 << 63;
+    const REPLACEMENT: u64 = 1 << 62;
+
+    pub(super) const fn of(ClientId(_, number): ClientId) -> Self {
+        if number & Self::RETURN != 0 {
+            Self::Return
+        } else if number & Self::REPLACEMENT != 0 {
+            Self::Replacement
+        } else {
+            Self::First
+        }
+    }
+
+    /// Returns the number for the client that is the `count`th of its receiver.
+    pub(super) const fn number(self, count: u64) -> u64 {
+        match self {
+            Self::First => count,
+            Self::Return => count | Self::RETURN,
+            Self::Replacement => count | Self::REPLACEMENT,
+        }
+    }
+}
 
 /// A cast to a receiver. Its clients are identified by their numbers.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -23,15 +63,17 @@ pub(super) enum Push {
     All(Bytes),
     To(Vec<u64>, Bytes),
     Close(Vec<u64>),
-    /// A value for these clients can't be sent, so they need a new snapshot.
+    /// These clients need a new snapshot. Only 0.1.5 sends this, instead of [`UNSENT`].
     Cut(Vec<u64>),
+    /// The entity is deleted, and no value follows.
+    Deleted,
 }
 
 impl Push {
     pub(super) fn size(&self) -> usize {
         match self {
             Self::All(value) | Self::To(_, value) => OVERHEAD + value.len(),
-            Self::Mark(..) | Self::Close(_) | Self::Cut(_) => OVERHEAD,
+            Self::Mark(..) | Self::Close(_) | Self::Cut(_) | Self::Deleted => OVERHEAD,
         }
     }
 }

@@ -20,9 +20,11 @@ mod counts;
 mod server;
 mod client;
 
-pub use client::{Connect, Connection, NoRefusal, Refusable, connect, connect_or_refusal};
+pub use client::{
+    Connect, Connection, ConnectionEnd, NoRefusal, Refusable, connect, connect_or_refusal,
+};
 pub use counts::Counts;
 pub use message::ClientId;
-pub use server::{HasConnections, PresenceChanged, answer, begin_presence, prepare};
+pub use server::{HasConnections, PresenceChanged, answer, begin, prepare};
 
-pub(crate) use server::AnyClients;
+pub(crate) use server::{AnyClients, OnTimer};

@@ -118,6 +118,9 @@ impl<S: GenServer> Context<S> {
     pub fn delete_state(&self) {
         let has_casts = has_casts::<S>();
         self.checked_keeper().change(Change::Delete { has_casts });
+        if let Some(clients) = self.pending_work().clients.get() {
+            clients.set_deleted();
+        }
     }
 
     /// Returns the epoch: a number that is higher than the epoch of any earlier instance of this

@@ -3,6 +3,7 @@
 mod stream;
 mod task_ref;
 mod own_tasks;
+mod result;
 mod attached;
 
 pub use stream::TaskStream;
@@ -11,3 +12,4 @@ pub use task_ref::{Task, TaskRef};
 
 pub(crate) use attached::StreamItem;
 pub(crate) use own_tasks::OwnTasks;
+pub(crate) use result::TaskResult;

@@ -1,5 +1,9 @@
 //! `OwnTasks`: the tasks that belong to one server, and the method that starts them.
 
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+
 use noex_core::process::SpawnOptions;
 use noex_core::trace::in_task;
 use noex_core::{ExitReason, LocalNode, Pid, effects, explorer};
@@ -7,7 +11,7 @@ use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
 use super::task_ref::stop_asked;
-use crate::ending::Activity;
+use crate::ending::{Activity, Cause};
 use crate::{Context, GenServer};
 
 /// Slow work of a server.
@@ -23,14 +27,16 @@ impl<S: GenServer> Context<S> {
     /// - **The end of the task does not end the server**, even after a panic. To learn of it, use
     ///   [`monitor`](Self::monitor). To cancel the task, use [`exit`](Self::exit).
     ///
-    /// The value of `work` is dropped: send results to [`this`](Self::this). To wait for a value
-    /// within the handler, use [`Task::spawn`](super::Task::spawn), which begins at once.
+    /// The value of `work` is dropped: for one result, use [`cast_when`](Self::cast_when), and send
+    /// further ones to [`this`](Self::this). To wait for a value within the handler, use
+    /// [`Task::spawn`](super::Task::spawn), which begins at once.
     ///
     /// A task is not stored. If work has to continue after a move or a crash, note it in the state,
     /// and spawn it again in a `#[continue_]` method.
     ///
-    /// The casts of an earlier task can still be in the mailbox when the next task begins. To tell
-    /// them apart, let each task include its pid in its casts.
+    /// The casts of an earlier task can still be in the mailbox when the next task begins, and they
+    /// reach the next process of an entity or of a kept mailbox. To tell them apart, let each task
+    /// include its pid in its casts.
     ///
     /// # Examples
     /// ```
@@ -63,10 +69,12 @@ impl<S: GenServer> Context<S> {
         let server = self.pid();
         let work = in_task(work);
         let (go, gate) = oneshot::channel();
+        let unfinished = self.pending_work().tasks.count_unfinished();
         let run = async move {
             if gate.await.is_ok() {
                 work.await;
             }
+            unfinished.fetch_sub(1, Ordering::Relaxed);
         };
 
         // The link only makes the server the parent, so that the task pauses with it.
@@ -91,41 +99,76 @@ impl<S: GenServer> Context<S> {
     }
 }
 
-/// The tasks of a server, among them some that have ended. `None` after the server has ended, when
-/// the thread of a blocking server can still be in a handler.
-pub(crate) struct OwnTasks(Mutex<Option<Vec<Pid>>>);
+/// The tasks of a server.
+pub(crate) struct OwnTasks(Mutex<State>);
+
+struct State {
+    /// Among them are some that have ended. `None` after the server has ended, when the thread of a
+    /// blocking server can still be in a handler.
+    pids: Option<Vec<Pid>>,
+    /// The number of tasks whose work has not returned, even if they have ended.
+    unfinished: Option<Arc<AtomicUsize>>,
+    /// The tasks whose results the server still wants.
+    awaited: BTreeSet<Pid>,
+}
 
 impl Default for OwnTasks {
     fn default() -> Self {
-        Self(Mutex::new(Some(Vec::new())))
+        Self(Mutex::new(State {
+            pids: Some(Vec::new()),
+            unfinished: None,
+            awaited: BTreeSet::new(),
+        }))
     }
 }
 
 impl OwnTasks {
     /// Ends all tasks. None of them is polled again, and the end of `server` waits for them.
     pub(crate) fn end(&self, node: &LocalNode, server: Pid) {
-        let tasks = self.0.lock().take();
+        let tasks = self.0.lock().pids.take();
         if let Some(tasks) = tasks {
             node.end_tasks_of(server, tasks);
         }
     }
 
-    /// Returns what the tasks add to the activity of their server.
-    pub(crate) fn activity(&self, node: &LocalNode) -> Activity {
-        match self.0.lock().as_deref() {
+    /// Returns what the tasks add to the activity of their server, which ends for this `cause`.
+    pub(crate) fn activity(&self, node: &LocalNode, cause: Cause) -> Activity {
+        let state = self.0.lock();
+        // A lost fence ends a server and its tasks together, and a task can be the first to end.
+        let has_lost_work = cause == Cause::Killed
+            && (state.unfinished.as_ref()).is_some_and(|count| count.load(Ordering::Relaxed) > 0);
+        match state.pids.as_deref() {
             None | Some([]) => Activity::Idle,
+            Some(_) if has_lost_work => Activity::Active,
             Some(tasks) if tasks.iter().any(|task| node.is_alive(*task)) => Activity::Active,
             Some(_) => Activity::HadTasks,
         }
     }
 
+    pub(super) fn await_result(&self, task: Pid) {
+        self.0.lock().awaited.insert(task);
+    }
+
+    /// Stops waiting for the result of `task`. Returns `false` if that was not awaited.
+    pub(crate) fn forget_result(&self, task: Pid) -> bool {
+        self.0.lock().awaited.remove(&task)
+    }
+
+    /// Counts a new task as unfinished, and returns the count.
+    fn count_unfinished(&self) -> Arc<AtomicUsize> {
+        let unfinished = Arc::clone(self.0.lock().unfinished.get_or_insert_default());
+        unfinished.fetch_add(1, Ordering::Relaxed);
+        unfinished
+    }
+
     fn add(&self, node: &LocalNode, task: Pid) {
-        let mut tasks = self.0.lock();
-        let Some(tasks) = &mut *tasks else {
+        let state = &mut *self.0.lock();
+        let Some(tasks) = &mut state.pids else {
             return node.end_process(task, ExitReason::Shutdown);
         };
         if tasks.len() == tasks.capacity() {
             tasks.retain(|task| node.is_alive(*task));
+            state.awaited.retain(|task| node.is_alive(*task));
             // The next search for ended tasks comes after as many new ones as are running.
             tasks.reserve(tasks.len());
         }

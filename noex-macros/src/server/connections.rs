@@ -110,7 +110,7 @@ pub(super) fn connect_of(handler: &Handler) -> Option<&Connect> {
     }
 }
 
-pub(super) fn has_presence(server: &Server) -> bool {
+fn has_presence(server: &Server) -> bool {
     let mut handlers = server.handlers.iter();
     handlers.any(|handler| matches!(handler.role, Some(Role::Presence)))
 }

@@ -114,8 +114,8 @@ fn init(server: &Server) -> TokenStream {
     }
 }
 
-/// Generates the requests to run the `#[continue_]` handler without parameters and the `#[presence]`
-/// handler, if the server has them.
+/// Generates the requests to run the `#[continue_]` handler without parameters, and to wait for the
+/// clients of a `#[connect]` handler, if the server has these.
 fn first_continuation(server: &Server) -> TokenStream {
     let cx = local("cx");
     let mut requests: TokenStream = server
@@ -129,8 +129,9 @@ fn first_continuation(server: &Server) -> TokenStream {
             quote! { #cx.continue_with(#enumeration #types::#variant); }
         })
         .collect();
-    if connections::has_presence(server) {
-        requests.extend(quote! { __noex::__private::connections::begin_presence(#cx); });
+    let mut calls = server.handlers(Kind::Call);
+    if calls.any(|call| connections::connect_of(call).is_some()) {
+        requests.extend(quote! { __noex::__private::connections::begin(#cx); });
     }
     requests
 }

@@ -12,6 +12,7 @@ mod bank;
 mod billing;
 mod checkout;
 mod counter_host;
+mod hall_host;
 mod heavy_host;
 mod metered;
 mod printer;
@@ -29,6 +30,7 @@ fn main() -> std::process::ExitCode {
         None if std::env::var_os("TEST_BANK").is_some() => bank::main(),
         None if std::env::var_os("TEST_INIT_TIME").is_some() => counter_host::main(),
         None if std::env::var_os("TEST_TICKERS").is_some() => ticker_host::main(),
+        None if std::env::var_os("TEST_HALLS").is_some() => hall_host::main(),
         None if std::env::var_os("TEST_HEAVY").is_some() => heavy_host::main(),
         None if std::env::var_os("TEST_WALLET").is_some() => wallet_host::main(),
         None if std::env::var_os("TEST_PRINTER").is_some() => printer::main(),

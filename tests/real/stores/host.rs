@@ -39,6 +39,10 @@ impl Host {
         Self { process }
     }
 
+    pub(crate) const fn process(&self) -> &Process {
+        &self.process
+    }
+
     pub(crate) async fn terminate(mut self) {
         assert!(self.process.terminate(TIMEOUT).await.success());
     }

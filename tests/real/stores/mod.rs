@@ -24,6 +24,7 @@ mod outside;
 mod handover;
 mod slow;
 mod ticking;
+mod halls;
 mod memory_limit;
 mod healthy;
 mod aborting;

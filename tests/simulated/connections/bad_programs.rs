@@ -5,6 +5,7 @@ use std::time::Duration;
 use futures_util::FutureExt;
 use futures_util::future::join_all;
 use noex::prelude::*;
+use noex_core::EventKind;
 use noex_testkit::quick_or_thorough;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -72,8 +73,12 @@ async fn contract_c90_too_large_a_value_becomes_a_snapshot_and_too_large_a_snaps
     let size = net.node("b").local().router().message_size_max() + 1;
     let room = Room::of(1_u32);
     let mut events = join(1, 1).await;
+    sleep(SECOND).await;
     room.add(1, size).await.unwrap();
     assert_eq!(next(&mut events).await, Event::Snapshot(1));
+    // If `#[presence]` ran for that, it could push the same value again.
+    sleep(SECOND).await;
+    assert_eq!(room.lists().await.unwrap(), [[1]]);
 
     let mut other = join(1, 3).await;
     room.whisper(3, size).await.unwrap();
@@ -86,6 +91,43 @@ async fn contract_c90_too_large_a_value_becomes_a_snapshot_and_too_large_a_snaps
     assert!(error.contains("is over the limit"), "{error}");
     sleep(SECOND).await;
     assert_eq!(room.listed().await.unwrap(), [1]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_snapshot_or_a_value_that_only_fits_on_its_own_node_is_logged() {
+    let net = noex::testing::node().await;
+    Room::host(()).await.unwrap();
+    let node = net.node("a").local().clone();
+    let room = Room::of(1_u32);
+    join(1, 1).await;
+    assert_eq!(node.event_count(EventKind::BadMessage), 0);
+
+    let size = node.router().message_size_max() + 1;
+    room.set_door(Door::Returns(size)).await.unwrap();
+    room.join(2).await.unwrap().unwrap();
+    assert_eq!(node.event_count(EventKind::BadMessage), 1);
+
+    room.set_door(Door::Open).await.unwrap();
+    let _client = join(1, 3).await;
+    room.add(1, size).await.unwrap();
+    assert_eq!(node.event_count(EventKind::BadMessage), 2);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_label_is_listed_until_the_last_of_its_many_clients_has_left() {
+    let _net = noex::testing::node().await;
+    Room::host(()).await.unwrap();
+    let room = Room::of(1_u32);
+    let mut clients = Vec::new();
+    for _ in 0..quick_or_thorough(100, 100_000) {
+        clients.push(join(1, 7).await);
+    }
+
+    let last = clients.swap_remove(clients.len() / 2);
+    drop(clients);
+    assert_eq!(room.listed().await.unwrap(), [7]);
+    drop(last);
+    assert!(room.listed().await.unwrap().is_empty());
 }
 
 #[tokio::test(start_paused = true)]
@@ -132,6 +174,37 @@ async fn contract_c90_a_flood_ends_with_a_snapshot_and_spares_a_quiet_room() {
         assert_eq!(next(&mut spared).await, count(1));
         assert!(is_silent(&mut spared).await);
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn contract_c90_a_flood_between_nodes_spares_most_other_rooms() {
+    let net = with_hosts(&["b"], 0).await;
+    let _current = net.node("a").enter();
+    let _flooded = join(0, 1).await;
+    let mut quiet = join_all((1..=16).map(|room| join(room, 1))).await;
+    sleep(SECOND).await;
+
+    // The receivers take nothing, so the flood keeps all the credit that it gets.
+    let a = net.node("a").local().clone();
+    let mut receivers = a.processes();
+    receivers.retain(|pid| a.process_summary(*pid).unwrap().server.is_none());
+    for pid in &receivers {
+        a.suspend(*pid);
+    }
+    let push = async {
+        Room::of(0_u32).add(1_200, 60_000).await.unwrap();
+        for room in 1..=16_u32 {
+            Room::of(room).add(1, 60_000).await.unwrap();
+        }
+    };
+    net.run_on("b", push).await;
+    for pid in &receivers {
+        a.resume(*pid);
+    }
+
+    let items = join_all(quiet.iter_mut().map(next)).await;
+    let is_value = |item: &&Event| matches!(item, Event::Count(1, _));
+    assert!(items.iter().filter(is_value).count() >= 12);
 }
 
 #[tokio::test(start_paused = true)]

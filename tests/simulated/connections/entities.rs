@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use futures_util::future::join_all;
 use noex::prelude::*;
 use noex::testing::{cluster, node};
 use tokio::time::{Instant, sleep, timeout};
@@ -79,6 +80,37 @@ async fn contract_c90_a_host_at_its_limit_keeps_the_entities_with_clients() {
     assert!(is_silent(&mut first).await);
     let lists = Room::of(2_u32).lists().await.unwrap();
     assert_eq!(lists, [vec![1], vec![]], "it has not seen its client leave");
+}
+
+#[tokio::test(start_paused = true)]
+async fn contract_c90_rooms_with_clients_move_to_a_host_at_its_limit() {
+    let net = cluster(3).await;
+    let _current = net.node("a").enter();
+    for name in ["b", "c"] {
+        net.open_store(name).await.unwrap();
+        net.run_on(name, Room::host(()).limit(12)).await.unwrap();
+        net.run_on(name, Game::host(()).limit(12)).await.unwrap();
+    }
+    net.settle().await;
+    let mut rooms = join_all((0..16).map(|number| join(number, 1))).await;
+    let watch = async |number: u32| {
+        let mut moves = Game::of(number).watch().await.unwrap();
+        next(&mut moves).await;
+        moves
+    };
+    let mut games = join_all((0..16).map(watch)).await;
+    sleep(SECOND).await;
+
+    let read_rooms = rooms.iter_mut().map(read_for_two_minutes);
+    let read_games = games.iter_mut().map(read_for_two_minutes);
+    tokio::join!(net.stop("b"), join_all(read_rooms), join_all(read_games));
+    assert_eq!(connections_on(&net, "c"), 32);
+}
+
+async fn read_for_two_minutes<T: noex::Wire + Clone>(events: &mut noex::Connection<T>) {
+    while let Ok(received) = timeout(120 * SECOND, events.recv()).await {
+        assert!(received.unwrap().is_some());
+    }
 }
 
 #[tokio::test(start_paused = true)]
@@ -260,8 +292,8 @@ async fn an_entity_without_a_stored_state_starts_again_for_its_clients_unless_th
     noex::cast_wait(&lobby).knock().if_exists().await.unwrap();
     lobby.stop().await.unwrap();
 
-    for expected in [Some(0), Some(1), None] {
-        assert_eq!(careful.recv().await, Ok(expected));
+    for expected in [Ok(Some(0)), Ok(Some(1)), Err(CallError::NoProcess)] {
+        assert_eq!(careful.recv().await, expected);
     }
     for expected in [0, 1, 0] {
         assert_eq!(next(&mut creating).await, expected);

@@ -102,7 +102,7 @@ async fn contract_c90_a_value_that_is_lost_on_its_way_is_followed_by_a_snapshot(
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_request_is_repeated_while_its_mark_is_missing() {
+async fn contract_c90_a_request_is_repeated_while_its_mark_is_missing() {
     let net = with_hosts(&["b"], 0).await;
     let _current = net.node("a").enter();
     let receiver = start_receiver(&net).await;

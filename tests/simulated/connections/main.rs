@@ -5,7 +5,11 @@
 mod support;
 mod servers;
 mod entities;
+mod ends;
+mod presence;
 mod bad_programs;
+mod herds;
+mod old_clients;
 mod faults;
 mod schedules;
 mod searches;

@@ -1,5 +1,6 @@
 //! A durable room that counts, and a cluster for it.
 
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use noex::Connection;
@@ -36,8 +37,12 @@ pub(crate) enum Door {
 pub(crate) struct Room {
     count: u64,
     door: Door,
+    start_time: Duration,
+    /// How often the `#[connect]` handler has run, since the process has started.
+    #[serde(skip)]
+    snapshots: AtomicU64,
     /// What each run of `#[presence]` has seen.
-    lists: Vec<Vec<u32>>,
+    pub(crate) lists: Vec<Vec<u32>>,
 }
 
 #[noex::server(entity, durable, protocol = "room", idle_timeout = Duration::from_secs(10))]
@@ -46,12 +51,22 @@ impl Room {
         Self {
             count: 0,
             door: Door::Open,
+            start_time: Duration::ZERO,
+            snapshots: AtomicU64::new(0),
             lists: Vec::new(),
+        }
+    }
+
+    #[continue_]
+    async fn begin(&self) {
+        if !self.start_time.is_zero() {
+            sleep(self.start_time).await;
         }
     }
 
     #[connect]
     async fn join(&self, user: u32) -> Result<Event, String> {
+        self.snapshots.fetch_add(1, Ordering::Relaxed);
         match self.door {
             Door::Open => {}
             Door::Refuses => return Err(format!("{user} is banned")),
@@ -99,6 +114,21 @@ impl Room {
     #[call]
     fn set_door(&mut self, door: Door) {
         self.door = door;
+    }
+
+    #[call]
+    fn set_start_time(&mut self, time: Duration) {
+        self.start_time = time;
+    }
+
+    #[call]
+    fn snapshots(&self) -> u64 {
+        self.snapshots.load(Ordering::Relaxed)
+    }
+
+    #[call]
+    fn kick(&self, user: u32, cx: &mut Context<Self>) {
+        cx.close(&user);
     }
 
     #[call]

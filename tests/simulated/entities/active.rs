@@ -7,7 +7,7 @@ use noex::testing::{TestCluster, cluster, cluster_with_seed};
 use noex_core::EventKind;
 use noex_durable::Operator;
 use noex_durable::backend::{self, encode_key};
-use noex_testkit::quick_or_thorough;
+use noex_testkit::{quick_or_thorough, seeds};
 use test_servers::lists::{millis, secs};
 use test_servers::log::Log;
 use tokio::time::sleep;
@@ -189,6 +189,111 @@ async fn contract_c89_active_entities_continue_after_a_long_outage_of_the_store(
     sleep(secs(40)).await;
     assert!(keys.iter().all(|key| rooms.starts(*key) > 1));
     assert_eq!(rooms.silent(&net, "a", &keys).await, []);
+}
+
+#[tokio::test(start_paused = true)]
+async fn contract_c89_active_entities_continue_in_whatever_order_a_lost_lease_ends_their_tasks() {
+    for seed in seeds(quick_or_thorough(0..1, 0..20)) {
+        let active = keys(&ENDLESS, 4);
+        let idle = keys(&IDLE, 4);
+        let net = cluster_with_seed(2, seed).await;
+        let rooms = Rooms::default();
+        rooms.host(&net, "a").await;
+        rooms.host(&net, "b").await;
+        net.settle().await;
+        open(&net, "b", &[&*active, &*idle].concat()).await;
+        sleep(secs(1)).await;
+
+        for _ in 0..3 {
+            net.freeze("a", secs(5));
+            sleep(secs(25)).await;
+            assert_eq!(rooms.silent(&net, "b", &active).await, [], "seed {seed}");
+        }
+        assert!(net.node("a").local().event_count(EventKind::LeaseLost) > 0);
+        assert!(
+            idle.iter().all(|key| rooms.starts(*key) == 1),
+            "seed {seed}"
+        );
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn contract_c89_messages_that_panic_do_not_stop_an_active_entity() {
+    let keys = keys(&ENDLESS, 1);
+    let (net, rooms) = running(&keys).await;
+    for (node, is_call) in [("a", true), ("b", true), ("a", false), ("b", false)] {
+        for _ in 0..12 {
+            open(&net, node, &keys).await;
+            for room in keys.iter().map(Room::of) {
+                if is_call {
+                    net.run_on(node, room.crash()).await.unwrap_err();
+                } else {
+                    net.run_on(node, async { room.crash_later() })
+                        .await
+                        .unwrap();
+                }
+            }
+            sleep(millis(20)).await;
+        }
+        sleep(secs(2)).await;
+        assert_eq!(rooms.silent(&net, "a", &keys).await, []);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn each_kind_of_own_work_that_always_panics_is_given_up() {
+    let works = [
+        Work::TimerChain,
+        Work::TaskChain,
+        Work::ResultChain,
+        Work::TaskLoop,
+        Work::Stream,
+    ];
+    let keys = keys(&works, 1);
+    let (_net, rooms) = running(&keys).await;
+    for key in &keys {
+        rooms.with(*key, |record| record.failing_ticks = u32::MAX);
+    }
+    sleep(secs(300)).await;
+    for key in keys {
+        assert_eq!(rooms.starts(key), 10, "{key:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn contract_c89_a_loop_of_results_stays_one_loop_through_panics_and_moves() {
+    let key = (Work::ResultChain, 0);
+    let (net, rooms) = running(&[key]).await;
+    let room = Room::of(key);
+    // The result arrives during the stall, and is still in the mailbox at the end of the process.
+    let stall = async { room.stall(secs(1)).unwrap() };
+    net.run_on("c", stall).await;
+    deploy(&net, &rooms, "a", "b").await;
+    for _ in 0..4 {
+        let crash = async {
+            room.stall(secs(1)).unwrap();
+            room.crash().await.unwrap_err();
+        };
+        net.run_on("c", crash).await;
+    }
+
+    sleep(secs(5)).await;
+    rooms.with(key, |record| record.ticks = 0);
+    sleep(secs(10)).await;
+    assert!((19..=20).contains(&rooms.with(key, |record| record.ticks)));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_node_that_stops_while_it_is_cut_off_counts_as_crashed() {
+    let (net, rooms) = running(&[TICKER]).await;
+    net.split(&["a"]);
+    rooms.host(&net, "b").await;
+    net.stop("a").await;
+    net.heal();
+    sleep(secs(60)).await;
+    assert_eq!(rooms.silent(&net, "b", &[TICKER]).await, [TICKER]);
+    open(&net, "b", &[TICKER]).await;
+    assert_eq!(rooms.silent(&net, "b", &[TICKER]).await, []);
 }
 
 #[tokio::test(start_paused = true)]

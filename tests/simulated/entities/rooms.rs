@@ -27,6 +27,10 @@ pub(crate) enum Work {
     TimerChain,
     /// Each tick starts the task that casts the next one.
     TaskChain,
+    /// The same with `cast_when`.
+    ResultChain,
+    /// One task that casts all ticks.
+    TaskLoop,
     Stream,
     Listener,
     /// A task that does nothing, so the idle time-out stops the room.
@@ -34,10 +38,12 @@ pub(crate) enum Work {
 }
 
 /// The work that never ends, and yields ticks.
-pub(crate) const ENDLESS: [Work; 5] = [
+pub(crate) const ENDLESS: [Work; 7] = [
     Work::Interval,
     Work::TimerChain,
     Work::TaskChain,
+    Work::ResultChain,
+    Work::TaskLoop,
     Work::Stream,
     Work::Listener,
 ];
@@ -137,6 +143,16 @@ impl Room {
             Work::Nothing => {}
             Work::Once | Work::TimerChain => _ = cx.cast_after(PERIOD, RoomCast::Tick),
             Work::OneTask | Work::TaskChain => tick_from_task(cx),
+            Work::ResultChain => tick_from_result(cx),
+            Work::TaskLoop => {
+                let this = cx.this();
+                cx.spawn(async move {
+                    loop {
+                        sleep(PERIOD).await;
+                        this.tick().unwrap();
+                    }
+                });
+            }
             Work::Interval => _ = cx.cast_interval(PERIOD, || RoomCast::Tick),
             Work::Stream => {
                 cx.attach(stream::unfold((), |()| async {
@@ -156,6 +172,8 @@ impl Room {
             cx.cast_after(PERIOD, RoomCast::Tick);
         } else if self.key.0 == Work::TaskChain {
             tick_from_task(cx);
+        } else if self.key.0 == Work::ResultChain {
+            tick_from_result(cx);
         }
     }
 
@@ -175,6 +193,11 @@ impl Room {
     #[call]
     pub(crate) fn crash(&self) {
         panic!("this room was asked to crash");
+    }
+
+    #[cast]
+    pub(crate) fn crash_later(&self) {
+        panic!("this room was asked to crash by a cast");
     }
 
     #[cast]
@@ -209,6 +232,13 @@ fn tick_from_task(cx: &Context<Room>) {
     cx.spawn(async move {
         sleep(PERIOD).await;
         this.tick()
+    });
+}
+
+fn tick_from_result(cx: &Context<Room>) {
+    cx.cast_when(async {
+        sleep(PERIOD).await;
+        RoomCast::Tick
     });
 }
 

@@ -8,6 +8,7 @@ mod owners;
 mod recipients;
 mod pools;
 mod kept_mailboxes;
+mod restarts;
 mod singletons;
 mod blocking;
 mod endings;

@@ -7,6 +7,7 @@ use std::task::{Context, Poll, Waker, ready};
 use noex_core::{CallError, Wire};
 use parking_lot::Mutex;
 
+use super::ConnectionEnd;
 use super::batch::Batch;
 
 /// An empty backlog keeps room for this many batches.
@@ -27,7 +28,7 @@ struct State {
 }
 
 /// ```text
-///   Unmarked ──► Open ──► Closed
+///   Unmarked ──► Open ──► Closed, Deleted
 ///                 └──► Cut ◄──┘ if unread values are dropped
 /// ```
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
@@ -37,6 +38,7 @@ pub(super) enum Phase {
     Open,
     Cut,
     Closed,
+    Deleted,
 }
 
 /// What a client finds next.
@@ -44,7 +46,8 @@ pub(super) enum Front<T> {
     Value(T),
     Undecodable(CallError),
     Cut,
-    Closed,
+    /// The client has read all values.
+    End(ConnectionEnd),
 }
 
 impl Backlog {
@@ -96,7 +99,8 @@ impl Backlog {
         let Some(batch) = state.batches.front() else {
             return match state.phase {
                 Phase::Cut => Poll::Ready(Front::Cut),
-                Phase::Closed => Poll::Ready(Front::Closed),
+                Phase::Closed => Poll::Ready(Front::End(ConnectionEnd::Closed)),
+                Phase::Deleted => Poll::Ready(Front::End(ConnectionEnd::Deleted)),
                 Phase::Unmarked | Phase::Open => {
                     state.reader = Some(cx.waker().clone());
                     Poll::Pending

@@ -43,7 +43,8 @@ impl<T: Wire + Clone, O> Connect<T, O> {
     }
 
     /// Connects to an entity only if it has a state, and returns `None` otherwise; see
-    /// [`Call::if_exists`](crate::Call::if_exists). A reconnect does not create it either.
+    /// [`Call::if_exists`](crate::Call::if_exists). A reconnect does not create it either: if
+    /// the entity is gone and is not durable, the connection ends with [`CallError::NoProcess`].
     ///
     /// # Errors
     /// See [`Connect`].

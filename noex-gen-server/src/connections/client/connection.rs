@@ -2,6 +2,7 @@
 
 use std::fmt;
 use std::future::poll_fn;
+use std::mem;
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
@@ -9,13 +10,15 @@ use std::time::Duration;
 use futures_core::Stream;
 use noex_core::codec::text_of;
 use noex_core::{CallError, EventKind, Wire, explorer, report, task};
+use parking_lot::Mutex;
 use tokio::task::{JoinHandle, coop};
 use tokio::time::Instant;
 
-use super::Connect;
 use super::backlog::Front;
-use super::opening::{Answer, Opened, Opening};
+use super::opening::{Answer, Opened, Opening, Refusal};
 use super::receiver::Reader;
+use super::{Connect, ConnectionEnd};
+use crate::connections::message::Occasion;
 
 /// The released log target, on which users filter.
 const LOG: &str = "noex_gen_server::connections::connection";
@@ -88,7 +91,15 @@ enum State<T> {
     },
     /// It has a task, so that its time does not run out while the client does something else.
     Reconnecting(JoinHandle<Opened<T>>),
-    Ended,
+    Ended(Ended),
+}
+
+struct Ended {
+    cause: ConnectionEnd,
+    /// Whether the connection was cut, and has got no snapshot after that.
+    was_cut: bool,
+    /// The lock only makes the connection `Sync`.
+    refusal: Mutex<Option<Refusal>>,
 }
 
 /// No field is ever pinned.
@@ -106,12 +117,13 @@ impl<T: Wire + Clone> Connection<T> {
     /// Waits for the next snapshot or value. The first item is a snapshot.
     ///
     /// Returns `None` if the server has closed the connection or refused a reconnect, or if it is a
-    /// durable entity that was deleted.
+    /// durable entity that was deleted. [`end_reason`](Self::end_reason) then says which.
     ///
     /// # Errors
     /// The error of the last attempt, if a new snapshot is needed and none can be had: the server was
-    /// out of reach for 60 s, has failed in three attempts, or was addressed by its pid and has
-    /// ended. [`CallError::Codec`] if the snapshot is too large or can't be decoded, and
+    /// out of reach for 60 s, or has failed in three attempts. [`CallError::NoProcess`] if it has
+    /// ended, and was addressed by its pid, or with `if_exists` although it is not durable.
+    /// [`CallError::Codec`] if the snapshot is too large or can't be decoded, and
     /// [`CallError::NoNode`] if this node has stopped. The connection has then ended.
     ///
     /// # Cancel safety
@@ -126,6 +138,37 @@ impl<T: Wire + Clone> Connection<T> {
         self.opening.request = request.request;
     }
 
+    /// Takes the error with which the `#[connect]` handler has refused a reconnect. Returns `None`
+    /// if it has not, or if `E` is not the type of its errors.
+    pub fn take_refusal<E: Wire>(&mut self) -> Option<E> {
+        let State::Ended(ended) = &mut self.state else {
+            return None;
+        };
+        let refusal = ended.refusal.get_mut().take_if(|any| any.is::<E>())?;
+        Some(*refusal.downcast().expect("it has this type"))
+    }
+
+    /// Returns why the connection has ended, once [`recv`](Self::recv) has returned `None` or an
+    /// error.
+    #[must_use]
+    pub const fn end_reason(&self) -> Option<ConnectionEnd> {
+        match &self.state {
+            State::Ended(ended) => Some(ended.cause),
+            State::Open { .. } | State::Reconnecting(_) => None,
+        }
+    }
+
+    /// Returns `true` if the connection was cut, and has got no new snapshot since. After its end,
+    /// `false` means that the client has had all values, up to the last one.
+    #[must_use]
+    pub const fn may_have_missed_values(&self) -> bool {
+        match &self.state {
+            State::Open { .. } => false,
+            State::Reconnecting(_) => true,
+            State::Ended(ended) => ended.was_cut,
+        }
+    }
+
     fn poll_recv(&mut self, cx: &mut Context<'_>) -> Poll<Result<Option<T>, CallError>> {
         let budget = ready!(coop::poll_proceed(cx));
         loop {
@@ -136,48 +179,74 @@ impl<T: Wire + Clone> Connection<T> {
                 } => {
                     return Poll::Ready(Ok(snapshot.take()));
                 }
-                State::Open { reader, since, .. } => {
-                    let since = *since;
-                    match ready!(reader.backlog.poll_next(cx)) {
-                        Front::Value(value) => {
-                            budget.made_progress();
-                            return Poll::Ready(Ok(Some(value)));
-                        }
-                        Front::Undecodable(error) => {
-                            report!(
-                                target: LOG, warn, self.opening.node, EventKind::BadMessage, %error,
-                                "pushed value can't be decoded: asking for a new snapshot"
-                            );
-                            self.reconnect(since);
-                        }
-                        Front::Cut => self.reconnect(since),
-                        Front::Closed => self.state = State::Ended,
+                State::Open { reader, .. } => match ready!(reader.backlog.poll_next(cx)) {
+                    Front::Value(value) => {
+                        budget.made_progress();
+                        return Poll::Ready(Ok(Some(value)));
                     }
-                }
+                    Front::Undecodable(error) => {
+                        report!(
+                            target: LOG, warn, self.opening.node, EventKind::BadMessage, %error,
+                            "pushed value can't be decoded: asking for a new snapshot"
+                        );
+                        self.reconnect(Occasion::Replacement);
+                    }
+                    Front::Cut => self.reconnect(Occasion::Return),
+                    Front::End(cause) => {
+                        self.state = State::Ended(Ended {
+                            cause,
+                            was_cut: false,
+                            refusal: Mutex::new(None),
+                        });
+                    }
+                },
                 State::Reconnecting(task) => {
                     let joined = ready!(Pin::new(task).poll(cx));
-                    self.state = State::Ended;
                     // The task is cancelled with the runtime of its node.
-                    if let Answer::Accepted(opened) = joined.unwrap_or(Err(CallError::NoNode))? {
-                        let (snapshot, _) = &opened;
-                        explorer::tell("gets a new snapshot", || {
-                            format!("gets a new snapshot: {}", text_of(snapshot))
-                        });
-                        self.state = State::open(opened);
-                    }
+                    self.reopen(joined.unwrap_or(Err(CallError::NoNode)))?;
                 }
-                State::Ended => return Poll::Ready(Ok(None)),
+                State::Ended(_) => return Poll::Ready(Ok(None)),
             }
         }
     }
 
-    fn reconnect(&mut self, open_since: Instant) {
-        self.pause = if open_since.elapsed() < SHORT_LIFE {
+    /// Handles the outcome of a reconnect.
+    fn reopen(&mut self, opened: Opened<T>) -> Result<(), CallError> {
+        self.state = match opened {
+            Ok(Answer::Accepted(opened)) => {
+                let (snapshot, _) = &opened;
+                explorer::tell("gets a new snapshot", || {
+                    format!("gets a new snapshot: {}", text_of(snapshot))
+                });
+                State::open(opened)
+            }
+            Ok(Answer::Refused(refusal)) => State::after_cut(ConnectionEnd::Refused, Some(refusal)),
+            Ok(Answer::Absent) => State::after_cut(ConnectionEnd::Deleted, None),
+            Err(error) => {
+                self.state = State::after_cut(ConnectionEnd::Failed, None);
+                return Err(error);
+            }
+        };
+        Ok(())
+    }
+
+    fn reconnect(&mut self, occasion: Occasion) {
+        let meanwhile = State::after_cut(ConnectionEnd::Failed, None);
+        let State::Open { reader, since, .. } = mem::replace(&mut self.state, meanwhile) else {
+            unreachable!("only an open connection reconnects")
+        };
+        let replaced = if occasion == Occasion::Replacement {
+            Some(reader)
+        } else {
+            None
+        };
+
+        self.pause = if since.elapsed() < SHORT_LIFE {
             (2 * self.pause).clamp(PAUSE_MIN, PAUSE_MAX)
         } else {
             Duration::ZERO
         };
-        let again = self.opening.clone().again(self.pause);
+        let again = self.opening.clone().again(self.pause, replaced);
         self.state = State::Reconnecting(task::spawn(&self.opening.node, again));
     }
 }
@@ -189,6 +258,14 @@ impl<T> State<T> {
             reader,
             since: Instant::now(),
         }
+    }
+
+    const fn after_cut(cause: ConnectionEnd, refusal: Option<Refusal>) -> Self {
+        Self::Ended(Ended {
+            cause,
+            was_cut: true,
+            refusal: Mutex::new(refusal),
+        })
     }
 }
 

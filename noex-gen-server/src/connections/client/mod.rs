@@ -3,8 +3,10 @@
 // One connection.
 mod connect;
 mod connection;
+mod end;
 mod opening;
 mod turns;
+mod attention;
 // What the connections of a node share.
 mod receivers;
 mod receiver;
@@ -15,3 +17,4 @@ mod batch;
 
 pub use connect::{Connect, NoRefusal, Refusable, connect, connect_or_refusal};
 pub use connection::Connection;
+pub use end::ConnectionEnd;

@@ -2,6 +2,7 @@
 
 use std::any::Any;
 use std::future::poll_fn;
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -11,7 +12,8 @@ use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use super::receiver::Reader;
 use super::receivers::Receivers;
-use super::turns::Turns;
+use super::turns::{Turn, Turns};
+use crate::connections::message::Occasion;
 use crate::connections::{ClientId, Counts};
 use crate::durable::BoxFuture;
 use crate::wrapped::{Next, OutsideCauses, Reach, Repeats};
@@ -22,6 +24,9 @@ const RECONNECT_TIMEOUT: Duration = Duration::from_mins(1);
 /// A reply can overtake its mark, and the mark can then be lost with its session. So the request is
 /// repeated if the mark takes this long. The time doubles, in case the network is only slow.
 const MARK_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// A server that starts waits 250 ms for its clients, so they must not pause for longer.
+const PAUSE_MAX: Duration = Duration::from_millis(200);
 
 /// The call of a `#[connect]` handler, with its address.
 pub(super) trait Request<T>: Send + Sync {
@@ -65,25 +70,36 @@ pub(super) struct Opening<T> {
 impl<T: Send> Opening<T> {
     /// Opens a new connection. As with a call, it is an error if the server does not exist or fails.
     pub(super) async fn first(&self, timeout: Duration) -> Opened<T> {
-        self.open(timeout, true).await
+        self.open(timeout, Occasion::First).await
     }
 
-    /// Opens a connection that was cut.
-    pub(super) async fn again(mut self, pause: Duration) -> Opened<T> {
+    /// Opens a connection again. The client stays listed until then if it still has a `replaced` one.
+    pub(super) async fn again(mut self, pause: Duration, replaced: Option<Reader>) -> Opened<T> {
         if !pause.is_zero() {
             sleep(pause).await;
         }
         // A reconnect must not undo a deletion.
-        self.if_exists |= self.request.server().is_durable;
-        let opened = self.open(RECONNECT_TIMEOUT, false).await;
-        if let Ok(Answer::Accepted(_)) = opened {
-            Counts::of(&self.node).add_reconnect();
+        let is_durable = self.request.server().is_durable;
+        self.if_exists |= is_durable;
+        let occasion = match replaced {
+            Some(_) => Occasion::Replacement,
+            None => Occasion::Return,
+        };
+
+        match self.open(RECONNECT_TIMEOUT, occasion).await? {
+            Answer::Accepted(opened) => {
+                Counts::of(&self.node).add_reconnect();
+                Ok(Answer::Accepted(opened))
+            }
+            // Nothing has deleted this entity: it has ended without closing its connections.
+            Answer::Absent if !is_durable => Err(CallError::NoProcess),
+            answer => Ok(answer),
         }
-        opened
     }
 
-    async fn open(&self, time: Duration, is_first: bool) -> Opened<T> {
-        let mut deadline = deadline_after(Instant::now(), time);
+    async fn open(&self, time: Duration, occasion: Occasion) -> Opened<T> {
+        let is_first = occasion == Occasion::First;
+        let mut patience = Patience::new(time, occasion);
         let server = self.request.server();
         let receiver = Receivers::of(&self.node).for_server(&self.node, server.hash)?;
         let turns = Turns::of(&self.node, server.hash);
@@ -96,33 +112,24 @@ impl<T: Send> Opening<T> {
         let mut mark_timeout = MARK_TIMEOUT;
 
         loop {
-            let mut next_turn = turns.next(&self.node);
-            let turn = loop {
-                let answers = turns.answers();
-                let waited = timeout_at(deadline, &mut next_turn).await;
-                // A server that answers others is within reach, however many wait for it.
-                if !is_first && turns.answers() > answers {
-                    deadline = Instant::now() + time;
-                }
-                match waited {
-                    Ok(turn) => break turn,
-                    Err(_) if Instant::now() >= deadline => return Err(CallError::Timeout),
-                    Err(_) => {}
-                }
-            };
-
-            let left = || deadline.saturating_duration_since(Instant::now());
-            let reader = receiver.add_reader()?;
-            let answer = self.request.send(reader.id(), self.if_exists, left()).await;
-            if answer.is_ok() {
-                turns.add_answer();
+            let turn = self.wait_for_turn(&turns, &mut patience).await?;
+            let reader = receiver.add_reader(occasion)?;
+            let sent = Instant::now();
+            let request = self
+                .request
+                .send(reader.id(), self.if_exists, patience.left());
+            let answer = turns.take(turn, request).await;
+            if matches!(answer, Err(CallError::Timeout)) {
+                patience.renew(&turns, sent);
             }
-            drop(turn);
 
             let error = match answer {
                 Ok(Answer::Accepted(snapshot)) => {
                     let marked = poll_fn(|cx| reader.backlog.poll_marked(cx));
-                    if timeout(mark_timeout.min(left()), marked).await.is_ok() {
+                    if timeout(mark_timeout.min(patience.left()), marked)
+                        .await
+                        .is_ok()
+                    {
                         return Ok(Answer::Accepted((snapshot, reader)));
                     }
                     mark_timeout *= 2;
@@ -153,10 +160,65 @@ impl<T: Send> Opening<T> {
                 _ if !is_first && error.is_not_understood() => CallError::Draining,
                 _ => error.clone(),
             };
-            match repeats.failed(cause, left(), outside) {
-                Next::Repeat { after } => sleep(after).await,
+            match repeats.failed(cause, patience.left(), outside) {
+                Next::Repeat { after } => sleep(after.min(PAUSE_MAX)).await,
+                Next::FailAtDeadline(_) if error == CallError::Timeout => {
+                    return Err(turns.error_at_deadline());
+                }
                 Next::Fail(_) | Next::FailAtDeadline(_) => return Err(error),
             }
         }
+    }
+
+    async fn wait_for_turn(
+        &self,
+        turns: &Arc<Turns>,
+        patience: &mut Patience,
+    ) -> Result<Turn, CallError> {
+        let began = Instant::now();
+        let mut next = pin!(turns.next(&self.node));
+        loop {
+            let waited = timeout_at(patience.deadline, &mut next).await;
+            patience.renew(turns, began);
+            match waited {
+                Ok(turn) => return Ok(turn),
+                Err(_) if patience.left().is_zero() => return Err(turns.error_at_deadline()),
+                Err(_) => {}
+            }
+        }
+    }
+}
+
+/// How long a client still tries to get its snapshot.
+struct Patience {
+    deadline: Instant,
+    /// The time of a reconnect. That of a first connection is a fixed time-out.
+    renewal: Option<Duration>,
+}
+
+impl Patience {
+    fn new(time: Duration, occasion: Occasion) -> Self {
+        Self {
+            deadline: deadline_after(Instant::now(), time),
+            renewal: match occasion {
+                Occasion::First => None,
+                Occasion::Return | Occasion::Replacement => Some(time),
+            },
+        }
+    }
+
+    /// Lets the time of a reconnect begin again with the last answer after `since`. A server that
+    /// answers others is within reach, however many wait for it.
+    fn renew(&mut self, turns: &Turns, since: Instant) {
+        if let Some(time) = self.renewal
+            && let Some(answered) = turns.last_answer()
+            && answered > since
+        {
+            self.deadline = answered + time;
+        }
+    }
+
+    fn left(&self) -> Duration {
+        self.deadline.saturating_duration_since(Instant::now())
     }
 }

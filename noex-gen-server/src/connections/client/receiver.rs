@@ -14,7 +14,7 @@ use super::receivers::Receivers;
 use super::routes::Routes;
 use crate::connections::ClientId;
 use crate::connections::local_push::LocalPush;
-use crate::connections::message::PROTOCOL;
+use crate::connections::message::{Occasion, PROTOCOL};
 
 pub(super) struct Receiver {
     pid: Pid,
@@ -47,8 +47,8 @@ impl Receiver {
         started.expect("`spawn` runs its closure")
     }
 
-    pub(super) fn add_reader(self: &Arc<Self>) -> Result<Reader, CallError> {
-        let (number, backlog) = self.routes.lock().add().ok_or(CallError::NoNode)?;
+    pub(super) fn add_reader(self: &Arc<Self>, occasion: Occasion) -> Result<Reader, CallError> {
+        let (number, backlog) = self.routes.lock().add(occasion).ok_or(CallError::NoNode)?;
         Ok(Reader {
             receiver: Arc::clone(self),
             number,

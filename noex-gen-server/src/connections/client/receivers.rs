@@ -28,11 +28,11 @@ impl Receivers {
         node: &LocalNode,
         hash: u64,
     ) -> Result<Arc<Receiver>, CallError> {
-        let place = &self.started[hash as usize % COUNT];
-        // The node may already have stopped its processes.
-        if place.get().is_none() && node.is_draining() {
+        // The receivers end one by one now, and nothing would stop a new one.
+        if node.is_stopping_processes() {
             return Err(CallError::NoNode);
         }
+        let place = &self.started[hash as usize % COUNT];
         Ok(Arc::clone(place.get_or_init(|| Receiver::start(node))))
     }
 

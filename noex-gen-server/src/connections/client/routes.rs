@@ -20,7 +20,7 @@ use super::backlog::{Backlog, Phase};
 use super::batch::{Batch, Usage};
 use super::sources::{OpenClient, Removed, Sources};
 use crate::connections::client_monitor::end_monitor;
-use crate::connections::message::{OVERHEAD, Push};
+use crate::connections::message::{OVERHEAD, Occasion, Push};
 
 /// Values for all clients of a server are passed on together until they have this many bytes.
 const BATCH_SIZE_MAX: usize = 256 << 10;
@@ -30,7 +30,8 @@ pub(super) struct Routes {
     node: Option<LocalNode>,
     receiver: Pid,
     usage: Arc<Usage>,
-    last_number: u64,
+    /// How many clients it has had.
+    count: u64,
     /// By their numbers.
     clients: BTreeMap<u64, Client>,
     sources: Sources,
@@ -57,7 +58,7 @@ impl Routes {
             node: Some(node.clone()),
             receiver,
             usage,
-            last_number: 0,
+            count: 0,
             clients: BTreeMap::new(),
             sources: Sources::default(),
             collected: None,
@@ -65,16 +66,17 @@ impl Routes {
     }
 
     /// Adds a client that waits for its mark. Returns `None` if the receiver has ended.
-    pub(super) fn add(&mut self) -> Option<(u64, Arc<Backlog>)> {
+    pub(super) fn add(&mut self, occasion: Occasion) -> Option<(u64, Arc<Backlog>)> {
         self.node.as_ref()?;
-        self.last_number += 1;
+        self.count += 1;
+        let number = occasion.number(self.count);
         let backlog = Arc::<Backlog>::default();
         let client = Client {
             backlog: Arc::clone(&backlog),
             server: None,
         };
-        self.clients.insert(self.last_number, client);
-        Some((self.last_number, backlog))
+        self.clients.insert(number, client);
+        Some((number, backlog))
     }
 
     pub(super) fn remove(&mut self, number: u64) {
@@ -126,6 +128,7 @@ impl Routes {
                     self.leave(server, client, Phase::Closed);
                 }
             }
+            Push::Deleted => self.leave_all(server, Phase::Deleted),
         }
     }
 
@@ -138,10 +141,7 @@ impl Routes {
     /// Cuts all connections to `server`. Their clients can still read what has arrived.
     pub(super) fn cut(&mut self, server: Pid) {
         self.flush();
-        let numbers = Vec::from_iter(self.sources.clients_of(server).map(|(number, _)| number));
-        for number in numbers {
-            self.leave(server, number, Phase::Cut);
-        }
+        self.leave_all(server, Phase::Cut);
     }
 
     /// Passes the collected values to their clients.
@@ -212,6 +212,13 @@ impl Routes {
         if !node.is_monitored_by(self.receiver, server, monitor) {
             let exit = Exit::new(server, ExitReason::NoConnection);
             node.post(self.receiver, Info::Exit(exit));
+        }
+    }
+
+    fn leave_all(&mut self, server: Pid, phase: Phase) {
+        let numbers = Vec::from_iter(self.sources.clients_of(server).map(|(number, _)| number));
+        for number in numbers {
+            self.leave(server, number, phase);
         }
     }
 

@@ -1,27 +1,53 @@
 //! `Turns`: limits the requests that one node has on their way to one server, so that the server's
 //! other messages pass between the snapshots of many clients.
 
-use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::collections::{BTreeMap, VecDeque};
+use std::future::poll_fn;
 use std::sync::{Arc, Weak};
+use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
-use noex_core::{LocalNode, task};
+use noex_core::{CallError, LocalNode, task};
 use parking_lot::Mutex;
-use tokio::sync::{Semaphore, oneshot};
-use tokio::time::timeout;
+use tokio::sync::oneshot;
+use tokio::time::{Instant, timeout};
+
+use super::attention::Attention;
+use crate::durable::BoxFuture;
 
 const COUNT: usize = 8;
 
-/// A turn passes on after this time, because its client may have stopped polling.
-const LENGTH_MAX: Duration = Duration::from_secs(1);
+/// A node only has one turn until its first answer, and after an answer that has taken longer than
+/// this. Otherwise many nodes could fill the mailbox of a slow server with more than a minute of work,
+/// and the clients of the last one would take the server for lost.
+const SLOW_ANSWER: Duration = Duration::from_secs(5);
+
+/// After an answer within this time, a node has all turns. After a slower one, it has one more.
+const QUICK_ANSWER: Duration = Duration::from_secs(1);
+
+/// How often a turn checks that its client still polls.
+const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
 pub(super) struct Turns {
-    semaphore: Semaphore,
-    /// The number of requests that the server has answered.
-    answers: AtomicU64,
+    state: Mutex<State>,
     all: Arc<AllTurns>,
     hash: u64,
+}
+
+struct State {
+    count: usize,
+    taken: usize,
+    waiting: VecDeque<oneshot::Sender<Turn>>,
+    last_answer: Option<Instant>,
+    /// Why the entity could not start, if it has not answered since.
+    obstacle: Option<CallError>,
+}
+
+/// The right to send one request. It lasts for as long as that request waits, however long that is.
+/// It only passes on early if its client does not poll although it could go on.
+pub(super) struct Turn {
+    attention: Arc<Attention>,
+    _until_dropped: oneshot::Sender<()>,
 }
 
 /// The turns that are in use on a node, by the hash of their server's address.
@@ -35,9 +61,15 @@ impl Turns {
         if let Some(turns) = by_hash.get(&hash).and_then(Weak::upgrade) {
             return turns;
         }
+        let state = State {
+            count: 1,
+            taken: 0,
+            waiting: VecDeque::new(),
+            last_answer: None,
+            obstacle: None,
+        };
         let turns = Arc::new(Self {
-            semaphore: Semaphore::new(COUNT),
-            answers: AtomicU64::new(0),
+            state: Mutex::new(state),
             all: Arc::clone(&all),
             hash,
         });
@@ -45,32 +77,121 @@ impl Turns {
         turns
     }
 
-    /// Waits for a turn, which lasts until the received sender is dropped.
-    pub(super) fn next(
-        self: &Arc<Self>,
-        node: &LocalNode,
-    ) -> oneshot::Receiver<oneshot::Sender<()>> {
-        let (mut grant, granted) = oneshot::channel();
-        let turns = Arc::clone(self);
-        drop(task::spawn(node, async move {
-            let _permit = tokio::select! {
-                biased;
-                () = grant.closed() => return,
-                permit = turns.semaphore.acquire() => permit,
+    /// Waits for a turn.
+    pub(super) async fn next(self: &Arc<Self>, node: &LocalNode) -> Turn {
+        let (grant, mut granted) = oneshot::channel();
+        self.state.lock().add_waiting(grant);
+        loop {
+            self.grant_free_turns(node);
+            let turn = granted.await.expect("each waiting client gets a turn");
+            let is_kept = poll_fn(|cx| Poll::Ready(turn.attention.handle_poll(cx.waker()))).await;
+            if is_kept {
+                return turn;
+            }
+
+            // This client was not polled in time, and the turn has passed on. It gets the next one.
+            let grant;
+            (grant, granted) = oneshot::channel();
+            self.state.lock().waiting.push_front(grant);
+        }
+    }
+
+    /// Waits for the outcome of `request`, and ends the turn.
+    pub(super) async fn take<T>(
+        &self,
+        turn: Turn,
+        mut request: BoxFuture<'_, Result<T, CallError>>,
+    ) -> Result<T, CallError> {
+        let began = Instant::now();
+        let waker = Waker::from(Arc::clone(&turn.attention));
+        let outcome = poll_fn(|cx| {
+            turn.attention.handle_poll(cx.waker());
+            request.as_mut().poll(&mut Context::from_waker(&waker))
+        })
+        .await;
+        self.state.lock().note(outcome.as_ref().err(), began);
+        outcome
+    }
+
+    /// Returns when the server has last answered a client of this node.
+    pub(super) fn last_answer(&self) -> Option<Instant> {
+        self.state.lock().last_answer
+    }
+
+    /// Returns the error for a client whose time is over. Another client may have learned the cause.
+    pub(super) fn error_at_deadline(&self) -> CallError {
+        let obstacle = self.state.lock().obstacle.clone();
+        obstacle.unwrap_or(CallError::Timeout)
+    }
+
+    fn grant_free_turns(self: &Arc<Self>, node: &LocalNode) {
+        loop {
+            let Some(grant) = self.state.lock().take_next() else {
+                return;
             };
-            let (turn, ended) = oneshot::channel();
-            drop(grant.send(turn));
-            let _in_time = timeout(LENGTH_MAX, ended).await;
-        }));
-        granted
+            let (until_dropped, dropped) = oneshot::channel();
+            let attention = Attention::new();
+            // If the client has just given up, the turn ends at once.
+            drop(grant.send(Turn {
+                attention: Arc::clone(&attention),
+                _until_dropped: until_dropped,
+            }));
+            let watch = Arc::clone(self).watch(node.clone(), attention, dropped);
+            drop(task::spawn(node, watch));
+        }
     }
 
-    pub(super) fn add_answer(&self) {
-        self.answers.fetch_add(1, Ordering::Relaxed);
+    /// Waits for the end of a turn, and passes it on.
+    async fn watch(
+        self: Arc<Self>,
+        node: LocalNode,
+        attention: Arc<Attention>,
+        mut dropped: oneshot::Receiver<()>,
+    ) {
+        while timeout(CHECK_INTERVAL, &mut dropped).await.is_err() && attention.check() {}
+        self.state.lock().taken -= 1;
+        self.grant_free_turns(&node);
+    }
+}
+
+impl State {
+    fn add_waiting(&mut self, grant: oneshot::Sender<Turn>) {
+        // Clients that give up must not pile up behind a request that waits for long.
+        if self.waiting.len() == self.waiting.capacity() {
+            self.waiting.retain(|grant| !grant.is_closed());
+            self.waiting.reserve(self.waiting.len());
+        }
+        self.waiting.push_back(grant);
     }
 
-    pub(super) fn answers(&self) -> u64 {
-        self.answers.load(Ordering::Relaxed)
+    /// Takes a free turn for the next client that still waits.
+    fn take_next(&mut self) -> Option<oneshot::Sender<Turn>> {
+        while self.taken < self.count {
+            let grant = self.waiting.pop_front()?;
+            if !grant.is_closed() {
+                self.taken += 1;
+                return Some(grant);
+            }
+        }
+        None
+    }
+
+    /// Records the outcome of a request that was sent at the time `began`.
+    fn note(&mut self, error: Option<&CallError>, began: Instant) {
+        match error {
+            None => {
+                let now = Instant::now();
+                self.count = match now - began {
+                    took if took < QUICK_ANSWER => COUNT,
+                    took if took <= SLOW_ANSWER => COUNT.min(self.count + 1),
+                    _ => 1,
+                };
+                self.last_answer = Some(now);
+                self.obstacle = None;
+            }
+            Some(CallError::NoHost | CallError::TooManyEntities) => self.obstacle = error.cloned(),
+            Some(_) => {}
+        }
     }
 }
 

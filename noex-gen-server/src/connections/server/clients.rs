@@ -1,244 +1,281 @@
-//! `Clients`: the connections of one server.
+//! `Clients`: the list of one server's connections, with the timer of its `#[presence]` handler.
 
 use std::any::Any;
 use std::borrow::Borrow;
-use std::collections::{BTreeMap, BTreeSet};
 use std::mem;
 use std::sync::Arc;
 use std::time::Duration;
 
-use noex_core::codec::text_of;
 use noex_core::mailbox::Down;
 use noex_core::{ExitReason, LocalNode, MonitorRef, Pid, TimerRef, Wire, effects};
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
+use super::list::{Addressed, List, Removal};
 use super::outlet::Outlet;
+use super::presence::Presence;
+use crate::connections::message::{Occasion, Push};
 use crate::connections::{ClientId, Counts};
 
-/// `#[presence]` runs this long after the last change, and at most that long after the first.
-const PRESENCE_DELAY: Duration = Duration::from_millis(250);
-const PRESENCE_DELAY_MAX: Duration = Duration::from_secs(1);
-
-/// The numbers of some clients, by their receivers.
-pub(super) type Addressed = BTreeMap<Pid, (Arc<Outlet>, Vec<u64>)>;
+/// How often an optimized program measures a snapshot for its own node, which takes as long as
+/// encoding it.
+const SIZE_CHECK_INTERVAL: Duration = Duration::from_secs(10);
 
 /// What the loop of a server needs of its [`Clients`].
 pub(crate) trait AnyClients: Any + Send + Sync {
     /// Removes the client that has left. Returns `false` if the monitor is one of the program.
     fn handle_down(&self, down: &Down) -> bool;
 
-    /// Returns `true` if `#[presence]` must run now.
-    fn handle_timer(&self, timer: TimerRef) -> bool;
+    /// Returns `None` if the timer is one of the program.
+    fn handle_timer(&self, timer: TimerRef) -> Option<OnTimer>;
+
+    /// Returns `true` if `#[presence]` must run before the server stops for this `reason`, but only
+    /// once.
+    fn handle_stop(&self, reason: &ExitReason) -> bool;
+
+    /// Records that only `#[terminate]` follows.
+    fn handle_loop_ended(&self);
+
+    /// Records that the running handler has deleted the state.
+    fn set_deleted(&self);
+
+    /// Tells the clients if the entity is deleted. No value may follow.
+    fn announce_deletion(&self);
+
+    /// Returns `true` if the server has clients, or `#[presence]` has yet to see that they have left.
+    fn is_in_use(&self) -> bool;
+
+    /// Returns `false` while the clients of the previous process may be on their way.
+    fn is_complete(&self) -> bool;
 }
 
-/// Each client has a monitor on its receiver, which ends when the client leaves.
+/// What a server does when the timer of its clients has expired.
+pub(crate) enum OnTimer {
+    RunPresence,
+    Nothing,
+}
+
 pub(super) struct Clients<L> {
     node: LocalNode,
     server: Pid,
-    listed: BTreeMap<MonitorRef, Box<(L, ClientId)>>,
-    /// The monitors of closed connections. Their `Down` must not reach a handler.
-    closed: BTreeSet<MonitorRef>,
-    by_label: BTreeMap<L, Vec<MonitorRef>>,
-    /// With the number of monitors on each receiver.
-    outlets: BTreeMap<Pid, (Arc<Outlet>, usize)>,
-    has_presence: bool,
-    presence: Option<PresenceTimer>,
+    is_durable_entity: bool,
+    list: List<L>,
+    /// Set during the last run of `#[presence]`, if that must see no label.
+    are_labels_hidden: bool,
+    /// Shared with the snapshots that wait for a commit.
+    presence: Arc<Mutex<Presence>>,
+    /// With the time for which it is set.
+    timer: Option<(TimerRef, Instant)>,
+    next_size_check: Option<Instant>,
+    is_deleted: bool,
+    is_stopping: bool,
     /// Whether the running `#[connect]` handler has called `close_all`.
     pub(super) has_closed_all: bool,
 }
 
-struct PresenceTimer {
-    timer: TimerRef,
-    first_change: Instant,
-    last_change: Instant,
-}
-
 impl<L: Ord + Clone + Wire> Clients<L> {
-    pub(super) fn new(node: &LocalNode, server: Pid, has_presence: bool) -> Self {
+    pub(super) fn new(node: &LocalNode, server: Pid, is_durable: bool, has_presence: bool) -> Self {
         Self {
             node: node.clone(),
             server,
-            listed: BTreeMap::new(),
-            closed: BTreeSet::new(),
-            by_label: BTreeMap::new(),
-            outlets: BTreeMap::new(),
-            has_presence,
-            presence: None,
+            is_durable_entity: is_durable && node.key_of(server).is_some(),
+            list: List::default(),
+            are_labels_hidden: false,
+            presence: Arc::new(Mutex::new(Presence::new(has_presence))),
+            timer: None,
+            next_size_check: None,
+            is_deleted: false,
+            is_stopping: false,
             has_closed_all: false,
         }
     }
 
     pub(super) fn add(&mut self, client: ClientId, label: L) -> (Arc<Outlet>, MonitorRef) {
+        let occasion = Occasion::of(client);
+        // The handler may push the value that the client can't decode, and so cause the next
+        // replacement.
+        let is_change = occasion != Occasion::Replacement || self.list.find(&label).is_none();
+        if is_change && occasion != Occasion::First {
+            note_return(&self.presence);
+        }
+
         let ClientId(receiver, _) = client;
         let monitor = self.node.monitor(self.server, receiver);
-        self.by_label
-            .entry(label.clone())
-            .or_insert_with(|| Vec::with_capacity(1))
-            .push(monitor);
-        self.listed.insert(monitor, Box::new((label, client)));
-        self.changed();
-
-        let (outlet, monitors) = self
-            .outlets
-            .entry(receiver)
-            .or_insert_with(|| (Outlet::new(&self.node, self.server, receiver, monitor), 0));
-        *monitors += 1;
-        (Arc::clone(outlet), monitor)
+        let new_outlet = || Outlet::new(&self.node, self.server, receiver, monitor);
+        let outlet = self.list.add(client, label, monitor, new_outlet);
+        self.update(is_change);
+        (outlet, monitor)
     }
 
     pub(super) fn close<Q: Ord + ?Sized>(&mut self, label: &Q) -> Addressed
     where
         L: Borrow<Q>,
     {
-        let monitors = self.by_label.remove(label).unwrap_or_default();
-        self.unlist(&monitors)
+        let closed = self.list.close(label);
+        self.update(!closed.is_empty());
+        closed
     }
 
     pub(super) fn close_all(&mut self) -> Addressed {
         self.has_closed_all = true;
-        let monitors = Vec::from_iter(mem::take(&mut self.by_label).into_values().flatten());
-        self.unlist(&monitors)
+        let closed = self.list.close_all();
+        self.update(!closed.is_empty());
+        closed
     }
 
-    /// Records that the list has changed.
-    pub(super) fn changed(&mut self) {
+    /// Sets the timer if it is needed, and publishes the count. Call it after each change of the list.
+    pub(super) fn update(&mut self, is_change_for_presence: bool) {
         let now = Instant::now();
-        if let Some(presence) = &mut self.presence {
-            presence.last_change = now;
-        } else if self.has_presence {
-            self.presence = Some(PresenceTimer {
-                timer: self.node.start_timer(self.server, PRESENCE_DELAY),
-                first_change: now,
-                last_change: now,
-            });
+        let mut presence = self.presence.lock();
+        if is_change_for_presence {
+            presence.handle_change(now.into_std());
         }
-        self.count();
+        // A timer that is set expires no later than a new one would.
+        if self.timer.is_none()
+            && let Some(expiry) = presence.poll_timeout(now.into_std())
+        {
+            let expiry = Instant::from_std(expiry);
+            let timer = self.node.start_timer(self.server, expiry - now);
+            self.timer = Some((timer, expiry));
+        }
+        drop(presence);
+
+        let counts = Counts::of(&self.node);
+        if self.is_in_use() {
+            counts.set(self.server, self.list.len());
+        } else {
+            counts.remove(self.server);
+        }
     }
 
-    pub(super) fn outlets(&self) -> Vec<Arc<Outlet>> {
-        let outlets = self.outlets.values();
-        outlets.map(|(outlet, _)| Arc::clone(outlet)).collect()
+    /// Returns `true` if the size of a snapshot for this node should be measured.
+    pub(super) fn take_size_check(&mut self) -> bool {
+        let now = Instant::now();
+        // A test may take all of its snapshots in one moment.
+        let is_due = cfg!(debug_assertions) || self.next_size_check.is_none_or(|at| at <= now);
+        if is_due {
+            self.next_size_check = Some(now + SIZE_CHECK_INTERVAL);
+        }
+        is_due
     }
 
-    /// Returns the listed clients, if the receivers may still have closed ones.
-    pub(super) fn except_closed(&self) -> Option<Addressed> {
-        if self.closed.is_empty() {
-            return None;
-        }
-        Some(self.addressed(&Vec::from_iter(self.listed.keys().copied())))
+    pub(super) const fn list(&self) -> &List<L> {
+        &self.list
     }
 
     pub(super) fn labels(&self) -> Vec<L> {
-        self.by_label.keys().cloned().collect()
+        if self.are_labels_hidden {
+            return Vec::new();
+        }
+        self.list.labels()
     }
 
     pub(super) fn has_label<Q: Ord + ?Sized>(&self, label: &Q) -> bool
     where
         L: Borrow<Q>,
     {
-        self.by_label.contains_key(label)
+        !self.are_labels_hidden && self.list.find(label).is_some()
     }
 
-    pub(super) fn with_label<Q: Ord + ?Sized>(&self, label: &Q) -> Addressed
-    where
-        L: Borrow<Q>,
-    {
-        self.addressed(self.by_label.get(label).map_or(&[], Vec::as_slice))
+    pub(super) fn is_complete(&self) -> bool {
+        self.presence.lock().is_complete()
     }
 
-    pub(super) fn text_of_label<Q: Ord + ?Sized>(&self, label: &Q) -> String
-    where
-        L: Borrow<Q>,
-    {
-        let found = self.by_label.get_key_value(label);
-        found.map(|(label, _)| text_of(label)).unwrap_or_default()
+    fn is_in_use(&self) -> bool {
+        self.list.len() > 0 || self.presence.lock().is_run_pending()
     }
 
-    fn count(&self) {
-        let counts = Counts::of(&self.node);
-        if self.listed.is_empty() && self.presence.is_none() {
-            counts.remove(self.server);
-        } else {
-            counts.set(self.server, self.listed.len());
-        }
-    }
-
-    fn unlist(&mut self, monitors: &[MonitorRef]) -> Addressed {
-        let addressed = self.addressed(monitors);
-        for monitor in monitors {
-            self.listed.remove(monitor);
-            self.closed.insert(*monitor);
-        }
-        if !monitors.is_empty() {
-            self.changed();
-        }
-        addressed
-    }
-
-    fn remove(&mut self, down: &Down) -> bool {
-        if let Some(client) = self.listed.remove(&down.monitor) {
-            let (label, _) = *client;
-            let monitors = self.by_label.get_mut(&label).expect("it is listed");
-            let index = monitors.binary_search(&down.monitor);
-            monitors.remove(index.expect("the numbers of monitors rise"));
-            if monitors.is_empty() {
-                self.by_label.remove(&label);
-            }
-            self.changed();
-        } else if !self.closed.remove(&down.monitor) {
+    /// Returns `true` if a stop for this `reason` could leave clients in the state that have gone.
+    fn needs_last_run(&self, reason: &ExitReason) -> bool {
+        // Any other server with a state starts again by itself, and its handler runs then.
+        if !self.is_durable_entity || !self.presence.lock().has_handler() {
             return false;
         }
-
-        let (outlet, monitors) = self.outlets.get_mut(&down.pid).expect("it has a monitor");
-        *monitors -= 1;
-        if *monitors == 0 {
-            self.outlets.remove(&down.pid);
-        } else if down.reason == ExitReason::NoConnection {
-            // The client's mark may still arrive, but its private values will not. Values leave now
-            // or after the commit.
-            outlet.skip_number();
-            let outlet = Arc::clone(outlet);
-            effects::hold_or_run(move || outlet.skip_number());
+        match reason {
+            ExitReason::Moved => false,
+            ExitReason::Shutdown => self.is_in_use(),
+            _ => {
+                let presence = self.presence.lock();
+                reason.is_orderly() && presence.is_complete() && presence.is_run_pending()
+            }
         }
-        true
     }
+}
 
-    fn addressed(&self, monitors: &[MonitorRef]) -> Addressed {
-        let mut addressed = Addressed::new();
-        for monitor in monitors {
-            let (_, ClientId(receiver, number)) = *self.listed[monitor];
-            let (outlet, _) = &self.outlets[&receiver];
-            let (_, numbers) = addressed
-                .entry(receiver)
-                .or_insert_with(|| (Arc::clone(outlet), Vec::new()));
-            numbers.push(number);
-        }
-        addressed
+/// Keeps the list incomplete until the snapshot of the running handler has left.
+fn note_return(presence: &Arc<Mutex<Presence>>) {
+    if presence.lock().is_complete() {
+        return;
     }
+    presence.lock().handle_return();
+    let presence = Arc::clone(presence);
+    effects::hold_or_run(move || presence.lock().handle_sent(Instant::now().into_std()));
 }
 
 impl<L: Ord + Clone + Wire> AnyClients for Mutex<Clients<L>> {
     fn handle_down(&self, down: &Down) -> bool {
-        self.lock().remove(down)
-    }
-
-    fn handle_timer(&self, timer: TimerRef) -> bool {
         let mut clients = self.lock();
-        let Some(presence) = clients.presence.take_if(|own| own.timer == timer) else {
+        let Some(removal) = clients.list.remove(down) else {
             return false;
         };
-        let due = Instant::min(
-            presence.last_change + PRESENCE_DELAY,
-            presence.first_change + PRESENCE_DELAY_MAX,
-        );
-        if Instant::now() >= due {
-            clients.count();
-            return true;
+        clients.update(removal == Removal::Label);
+        true
+    }
+
+    fn handle_timer(&self, timer: TimerRef) -> Option<OnTimer> {
+        let mut clients = self.lock();
+        let (_, expiry) = clients.timer.take_if(|(own, _)| *own == timer)?;
+        let now = Instant::now().into_std();
+        let is_due = clients
+            .presence
+            .lock()
+            .handle_timeout(expiry.into_std(), now);
+        clients.update(false);
+        Some(if is_due {
+            OnTimer::RunPresence
+        } else {
+            OnTimer::Nothing
+        })
+    }
+
+    fn handle_stop(&self, reason: &ExitReason) -> bool {
+        let mut clients = self.lock();
+        let is_repeat = mem::replace(&mut clients.is_stopping, true);
+        if is_repeat || !clients.needs_last_run(reason) {
+            return false;
         }
-        clients.node.restart_timer(clients.server, timer, due);
-        clients.presence = Some(presence);
-        false
+
+        clients.presence.lock().handle_last_run();
+        // No host takes the entity. If all nodes stop, nothing would tell it later who has left.
+        clients.are_labels_hidden = *reason == ExitReason::Shutdown;
+        true
+    }
+
+    fn handle_loop_ended(&self) {
+        self.lock().are_labels_hidden = false;
+    }
+
+    fn set_deleted(&self) {
+        self.lock().is_deleted = true;
+    }
+
+    fn announce_deletion(&self) {
+        let clients = self.lock();
+        // A server with a name starts again, and its clients follow the name.
+        if !clients.is_deleted || !clients.is_durable_entity {
+            return;
+        }
+        for outlet in clients.list.outlets() {
+            effects::hold_or_run(move || outlet.send_or_cut(Push::Deleted));
+        }
+    }
+
+    fn is_in_use(&self) -> bool {
+        self.lock().is_in_use()
+    }
+
+    fn is_complete(&self) -> bool {
+        self.lock().is_complete()
     }
 }
 

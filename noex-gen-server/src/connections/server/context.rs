@@ -4,14 +4,16 @@ use std::any::Any;
 use std::borrow::Borrow;
 
 use noex_core::codec::{self, Bytes, text_of};
-use noex_core::{CallError, ReplyTo, Wire, effects, explorer};
+use noex_core::{CallError, LocalNode, Pid, ReplyTo, Wire, effects, explorer};
 use parking_lot::{Mutex, MutexGuard};
 
-use super::clients::{Addressed, Clients};
-use super::outlet::report_unsent;
+use super::clients::Clients;
+use super::list::Addressed;
+use super::outlet::{report_only_local, report_unsent};
 use crate::blocking::{BlockingServer, OnThread};
 use crate::connections::ClientId;
-use crate::connections::message::Push;
+use crate::connections::message::{Push, UNSENT};
+use crate::durable::is_durable;
 use crate::{Context, GenServer};
 
 /// A server with a `#[connect]` handler. Implemented by `#[noex::server]`.
@@ -52,21 +54,21 @@ impl<S: GenServer + HasConnections> Context<S> {
     /// Each client gets the value in its order, or a later snapshot. In a durable server, the value
     /// leaves after the commit, unless the handler is marked `#[connect(uncommitted)]`.
     pub fn push_all(&self, value: &S::Value) {
-        let outlets = clients(self).outlets();
+        let outlets = clients(self).list().outlets();
         if outlets.is_empty() {
             return;
         }
         explorer::did(|| format!("pushes {} to all", text_of(value)));
         let value = encode(self, value);
         if S::IS_UNCOMMITTED
-            && let Some(others) = clients(self).except_closed()
+            && let Some(others) = clients(self).list().except_closed()
         {
             // The value would overtake a `Close` that waits for its commit.
-            return send_to(others, value.as_ref());
+            return send_to(others, &value);
         }
         send_values::<S>(move || {
             for outlet in outlets {
-                outlet.send_or_cut(value.clone().map(Push::All));
+                outlet.send_or_cut(Push::All(value.clone()));
             }
         });
     }
@@ -77,25 +79,36 @@ impl<S: GenServer + HasConnections> Context<S> {
         S::Label: Borrow<L>,
         L: Ord + ?Sized,
     {
-        let addressed = clients(self).with_label(label);
+        let addressed = clients(self).list().with_label(label);
         if addressed.is_empty() {
             return;
         }
         explorer::did(|| {
-            let label = clients(self).text_of_label(label);
+            let label = text_of_label(self, label);
             format!("pushes {} to {label}", text_of(value))
         });
         let value = encode(self, value);
-        send_values::<S>(move || send_to(addressed, value.as_ref()));
+        send_values::<S>(move || send_to(addressed, &value));
     }
 
     /// Returns the labels of the connections in ascending order, each of them once.
     ///
     /// The list is no part of the state. After a move or a restart it is empty until the clients
-    /// are back, and a `#[presence]` handler runs then.
+    /// are back; see [`has_all_connections`](Self::has_all_connections).
     #[must_use]
     pub fn connections(&self) -> Vec<S::Label> {
         clients(self).labels()
+    }
+
+    /// Returns `false` while clients may still be on their way back, after a move or a restart. Until
+    /// then, a client that is not listed need not have left.
+    ///
+    /// The list is complete when the server has been ready for 250 ms in which no client came back.
+    /// A `#[presence]` handler runs then. A client that does not read, can't reach the server, or
+    /// pauses after several short connections is not waited for.
+    #[must_use]
+    pub fn has_all_connections(&self) -> bool {
+        clients(self).is_complete()
     }
 
     /// Returns `true` if a connection has this label.
@@ -118,7 +131,7 @@ impl<S: GenServer + HasConnections> Context<S> {
         L: Ord + ?Sized,
     {
         if self.is_connected(label) {
-            explorer::did(|| format!("disconnects {}", clients(self).text_of_label(label)));
+            explorer::did(|| format!("disconnects {}", text_of_label(self, label)));
         }
         let closed = clients(self).close(label);
         send_close(closed);
@@ -135,9 +148,9 @@ impl<S: GenServer + HasConnections> Context<S> {
     }
 }
 
-/// Schedules the first run of the `#[presence]` handler.
-pub fn begin_presence<S: GenServer + HasConnections>(cx: &Context<S>) {
-    clients(cx).changed();
+/// Runs when the server starts: begins the wait for its clients.
+pub fn begin<S: GenServer + HasConnections>(cx: &Context<S>) {
+    clients(cx).update(false);
 }
 
 /// Runs before the `#[connect]` handler. Returns a copy of the label.
@@ -154,8 +167,12 @@ pub fn answer<S: GenServer + HasConnections, E: Wire>(
     reply: ReplyTo<Result<S::Value, E>>,
     snapshot: Result<S::Value, E>,
 ) {
-    if snapshot.is_err() {
+    let Ok(value) = &snapshot else {
         return reply.send(snapshot);
+    };
+    let ClientId(receiver, _) = client;
+    if receiver.creation() == cx.node().creation() && clients(cx).take_size_check() {
+        check_size(cx.node(), cx.pid(), &|| codec::encode_value(value));
     }
 
     explorer::did(|| format!("connects {}", text_of(&label)));
@@ -178,7 +195,8 @@ pub fn answer<S: GenServer + HasConnections, E: Wire>(
 
 fn clients<S: GenServer + HasConnections>(cx: &Context<S>) -> MutexGuard<'_, Clients<S::Label>> {
     let clients = cx.pending_work().clients.get_or_init(|| {
-        let clients = Clients::<S::Label>::new(cx.node(), cx.pid(), S::HAS_PRESENCE);
+        let clients =
+            Clients::<S::Label>::new(cx.node(), cx.pid(), is_durable::<S>(), S::HAS_PRESENCE);
         Box::new(Box::new(Mutex::new(clients)))
     });
     let clients: &dyn Any = &**clients;
@@ -188,13 +206,39 @@ fn clients<S: GenServer + HasConnections>(cx: &Context<S>) -> MutexGuard<'_, Cli
         .lock()
 }
 
-fn encode<S: GenServer + HasConnections>(cx: &Context<S>, value: &S::Value) -> Option<Bytes> {
+fn text_of_label<S: GenServer + HasConnections, L: Ord + ?Sized>(
+    cx: &Context<S>,
+    label: &L,
+) -> String
+where
+    S::Label: Borrow<L>,
+{
+    let clients = clients(cx);
+    let found = clients.list().find(label);
+    found.map(|label| text_of(label)).unwrap_or_default()
+}
+
+/// Warns if a snapshot for a client of this node could not be sent to any other node.
+fn check_size(node: &LocalNode, pid: Pid, encode: &dyn Fn() -> Result<bytes::Bytes, CallError>) {
+    let limit = node.router().message_size_max();
+    // A node without a network has no limit.
+    if limit == usize::MAX {
+        return;
+    }
+    if let Ok(bytes) = encode()
+        && bytes.len() > limit
+    {
+        report_only_local(node, pid, bytes.len(), limit);
+    }
+}
+
+fn encode<S: GenServer + HasConnections>(cx: &Context<S>, value: &S::Value) -> Bytes {
     // Only reply handles depend on the receiving node, and these can't be cloned.
     match codec::encode(cx.node(), cx.node().creation(), value) {
-        Ok((payload, _handles)) => Some(Bytes(payload.into_bytes())),
+        Ok((payload, _handles)) => Bytes(payload.into_bytes()),
         Err(error) => {
             report_unsent(cx.node(), cx.pid(), &error);
-            None
+            UNSENT
         }
     }
 }
@@ -207,17 +251,14 @@ fn send_values<S: HasConnections>(send: impl FnOnce() + Send + 'static) {
     }
 }
 
-fn send_to(addressed: Addressed, value: Option<&Bytes>) {
+fn send_to(addressed: Addressed, value: &Bytes) {
     for (outlet, numbers) in addressed.into_values() {
-        outlet.send_or_cut(Some(match value {
-            Some(value) => Push::To(numbers, value.clone()),
-            None => Push::Cut(numbers),
-        }));
+        outlet.send_or_cut(Push::To(numbers, value.clone()));
     }
 }
 
 fn send_close(closed: Addressed) {
     for (outlet, numbers) in closed.into_values() {
-        effects::hold_or_run(move || outlet.send_or_cut(Some(Push::Close(numbers))));
+        effects::hold_or_run(move || outlet.send_or_cut(Push::Close(numbers)));
     }
 }

@@ -2,8 +2,10 @@
 
 mod context;
 mod clients;
+mod list;
+mod presence;
 mod outlet;
 
-pub use context::{HasConnections, PresenceChanged, answer, begin_presence, prepare};
+pub use context::{HasConnections, PresenceChanged, answer, begin, prepare};
 
-pub(crate) use clients::AnyClients;
+pub(crate) use clients::{AnyClients, OnTimer};

@@ -12,7 +12,7 @@ use parking_lot::Mutex;
 use crate::connections::ClientId;
 use crate::connections::client_monitor::end_monitor;
 use crate::connections::local_push::LocalPush;
-use crate::connections::message::{PROTOCOL, Push};
+use crate::connections::message::{PROTOCOL, Push, UNSENT};
 
 /// The released log target, on which users filter.
 const LOG: &str = "noex_gen_server::connections::outlet";
@@ -23,6 +23,7 @@ pub(super) struct Outlet {
     receiver: Pid,
     state: Mutex<State>,
     local_bytes: Arc<AtomicUsize>,
+    message_size_max: usize,
 }
 
 struct State {
@@ -49,6 +50,7 @@ impl Outlet {
             receiver,
             state: Mutex::new(state),
             local_bytes: Arc::default(),
+            message_size_max: node.router().message_size_max(),
         })
     }
 
@@ -64,28 +66,24 @@ impl Outlet {
         true
     }
 
-    /// Sends a cast. If that fails, or its value could not be encoded, the receiver is told to cut
-    /// its connections to this server.
-    pub(super) fn send_or_cut(&self, push: Option<Push>) {
+    /// Sends a cast. If that fails, the receiver is told to cut its connections to this server.
+    pub(super) fn send_or_cut(&self, push: Push) {
         let mut state = self.state.lock();
         if state.is_cut {
             return;
         }
-        if let Some(push) = push {
-            let mut sent = self.send(&mut state, push.clone());
-            if let Err(error @ CallError::TooLarge { .. }) = &sent {
-                report_unsent(&self.node, self.server, error);
-                if let Push::To(clients, _) = push {
-                    sent = self.send(&mut state, Push::Cut(clients));
-                }
-            }
-            match sent {
-                Ok(()) => return,
-                Err(error) => {
-                    tracing::debug!(target: LOG, pid = %self.server, %error, "value not pushed");
-                }
+
+        let mut sent = self.send(&mut state, push.clone());
+        if let Err(error @ CallError::TooLarge { .. }) = &sent {
+            report_unsent(&self.node, self.server, error);
+            match push {
+                Push::All(_) => sent = self.send(&mut state, Push::All(UNSENT)),
+                Push::To(clients, _) => sent = self.send(&mut state, Push::To(clients, UNSENT)),
+                Push::Mark(..) | Push::Close(_) | Push::Cut(_) | Push::Deleted => {}
             }
         }
+        let Err(error) = sent else { return };
+        tracing::debug!(target: LOG, pid = %self.server, %error, "value not pushed");
 
         state.is_cut = true;
         state.next_number = state.next_number.wrapping_add(1);
@@ -104,6 +102,9 @@ impl Outlet {
     fn send(&self, state: &mut State, push: Push) -> Result<(), CallError> {
         let number = state.next_number;
         if self.receiver.creation() == self.node.creation() {
+            if push.size() > self.message_size_max {
+                report_only_local(&self.node, self.server, push.size(), self.message_size_max);
+            }
             let push = LocalPush::new(self.server, number, push, &self.local_bytes)?;
             self.node.post(self.receiver, Info::Other(Box::new(push)));
         } else {
@@ -122,5 +123,14 @@ pub(super) fn report_unsent(node: &LocalNode, pid: Pid, error: &CallError) {
     report!(
         target: LOG, warn, node, EventKind::BadMessage, %pid, %error,
         "pushed value can't be sent: its clients get a new snapshot instead"
+    );
+}
+
+/// Logs a snapshot or a value that works in a test with one node, and would fail in a cluster.
+pub(super) fn report_only_local(node: &LocalNode, pid: Pid, size: usize, limit: usize) {
+    report!(
+        target: LOG, warn, node, EventKind::BadMessage, %pid, size, limit,
+        "snapshot or pushed value is over message_size_max: only clients on the server's own node \
+         can get it; send less, or raise the limit"
     );
 }

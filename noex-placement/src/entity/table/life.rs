@@ -5,8 +5,9 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use noex_core::id::EncodedKey;
+use noex_core::inspect::MessageKind;
 use noex_core::process::current_pid;
-use noex_core::{CallError, EventKind, ExitReason, LocalNode, report};
+use noex_core::{CallError, EventKind, ExitReason, LocalNode, Pid, report};
 use noex_durable::{Blame, Store};
 use noex_gen_server::ending::{Activity, Cause, Ending, Phase};
 use noex_gen_server::mail::Mail;
@@ -18,7 +19,7 @@ use super::failures::Mailbox;
 use super::kind::Kind;
 use super::lookup::Table;
 use super::new_entity::Entry;
-use super::processes::Keyed;
+use super::processes::{EntityProcess, Keyed};
 use super::restarts::{End, Outcome};
 use super::slot::{Slot, Step, WaitingKey};
 use super::starting;
@@ -49,15 +50,15 @@ pub(crate) fn ended(kind: &'static Kind, entry: Entry, ending: &mut Ending<'_>) 
     let mut continues_elsewhere = false;
     if !was_current {
         // Another node has taken the slot without a handover, and does not know of this entity.
-        continues_elsewhere = end_of(entities, &slot, key, ending) != End::Final;
+        continues_elsewhere = end_of(entities, &slot, &process, ending) != End::Final;
         if slot.processes.pid(key).is_none() && !slot.waiting.contains_key(key) {
             slot.restarts.remove(key);
         }
     } else if !table.erased().is_abandoned() {
         let count = ending.take();
-        let end = match end_of(entities, &slot, key, ending) {
+        let end = match end_of(entities, &slot, &process, ending) {
             // A canary never gives up, so that the entity continues when its slot goes back.
-            End::Failed if entities.is_canary() => End::Interrupted,
+            End::Failed | End::Unclear if entities.is_canary() => End::Interrupted,
             end => end,
         };
         let outcome = slot.restarts.ended(key, end, now());
@@ -108,7 +109,12 @@ pub(crate) fn ended(kind: &'static Kind, entry: Entry, ending: &mut Ending<'_>) 
 }
 
 /// Returns what the end of a process means for its restart without a message.
-fn end_of(entities: Entities<'_>, slot: &Slot, key: &EncodedKey, ending: &Ending<'_>) -> End {
+fn end_of(
+    entities: Entities<'_>,
+    slot: &Slot,
+    process: &EntityProcess,
+    ending: &Ending<'_>,
+) -> End {
     if !entities.common.is_durable() {
         return End::Final;
     }
@@ -118,7 +124,7 @@ fn end_of(entities: Entities<'_>, slot: &Slot, key: &EncodedKey, ending: &Ending
         // task.
         Activity::HadTasks => ending.cause == Cause::Itself || ending.has_down(),
         // It has had no time to become active, so it counts as what it was before.
-        Activity::Starting => slot.restarts.contains(key),
+        Activity::Starting => slot.restarts.contains(Keyed::key(process)),
         Activity::Active => true,
     };
     if !is_active {
@@ -131,11 +137,25 @@ fn end_of(entities: Entities<'_>, slot: &Slot, key: &EncodedKey, ending: &Ending
         Some(reason) if reason.is_orderly() => End::Final,
         Some(reason) => match Blame::of(reason) {
             Blame::Eviction | Blame::Outage => End::Interrupted,
-            Blame::Server | Blame::Message => End::Failed,
+            Blame::Server | Blame::Message => end_of_failure(process.pid(), ending),
         },
-        // A kill has no reason here. It can also come from a link, again and again.
+        // A kill has no reason here. It can also come from a link, or from the store, which refuses
+        // the commit of a message or of a tick.
         None if !slot.is_open() || has_lost_lease(entities.node) => End::Interrupted,
-        None => End::Failed,
+        None => End::Unclear,
+    }
+}
+
+/// Tells the failure of an entity's own work from one that any sender could cause.
+fn end_of_failure(pid: Pid, ending: &Ending<'_>) -> End {
+    let summary = ending.node().process_summary(pid);
+    match summary.and_then(|summary| summary.last_message) {
+        Some(MessageKind::Call | MessageKind::RemoteCall | MessageKind::RemoteCast) => {
+            End::Disturbed
+        }
+        // The entity itself or one of its tasks may have sent it.
+        Some(MessageKind::Cast) => End::Unclear,
+        Some(_) | None => End::Failed,
     }
 }
 

@@ -19,9 +19,13 @@ use noex_core::id::EncodedKey;
 
 use crate::start_limits::{FAILED_STARTS_MAX, restart_delay};
 
-/// A process that runs for this long resets the back-off. A handled message does not, because a
-/// tick that always panics is one.
+/// An entity whose own work goes on for this long resets the back-off. A handled message does not,
+/// because a tick that always panics is one.
 const HEALTHY_TIME: Duration = Duration::from_secs(30);
+
+/// How often the delay doubles after [`End::Disturbed`]. A sender must not be able to pause an entity
+/// for long, but the sender could also be a task of that entity.
+const DISTURBED_DOUBLINGS_MAX: u32 = 4;
 
 #[derive(Debug, Default)]
 pub(crate) struct Restarts(BTreeMap<EncodedKey, Restart>);
@@ -33,7 +37,12 @@ pub(crate) enum End {
     Final,
     /// It was active, and a move or the store has ended it.
     Interrupted,
-    /// It was active, and has failed.
+    /// It was active, and a call or the cast of another node has failed.
+    Disturbed,
+    /// It was active, and either a sender or its own work has caused the failure. These ends only
+    /// count while no message starts the entity. A sender would do so once the delay has grown.
+    Unclear,
+    /// It was active, and its start or its own work has failed.
     Failed,
 }
 
@@ -48,10 +57,16 @@ pub(crate) enum Outcome {
 #[derive(Debug)]
 struct Restart {
     stage: Stage,
-    /// The ends in a row, each of which doubles the delay.
+    /// The failures and interruptions in a row, each of which doubles the delay.
     ends: u32,
     /// How many of them were failures.
     failures: u32,
+    /// The disturbances since the last reset.
+    disturbances: u32,
+    /// The unclear ends since a message has started the entity.
+    unclear: u32,
+    /// How long the entity has run since its last failure or interruption.
+    healthy: Duration,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -66,7 +81,36 @@ impl Restart {
             stage: Stage::Due(at),
             ends: 0,
             failures: 0,
+            disturbances: 0,
+            unclear: 0,
+            healthy: Duration::ZERO,
         }
+    }
+
+    /// Counts an end, and returns the delay of the restart. Returns `None` if none follows.
+    fn count(&mut self, end: End) -> Option<Duration> {
+        let doublings;
+        match end {
+            End::Final => return None,
+            End::Disturbed => {
+                doublings = self.disturbances;
+                self.disturbances = DISTURBED_DOUBLINGS_MAX.min(doublings + 1);
+            }
+            End::Unclear => {
+                doublings = self.unclear;
+                self.unclear += 1;
+            }
+            End::Interrupted | End::Failed => {
+                doublings = self.ends;
+                self.ends = doublings.saturating_add(1);
+                self.failures += u32::from(end == End::Failed);
+                self.healthy = Duration::ZERO;
+            }
+        }
+        if self.failures.max(self.unclear) >= FAILED_STARTS_MAX {
+            return None;
+        }
+        Some(restart_delay(doublings))
     }
 
     const fn due_at(&self) -> Option<Instant> {
@@ -86,20 +130,16 @@ impl Restarts {
         }
 
         let mut restart = earlier.unwrap_or_else(|| Restart::due(now));
-        if let Stage::Started(at) = restart.stage
-            && now >= at + HEALTHY_TIME
-        {
+        if let Stage::Started(at) = restart.stage {
+            restart.healthy += now.saturating_duration_since(at);
+        }
+        if restart.healthy >= HEALTHY_TIME {
             restart = Restart::due(now);
         }
-        if end == End::Failed {
-            restart.failures += 1;
-        }
-        if restart.failures >= FAILED_STARTS_MAX {
+        let Some(delay) = restart.count(end) else {
             return Outcome::GivenUp;
-        }
-
-        restart.stage = Stage::Due(now + restart_delay(restart.ends));
-        restart.ends = restart.ends.saturating_add(1);
+        };
+        restart.stage = Stage::Due(now + delay);
         self.0.insert(key.clone(), restart);
         Outcome::Restarts
     }
@@ -114,7 +154,11 @@ impl Restarts {
     /// Records that `key` has got a process, for whatever reason.
     pub(crate) fn started(&mut self, key: &EncodedKey, now: impl FnOnce() -> Instant) {
         if let Some(restart) = self.0.get_mut(key) {
-            restart.stage = Stage::Started(now());
+            let now = now();
+            if restart.due_at().is_some_and(|at| now < at) {
+                restart.unclear = 0;
+            }
+            restart.stage = Stage::Started(now);
         }
     }
 
@@ -169,6 +213,35 @@ mod tests {
     #[test]
     fn a_process_that_runs_for_30_s_resets_the_delay() {
         assert_eq!(delays(End::Failed, HEALTHY_TIME), [100; 20]);
+    }
+
+    #[test]
+    fn disturbances_hardly_back_off_and_never_end_the_restarts() {
+        assert_eq!(delays(End::Disturbed, Duration::ZERO)[4..], [1_600; 16]);
+    }
+
+    #[test]
+    fn unclear_ends_are_given_up_if_they_follow_each_restart() {
+        assert_eq!(
+            delays(End::Unclear, Duration::from_secs(1)),
+            delays(End::Failed, Duration::from_secs(1))
+        );
+    }
+
+    #[test]
+    fn a_sender_at_any_pace_causes_no_long_pause_with_unclear_ends() {
+        let key = EncodedKey::from(&b"key"[..]);
+        for pace in (50..40_000).step_by(50).map(Duration::from_millis) {
+            let mut restarts = Restarts::default();
+            let mut now = now();
+            for _ in 0..50 {
+                assert_eq!(restarts.ended(&key, End::Unclear, now), Outcome::Restarts);
+                let (_, at) = restarts.due().next().unwrap();
+                assert!(at - now < Duration::from_secs(7), "{pace:?}");
+                now += pace;
+                restarts.started(&key, || at.min(now));
+            }
+        }
     }
 
     #[test]

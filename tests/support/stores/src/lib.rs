@@ -28,6 +28,7 @@ pub mod nodes;
 
 pub mod counter;
 pub mod ticker;
+pub mod hall;
 pub mod heavy;
 pub mod courier;
 pub mod inbox;

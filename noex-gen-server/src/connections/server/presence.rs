@@ -1,0 +1,187 @@
+//! Pure: `Presence`, which decides when a server's list of clients is complete, and when its
+//! `#[presence]` handler runs.
+
+use std::time::{Duration, Instant};
+
+/// The handler runs this long after the last change, and at most that long after the first. The
+/// list is complete when no client has come back for the first of these times.
+const DELAY: Duration = Duration::from_millis(250);
+const DELAY_MAX: Duration = Duration::from_secs(1);
+
+pub(super) struct Presence {
+    has_handler: bool,
+    stage: Stage,
+    /// The changes that the handler has not seen.
+    unseen: Option<Changes>,
+    /// The snapshots of returning clients that wait for a commit. The next clients of their nodes
+    /// only ask after them.
+    unsent: usize,
+}
+
+/// ```text
+///   Starting ──► Filling ──► Complete
+/// ```
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Stage {
+    /// The server has not finished its start, or the messages that it has inherited.
+    Starting,
+    /// The clients of the previous process may be on their way. None has come since this time.
+    Filling(Instant),
+    Complete,
+}
+
+#[derive(Clone, Copy)]
+struct Changes {
+    first: Instant,
+    last: Instant,
+}
+
+impl Presence {
+    pub(super) const fn new(has_handler: bool) -> Self {
+        Self {
+            has_handler,
+            stage: Stage::Starting,
+            unseen: None,
+            unsent: 0,
+        }
+    }
+
+    pub(super) fn handle_change(&mut self, now: Instant) {
+        // The end of the start counts as a change anyway.
+        if !self.has_handler || self.stage == Stage::Starting {
+            return;
+        }
+        let first = self.unseen.map_or(now, |changes| changes.first);
+        self.unseen = Some(Changes { first, last: now });
+    }
+
+    /// Records that a client has come back. [`handle_sent`](Self::handle_sent) must follow.
+    pub(super) const fn handle_return(&mut self) {
+        self.unsent += 1;
+    }
+
+    /// Records that the snapshot of such a client has left.
+    pub(super) const fn handle_sent(&mut self, now: Instant) {
+        self.unsent -= 1;
+        if let Stage::Filling(since) = &mut self.stage {
+            *since = now;
+        }
+    }
+
+    /// Handles the timer that was set for `expiry`. Returns `true` if the handler must run now.
+    ///
+    /// A timer waits in the mailbox, so the server has only seen the requests up to its expiry.
+    /// While the list fills, that time counts instead of `now`.
+    pub(super) fn handle_timeout(&mut self, expiry: Instant, now: Instant) -> bool {
+        let seen_until = match self.stage {
+            Stage::Starting => {
+                self.stage = Stage::Filling(now);
+                self.handle_change(now);
+                return false;
+            }
+            Stage::Filling(_) if self.unsent > 0 => {
+                self.stage = Stage::Filling(now);
+                expiry
+            }
+            Stage::Filling(since) if expiry < since + DELAY => expiry,
+            Stage::Filling(since) => {
+                self.stage = Stage::Complete;
+                // The handler may have seen all changes, but not that the list is complete.
+                if self.unseen.is_none() {
+                    self.handle_change(since);
+                }
+                now
+            }
+            Stage::Complete => now,
+        };
+
+        let is_due = self.next_run().is_some_and(|at| at <= seen_until);
+        if is_due {
+            self.unseen = None;
+        }
+        is_due
+    }
+
+    /// Records that the handler runs for the last time, ahead of its time.
+    pub(super) const fn handle_last_run(&mut self) {
+        self.stage = Stage::Complete;
+        self.unseen = None;
+    }
+
+    /// Returns when the timer must expire.
+    pub(super) fn poll_timeout(&self, now: Instant) -> Option<Instant> {
+        match (self.stage, self.next_run()) {
+            (Stage::Starting, _) => Some(now),
+            (Stage::Filling(since), Some(run)) => Some(run.min(since + DELAY)),
+            (Stage::Filling(since), None) => Some(since + DELAY),
+            (Stage::Complete, run) => run,
+        }
+    }
+
+    pub(super) const fn has_handler(&self) -> bool {
+        self.has_handler
+    }
+
+    pub(super) fn is_complete(&self) -> bool {
+        self.stage == Stage::Complete
+    }
+
+    /// Returns `true` if the handler has yet to see the list as it is.
+    pub(super) fn is_run_pending(&self) -> bool {
+        self.has_handler && (self.unseen.is_some() || !self.is_complete())
+    }
+
+    fn next_run(&self) -> Option<Instant> {
+        let Changes { first, mut last } = self.unseen?;
+        if let Stage::Filling(since) = self.stage {
+            last = last.max(since);
+        }
+        Some(Instant::min(last + DELAY, first + DELAY_MAX))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Returns a list that begins to fill at the returned time.
+    fn filling() -> (Presence, Instant) {
+        let now = tokio::time::Instant::now().into_std();
+        let mut presence = Presence::new(true);
+        assert!(!presence.handle_timeout(now, now));
+        (presence, now)
+    }
+
+    #[test]
+    fn a_timer_that_has_waited_in_the_mailbox_does_not_complete_the_list() {
+        let (mut presence, began) = filling();
+        presence.handle_return();
+        presence.handle_sent(began + DELAY / 2);
+
+        let late = began + 2 * DELAY_MAX;
+        assert!(!presence.handle_timeout(began + DELAY, late));
+        assert!(!presence.is_complete());
+        let expiry = presence.poll_timeout(late).unwrap();
+        assert!(presence.handle_timeout(expiry, late));
+        assert!(presence.is_complete());
+    }
+
+    #[test]
+    fn the_handler_runs_after_a_second_and_again_when_the_list_is_complete() {
+        let (mut presence, began) = filling();
+        presence.handle_return();
+
+        let mut runs = Vec::new();
+        let mut now = began;
+        while let Some(expiry) = presence.poll_timeout(now) {
+            now = expiry;
+            if now == began + 3 * DELAY_MAX {
+                presence.handle_sent(now);
+            }
+            if presence.handle_timeout(expiry, now) {
+                runs.push(((now - began).as_millis(), presence.is_complete()));
+            }
+        }
+        assert_eq!(runs, [(1_000, false), (3_250, true)]);
+    }
+}
