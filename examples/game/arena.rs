@@ -35,6 +35,13 @@ pub(crate) struct Arena {
 impl Arena {
     /// Seats a new player, or ends the grace of a known one.
     pub(crate) fn admit(&mut self, token: Token) -> Result<(), Refusal> {
+        if self.is_over() {
+            // Each player may still see the result.
+            return match self.seat(token) {
+                Some(_) => Ok(()),
+                None => Err(Refusal::Over),
+            };
+        }
         if let Some(seat) = self.seat(token) {
             if self.players[seat].is_out() {
                 return Err(Refusal::TooLate);
@@ -141,6 +148,8 @@ pub(crate) enum Refusal {
     Full,
     #[error("You were away for too long")]
     TooLate,
+    #[error("This match is over")]
+    Over,
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize)]

@@ -34,6 +34,7 @@ function connect() {
     const message = JSON.parse(data);
     if (message.end) {
       socket.onclose = null;
+      if (message.winner !== undefined) verdict = `${COLOURS[message.winner]} has won`;
       showStatus(message.end);
     } else {
       draw(message);

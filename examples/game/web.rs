@@ -12,12 +12,12 @@ use axum::routing::{get, post};
 use axum::{BoxError, Json, Router};
 use futures_util::stream::{self, SplitSink, SplitStream};
 use futures_util::{SinkExt, StreamExt, TryStreamExt};
-use noex::HttpStatus;
 use noex::prelude::*;
-use serde_json::json;
+use noex::{ConnectionEnd, HttpStatus};
+use serde_json::{Value, json};
 use tokio::time::{sleep, timeout};
 
-use crate::arena::Token;
+use crate::arena::{Refusal, Token};
 use crate::game::{Game, GameClient};
 use crate::scoreboard::{Scoreboard, ScoreboardClient};
 
@@ -75,20 +75,29 @@ async fn send_frames(
     game: &EntityRef<Game>,
     token: Token,
 ) -> Result<(), BoxError> {
-    let mut end = "This match is over".to_owned();
-    match game.join(token).if_exists().await? {
+    let end = match game.join(token).if_exists().await? {
         Some(Ok(mut frames)) => {
+            let mut outcome = None;
             // If the match moves or its node crashes, this loop only pauses.
             while let Some(frame) = frames.recv().await? {
                 screen.send(serde_json::to_string(&frame)?.into()).await?;
+                outcome = frame.outcome;
+            }
+            match (frames.end_reason(), outcome) {
+                (Some(ConnectionEnd::Closed), Some(outcome)) => {
+                    json!({ "end": Refusal::Over.to_string(), "winner": outcome.winner })
+                }
+                _ => end_without_result(&frames.take_refusal().unwrap_or(Refusal::Over)),
             }
         }
-        Some(Err(refusal)) => end = refusal.to_string(),
-        None => {}
-    }
-    Ok(screen
-        .send(json!({ "end": end }).to_string().into())
-        .await?)
+        Some(Err(refusal)) => end_without_result(&refusal),
+        None => end_without_result(&Refusal::Over),
+    };
+    Ok(screen.send(end.to_string().into()).await?)
+}
+
+fn end_without_result(cause: &Refusal) -> Value {
+    json!({ "end": cause.to_string() })
 }
 
 async fn pass_inputs(

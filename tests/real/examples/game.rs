@@ -107,6 +107,7 @@ async fn contract_c90_a_match_in_two_browsers_survives_a_deployment_and_a_kill()
     let _last = start("last", 1, &[]);
     blue.open(&format!("{link}&again"));
     blue.until("location.search.endsWith('again') && pick('#status', 'Red has won')");
+    blue.sees("#results b", "10 : ");
     assert_eq!(blue.run("results.children.length"), 1);
     let first_message = blue.run(
         "new Promise((resolve) => {

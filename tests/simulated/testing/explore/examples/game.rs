@@ -9,6 +9,7 @@ pub(crate) mod scoreboard;
 
 use std::time::Duration;
 
+use noex::ConnectionEnd;
 use noex::prelude::*;
 use noex::store::Store;
 use noex::testing::{self, TestCluster};
@@ -87,6 +88,9 @@ async fn the_last_player_wins_once_after_30_seconds_of_20_frames() {
         assert_eq!(start.elapsed().as_secs(), 30);
         assert!((600..620).contains(&frames), "{frames}");
 
+        let stranger = game.join(7).await.unwrap();
+        assert_eq!(stranger.err(), Some(Refusal::Over));
+        sleep(Duration::from_mins(11)).await;
         noex::cast_wait(&game)
             .steer(BLUE, CORNER)
             .if_exists()
@@ -100,6 +104,28 @@ async fn the_last_player_wins_once_after_30_seconds_of_20_frames() {
     let results = store.log::<Scoreboard>(()).after(0, 9).await.unwrap();
     let winners = results.iter().map(|(_, entry)| entry.outcome.winner);
     assert_eq!(Vec::from_iter(winners), [1]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_player_that_lags_in_a_deployment_gets_the_result() {
+    let net = testing::cluster(3).await;
+    host(&net, "b").await;
+    let _current = net.node("a").enter();
+    let game = Game::of(1);
+    game.open(RED).await.unwrap().unwrap();
+    let mut lagging = game.join(RED).await.unwrap().unwrap();
+    let mut blue = game.join(BLUE).await.unwrap().unwrap();
+
+    host(&net, "c").await;
+    let play = async { while blue.recv().await.unwrap().is_some() {} };
+    tokio::join!(net.stop("b"), play);
+
+    let mut outcome = None;
+    while let Some(frame) = lagging.recv().await.unwrap() {
+        outcome = frame.outcome;
+    }
+    assert_eq!(lagging.end_reason(), Some(ConnectionEnd::Closed));
+    assert_eq!(outcome.unwrap().winner, 1);
 }
 
 #[tokio::test(start_paused = true)]
