@@ -51,11 +51,9 @@ impl Price {
 
     #[cast]
     fn refresh(&self, cx: &mut Context<Self>) {
-        let this = cx.this();
-        cx.spawn(async move {
+        cx.cast_when(async {
             let cents = ask_the_supplier().await;
-            // A plain cast would lose the result if the mailbox is full.
-            noex::cast_wait(&this).set(cents).timeout(Duration::MAX).await
+            PriceCast::Set { cents }
         });
     }
 
@@ -232,7 +230,12 @@ async fn names() -> anyhow::Result<()> {
 
 async fn supervisors() -> anyhow::Result<()> {
     let pool = PartitionSupervisor::new("workers");
-    pool.builder(|_index| Price::start(100)).start().await?;
+    pool.builder(|_index| Price::start(100))
+        .keep_mailboxes()
+        .intensity(1_000, Duration::from_secs(5)) // each bad item is a restart
+        .shutdown(Shutdown::Unlimited) // instead of 5 s for each worker
+        .start()
+        .await?;
 
     Price::at(pool.any()).get().await?; // the least busy worker
     Price::at(pool.of("tea")).get().await?; // always the same worker for this key

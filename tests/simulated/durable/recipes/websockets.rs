@@ -13,7 +13,7 @@ use tokio::sync::mpsc;
 use tokio::time::{sleep, timeout};
 use tokio_tungstenite::{WebSocketStream, client_async};
 
-use axum::extract::ws::{Message, WebSocket};
+use axum::extract::ws::{CloseFrame, Message, WebSocket, close_code};
 use noex::prelude::*;
 
 #[derive(Serialize, Deserialize)]
@@ -57,6 +57,7 @@ async fn chat(mut socket: WebSocket, room: u64, user: &str) -> anyhow::Result<()
     let mut updates = room.join(user.to_owned()).await?;
     loop {
         let update = tokio::select! {
+            () = shutdown_signal() => break,
             update = updates.recv() => match update? {
                 Some(update) => update,
                 None => return Ok(()),
@@ -74,6 +75,11 @@ async fn chat(mut socket: WebSocket, room: u64, user: &str) -> anyhow::Result<()
         };
         socket.send(serde_json::to_string(&update)?.into()).await?;
     }
+    let frame = CloseFrame {
+        code: close_code::RESTART,
+        reason: "".into(),
+    };
+    Ok(socket.send(Message::Close(Some(frame))).await?)
 }
 
 #[expect(clippy::unused_async, reason = "a handler of axum")]
@@ -287,6 +293,19 @@ async fn a_crash_of_the_room_closes_no_socket_and_loses_no_line() {
     );
     ann.say("3").await;
     assert_eq!(ann.read().await.unwrap(), r#"{"Line":"ann: 3"}"#);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_shutdown_sends_a_close_frame() {
+    let net = cluster().await;
+    let mut ann = Tab::open(&net, "ann", Route::Chat).await;
+    ann.read().await.unwrap();
+    net.run_on("b", async { noex::request_shutdown() }).await;
+    let last = ann.0.next().await.unwrap().unwrap();
+    let tokio_tungstenite::tungstenite::Message::Close(Some(frame)) = last else {
+        panic!("no close frame: {last:?}");
+    };
+    assert_eq!(u16::from(frame.code), close_code::RESTART);
 }
 
 #[tokio::test(start_paused = true)]
