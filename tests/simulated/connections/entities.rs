@@ -118,7 +118,9 @@ async fn contract_c90_neither_a_reconnect_nor_a_leave_creates_a_deleted_entity_a
     let net = with_hosts(&["b"], 0).await;
     let _current = net.node("a").enter();
     let room = Room::of(1_u32);
+    // This client misses the deletion, so it reconnects.
     let mut reading = join(1, 1).await;
+    room.stop().await.unwrap();
     let leaving = join(1, 2).await;
     room.delete().await.unwrap();
     drop(leaving);

@@ -269,6 +269,7 @@ async fn contract_c89_a_loop_of_results_stays_one_loop_through_panics_and_moves(
     let stall = async { room.stall(secs(1)).unwrap() };
     net.run_on("c", stall).await;
     deploy(&net, &rooms, "a", "b").await;
+    assert_eq!(rooms.silent(&net, "b", &[key]).await, []);
     for _ in 0..4 {
         let crash = async {
             room.stall(secs(1)).unwrap();
