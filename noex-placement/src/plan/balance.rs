@@ -1,4 +1,4 @@
-//! Pure: how a host with too few items gets some from the hosts that have the most.
+//! Pure: `Balance`, how a host with too few items gets some from the hosts that have the most.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -7,18 +7,13 @@ use std::time::{Duration, Instant};
 
 use noex_core::Creation;
 
-use super::event::{ItemId, Notice, Output};
-use super::item::{Asked, State};
-use super::placement::Placement;
+use super::event::{ItemId, Output, Outputs, Settings};
+use super::hosts::Hosts;
+use super::item::Item;
+use super::items::Items;
 
 /// How long a host runs before it asks other hosts for items.
-pub(super) const PULL_DELAY: Duration = Duration::from_secs(10);
-
-/// How long a host gets no items from others if its previous run has crashed. It may crash again.
-pub(super) const CRASH_DELAY: Duration = Duration::from_secs(30);
-
-/// How many crashed hosts are remembered.
-pub(super) const CRASHED_MAX: usize = 64;
+const PULL_DELAY: Duration = Duration::from_secs(10);
 
 /// How often a host checks whether it has too few items.
 pub(super) const BALANCE_INTERVAL: Duration = Duration::from_millis(500);
@@ -28,43 +23,88 @@ pub(super) const BALANCE_INTERVAL: Duration = Duration::from_millis(500);
 pub(super) const PULL_TIMEOUT: Duration = Duration::from_secs(3);
 pub(super) const PULL_MAX: usize = 32;
 
-impl Placement {
+/// Decides which items this host asks for, and which ones it can spare.
+#[derive(Debug)]
+pub(super) struct Balance {
+    /// See [`Settings::rebalances`].
+    rebalances: bool,
+    /// See [`Settings::load_min`].
+    load_min: usize,
+    /// The time of the next check whether this host has too few items.
+    check_at: Option<Instant>,
+    /// The items that this host has requested from other hosts, each with the deadline of the
+    /// request.
+    pulled: BTreeMap<ItemId, Instant>,
+}
+
+/// The request of another host for items. See [`Input::Pulled`](super::Input::Pulled).
+pub(super) struct Pull {
+    pub(super) items: Vec<ItemId>,
+    pub(super) by: Creation,
+    pub(super) pinned: BTreeSet<ItemId>,
+    pub(super) busy: BTreeSet<ItemId>,
+}
+
+impl Balance {
+    pub(super) fn new(settings: Settings, now: Instant) -> Self {
+        let mut balance = Self {
+            rebalances: settings.rebalances,
+            load_min: settings.load_min,
+            check_at: None,
+            pulled: BTreeMap::new(),
+        };
+        balance.start(now);
+        balance
+    }
+
+    pub(super) fn start(&mut self, now: Instant) {
+        if self.rebalances {
+            self.check_at = Some(now + PULL_DELAY);
+        }
+    }
+
+    pub(super) const fn stop(&mut self) {
+        self.check_at = None;
+    }
+
+    /// Sets the time of the next check, and forgets the requests that have timed out.
+    pub(super) fn begin_check(&mut self, now: Instant) {
+        self.check_at = Some(now + BALANCE_INTERVAL);
+        self.pulled.retain(|_, until| *until > now);
+    }
+
     /// If this host has fewer items than an even load, requests items from the hosts that have the
     /// most.
-    pub(super) fn pull(&mut self, now: Instant) {
-        self.balance_at = Some(now + BALANCE_INTERVAL);
-        self.pulled.retain(|_, until| *until > now);
-        if !self.free.is_empty() {
-            return;
-        }
-
-        let balancing = self.balancing_hosts();
-        if !balancing.contains(&self.me) {
-            return self.pull_covered(now);
-        }
-
-        let mut loads = self.loads();
-        let even = self.even_load(&balancing);
+    pub(super) fn pull(
+        &mut self,
+        hosts: &Hosts,
+        items: &Items,
+        now: Instant,
+        outputs: &mut Outputs,
+    ) {
+        let balancing = hosts.balancing();
+        let mut loads = items.loads(hosts);
+        let even = self.even_load(hosts, items);
         let room = even
-            .saturating_sub(loads.of(self.me) + self.pulled.len())
+            .saturating_sub(loads.of(hosts.me()) + self.pulled.len())
             .min(PULL_MAX.saturating_sub(self.pulled.len()));
         if room == 0 {
             return;
         }
-        let Some(seed) = self.hosts.get(&self.me).map(|host| host.seed) else {
-            return;
-        };
 
+        // The items of each holder are sorted by the weight of this host, so that it asks for those
+        // for which it is the best choice.
+        let seed = hosts.own().seed();
         let mut candidates: BTreeMap<Creation, BTreeSet<(u64, ItemId)>> = BTreeMap::new();
-        for (id, item) in &self.items {
+        for (id, item) in items.iter() {
             if let Some(holder) = item.holder
                 && balancing.contains(&holder.node)
                 && loads.of(holder.node) > even
                 && !holder.is_draining
                 && !self.pulled.contains_key(id)
             {
-                let items = candidates.entry(holder.node).or_default();
-                items.insert((item.seed.weight(seed), Arc::clone(id)));
+                let of_holder = candidates.entry(holder.node).or_default();
+                of_holder.insert((item.seed.weight(seed), Arc::clone(id)));
             }
         }
 
@@ -72,113 +112,97 @@ impl Placement {
         for _ in 0..room {
             let fullest = candidates
                 .iter_mut()
-                .filter(|(node, items)| loads.of(**node) > even && !items.is_empty())
+                .filter(|(node, of_holder)| loads.of(**node) > even && !of_holder.is_empty())
                 .max_by_key(|(node, _)| (loads.of(**node), Reverse(**node)));
-            let Some((node, items)) = fullest else {
+            let Some((node, of_holder)) = fullest else {
                 break;
             };
-            if let Some((_, item)) = items.pop_last() {
+            if let Some((_, id)) = of_holder.pop_last() {
                 loads.remove(*node);
-                self.pulled.insert(Arc::clone(&item), now + PULL_TIMEOUT);
-                requests.entry(*node).or_default().push(item);
+                self.pulled.insert(Arc::clone(&id), now + PULL_TIMEOUT);
+                requests.entry(*node).or_default().push(id);
             }
         }
 
         for (from, items) in requests {
-            self.outputs.push_back(Output::Pull { items, from });
+            outputs.push_back(Output::Pull { items, from });
         }
     }
 
-    /// Handles a request for items from the host `by`. Hands over items only while this host has
-    /// more than an even load. If a requested item can't be moved, another item is handed over
-    /// instead.
-    pub(super) fn pulled_by(
-        &mut self,
-        by: Creation,
-        items: &[ItemId],
-        pinned: &BTreeSet<ItemId>,
-        busy: &BTreeSet<ItemId>,
+    /// Ends one request, because this host has got an item.
+    pub(super) fn got_item(&mut self, id: &ItemId) {
+        if self.pulled.remove(id).is_none() {
+            // This item was not requested. Assume that its previous holder sent it instead of a
+            // requested item that can't move, and drop one request.
+            self.pulled.pop_first();
+        }
+    }
+
+    pub(super) fn forget_requests(&mut self) {
+        self.pulled.clear();
+    }
+
+    pub(super) const fn check_at(&self) -> Option<Instant> {
+        self.check_at
+    }
+
+    /// Chooses the items for the request of a known host. This host only spares what it has beyond
+    /// an even load. If a requested item can't be moved, another item is chosen instead.
+    pub(super) fn choose_spare(
+        &self,
+        pull: &Pull,
+        hosts: &Hosts,
+        items: &Items,
         now: Instant,
-    ) {
-        let Some(host) = self.hosts.get(&by) else {
-            return;
-        };
-        if self.is_stopping || host.trusted_at.is_some_and(|at| now < at) {
-            return;
-        }
-
-        let balancing = self.balancing_hosts();
-        if !balancing.contains(&by) {
-            return self.give_covered(by, items);
-        }
-        if !balancing.contains(&self.me) {
-            return;
-        }
-
-        let is_running = |item: &&ItemId| matches!(self.state(item), Some(State::Running { .. }));
-        let asked = |item: &ItemId| self.items[item].asked;
-        let is_vacating = |item: &&ItemId| {
-            asked(item).is_some_and(|asked| asked.until.is_none_or(|until| now < until))
-        };
-
-        let even = self.even_load(&balancing);
-        let vacating = self.items.keys().filter(is_running).filter(is_vacating);
-        let spare = self
-            .loads_after_handovers()
-            .of(self.me)
-            .saturating_sub(even + vacating.count());
-
-        let can_move = |item: &&ItemId| {
-            host.can_run(item)
-                && !pinned.contains(*item)
-                && !host.refused.contains(*item)
-                && !is_vacating(item)
-        };
-        let count = items.iter().filter(is_running).count().min(spare);
-
-        let others = self
-            .items
+    ) -> Vec<ItemId> {
+        // Servers that are running empty still count in the load, but are expected to leave.
+        let vacating = items
             .iter()
-            .filter(|(id, item)| matches!(item.state, State::Running { .. }) && !items.contains(id))
-            .map(|(id, _)| id);
-        let requested = items.iter().filter(is_running);
-        let movable = requested.chain(others).filter(can_move);
+            .filter(|(_, item)| item.is_running() && item.is_vacating(now))
+            .count();
+        let load = items.loads_after_handovers(hosts).of(hosts.me());
+        let spare = load.saturating_sub(self.even_load(hosts, items) + vacating);
+
+        // The requested items come before the others.
+        let mut chosen = Vec::new();
+        for id in &pull.items {
+            if items.get(id).is_some_and(Item::is_running) {
+                chosen.push(Arc::clone(id));
+            }
+        }
+        let count = chosen.len().min(spare);
+        for (id, item) in items.iter() {
+            if item.is_running() && !pull.items.contains(id) {
+                chosen.push(Arc::clone(id));
+            }
+        }
+
+        let host = &hosts[pull.by];
+        chosen.retain(|id| {
+            host.can_run(id)
+                && !pull.pinned.contains(id)
+                && !host.has_refused(id)
+                && !items[id].is_vacating(now)
+        });
 
         // Servers that have stayed when they were asked come last, so that all get asked in turn.
-        let mut chosen = Vec::from_iter(movable.cloned());
-        chosen.sort_by_key(|item| (busy.contains(item), asked(item).map(|asked| asked.at)));
+        chosen.sort_by_key(|id| {
+            (
+                pull.busy.contains(id),
+                items[id].asked.map(|asked| asked.at),
+            )
+        });
         chosen.truncate(count);
-        match self.settings.notice {
-            Some(notice) => self.ask_to_vacate(chosen, by, notice, now),
-            None => self.begin_handover(chosen.into_iter().map(|item| (item, by)).collect()),
-        }
+        chosen
     }
 
-    fn ask_to_vacate(&mut self, items: Vec<ItemId>, by: Creation, notice: Notice, now: Instant) {
-        for item in items {
-            let known = self.items.get_mut(&item).expect("it is running");
-            let insists = notice.insists && known.asked.is_some();
-            let until = if insists {
-                None
-            } else {
-                Some(now + notice.time)
-            };
-            known.asked = Some(Asked {
-                at: now,
-                by,
-                until,
-                is_for_share: false,
-            });
-            self.outputs.push_back(Output::Vacate { item, insists });
-        }
-    }
-
-    /// Returns how many items each of the `balancing` hosts should have at least.
-    fn even_load(&self, balancing: &BTreeSet<Creation>) -> usize {
-        let loads = self.loads();
-        let others = self.hosts.keys().filter(|node| !balancing.contains(node));
-        let in_shares: usize = others.map(|node| loads.of(*node)).sum();
-        let even = (self.items.len() - in_shares) / balancing.len();
-        even.max(self.settings.load_min)
+    /// Returns how many items each of the balancing hosts should have at least.
+    fn even_load(&self, hosts: &Hosts, items: &Items) -> usize {
+        let balancing = hosts.balancing();
+        let loads = items.loads(hosts);
+        let others = hosts.iter().filter(|(node, _)| !balancing.contains(node));
+        let in_shares: usize = others.map(|(node, _)| loads.of(node)).sum();
+        let even = (items.len() - in_shares) / balancing.len();
+        even.max(self.load_min)
     }
 }

@@ -1,16 +1,17 @@
-//! Pure: which free items this host claims, and when.
+//! Pure: `Claiming`, which free items this host claims, and when.
 
 use std::cmp::Reverse;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use noex_core::Creation;
 use noex_registry::ItemHolder;
 
-use super::event::{ItemId, Output};
+use super::event::{ItemId, Output, Outputs};
+use super::hosts::{Host, Hosts};
 use super::item::State;
-use super::placement::{Host, Placement, REFUSED_DELAY};
-use super::runnable::Runnable;
+use super::items::Items;
 
 /// The delay between the turns of two hosts to claim a free item. Only the first host in an item's
 /// order should claim it, but an item must not stay free if that host never does. A turn can't cause
@@ -38,71 +39,78 @@ const JOIN_DELAY: Duration = Duration::from_millis(150);
 /// How long a host waits for the other hosts that `min_hosts` requires.
 const MIN_HOSTS_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Whether a new host knows the hosts that have started before it.
-///
-/// On busy nodes, that can take longer than any delay. Each host would then consider itself alone,
-/// and claim all items.
-///
-/// ```text
-/// New ── items are free ──► CatchingUp ── all members have answered ──► Current
-///  └───────────────────────── no item is free ─────────────────────────────┘
-/// ```
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum View {
-    New,
-    CatchingUp,
-    Current,
+/// How long a host waits before it tries again, after a claim was refused.
+const REFUSED_DELAY: Duration = Duration::from_millis(100);
+
+/// Decides which free items this host claims, and when.
+#[derive(Debug)]
+pub(super) struct Claiming {
+    /// See [`Settings::min_hosts`](super::Settings::min_hosts).
+    min_hosts: usize,
+    /// The items without a holder, each with the earliest time at which its first-choice host may
+    /// claim it.
+    free: BTreeMap<ItemId, Instant>,
+    /// The time of the next check for free items that this host can claim.
+    check_at: Option<Instant>,
+    view: View,
+    /// Whether any host has claimed an item yet. From then on, `min_hosts` no longer applies.
+    has_begun: bool,
+    /// A stopping host plans no checks. It still learns of free items, because it may resume.
+    is_stopped: bool,
+    started: Instant,
+    hosts_changed: Instant,
+    /// When a free item last got a holder.
+    last_claimed: Instant,
 }
 
-/// A host that may claim free items.
-struct Candidate<'a> {
-    node: Creation,
-    host: &'a Host,
-    /// The number of its items, including those that it is expected to claim.
-    load: usize,
-}
+impl Claiming {
+    pub(super) fn new(items: &Items, min_hosts: usize, now: Instant) -> Self {
+        Self {
+            min_hosts,
+            free: items.ids().map(|id| (Arc::clone(id), now)).collect(),
+            check_at: Some(now),
+            view: View::New,
+            has_begun: false,
+            is_stopped: false,
+            started: now,
+            hosts_changed: now,
+            last_claimed: now,
+        }
+    }
 
-/// Sorts the hosts that can run an item. The host with the lowest key is the first to claim it.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-struct OrderKey {
-    is_full: bool,
-    weight: Reverse<u64>,
-    /// The index of the candidate. It breaks ties, because all nodes sort the hosts by creation.
-    index: usize,
-}
+    /// Plans a check, because the order of the hosts may be different now.
+    pub(super) fn hosts_changed(&mut self, now: Instant) {
+        self.hosts_changed = now;
+        self.look_for_free_items(now);
+    }
 
-impl Placement {
-    pub(super) fn holder_changed(
+    pub(super) fn caught_up(&mut self, now: Instant) {
+        self.view = View::Current;
+        self.hosts_changed(now);
+    }
+
+    /// Records that an item has a holder, which may be any host.
+    pub(super) fn set_held(&mut self, item: &ItemId, now: Instant) {
+        if self.free.remove(item).is_some() {
+            self.last_claimed = now;
+        }
+        if !self.has_begun {
+            // The wait of a new host is shorter from now on.
+            self.has_begun = true;
+            self.look_for_free_items(now);
+        }
+    }
+
+    /// Records that an item has no holder. `was_lost` is `true` if the node of the holder `before`
+    /// went down.
+    pub(super) fn set_free(
         &mut self,
         item: ItemId,
-        holder: Option<ItemHolder>,
+        before: Option<ItemHolder>,
         was_lost: bool,
         now: Instant,
     ) {
-        let Some(known) = self.items.get_mut(&item) else {
-            return;
-        };
-
-        let before = std::mem::replace(&mut known.holder, holder);
-        // A new claim of this host is not marked as finished before it is granted.
-        if let Some(holder) = holder
-            && (holder.node != self.me || known.state != State::Elsewhere)
-        {
-            known.is_finished = holder.is_finished;
-        }
-        self.count_holder(before, holder);
-
-        if holder.is_some() {
-            if self.free.remove(&item).is_some() {
-                self.last_claimed = now;
-            }
-            if !self.has_begun {
-                self.has_begun = true;
-                self.look_for_free_items(now);
-            }
-            return;
-        }
-
+        // A holder that was draining may have handed the item over before it went down.
         let was_draining = before.is_some_and(|before| before.is_draining);
         let free_at = if was_lost && !was_draining {
             now
@@ -113,74 +121,67 @@ impl Placement {
         self.look_for_free_items(free_at);
     }
 
-    pub(super) fn look_for_free_items(&mut self, at: Instant) {
-        if self.free.is_empty() || self.is_stopping {
-            return;
-        }
-        if self.claims_at.is_none_or(|planned| at < planned) {
-            self.claims_at = Some(at);
+    pub(super) fn claim_granted(&mut self, item: &ItemId) {
+        self.free.remove(item);
+    }
+
+    pub(super) fn claim_refused(&mut self, item: &ItemId, now: Instant) {
+        // Either another host has just claimed the item, or this node's view of the cluster's names
+        // is currently incomplete. Try again later.
+        if let Some(since) = self.free.get_mut(item) {
+            let again_at = now + REFUSED_DELAY;
+            *since = again_at;
+            self.look_for_free_items(again_at);
         }
     }
 
-    /// Returns the time before which this host claims no items.
-    fn waits_until(&self) -> Instant {
-        if self.has_begun {
-            self.started + JOIN_DELAY
-        } else if self.hosts.len() >= self.settings.min_hosts {
-            self.started + START_DELAY
-        } else {
-            self.started + MIN_HOSTS_TIMEOUT
-        }
+    pub(super) const fn stop(&mut self) {
+        self.is_stopped = true;
+        self.check_at = None;
     }
 
-    fn turn(&self) -> Duration {
-        let has_same_items = |host: &Host| match &host.items {
-            Runnable::All => true,
-            Runnable::Listed(items) => items.iter().eq(self.items.keys()),
-        };
-        if self.hosts.values().all(has_same_items) {
-            TURN
-        } else {
-            RECHECK_INTERVAL
-        }
+    pub(super) fn resume(&mut self, now: Instant) {
+        self.is_stopped = false;
+        self.hosts_changed(now);
     }
 
     /// Claims each free item for which it is this host's turn. Each item has an order of hosts,
     /// which is the same on all nodes. Hosts that already own far more items than the others come
     /// last.
-    pub(super) fn claim_free_items(&mut self, now: Instant) {
-        self.claims_at = None;
+    pub(super) fn claim_free_items(
+        &mut self,
+        hosts: &Hosts,
+        items: &Items,
+        now: Instant,
+        outputs: &mut Outputs,
+    ) {
+        self.check_at = None;
         match self.view {
             View::New if self.free.is_empty() => self.view = View::Current,
             View::New => {
                 self.view = View::CatchingUp;
-                return self.outputs.push_back(Output::CatchUp);
+                return outputs.push_back(Output::CatchUp);
             }
             View::CatchingUp => return,
             View::Current => {}
         }
 
-        let begin = self.waits_until();
+        let begin = self.waits_until(hosts);
         if now < begin {
             return self.look_for_free_items(begin);
         }
 
-        let loads = self.loads();
-        let mut hosts: Vec<Candidate<'_>> = self
-            .hosts
+        let loads = items.loads(hosts);
+        let mut candidates: Vec<Candidate<'_>> = hosts
             .iter()
             .map(|(node, host)| Candidate {
-                node: *node,
+                node,
                 host,
-                load: loads.of(*node),
+                load: loads.of(node),
             })
             .collect();
-        let mut order = Vec::with_capacity(hosts.len());
-        debug_assert!(
-            self.hosts.contains_key(&self.me),
-            "a host never removes itself"
-        );
-        let even = self.items.len().div_ceil(self.balancing_hosts().len());
+        let mut order = Vec::with_capacity(candidates.len());
+        let even = items.len().div_ceil(hosts.balancing().len());
         let full = even + even / 4;
 
         let mut claimed = Vec::new();
@@ -190,9 +191,9 @@ impl Placement {
         // that the host that is now first has time to claim the item. It starts again with each
         // claim that arrives, because the missing ones are then probably just late.
         let turns_begin = begin.max(self.hosts_changed).max(self.last_claimed);
-        let turn = self.turn();
+        let turn = turn(hosts, items);
         for (id, since) in &self.free {
-            let Some(item) = self.items.get(id) else {
+            let Some(item) = items.get(id) else {
                 continue;
             };
             if item.state != State::Elsewhere {
@@ -200,16 +201,16 @@ impl Placement {
             }
 
             order.clear();
-            let tier = self.first_tier(id);
+            let tier = hosts.first_tier(id);
             let mut own = None;
-            for (index, candidate) in hosts.iter().enumerate() {
+            for (index, candidate) in candidates.iter().enumerate() {
                 if candidate.host.tier() == tier && candidate.host.can_run(id) {
                     let key = OrderKey {
                         is_full: candidate.load >= full,
-                        weight: Reverse(item.seed.weight(candidate.host.seed)),
+                        weight: Reverse(item.seed.weight(candidate.host.seed())),
                         index,
                     };
-                    if candidate.node == self.me {
+                    if candidate.node == hosts.me() {
                         own = Some(key);
                     }
                     order.push(key);
@@ -219,8 +220,9 @@ impl Placement {
                 continue;
             };
 
+            // The item counts for the host that is expected to claim it.
             let first = order.iter().min().expect("this host is in the order");
-            hosts[first.index].load += 1;
+            candidates[first.index].load += 1;
             let place = order.iter().filter(|key| **key < own).count();
             let delay = turn * u32::try_from(place).unwrap_or(u32::MAX);
             let due = match place {
@@ -242,24 +244,79 @@ impl Placement {
         if let Some(next) = next {
             self.look_for_free_items(next);
         }
-        self.outputs.extend(claimed.into_iter().map(Output::Claim));
+        outputs.extend(claimed.into_iter().map(Output::Claim));
     }
 
-    pub(super) fn claimed(&mut self, item: ItemId, is_claimed: bool, now: Instant) {
-        if is_claimed {
-            self.free.remove(&item);
-            if self.pulled.remove(&item).is_none() {
-                // This item was not requested. Assume that its previous holder sent it instead of a
-                // requested item that can't move, and drop one request.
-                self.pulled.pop_first();
-            }
-            self.start(item, now);
-        } else if let Some(since) = self.free.get_mut(&item) {
-            // The claim was refused: either another host has just claimed the item, or this node's
-            // view of the cluster's names is currently incomplete. Try again later.
-            *since = now + REFUSED_DELAY;
-            let since = *since;
-            self.look_for_free_items(since);
+    pub(super) const fn check_at(&self) -> Option<Instant> {
+        self.check_at
+    }
+
+    pub(super) fn has_free_items(&self) -> bool {
+        !self.free.is_empty()
+    }
+
+    fn look_for_free_items(&mut self, at: Instant) {
+        if self.free.is_empty() || self.is_stopped {
+            return;
+        }
+        if self.check_at.is_none_or(|planned| at < planned) {
+            self.check_at = Some(at);
         }
     }
+
+    /// Returns the time before which this host claims no items.
+    fn waits_until(&self, hosts: &Hosts) -> Instant {
+        if self.has_begun {
+            self.started + JOIN_DELAY
+        } else if hosts.len() >= self.min_hosts {
+            self.started + START_DELAY
+        } else {
+            self.started + MIN_HOSTS_TIMEOUT
+        }
+    }
+}
+
+/// Returns the delay between the turns of two hosts.
+fn turn(hosts: &Hosts, items: &Items) -> Duration {
+    if hosts
+        .iter()
+        .all(|(_, host)| host.has_same_items(items.ids()))
+    {
+        TURN
+    } else {
+        RECHECK_INTERVAL
+    }
+}
+
+/// Whether a new host knows the hosts that have started before it.
+///
+/// On busy nodes, that can take longer than any delay. Each host would then consider itself alone,
+/// and claim all items.
+///
+/// ```text
+/// New ── items are free ──► CatchingUp ── all members have answered ──► Current
+///  └───────────────────────── no item is free ─────────────────────────────┘
+/// ```
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum View {
+    New,
+    CatchingUp,
+    Current,
+}
+
+/// A host that may claim free items.
+struct Candidate<'a> {
+    node: Creation,
+    host: &'a Host,
+    /// The number of its items, including those that it is expected to claim.
+    load: usize,
+}
+
+/// Sorts the hosts that can run an item. The host with the lowest key is the first to claim it.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct OrderKey {
+    is_full: bool,
+    weight: Reverse<u64>,
+    /// The index of the candidate. It breaks ties, because all nodes sort the hosts by creation.
+    index: usize,
 }

@@ -1,6 +1,6 @@
 //! Pure: the settings, inputs and outputs of a [`Placement`](super::Placement).
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -11,6 +11,9 @@ use super::host_order::Seed;
 
 /// The id of an item: its cluster-wide name.
 pub(crate) type ItemId = Arc<str>;
+
+/// The outputs that have not been polled yet, the oldest first.
+pub(super) type Outputs = VecDeque<Output>;
 
 /// The settings of a host.
 #[derive(Debug, Clone, Copy)]

@@ -16,8 +16,10 @@ use std::time::Instant;
 use noex_core::Creation;
 use noex_registry::ItemHolder;
 
+use super::event::ItemId;
 use super::host_order::Seed;
 
+/// What this host knows about an item. Only [`Items`](super::items::Items) changes it.
 #[derive(Debug)]
 pub(super) struct Item {
     pub(super) seed: Seed,
@@ -78,6 +80,33 @@ impl Item {
             pulled_at: None,
         }
     }
+
+    pub(super) const fn is_running(&self) -> bool {
+        matches!(self.state, State::Running { .. })
+    }
+
+    /// Returns `true` if this host has the item, and has not begun to hand it over.
+    pub(super) const fn can_move(&self) -> bool {
+        matches!(self.state, State::Running { .. } | State::Waiting)
+    }
+
+    pub(super) const fn is_moving(&self) -> bool {
+        self.state.next_holder().is_some()
+    }
+
+    /// Returns `true` if its server was asked to run empty, and has not given up.
+    pub(super) fn is_vacating(&self, now: Instant) -> bool {
+        match self.asked {
+            Some(asked) => asked.until.is_none_or(|until| now < until),
+            None => false,
+        }
+    }
+}
+
+/// An item that should move to the host `to`.
+pub(super) struct Move {
+    pub(super) item: ItemId,
+    pub(super) to: Creation,
 }
 
 /// The state of an item's server on this host. A new server does not start until the previous one

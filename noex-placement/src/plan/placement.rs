@@ -1,101 +1,39 @@
-//! Pure: `Placement`, which decides which items this host runs. The other files of this folder add
-//! its methods for claiming, running, handing over, balancing and shares.
+//! Pure: `Placement`, which decides which items this host runs. It passes inputs and time-outs to
+//! its parts, and has the steps that concern several of them. Those of a move are in `handover.rs`.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
-use noex_core::Creation;
+use noex_core::{Creation, Pid};
 use noex_registry::ItemHolder;
-use noex_supervisor::parts::Schedule;
 
-use super::balance::{CRASH_DELAY, CRASHED_MAX, PULL_DELAY};
-use super::claiming::View;
-use super::event::{Input, ItemId, Output, Settings};
-use super::host_order::{Loads, Seed};
-use super::item::{Item, State};
-use super::runnable::Runnable;
-
-/// How long a host waits before it tries again, after a claim or a handover was refused.
-pub(super) const REFUSED_DELAY: Duration = Duration::from_millis(100);
+use super::balance::{Balance, Pull};
+use super::batches::Batches;
+use super::claiming::Claiming;
+use super::event::{Input, ItemId, Output, Outputs, Settings};
+use super::host_order::Seed;
+use super::hosts::{Host, Hosts, Tier};
+use super::item::{Move, State};
+use super::items::Items;
+use super::shares::{Holding, Shares, choose_covered, pull_covered};
 
 /// Decides which items this host runs.
 #[derive(Debug)]
 pub(crate) struct Placement {
-    pub(super) me: Creation,
     pub(crate) settings: Settings,
-    pub(super) items: BTreeMap<ItemId, Item>,
-    pub(super) hosts: BTreeMap<Creation, Host>,
-    /// How many of the items each node holds, also if it is no host any more.
-    held: BTreeMap<Creation, usize>,
-    /// The items without a holder, each with the earliest time at which its first-choice host may
-    /// claim it.
-    pub(super) free: BTreeMap<ItemId, Instant>,
-    /// The time of the next check for free items that this host can claim.
-    pub(super) claims_at: Option<Instant>,
-    pub(super) view: View,
-    /// When a free item last got a holder.
-    pub(super) last_claimed: Instant,
-    /// When each ended server is restarted, and when each refused item is offered again.
-    pub(super) schedule: Schedule,
-    pub(super) started: Instant,
-    pub(super) hosts_changed: Instant,
-    pub(super) balance_at: Option<Instant>,
-    /// The items that this host has requested from other hosts, each with the deadline of the
-    /// request.
-    pub(super) pulled: BTreeMap<ItemId, Instant>,
-    /// Whether any host has claimed an item yet. From then on, [`Settings::min_hosts`] no longer
-    /// applies.
-    pub(super) has_begun: bool,
-    pub(super) is_stopping: bool,
-    /// See [`Input::AwaitTurn`].
-    pub(super) waits_for_turn: bool,
-    /// See [`Input::KeepTheRest`].
-    pub(super) keeps_the_rest: bool,
-    /// The time at which a stopping host begins to hand over the next batch of items, even if the
-    /// current batch is not finished.
-    pub(super) batch_at: Option<Instant>,
-    /// The time of the next check for items beyond the share.
-    pub(super) give_back_at: Option<Instant>,
-    /// The items that stay in spite of a share.
-    pub(super) pinned: BTreeSet<ItemId>,
-    /// The hosts that have gone down most recently without stopping.
-    crashed: VecDeque<Seed>,
-    pub(super) outputs: VecDeque<Output>,
-}
 
-/// A host that can run items.
-#[derive(Debug)]
-pub(super) struct Host {
-    pub(super) seed: Seed,
-    /// How many slots it covers. `None` for an ordinary host.
-    pub(super) share: Option<u16>,
-    /// All items, unless the host has sent a list.
-    pub(super) items: Runnable,
-    /// The items for which this host has already reported a state that it can't decode.
-    pub(super) refused: BTreeSet<ItemId>,
-    /// Whether it has sent a message since this host began to stop, or got its share. A frozen host
-    /// has not.
-    pub(super) has_answered: bool,
-    /// If its previous run has crashed, the time before which its pulls are ignored.
-    pub(super) trusted_at: Option<Instant>,
-}
+    // What this host knows.
+    pub(super) hosts: Hosts,
+    pub(super) items: Items,
 
-impl Host {
-    const fn new(seed: Seed) -> Self {
-        Self {
-            seed,
-            share: None,
-            items: Runnable::All,
-            refused: BTreeSet::new(),
-            has_answered: false,
-            trusted_at: None,
-        }
-    }
+    // Why an item comes or leaves.
+    claiming: Claiming,
+    balance: Balance,
+    pub(super) batches: Batches,
+    pub(super) shares: Shares,
 
-    pub(super) fn can_run(&self, item: &ItemId) -> bool {
-        self.items.contains(item)
-    }
+    pub(super) outputs: Outputs,
 }
 
 impl Placement {
@@ -106,38 +44,17 @@ impl Placement {
         settings: Settings,
         now: Instant,
     ) -> Self {
-        let with_item = |id: ItemId| (Arc::clone(&id), Item::new(&id, settings.has_slots));
-        let items: BTreeMap<ItemId, Item> = items.into_iter().map(with_item).collect();
-        let host = Host::new(seed);
-
+        let items = Items::new(items, settings.has_slots);
+        let claiming = Claiming::new(&items, settings.min_hosts, now);
         Self {
-            me,
             settings,
-            free: items.keys().map(|id| (Arc::clone(id), now)).collect(),
+            hosts: Hosts::new(me, seed),
             items,
-            hosts: [(me, host)].into(),
-            held: BTreeMap::new(),
-            claims_at: Some(now),
-            view: View::New,
-            last_claimed: now,
-            schedule: Schedule::default(),
-            started: now,
-            hosts_changed: now,
-            balance_at: if settings.rebalances {
-                Some(now + PULL_DELAY)
-            } else {
-                None
-            },
-            pulled: BTreeMap::new(),
-            has_begun: false,
-            is_stopping: false,
-            keeps_the_rest: false,
-            waits_for_turn: false,
-            batch_at: None,
-            give_back_at: None,
-            pinned: BTreeSet::new(),
-            crashed: VecDeque::new(),
-            outputs: VecDeque::new(),
+            claiming,
+            balance: Balance::new(settings, now),
+            batches: Batches::new(settings.batch_size),
+            shares: Shares::new(settings),
+            outputs: Outputs::new(),
         }
     }
 
@@ -147,24 +64,16 @@ impl Placement {
             Input::HostShare { node, share } => self.host_share(node, share, now),
             Input::OwnShare { share, pinned } => self.set_share(share, pinned, now),
             Input::Heard { node } => self.heard(node, now),
-            Input::HostItems { node, items } => {
-                if let Some(host) = self.hosts.get_mut(&node) {
-                    host.items = Runnable::Listed(items);
-                    self.hosts_changed(now);
-                }
-            }
+            Input::HostItems { node, items } => self.host_items(node, items, now),
             Input::HostGone { node, was_lost } => self.host_gone(node, was_lost, now),
-            Input::Progressed { item } => self.progressed(&item),
+            Input::Progressed { item } => self.items.progressed(&item),
             Input::HolderChanged {
                 item,
                 holder,
                 was_lost,
             } => self.holder_changed(item, holder, was_lost, now),
             Input::Lost { item, winner } => self.lost(&item, winner, now),
-            Input::CaughtUp => {
-                self.view = View::Current;
-                self.hosts_changed(now);
-            }
+            Input::CaughtUp => self.claiming.caught_up(now),
             Input::Claimed { item, is_claimed } => self.claimed(item, is_claimed, now),
             Input::ServerEnded { item, is_restarted } => {
                 self.server_ended(&item, is_restarted, now);
@@ -175,14 +84,10 @@ impl Placement {
                 }
             }
             Input::Offered { item, offer } => self.offered(item, offer),
-            Input::OfferRefused { item, attempt } => {
-                self.end_offer(item, attempt, now + REFUSED_DELAY);
-            }
+            Input::OfferRefused { item, attempt } => self.offer_refused(item, attempt, now),
             Input::StateRefused { item, by } => {
-                if let Some(host) = self.hosts.get_mut(&by)
-                    && self.items.contains_key(&item)
-                {
-                    host.refused.insert(item);
+                if self.items.get(&item).is_some() {
+                    self.hosts.set_refused(by, item);
                 }
             }
             Input::Pulled {
@@ -190,37 +95,52 @@ impl Placement {
                 by,
                 pinned,
                 busy,
-            } => self.pulled_by(by, &items, &pinned, &busy, now),
+            } => {
+                let pull = Pull {
+                    items,
+                    by,
+                    pinned,
+                    busy,
+                };
+                self.pulled(&pull, now);
+            }
             Input::Vacated { item } => self.vacated(item, now),
             Input::Unloadable { item, to } => self.pass_on(item, to),
-            Input::Stop | Input::AwaitTurn => {
-                let has_begun = self.is_stopping && !self.waits_for_turn;
-                self.waits_for_turn = matches!(input, Input::AwaitTurn) && !has_begun;
+            Input::Stop => {
+                self.batches.take_turn();
                 self.stop(now);
             }
-            Input::KeepTheRest => self.keeps_the_rest = true,
+            Input::AwaitTurn => {
+                // A host that has begun to hand over its items does not wait again.
+                if !self.hosts.is_stopping() {
+                    self.batches.await_turn();
+                }
+                self.stop(now);
+            }
+            Input::KeepTheRest => self.batches.keep_the_rest(),
             Input::Resume => self.resume(now),
         }
     }
 
     pub(crate) fn handle_timeout(&mut self, now: Instant) {
-        while let Some(item) = self.schedule.pop(now) {
-            match self.state(&item) {
-                Some(State::Waiting) => self.start(item, now),
+        while let Some(item) = self.items.pop_due(now) {
+            match self.items.state(&item) {
+                Some(State::Waiting) => self.items.start(item, now, &mut self.outputs),
                 Some(State::Offered { to, attempt }) => self.offer_failed(item, to, attempt, now),
                 _ => {}
             }
         }
-        if self.batch_at.is_some_and(|at| at <= now) {
+        if self.batches.next_at().is_some_and(|at| at <= now) {
             self.hand_over_batch(now);
         }
-        if self.give_back_at.is_some_and(|at| at <= now) {
+        if self.shares.give_back_at().is_some_and(|at| at <= now) {
             self.give_back(now);
         }
-        if self.claims_at.is_some_and(|at| at <= now) {
-            self.claim_free_items(now);
+        if self.claiming.check_at().is_some_and(|at| at <= now) {
+            self.claiming
+                .claim_free_items(&self.hosts, &self.items, now, &mut self.outputs);
         }
-        if self.balance_at.is_some_and(|at| at <= now) {
+        if self.balance.check_at().is_some_and(|at| at <= now) {
             self.pull(now);
         }
     }
@@ -230,43 +150,47 @@ impl Placement {
     }
 
     pub(crate) fn poll_timeout(&self) -> Option<Instant> {
-        [self.next_work(), self.balance_at, self.give_back_at]
-            .into_iter()
-            .flatten()
-            .min()
+        [
+            self.next_work(),
+            self.balance.check_at(),
+            self.shares.give_back_at(),
+        ]
+        .into_iter()
+        .flatten()
+        .min()
     }
 
     /// Returns the next time-out other than the periodic checks of the balance and the share.
     pub(crate) fn next_work(&self) -> Option<Instant> {
-        [self.claims_at, self.batch_at, self.schedule.next()]
-            .into_iter()
-            .flatten()
-            .min()
+        [
+            self.claiming.check_at(),
+            self.batches.next_at(),
+            self.items.next_due(),
+        ]
+        .into_iter()
+        .flatten()
+        .min()
     }
 
     /// If the server of an item has ended, returns when it is restarted.
     pub(crate) fn restart_at(&self, item: &str) -> Option<Instant> {
-        if self.state(item) == Some(State::Waiting) {
-            self.schedule.get(item)
-        } else {
-            None
-        }
+        self.items.restart_at(item)
     }
 
     /// Returns `true` if the item has been offered to another host, and `attempt` is the number of
     /// the pending offer.
     pub(crate) fn is_offered(&self, item: &str, attempt: u32) -> bool {
-        match self.state(item) {
-            Some(State::Offered {
-                attempt: pending, ..
-            }) => pending == attempt,
-            _ => false,
-        }
+        self.items.is_offered(item, attempt)
     }
 
     /// Returns `true` if `node` is a host that is not stopping.
     pub(crate) fn is_host(&self, node: Creation) -> bool {
-        self.hosts.contains_key(&node)
+        self.hosts.get(node).is_some()
+    }
+
+    /// Returns the tier of `node`, if it is a host that is not stopping.
+    pub(crate) fn tier_of(&self, node: Creation) -> Option<Tier> {
+        self.hosts.get(node).map(Host::tier)
     }
 
     /// Returns the holder of an item.
@@ -279,64 +203,194 @@ impl Placement {
         self.items.iter().map(|(id, item)| (id, item.holder))
     }
 
-    pub(super) fn state(&self, item: &str) -> Option<State> {
-        self.items.get(item).map(|item| item.state)
+    /// Counts the items of this host. The name and the residents are left to the caller.
+    pub(crate) fn holding(&self) -> Holding {
+        self.shares.holding(&self.hosts, &self.items)
     }
 
-    pub(super) fn set_state(&mut self, item: &str, state: State) {
-        if let Some(item) = self.items.get_mut(item) {
-            item.state = state;
+    fn host_up(&mut self, node: Creation, seed: Seed, now: Instant) {
+        self.hosts.add(node, seed, now);
+        self.claiming.hosts_changed(now);
+    }
+
+    fn host_items(&mut self, node: Creation, items: BTreeSet<ItemId>, now: Instant) {
+        if self.hosts.set_items(node, items) {
+            self.claiming.hosts_changed(now);
         }
     }
 
-    /// Counts an item for its new holder instead of its old one.
-    pub(super) fn count_holder(&mut self, old: Option<ItemHolder>, new: Option<ItemHolder>) {
-        if let Some(new) = new {
-            *self.held.entry(new.node).or_default() += 1;
+    fn host_share(&mut self, node: Creation, share: Option<u16>, now: Instant) {
+        if self.hosts.set_share(node, share) {
+            self.claiming.hosts_changed(now);
         }
-        if let Some(old) = old {
-            let count = self
-                .held
-                .get_mut(&old.node)
-                .expect("each holder is counted");
-            *count -= 1;
-            if *count == 0 {
-                self.held.remove(&old.node);
+    }
+
+    fn host_gone(&mut self, node: Creation, was_lost: bool, now: Instant) {
+        if self.hosts.remove(node, was_lost) {
+            self.claiming.hosts_changed(now);
+        }
+    }
+
+    fn heard(&mut self, node: Creation, now: Instant) {
+        if self.hosts.set_answered(node) {
+            self.check_handed_over(now);
+        }
+    }
+
+    fn holder_changed(
+        &mut self,
+        item: ItemId,
+        holder: Option<ItemHolder>,
+        was_lost: bool,
+        now: Instant,
+    ) {
+        let Some(known) = self.items.get(&item) else {
+            return;
+        };
+        let before = known.holder;
+        self.items.set_holder(&item, holder, self.hosts.me());
+
+        if holder.is_some() {
+            self.claiming.set_held(&item, now);
+        } else {
+            self.claiming.set_free(item, before, was_lost, now);
+        }
+    }
+
+    fn claimed(&mut self, item: ItemId, is_claimed: bool, now: Instant) {
+        if is_claimed {
+            self.claiming.claim_granted(&item);
+            self.balance.got_item(&item);
+            self.items.start(item, now, &mut self.outputs);
+        } else {
+            self.claiming.claim_refused(&item, now);
+        }
+    }
+
+    fn server_ended(&mut self, item: &ItemId, is_restarted: bool, now: Instant) {
+        let next_holder = self
+            .items
+            .server_ended(item, is_restarted, now, &mut self.outputs);
+        if let Some(to) = next_holder {
+            self.offer(Arc::clone(item), to, 1, now);
+        }
+    }
+
+    fn lost(&mut self, item: &ItemId, winner: Pid, now: Instant) {
+        self.items.lose(item, winner, &mut self.outputs);
+        // A handover also ends this way, with the claim of the next host.
+        self.check_handed_over(now);
+    }
+
+    /// Asks other hosts for the items that this one lacks.
+    fn pull(&mut self, now: Instant) {
+        self.balance.begin_check(now);
+        // The loads are about to change while items are free.
+        if self.claiming.has_free_items() {
+            return;
+        }
+
+        if self.hosts.balancing().contains(&self.hosts.me()) {
+            self.balance
+                .pull(&self.hosts, &self.items, now, &mut self.outputs);
+        } else {
+            pull_covered(&self.hosts, &mut self.items, now, &mut self.outputs);
+        }
+    }
+
+    /// Handles the request of another host for items.
+    fn pulled(&mut self, pull: &Pull, now: Instant) {
+        let to = pull.by;
+        let Some(host) = self.hosts.get(to) else {
+            return;
+        };
+        if self.hosts.is_stopping() || !host.is_trusted(now) {
+            return;
+        }
+
+        // A host that does not balance only gets the slots of its share, and only gives items back
+        // on its own.
+        let balancing = self.hosts.balancing();
+        if !balancing.contains(&to) {
+            let moves = choose_covered(pull, &self.hosts, &self.items);
+            return self.begin_handover(moves);
+        }
+        if !balancing.contains(&self.hosts.me()) {
+            return;
+        }
+
+        let spare = self
+            .balance
+            .choose_spare(pull, &self.hosts, &self.items, now);
+        match self.settings.notice {
+            Some(notice) => {
+                for item in spare {
+                    self.items
+                        .ask_to_vacate(item, to, notice, now, &mut self.outputs);
+                }
+            }
+            None => {
+                let moves = spare.into_iter().map(|item| Move { item, to }).collect();
+                self.begin_handover(moves);
             }
         }
     }
 
-    pub(super) fn hosts_changed(&mut self, now: Instant) {
-        self.hosts_changed = now;
-        self.look_for_free_items(now);
+    fn set_share(&mut self, share: Option<u16>, pinned: BTreeSet<ItemId>, now: Instant) {
+        self.shares.set_pinned(pinned);
+        // These were decided under the previous share.
+        self.balance.forget_requests();
+        self.items.clear_needed();
+        self.host_share(self.hosts.me(), share, now);
+
+        if share.is_some() && !self.hosts.is_stopping() {
+            self.hosts.probe_all(&mut self.outputs);
+            self.shares.start_giving_back(now);
+        } else {
+            self.shares.stop_giving_back();
+        }
+        self.reopen_workers();
     }
 
-    fn host_up(&mut self, node: Creation, seed: Seed, now: Instant) {
-        let mut host = Host::new(seed);
-        if self.crashed.contains(&seed) {
-            host.trusted_at = Some(now + CRASH_DELAY);
-            self.crashed.retain(|crashed| *crashed != seed);
+    /// Begins to hand over the next batch of the items beyond the share.
+    fn give_back(&mut self, now: Instant) {
+        self.hosts.forget_old_crashes(now);
+        // A request or its answer can be lost, and a silent host gets no item.
+        self.hosts.probe_silent(&mut self.outputs);
+
+        let moves = self.shares.choose_leaving(&self.hosts, &self.items, now);
+        if self.settings.notice.is_none() {
+            return self.begin_handover(moves);
         }
-        self.hosts.insert(node, host);
-        self.hosts_changed(now);
+        // Each check asks again, because a worker that is still starting misses the request.
+        for Move { item, to } in moves {
+            self.items
+                .ask_to_finish_steps(item, to, now, &mut self.outputs);
+        }
+        self.reopen_workers();
     }
 
-    fn host_gone(&mut self, node: Creation, was_lost: bool, now: Instant) {
-        if node == self.me {
-            return;
+    fn reopen_workers(&mut self) {
+        if !self.hosts.is_stopping() && self.settings.notice.is_some() {
+            self.items.reopen_workers(&self.hosts, &mut self.outputs);
         }
-        let Some(host) = self.hosts.remove(&node) else {
-            return;
-        };
-        if was_lost {
-            self.crashed.push_front(host.seed);
-            self.crashed.truncate(CRASHED_MAX);
-        }
-        self.hosts_changed(now);
     }
 
-    pub(super) fn loads(&self) -> Loads {
-        let held_by = |host: &Creation| (*host, self.held.get(host).copied().unwrap_or(0));
-        Loads::new(self.hosts.keys().map(held_by))
+    fn stop(&mut self, now: Instant) {
+        if !self.hosts.is_stopping() {
+            self.hosts.stop();
+            self.claiming.stop();
+            self.balance.stop();
+            self.shares.stop_giving_back();
+            self.hosts.probe_all(&mut self.outputs);
+        }
+        self.check_handed_over(now);
+    }
+
+    fn resume(&mut self, now: Instant) {
+        self.hosts.resume();
+        self.batches.cancel_next();
+        self.balance.start(now);
+        self.claiming.resume(now);
     }
 }
