@@ -222,6 +222,8 @@ kinds! {
     StoreSlow = "store_slow",
     /// The process is near its memory limit, or near the memory of its container or machine.
     MemoryLow = "memory_low",
+    /// A state was loaded without one of its fields, because its type has no such field.
+    FieldDropped = "field_dropped",
 }
 
 /// Something that has happened on a node.

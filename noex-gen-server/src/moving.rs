@@ -10,7 +10,7 @@ use noex_core::mailbox::Info;
 use noex_core::process::Contained;
 use noex_core::{CallError, EventKind, ExitReason, LocalNode, Pid, report};
 
-use crate::versions::{self, EncodedState, decode_known};
+use crate::versions::{self, DroppedFields, EncodedState, decode_known};
 use crate::{Context, GenServer};
 
 /// Starts a moving state that has another format than 0, and is followed by this number. It reads as
@@ -56,16 +56,27 @@ pub fn cause_of(error: &CallError) -> String {
 pub struct State(Box<dyn AnyState>);
 
 trait AnyState: Any + Send {
+    /// Returns the protocol name of the server, if the state is decoded.
+    fn protocol(&self) -> Option<&'static str>;
+
     fn encode(&self) -> Result<Bytes, CallError>;
 }
 
 impl<S: GenServer> AnyState for Contained<S> {
+    fn protocol(&self) -> Option<&'static str> {
+        Some(S::protocol())
+    }
+
     fn encode(&self) -> Result<Bytes, CallError> {
         versions::encode::<S>(self).map(with_format)
     }
 }
 
 impl AnyState for Bytes {
+    fn protocol(&self) -> Option<&'static str> {
+        None
+    }
+
     fn encode(&self) -> Result<Bytes, CallError> {
         Ok(self.clone())
     }
@@ -94,8 +105,8 @@ impl State {
         }
     }
 
-    /// Decodes the state of `server` with an instance of [`decode`](Self::decode), and tells the
-    /// explorer of a test what that loses.
+    /// Decodes the state of `server` with an instance of [`decode`](Self::decode), and reports what
+    /// that loses to the log, and to the explorer of a test.
     ///
     /// # Errors
     /// That of `decode`.
@@ -106,8 +117,8 @@ impl State {
     ) -> Result<Self, CallError> {
         let decoded = decode(bytes);
         explorer::with(|explorer| match &decoded {
-            Ok(_) => explorer.sees(Seen::Loads(&server.to_string(), &|| {
-                unknown_fields(bytes, decode)
+            Ok(state) => explorer.sees(Seen::Loads(&server.to_string(), &|| {
+                state.unknown_fields(bytes, decode)
             })),
             Err(error) => {
                 explorer::cannot_decode(
@@ -116,6 +127,14 @@ impl State {
                 );
             }
         });
+
+        if let Ok(state) = &decoded
+            && let Some(protocol) = state.0.protocol()
+            && let Some(node) = LocalNode::current()
+            && DroppedFields::admit_check(&node, protocol, bytes.len())
+        {
+            DroppedFields::report(&node, protocol, &state.unknown_fields(bytes, decode));
+        }
         decoded
     }
 
@@ -144,22 +163,29 @@ impl State {
             }
         }
     }
-}
 
-/// Returns the paths of the values that `decode` drops, unless it converts them to another format.
-fn unknown_fields(bytes: &[u8], decode: fn(&[u8]) -> Result<State, CallError>) -> Vec<String> {
-    let (format, data) = split_format(bytes);
-    let reload = |data: &[u8]| {
-        let data = Bytes::copy_from_slice(data);
-        let again =
-            versions::contained(|| decode(&with_format(EncodedState { format, data }))?.encode());
-        let again = again.ok()?.ok()?;
-        let (new_format, data) = split_format(&again);
-        (new_format == format).then(|| again.slice_ref(data))
-    };
-    match reload(data) {
-        Some(loaded) => preserve(&Bytes::copy_from_slice(data), &loaded, &reload).dropped,
-        None => Vec::new(),
+    /// Returns the paths of the values that `decode` has dropped when it made this state from `bytes`,
+    /// unless it has converted them to another format.
+    fn unknown_fields(
+        &self,
+        bytes: &[u8],
+        decode: fn(&[u8]) -> Result<Self, CallError>,
+    ) -> Vec<String> {
+        let (format, data) = split_format(bytes);
+        let in_same_format = |encode: &dyn Fn() -> Result<Bytes, CallError>| {
+            let again = versions::contained(encode).ok()?.ok()?;
+            let (new_format, data) = split_format(&again);
+            (new_format == format).then(|| again.slice_ref(data))
+        };
+        let reload = |data: &[u8]| {
+            let data = Bytes::copy_from_slice(data);
+            let moving = with_format(EncodedState { format, data });
+            in_same_format(&|| decode(&moving)?.encode())
+        };
+        match in_same_format(&|| self.encode()) {
+            Some(loaded) => preserve(&Bytes::copy_from_slice(data), &loaded, &reload).dropped,
+            None => Vec::new(),
+        }
     }
 }
 

@@ -11,7 +11,8 @@ use crate::payments::Payments;
 const RECENT_ORDERS: u64 = 5;
 
 /// The stored state, all of which the page gets. Give a new field `#[serde(default)]`, so that the
-/// stored products still load.
+/// stored products still load. If you rename one, keep its stored name with
+/// `#[serde(rename = "old")]`, or the default replaces its value.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub struct Product {
     pub stock: u32,

@@ -132,6 +132,8 @@ async fn no_fault_loses_an_order_or_charges_it_twice() {
     };
     testing::explore(Bank::default, host, scenario)
         .faults(Fault::COMMON)
+        // With `.previous`, this fails a release that drops a stored field.
+        .deny_warnings()
         .runs(40)
         .await;
 }

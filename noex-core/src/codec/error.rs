@@ -13,6 +13,11 @@ use super::token::{Position, Reader, Token};
 /// The maximum size of a cause that is shown.
 const CAUSE_SIZE_MAX: usize = 500;
 
+/// Ends the error for a missing field. A decoder can't tell a new field from a renamed one, whose value
+/// a default would replace.
+pub const MISSING_FIELD_ADVICE: &str = "; if it was renamed, keep its old name with \
+    #[serde(rename)]; if it is new, give it #[serde(default)]";
+
 /// Without details, this is the request to stop early, which needs no allocation.
 #[derive(Debug, Clone)]
 pub(super) struct Error(Option<Box<Details>>);
@@ -214,7 +219,7 @@ impl Display for Error {
             }
         }
         if details.is_missing_field {
-            f.write_str("; give it #[serde(default)]")?;
+            f.write_str(MISSING_FIELD_ADVICE)?;
         }
         Ok(())
     }

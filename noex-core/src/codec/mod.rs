@@ -43,6 +43,8 @@ pub use canonical::canonical;
 #[doc(hidden)]
 pub use decoded_size::decoded_size;
 pub use digest::digest;
+#[doc(hidden)]
+pub use error::MISSING_FIELD_ADVICE;
 pub use limits::DEPTH_MAX;
 pub use node_local::NodeLocal;
 pub use parts::Payload;

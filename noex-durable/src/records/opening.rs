@@ -13,7 +13,7 @@ use noex_gen_server::durable::{
     Absent, Demand, Home, Keeper, Opened, StartingServer, StateLocation, wake_up,
 };
 use noex_gen_server::moving::cause_of;
-use noex_gen_server::versions::EncodedState;
+use noex_gen_server::versions::{DroppedFields, EncodedState};
 use parking_lot::Mutex;
 
 use super::calls::look_up;
@@ -148,6 +148,7 @@ async fn load(
     explorer::with(|explorer| {
         explorer.sees(Seen::Loads(&record.name(), &|| loaded.dropped.clone()));
     });
+    DroppedFields::report(server.node(), server_type.protocol, &loaded.dropped);
     record.loaded(&stored, &loaded, row.due);
     let state = Contained::new(loaded.state);
     let found = Found::State(row, state.stored_view());

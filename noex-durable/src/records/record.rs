@@ -26,7 +26,7 @@ use super::Records;
 use super::callers::Callers;
 use super::calls::Calls;
 use super::collected::Collected;
-use super::explored::effect_of;
+use super::explored::{effect_of, start_of_job};
 use super::last_row::LastRow;
 use super::own_jobs::{add_job, cancel_job, lone_job};
 use super::post::{Aftermath, Post, PostShell, Prompt};
@@ -527,7 +527,7 @@ impl Keeper for Record {
         arguments: Result<Bytes, String>,
         digest: CastDigest,
     ) -> JobId {
-        explorer::did(|| format!("starts {}", function.name));
+        explorer::did(|| start_of_job(function.name, arguments.as_deref().ok()));
         add_job(self, function, arguments, &digest)
     }
 

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use std::hash::RandomState;
 
 use bytes::Bytes;
+use noex_core::codec::MISSING_FIELD_ADVICE;
 use noex_core::effects::discarding;
 use noex_core::process::{Contained, catch};
 use noex_core::{CallError, Panic, report};
@@ -332,7 +333,7 @@ fn undecodable(format: u32, own: u32, error: CallError) -> CallError {
         return error;
     }
     let cause = cause_of(&error);
-    let cause = cause.trim_end_matches("; give it #[serde(default)]");
+    let cause = cause.trim_end_matches(MISSING_FIELD_ADVICE);
     let advice = format!("this program has no `#[migrate(from = {format})]`");
     CallError::Codec(format!("{cause}; {advice}").into())
 }

@@ -12,6 +12,7 @@ mod migration;
 mod encoding;
 mod formats;
 mod loading;
+mod dropped_fields;
 mod catalog;
 
 pub use catalog::{Catalog, CatalogEntry};
@@ -20,6 +21,7 @@ pub use loading::{Loaded, load};
 pub use migration::Migration;
 pub use state_codec::StateCodec;
 
+pub use dropped_fields::DroppedFields;
 pub use encoding::{Storable, check_size, contained, decode_known, describe_formats};
 pub use loading::load_erased;
 pub use state_codec::CheckEntry;

@@ -65,7 +65,8 @@ const DELAY_MAX_DEFAULT: Duration = Duration::from_hours(12);
 /// Panics with a story if a run fails. That is if any code panics, such as an assertion in a
 /// handler or a mock; if a message or a job is parked; or if the work or the scenario does not end.
 /// Also panics if the scenario has nothing to disturb, if the search was
-/// [blind](Explore::allow_blind_spots), or if a variable is invalid.
+/// [blind](Explore::allow_blind_spots), if it has a [denied warning](Explore::deny_warnings), or if a
+/// variable is invalid.
 ///
 /// # Examples
 /// ```
@@ -129,6 +130,8 @@ pub fn explore<'a, M: Clone + 'static>(
         faults: None,
         expected_panics: Vec::new(),
         allows_blind_spots: false,
+        denies_warnings: false,
+        allowed_warnings: Vec::new(),
         delay_max: DELAY_MAX_DEFAULT,
     }
 }
@@ -147,6 +150,8 @@ pub struct Explore<'a> {
     faults: Option<Vec<Fault>>,
     expected_panics: Vec<String>,
     allows_blind_spots: bool,
+    denies_warnings: bool,
+    allowed_warnings: Vec<String>,
     delay_max: Duration,
 }
 
@@ -161,9 +166,11 @@ impl<'a> Explore<'a> {
     /// unless it is downgraded. The error of a call is left to the scenario.
     ///
     /// A scenario has the types of one version, so write one for each. The search is
-    /// [blind](Self::allow_blind_spots) if nothing has crossed between the versions. It prints a
-    /// warning if the old version drops a field of a state. Only the scenario with the new types can use
-    /// [`on_host`](super::on_host).
+    /// [blind](Self::allow_blind_spots) if nothing has crossed between the versions. Only the scenario
+    /// with the new types can use [`on_host`](super::on_host).
+    ///
+    /// The search prints a warning if a version drops a field or an argument, as it does after one with
+    /// a default was renamed. Add [`deny_warnings`](Self::deny_warnings), so that this fails the test.
     ///
     /// # Panics
     /// Panics if `host` takes another type than the mock of the search.
@@ -211,6 +218,24 @@ impl Explore<'_> {
     /// [all servers](Self::faults).
     pub const fn allow_blind_spots(mut self) -> Self {
         self.allows_blind_spots = true;
+        self
+    }
+
+    /// Fails the search if it has a warning, instead of printing it. With
+    /// [`previous`](Self::previous), there is one if a version drops a field or an argument, skips a
+    /// published value, or is the only one that has run a server or a job function.
+    ///
+    /// A blind search then fails too, unless that is [allowed](Self::allow_blind_spots).
+    pub const fn deny_warnings(mut self) -> Self {
+        self.denies_warnings = true;
+        self
+    }
+
+    /// Leaves out the warning about an intended difference between two versions. Each warning ends
+    /// with its `name`, such as `"old drops card.bonus"`. It need not happen. Call this once for each
+    /// such difference.
+    pub fn allow_warning(mut self, name: &str) -> Self {
+        self.allowed_warnings.push(name.into());
         self
     }
 
@@ -309,7 +334,12 @@ impl Explore<'_> {
         }
         self.check_sight(&all, &explored, &versions);
 
-        explored.notes = versions.warnings();
+        explored.notes = versions.warnings(&self.allowed_warnings);
+        assert!(
+            !self.denies_warnings || explored.notes.is_empty(),
+            "no run has failed, but the search has warnings:\n- {}",
+            explored.notes.join("\n- ")
+        );
         for warning in &explored.notes {
             print_uncaptured("warning", warning);
         }
@@ -333,8 +363,9 @@ impl Explore<'_> {
         }
         if !spots.is_empty() {
             let text = format!("no run has failed{}", list_of(&spots));
+            let is_strict = self.denies_warnings || all[0].stage.scope.reach.has_all_servers();
             assert!(
-                self.allows_blind_spots || !all[0].stage.scope.reach.has_all_servers(),
+                self.allows_blind_spots || !is_strict,
                 "{text}\n\nIf that is harmless, add `.allow_blind_spots()`."
             );
             print_uncaptured("warning", &text);

@@ -12,6 +12,8 @@ use super::story::{Line, Weight, Who};
 pub(super) struct DurableWork {
     /// The stored row or the request id that the next handler gets.
     origin: Option<String>,
+    /// The hash of the id that the next handler gets, if `once` has made it.
+    pub(super) once_id: Option<[u8; 16]>,
     pub(super) handlers: BTreeMap<Pid, RunningHandler>,
     /// What the next commit of a server or a function stores.
     unstored: BTreeMap<String, Unstored>,

@@ -21,6 +21,7 @@ mod report;
 mod activity;
 mod blind;
 mod restarts;
+mod warnings;
 mod versions;
 mod timeline;
 mod outages;

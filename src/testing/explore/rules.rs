@@ -19,6 +19,8 @@ pub(super) const CHANGE_FIELD: &str = "new-version.md: change the type or the me
     field; split, join or nest fields: a migration";
 const DOWNGRADE: &str = "new-version.md: A server refuses a state with a higher format than \
     its own … A migration … can also have a downgrade, a function with `#[migrate(to)]`.";
+const WAY_BACK: &str = "testing-two-versions.md: A higher `format` only passes with a \
+    `#[migrate(to)]`, and with values that fit the old format. Store other values one release later.";
 const ADD_PARAMETER: &str = "changing-messages.md: add a parameter: make it an `Option`, or \
     give it `#[serde(default)]`";
 pub(super) const IGNORED_ARGUMENT: &str = "changing-messages.md: An old node runs the handler \
@@ -39,6 +41,8 @@ const NEW_VALUE: &str = "migrations-in-detail.md: `T` → `Option<T>`, a wider i
     bits, or a new variant: deploy the new type first, and send the new values afterwards";
 const ADD_INNER_FIELD: &str = "migrations-in-detail.md: add a field to a struct in a parameter \
     or a reply: make it an `Option`, or give it `#[serde(default)]`";
+const RENAME_INNER_FIELD: &str = "migrations-in-detail.md: rename a field or a variant in a \
+    parameter, a reply or the value of a step: `#[serde(rename = \"old_name\")]` on it";
 const CHANGE_VALUE: &str = "migrations-in-detail.md: change a parameter's or a reply's type in \
     any other way, or add a reply value: add a handler, and remove the old one later";
 const JOB_PARAMETERS: &str = "deploying-jobs.md: A job's parameters can change like those of a \
@@ -70,6 +74,42 @@ impl Version {
     }
 }
 
+/// Returns these `rules` as advice, with what else it takes to follow them.
+pub(super) fn quote(mut rules: Vec<&'static str>) -> String {
+    // The search refuses a higher format that has no way back.
+    let raises_format = [
+        KEEP_FIELD,
+        ADD_VARIANT,
+        REMOVE_VARIANT,
+        WIDEN,
+        CHANGE_FIELD,
+        DOWNGRADE,
+    ];
+    if rules.iter().any(|rule| raises_format.contains(rule)) {
+        rules.push(WAY_BACK);
+    }
+
+    // With a default, the error of a renamed field goes away, and so does its value.
+    let renames = [RENAME_FIELD, RENAME_PARAMETER, RENAME_INNER_FIELD];
+    let gives_default = [
+        ADD_FIELD,
+        KEEP_FIELD,
+        REMOVE_FIELD,
+        ADD_PARAMETER,
+        REMOVE_PARAMETER,
+        ADD_INNER_FIELD,
+        STEP_VALUE,
+    ];
+    let mut caution = "";
+    if rules.iter().any(|rule| renames.contains(rule))
+        && rules.iter().any(|rule| gives_default.contains(rule))
+    {
+        rules.sort_by_key(|rule| !renames.contains(rule));
+        caution = "Was something renamed? Then a default would replace its value. ";
+    }
+    format!("{caution}The guide says:\n- {}", rules.join("\n- "))
+}
+
 /// Returns the rules of which one is broken if `reader` fails to decode `data` with this `error`. To a
 /// decoder, a new name looks like an addition or a removal.
 pub(super) fn broken_by(data: Data, reader: Version, error: &str) -> Vec<&'static str> {
@@ -81,16 +121,16 @@ pub(super) fn broken_by(data: Data, reader: Version, error: &str) -> Vec<&'stati
         }
         Data::StoredCast => of_message(reader, error),
         Data::Job => [vec![JOB_PARAMETERS], of_message(reader, error)].concat(),
-        Data::Step => vec![STEP_VALUE],
+        Data::Step => vec![STEP_VALUE, RENAME_INNER_FIELD],
     }
 }
 
 /// The same for a reply, or the value of an argument.
 pub(super) fn of_value(error: &str) -> Vec<&'static str> {
     if error.contains("missing field") {
-        vec![ADD_INNER_FIELD]
+        vec![ADD_INNER_FIELD, RENAME_INNER_FIELD]
     } else if error.contains("unknown variant") {
-        vec![NEW_VALUE]
+        vec![NEW_VALUE, RENAME_INNER_FIELD]
     } else {
         vec![NEW_VALUE, CHANGE_VALUE]
     }
@@ -100,8 +140,12 @@ fn of_state(reader: Version, error: &str) -> Vec<&'static str> {
     match reader {
         _ if error.contains("but this program has format") => vec![DOWNGRADE],
         _ if error.contains("#[migrate(") => vec![CHANGE_FIELD],
-        Version::Old if error.contains("missing field") => vec![REMOVE_FIELD, RENAME_FIELD],
-        Version::New if error.contains("missing field") => vec![ADD_FIELD, RENAME_FIELD],
+        Version::Old if error.contains("missing field") => {
+            vec![REMOVE_FIELD, RENAME_FIELD, CHANGE_FIELD]
+        }
+        Version::New if error.contains("missing field") => {
+            vec![ADD_FIELD, RENAME_FIELD, CHANGE_FIELD]
+        }
         Version::Old if error.contains("unknown variant") => vec![ADD_VARIANT, RENAME_FIELD],
         Version::New if error.contains("unknown variant") => vec![REMOVE_VARIANT, RENAME_FIELD],
         Version::Old => vec![WIDEN, CHANGE_FIELD],

@@ -304,12 +304,17 @@ fn begin_plain_handler(state: &mut State, pid: Pid, handler: &Handler) -> bool {
 
 fn begin_durable(state: &mut State, pid: Pid, name: String, handler: &Handler) -> bool {
     let (text, weight) = state.durable.describe(&name, &handler.text);
+    let once_id = state.durable.once_id.take();
     if name.starts_with(OWN) {
         return false;
     }
 
     let mut actor = Actor::new(Who::new(name, current_node()));
     let line = state.tell(&actor.who, &handler.method, text, weight);
+    if let Some(hash) = once_id {
+        let number = state.story.number_once_id(hash);
+        state.story.line(line).once_id = Some(number);
+    }
     actor.line = Some(line);
     state.set_actor(actor.clone());
     state.servers.set_actor(pid, actor.clone());

@@ -10,7 +10,7 @@ use noex_core::log::Escaped;
 use super::activity::Action;
 use super::fault::Scope;
 use super::rules::Version;
-use super::words::{clock_time, without_ids};
+use super::words::{clock_time, without_ids, without_random_words};
 
 /// How many lines a failure shows at most, and how many of those that are missing.
 const LINES_MAX: usize = 24;
@@ -38,6 +38,8 @@ pub(super) struct Story {
     numbers: BTreeMap<String, BTreeMap<String, usize>>,
     /// The text of each request id that the program has given, by its hash.
     ids: BTreeMap<[u8; 16], String>,
+    /// The number of each id that `once` has made, by its hash.
+    once_ids: BTreeMap<[u8; 16], usize>,
     shows_nodes: bool,
     versions: BTreeMap<String, Version>,
 }
@@ -97,6 +99,8 @@ pub(super) struct Line {
     pub(super) effects: Vec<String>,
     more_effects: usize,
     pub(super) reply: Option<String>,
+    /// The number of the id that `once` has given to its call.
+    pub(super) once_id: Option<usize>,
     pub(super) weight: Weight,
 }
 
@@ -126,12 +130,25 @@ impl Story {
         }
     }
 
-    /// A random id gets a number, which is shorter, and the same when the run is repeated.
-    pub(super) fn add_id(&mut self, hash: [u8; 16], mut text: String) {
-        if without_ids(&text) != text {
-            text = format!("#{}", self.ids.len() + 1);
-        }
-        self.ids.entry(hash).or_insert_with(|| format!("id {text}"));
+    /// A random id gets a number, which is shorter, and the same when the run is repeated. So does one
+    /// whose text is cut, because another id can have the same beginning.
+    pub(super) fn add_id(&mut self, hash: [u8; 16], text: &str) {
+        let number = self.ids.len() + 1;
+        let readable = without_random_words(text);
+        let shown = if !readable.contains('…') {
+            format!("id {readable}")
+        } else if readable.contains(char::is_alphanumeric) {
+            format!("id #{number} {readable}")
+        } else {
+            format!("id #{number}")
+        };
+        self.ids.entry(hash).or_insert(shown);
+    }
+
+    /// Returns the number of an id that `once` has made.
+    pub(super) fn number_once_id(&mut self, hash: [u8; 16]) -> usize {
+        let next = self.once_ids.len() + 1;
+        *self.once_ids.entry(hash).or_insert(next)
     }
 
     pub(super) fn id(&self, hash: &[u8; 16]) -> Option<String> {
@@ -224,6 +241,13 @@ impl Story {
         self.lines.iter().filter(|line| line.is_visible())
     }
 
+    /// Returns `true` if the server of `line` has run the same message more than once. Only their ids
+    /// then tell a retry from a second call.
+    fn has_twin(&self, line: &Line) -> bool {
+        let is_same = |other: &&Line| other.who.name == line.who.name && other.text == line.text;
+        self.lines.iter().filter(is_same).count() > 1
+    }
+
     fn counts(&self) -> BTreeMap<Action, usize> {
         let mut counts = BTreeMap::new();
         for line in self.visible() {
@@ -243,6 +267,7 @@ impl Line {
             effects: Vec::new(),
             more_effects: 0,
             reply: None,
+            once_id: None,
             weight,
         }
     }
@@ -270,6 +295,7 @@ impl Line {
     fn is_repeated_by(&self, next: &Self) -> bool {
         (&self.who, &self.text, &self.effects) == (&next.who, &next.text, &next.effects)
             && self.reply == next.reply
+            && self.once_id == next.once_id
             && !next.is_fault()
     }
 
@@ -283,6 +309,11 @@ impl Told<'_> {
     fn write(&self, out: &mut String, width: usize, story: &Story, fault_count: usize) {
         let line = self.line;
         let mut text = line.text.clone();
+        if let Some(number) = line.once_id
+            && story.has_twin(line)
+        {
+            let _infallible = write!(text, ", once #{number}");
+        }
         for effect in &line.effects {
             let _infallible = write!(text, "; {effect}");
         }

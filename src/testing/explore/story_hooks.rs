@@ -57,12 +57,14 @@ pub(super) fn see(director: &Director, seen: Seen<'_>) {
                 state.story.line(line).reply = Some(reply);
             }
         }
-        Seen::GivenId(hash, text) => director.state().story.add_id(hash, text.into()),
+        Seen::GivenId(hash, text) => director.state().story.add_id(hash, text),
         Seen::CallWithId(hash) => director.act(|state| {
-            if state.has_begun()
-                && let Some(id) = state.story.id(&hash)
-            {
-                state.durable.set_origin(id);
+            if !state.has_begun() {
+                return;
+            }
+            match state.story.id(&hash) {
+                Some(id) => state.durable.set_origin(id),
+                None => state.durable.once_id = Some(hash),
             }
         }),
         Seen::RepeatedId(hash) => director.act(|state| {
@@ -75,7 +77,9 @@ pub(super) fn see(director: &Director, seen: Seen<'_>) {
         }),
         Seen::Undecodable(data, error) => see_undecodable(director, data, &error.to_string()),
         Seen::DropsArgument(handler, argument) => director.act(|state| {
-            state.versions.handle_dropped_argument(&node);
+            state
+                .versions
+                .handle_dropped_argument(handler, argument, &node);
             let text = format!("drops the argument `{argument}` of {handler}");
             add_line(state, "a dropped argument", text);
         }),

@@ -7,6 +7,7 @@ use noex_core::explorer::Data;
 
 use super::rules::{self, Version};
 use super::story::Who;
+use super::warnings::Warnings;
 
 #[derive(Debug, Clone, Default)]
 pub(super) struct Versions {
@@ -19,8 +20,8 @@ pub(super) struct Versions {
     /// The names of the steps that each job has reached in each version.
     steps: BTreeMap<(String, Version), BTreeSet<String>>,
     has_state_crossed: bool,
-    /// The warnings about values that a version has dropped.
-    dropped: BTreeSet<String>,
+    /// The values that a version has dropped.
+    dropped: Warnings,
     /// The rules that the last error of a decoder points to.
     broken: Vec<&'static str>,
     /// Those that a dropped value points to, which can be intended.
@@ -74,29 +75,30 @@ impl Versions {
     }
 
     pub(super) fn handle_dropped_field(&mut self, who: &Who, path: &str) {
+        let Some(version) = self.of(&who.node) else {
+            return;
+        };
+        self.dropped.add_field(who.kind(), version, path);
         self.suspected.insert(rules::RENAME_FIELD);
-        if self.of(&who.node) == Some(Version::Old) {
+        if version == Version::Old {
             self.suspected.insert(rules::KEEP_FIELD);
-            self.dropped.insert(format!(
-                "The old version drops `{path}` of {} with its next write. See {}.",
-                who.kind(),
-                rules::KEEP_FIELD
-            ));
         }
     }
 
     pub(super) fn handle_skipped_value(&mut self, group: &str, error: &str) {
         if !self.hosts.is_empty() {
             self.suspected.extend(rules::of_value(error));
-            self.dropped.insert(format!(
-                "A value of the group {group:?} is skipped: {error}."
-            ));
+            self.dropped.add_skipped_value(group, error);
         }
     }
 
-    pub(super) fn handle_dropped_argument(&mut self, node: &str) {
+    pub(super) fn handle_dropped_argument(&mut self, handler: &str, argument: &str, node: &str) {
+        let Some(version) = self.of(node) else {
+            return;
+        };
+        self.dropped.add_argument(handler, version, argument);
         self.suspected.insert(rules::RENAME_PARAMETER);
-        if self.of(node) == Some(Version::Old) {
+        if version == Version::Old {
             self.suspected.insert(rules::IGNORED_ARGUMENT);
         }
     }
@@ -105,7 +107,7 @@ impl Versions {
     pub(super) fn merge(&mut self, run: &Self) {
         self.servers.extend(run.servers.iter().cloned());
         self.groups.extend(run.groups.iter().cloned());
-        self.dropped.extend(run.dropped.iter().cloned());
+        self.dropped.merge(&run.dropped);
     }
 
     pub(super) fn of(&self, node: &str) -> Option<Version> {
@@ -131,19 +133,16 @@ impl Versions {
             .any(|(name, version)| used.contains(&(name.clone(), version.other())))
     }
 
-    /// Returns what may be a mistake, although no run has failed.
-    pub(super) fn warnings(&self) -> Vec<String> {
-        let mut warnings = Vec::from_iter(self.dropped.iter().cloned());
+    /// Returns what may be a mistake, although no run has failed, unless its name is `allowed`.
+    pub(super) fn warnings(&self, allowed: &[String]) -> Vec<String> {
+        let mut warnings = self.dropped.clone();
         for (protocol, version) in &self.servers {
             if !self.servers.contains(&(protocol.clone(), version.other())) {
-                warnings.push(format!(
-                    "Only the {} version has run {protocol:?}. Unless that is intended, compare \
-                     the `protocol` of this server, or the name of this job function.",
-                    version.name()
-                ));
+                warnings.add_only_in(protocol, *version);
             }
         }
-        warnings
+        warnings.allow(allowed);
+        warnings.texts()
     }
 
     /// Returns what the guide says about a run that has failed.
@@ -156,14 +155,13 @@ impl Versions {
             broken.extend(&self.suspected);
         }
         if !broken.is_empty() && !self.hosts.is_empty() {
-            return Some(format!("The guide says:\n- {}", broken.join("\n- ")));
+            return Some(rules::quote(broken));
         }
         // This rule is left if nothing else explains a failure.
         if self.has_state_crossed {
             return Some(format!(
-                "A state has passed between the versions. Do its fields mean the same in both? The \
-                 guide says:\n- {}",
-                rules::CHANGE_FIELD
+                "A state has passed between the versions. Do its fields mean the same in both? {}",
+                rules::quote(vec![rules::CHANGE_FIELD])
             ));
         }
         None

@@ -57,6 +57,32 @@ pub(super) fn without_ids(text: &str) -> String {
     words.filter(|word| !is_id(word)).collect()
 }
 
+/// Replaces the random words in the `text` of a request id with `…`. Unlike [`without_ids`], this keeps
+/// a word such as `checkout-order-17`.
+pub(super) fn without_random_words(text: &str) -> String {
+    let is_separator = |letter: char| !letter.is_alphanumeric() && letter != '-';
+    let mut shown = String::new();
+    for piece in text.split_inclusive(is_separator) {
+        let word = piece.trim_end_matches(is_separator);
+        if is_random(word) {
+            shown.push('…');
+            shown.push_str(&piece[word.len()..]);
+        } else {
+            shown.push_str(piece);
+        }
+    }
+    // Of a random text that is cut, nothing more needs to be shown.
+    shown.replace("…\"…", "…\"")
+}
+
+fn is_random(word: &str) -> bool {
+    let is_hex = |part: &str| part.bytes().all(|byte| byte.is_ascii_hexdigit());
+    let parts = word.split('-');
+    let random = parts.filter(|part| part.len() >= ID_SIZE_MIN || is_hex(part));
+    random.map(str::len).sum::<usize>() >= ID_SIZE_MIN
+        && word.bytes().any(|byte| byte.is_ascii_digit())
+}
+
 /// Returns a time since the start of the scenario.
 pub(super) fn clock_time(time: Duration) -> String {
     let seconds = time.as_secs();

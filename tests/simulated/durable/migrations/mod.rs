@@ -6,3 +6,4 @@ mod preserving;
 mod reads;
 mod formats;
 mod deploying;
+mod dropped_fields;

@@ -308,7 +308,8 @@ fn an_error_has_the_path_of_the_field_and_only_advice_that_fits() {
     );
     let stored = BTreeMap::from([(7, BTreeMap::from([("other".to_owned(), 1)]))]);
     let error = load_error::<BTreeMap<u8, Field<u8>>>(&stored);
-    let expected = "at `[entry 0]`: missing field `value`; give it #[serde(default)]";
+    let expected = "at `[entry 0]`: missing field `value`; if it was renamed, keep its old name \
+        with #[serde(rename)]; if it is new, give it #[serde(default)]";
     assert!(error.ends_with(expected), "{error}");
 }
 

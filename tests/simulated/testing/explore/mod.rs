@@ -9,6 +9,7 @@ mod blind_spots;
 mod reach;
 mod stories;
 mod previous;
+mod advice;
 mod endless;
 mod failures;
 mod repeating;

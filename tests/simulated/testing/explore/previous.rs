@@ -258,6 +258,16 @@ async fn a_field_that_the_old_version_drops_gets_a_warning() {
     );
 }
 
+#[test]
+fn a_dropped_argument_fails_a_search_that_denies_warnings() {
+    let search = search(async |_| _ = Card::of(1).earn(Some(2)).once().await.unwrap());
+    let parts = [
+        "The old version drops the argument `extra` of Earn",
+        r#".allow_warning("old drops Earn(extra)")"#,
+    ];
+    assert_has(&failure_of(search.runs(2).deny_warnings()).unwrap(), &parts);
+}
+
 #[tokio::test]
 async fn a_published_value_that_a_version_skips_gets_a_warning() {
     let old_host = async |world: World| {

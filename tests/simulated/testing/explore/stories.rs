@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use noex::job::{Failure, Job};
 use noex::prelude::*;
 use noex::registry::Missed;
 use noex::testing::{Fault, explore, quiet};
@@ -39,6 +40,29 @@ impl Turnstile {
     #[cast]
     fn turn(&mut self) {
         self.stored += 1;
+    }
+
+    #[call]
+    fn break_down(&self, cx: &mut Context<Self>) {
+        cx.job().repair(3, None, "arm".into());
+        cx.job().inspect_gate();
+    }
+
+    #[job(timeout = Duration::from_secs(30))]
+    async fn repair(
+        hours: u32,
+        note: Option<String>,
+        part: String,
+        job: Job<Self>,
+    ) -> Result<(), Failure> {
+        let order = async |_id| Ok::<_, Failure>(format!("{part}, {hours}, {note:?}"));
+        job.step("order", order).await?;
+        Ok(())
+    }
+
+    #[job(timeout = Duration::from_secs(30))]
+    async fn inspect_gate(job: Job<Self>) -> Result<(), Failure> {
+        job.step("look", async |_id| Ok::<_, Failure>(())).await
     }
 
     #[call]
@@ -117,6 +141,45 @@ fn a_story_shows_values_presence_replies_and_ids() {
     ];
     assert_has(&report, &parts);
     assert!(!report.contains("Roster info"), "{report}");
+}
+
+#[test]
+fn a_story_shows_the_arguments_of_a_job() {
+    let report = report_of(1, async |()| {
+        Turnstile::of(1).break_down().once().await.unwrap();
+        panic!("tell the story");
+    });
+    let line =
+        r#"break_down; starts repair(hours: 3, note: None, part: "arm"); starts inspect_gate "#;
+    assert_has(&report, &[line]);
+}
+
+#[test]
+fn a_story_tells_request_ids_apart() {
+    let report = report_of(1, async |()| {
+        let gate = Turnstile::of(1);
+        let random = "67e55044-10b1-426f-9247-bb680e5fe0c8";
+        let long = "the ticket of the visitor with the name";
+        gate.stored().id("checkout-order-17").await.unwrap();
+        gate.stored().id(random).await.unwrap();
+        gate.stored().id(&(random, "refund")).await.unwrap();
+        gate.stored().id(&format!("{long} Ann")).await.unwrap();
+        gate.stored().id(&format!("{long} Bob")).await.unwrap();
+        for _ in 0..2 {
+            gate.skipped().once().await.unwrap();
+        }
+        panic!("tell the story");
+    });
+    let parts = [
+        r#"stored, id "checkout-order-17";"#,
+        "stored, id #2;",
+        r#"stored, id #3 ("…", "refund");"#,
+        r#"stored, id #4 "the ticket of"#,
+        r#"stored, id #5 "the ticket of"#,
+        "skipped, once #1;",
+        "skipped, once #2;",
+    ];
+    assert_has(&report, &parts);
 }
 
 #[test]
