@@ -2,7 +2,7 @@
 
 use noex_core::mailbox::Info;
 use noex_core::process::current_pid;
-use noex_core::{Pid, TraceContext};
+use noex_core::{LocalNode, Pid, TraceContext};
 use tokio::sync::oneshot;
 
 use crate::pending_work::Message;
@@ -51,20 +51,25 @@ impl<S: GenServer> Context<S> {
         let server = self.pid();
         let task = self.spawn(async move {
             let cast = Message::cast::<S>(work.await);
-            let (until_taken, taken) = oneshot::channel();
-            let result = TaskResult {
-                task: current_pid().expect("a task is a process"),
-                cast,
-                trace: TraceContext::current(),
-                _until_taken: until_taken,
-            };
-            node.post(server, Info::Other(Box::new(result)));
-            // The task lives until then, so that a durable entity counts as active if it moves.
-            let _dropped: Result<(), _> = taken.await;
+            hand_over(&node, server, cast).await;
         });
         self.pending_work().tasks.await_result(task);
         task
     }
+}
+
+/// Posts the result of the current task, and waits until the server has taken it.
+async fn hand_over(node: &LocalNode, server: Pid, cast: Message) {
+    let (until_taken, taken) = oneshot::channel();
+    let result = TaskResult {
+        task: current_pid().expect("a task is a process"),
+        cast,
+        trace: TraceContext::current(),
+        _until_taken: until_taken,
+    };
+    node.post(server, Info::Other(Box::new(result)));
+    // The task lives until then, so that a durable entity counts as active if it moves.
+    let _dropped: Result<(), _> = taken.await;
 }
 
 /// The result of a task, in the mailbox of its server.

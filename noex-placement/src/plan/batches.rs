@@ -32,7 +32,7 @@ impl Batches {
         }
     }
 
-    pub(super) const fn await_turn(&mut self) {
+    pub(super) const fn expect_turn(&mut self) {
         self.waits_for_turn = true;
     }
 

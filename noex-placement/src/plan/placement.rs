@@ -113,7 +113,7 @@ impl Placement {
             Input::AwaitTurn => {
                 // A host that has begun to hand over its items does not wait again.
                 if !self.hosts.is_stopping() {
-                    self.batches.await_turn();
+                    self.batches.expect_turn();
                 }
                 self.stop(now);
             }

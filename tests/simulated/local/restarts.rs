@@ -1,5 +1,7 @@
 //! What a mailbox that outlives its process means for the next start.
 
+#![expect(clippy::panic, reason = "the servers fail on purpose")]
+
 use std::num::NonZeroUsize;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};

@@ -215,7 +215,7 @@ where
 {
     let clients = clients(cx);
     let found = clients.list().find(label);
-    found.map(|label| text_of(label)).unwrap_or_default()
+    found.map(text_of).unwrap_or_default()
 }
 
 /// Warns if a snapshot for a client of this node could not be sent to any other node.
