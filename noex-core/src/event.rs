@@ -224,6 +224,10 @@ kinds! {
     MemoryLow = "memory_low",
     /// A state was loaded without one of its fields, because its type has no such field.
     FieldDropped = "field_dropped",
+    /// The program of a node with a share ends without a signal.
+    ProgramEnded = "program_ended",
+    /// A stored state can't be loaded, and goes to a node with a share that can load it.
+    StateNeedsCanary = "state_needs_canary",
 }
 
 /// Something that has happened on a node.

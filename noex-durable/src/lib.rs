@@ -59,7 +59,7 @@ pub use jobs::{has_queue, job_function_of, job_host_name, job_kind, job_queue_na
 pub use leases::{Claim, LEAD_TIME, Leases};
 pub use noex_gen_server::durable::JobId;
 pub use noex_gen_server::durable::stored_cast_of;
-pub use records::{DueWork, MakeRoom, NewerFormat, WorkStatus};
+pub use records::{DueWork, MakeRoom, NewerFormat, UndecodedState, WorkStatus};
 pub use scans::{DueScan, DueServer, Scanner, Sought};
 pub use tools::{Adjustment, Operator, all_controls, job_settings};
 pub use tools::{Conditions, Dossier, Extent, JobGroup, JobGroups, Listed, Timers};

@@ -22,7 +22,7 @@ mod opening;
 mod history_start;
 mod newer_format;
 
-pub use newer_format::NewerFormat;
+pub use newer_format::{NewerFormat, UndecodedState};
 pub use progress::{DueWork, WorkStatus};
 pub use waiters::MakeRoom;
 

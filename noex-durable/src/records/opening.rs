@@ -18,7 +18,7 @@ use parking_lot::Mutex;
 
 use super::calls::look_up;
 use super::history_start::{Found, open_history};
-use super::newer_format::pass_on;
+use super::newer_format::{pass_on, pass_on_undecoded};
 use super::post::{PostShell, drop_late_rows};
 use super::{Record, Records};
 use crate::backend::message_page::has_reached_a_limit;
@@ -114,7 +114,7 @@ pub(super) async fn open(
     }
 
     if let Some(row) = row {
-        return load(&record, server, row, auxiliary).await;
+        return load(&record, server, location, row, auxiliary).await;
     }
     open_history(&record, server_type, Found::NoState, auxiliary).await?;
     if let Home::Entity(_) = location.home
@@ -129,6 +129,7 @@ pub(super) async fn open(
 async fn load(
     record: &Record,
     server: &dyn StartingServer,
+    location: StateLocation,
     row: Row,
     auxiliary: Option<StartRows>,
 ) -> Result<Opened, ExitReason> {
@@ -137,14 +138,10 @@ async fn load(
         format: row.format,
         data: row.data.clone().unwrap_or_default(),
     };
-    let loaded = server.load(&stored).map_err(|error| {
-        let name = server_type.name;
-        let cause = cause_of(&error);
-        explorer::cannot_decode(Data::State, &format_args!("{record}: {cause}"));
-        ExitReason::error(format_args!(
-            "{record} can't be loaded as `{name}`: {cause}"
-        ))
-    })?;
+    let loaded = match server.load(&stored) {
+        Ok(loaded) => loaded,
+        Err(error) => return Err(give_up(record, server, location, stored, error).await),
+    };
     explorer::with(|explorer| {
         explorer.sees(Seen::Loads(&record.name(), &|| loaded.dropped.clone()));
     });
@@ -154,6 +151,27 @@ async fn load(
     let found = Found::State(row, state.stored_view());
     open_history(record, server_type, found, auxiliary).await?;
     Ok(Opened::State(state.into_inner()))
+}
+
+/// Returns the exit reason of a server that can't decode its state.
+async fn give_up(
+    record: &Record,
+    server: &dyn StartingServer,
+    location: StateLocation,
+    stored: EncodedState,
+    error: CallError,
+) -> ExitReason {
+    let name = server.server_type().name;
+    let cause = cause_of(&error);
+    explorer::cannot_decode(Data::State, &format_args!("{record}: {cause}"));
+    let reason = format!("{record} can't be loaded as `{name}`: {cause}");
+    if let Home::Entity(_) = location.home
+        && let Some(host) = location.host
+        && pass_on_undecoded(server.node(), host, location.item, stored, reason.clone()).await
+    {
+        return ExitReason::Moved;
+    }
+    ExitReason::error(reason)
 }
 
 /// Reads the first page of messages of an entity, if it was started by a wake-up.

@@ -46,10 +46,13 @@ pub use log::{Follow, HasLog, Log, LogError, LogFeed, LogPage, LogPosition, LogS
 pub use new_job::{HasJobs, NewJob};
 pub use rate::Rate;
 pub use server_type::{
-    ServerType, entry_check, format_of, has_casts, has_history, has_view, is_durable, load_state,
+    LoadState, ServerType, entry_check, format_of, has_casts, has_history, has_view, is_durable,
+    load_state,
 };
 pub use store_error::StoreError;
-pub use stored_cast::{check_cast, decode_stored, encode_stored, stored_cast_of, trace_of};
+pub use stored_cast::{
+    NOT_DECODED, check_cast, decode_stored, encode_stored, stored_cast_of, trace_of,
+};
 pub use stored_cast::{encode_if_exists, has_if_exists};
 pub use stored_series::schedule_of;
 pub use view::{HasView, View};

@@ -47,6 +47,9 @@ impl ServerType {
     }
 }
 
+/// The type of [`load_state`].
+pub type LoadState = fn(&EncodedState) -> Result<Loaded<dyn Storable>, CallError>;
+
 /// Decodes a stored state of an `S`, and forgets its type.
 ///
 /// # Errors

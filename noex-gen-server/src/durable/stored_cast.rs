@@ -135,6 +135,9 @@ fn checked(
     Ok(data)
 }
 
+/// Begins the cause that [`decode_stored`] returns for data of another type.
+pub const NOT_DECODED: &str = "it can't be decoded";
+
 /// The inverse of [`encode_stored`].
 ///
 /// # Errors
@@ -160,7 +163,7 @@ fn decode_with(
 ) -> Result<Option<TraceContext>, String> {
     let data = stored_cast_of(data);
     let decoded = catch(|| decode(&data)).map_err(|panic| format!("its decoder {panic}"))?;
-    let trace = decoded.map_err(|error| format!("it can't be decoded: {}", cause_of(&error)))?;
+    let trace = decoded.map_err(|error| format!("{NOT_DECODED}: {}", cause_of(&error)))?;
     Ok(trace.context())
 }
 

@@ -3,6 +3,7 @@
 use std::future::Future;
 use std::sync::Arc;
 
+use bytes::Bytes;
 use noex_core::{CallError, NodeId, Pid, ReplyTo};
 use noex_gen_server::{At, Dest, GenServer, ServerRef};
 use serde::{Deserialize, Serialize};
@@ -33,6 +34,8 @@ pub enum DistributedSupervisorCall {
     /// Delivers a chunk of a child's state from the supervisor on another node. The reply says
     /// whether the chunk was accepted.
     State(StateChunk, ReplyTo<bool>),
+    /// Asks whether this node can load a stored state, which has this format number and this data.
+    CanLoad(u32, Bytes, ReplyTo<bool>),
 }
 
 /// Methods that call a distributed supervisor.

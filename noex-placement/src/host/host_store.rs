@@ -14,6 +14,9 @@ pub(super) struct HostStore {
     /// The format number of all items, instead of `formats`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     format_of_all: Option<u32>,
+    /// Whether the host answers the call `CanLoad`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(super) tries_states: bool,
 }
 
 impl HostStore {
@@ -26,15 +29,17 @@ impl HostStore {
             id,
             formats,
             format_of_all: None,
+            tries_states: false,
         })
     }
 
-    /// Returns the same store without its list of items, which must all have the same format.
+    /// Returns the same store for a host of entities, whose items all have the same format.
     pub(super) fn without_list(&self) -> Self {
         Self {
             id: self.id,
             formats: BTreeMap::new(),
             format_of_all: self.formats.values().next().copied(),
+            tries_states: true,
         }
     }
 

@@ -105,6 +105,12 @@ impl Hosts {
         }
     }
 
+    /// Whether the host on `node` can say if it can load a state of this node's store.
+    pub(super) fn tries_states(&self, node: Creation) -> bool {
+        let store = self.stores.get(&node);
+        store.is_some_and(|store| store.tries_states) && !self.has_other_store(node)
+    }
+
     /// Returns the inputs that tell the placement what the host on `node` can run: nothing if it
     /// has another store, and an item only as the last choice if it has an older format for it.
     pub(super) fn inputs_about(&self, node: Creation) -> Vec<Input> {

@@ -8,7 +8,8 @@ use std::sync::Arc;
 
 use noex_core::mailbox::Info;
 use noex_core::{Creation, ExitReason, LocalNode, Pid, ReplyTo};
-use noex_durable::{NewerFormat, Urgency};
+use noex_durable::{NewerFormat, UndecodedState, Urgency};
+use noex_gen_server::versions::EncodedState;
 use noex_gen_server::{Context, Flow, GenServer, ServerRef, Start};
 use noex_registry::{GroupEvent, ItemEvent, Registry};
 use noex_supervisor::parts::{MachineTimer, Tasks, Tick};
@@ -278,6 +279,8 @@ impl DistributedSupervisor {
             self.group_changed(*posted.downcast()?, cx);
         } else if posted.is::<NewerFormat>() {
             self.give_to_newer_host(*posted.downcast()?, cx);
+        } else if posted.is::<UndecodedState>() {
+            self.give_to_canary(*posted.downcast()?, cx);
         } else if posted.is::<Tick>() {
             self.timer.fired();
             self.placement.handle_timeout(now());
@@ -417,6 +420,9 @@ impl GenServer for DistributedSupervisor {
                 let holder = self.placement.holder(&chunk.item);
                 let is_from_holder = holder.is_some_and(|holder| holder.node == chunk.from);
                 reply.send(is_from_holder && self.transfers.receive(chunk));
+            }
+            DistributedSupervisorCall::CanLoad(format, data, reply) => {
+                self.try_state(EncodedState { format, data }, reply);
             }
         }
         Flow::Continue

@@ -11,6 +11,7 @@ use bytes::Bytes;
 use noex_core::mailbox::Info;
 use noex_core::{CallError, Creation, ExitReason, Pid};
 use noex_durable::{States, Store, Urgency};
+use noex_gen_server::durable::LoadState;
 use tokio::sync::mpsc;
 
 use crate::plan::ItemId;
@@ -102,6 +103,11 @@ pub(crate) trait Servers: Debug + Send {
 
     /// Returns the store, if the servers depend on it.
     fn store(&self) -> Option<&Store>;
+
+    /// Returns the function that decodes the stored states, if all servers have the same type.
+    fn load_state(&self) -> Option<LoadState> {
+        None
+    }
 
     /// Returns `true` if no server can start unless the store has the tables for logs and views.
     fn has_history(&self) -> bool {

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use noex_core::{LocalNode, NameError, Pid, Share};
+use noex_core::{Creation, LocalNode, NameError, Pid, Share};
 use noex_gen_server::Context;
 use noex_registry::{Group, StandbyDelay};
 use parking_lot::Mutex;
@@ -18,8 +18,15 @@ use crate::plan::{Holding, Input};
 /// The head start of ordinary nodes when the name of a singleton becomes free.
 const STANDBY_DELAY: Duration = Duration::from_millis(500);
 
+/// With this many shares of other nodes, those of the nodes that are down are forgotten.
+const PEER_SHARES_MAX: usize = 256;
+
 #[derive(Default)]
 struct NodeShare(Mutex<Share>);
+
+/// The slots that other nodes cover, or have covered until they went down.
+#[derive(Default)]
+struct PeerShares(Mutex<BTreeMap<Creation, u16>>);
 
 /// Sets the share of `node`, for its present and future hosts. Does not wait for any move.
 pub fn set_share(node: &LocalNode, share: Share) {
@@ -40,6 +47,29 @@ pub fn set_share(node: &LocalNode, share: Share) {
 #[must_use]
 pub fn share_of(node: &LocalNode) -> Share {
     *node.extension_or_default::<NodeShare>().0.lock()
+}
+
+/// Returns how many slots the share of `peer` has covered last, if a host of `node` knows of one.
+///
+/// The hosts learn of a share before any slot moves. So this is also right if the first message has
+/// made `peer` crash.
+#[must_use]
+pub fn last_share_of(node: &LocalNode, peer: Creation) -> Option<u16> {
+    let shares = node.extension_or_default::<PeerShares>();
+    shares.0.lock().get(&peer).copied()
+}
+
+fn note_share(node: &LocalNode, peer: Creation, share: Option<u16>) {
+    let shares = node.extension_or_default::<PeerShares>();
+    let mut shares = shares.0.lock();
+    let Some(share) = share else {
+        shares.remove(&peer);
+        return;
+    };
+    if shares.len() >= PEER_SHARES_MAX {
+        shares.retain(|peer, _| node.node_of(*peer).is_some());
+    }
+    shares.insert(peer, share);
 }
 
 /// Returns what each host of `node` has, sorted by name. Waits for hosts that are still starting.
@@ -111,12 +141,14 @@ impl DistributedSupervisor {
         for host in before.into_keys().filter(|host| !shares.contains_key(host)) {
             let ordinary = self.registry.members(&local_name(&self.name));
             if ordinary.contains(&host) {
+                note_share(cx.node(), host.creation(), None);
                 self.update_share(host);
             } else {
                 self.host_left(host, cx);
             }
         }
-        for host in shares.into_keys() {
+        for (host, share) in shares {
+            note_share(cx.node(), host.creation(), Some(share));
             self.watch_shares(cx);
             self.host_joined(host, cx);
             self.update_share(host);

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use noex::job::{Failure, Job};
 use noex::prelude::*;
+use noex_core::EventKind;
 use tokio::time::sleep;
 
 use crate::servers::{
@@ -61,6 +62,25 @@ impl OldWorker {
     }
 }
 
+/// Has another state than an [`Account`], and the same format.
+#[derive(Serialize, Deserialize)]
+struct CarelessAccount {
+    orders: Vec<u64>,
+}
+
+#[noex::server(entity, durable, protocol = "account")]
+impl CarelessAccount {
+    const fn init(_key: u64) -> Self {
+        Self { orders: Vec::new() }
+    }
+
+    #[call]
+    fn order(&mut self, step_time: Duration) -> Seen {
+        self.orders.push(step_time.as_secs());
+        increment(&mut (self.orders.len() as u64 - 1))
+    }
+}
+
 /// Returns a shop in which the canary `b` has stored the first key.
 async fn with_new_state() -> Shop {
     let shop = Shop::new(1).await;
@@ -99,6 +119,42 @@ async fn contract_c92_a_state_in_a_newer_format_brings_its_slot_back_once() {
     shop.join("c", "off", NewAccount::host(())).await;
     shop.until_held(ACCOUNTS, &[("b", 0)]).await;
     assert_eq!(order(&shop).await, seen("c", 6));
+}
+
+/// Returns a shop in which `b` has stored the first key without a new format, and is taken back.
+async fn with_careless_state() -> Shop {
+    let shop = Shop::new(1).await;
+    shop.join("a", "off", Account::host(())).await;
+    shop.join("b", "25%", CarelessAccount::host(())).await;
+    shop.join("c", "0%", Account::host(())).await;
+    shop.until_held(ACCOUNTS, &[("b", 4)]).await;
+    assert_eq!(order(&shop).await, seen("b", 1));
+    shop.set("b", "0%");
+    shop.until_held(ACCOUNTS, &[("a", SLOTS), ("b", 0)]).await;
+    shop
+}
+
+#[tokio::test(start_paused = true)]
+async fn contract_c92_a_state_that_only_the_canary_decodes_brings_its_slot_back_once() {
+    let shop = with_careless_state().await;
+    let before = shop.moves_to("b");
+    for count in 2..5 {
+        assert_eq!(order(&shop).await, seen("b", count));
+    }
+    assert_eq!(shop.moves_to("b"), before + 1);
+    assert_eq!(shop.holding("b", ACCOUNTS).await.staying, 1);
+    let ordinary = shop.net.node("a").local().clone();
+    assert_eq!(ordinary.event_count(EventKind::StateNeedsCanary), 1);
+}
+
+#[tokio::test(start_paused = true)]
+async fn contract_c92_a_state_that_no_node_decodes_gives_no_slot_to_a_canary() {
+    let shop = with_careless_state().await;
+    shop.net.stop("b").await;
+    let account = NewAccount::of(shop.keys[0]);
+    let error = shop.call(account.order(Duration::ZERO)).await.unwrap_err();
+    assert!(error.to_string().contains("can't be loaded"), "{error}");
+    assert_eq!(shop.moves_to("c"), 0);
 }
 
 #[tokio::test(start_paused = true)]

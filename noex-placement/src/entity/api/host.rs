@@ -7,7 +7,9 @@ use std::pin::Pin;
 use noex_core::mailbox::CAPACITY_DEFAULT;
 use noex_core::{ExitReason, LocalNode, Pid};
 use noex_durable::{JobFunction, Store};
-use noex_gen_server::durable::{BoxFuture, format_of, has_casts, has_history, has_view};
+use noex_gen_server::durable::{
+    BoxFuture, LoadState, format_of, has_casts, has_history, has_view, is_durable, load_state,
+};
 use noex_gen_server::{ServerRef, Start, StartError};
 
 use super::Entity;
@@ -121,6 +123,11 @@ impl<E: Entity> Host<E> {
         AnyHost {
             kind: kind_of::<E>(),
             format: const { format_of::<E>() },
+            load_state: if const { is_durable::<E>() } {
+                Some(load_state::<E>)
+            } else {
+                None
+            },
             has_casts: has_casts::<E>(),
             has_view: const { has_view::<E>() },
             has_history: const { has_history::<E>() },
@@ -157,6 +164,7 @@ struct AnyHost {
     kind: &'static Kind,
     /// The format number of the state, if the type is durable.
     format: Option<u32>,
+    load_state: Option<LoadState>,
     has_casts: bool,
     has_view: bool,
     has_history: bool,
@@ -215,6 +223,7 @@ impl AnyHost {
         let mut slots = Slots::new(table.clone(), host, self.limit);
         if let Some(store) = store
             && let Some(format) = self.format
+            && let Some(load_state) = self.load_state
         {
             if self.has_view {
                 store.leases().warn_of_encoding(node, protocol);
@@ -223,6 +232,7 @@ impl AnyHost {
                 scans: start_scans(&table, &store, self.has_casts, self.limit),
                 store,
                 format,
+                load_state,
                 has_history: self.has_history || !self.job_functions.is_empty(),
             });
         }

@@ -13,6 +13,7 @@ use noex_core::mailbox::Info;
 use noex_core::stop_budget::HOST_BACKLOG_TIMEOUT;
 use noex_core::{Creation, EventKind, ExitReason, LocalNode, Pid, report, task};
 use noex_durable::{States, Store};
+use noex_gen_server::durable::LoadState;
 use noex_gen_server::moving::stop_request;
 use parking_lot::Mutex;
 use tokio::task::JoinHandle;
@@ -76,6 +77,7 @@ pub struct PlacedSlots(pub Vec<u16>);
 pub(crate) struct Durable {
     pub(crate) store: Store,
     pub(crate) format: u32,
+    pub(crate) load_state: LoadState,
     pub(crate) has_history: bool,
     /// The tasks that scan the store for alarms, and for messages and timers.
     pub(crate) scans: [JoinHandle<()>; 2],
@@ -175,6 +177,10 @@ impl Servers for Slots {
 
     fn store(&self) -> Option<&Store> {
         self.durable.as_ref().map(|durable| &durable.store)
+    }
+
+    fn load_state(&self) -> Option<LoadState> {
+        self.durable.as_ref().map(|durable| durable.load_state)
     }
 
     fn has_history(&self) -> bool {
