@@ -11,7 +11,7 @@ use std::sync::{Arc, OnceLock};
 #[cfg(feature = "cluster")]
 use noex_cluster::{BindError, ClusterConfig};
 use noex_core::stop_budget::{RUNTIME_TIMEOUT, StopBudget};
-use noex_core::{EventKind, LocalNode, report, setting, task};
+use noex_core::{EventKind, LocalNode, Share, report, setting, task};
 use noex_supervisor::RootFailure;
 use tokio::runtime::{Builder, Runtime};
 use tokio::task::JoinHandle;
@@ -177,6 +177,7 @@ async fn run_node(
     // A program that ends by itself may have stopped its servers before. After a signal, earlier
     // kills are no part of the stop.
     let mut earlier_kills = 0;
+    let mut has_signal = false;
     let stop_requested = async {
         tokio::select! {
             // A child that asks for the shutdown as it ends must not hide the failure.
@@ -185,6 +186,7 @@ async fn run_node(
             signal = signals.next() => {
                 tracing::info!(signal, "signal received: shutting down");
                 earlier_kills = node.local().overdue_kills();
+                has_signal = true;
                 ExitCode::SUCCESS
             }
             () = shutdown_request::requested_of_program() => {
@@ -199,6 +201,15 @@ async fn run_node(
         code = stop_requested => (code, true),
         code = &mut body => (exit_code(node.local(), code), false),
     };
+    // The other nodes must tell this from a stop by an operator, to judge the release of a canary.
+    if !has_signal && node.share() != Share::OFF {
+        report!(
+            info,
+            *node.local(),
+            EventKind::ProgramEnded,
+            "the program ends without a signal, while its node has a share"
+        );
+    }
 
     let finish_steps = async {
         if !times.jobs.is_zero() {

@@ -381,6 +381,22 @@ tests:
       - { eval_time: 15m, expr: 'count(ALERTS{program_version="3"})', exp_samples: [{ value: 1 }] }
       - { eval_time: 16m, expr: 'count(ALERTS{alertname="NoexCanaryFails"})', exp_samples: [] }
 
+  # The verdict of the nodes counts instead of the totals. The canary 2 has failures, and is not worse.
+  # The canary 3 has none, and has crashed in minute 5.
+  - interval: 1m
+    input_series:
+      - { series: 'noex_handled_messages_total{job="shop",instance="a",program_version="1"}', values: 0+10000x10 }
+      - { series: 'noex_failures_total{job="shop",instance="a",program_version="1"}', values: 0x10 }
+      - { series: 'noex_handled_messages_total{job="shop",instance="b",program_version="2"}', values: 0+100x10 }
+      - { series: 'noex_failures_total{job="shop",instance="b",program_version="2"}', values: 0+50x10 }
+      - { series: 'noex_share{job="shop",instance="b",program_version="2"}', values: 0.01x10 }
+      - { series: 'noex_canary_judged{job="shop",instance="a",program_version="2"}', values: 1x10 }
+      - { series: 'noex_canary_worse{job="shop",instance="a",program_version="3",reason="crash"}', values: _x5 1x2 stale }
+    promql_expr_test:
+      - { eval_time: 4m, expr: 'count(ALERTS{alertname="NoexCanaryFails"})', exp_samples: [] }
+      - { eval_time: 6m, expr: 'count(ALERTS{program_version="3",reason="crash"})', exp_samples: [{ value: 1 }] }
+      - { eval_time: 9m, expr: 'count(ALERTS{alertname="NoexCanaryFails"})', exp_samples: [] }
+
   # The warnings of an overload raise no alert by themselves, also on a node that has stopped since.
   - interval: 1m
     input_series:

@@ -331,10 +331,13 @@ groups:
           summary: 'Jobs of {{ $labels.function }} wait, and none runs; does a node have this function?'
           runbook: docs/guide/troubleshooting.md#jobs-do-not-end
 
-      # As in `noex status`: more than twice the failures that the ordinary nodes would have had with
-      # as many messages, plus 3. The canary must be a target of the same job.
+      # The verdict of `noex status`, with its reason. Nodes of 0.1.5 have none in their metrics. For
+      # them, it is more than twice the failures that the ordinary nodes would have had with as many
+      # messages, plus 3, and the canary must be a target of the same job.
       - alert: NoexCanaryFails
         expr: |
+          max by (job, program_version, reason) (noex_canary_worse)
+          or
           sum by (job, program_version) (increase(noex_failures_total[5m]) and noex_share > 0)
             > 3 + 2 * (
               sum by (job, program_version) (increase(noex_handled_messages_total[5m]) and noex_share > 0)
@@ -343,9 +346,10 @@ groups:
                 / (10 + sum by (job) (increase(noex_handled_messages_total[5m]) unless last_over_time(noex_share[5m])))
               )
             )
+            unless on (job, program_version) noex_canary_judged
         labels: { severity: critical }
         annotations:
-          summary: 'Version {{ $labels.program_version }} fails more often than the ordinary nodes; set its share to 0%'
+          summary: 'Version {{ $labels.program_version }} fails more often than the ordinary nodes{{ with $labels.reason }} ({{ . }}){{ end }}; set its share to 0%'
           runbook: docs/guide/troubleshooting.md#a-canary-fails
 
       - alert: NoexJobBlocks

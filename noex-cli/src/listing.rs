@@ -150,7 +150,6 @@ impl Listing {
         let number =
             |number: Option<u64>| number.map_or_else(|| "-".into(), |known| known.to_string());
         let rows = moment.releases.iter().map(|release| {
-            let verdict = if release.is_worse { "worse" } else { "" };
             let cells = vec![
                 release.program.as_deref().unwrap_or("unknown").to_owned(),
                 release.share.to_string(),
@@ -158,7 +157,7 @@ impl Listing {
                 number(release.slots),
                 number(release.messages),
                 number(release.failures),
-                verdict.to_owned(),
+                release.verdict(),
             ];
             Row::of(None, cells)
         });

@@ -3,6 +3,8 @@
 //! The serialized fields are the output of `noex status --json`, so scripts rely on them.
 //! Timestamps are in milliseconds since the Unix epoch.
 
+use std::collections::BTreeSet;
+
 use noex_core::Share;
 use noex_durable::job_function_of;
 use serde::{Deserialize, Serialize};
@@ -33,6 +35,18 @@ pub(crate) struct Release {
     pub(crate) messages: Option<u64>,
     pub(crate) failures: Option<u64>,
     pub(crate) is_worse: bool,
+    /// `None` unless it is a canary with keys, or is worse.
+    #[serde(default)]
+    pub(crate) is_judged: Option<bool>,
+    #[serde(default)]
+    pub(crate) findings: Vec<Finding>,
+}
+
+/// A reason for which a release is worse.
+#[derive(Debug, Deserialize, Serialize)]
+pub(crate) struct Finding {
+    pub(crate) reason: String,
+    text: String,
 }
 
 #[derive(Debug, Deserialize, Serialize)]
@@ -169,6 +183,21 @@ pub(crate) struct Relatives {
     /// The pids and names of the first few of the `total` processes.
     pub(crate) first: Vec<(String, Option<String>)>,
     pub(crate) total: usize,
+}
+
+impl Release {
+    pub(crate) fn verdict(&self) -> String {
+        let reasons = BTreeSet::from_iter(self.findings.iter().map(|finding| &*finding.reason));
+        if !reasons.is_empty() {
+            format!("worse: {}", Vec::from_iter(reasons).join(", "))
+        } else if self.is_worse {
+            "worse".into()
+        } else if self.is_judged == Some(false) {
+            "not yet judged".into()
+        } else {
+            String::new()
+        }
+    }
 }
 
 impl Problem {

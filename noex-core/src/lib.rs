@@ -73,6 +73,8 @@ mod timer;
 #[doc(hidden)]
 pub mod trace;
 #[doc(hidden)]
+pub mod undecodable;
+#[doc(hidden)]
 pub mod units;
 
 pub use call::ReplyTo;

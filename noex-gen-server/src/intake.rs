@@ -8,6 +8,7 @@ use noex_core::explorer::{self, Data, Seen};
 use noex_core::inspect::MessageKind;
 use noex_core::mailbox::Info;
 use noex_core::trace::Step;
+use noex_core::undecodable::Sender;
 use noex_core::{CallError, ExitReason, LocalNode, Pid, ReplyTo, TraceContext, report};
 
 use crate::admission::Taker;
@@ -412,6 +413,11 @@ fn announce_undecodable(is_call: bool, error: &CallError) {
 /// Logs a message that can't be decoded. The decoder has already sent the error to the callers, but
 /// for a cast this log line is the only trace.
 fn report_undecodable(pid: Pid, from: Option<Pid>, error: &CallError) {
+    if let Some(from) = from
+        && let Some(node) = LocalNode::current()
+    {
+        node.note_undecodable("calls or casts".into(), Sender::Node(from.creation()));
+    }
     report!(
         target: LOG, warn, EventKind::BadMessage, %pid, ?from, %error,
         "message dropped: it can't be decoded as a message of this server; check that both nodes \

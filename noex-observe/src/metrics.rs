@@ -123,6 +123,26 @@ fn release(out: &mut Exposition, state: &State) {
         "Panics, failed starts, hung handlers, and failed messages and jobs on this node.",
     )
     .sample(&labels, work.failures);
+
+    let verdicts = state.verdicts.lock().clone();
+    out.metric(
+        "noex_canary_judged",
+        "For each canary with keys, 1 if this node has enough evidence for a verdict.",
+    );
+    for verdict in &verdicts {
+        let labels = [("program_version", &*verdict.version)];
+        out.sample(&labels, u8::from(verdict.is_judged));
+    }
+    out.metric(
+        "noex_canary_worse",
+        "1 for each reason for which a canary is worse than the ordinary nodes.",
+    );
+    for verdict in &verdicts {
+        for reason in &verdict.reasons {
+            let version = ("program_version", &*verdict.version);
+            out.sample(&[version, ("reason", reason.name())], 1);
+        }
+    }
 }
 
 /// Writes the metrics of the store. If the node has no store, the metrics have no samples.

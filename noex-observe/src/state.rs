@@ -12,7 +12,7 @@ use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use tokio::sync::{Notify, watch};
 
-use crate::dashboard::Census;
+use crate::dashboard::{CanaryVerdict, Census};
 use crate::last_events::LastEvents;
 use crate::work::{Ended, Work};
 
@@ -28,6 +28,8 @@ pub(crate) struct State {
     pub(crate) ended: Arc<Ended>,
     /// The totals at the latest scan.
     pub(crate) work: Mutex<Work>,
+    /// The verdicts on the canaries at the latest report.
+    pub(crate) verdicts: Mutex<Vec<CanaryVerdict>>,
     pub(crate) census: watch::Sender<Arc<Census>>,
     /// The scheduling delay of the node's runtime: how long the latest probe task waited before it
     /// ran, or how long it has been waiting so far.
@@ -54,6 +56,7 @@ pub(crate) struct ServerTotals {
     pub(crate) overloaded: u64,
     /// The number of messages dropped from full mailboxes, including those of ended processes.
     pub(crate) dropped: u64,
+    pub(crate) is_entity: bool,
 }
 
 /// An open session with another node.
@@ -73,6 +76,7 @@ impl State {
             start_time: node.wall_clock().saturating_sub(node.uptime()),
             ended: Ended::of(&node),
             work: Mutex::default(),
+            verdicts: Mutex::default(),
             node,
             cluster,
             last_events: Mutex::default(),

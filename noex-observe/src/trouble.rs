@@ -116,6 +116,12 @@ impl History {
         self.busy_for >= HUNG_HANDLER && before.busy_for < HUNG_HANDLER
     }
 
+    /// Whether the handler has hung for once more as long as it takes to count as a failure.
+    pub(crate) const fn hangs_again(self, before: Self) -> bool {
+        let period = HUNG_HANDLER.as_millis();
+        self.busy_for.as_millis() / period > before.busy_for.as_millis() / period
+    }
+
     pub(crate) const fn is_full(self) -> bool {
         self.full_scans >= FULL_SCANS
     }

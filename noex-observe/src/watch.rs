@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use noex_core::id::EncodedKey;
 use noex_core::inspect::{ProcessSummary, Status};
 use noex_core::{CallError, EventKind, LocalNode, Pid, report, task};
 use noex_gen_server::call_stats;
@@ -13,6 +14,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use crate::backlog;
 use crate::dashboard::Census;
+use crate::failures::{Category, Kind};
 use crate::processes::{self, names_of, unblock};
 use crate::state::{ServerTotals, ServerType, State};
 use crate::trouble::{CallCounts, History, Reading, ReportLimiter};
@@ -49,6 +51,11 @@ async fn watch_processes(state: &State) {
         // A process that ends during a scan is missing until the next one.
         scanner.work.messages = scanner.work.messages.max(counted);
         *state.work.lock() = scanner.work;
+        for (server, key) in scanner.hanging.drain(..) {
+            let key = key.as_ref().map(|key| &*key.0);
+            let category = Category::new(Kind::Hang, &server);
+            state.ended.log.lock().add_one(category, key);
+        }
         state.servers.lock().clone_from(&scanner.totals);
         state.census.send_replace(Arc::clone(&scanner.census));
         pause = INTERVAL.max(pause_after(state.node.process_count()));
@@ -70,6 +77,8 @@ struct Scanner {
     work: Work,
     /// The handlers of the program that have hung so far.
     hangs: u64,
+    /// The servers whose handlers have hung for another 5 s in this scan.
+    hanging: Vec<(ServerType, Option<EncodedKey>)>,
 }
 
 impl Scanner {
@@ -107,9 +116,18 @@ impl Scanner {
             if is_of_program(process.server.as_deref()) {
                 self.work.messages += mailbox.handled;
                 self.hangs += u64::from(history.begins_to_hang(before));
+                if history.hangs_again(before) {
+                    self.hanging.push((server_type(&process), node.key_of(pid)));
+                }
             }
 
             let totals = self.totals.entry(server_type(&process)).or_default();
+            if totals.processes == 0 {
+                totals.is_entity = node.key_of(pid).is_some();
+            }
+            if totals.is_entity {
+                self.work.entity_messages += mailbox.handled;
+            }
             totals.processes += 1;
             totals.queued += mailbox.len as u64;
             totals.queued_max = totals.queued_max.max(mailbox.len as u64);

@@ -7,15 +7,18 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
 
+use noex_core::id::EncodedKey;
 use noex_core::{EventKind, ExitReason, LocalNode};
 use noex_durable::Blame;
 use noex_gen_server::ending::is_internal;
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
+use crate::failures::{Category, FailureLog, Kind};
 use crate::state::State;
 
 /// The failures that need not end a process.
-const FAILURES: [EventKind; 3] = [
+pub(crate) const FAILURES: [EventKind; 3] = [
     EventKind::BadMessage,
     EventKind::MessageFailed,
     EventKind::MessageParked,
@@ -25,6 +28,9 @@ const FAILURES: [EventKind; 3] = [
 pub(crate) struct Work {
     pub(crate) messages: u64,
     pub(crate) failures: u64,
+    /// The messages of entities, which are all that a share covers.
+    #[serde(default)]
+    pub(crate) entity_messages: u64,
 }
 
 impl Work {
@@ -39,12 +45,17 @@ impl Work {
             messages += jobs.done + jobs.failed;
             failures += jobs.failed;
         }
-        Self { messages, failures }
+        Self {
+            messages,
+            failures,
+            entity_messages: state.ended.entity_messages.load(Relaxed),
+        }
     }
 
     pub(crate) const fn add(&mut self, other: Self) {
         self.messages = self.messages.saturating_add(other.messages);
         self.failures = self.failures.saturating_add(other.failures);
+        self.entity_messages = self.entity_messages.saturating_add(other.entity_messages);
     }
 }
 
@@ -53,6 +64,9 @@ impl Work {
 pub(crate) struct Ended {
     messages: AtomicU64,
     failures: AtomicU64,
+    entity_messages: AtomicU64,
+    /// The observer adds the other kinds of failures.
+    pub(crate) log: Mutex<FailureLog>,
 }
 
 impl Ended {
@@ -60,16 +74,29 @@ impl Ended {
     pub(crate) fn of(node: &LocalNode) -> Arc<Self> {
         let ended = node.extension_or_default::<Self>();
         let counter = Arc::clone(&ended);
-        node.count_ends(move |server, handled, reason| counter.add(server, handled, reason));
+        node.count_ends(move |server, key, handled, reason| {
+            counter.add(server, key, handled, reason)
+        });
         ended
     }
 
-    fn add(&self, server: Option<&str>, handled: u64, reason: &ExitReason) {
+    fn add(
+        &self,
+        server: Option<&str>,
+        key: Option<&EncodedKey>,
+        handled: u64,
+        reason: &ExitReason,
+    ) {
+        if key.is_some() {
+            self.entity_messages.fetch_add(handled, Relaxed);
+        }
         let is_error = matches!(reason, ExitReason::Panic(_) | ExitReason::Error(_));
         if is_error && Blame::of(reason) == Blame::Server && !server.is_some_and(is_internal) {
             self.failures.fetch_add(1, Relaxed);
             // A failed start or task has taken no message, but was an attempt too.
             self.messages.fetch_add(handled.max(1), Relaxed);
+            let category = Category::new(Kind::End, server.unwrap_or("tasks"));
+            self.log.lock().add_one(category, key.map(|key| &*key.0));
         } else if is_of_program(server) {
             self.messages.fetch_add(handled, Relaxed);
         }
@@ -89,7 +116,7 @@ mod tests {
 
     fn counts(server: &str, handled: u64, reason: &ExitReason) -> [u64; 2] {
         let ended = Ended::default();
-        ended.add(Some(server), handled, reason);
+        ended.add(Some(server), None, handled, reason);
         [ended.messages.into_inner(), ended.failures.into_inner()]
     }
 

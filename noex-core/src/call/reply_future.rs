@@ -104,7 +104,11 @@ impl<R> ReplyFuture<R> {
     where
         R: Wire,
     {
-        codec::decode(body, &mut [])
+        let reply = codec::decode(body, &mut []);
+        if reply.is_err() {
+            crate::undecodable::note_reply();
+        }
+        reply
     }
 
     /// Takes an encoded reply without decoding it. It need not be an `R`.

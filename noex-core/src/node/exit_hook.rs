@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use super::LocalNode;
 use crate::exit::ExitReason;
-use crate::id::{Creation, MonitorRef, Pid};
+use crate::id::{Creation, EncodedKey, MonitorRef, Pid};
 use crate::signal::{Signal, Target};
 
 /// Is told of the end of a process before other code on its node can see it. No method may block.
@@ -26,7 +26,8 @@ pub trait ExitHook: Send + Sync + 'static {
 }
 
 /// The function of [`LocalNode::count_ends`].
-pub(super) type EndCounter = Box<dyn Fn(Option<&str>, u64, &ExitReason) + Send + Sync>;
+pub(super) type EndCounter =
+    Box<dyn Fn(Option<&str>, Option<&EncodedKey>, u64, &ExitReason) + Send + Sync>;
 
 /// The function of [`LocalNode::set_exit_hook`].
 struct AfterEnd<F>(F);
@@ -54,12 +55,12 @@ impl LocalNode {
         self.install_exit_hook(Arc::new(AfterEnd(hook)));
     }
 
-    /// Calls `count` for each process that no longer runs, with the type of its server, the number
-    /// of its messages and its exit reason. It must not block. Later calls have no effect.
+    /// Calls `count` for each process that no longer runs, with the type of its server, its key, the
+    /// number of its messages and its exit reason. It must not block. Later calls have no effect.
     #[doc(hidden)]
     pub fn count_ends(
         &self,
-        count: impl Fn(Option<&str>, u64, &ExitReason) + Send + Sync + 'static,
+        count: impl Fn(Option<&str>, Option<&EncodedKey>, u64, &ExitReason) + Send + Sync + 'static,
     ) {
         self.inner().end_counter.get_or_init(|| Box::new(count));
     }

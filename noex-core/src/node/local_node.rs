@@ -577,7 +577,12 @@ impl LocalNode {
         self.0.timers.forget(pid);
         if let Some(count) = self.0.end_counter.get() {
             let server = process.origin().process_type().server_type();
-            count(server, process.mailbox().info().handled, reason);
+            count(
+                server,
+                process.key(),
+                process.mailbox().info().handled,
+                reason,
+            );
         }
         if let Some(hook) = self.0.exit_hook.get() {
             hook.process_ended(self, pid);

@@ -2,9 +2,10 @@
 
 use std::fmt;
 
-use noex_core::CallError;
 use noex_core::codec::decode_value;
 use noex_core::id::EncodedKey;
+use noex_core::undecodable::Sender;
+use noex_core::{CallError, LocalNode};
 use serde::de::DeserializeOwned;
 
 use crate::backend::Source;
@@ -47,6 +48,13 @@ impl MessageSource {
                 kind: text(kind),
                 key: key.into(),
             }),
+        }
+    }
+
+    /// Tells the observer of `node` that a row from this source can't be decoded.
+    pub(crate) fn note_undecodable(&self, node: &LocalNode, what: String) {
+        if let Self::Sender(ServerId { kind, key }) = self {
+            node.note_undecodable(what, Sender::Stored(kind.clone(), key.clone()));
         }
     }
 }

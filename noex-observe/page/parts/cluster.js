@@ -73,7 +73,8 @@ function tonesByNode(placement, nodes) {
 }
 
 function Box({ node, tones, grid }) {
-  const { id, state, reason, since, figures } = node;
+  const { id, state, reason, since, figures, share } = node;
+  const hasShare = state === 'up' && share && share !== 'off';
   const [name, address] = id.split('@');
   const level = nodeLevel(node);
   const isPeer = selectedPeers(usePage()).has(id);
@@ -81,6 +82,7 @@ function Box({ node, tones, grid }) {
   return html`
     <${Link} class="card node ${state} ${level}" to=${toNode(id)} data-row>
       <strong><span>${name}</span>${level && html`<${Mark} level=${level} />`}</strong>
+      ${hasShare && html`<small><span class="pill">share ${share}</span></small>`}
       <small>${isPeer && html`<span class="pill">connected</span> `}${address}</small>
       ${state === 'up' && html`<small title=${program(node)}>${program(node)}</small>`}
       ${

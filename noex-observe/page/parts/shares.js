@@ -25,9 +25,15 @@ export function Shares() {
     </section>`;
 }
 
-const Release = ({ program, share, nodes, slots, messages, failures, is_worse }) => html`
-  <tr class=${is_worse ? 'failure' : ''}>
-    <td>${program ?? 'unknown'}${is_worse && html` <${Mark} level="failure" /> worse`}</td>
+function Verdict({ is_worse, is_judged, findings = [] }) {
+  if (!is_worse) return is_judged === false && html` <small>not yet judged</small>`;
+  const reasons = [...new Set(findings.map(({ reason }) => reason))];
+  return html` <${Mark} level="failure" /> worse: ${reasons.join(', ')}`;
+}
+
+const Release = ({ program, share, nodes, slots, messages, failures, ...verdict }) => html`
+  <tr class=${verdict.is_worse ? 'failure' : ''}>
+    <td>${program ?? 'unknown'}<${Verdict} ...${verdict} /></td>
     <td class="number">${share}</td>
     ${[nodes.length, slots, messages, failures].map(
       (value) => html`<td class="number">${value == null ? '–' : short(value)}</td>`,

@@ -11,9 +11,11 @@ use noex_durable::Ends;
 use serde::{Deserialize, Serialize};
 
 use super::job_history::JobRates;
+use super::losses::Loss;
 use super::problems::Problem;
 use super::releases::Standing;
 use super::versions::Versions;
+use crate::failures::{Category, Tally};
 
 /// The maximum number of times that a brief is forwarded. Without this limit, resolved problems
 /// would circulate forever.
@@ -36,6 +38,11 @@ pub(crate) struct Brief {
     pub(super) versions: Option<Versions>,
     /// `None` until the first report of the node is known.
     pub(super) standing: Option<Standing>,
+    /// The node's failures by their category. `None` if the node, or one that has forwarded the brief,
+    /// runs a release without this field.
+    pub(super) tallies: Option<Vec<(Category, Tally)>>,
+    /// What the node remembers of canaries that have gone down.
+    pub(super) losses: Vec<Loss>,
     /// The rates of each kind of jobs that has had a recent end or failure.
     pub(super) jobs: BTreeMap<String, JobRates>,
     /// How the jobs of each kind have ended in the last hour.

@@ -138,6 +138,7 @@ const fn level(kind: EventKind) -> Option<Level> {
         | EventKind::SlotsMoved
         | EventKind::ChildrenClaimed
         | EventKind::JobNotCancelled
+        | EventKind::ProgramEnded
         | EventKind::OperatorAction => None,
         EventKind::NodeCrashed
         | EventKind::NodeTimedOut

@@ -32,11 +32,16 @@ mod events;
 mod problems;
 mod versions;
 mod briefs;
+mod comparison;
+mod losses;
 mod releases;
+#[cfg(test)]
+mod releases_tests;
 mod history;
 mod timeline;
 mod job_history;
 mod recording;
+mod judge;
 mod recorder;
 
 // What a node does on request.
@@ -66,6 +71,7 @@ pub(crate) use access::Access;
 pub(crate) use census::Census;
 pub(crate) use recorder::record;
 pub(crate) use recording::Recording;
+pub(crate) use releases::CanaryVerdict;
 pub(crate) use routes::router;
 pub(crate) use server::DashboardServer;
 pub(crate) use versions::program_version;

@@ -102,12 +102,18 @@ impl<'a> Moment<'a> {
             } else {
                 None
             };
+            let mut level = brief.and_then(|brief| problems::level_of(&brief.problems, &problems));
+            let is_cause =
+                |release: &Release| release.is_worse && release.nodes.contains(&member.id);
+            if releases.iter().any(is_cause) {
+                level = Some(Level::Failure);
+            }
             Node {
                 member,
                 figures: brief.map(|brief| brief.figures),
                 versions: brief.and_then(|brief| brief.versions.as_ref()),
                 share: brief.and_then(|brief| Some(brief.standing?.share)),
-                level: brief.and_then(|brief| problems::level_of(&brief.problems, &problems)),
+                level,
                 lists: parts.get(&member.id).map(|part| Lists {
                     connections: &part.connections,
                     processes: &part.processes,
@@ -189,9 +195,9 @@ fn summarize<'a>(
     }
     problems::merge_symptoms(&mut problems);
     problems::add_node_counts(&mut problems);
-    let (releases, ordinary) = releases::compare(&briefs);
+    let releases = releases::compare(&briefs);
     for release in releases.iter().filter(|release| release.is_worse) {
-        problems.push(problems::of_release(release, ordinary));
+        problems.push(problems::of_release(release, *time));
     }
     (figures, problems::rank(problems.into_iter()), releases)
 }

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use noex_core::{CallError, EventKind, NodeId};
 use noex_durable::{Backlog, Ends, Failing, JobActivity, job_function_of};
+use noex_gen_server::durable::NOT_DECODED;
 use noex_placement::Holding;
 use noex_registry::HostName;
 use serde::{Deserialize, Serialize};
@@ -21,7 +22,6 @@ use super::placement::Placement;
 use super::releases::Release;
 use super::report::{MINUTE, Millis, Report};
 use crate::watch::OVERLOAD_DELAY;
-use crate::work::Work;
 
 /// The maximum number of problems in a list.
 const PROBLEMS_MAX: usize = 16;
@@ -37,6 +37,9 @@ const FAILURE_RATE: f32 = 0.25;
 /// How long an event is shown as a problem. A lasting fault stays visible, because its event is
 /// repeated every minute.
 const EVENT_TIME: Millis = 2 * MINUTE;
+
+/// A durable message that fails is tried again within this time.
+const RETRY_TIME: Millis = 6 * MINUTE;
 
 /// How long a down node is shown as a failure. After that it is only a warning, because a node with
 /// a different name may have replaced it.
@@ -188,6 +191,7 @@ pub(super) fn of_node(
     let (jobs, messages): (Vec<_>, Vec<_>) = backlog.iter().partition(is_job);
     found.extend(of_backlog(&messages));
     found.extend(of_jobs(&jobs));
+    found.extend(of_undecodable(report, &messages));
     found.extend(
         activity
             .iter()
@@ -265,19 +269,22 @@ pub(super) fn of_members(members: &[Member], now: Millis) -> Vec<Problem> {
     problems
 }
 
-/// Returns the problem of a release that is worse than the `ordinary` nodes.
-pub(super) fn of_release(release: &Release, ordinary: Work) -> Problem {
+/// Returns the problem of a release that is worse than the ordinary nodes.
+pub(super) fn of_release(release: &Release, now: Millis) -> Problem {
     let program = release.program.as_deref().unwrap_or("An unknown version");
-    let Work { messages, failures } = release.work.unwrap_or_default();
     let title = format!("{program} fails more often than the ordinary nodes");
-    let text = format!(
-        "In the last 5 minutes, it had {failures} failures in {messages} messages, and they had {} \
-         in {}. To take its {} of the keys back, set its share to 0%.",
-        ordinary.failures, ordinary.messages, release.share
-    );
+    let mut sentences = Vec::from_iter(release.findings.iter().map(|finding| finding.text.clone()));
+    sentences.push(if release.nodes.is_empty() {
+        "None of its nodes is up, so the others have its keys. Kill one that is frozen.".into()
+    } else if release.is_reset {
+        "It has restarted, which has reset its share to 0%. Set its share to 0% to end this.".into()
+    } else {
+        let share = release.share;
+        format!("To take its {share} of the keys back, set its share to 0%.")
+    });
     Problem {
-        since: release.failing_since.unwrap_or_default(),
-        ..Problem::failure(Subject::Release(program.into()), title, text)
+        since: release.failing_since.unwrap_or(now),
+        ..Problem::failure(Subject::Release(program.into()), title, sentences.join(" "))
     }
 }
 
@@ -359,8 +366,14 @@ pub(super) fn add_node_counts(problems: &mut [Problem]) {
 
 /// Returns the worst level of the problems `of_node`, after symptoms were merged in `of_cluster`.
 pub(super) fn level_of(of_node: &[Problem], of_cluster: &[Problem]) -> Option<Level> {
+    let is_release = |problem: &Problem| matches!(problem.subject, Subject::Release(_));
+    let has_bad_canary = of_cluster.iter().any(is_release);
     let mut worst = None;
     for problem in of_node {
+        // The callers of a bad canary are healthy.
+        if has_bad_canary && matches!(problem.subject, Subject::Calls(_)) {
+            continue;
+        }
         if of_cluster.iter().any(|other| other.explains(problem)) {
             continue;
         }
@@ -607,6 +620,30 @@ fn of_jobs(functions: &[&Backlog]) -> Option<Problem> {
     Some(Problem::failure(subject, title, text))
 }
 
+/// Returns one problem for the durable messages and timers that this node retries, because it can't
+/// decode them. They hold back the later messages of their senders long before they are parked.
+fn of_undecodable(report: &Report, kinds: &[&Backlog]) -> Option<Problem> {
+    let is_retried = |kind: &str| {
+        let mut kinds = kinds.iter();
+        kinds.any(|backlog| backlog.kind == kind && backlog.retried > 0)
+    };
+    let event = report.events.iter().find(|event| {
+        event.kind == EventKind::MessageFailed
+            && report.time < event.time + RETRY_TIME
+            && event.field("reason").starts_with(NOT_DECODED)
+            && is_retried(event.field("kind"))
+    })?;
+    let kind = event.field("kind");
+    let text = format!(
+        "A message for the kind {kind} is retried, because {}. Later messages of its sender wait. \
+         Deploy a release that can decode it, or discard it.",
+        event.field("reason")
+    );
+    let title = "Durable messages can't be decoded".to_owned();
+    let subject = Subject::Events(EventKind::MessageFailed);
+    Some(Problem::warning(subject, title, text).about(Some(kind)))
+}
+
 /// It is a warning, because a failure changes the exit code of `noex status`. Its subject is one
 /// that all releases can decode.
 fn of_function(kind: &str, activity: &JobActivity, backlog: &[Backlog]) -> Option<Problem> {
@@ -649,13 +686,17 @@ fn of_event(event: &EventRow) -> Option<Problem> {
         EventKind::StateNotStored => "A commit was not stored",
         EventKind::NameConflict => "Two processes had the same name",
         EventKind::EntityUnavailable => "Entities were unavailable",
+        EventKind::StateNeedsCanary => "Only a canary can load a state",
         EventKind::NodeUnreachable => "A node is unreachable",
         EventKind::DuplicateNode => "Two nodes have the same id",
         EventKind::WrongSecret => "A peer has a different secret",
         _ => return None,
     };
 
-    let text = event.fields.get("chain").unwrap_or(&event.message).clone();
+    let mut text = event.fields.get("chain").unwrap_or(&event.message).clone();
+    if event.kind == EventKind::StateNeedsCanary {
+        text = format!("{text}: {}", event.field("reason"));
+    }
     let name = ["entity", "kind", "supervisor", "item", "server"]
         .into_iter()
         .find_map(|field| event.fields.get(field));

@@ -10,8 +10,8 @@ use noex_core::EventKind;
 use noex_durable::{JobActivity, Store};
 use noex_gen_server::call_stats;
 use noex_gen_server::connections::Counts;
-use noex_placement::{holdings, share_of};
-use noex_registry::{HostName, Registry};
+use noex_placement::holdings;
+use noex_registry::Registry;
 use serde_json::json;
 use tokio::time::{Instant, sleep, sleep_until};
 
@@ -20,11 +20,11 @@ use super::calls::{CallRow, CallWindow};
 use super::history::Entry;
 use super::inventory::Inventory;
 use super::job_history::{JobPoint, JobRates};
+use super::judge::Judge;
 use super::members::{Member, Members};
 use super::moment::summarize_known;
 use super::problems::{self, Level, Subject};
 use super::recording::Recording;
-use super::releases::{Standing, WorkWindow};
 use super::report::{Connection, Report, millis};
 use super::server::{Request, ask};
 use super::stored::address;
@@ -69,6 +69,7 @@ async fn make_reports(recording: &Recording) {
             biased;
             Some(event) = events.next() => {
                 if let Ok(ClusterEvent::NodeDown { id, reason }) = event {
+                    recorder.judge.handle_down(recording, id.clone(), reason);
                     recorder.members.handle_down(id, reason, recording.now());
                 }
                 // Children and slots move when nodes join or leave, so refresh the inventory at the
@@ -163,7 +164,7 @@ async fn fetch_briefs(recording: &Recording) {
 struct Recorder {
     members: Members,
     calls: CallWindow,
-    work: WorkWindow,
+    judge: Judge,
     event_count: u64,
     /// The uptime and the CPU time at the previous report.
     cpu: Option<(Duration, Duration)>,
@@ -209,11 +210,11 @@ impl Recorder {
         };
         report.brief.figures = self.figures(recording, &report.calls);
         report.brief.versions = Some(Versions::of(node));
-        report.brief.standing = Some(self.standing(recording, &report));
         report.brief.has_clients = Counts::of(node).total() > 0;
 
         let activity = state.job_activity();
         add_jobs(&mut report, &activity);
+        self.judge.fill(recording, &mut report, &activity);
 
         let delay = *state.runtime_delay.lock();
         let before = recording.latest.borrow();
@@ -232,27 +233,6 @@ impl Recorder {
         report
     }
 
-    fn standing(&mut self, recording: &Recording, report: &Report) -> Standing {
-        let node = recording.node();
-        let mut standing = Standing {
-            share: share_of(node),
-            work: self
-                .work
-                .advance(*recording.state.work.lock(), node.uptime()),
-            ..Standing::default()
-        };
-        for holding in report.holdings.iter() {
-            if let HostName::Entities { .. } = HostName::parse(&holding.name) {
-                standing.slots = standing.slots.max(holding.held);
-            }
-        }
-        if standing.work.failures > 0 {
-            let before = recording.latest.borrow().brief.standing.unwrap_or_default();
-            standing.failing_since = before.failing_since.or(Some(report.time));
-        }
-        standing
-    }
-
     fn read_events(&mut self, recording: &Recording) {
         let node = recording.node();
         let count = EventKind::ALL
@@ -267,6 +247,7 @@ impl Recorder {
         }
         self.event_count = count;
         for event in recording.events.lock().update(&node.kept_events()) {
+            self.judge.handle_event(recording, &event);
             if event.kind == EventKind::NodeSuspected
                 && let Ok(id) = event.field("node").parse()
             {

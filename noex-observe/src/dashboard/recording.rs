@@ -1,6 +1,7 @@
 //! `Recording`: the latest report of a node, and its history.
 
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use miniz_oxide::deflate::compress_to_vec;
@@ -40,6 +41,8 @@ pub(crate) struct Recording {
     pub(super) job_points: Mutex<History<JobPoint>>,
     /// Allows only one request at a time to scan all processes.
     pub(super) scans: Arc<Semaphore>,
+    /// Whether an operator has set the share of this node since its start.
+    pub(super) has_set_share: AtomicBool,
     reports: Mutex<History<Arc<[u8]>>>,
     /// The node's uptime at which [`is_watched`](Self::is_watched) becomes `false`.
     watched_until: Mutex<Duration>,
@@ -57,6 +60,7 @@ impl Recording {
             points: Mutex::new(History::new()),
             job_points: Mutex::new(History::new()),
             scans: Arc::new(Semaphore::new(1)),
+            has_set_share: AtomicBool::new(false),
             reports: Mutex::new(History::new()),
             watched_until: Mutex::default(),
         }

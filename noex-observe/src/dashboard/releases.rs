@@ -7,21 +7,25 @@ use noex_core::{NodeId, Share};
 use serde::{Deserialize, Serialize};
 
 use super::briefs::Brief;
+use super::comparison::{self, Finding, Reason, Sample};
+use super::losses::{CanaryState, Loss};
 use super::report::Millis;
+use crate::failures::WINDOW;
 use crate::work::Work;
 
-const WINDOW: Duration = Duration::from_mins(5);
+/// A canary that is not worse is only judged after its entities have handled this many messages.
+const MESSAGES_MIN: u64 = 100;
 
-/// A release is worse if it has more than `FACTOR` times the expected failures, plus `MARGIN`. The
-/// margin allows for chance in a small sample. The alert `NoexCanaryFails` has the same numbers.
-const FACTOR: f64 = 2.0;
-const MARGIN: f64 = 3.0;
+/// The most findings that one comparison shows.
+const FINDINGS_MAX: usize = 4;
 
 /// The share of a node, and how its code has done within the window.
 #[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub(super) struct Standing {
     pub(super) share: Share,
+    /// Whether the node has the share that it has started with, and no operator has set it since.
+    pub(super) has_start_share: bool,
     /// The slots of the entity type of which the node holds most.
     pub(super) slots: usize,
     pub(super) work: Work,
@@ -46,26 +50,46 @@ impl WorkWindow {
         Work {
             messages: total.messages.saturating_sub(self.before.messages),
             failures: total.failures.saturating_sub(self.before.failures),
+            entity_messages: total
+                .entity_messages
+                .saturating_sub(self.before.entity_messages),
         }
     }
 }
 
-/// The numbers are `None` for nodes whose first report is not known.
+/// The numbers are `None` for nodes whose first report is not known, or that are all down.
 #[derive(Debug, Default, Serialize)]
 pub(super) struct Release {
     pub(super) program: Option<String>,
     pub(super) share: Share,
-    nodes: Vec<NodeId>,
+    pub(super) nodes: Vec<NodeId>,
     slots: Option<usize>,
     #[serde(flatten)]
-    pub(super) work: Option<Work>,
+    work: Option<Work>,
     pub(super) is_worse: bool,
+    /// `None` unless the release is a canary with keys, or is worse.
+    pub(super) is_judged: Option<bool>,
+    pub(super) findings: Vec<Finding>,
+    /// The findings that its running nodes give, without those of lost ones.
+    #[serde(skip)]
+    pub(super) compared: Vec<Finding>,
+    /// Whether it has lost its share in a restart.
+    #[serde(skip)]
+    pub(super) is_reset: bool,
     #[serde(skip)]
     pub(super) failing_since: Option<Millis>,
 }
 
-/// Returns the releases of these nodes, the ordinary ones first, and the work of the ordinary nodes.
-pub(super) fn compare(briefs: &[(&NodeId, &Brief)]) -> (Vec<Release>, Work) {
+/// What the metrics say about the canaries with one version.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct CanaryVerdict {
+    pub(crate) version: String,
+    pub(crate) is_judged: bool,
+    pub(crate) reasons: Vec<Reason>,
+}
+
+/// Returns the releases of these nodes, the ordinary ones first, each with its verdict.
+pub(super) fn compare(briefs: &[(&NodeId, &Brief)]) -> Vec<Release> {
     let key = |brief: &Brief| {
         (
             brief.share().slots(),
@@ -77,19 +101,50 @@ pub(super) fn compare(briefs: &[(&NodeId, &Brief)]) -> (Vec<Release>, Work) {
     briefs.sort_by_cached_key(|(_, brief)| key(brief));
 
     let mut releases = Vec::new();
-    let mut ordinary = Work::default();
     for nodes in briefs.chunk_by(|(_, a), (_, b)| key(a) == key(b)) {
         let mut release = Release::of(nodes);
-        let work = release.work.unwrap_or_default();
-        match release.share.slots() {
-            None => ordinary.add(work),
-            // It is taken back, so its failures are over.
-            Some(0) => {}
-            Some(_) => release.is_worse = is_worse(work, ordinary),
+        // At 0 %, it is taken back, so its failures are over.
+        if release.share.slots() > Some(0) {
+            release.judge(nodes, &briefs);
         }
         releases.push(release);
     }
-    (releases, ordinary)
+
+    for loss in briefs.iter().flat_map(|(_, brief)| &brief.losses) {
+        let state = CanaryState::of(loss.program.as_ref(), &briefs);
+        if state != CanaryState::TakenBack {
+            add_loss(&mut releases, loss, state);
+        }
+    }
+    for release in &mut releases {
+        if !release.findings.is_empty() {
+            release.is_worse = true;
+            release.is_judged = Some(true);
+        }
+    }
+    releases
+}
+
+/// Adds a loss to the canaries of its program. If none runs, the program gets a row without nodes.
+fn add_loss(releases: &mut Vec<Release>, loss: &Loss, state: CanaryState) {
+    let is_meant =
+        |release: &Release| release.program == loss.program && release.share != Share::OFF;
+    if !releases.iter().any(is_meant) {
+        releases.push(Release {
+            program: loss.program.clone(),
+            share: loss.share,
+            ..Release::default()
+        });
+    }
+    for release in releases.iter_mut().filter(|release| is_meant(release)) {
+        release.is_reset = state == CanaryState::Reset;
+        release.failing_since = Some(release.failing_since.unwrap_or(loss.since).min(loss.since));
+        // Each node reports the same loss.
+        let known = Vec::from_iter(release.findings.iter().map(|finding| finding.reason));
+        let mut new = loss.findings.clone();
+        new.retain(|finding| !known.contains(&finding.reason));
+        release.findings.splice(0..0, new);
+    }
 }
 
 impl Release {
@@ -111,70 +166,31 @@ impl Release {
         }
         release
     }
-}
 
-fn is_worse(work: Work, ordinary: Work) -> bool {
-    // Few messages say little about the ordinary nodes. Without any, one in ten may fail.
-    let usual = (ordinary.failures as f64 + 1.0) / (ordinary.messages as f64 + 10.0);
-    work.failures as f64 > FACTOR * usual * work.messages as f64 + MARGIN
-}
-
-#[cfg(test)]
-mod tests {
-    use serde_json::{Value, from_value, json};
-
-    use super::*;
-
-    const fn work(messages: u64, failures: u64) -> Work {
-        Work { messages, failures }
-    }
-
-    fn node(program: &str, share: &str, failures: u64) -> Value {
-        let standing = json!({ "share": share, "slots": 5, "work": work(100, failures) });
-        json!({ "versions": { "program": program }, "standing": standing })
-    }
-
-    fn releases(nodes: &[Value]) -> Vec<Release> {
-        let id = "a@h:1".parse().unwrap();
-        let briefs: Vec<Brief> = from_value(json!(nodes)).unwrap();
-        compare(&Vec::from_iter(briefs.iter().map(|brief| (&id, brief)))).0
-    }
-
-    #[test]
-    fn a_release_is_worse_only_while_it_has_a_share_above_zero() {
-        for (share, is_worse) in [("1%", true), ("0%", false), ("off", false)] {
-            let all = releases(&[node("2", share, 50), node("1", "off", 0)]);
-            assert_eq!([all[0].is_worse, all[1].is_worse], [false, is_worse]);
+    /// Compares the release, which has these `nodes`, with the ordinary ones among `all`.
+    fn judge(&mut self, nodes: &[(&NodeId, &Brief)], all: &[(&NodeId, &Brief)]) {
+        let mut canary = Sample::default();
+        for (_, brief) in nodes {
+            canary.add(brief);
         }
-    }
+        let mut ordinary = Sample::default();
+        for (_, brief) in all {
+            match brief.share().slots() {
+                None => ordinary.add(brief),
+                Some(0) if brief.program() != self.program.as_ref() => ordinary.add_jobs(brief),
+                Some(_) => {}
+            }
+        }
 
-    #[test]
-    fn a_canary_is_compared_also_if_its_version_was_not_raised() {
-        assert!(releases(&[node("1", "1%", 50), node("1", "off", 0)])[1].is_worse);
-    }
-
-    #[test]
-    fn equal_nodes_add_up_and_those_without_a_standing_have_no_numbers() {
-        let old = json!({ "versions": { "program": "1" } });
-        let all = releases(&[node("1", "off", 1), old, node("1", "off", 2)]);
-        assert_eq!((all[0].slots, all[0].work), (None, None));
-        assert_eq!((all[1].slots, all[1].work), (Some(10), Some(work(200, 3))));
-    }
-
-    #[test]
-    fn rates_are_compared_and_a_small_sample_proves_nothing() {
-        assert!(is_worse(work(4, 4), work(400, 0)));
-        assert!(is_worse(work(100, 20), work(10_000, 500)));
-        assert!(!is_worse(work(100, 9), work(10_000, 500)));
-        assert!(!is_worse(work(3, 3), work(400, 0)));
-        assert!(!is_worse(work(10_000, 500), work(0, 0)));
-        assert!(is_worse(work(10_000, 2_500), work(0, 0)));
-    }
-
-    #[test]
-    fn the_window_has_the_failures_of_the_start_and_forgets_them() {
-        let mut window = WorkWindow::default();
-        assert_eq!(window.advance(work(9, 5), Duration::ZERO), work(9, 5));
-        assert_eq!(window.advance(work(20, 5), WINDOW), work(11, 0));
+        let program = self.program.as_deref().unwrap_or_default();
+        self.compared = comparison::compare(program, &canary, &ordinary);
+        self.compared.truncate(FINDINGS_MAX);
+        self.findings.clone_from(&self.compared);
+        let messages = if canary.has_only_totals {
+            canary.work.messages
+        } else {
+            canary.work.entity_messages
+        };
+        self.is_judged = Some(messages >= MESSAGES_MIN);
     }
 }

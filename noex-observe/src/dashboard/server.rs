@@ -1,6 +1,7 @@
 //! `DashboardServer`: answers requests from the node that serves the dashboard to a client.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use noex_core::id::EncodedKey;
@@ -134,6 +135,7 @@ impl GenServer for DashboardServer {
                 self.reply_later(reply, action::perform(cx.node().clone(), pid, action));
             }
             Request::Share(share, reply) => {
+                recording.has_set_share.fetch_or(share.is_some(), Relaxed);
                 self.reply_later(reply, shares::apply(recording, share));
             }
             Request::Clients { kind, key, reply } => {

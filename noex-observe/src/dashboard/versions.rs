@@ -67,6 +67,16 @@ pub(crate) fn program_version() -> Option<String> {
     }
 }
 
+/// Returns the version in the `program` of a node, as [`program_version`] returns it there.
+pub(super) fn version_of(program: Option<&str>) -> &str {
+    let program = program.unwrap_or("unknown");
+    let version = match PACKAGE.get() {
+        Some((name, _)) => program.strip_prefix(&format!("{name} ")),
+        None => None,
+    };
+    version.unwrap_or(program)
+}
+
 fn program() -> Option<String> {
     let version = program_version()?;
     match PACKAGE.get() {

@@ -6,8 +6,8 @@ use noex_gen_server::durable::{JobId, trace_of};
 
 use crate::backend::auxiliary::Message;
 use crate::backend::{Key, RowLane};
-use crate::jobs::JobError;
 use crate::jobs::rows::{Change, Effect, Reason};
+use crate::jobs::{JobError, job_function_of};
 use crate::messages::MessageSource;
 
 /// The log target, beside the released ones.
@@ -112,6 +112,12 @@ fn report_change(node: &LocalNode, queue: &Key, change: &Change) {
             let what = if job.due.is_parked() {
                 What::Parked
             } else if job.data.undecoded > 0 {
+                // Later, the owner may have moved to another node.
+                if job.data.undecoded == 1 {
+                    let function = job_function_of(&queue.kind).unwrap_or_default();
+                    let what = format!("jobs of {function}");
+                    MessageSource::of(&change.old).note_undecodable(node, what);
+                }
                 What::Undecodable
             } else {
                 What::Retried {

@@ -16,7 +16,8 @@ use crate::backend::auxiliary::{AuxiliaryRows, Message, MessageId, NextAttempt, 
 use crate::backend::message_page::{LaneRead, MessageRead};
 use crate::backend::{BackendError, Key, RowLane, StoredTime, Version, timer_id};
 use crate::messages::{
-    Output, Task, after_crashes, after_failure, before_attempt, next_run, receiver_of, slot_of,
+    MessageSource, Output, Task, after_crashes, after_failure, before_attempt, next_run,
+    receiver_of, slot_of,
 };
 use crate::records::Record;
 
@@ -135,6 +136,11 @@ impl PostShell<'_> {
             (Ok(next), Ok(())) => next,
             (_, Err(cause)) | (Err(cause), _) => {
                 self.step(|post| post.intake.reject());
+                // Later, the sender may have moved to another node.
+                if row.failures == 0 {
+                    let what = format!("durable messages for {}", record.key().kind);
+                    MessageSource::of(&row.id).note_undecodable(record.node(), what);
+                }
                 self.fail(after_failure(row, &cause, now));
                 return Prompted::Nothing;
             }

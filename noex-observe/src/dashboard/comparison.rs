@@ -1,0 +1,205 @@
+//! Pure: compares the failures of a canary with those of the ordinary nodes.
+//! `docs/design/shares.md` has the reason for each rule.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+use super::briefs::Brief;
+use super::names::cut;
+use crate::failures::{Category, Kind, Tally};
+use crate::work::Work;
+
+/// A canary is worse if it has more than `FACTOR` times the expected failures, plus `MARGIN`,
+/// plus `DEVIATIONS` times their square root. The last two allow for chance in a small sample.
+const FACTOR: f64 = 2.0;
+const MARGIN: f64 = 3.0;
+const DEVIATIONS: f64 = 3.0;
+
+/// Why a release is worse. It is a label of the metric and of the alert.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum Reason {
+    Crash,
+    Exit,
+    Freeze,
+    Hangs,
+    Undecodable,
+    Jobs,
+    /// Also stands for the reasons of later releases.
+    #[serde(other)]
+    Failures,
+}
+
+/// A reason, with a sentence for the operator.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Finding {
+    pub(super) reason: Reason,
+    pub(super) text: String,
+}
+
+/// The sums of the nodes on one side of a comparison.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Sample {
+    pub(super) work: Work,
+    slots: usize,
+    tallies: BTreeMap<Category, Tally>,
+    /// Whether one of the nodes only reports its totals, as release 0.1.5 does.
+    pub(super) has_only_totals: bool,
+}
+
+impl Reason {
+    pub(crate) const fn name(self) -> &'static str {
+        match self {
+            Self::Crash => "crash",
+            Self::Exit => "exit",
+            Self::Freeze => "freeze",
+            Self::Hangs => "hangs",
+            Self::Undecodable => "undecodable",
+            Self::Jobs => "jobs",
+            Self::Failures => "failures",
+        }
+    }
+}
+
+impl Sample {
+    pub(super) fn add(&mut self, brief: &Brief) {
+        let Some(standing) = brief.standing else {
+            return;
+        };
+        self.work.add(standing.work);
+        self.slots = self.slots.saturating_add(standing.slots);
+        self.has_only_totals |= brief.tallies.is_none();
+        self.add_tallies(brief, |_| true);
+    }
+
+    /// Adds the jobs of a drained node. They show how these jobs did before they moved to a canary.
+    pub(super) fn add_jobs(&mut self, brief: &Brief) {
+        self.add_tallies(brief, |category| category.kind == Kind::Job);
+    }
+
+    fn add_tallies(&mut self, brief: &Brief, is_wanted: impl Fn(&Category) -> bool) {
+        for (category, tally) in brief.tallies.iter().flatten() {
+            if is_wanted(category) {
+                self.tallies
+                    .entry(category.clone())
+                    .or_default()
+                    .add(*tally);
+            }
+        }
+    }
+
+    fn tally(&self, category: &Category) -> Tally {
+        self.tallies.get(category).copied().unwrap_or_default()
+    }
+}
+
+/// Returns what makes the canaries that run `program` worse than the ordinary nodes.
+pub(super) fn compare(program: &str, canary: &Sample, ordinary: &Sample) -> Vec<Finding> {
+    if canary.has_only_totals || ordinary.has_only_totals {
+        return Vec::from_iter(compare_totals(canary.work, ordinary.work));
+    }
+    let mut findings = Vec::new();
+    for (category, tally) in &canary.tallies {
+        findings.extend(compare_category(category, *tally, canary, ordinary));
+    }
+    for (category, tally) in &ordinary.tallies {
+        let among_themselves = ordinary.tally(&Category::new(category.kind, &category.subject));
+        if category.canary.as_deref() == Some(program)
+            && tally.settled > 0
+            && among_themselves.peak == 0
+        {
+            let what = cut(&category.subject);
+            findings.push(Finding {
+                reason: Reason::Undecodable,
+                text: format!("The ordinary nodes can't decode {what} that it has sent."),
+            });
+        }
+    }
+    findings
+}
+
+/// The alert `NoexCanaryFails` has the same rule for nodes without a verdict in their metrics.
+fn compare_totals(canary: Work, ordinary: Work) -> Option<Finding> {
+    let expected = usual(ordinary.failures, ordinary.messages) * canary.messages as f64;
+    if canary.failures as f64 <= FACTOR * expected + MARGIN {
+        return None;
+    }
+    let text = format!(
+        "It had {} failures in {} messages, and they had {} in {}.",
+        canary.failures, canary.messages, ordinary.failures, ordinary.messages
+    );
+    let reason = Reason::Failures;
+    Some(Finding { reason, text })
+}
+
+fn compare_category(
+    category: &Category,
+    own: Tally,
+    canary: &Sample,
+    ordinary: &Sample,
+) -> Option<Finding> {
+    let theirs = ordinary.tally(category);
+    let subject = cut(&category.subject);
+    let numbers = format!(
+        "{} times in {} messages, against {} in {}",
+        own.count, canary.work.messages, theirs.count, ordinary.work.messages
+    );
+    let is_more_frequent = is_more_frequent(own, theirs, canary, ordinary);
+    let expected_of_jobs = usual(theirs.count, theirs.attempts) * own.attempts as f64;
+
+    let (reason, text) = match category.kind {
+        Kind::End if is_more_frequent => (
+            Reason::Failures,
+            format!("{subject} has ended with a panic or an error {numbers}."),
+        ),
+        Kind::Message if is_more_frequent => (
+            Reason::Failures,
+            format!("Messages or timers have failed {numbers}."),
+        ),
+        Kind::Hang if is_more_frequent => (
+            Reason::Hangs,
+            format!("Handlers of {subject} have been stuck for 5 s {numbers}."),
+        ),
+        Kind::Job if exceeds(own.settled, expected_of_jobs) => (
+            Reason::Jobs,
+            format!(
+                "Jobs of {subject} have failed in {} of {} attempts, against {} of {}.",
+                own.count, own.attempts, theirs.count, theirs.attempts
+            ),
+        ),
+        Kind::Undecodable if category.canary.is_none() && own.settled > 0 && theirs.peak == 0 => (
+            Reason::Undecodable,
+            format!("It can't decode {subject} that the ordinary nodes have sent."),
+        ),
+        Kind::End | Kind::Message | Kind::Hang | Kind::Job | Kind::Undecodable | Kind::Unknown => {
+            return None;
+        }
+    };
+    Some(Finding { reason, text })
+}
+
+fn is_more_frequent(own: Tally, theirs: Tally, canary: &Sample, ordinary: &Sample) -> bool {
+    let part = match ordinary.slots {
+        0 => 0.0,
+        slots => (canary.slots as f64 / slots as f64).min(1.0),
+    };
+    let by_messages = usual(theirs.count, ordinary.work.messages) * canary.work.messages as f64;
+    // In the first minutes of a canary, a short outage is a larger part of its messages.
+    let by_slots = theirs.count as f64 * part;
+
+    // A few keys with bad data bring their failures along, and a task fails on each node alike.
+    let has_more_keys = exceeds(own.keys, theirs.keys as f64 * part);
+    let is_more_than_ever = exceeds(own.settled, theirs.peak as f64);
+
+    exceeds(own.settled, by_messages.max(by_slots)) && (has_more_keys || is_more_than_ever)
+}
+
+/// Returns the failures for each attempt. Few attempts say little: without any, one in ten may fail.
+fn usual(failures: u64, attempts: u64) -> f64 {
+    (failures as f64 + 1.0) / (attempts as f64 + 10.0)
+}
+
+fn exceeds(count: u64, expected: f64) -> bool {
+    count as f64 > FACTOR * expected + MARGIN + DEVIATIONS * expected.sqrt()
+}

@@ -1,0 +1,237 @@
+//! Pure: `FailureLog`, the failures of a node within the last five minutes, by their category.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::hash::{DefaultHasher, Hash, Hasher};
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+/// How far the verdict on a release looks back.
+pub(crate) const WINDOW: Duration = Duration::from_mins(5);
+
+/// A failure counts against a canary after this time. If its cause also hits the ordinary nodes,
+/// their reports have arrived by then.
+const SETTLE_TIME: Duration = Duration::from_secs(8);
+
+/// How long a category and its peak are remembered.
+const MEMORY_TIME: Duration = Duration::from_hours(24);
+
+const CATEGORIES_MAX: usize = 64;
+const KEYS_MAX: usize = 1_024;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum Kind {
+    /// A process has ended with a panic or an error.
+    End,
+    /// A handler has run for 5 s, or for 5 s more.
+    Hang,
+    /// A message has failed without the end of a process, or a durable one must be tried again.
+    Message,
+    /// An attempt of a job has failed.
+    Job,
+    Undecodable,
+    /// A kind of a later release.
+    #[serde(other)]
+    Unknown,
+}
+
+/// Only failures with the same category are compared, so that one cause does not hide another one.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(crate) struct Category {
+    pub(crate) kind: Kind,
+    /// The type of the server, the job function, or what could not be decoded.
+    pub(crate) subject: String,
+    /// The program of the canary that has sent what could not be decoded.
+    pub(crate) canary: Option<String>,
+}
+
+/// The failures with one category, on one node or on several.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct Tally {
+    pub(crate) count: u64,
+    /// Those of them that are old enough to count against a canary.
+    pub(crate) settled: u64,
+    /// How many different entities have had them.
+    pub(crate) keys: u64,
+    /// The highest count that any window has had.
+    pub(crate) peak: u64,
+    /// For jobs, all attempts of the function.
+    pub(crate) attempts: u64,
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct FailureLog {
+    categories: BTreeMap<Category, Entry>,
+    /// The uptime at the last call of [`advance`](Self::advance).
+    now: Duration,
+    /// Set while the store is in trouble, because handlers wait for it.
+    pub(crate) ignores_hangs: bool,
+}
+
+#[derive(Debug, Default)]
+struct Entry {
+    counts: VecDeque<Counts>,
+    /// The hash of each key, with the time of its last failure.
+    keys: BTreeMap<u64, Duration>,
+    peak: u64,
+    last_used: Duration,
+}
+
+#[derive(Debug)]
+struct Counts {
+    time: Duration,
+    failures: u64,
+    attempts: u64,
+}
+
+impl Category {
+    pub(crate) fn new(kind: Kind, subject: &str) -> Self {
+        Self {
+            kind,
+            subject: subject.to_owned(),
+            canary: None,
+        }
+    }
+}
+
+impl Tally {
+    pub(crate) const fn add(&mut self, other: Self) {
+        self.count = self.count.saturating_add(other.count);
+        self.settled = self.settled.saturating_add(other.settled);
+        self.keys = self.keys.saturating_add(other.keys);
+        self.peak = self.peak.saturating_add(other.peak);
+        self.attempts = self.attempts.saturating_add(other.attempts);
+    }
+}
+
+impl FailureLog {
+    /// Adds one failure, of the entity with this key if there is one.
+    pub(crate) fn add_one(&mut self, category: Category, key: Option<&[u8]>) {
+        if category.kind == Kind::Hang && self.ignores_hangs {
+            return;
+        }
+        if let Some(key) = key {
+            self.add_key(category.clone(), key);
+        }
+        self.add(category, 1, 0);
+    }
+
+    pub(crate) fn add(&mut self, category: Category, failures: u64, attempts: u64) {
+        let time = self.now;
+        let entry = self.entry(category);
+        if let Some(last) = entry.counts.back_mut()
+            && last.time == time
+        {
+            last.failures += failures;
+            last.attempts += attempts;
+        } else {
+            entry.counts.push_back(Counts {
+                time,
+                failures,
+                attempts,
+            });
+        }
+    }
+
+    /// Notes an entity that has had one of the failures that were added without their keys.
+    pub(crate) fn add_key(&mut self, category: Category, key: &[u8]) {
+        let now = self.now;
+        let entry = self.entry(category);
+        let mut hasher = DefaultHasher::new();
+        key.hash(&mut hasher);
+        let key = hasher.finish();
+        if entry.keys.len() < KEYS_MAX || entry.keys.contains_key(&key) {
+            entry.keys.insert(key, now);
+        }
+    }
+
+    /// Moves the window to the uptime `now`, and returns the tallies of all known categories.
+    pub(crate) fn advance(&mut self, now: Duration) -> Vec<(Category, Tally)> {
+        self.now = now;
+        self.categories
+            .retain(|_, entry| now < entry.last_used + MEMORY_TIME);
+        let mut tallies = Vec::new();
+        for (category, entry) in &mut self.categories {
+            tallies.push((category.clone(), entry.advance(now)));
+        }
+        tallies
+    }
+
+    pub(crate) fn has(&self, category: &Category) -> bool {
+        self.categories.contains_key(category)
+    }
+
+    fn entry(&mut self, category: Category) -> &mut Entry {
+        if self.categories.len() >= CATEGORIES_MAX
+            && !self.has(&category)
+            && let Some((oldest, _)) = self
+                .categories
+                .iter()
+                .min_by_key(|(_, entry)| entry.last_used)
+        {
+            self.categories.remove(&oldest.clone());
+        }
+        let entry = self.categories.entry(category).or_default();
+        entry.last_used = self.now;
+        entry
+    }
+}
+
+impl Entry {
+    fn advance(&mut self, now: Duration) -> Tally {
+        self.counts.retain(|counts| now < counts.time + WINDOW);
+        self.keys.retain(|_, time| now < *time + WINDOW);
+
+        let mut tally = Tally::default();
+        for counts in &self.counts {
+            tally.count += counts.failures;
+            tally.attempts += counts.attempts;
+            if counts.time + SETTLE_TIME <= now {
+                tally.settled += counts.failures;
+            }
+        }
+        self.peak = self.peak.max(tally.count);
+        tally.peak = self.peak;
+        tally.keys = self.keys.len() as u64;
+        tally
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn counts(log: &mut FailureLog, now: Duration) -> Vec<[u64; 4]> {
+        let tallies = log.advance(now).into_iter();
+        tallies
+            .map(|(_, tally)| [tally.count, tally.settled, tally.keys, tally.peak])
+            .collect()
+    }
+
+    #[test]
+    fn failures_settle_then_leave_the_window_and_their_peak_stays_for_a_day() {
+        let mut log = FailureLog::default();
+        for key in [b"a", b"a", b"b"] {
+            log.add_one(Category::new(Kind::End, "Cart"), Some(key));
+        }
+        assert_eq!(counts(&mut log, Duration::from_secs(1)), [[3, 0, 2, 3]]);
+        assert_eq!(counts(&mut log, SETTLE_TIME), [[3, 3, 2, 3]]);
+        assert_eq!(counts(&mut log, WINDOW), [[0, 0, 0, 3]]);
+        assert_eq!(counts(&mut log, MEMORY_TIME), [[0; 4]; 0]);
+    }
+
+    #[test]
+    fn categories_and_keys_are_limited() {
+        let mut log = FailureLog::default();
+        for number in 0..2_000_u32 {
+            log.advance(Duration::from_millis(number.into()));
+            log.add_one(Category::new(Kind::End, &number.to_string()), None);
+            log.add_one(Category::new(Kind::Hang, ""), Some(&number.to_le_bytes()));
+        }
+        let all = counts(&mut log, Duration::from_secs(2));
+        assert_eq!(all.len(), CATEGORIES_MAX);
+        assert!(all.contains(&[2_000, 0, KEYS_MAX as u64, 2_000]));
+    }
+}
