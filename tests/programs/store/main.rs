@@ -11,6 +11,7 @@ mod release;
 mod bank;
 mod billing;
 mod checkout;
+mod customer_host;
 mod counter_host;
 mod hall_host;
 mod heavy_host;
@@ -33,6 +34,7 @@ fn main() -> std::process::ExitCode {
         None if std::env::var_os("TEST_HALLS").is_some() => hall_host::main(),
         None if std::env::var_os("TEST_HEAVY").is_some() => heavy_host::main(),
         None if std::env::var_os("TEST_WALLET").is_some() => wallet_host::main(),
+        None if std::env::var_os("TEST_CUSTOMERS").is_some() => customer_host::main(),
         None if std::env::var_os("TEST_PRINTER").is_some() => printer::main(),
         None if std::env::var_os("TEST_TELLER").is_some() => teller::main(),
         None if std::env::var_os("TEST_SHOP").is_some() => shop::main(),

@@ -13,4 +13,4 @@ mod connections;
 mod logging;
 mod full_disk;
 mod alerts;
-mod prometheus;
+pub(crate) mod prometheus;

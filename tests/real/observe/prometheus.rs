@@ -19,7 +19,7 @@ use crate::nodes::plan::{NodeProcess, Plan, config};
 const QUERY_TIMEOUT: Duration = Duration::from_mins(1);
 
 /// A running Prometheus. Dropping this kills it.
-struct Prometheus {
+pub(crate) struct Prometheus {
     _process: Process,
     addr: SocketAddr,
     _folder: TempDir,
@@ -27,7 +27,7 @@ struct Prometheus {
 
 impl Prometheus {
     /// Scrapes these ports on loopback. Each has a job, which stands for a cluster, and a name.
-    fn start(targets: &[(&str, &str, u16)]) -> Self {
+    pub(crate) fn start(targets: &[(&str, &str, u16)]) -> Self {
         let targets = targets.iter().map(|(job, instance, port)| {
             let labels = json!({ "job": job, "instance": instance });
             json!({ "targets": [format!("127.0.0.1:{port}")], "labels": labels })
@@ -53,7 +53,7 @@ impl Prometheus {
     }
 
     /// Whether the query has a result, or `None` if Prometheus does not answer it.
-    fn finds(&self, query: &str) -> Option<bool> {
+    pub(crate) fn finds(&self, query: &str) -> Option<bool> {
         let mut line = "GET /api/v1/query?query=".to_owned();
         for byte in query.bytes() {
             write!(line, "%{byte:02x}").unwrap();
@@ -62,7 +62,7 @@ impl Prometheus {
         Some(body.contains(r#""metric":"#))
     }
 
-    fn wait_for(&self, query: &str) {
+    pub(crate) fn wait_for(&self, query: &str) {
         let deadline = Instant::now() + QUERY_TIMEOUT;
         while self.finds(query) != Some(true) {
             assert!(Instant::now() < deadline, "no result: {query}");
@@ -71,7 +71,7 @@ impl Prometheus {
     }
 
     /// Waits until an alert is pending or firing.
-    fn wait_for_alert(&self, name: &str, labels: &str) {
+    pub(crate) fn wait_for_alert(&self, name: &str, labels: &str) {
         self.wait_for(&format!(r#"ALERTS{{alertname="{name}",{labels}}}"#));
     }
 

@@ -20,7 +20,7 @@ pub(super) const KEYS: [u32; 15] = [
 ];
 
 /// One bank runs at a time, because several would starve the other tests of a small machine.
-static TURN: Mutex<()> = Mutex::const_new(());
+pub(super) static TURN: Mutex<()> = Mutex::const_new(());
 
 pub(super) struct Bank {
     /// Asks the node `a`.

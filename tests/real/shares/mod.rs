@@ -6,3 +6,5 @@ mod load;
 mod canary;
 mod draining;
 mod input;
+mod store_front;
+mod promoting;

@@ -23,6 +23,7 @@ mod room;
 pub mod wait;
 pub mod protocol;
 pub mod crashing;
+pub mod customer;
 pub mod program;
 pub mod nodes;
 
