@@ -22,11 +22,17 @@ drained=()
 
 # How long the canary may be missing from the status without being worse.
 readonly absence_seconds_max=60
+# How much longer a step lasts at most, while the canary is not yet judged.
+readonly patience_seconds=3600
 
 main() {
     read_arguments "$@"
     command -v jq >/dev/null || give_up 'This script needs jq.'
     trap 'give_up "Interrupted. The share stays as it is. To take the keys back, run: noex share 0% --version $version --wait"' INT TERM
+
+    if [[ $(status 'all(.releases[]; has("is_judged")) and all(.nodes[]; .versions.noex != "0.1.5")') == false ]]; then
+        give_up 'This script needs noex 0.1.6 or later, on all nodes and as the program noex.'
+    fi
 
     local step
     for step in "${steps[@]}"; do
@@ -73,6 +79,10 @@ usage() {
 
 give_up() {
     echo "$1" >&2
+    local node
+    for node in ${drained[@]+"${drained[@]}"}; do
+        echo "Before you take the keys back, run: noex share off --node $node" >&2
+    done
     exit 2
 }
 
@@ -114,11 +124,11 @@ raise() {
 
 drain() {
     local nodes node
+    [[ -n $(verdict) ]] || give_up 'The status does not answer.'
     nodes=$(status '.nodes[] | select(.share == "off" and (.versions | is_meant | not)) | .id')
-    [[ -n $nodes ]] || give_up 'The status has no ordinary node to drain.'
     for node in $nodes; do
         drained+=("$node")
-        noex share 0% --node "$node" || give_up "$node is not drained. To undo this step, run for each old node: noex share off --node NAME"
+        noex share 0% --node "$node" || give_up "$node may not be drained."
     done
 }
 
@@ -137,6 +147,9 @@ watch() {
 
         if [[ $verdict == good ]] && ((SECONDS - began >= watch_seconds)); then
             return
+        fi
+        if ((SECONDS - began > watch_seconds + patience_seconds)); then
+            give_up "The entities of $version have too few messages for a verdict. Begin with a higher share."
         fi
         if ((SECONDS - seen > absence_seconds_max)); then
             give_up "No node of $version has a share above 0%, or the status does not answer. Check it with: noex status"
@@ -159,6 +172,9 @@ take_back() {
     for node in ${drained[@]+"${drained[@]}"}; do
         noex share off --node "$node" || left+=("Use $node again: noex share off --node $node")
     done
+    if [[ ${#drained[@]} == 0 && $(status 'any(.nodes[]; .share == "off")') == false ]]; then
+        give_up "No ordinary node can take the keys. Run noex share off --version OLD, and then: noex share 0% --version $version --wait"
+    fi
     if [[ -z $nodes && -n $reasons ]]; then
         left+=("No node of $version is up, so the others have its keys. Kill one that is frozen, or it returns with its share.")
     elif ! noex share 0% --version "$version" --wait --strict --timeout "$timeout"; then

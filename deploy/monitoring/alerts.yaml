@@ -347,6 +347,7 @@ groups:
               )
             )
             unless on (job, program_version) noex_canary_judged
+        for: 15s
         labels: { severity: critical }
         annotations:
           summary: 'Version {{ $labels.program_version }} fails more often than the ordinary nodes{{ with $labels.reason }} ({{ . }}){{ end }}; set its share to 0%'

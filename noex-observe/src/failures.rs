@@ -66,8 +66,10 @@ pub(crate) struct FailureLog {
     categories: BTreeMap<Category, Entry>,
     /// The uptime at the last call of [`advance`](Self::advance).
     now: Duration,
-    /// Set while the store is in trouble, because handlers wait for it.
+    /// Set on a canary while the store is in trouble, because handlers wait for it.
     pub(crate) ignores_hangs: bool,
+    /// Set on a drained node. It runs no jobs, and its last ones are what a canary is compared with.
+    pub(crate) keeps_jobs: bool,
 }
 
 #[derive(Debug, Default)]
@@ -154,7 +156,10 @@ impl FailureLog {
             .retain(|_, entry| now < entry.last_used + MEMORY_TIME);
         let mut tallies = Vec::new();
         for (category, entry) in &mut self.categories {
-            tallies.push((category.clone(), entry.advance(now)));
+            if !(self.keeps_jobs && category.kind == Kind::Job) {
+                entry.forget_old(now);
+            }
+            tallies.push((category.clone(), entry.tally(now)));
         }
         tallies
     }
@@ -180,10 +185,12 @@ impl FailureLog {
 }
 
 impl Entry {
-    fn advance(&mut self, now: Duration) -> Tally {
+    fn forget_old(&mut self, now: Duration) {
         self.counts.retain(|counts| now < counts.time + WINDOW);
         self.keys.retain(|_, time| now < *time + WINDOW);
+    }
 
+    fn tally(&mut self, now: Duration) -> Tally {
         let mut tally = Tally::default();
         for counts in &self.counts {
             tally.count += counts.failures;

@@ -1,6 +1,7 @@
 //! `MessageSource` and `ServerId`: the two ends of a stored message, for people.
 
 use std::fmt;
+use std::time::Duration;
 
 use noex_core::codec::decode_value;
 use noex_core::id::EncodedKey;
@@ -8,8 +9,10 @@ use noex_core::undecodable::Sender;
 use noex_core::{CallError, LocalNode};
 use serde::de::DeserializeOwned;
 
-use crate::backend::Source;
 use crate::backend::auxiliary::MessageId;
+use crate::backend::{Source, StoredTime};
+
+const RECENT_TIME: Duration = Duration::from_mins(1);
 
 /// Where a [`ParkedMessage`](crate::ParkedMessage) or a [`WaitingMessage`](crate::WaitingMessage)
 /// comes from.
@@ -51,9 +54,11 @@ impl MessageSource {
         }
     }
 
-    /// Tells the observer of `node` that a row from this source can't be decoded.
-    pub(crate) fn note_undecodable(&self, node: &LocalNode, what: String) {
-        if let Self::Sender(ServerId { kind, key }) = self {
+    /// Tells the observer of `node` that a row from this source can't be decoded, unless the row was
+    /// stored so long ago that another release may have run its sender.
+    pub(crate) fn note_undecodable(&self, node: &LocalNode, what: String, stored: StoredTime) {
+        let is_recent = node.wall_clock() < stored.to_duration() + RECENT_TIME;
+        if is_recent && let Self::Sender(ServerId { kind, key }) = self {
             node.note_undecodable(what, Sender::Stored(kind.clone(), key.clone()));
         }
     }

@@ -73,9 +73,11 @@ impl Sample {
         self.add_tallies(brief, |_| true);
     }
 
-    /// Adds the jobs of a drained node. They show how these jobs did before they moved to a canary.
-    pub(super) fn add_jobs(&mut self, brief: &Brief) {
-        self.add_tallies(brief, |category| category.kind == Kind::Job);
+    /// Adds a drained node. It knows how the jobs did before they moved, and still has clients.
+    pub(super) fn add_drained(&mut self, brief: &Brief) {
+        self.add_tallies(brief, |category| {
+            matches!(category.kind, Kind::Job | Kind::Undecodable)
+        });
     }
 
     fn add_tallies(&mut self, brief: &Brief, is_wanted: impl Fn(&Category) -> bool) {
@@ -107,7 +109,7 @@ pub(super) fn compare(program: &str, canary: &Sample, ordinary: &Sample) -> Vec<
         let among_themselves = ordinary.tally(&Category::new(category.kind, &category.subject));
         if category.canary.as_deref() == Some(program)
             && tally.settled > 0
-            && among_themselves.peak == 0
+            && among_themselves.count == 0
         {
             let what = cut(&category.subject);
             findings.push(Finding {
@@ -168,7 +170,7 @@ fn compare_category(
                 own.count, own.attempts, theirs.count, theirs.attempts
             ),
         ),
-        Kind::Undecodable if category.canary.is_none() && own.settled > 0 && theirs.peak == 0 => (
+        Kind::Undecodable if category.canary.is_none() && own.settled > 0 && theirs.count == 0 => (
             Reason::Undecodable,
             format!("It can't decode {subject} that the ordinary nodes have sent."),
         ),
@@ -184,7 +186,17 @@ fn is_more_frequent(own: Tally, theirs: Tally, canary: &Sample, ordinary: &Sampl
         0 => 0.0,
         slots => (canary.slots as f64 / slots as f64).min(1.0),
     };
-    let by_messages = usual(theirs.count, ordinary.work.messages) * canary.work.messages as f64;
+    // The other messages, such as those of jobs, don't move with a share.
+    let messages = |work: Work| match own.keys {
+        0 => work.messages,
+        _ => work.entity_messages,
+    };
+    let mut per_message = usual(theirs.count, messages(ordinary.work));
+    // Nodes without keys don't show what fails now in both versions.
+    if own.keys > 0 && ordinary.slots == 0 {
+        per_message = per_message.max(usual(0, 0));
+    }
+    let by_messages = per_message * messages(canary.work) as f64;
     // In the first minutes of a canary, a short outage is a larger part of its messages.
     let by_slots = theirs.count as f64 * part;
 

@@ -21,6 +21,7 @@ use super::releases::{self, CanaryVerdict, Release, Standing, WorkWindow};
 use super::report::Report;
 use super::versions::version_of;
 use crate::failures::{Category, Kind};
+use crate::last_events::REPORT_TIME;
 use crate::work::FAILURES;
 
 /// For this time after a warning about the store, slow handlers are no failures of the program. The
@@ -44,6 +45,8 @@ pub(super) struct Judge {
 #[derive(Clone)]
 struct Peer {
     creation: Creation,
+    /// The uptime of this node when it first had a brief of this run.
+    since: Duration,
     program: Option<String>,
     share: Share,
     findings: Vec<Finding>,
@@ -65,7 +68,8 @@ impl Judge {
         };
         let share = peer.last_share(node);
 
-        let is_stopped = reason == NodeDownReason::GracefulShutdown && !has_exited(recording, &id);
+        let is_stopped =
+            reason == NodeDownReason::GracefulShutdown && !has_exited(recording, &id, peer.since);
         let is_twin = |other: &Peer| other.program == peer.program && other.share != Share::OFF;
         if is_stopped && share.slots() == Some(0) && !self.peers.values().any(is_twin) {
             self.losses.forget(peer.program.as_ref());
@@ -77,8 +81,13 @@ impl Judge {
             since: recording.now(),
             findings: peer.findings,
         };
-        self.losses
-            .handle_down(Down { id, reason, loss }, node.uptime());
+        let down = Down {
+            id,
+            up_since: peer.since,
+            reason,
+            loss,
+        };
+        self.losses.handle_down(down, node.uptime());
     }
 
     pub(super) fn handle_event(&mut self, recording: &Recording, event: &EventRow) {
@@ -117,12 +126,15 @@ impl Judge {
         }
         let lacks_store = Store::of(node).is_ok_and(|store| !store.stats().is_available);
         let mut log = recording.state.ended.log.lock();
-        log.ignores_hangs = lacks_store || node.uptime() < self.store_trouble_until;
+        let has_store_trouble = lacks_store || node.uptime() < self.store_trouble_until;
+        let slots = share_of(node).slots();
+        log.ignores_hangs = has_store_trouble && slots > Some(0);
+        log.keeps_jobs = slots == Some(0);
         report.brief.tallies = Some(log.advance(node.uptime()));
         drop(log);
 
         report.brief.standing = Some(self.standing(recording, report));
-        let has_exited = |id: &NodeId| has_exited(recording, id);
+        let has_exited = |down: &Down| has_exited(recording, &down.id, down.up_since);
         let briefs = running(node, report);
         report.brief.losses = self.losses.advance(&briefs, has_exited, node.uptime());
 
@@ -164,15 +176,23 @@ impl Judge {
         let plain = Category::new(Kind::Undecodable, &message.what);
 
         let mut canaries = Vec::from_iter(self.peers.values());
-        canaries.retain(|peer| peer.share != Share::OFF);
+        canaries.retain(|peer| peer.last_share(node).slots() > Some(0));
         match &message.sender {
             Sender::Node(sender) => canaries.retain(|peer| peer.creation == *sender),
             Sender::Stored(protocol, key) => {
                 let holder = slot_holder(node, protocol, key);
                 canaries.retain(|peer| Some(peer.creation) == holder);
             }
-            // A node can decode the replies of its own version.
-            Sender::Unknown => canaries.retain(|peer| peer.program.as_ref() != own.program()),
+            Sender::Unknown => {
+                let is_other = |peer: &Peer| peer.program.as_ref() != own.program();
+                let is_deployed = |peer: &Peer| peer.share == Share::OFF && is_other(peer);
+                // An ordinary node with another version can have sent it as well.
+                if share_of(node) == Share::OFF && self.peers.values().any(is_deployed) {
+                    return;
+                }
+                // The same holds for any node, if this has happened without a canary.
+                canaries.retain(|peer| is_other(peer) && !log.has(&plain));
+            }
         }
 
         if canaries.is_empty() {
@@ -223,7 +243,9 @@ impl Judge {
                 // The event that the earlier run is down is still on its way.
                 && !self.peers.get(&peer.id).is_some_and(is_other_run)
             {
+                let since = self.peers.get(&peer.id).map(|known| known.since);
                 let known = Peer {
+                    since: since.unwrap_or_else(|| node.uptime()),
                     creation: peer.creation,
                     program: release.program.clone(),
                     share: release.share,
@@ -261,11 +283,13 @@ fn running<'a>(node: &'a LocalNode, report: &'a Report) -> Vec<(&'a NodeId, &'a 
     briefs
 }
 
-fn has_exited(recording: &Recording, id: &NodeId) -> bool {
+/// Whether the run of `id` that was up at the uptime `since` has ended by itself.
+fn has_exited(recording: &Recording, id: &NodeId, since: Duration) -> bool {
     let now = recording.node().uptime();
     let events = recording.state.last_events.lock().current(now);
     events.iter().any(|event| {
         event.node == *id
+            && now + event.remaining >= since + REPORT_TIME
             && matches!(
                 event.kind,
                 EventKind::ProgramEnded | EventKind::ProgramFailed

@@ -39,6 +39,8 @@ pub(super) struct Loss {
 #[derive(Debug)]
 pub(super) struct Down {
     pub(super) id: NodeId,
+    /// An uptime of this node at which the run was up. An earlier run can have had the same id.
+    pub(super) up_since: Duration,
     pub(super) reason: NodeDownReason,
     /// Its last share, and what its release was worse for until then.
     pub(super) loss: Loss,
@@ -124,7 +126,7 @@ impl Losses {
     pub(super) fn advance(
         &mut self,
         briefs: &[(&NodeId, &Brief)],
-        has_exited: impl Fn(&NodeId) -> bool,
+        has_exited: impl Fn(&Down) -> bool,
         now: Duration,
     ) -> Vec<Loss> {
         self.downs.retain(|(time, down)| {
@@ -140,7 +142,7 @@ impl Losses {
             let cause = match down.reason {
                 NodeDownReason::HeartbeatTimeout if now < *time + FREEZE_DELAY => None,
                 NodeDownReason::HeartbeatTimeout => Some((Reason::Freeze, "stopped answering")),
-                NodeDownReason::GracefulShutdown if has_exited(&down.id) => {
+                NodeDownReason::GracefulShutdown if has_exited(down) => {
                     Some((Reason::Exit, "exited by itself"))
                 }
                 NodeDownReason::GracefulShutdown => None,

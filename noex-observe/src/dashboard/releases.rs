@@ -16,8 +16,8 @@ use crate::work::Work;
 /// A canary that is not worse is only judged after its entities have handled this many messages.
 const MESSAGES_MIN: u64 = 100;
 
-/// The most findings that one comparison shows.
-const FINDINGS_MAX: usize = 4;
+/// The most findings with one reason that a comparison shows.
+const FINDINGS_MAX: usize = 2;
 
 /// The share of a node, and how its code has done within the window.
 #[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
@@ -177,14 +177,21 @@ impl Release {
         for (_, brief) in all {
             match brief.share().slots() {
                 None => ordinary.add(brief),
-                Some(0) if brief.program() != self.program.as_ref() => ordinary.add_jobs(brief),
+                Some(0) if brief.program() != self.program.as_ref() => ordinary.add_drained(brief),
                 Some(_) => {}
             }
         }
 
         let program = self.program.as_deref().unwrap_or_default();
-        self.compared = comparison::compare(program, &canary, &ordinary);
-        self.compared.truncate(FINDINGS_MAX);
+        for finding in comparison::compare(program, &canary, &ordinary) {
+            let same = self
+                .compared
+                .iter()
+                .filter(|known| known.reason == finding.reason);
+            if same.count() < FINDINGS_MAX {
+                self.compared.push(finding);
+            }
+        }
         self.findings.clone_from(&self.compared);
         let messages = if canary.has_only_totals {
             canary.work.messages

@@ -156,9 +156,12 @@ fn jobs_are_compared_with_those_that_the_drained_nodes_have_run() {
         nodes[0]
             .log
             .add(Category::new(Kind::Job, "pay"), failed_before, 100);
+        nodes[0].log.keeps_jobs = true;
+        nodes[0].report(secs(1_000));
         nodes[1].handle(50_000);
         nodes[1].log.add(Category::new(Kind::Job, "pay"), 20, 20);
-        assert_eq!(settle(&mut nodes), expected);
+        nodes[1].report(secs(10));
+        assert_eq!(reasons(&nodes), expected);
     }
 }
 
@@ -224,7 +227,13 @@ impl Watcher {
             findings,
         };
         let id = "canary@h:2".parse().unwrap();
-        self.losses.handle_down(Down { id, reason, loss }, secs(at));
+        let down = Down {
+            id,
+            up_since: secs(0),
+            reason,
+            loss,
+        };
+        self.losses.handle_down(down, secs(at));
     }
 
     fn reasons_at(&mut self, now: u64) -> Vec<Reason> {
@@ -313,7 +322,7 @@ struct Schedule {
 impl Schedule {
     const CANARY: usize = 3;
     const STEP_SECONDS: u64 = 120;
-    const SHARES: [&str; 4] = ["0%", "1%", "10%", "50%"];
+    const SHARES: [&str; 7] = ["0%", "1%", "10%", "50%", "100%", "100%", "100%"];
 
     fn new(seed: u64) -> Self {
         let mut rng = StdRng::seed_from_u64(seed);
@@ -323,7 +332,7 @@ impl Schedule {
         Self {
             nodes,
             messages_per_second: rng.random_range(50..400),
-            flakiness: [0.0, 0.001, 0.01, 0.1][rng.random_range(0..4)],
+            flakiness: [0.0, 0.001, 0.01, 0.05][rng.random_range(0..4)],
             poisoned: Vec::from_iter((0..rng.random_range(0..4)).map(|_| rng.random_range(0..20))),
             outage: outage_start..outage_start + rng.random_range(0..40),
             has_failing_task: rng.random(),
@@ -335,7 +344,7 @@ impl Schedule {
     /// Returns the first second with a finding. If `is_bad`, half of the canary's messages fail in a
     /// way of their own.
     fn run(mut self, is_bad: bool) -> Option<(u64, Vec<Finding>)> {
-        for now in 0..4 * Self::STEP_SECONDS {
+        for now in 0..Self::SHARES.len() as u64 * Self::STEP_SECONDS {
             let share: Share = Self::SHARES[(now / Self::STEP_SECONDS) as usize]
                 .parse()
                 .unwrap();
@@ -389,6 +398,8 @@ impl Schedule {
                 node.standing.share = share;
                 node.standing.slots = covered as usize;
             } else {
+                // These are the attempts of jobs.
+                node.total.messages += 10;
                 node.standing.slots = (1_024 - covered as usize) / 3;
             }
             let last = node.brief.clone();

@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use noex_core::{EventKind, LocalNode, Pid, ReplyTo, Share, report};
+use noex_core::{EventKind, LocalNode, Pid, ReplyTo, Share, report, task};
 use noex_durable::UndecodedState;
 use noex_gen_server::versions::{EncodedState, contained};
 use noex_gen_server::{Context, GenServer};
@@ -17,7 +17,7 @@ use crate::log_target::HOST as LOG;
 use crate::plan::Input;
 
 /// How long a host with a share has for its answer. The next start of the entity asks again.
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(30);
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
 
 impl DistributedSupervisor {
     /// Looks for a host with a share that can decode a state, and tells the state's entity.
@@ -32,8 +32,8 @@ impl DistributedSupervisor {
             let _server_has_ended = request.may_move.send(false);
             return;
         }
-        self.tasks
-            .spawn(ask_in_turn(cx.node().clone(), cx.pid(), canaries, request));
+        let asking = ask_in_turn(cx.node().clone(), cx.pid(), canaries, request);
+        self.tasks.spawn(task::within(cx.node(), asking));
     }
 
     /// Answers whether the entities of this host can load `state`.

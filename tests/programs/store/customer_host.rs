@@ -1,6 +1,5 @@
 //! A node that hosts customers. `TEST_CUSTOMERS` is the mistake of its release.
 
-use std::env::var;
 use std::error::Error;
 
 use noex::prelude::*;
@@ -14,7 +13,7 @@ pub(crate) async fn main() -> Result<(), Box<dyn Error>> {
         drop(std::io::copy(&mut std::io::stdin(), &mut std::io::sink()));
         crash();
     });
-    Customer::host(var("TEST_CUSTOMERS")?).await?;
+    Customer::host(()).await?;
     println!("running");
     tokio::select! {
         biased;

@@ -112,11 +112,10 @@ fn report_change(node: &LocalNode, queue: &Key, change: &Change) {
             let what = if job.due.is_parked() {
                 What::Parked
             } else if job.data.undecoded > 0 {
-                // Later, the owner may have moved to another node.
                 if job.data.undecoded == 1 {
                     let function = job_function_of(&queue.kind).unwrap_or_default();
                     let what = format!("jobs of {function}");
-                    MessageSource::of(&change.old).note_undecodable(node, what);
+                    MessageSource::of(&change.old).note_undecodable(node, what, job.since);
                 }
                 What::Undecodable
             } else {

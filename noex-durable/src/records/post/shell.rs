@@ -136,10 +136,9 @@ impl PostShell<'_> {
             (Ok(next), Ok(())) => next,
             (_, Err(cause)) | (Err(cause), _) => {
                 self.step(|post| post.intake.reject());
-                // Later, the sender may have moved to another node.
                 if row.failures == 0 {
                     let what = format!("durable messages for {}", record.key().kind);
-                    MessageSource::of(&row.id).note_undecodable(record.node(), what);
+                    MessageSource::of(&row.id).note_undecodable(record.node(), what, row.since);
                 }
                 self.fail(after_failure(row, &cause, now));
                 return Prompted::Nothing;

@@ -1,6 +1,6 @@
-//! `Customer`: places orders, each with a job and a durable message. Its host's argument is the
-//! mistake of a release.
+//! `Customer`: places orders, each with a job and a durable message.
 
+use std::env::var;
 use std::time::Duration;
 
 use noex::job::{Failure, Job};
@@ -10,6 +10,11 @@ use tokio::sync::Notify;
 /// Makes the `main` of the program return.
 pub static EXIT: Notify = Notify::const_new();
 
+/// Returns the mistake of the release that this program plays.
+fn mistake() -> String {
+    var("TEST_CUSTOMERS").unwrap_or_default()
+}
+
 #[derive(Serialize, Deserialize)]
 pub struct Customer {
     orders: u64,
@@ -18,7 +23,7 @@ pub struct Customer {
 
 #[noex::server(entity, durable, protocol = "customer", vis = pub)]
 impl Customer {
-    fn init(_key: u32, _mistake: String) -> Self {
+    const fn init(_key: u32) -> Self {
         Self {
             orders: 0,
             referrals: 0,
@@ -26,8 +31,8 @@ impl Customer {
     }
 
     #[call]
-    pub fn orders(&self, cx: &Context<Self>) -> u64 {
-        match cx.shared().as_str() {
+    pub fn orders(&self) -> u64 {
+        match mistake().as_str() {
             "aborts" => crate::crashing::crash(),
             "exits" => EXIT.notify_one(),
             _ => {}
@@ -39,8 +44,8 @@ impl Customer {
     pub fn order(&mut self, cx: &mut Context<Self>) {
         self.orders += 1;
         cx.job().ship();
-        let friend = *cx.key() + 1;
-        if *cx.shared() == "sends news" {
+        let friend = cx.key() + 1;
+        if mistake() == "sends news" {
             cx.deliver(NextCustomer::of(friend)).refer_with_bonus(5);
         } else {
             cx.deliver(Self::of(friend)).refer();
@@ -53,15 +58,15 @@ impl Customer {
     }
 
     #[call]
-    pub async fn address(&self, cx: &Context<Self>) {
-        if *cx.shared() == "hangs" {
+    pub async fn address(&self) {
+        if mistake() == "hangs" {
             std::future::pending::<()>().await;
         }
     }
 
     #[job(timeout = Duration::from_secs(30))]
     async fn ship(job: Job<Self>) -> Result<(), Failure> {
-        assert_ne!(*job.shared(), "breaks jobs", "the mistake of this release");
+        assert_ne!(mistake(), "breaks jobs", "the mistake of this release");
         // These customers have bad data, in each release.
         if job.key().is_multiple_of(50) {
             return Err(std::io::Error::other("no such street").into());
