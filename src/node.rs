@@ -167,6 +167,7 @@ impl Node {
         let local = LocalNode::start(bound.node_id().clone());
         local.extend(Arc::new(ClusterName(bound.cluster_name().into())));
         let registry = start_servers(&local).await;
+        registry.set_counted(bound.counts_in_partition());
         if bound.is_first() {
             registry.set_first();
         }

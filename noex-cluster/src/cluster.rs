@@ -118,6 +118,13 @@ impl BoundCluster {
         self.config.seeds.is_empty() && self.config.discoveries.is_empty()
     }
 
+    /// Whether the node counts when the sides of a network partition are compared.
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn counts_in_partition(&self) -> bool {
+        self.config.counts_in_partition
+    }
+
     /// Whether `store` is among the seeds.
     #[doc(hidden)]
     #[must_use]

@@ -15,7 +15,9 @@ use tokio::task::AbortHandle;
 use tokio::time::Instant;
 
 use crate::item_observer::{ItemObserver, ItemObservers};
-use crate::proto::{Clocks, Envelope, GroupEvent, Input, Machine, Message, Now, Output, Replica};
+use crate::proto::{
+    Clocks, Counting, Envelope, GroupEvent, Input, Machine, Message, Now, Output, Replica,
+};
 use crate::published::Published;
 use crate::server::{NAME, RegistryServer};
 use crate::skew_log::SkewLog;
@@ -173,6 +175,10 @@ impl Driver {
         Arc::clone(&self.synced)
     }
 
+    pub(crate) const fn counting(&self) -> Counting {
+        self.replica.counting()
+    }
+
     pub(crate) const fn machine(&self) -> &Machine {
         self.replica.machine()
     }
@@ -224,7 +230,10 @@ impl Driver {
                     }
                 }
                 Output::Synced => self.synced.notify_one(),
-                Output::PublishGroup(event) => published.publish_group(event),
+                Output::PublishGroup(event) => {
+                    self.replica.handle_group(&event);
+                    published.publish_group(event);
+                }
                 Output::PublishValue { group, pid, value } => {
                     published.set_value(&group, pid, value);
                 }

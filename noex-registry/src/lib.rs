@@ -53,9 +53,9 @@ pub use item_observer::ItemObserver;
 pub use item_router::{Detour, ItemRouter};
 pub use items::Item;
 pub use presence::{Presence, PresenceError, PresenceWatcher};
-#[doc(hidden)]
-pub use proto::HostName;
 pub use proto::{ClaimHistory, GroupEvent, ItemEvent, ItemHolder};
+#[doc(hidden)]
+pub use proto::{Counting, HostName};
 pub use published::Stats;
 pub use publishing::{Listener, Missed, PublishingStats, Subscription};
 pub use registry::Registry;

@@ -16,7 +16,7 @@ use tokio::time::{Instant, timeout};
 
 use crate::ItemRouter;
 use crate::driver::Driver;
-use crate::proto::{Clocks, Input, Prospect, is_valid_name};
+use crate::proto::{Clocks, Counting, Input, Prospect, is_valid_name};
 use crate::published::{Published, PublishedName, Stats};
 use crate::publishing::ANNOUNCE_TIMEOUT;
 use crate::server::{NAME, RegistryServer};
@@ -90,6 +90,24 @@ impl Registry {
     #[doc(hidden)]
     pub fn set_first(&self) {
         self.driver.lock().set_first();
+    }
+
+    /// Announces whether this node counts when the sides of a network partition are compared. Call
+    /// this once, before the node opens its store.
+    #[doc(hidden)]
+    pub fn set_counted(&self, counts: bool) {
+        if let Some(node) = self.node.upgrade() {
+            let group = Counting::group(counts).into();
+            let pid = node.pid();
+            self.handle(&node, Input::Join { group, pid });
+        }
+    }
+
+    /// Returns what this node has announced with [`set_counted`](Self::set_counted).
+    #[doc(hidden)]
+    #[must_use]
+    pub fn counting(&self) -> Counting {
+        self.driver.lock().counting()
     }
 
     /// Returns `true` if the other `node` is up, and its names and groups have arrived.

@@ -49,6 +49,7 @@ pub struct ClusterConfig {
     pub(super) heartbeat_interval: Duration,
     pub(super) miss_threshold: u32,
     pub(super) behind_proxy: bool,
+    pub(super) counts_in_partition: bool,
     pub(super) observers: usize,
     pub(super) join_timeout: Duration,
     pub(super) session_idle_timeout: Duration,
@@ -83,6 +84,7 @@ impl ClusterConfig {
             heartbeat_interval: Preset::Kubernetes.heartbeat_interval(),
             miss_threshold: Preset::Kubernetes.miss_threshold(),
             behind_proxy: false,
+            counts_in_partition: true,
             observers: OBSERVERS,
             join_timeout: Duration::from_secs(10),
             session_idle_timeout: Duration::from_mins(5),
@@ -243,6 +245,17 @@ impl ClusterConfig {
     #[must_use]
     pub fn behind_proxy(mut self) -> Self {
         self.behind_proxy = true;
+        self
+    }
+
+    /// Sets whether this node counts when the sides of a network partition are compared. Default:
+    /// `true`. Turn it off on a canary, so that canaries can't outnumber the ordinary nodes.
+    ///
+    /// The node still runs its keys on the side that wins. Sides without a node that counts are
+    /// compared by all their nodes.
+    #[must_use]
+    pub fn counts_in_partition(mut self, counts: bool) -> Self {
+        self.counts_in_partition = counts;
         self
     }
 

@@ -144,6 +144,7 @@ mod tests {
             ("NOEX_CLUSTER_NAME", "shop"),
             ("NOEX_INSECURE", "true"),
             ("NOEX_BEHIND_PROXY", "true"),
+            ("NOEX_COUNTS_IN_PARTITION", "false"),
             ("NOEX_PRESET", "multi-region"),
             ("NOEX_HEARTBEAT_INTERVAL", "500ms"),
             ("NOEX_MISS_THRESHOLD", "6"),

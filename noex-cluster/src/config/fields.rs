@@ -60,7 +60,7 @@ const SIZE: &str = "must be a number of bytes, or of KiB, MiB or GiB as in 16MiB
 /// All fields, in the order in which they are applied. `preset` comes before the fields that it
 /// sets, so that they override it. `secret_file` comes before the secrets, because it clears the
 /// secrets of a source with lower precedence.
-pub(super) static FIELDS: [Field; 24] = [
+pub(super) static FIELDS: [Field; 25] = [
     field("name", TEXT, |config, value| {
         config.name = text(value)?;
         Ok(())
@@ -121,6 +121,10 @@ pub(super) static FIELDS: [Field; 24] = [
     }),
     field("behind_proxy", FLAG, |config, value| {
         config.behind_proxy = parsed(value, boolean)?;
+        Ok(())
+    }),
+    field("counts_in_partition", FLAG, |config, value| {
+        config.counts_in_partition = parsed(value, boolean)?;
         Ok(())
     }),
     field(

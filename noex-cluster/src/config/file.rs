@@ -40,6 +40,7 @@ impl ClusterConfig {
     /// | `heartbeat_interval` | duration | [interval](Self::heartbeat_interval) | `"5s"` |
     /// | `miss_threshold` | number | missed heartbeats [until down](Self::miss_threshold) | 3 |
     /// | `behind_proxy` | boolean | [a proxy](Self::behind_proxy) is between nodes | `false` |
+    /// | `counts_in_partition` | boolean | [off on a canary](Self::counts_in_partition) | `true` |
     /// | `observers` | number | [observers](Self::observers) of each node | 8 |
     /// | `join_timeout` | duration | [time-out](Self::join_timeout) for joining | `"10s"` |
     /// | `session_idle_timeout` | duration | [time-out](Self::session_idle_timeout) | `"5m"` |

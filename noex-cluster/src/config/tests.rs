@@ -364,6 +364,7 @@ fn contract_c01_a_file_sets_every_field() {
         cluster_name = "shop"
         insecure = true
         behind_proxy = true
+        counts_in_partition = false
         preset = "multi-region"
         heartbeat_interval = "500ms"
         miss_threshold = 6
@@ -405,6 +406,7 @@ pub(super) fn assert_every_field(config: ClusterConfig) {
     assert_eq!(config.discovery_interval, Duration::from_secs(7));
     assert_eq!((&*config.cluster_name, config.miss_threshold), ("shop", 6));
     assert!(config.behind_proxy);
+    assert!(!config.counts_in_partition);
     assert_eq!(config.observers, 3);
     assert_eq!(config.heartbeat_interval, Duration::from_millis(500));
     assert_eq!(config.join_timeout, Duration::from_secs(3));

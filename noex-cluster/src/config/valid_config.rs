@@ -56,6 +56,8 @@ pub struct ValidConfig {
     pub miss_threshold: u32,
     /// Whether connections between nodes pass through a proxy.
     pub behind_proxy: bool,
+    /// Whether the node counts when the sides of a network partition are compared.
+    pub counts_in_partition: bool,
     /// How many other nodes receive the heartbeats of each node.
     pub observers: usize,
     /// How long the node tries to join its cluster before it runs anyway.
@@ -143,6 +145,7 @@ impl ValidConfig {
             heartbeat_interval: config.heartbeat_interval,
             miss_threshold: config.miss_threshold,
             behind_proxy: config.behind_proxy,
+            counts_in_partition: config.counts_in_partition,
             observers: config.observers,
             join_timeout: config.join_timeout,
             session_idle_timeout: config.session_idle_timeout,

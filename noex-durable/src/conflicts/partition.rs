@@ -197,7 +197,7 @@ impl Rows<'_> {
             self.read_nodes().await?;
         }
 
-        let mut nodes = BTreeSet::new();
+        let mut nodes = BTreeMap::new();
         let mut leases = LeaseStarts::new();
         let mut down = Vec::new();
         for (number, entry) in &self.nodes {
@@ -206,7 +206,7 @@ impl Rows<'_> {
             }
             leases.insert(entry.creation, entry.since);
             if self.lease.node.node_of(entry.creation).is_some() {
-                nodes.insert(entry.creation);
+                nodes.insert(entry.creation, entry.counts);
             } else {
                 down.push(side_key(*number));
             }
@@ -220,7 +220,7 @@ impl Rows<'_> {
             return Ok(lost);
         }
 
-        let own = Side { nodes, hosts };
+        let own = Side::new(nodes, hosts);
         self.write(Some(&own)).await;
         for stored in self.lease.read_all(down).await? {
             if let Some(stored) = stored

@@ -14,6 +14,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use noex_core::codec::{decode_value, encode_value};
 use noex_core::{Creation, report};
+use noex_registry::{Counting, Registry};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use tokio::time::sleep;
@@ -56,6 +57,9 @@ pub(crate) struct Entry {
     /// When the lease began, by the wall clock of its node. Older releases don't write it.
     #[serde(default)]
     pub(super) since: Duration,
+    /// Whether the node counts in a partition. Older releases don't write it.
+    #[serde(default)]
+    pub(super) counts: Counting,
 }
 
 /// How the node of another lease is related to this one.
@@ -81,11 +85,13 @@ impl Entry {
         if !lease.is_shared() {
             return None;
         }
+        let counts = Registry::of(&lease.node).map(|registry| registry.counting());
         Some(Self {
             cluster: cluster.0.clone(),
             node: lease.node.id().to_string(),
             creation: lease.node.creation(),
             since: lease.since,
+            counts: counts.unwrap_or_default(),
         })
     }
 

@@ -14,6 +14,7 @@ mod cluster_time;
 mod node_pid;
 mod item_name;
 mod claim;
+mod counting;
 mod rank;
 mod entry;
 mod message;
@@ -52,6 +53,7 @@ mod graph;
 mod asking_tests;
 
 pub use claim::ClaimHistory;
+pub use counting::Counting;
 pub use group_event::GroupEvent;
 pub use item_name::HostName;
 pub use item_table::{ItemEvent, ItemHolder};

@@ -1,9 +1,11 @@
 //! Pure: the rank of this node, which decides which claims survive a network partition or a pause.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use noex_core::{Creation, NodeId, Peer};
+
+use super::counting::Counting;
 
 /// The highest rank. A node has it while it can reach a majority of the cluster.
 pub(crate) const RANK_MAX: u32 = u32::MAX;
@@ -22,14 +24,17 @@ const LOST_TIMEOUT: Duration = Duration::from_hours(1);
 /// The rank is [`RANK_MAX`] while the node sees more nodes than it has lost. On the smaller side of
 /// a network partition, it is the number of nodes on that side. After a long pause, it is 0. The
 /// rank drops before other nodes see this node again, and rises only after they have had time to
-/// compare their claims.
+/// compare their claims. These numbers only include the nodes that [count](Counting).
 #[derive(Debug)]
 pub(crate) struct Rank {
     rank: u32,
-    up: BTreeSet<Creation>,
-    /// The nodes that went down without leaving the cluster, each with its id and the time when it
-    /// went down. A node is removed from this map when it comes back or restarts.
-    lost: BTreeMap<Creation, (NodeId, Instant)>,
+    own: Counting,
+    up: BTreeMap<Creation, Counting>,
+    /// The nodes that went down without leaving the cluster. A node is removed from this map when
+    /// it comes back or restarts.
+    lost: BTreeMap<Creation, Lost>,
+    /// Kept up to date, because the rank is updated for each input of the registry.
+    sizes: Sizes,
     /// Whether this node is running without having found its cluster. The cluster may be running
     /// elsewhere, so this node does not get the highest rank.
     is_alone: bool,
@@ -43,12 +48,28 @@ pub(crate) struct Rank {
     pub(super) rejoined: Option<Instant>,
 }
 
+#[derive(Debug)]
+struct Lost {
+    id: NodeId,
+    since: Instant,
+    counting: Counting,
+}
+
+/// The size of the side of this node, and that of the rest of the cluster.
+#[derive(Debug, Clone, Copy)]
+struct Sizes {
+    seen: usize,
+    lost: usize,
+}
+
 impl Rank {
     pub(crate) const fn new() -> Self {
         Self {
             rank: RANK_MAX,
-            up: BTreeSet::new(),
+            own: Counting::Unaware,
+            up: BTreeMap::new(),
             lost: BTreeMap::new(),
+            sizes: Sizes { seen: 1, lost: 0 },
             is_alone: false,
             is_first: false,
             newly_lost: 0,
@@ -65,6 +86,7 @@ impl Rank {
     /// found no other node, it is marked as running alone.
     pub(crate) fn started(&mut self) {
         self.is_alone = !self.is_first && self.up.is_empty();
+        self.sizes = self.count();
     }
 
     pub(crate) fn node_up(&mut self, peer: &Peer, now: Instant) {
@@ -75,22 +97,46 @@ impl Rank {
             self.rejoined.get_or_insert(now);
         }
 
-        self.up.insert(peer.creation);
+        // The entries of a node that returns arrive only after this event.
+        let known = self.lost.get(&peer.creation).map(|lost| lost.counting);
+        self.up
+            .entry(peer.creation)
+            .or_insert_with(|| known.unwrap_or_default());
         if std::mem::take(&mut self.is_alone) || self.lost.contains_key(&peer.creation) {
             self.disturbed = Some(now);
         }
         let is_recent = |since: Instant| now.saturating_duration_since(since) < LOST_TIMEOUT;
         self.lost
-            .retain(|_, (id, since)| *id != peer.id && is_recent(*since));
+            .retain(|_, lost| lost.id != peer.id && is_recent(lost.since));
+        self.sizes = self.count();
+    }
+
+    /// Records what another node that is up has announced.
+    pub(crate) fn set_counting(&mut self, node: Creation, counting: Counting) {
+        if let Some(known) = self.up.get_mut(&node) {
+            *known = counting;
+            self.sizes = self.count();
+        }
+    }
+
+    pub(crate) fn set_own_counting(&mut self, counting: Counting) {
+        self.own = counting;
+        self.sizes = self.count();
     }
 
     /// Records that a node is down. `has_left` is `true` if it was stopped gracefully.
     pub(crate) fn node_down(&mut self, peer: &Peer, has_left: bool, now: Instant) {
-        self.up.remove(&peer.creation);
+        let counting = self.up.remove(&peer.creation).unwrap_or_default();
         if !has_left {
             self.newly_lost += 1;
-            self.lost.insert(peer.creation, (peer.id.clone(), now));
+            let lost = Lost {
+                id: peer.id.clone(),
+                since: now,
+                counting,
+            };
+            self.lost.insert(peer.creation, lost);
         }
+        self.sizes = self.count();
     }
 
     /// Records that this node was paused for so long that other nodes may have replaced its
@@ -107,8 +153,8 @@ impl Rank {
     /// node is on the larger side of the partition, raises its rank, so that its claims win when
     /// the other node returns. This applies even while this node is still recovering from a pause.
     pub(crate) fn other_timed_out(&mut self) {
-        let seen = self.up.len() + 1;
-        if seen > self.lost.len() {
+        let Sizes { seen, lost } = self.sizes;
+        if seen > lost {
             self.rank = self.rank.max(u32::try_from(seen).unwrap_or(RANK_MAX));
         }
     }
@@ -120,8 +166,7 @@ impl Rank {
 
     /// Calculates the current rank, and returns it.
     pub(crate) fn update(&mut self, now: Instant) -> u32 {
-        let seen = self.up.len() + 1;
-        let lost = self.lost.len() + usize::from(self.is_alone);
+        let Sizes { seen, lost } = self.sizes;
         let is_calm = |since: Instant| now.saturating_duration_since(since) >= RECOVERY;
         if seen <= lost {
             self.rank = self.rank.min(u32::try_from(seen).unwrap_or(RANK_MAX));
@@ -134,6 +179,29 @@ impl Rank {
 
     pub(super) fn has_lost_nodes(&self) -> bool {
         !self.lost.is_empty()
+    }
+
+    pub(super) const fn own_counting(&self) -> Counting {
+        self.own
+    }
+
+    /// If no node of the cluster counts, all do.
+    fn count(&self) -> Sizes {
+        let size = |side: &[Counting]| Counting::counted(side.iter().map(|node| ((), *node))).len();
+        let seen = Vec::from_iter(self.up.values().copied().chain([self.own]));
+        let lost = Vec::from_iter(self.lost.values().map(|lost| lost.counting));
+        let counted = Sizes {
+            seen: size(&seen),
+            // The cluster that this node has not found has at least one node.
+            lost: size(&lost) + usize::from(self.is_alone),
+        };
+        if counted.seen + counted.lost > 0 {
+            return counted;
+        }
+        Sizes {
+            seen: seen.len(),
+            lost: lost.len(),
+        }
     }
 }
 
@@ -154,6 +222,67 @@ mod tests {
             rank.node_up(&peer(number), now);
         }
         (rank, now)
+    }
+
+    /// Returns the rank of the first node of `own` after it has lost the nodes of `other`. A node
+    /// is `+` if it counts, `-` if it does not, and `?` if it is unaware.
+    fn rank_in_split(own: &str, other: &str) -> u32 {
+        let nodes = Vec::from_iter(own.chars().chain(other.chars()).map(|node| match node {
+            '+' => Counting::Counted,
+            '-' => Counting::Uncounted,
+            _ => Counting::Unaware,
+        }));
+        let (mut rank, now) = rank(nodes.len() as u64 - 1);
+        rank.set_own_counting(nodes[0]);
+        for (index, counting) in nodes.iter().enumerate().skip(1) {
+            // A node of release 0.1.5 ignores what the others announce.
+            if nodes[0] != Counting::Unaware {
+                rank.set_counting(peer(index as u64).creation, *counting);
+            }
+        }
+        for index in own.len()..nodes.len() {
+            rank.node_down(&peer(index as u64), false, now);
+            rank.update(now);
+        }
+        rank.update(now)
+    }
+
+    #[test]
+    fn each_node_of_the_side_with_more_counted_nodes_has_the_higher_rank() {
+        for (winner, loser) in [
+            ("++", "---"),
+            ("+", "--"),
+            ("++", "+---"),
+            ("--", "-"),
+            ("??", "---"),
+            ("?+", "+--"),
+            ("?--", "++"),
+            ("?--", "??"),
+        ] {
+            let ranks = |own: &str, other: &str| {
+                let from = |first| format!("{}{}", &own[first..], &own[..first]);
+                Vec::from_iter((0..own.len()).map(|first| rank_in_split(&from(first), other)))
+            };
+            let higher = ranks(winner, loser);
+            let lower = ranks(loser, winner);
+            assert!(
+                higher.iter().min() > lower.iter().max(),
+                "{winner} has {higher:?}, {loser} has {lower:?}"
+            );
+        }
+    }
+
+    #[test]
+    fn uncounted_nodes_do_not_break_a_tie() {
+        assert_eq!(rank_in_split("+--", "+"), rank_in_split("+", "+--"));
+    }
+
+    #[test]
+    fn an_uncounted_node_that_starts_alone_has_the_lowest_rank() {
+        let (mut rank, now) = rank(0);
+        rank.set_own_counting(Counting::Uncounted);
+        rank.started();
+        assert_eq!(rank.update(now), 0);
     }
 
     #[test]

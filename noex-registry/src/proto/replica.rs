@@ -7,8 +7,11 @@ use noex_core::node::SkippedTime;
 use noex_core::{Creation, NodeDownReason, PeerEvent};
 
 use super::cluster_time::{Clocks, ClusterTime};
+use super::counting::Counting;
 use super::event::{Input, Now, Output};
+use super::group_event::GroupEvent;
 use super::machine::Machine;
+use super::node_pid::is_node_pid;
 use super::rank::{RANK_MAX, Rank};
 use super::sharing::Sharing;
 
@@ -158,6 +161,21 @@ impl Replica {
         self.update_rank(now);
     }
 
+    /// Handles a change of a group that the machine has published. It affects the rank from the
+    /// next input or time-out on.
+    pub(crate) fn handle_group(&mut self, event: &GroupEvent) {
+        if let GroupEvent::Joined { group, pid } = event
+            && is_node_pid(*pid)
+            && let Some(counting) = Counting::of_group(group)
+        {
+            if pid.creation() == self.machine.me {
+                self.rank.set_own_counting(counting);
+            } else {
+                self.rank.set_counting(pid.creation(), counting);
+            }
+        }
+    }
+
     /// Returns `true` once after this node was apart from others: it ran alone, was cut off, or was
     /// paused for long. By then, they consider it up again.
     pub(crate) fn take_rejoin(&mut self) -> bool {
@@ -184,6 +202,10 @@ impl Replica {
     pub(crate) fn poll_timeout(&self) -> Instant {
         let machine = self.machine.poll_timeout();
         machine.into_iter().fold(self.pulse_at, Instant::min)
+    }
+
+    pub(crate) const fn counting(&self) -> Counting {
+        self.rank.own_counting()
     }
 
     pub(crate) const fn machine(&self) -> &Machine {

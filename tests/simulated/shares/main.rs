@@ -15,5 +15,6 @@ mod input;
 mod slots;
 mod formats;
 mod draining;
+mod partitions;
 mod bad_release;
 mod schedules;
