@@ -25,6 +25,7 @@ mod format;
 mod listing;
 mod status;
 mod remainder;
+mod share_survey;
 mod share;
 #[cfg(unix)]
 mod screen;

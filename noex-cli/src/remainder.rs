@@ -18,6 +18,8 @@ pub(crate) struct Holding {
 
 #[derive(Default)]
 pub(crate) struct Remainder {
+    /// Whether the command ignores what no other node can take.
+    unless_last: bool,
     pub(crate) lines: Vec<String>,
     /// Whether a line is about something that the command waits for.
     pub(crate) is_pending: bool,
@@ -26,6 +28,13 @@ pub(crate) struct Remainder {
 }
 
 impl Remainder {
+    pub(crate) fn new(unless_last: bool) -> Self {
+        Self {
+            unless_last,
+            ..Self::default()
+        }
+    }
+
     pub(crate) fn add(&mut self, node: &str, share: Share, holdings: &[Holding]) {
         let Some(slots) = share.slots() else {
             return;
@@ -49,7 +58,7 @@ impl Remainder {
                     holding.standing_in,
                     items,
                     "that no ordinary node can run",
-                    must_be_empty,
+                    must_be_empty && !self.unless_last,
                 ),
             ] {
                 if count > 0 {
@@ -58,6 +67,17 @@ impl Remainder {
                         .push(format!("{node}: {host}: {count} {noun} {state}"));
                     self.is_pending |= is_awaited;
                 }
+            }
+        }
+    }
+
+    /// Lists the singletons of a node. They never move, so the command does not wait for them.
+    pub(crate) fn add_singletons(&mut self, node: &str, share: Share, names: &[String]) {
+        if share != Share::OFF {
+            for name in names {
+                self.lines.push(format!(
+                    "{node}: singleton {name} stays until the node stops"
+                ));
             }
         }
     }
@@ -110,6 +130,36 @@ mod tests {
         for field in ["staying", "standing_in"] {
             assert_eq!(waits(field), [true, false, false]);
         }
+    }
+
+    #[test]
+    fn the_last_node_still_waits_for_all_that_another_one_can_take() {
+        for (field, is_pending) in [
+            ("standing_in", false),
+            ("leaving", true),
+            ("residents", true),
+        ] {
+            let holding = from_value(json!({ "name": "entity:cart", field: 1 })).unwrap();
+            let mut left = Remainder::new(true);
+            left.add("a", Share::percent(0.0), &[holding]);
+            assert_eq!(
+                (left.lines.len(), left.is_pending),
+                (1, is_pending),
+                "{field}"
+            );
+        }
+    }
+
+    #[test]
+    fn a_singleton_is_named_but_not_awaited() {
+        let mut left = Remainder::default();
+        left.add_singletons("a", Share::OFF, &["cashier".into()]);
+        left.add_singletons("a", Share::percent(0.0), &["clerk".into()]);
+        assert_eq!(
+            left.lines,
+            ["a: singleton clerk stays until the node stops"]
+        );
+        assert!(!left.is_pending);
     }
 
     #[test]

@@ -1,5 +1,6 @@
 //! `noex share`: sets the share of nodes, and waits until their keys have moved.
 
+use std::collections::BTreeSet;
 use std::error::Error;
 use std::io::ErrorKind;
 use std::process::ExitCode;
@@ -16,6 +17,7 @@ use crate::client::{Client, FetchError, escape};
 use crate::format::span;
 use crate::output::print_line;
 use crate::remainder::{Holding, Remainder};
+use crate::share_survey::Survey;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 const PRINT_INTERVAL: Duration = Duration::from_secs(2);
@@ -23,14 +25,28 @@ const PRINT_INTERVAL: Duration = Duration::from_secs(2);
 const HELP: &str = "\
 It needs NOEX_HTTP_TOKEN. A node keeps its share until it restarts, and then returns to NOEX_SHARE.
 
-Exits with 0, with 1 if the wait ends before all has moved, and with 2 if a share was not set.";
+Exits with 0, with 1 if the wait fails, and with 2 if a share was not set.";
+
+const OFF_NOTE: &str = "note: `off` makes a node ordinary, so it gets a full part of the keys, \
+    jobs and children; to take them away from a canary, set 0%";
+
+const NO_ORDINARY_NODE: &str = "warning: no ordinary node is left, so the nodes with a share run \
+    all keys, jobs and children, even at 0%; set a share to `off`, or start another node";
 
 pub(crate) struct Order {
     share: Share,
-    /// The part of the query that selects the nodes.
-    target: String,
+    target: Target,
     /// `None` without `--wait`.
     wait_timeout: Option<Duration>,
+    /// Whether each node of the version must have the share, or must have ended.
+    is_strict: bool,
+    /// Whether the wait ignores what no other node can take.
+    unless_last: bool,
+}
+
+enum Target {
+    Node(String),
+    Version(String),
 }
 
 #[derive(Deserialize)]
@@ -48,15 +64,36 @@ enum Answer {
         share: Share,
         before: Share,
         holdings: Option<Vec<Holding>>,
+        #[serde(default)]
+        singletons: Vec<String>,
+        #[serde(default)]
+        lacks_ordinary_nodes: bool,
     },
     Failed {
         error: String,
     },
 }
 
+impl Order {
+    /// Returns `true` if a node that ends is as good as one that gives its keys back.
+    fn accepts_ended_nodes(&self) -> bool {
+        self.is_strict && self.share.slots() == Some(0)
+    }
+}
+
+impl Target {
+    fn query(&self) -> String {
+        match self {
+            Self::Node(name) => format!("node={}", escape(name)),
+            Self::Version(version) => format!("version={}", escape(version)),
+        }
+    }
+}
+
 pub(crate) fn command(address: &Arg) -> Command {
     let option =
         |name: &'static str, value: &'static str| Arg::new(name).long(name).value_name(value);
+    let flag = |name: &'static str| Arg::new(name).long(name).action(ArgAction::SetTrue);
     Command::new("share")
         .about("Gives a version a share of the keys, or drains a node")
         .args([
@@ -67,14 +104,18 @@ pub(crate) fn command(address: &Arg) -> Command {
             address.clone(),
             option("version", "VERSION").help("Selects the nodes with this version of the program"),
             option("node", "NODE").help("Selects the node with this name or id"),
-            Arg::new("wait")
-                .long("wait")
-                .action(ArgAction::SetTrue)
-                .help("Waits until the keys have moved, and lists what is left"),
+            flag("wait").help("Waits until the keys have moved, and lists what is left"),
             option("timeout", "TIME")
                 .default_value("5min")
                 .requires("wait")
                 .help("The limit of the wait"),
+            flag("strict")
+                .requires("wait")
+                .conflicts_with("node")
+                .help("Fails the wait if a node of the version is frozen or has another share"),
+            flag("unless-last")
+                .requires("wait")
+                .help("Does not wait for what no other node can take"),
         ])
         .group(
             ArgGroup::new("target")
@@ -101,12 +142,18 @@ pub(crate) fn parse(given: &ArgMatches) -> Result<Order, String> {
     }
     Ok(Order {
         share,
-        target: format!("{kind}={}", escape(text(kind))),
+        target: if given.contains_id("node") {
+            Target::Node(text(kind).clone())
+        } else {
+            Target::Version(text(kind).clone())
+        },
         wait_timeout: if given.get_flag("wait") {
             Some(timeout)
         } else {
             None
         },
+        is_strict: given.get_flag("strict"),
+        unless_last: given.get_flag("unless-last"),
     })
 }
 
@@ -119,16 +166,43 @@ pub(crate) fn run(client: &Client, order: &Order) -> Result<ExitCode, Box<dyn Er
         std::thread::sleep(POLL_INTERVAL);
         answer = set(client, order);
     }
-    let nodes = print_changes(answer)?;
-    let Some(timeout) = order.wait_timeout else {
-        return Ok(ExitCode::SUCCESS);
-    };
 
+    // The request is refused if all nodes of the version are down.
+    if let Err(FetchError::Refused(_)) = &answer
+        && let Some(Ok(survey)) = survey(client, order)
+        && survey.is_version_down()
+    {
+        if order.accepts_ended_nodes() {
+            print_line("no node of this version is up")?;
+            return conclude(order, Some(Ok(survey)));
+        }
+        print_lines(&survey.strays(order.share))?;
+    }
+    let nodes = print_changes(answer)?;
+
+    if let Some(timeout) = order.wait_timeout
+        && !wait(client, order, &nodes, began, timeout)?
+    {
+        return Ok(ExitCode::FAILURE);
+    }
+    // The survey comes last, because nodes can freeze or wake up during the wait.
+    conclude(order, survey(client, order))
+}
+
+/// Prints what is left on `nodes` while it changes. Returns `true` when nothing is awaited any more.
+#[expect(clippy::disallowed_methods, reason = "this thread has no runtime")]
+fn wait(
+    client: &Client,
+    order: &Order,
+    nodes: &[Outcome],
+    began: Instant,
+    timeout: Duration,
+) -> Result<bool, Box<dyn Error>> {
     let mut printed = Vec::new();
     let mut print_at = Duration::ZERO;
     let mut was_done = false;
     loop {
-        let left = remainder(client, &nodes, order.share)?;
+        let left = remainder(client, nodes, order)?;
         let elapsed = began.elapsed();
         let is_over = elapsed >= timeout || left.is_overruled;
         // A slot that has just left can come back for a state, so the end is checked twice.
@@ -136,15 +210,12 @@ pub(crate) fn run(client: &Client, order: &Order) -> Result<ExitCode, Box<dyn Er
         was_done = !left.is_pending;
 
         if left.lines != printed && (is_done || is_over || elapsed >= print_at) {
-            for line in &left.lines {
-                print_line(line)?;
-            }
+            print_lines(&left.lines)?;
             printed = left.lines;
             print_at = elapsed + PRINT_INTERVAL;
         }
         if is_done {
-            print_line("done")?;
-            return Ok(ExitCode::SUCCESS);
+            return Ok(true);
         }
         if is_over {
             if !left.is_overruled {
@@ -153,15 +224,64 @@ pub(crate) fn run(client: &Client, order: &Order) -> Result<ExitCode, Box<dyn Er
                     "not done after {time}; the share stays set, and nothing was ended"
                 ))?;
             }
-            return Ok(ExitCode::FAILURE);
+            return Ok(false);
         }
         std::thread::sleep(POLL_INTERVAL.min(timeout - elapsed));
     }
 }
 
+/// Names the nodes of the version that may not have the share, and ends the command.
+fn conclude(
+    order: &Order,
+    survey: Option<Result<Survey, FetchError>>,
+) -> Result<ExitCode, Box<dyn Error>> {
+    let doubt = match survey {
+        None => None,
+        Some(Ok(survey)) => {
+            let strays = survey.strays(order.share);
+            print_lines(&strays)?;
+            if strays.is_empty() {
+                None
+            } else {
+                Some("not every node of this version has the share".to_owned())
+            }
+        }
+        Some(Err(FetchError::Status(address, 404))) => Some(format!(
+            "{address} can't look for frozen nodes; ask a node with noex 0.1.6 or later"
+        )),
+        Some(Err(error)) => Some(format!("a node may be frozen; {error}")),
+    };
+
+    if order.is_strict
+        && let Some(doubt) = doubt
+    {
+        print_line(&format!("not done: {doubt}"))?;
+        return Ok(ExitCode::FAILURE);
+    }
+    if order.wait_timeout.is_some() {
+        print_line("done")?;
+    }
+    Ok(ExitCode::SUCCESS)
+}
+
+fn print_lines(lines: &[String]) -> Result<(), Box<dyn Error>> {
+    for line in lines {
+        print_line(line)?;
+    }
+    Ok(())
+}
+
+/// Returns `None` if the command is for a single node.
+fn survey(client: &Client, order: &Order) -> Option<Result<Survey, FetchError>> {
+    match order.target {
+        Target::Version(_) => Some(client.fetch(&format!("shares?{}", order.target.query()))),
+        Target::Node(_) => None,
+    }
+}
+
 fn set(client: &Client, order: &Order) -> Result<Vec<Outcome>, FetchError> {
     let share = escape(&order.share.to_string());
-    let route = format!("share?share={share}&{}", order.target);
+    let route = format!("share?share={share}&{}", order.target.query());
     client.send(&Method::POST, &route)
 }
 
@@ -187,13 +307,28 @@ fn print_changes(answer: Result<Vec<Outcome>, FetchError>) -> Result<Vec<Outcome
     };
 
     let mut errors = Vec::new();
+    let mut notes = BTreeSet::new();
     for Outcome { name, answer, .. } in &nodes {
         match answer {
-            Answer::State { share, before, .. } => {
+            Answer::State {
+                share,
+                before,
+                lacks_ordinary_nodes,
+                ..
+            } => {
                 print_line(&format!("{name}: share {share}, was {before}"))?;
+                if *share == Share::OFF && *before != Share::OFF {
+                    notes.insert(OFF_NOTE);
+                }
+                if *lacks_ordinary_nodes {
+                    notes.insert(NO_ORDINARY_NODE);
+                }
             }
             Answer::Failed { error } => errors.push(format!("{name}: {error}")),
         }
+    }
+    for note in notes {
+        print_line(note)?;
     }
     if errors.is_empty() {
         Ok(nodes)
@@ -202,8 +337,9 @@ fn print_changes(answer: Result<Vec<Outcome>, FetchError>) -> Result<Vec<Outcome
     }
 }
 
-fn remainder(client: &Client, nodes: &[Outcome], wanted: Share) -> Result<Remainder, FetchError> {
-    let mut left = Remainder::default();
+fn remainder(client: &Client, nodes: &[Outcome], order: &Order) -> Result<Remainder, FetchError> {
+    let wanted = order.share;
+    let mut left = Remainder::new(order.unless_last);
     for Outcome { id, name, .. } in nodes {
         let outcome = client.fetch::<[Outcome; 1]>(&format!("share?node={}", escape(id)));
         match outcome.map(|[outcome]| outcome.answer) {
@@ -214,8 +350,14 @@ fn remainder(client: &Client, nodes: &[Outcome], wanted: Share) -> Result<Remain
             }
             Ok(Answer::State {
                 holdings: Some(holdings),
+                singletons,
                 ..
-            }) => left.add(name, wanted, &holdings),
+            }) => {
+                left.add(name, wanted, &holdings);
+                left.add_singletons(name, wanted, &singletons);
+            }
+            // The survey after the wait tells whether it is frozen or has ended.
+            Err(FetchError::Refused(_)) if order.accepts_ended_nodes() => {}
             Err(FetchError::Refused(_)) => {
                 left.overrule(format!("{name}: the node is no longer up"));
             }
@@ -272,6 +414,9 @@ mod tests {
             ("1% --node ", "is empty"),
             ("1% --node a --version 2", "cannot be used with"),
             ("1% --node a --timeout 1s", "not provided: --wait"),
+            ("0% --version 2 --strict", "not provided: --wait"),
+            ("0% --node a --wait --strict", "cannot be used with"),
+            ("0% --node a --unless-last", "not provided: --wait"),
             ("1% --node a --wait --timeout 60", "such as 90s"),
         ] {
             let error = order(rest).err().unwrap();

@@ -110,6 +110,14 @@ impl Registry {
         self.driver.lock().counting()
     }
 
+    /// Returns the first `limit` names of this node's processes that no host can move.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn singletons(&self, limit: usize) -> Vec<Arc<str>> {
+        let driver = self.driver.lock();
+        driver.machine().singletons().take(limit).collect()
+    }
+
     /// Returns `true` if the other `node` is up, and its names and groups have arrived.
     #[doc(hidden)]
     #[must_use]

@@ -54,6 +54,7 @@ mod entity;
 mod clients;
 mod share_order;
 mod shares;
+mod share_survey;
 mod changes;
 mod server;
 

@@ -32,6 +32,7 @@ use super::messages::{self, Choice, Decision};
 use super::recording::Recording;
 use super::report::Millis;
 use super::share_order::ShareOrder;
+use super::share_survey::Survey;
 use super::stored::{self, Listing, Lookup};
 use super::timeline::Timeline;
 use super::waiting::{self, Change, Grouping};
@@ -109,6 +110,7 @@ pub(crate) fn router(recording: Arc<Recording>, access: Access) -> Router {
         .route("/api/entity/connections", get(count_connections))
         .route("/api/entity/delete", post(delete_entity))
         .route("/api/share", get(read_share).post(set_share))
+        .route("/api/shares", get(survey_shares))
         .route("/api/act", post(act))
         .route_layer(from_fn_with_state(Arc::clone(&port), authorize))
         // The routes after this line are public.
@@ -255,6 +257,10 @@ async fn set_share(port: State<Arc<Port>>, order: Query<ShareOrder>) -> impl Int
         Err(error) => Err(format!("invalid share: {error}")),
     };
     outcomes.map(Json).map_err(refusal)
+}
+
+async fn survey_shares(port: State<Arc<Port>>, survey: Query<Survey>) -> impl IntoResponse {
+    Json(survey.run(&port.recording).await)
 }
 
 /// `noex share` prints the text of this status, which proxies don't use.

@@ -47,8 +47,7 @@ pub(super) fn nodes_running(
     briefs: &BTreeMap<&NodeId, &Brief>,
 ) -> Result<Vec<NodeId>, String> {
     let version = clean(version);
-    let after_name = format!(" {version}");
-    let is_meant = |program: &String| program == version || program.ends_with(&after_name);
+    let is_meant = |program: &String| has_version(program, version);
     let mut found = briefs.clone();
     found.retain(|_, brief| brief.program().is_some_and(is_meant));
 
@@ -88,6 +87,11 @@ pub(super) fn nodes_running(
         }
     }
     Ok(found.into_keys().cloned().collect())
+}
+
+/// Returns `true` if `version` is that of `program`, with or without the name of the program.
+pub(super) fn has_version(program: &str, version: &str) -> bool {
+    program == version || program.ends_with(&format!(" {version}"))
 }
 
 fn list(items: impl Iterator<Item = impl ToString>) -> String {

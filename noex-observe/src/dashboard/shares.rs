@@ -6,7 +6,8 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use noex_core::{EventKind, NodeId, Share, report};
-use noex_placement::{Holding, holdings, set_share, share_of};
+use noex_placement::{Holding, holdings, lacks_ordinary_nodes, set_share, share_of};
+use noex_registry::Registry;
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, timeout};
 
@@ -21,6 +22,9 @@ const ANSWER_TIMEOUT: Duration = Duration::from_millis(2_200);
 /// How long a node waits for its hosts and for its next report, before it answers without them.
 const LOCAL_TIMEOUT: Duration = Duration::from_millis(1_200);
 
+/// The maximum number of singletons that a node names.
+const SINGLETONS_MAX: usize = 20;
+
 const NO_ANSWER: &str = "no answer; its share is not known, so repeat the request";
 const NO_OBSERVER: &str = "no answer; it is stopping, or has no observer (NOEX_HTTP)";
 
@@ -30,6 +34,12 @@ pub(crate) struct ShareState {
     before: Share,
     /// `None` if a host has not answered in time.
     holdings: Option<Vec<Holding>>,
+    /// The first cluster-wide names that stay on the node. Release 0.1.5 does not send them.
+    #[serde(default)]
+    singletons: Vec<Arc<str>>,
+    /// Whether the node has a share, and no ordinary node has one of its hosts.
+    #[serde(default)]
+    lacks_ordinary_nodes: bool,
 }
 
 #[derive(Debug, Serialize)]
@@ -97,7 +107,7 @@ pub(super) async fn request(
     Ok(join_all(calls).await)
 }
 
-async fn brief_of(recording: &Recording, id: &NodeId) -> Result<Brief, &'static str> {
+pub(super) async fn brief_of(recording: &Recording, id: &NodeId) -> Result<Brief, &'static str> {
     let asked = Instant::now();
     if let Some(mut briefs) = ask(recording.node(), id, ANSWER_TIMEOUT, Request::Briefs).await {
         return briefs.remove(id).ok_or(NO_ANSWER);
@@ -138,10 +148,13 @@ pub(super) fn apply(
             timeout(LOCAL_TIMEOUT, reported)
         );
         let holdings = holdings.ok();
+        let singletons = Registry::of(&node).map(|registry| registry.singletons(SINGLETONS_MAX));
         ShareState {
             share,
             before,
             holdings,
+            singletons: singletons.unwrap_or_default(),
+            lacks_ordinary_nodes: lacks_ordinary_nodes(&node),
         }
     }
 }

@@ -32,7 +32,7 @@ mod host_store;
 pub use client::{DistributedChildInfo, DistributedSupervisorCall, DistributedSupervisorClient};
 pub use message::HostMessage;
 pub use server::{DistributedSupervisor, DistributedSupervisorArgs};
-pub use shares::{holdings, last_share_of, set_share, share_of};
+pub use shares::{holdings, lacks_ordinary_nodes, last_share_of, set_share, share_of};
 pub use stopping::{finish_steps, hand_over_by, hand_over_children};
 pub use transfers::StateChunk;
 

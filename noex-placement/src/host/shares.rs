@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use noex_core::{Creation, LocalNode, NameError, Pid, Share};
 use noex_gen_server::Context;
-use noex_registry::{Group, StandbyDelay};
+use noex_registry::{Group, Registry, StandbyDelay};
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
@@ -86,9 +86,21 @@ pub async fn holdings(node: &LocalNode) -> Vec<Holding> {
     holdings
 }
 
+/// Returns `true` if `node` has hosts with a share, and no ordinary node has any of these hosts.
+#[must_use]
+pub fn lacks_ordinary_nodes(node: &LocalNode) -> bool {
+    let Some(registry) = Registry::of(node) else {
+        return false;
+    };
+    let mut names = Vec::from_iter(DistributedSupervisor::all(node).into_keys());
+    names.retain(|name| !registry.local_members(&share_group(name)).is_empty());
+    let has_ordinary_host = |name: &String| !registry.members(&local_name(name)).is_empty();
+    !names.is_empty() && !names.iter().any(has_ordinary_host)
+}
+
 /// Returns the hosts with this name that accept items, the ordinary ones first.
 #[cfg(feature = "entities")]
-pub(crate) fn hosts_named(registry: &noex_registry::Registry, name: &str) -> Vec<Pid> {
+pub(crate) fn hosts_named(registry: &Registry, name: &str) -> Vec<Pid> {
     let mut hosts = registry.members(&local_name(name));
     hosts.extend(registry.members(&share_group(name)));
     hosts

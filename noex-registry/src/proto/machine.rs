@@ -269,6 +269,17 @@ impl Machine {
         self.table.claim(name, self.me).is_some()
     }
 
+    /// Returns the names of this node's processes, without those that move with an item.
+    pub(crate) fn singletons(&self) -> impl Iterator<Item = Arc<str>> {
+        let entries = self.table.entries_of(self.me, None);
+        entries.filter_map(|entry| match entry {
+            Entry::Claim { name, claim } if claim.host.is_none() && !claim.is_tentative() => {
+                Some(name)
+            }
+            Entry::Claim { .. } | Entry::Member { .. } | Entry::Rank { .. } => None,
+        })
+    }
+
     /// Returns the version of this node's entries, including the collected changes.
     pub(crate) fn local_version(&self) -> u64 {
         self.local.next_version()

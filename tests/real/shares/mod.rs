@@ -4,6 +4,7 @@ pub(crate) mod operator;
 mod bank;
 mod load;
 mod canary;
+mod take_back;
 mod draining;
 mod input;
 mod store_front;

@@ -1,6 +1,7 @@
 //! What leaves a node that gets a share, and what stays.
 
 use noex::prelude::*;
+use noex_placement::lacks_ordinary_nodes;
 use tokio::time::sleep;
 
 use crate::room::{Guest, Room, RoomClient};
@@ -143,4 +144,37 @@ async fn a_share_that_is_set_without_the_store_applies_when_it_is_back() {
     shop.net.heal();
     shop.until_held("entity:account", &[("a", 12), ("b", 4)])
         .await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_node_lists_its_singletons_but_neither_slots_nor_children() {
+    let shop = Shop::new(1).await;
+    let host = async {
+        Match::host(()).await.unwrap();
+        let staff = DistributedSupervisor::builder("staff");
+        let child = ChildSpec::new("0", || Clerk::start(()));
+        staff.child(child).start().await.unwrap();
+        host_singleton().await;
+    };
+    shop.join("a", "0%", host).await;
+    shop.join("b", "0%", host_singleton()).await;
+    shop.until_held("staff", &[("a", 1)]).await;
+    let singletons = |name| shop.net.node(name).registry().singletons(9);
+    assert_eq!(singletons("a").join(" "), "clerk");
+    assert!(singletons("b").is_empty());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_node_knows_when_the_last_ordinary_host_gets_a_share() {
+    let shop = Shop::new(1).await;
+    shop.join("a", "off", Match::host(())).await;
+    shop.join("b", "1%", Match::host(())).await;
+    for (share, expected) in [("off", false), ("0%", true), ("off", false)] {
+        shop.set("a", share);
+        shop.net.settle().await;
+        for name in ["a", "b"] {
+            let lacks = lacks_ordinary_nodes(shop.net.node(name).local());
+            assert_eq!(lacks, expected, "{name}, while a has {share}");
+        }
+    }
 }
