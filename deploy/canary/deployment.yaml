@@ -2,16 +2,17 @@
 apiVersion: apps/v1
 kind: Deployment
 metadata:
-  name: counters-canary
+  name: counters
+  labels: { app: counters-canary }
 spec:
   serviceName: null
   podManagementPolicy: null
   selector:
-    matchLabels: { track: canary }
+    matchLabels: { app: counters-canary }
   template:
     metadata:
-      # The pods keep the label `app`, for the headless Service and the NetworkPolicies.
-      labels: { track: canary }
+      # With another `app`, neither the StatefulSet nor the clients' Service selects these pods.
+      labels: { app: counters-canary, track: canary }
     spec:
       containers:
         - name: service
@@ -23,8 +24,6 @@ spec:
             # For `noex share --version canary`, which then never reaches the other pods.
             - name: NOEX_PROGRAM_VERSION
               value: canary
-          # A share limits no HTTP request. The clients' Service only leads to ports named `http`.
-          ports:
-            - { name: canary-http, containerPort: 3000 }
-          readinessProbe:
-            httpGet: { port: canary-http }
+            # In a network partition, canaries must not outnumber the pods that have the clients.
+            - name: NOEX_COUNTS_IN_PARTITION
+              value: "false"

@@ -4,10 +4,22 @@ kind: Kustomization
 resources:
   # The folder that you have deployed: ../kubernetes, ../postgres or ../proxy.
   - ../kubernetes
+  - network-policy.yaml
+# All objects are the canary's own, so applying or deleting them changes nothing else.
+nameSuffix: -canary
 patches:
   - path: deployment.yaml
     target: { kind: StatefulSet, name: counters }
-    options: { allowKindChange: true, allowNameChange: true }
-  # These exist already, and must stay when the canary is deleted.
-  - target: { kind: Service|NetworkPolicy|PodDisruptionBudget }
+    options: { allowKindChange: true }
+  # The canary gets a copy of each NetworkPolicy of the other pods, with your own rules.
+  - target: { kind: NetworkPolicy, labelSelector: "!track" }
+    patch: |
+      - { op: replace, path: /spec/podSelector/matchLabels/app, value: counters-canary }
+  # Prometheus finds the canary through a copy of the headless Service. Its label `app` stays, so
+  # the ServiceMonitor puts all pods into one job.
+  - target: { kind: Service, name: counters-headless }
+    patch: |
+      - { op: replace, path: /spec/selector/app, value: counters-canary }
+  # The canary has no clients and no disruption budget.
+  - target: { kind: Service|PodDisruptionBudget, name: counters }
     patch: "{ $patch: delete, kind: any, metadata: { name: any } }"

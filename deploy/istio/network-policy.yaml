@@ -5,7 +5,8 @@ metadata:
   name: counters-ambient
 spec:
   podSelector:
-    matchLabels: { app: counters }
+    matchExpressions:
+      - { key: app, operator: In, values: [counters, counters-canary] }
   policyTypes: [Ingress, Egress]
   ingress:
     # The tunnel, which carries all traffic from the mesh, to any port of the pod.
@@ -23,6 +24,7 @@ spec:
     # The tunnel to the other nodes. Add your database and your waypoints, if they are in the mesh.
     - to:
         - podSelector:
-            matchLabels: { app: counters }
+            matchExpressions:
+              - { key: app, operator: In, values: [counters, counters-canary] }
       ports:
         - { port: 15008, protocol: TCP }

@@ -9,6 +9,6 @@ spec:
   unhealthyPodEvictionPolicy: AlwaysAllow
   selector:
     matchLabels: { app: counters }
-    # A canary that crashes must not use up the budget.
+    # The canary of release 0.1.5 has this `app` too, and must not use up the budget.
     matchExpressions:
       - { key: track, operator: NotIn, values: [canary] }

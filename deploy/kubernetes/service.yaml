@@ -7,5 +7,4 @@ metadata:
 spec:
   selector: { app: counters }
   ports:
-    # With a number as the target, requests would also reach the canary.
     - { name: http, port: 80, targetPort: http }

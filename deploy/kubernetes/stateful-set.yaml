@@ -90,6 +90,8 @@ spec:
             periodSeconds: 10
             timeoutSeconds: 3
             failureThreshold: 3
+            # preStop also runs after this probe has failed, but a blocked node can't drain or stop.
+            terminationGracePeriodSeconds: 5
           # This port is only open when the service can answer requests.
           readinessProbe:
             httpGet: { path: /readyz, port: http }
@@ -98,13 +100,17 @@ spec:
             failureThreshold: 3
           lifecycle:
             # A deleted pod gets requests until all proxies have removed it, so it sleeps. Then it is
-            # drained. That needs a limit: if all pods stop at once, none of them becomes empty.
+            # drained. That needs a limit, because some entities never end. The /noex of release 0.1.5
+            # refuses `--unless-last`, so the hook looks for it in the help.
             preStop:
               exec:
                 command:
                   - /bin/sh
                   - -c
-                  - sleep 5; /noex share 0% --node "$NOEX_NAME" --wait --timeout 60s
+                  - |
+                    sleep 5
+                    case $(/noex share --help) in *--unless-last*) last=--unless-last ;; *) last= ;; esac
+                    /noex share 0% --node "$NOEX_NAME" --wait $last --timeout 60s
           # There is no CPU limit, because a throttled node sends its heartbeats late.
           resources:
             requests: { cpu: 250m, memory: 256Mi }

@@ -102,13 +102,34 @@ fn contract_c73_the_manifests_describe_the_same_pods() {
 fn contract_c73_the_grace_period_is_longer_than_an_orderly_stop() {
     let script = pre_stop_command().pop().unwrap();
     let time_of = |name: &str| {
-        let mut words = script.split([' ', ';']).skip_while(|word| *word != name);
+        let mut words = script.split_whitespace().skip_while(|word| *word != name);
         let seconds = words.nth(1).unwrap().trim_end_matches('s');
         Duration::from_secs(seconds.parse().unwrap())
     };
     let pre_stop = time_of("sleep") + time_of("--timeout");
     let grace = Manifest::pod().seconds("spec.terminationGracePeriodSeconds");
     assert!(grace > pre_stop + stop_time(&pod_variables(SECRET).0));
+}
+
+#[test]
+fn a_blocked_pod_is_restarted_within_a_minute() {
+    let probe = Manifest::container().at("livenessProbe");
+    let period = probe.seconds("periodSeconds") + probe.seconds("timeoutSeconds");
+    let detection = period * probe.number("failureThreshold").into();
+    // The hook ends with this grace period. The kubelet then waits for 2 s after SIGTERM.
+    let stop = probe.seconds("terminationGracePeriodSeconds") + Duration::from_secs(2);
+    assert!(detection + stop < Duration::from_mins(1));
+}
+
+#[test]
+fn the_canary_and_the_other_pods_reach_the_cluster_port_of_each_other() {
+    let policy = Manifest::read("canary/network-policy.yaml").at("spec");
+    for path in ["", "ingress.0.from.0.", "egress.0.to.0."] {
+        assert_selects_all_nodes(&policy.at(&format!("{path}podSelector")));
+    }
+    for rule in ["ingress.0", "egress.0"] {
+        assert_eq!(policy.at(rule).number("ports.0.port"), port("cluster"));
+    }
 }
 
 #[test]
@@ -299,11 +320,10 @@ fn the_variant_with_a_database_fits_the_files_that_it_extends() {
 #[test]
 fn the_policy_for_istio_opens_its_tunnel_and_lets_its_probes_in() {
     let policy = Manifest::read("istio/network-policy.yaml").at("spec");
-    let labels = Manifest::pod().pairs("metadata.labels");
-    assert!(is_match(&policy.at("podSelector"), &labels));
+    assert_selects_all_nodes(&policy.at("podSelector"));
     assert_eq!(policy.number("ingress.0.ports.0.port"), 15008);
     assert_eq!(policy.number("egress.0.ports.0.port"), 15008);
-    assert!(is_match(&policy.at("egress.0.to.0.podSelector"), &labels));
+    assert_selects_all_nodes(&policy.at("egress.0.to.0.podSelector"));
 
     let allowed = policy.list("ingress.1.ports");
     for probe in ["livenessProbe", "readinessProbe"] {
@@ -360,6 +380,18 @@ impl Peer<'_> {
         let selector = peer.find("podSelector");
         is_in_namespace && selector.is_none_or(|selector| is_match(&selector, labels))
     }
+}
+
+/// Checks that a selector has the pods of the `StatefulSet` and the canary, and no others.
+fn assert_selects_all_nodes(selector: &Manifest) {
+    selector.assert_only(&["matchExpressions"]);
+    let rule = selector.at("matchExpressions.0");
+    assert_eq!(rule.text("operator"), "In");
+    let canary = Manifest::read("canary/deployment.yaml").at("spec.template");
+    let key = rule.text("key");
+    let expected = [Manifest::pod(), canary].map(|pod| pod.at("metadata.labels").text(&key));
+    let values = Vec::from_iter(rule.list("values").iter().map(|value| value.text("")));
+    assert_eq!(values, expected);
 }
 
 fn is_match(selector: &Manifest, labels: &Pairs) -> bool {

@@ -51,6 +51,7 @@ fn contract_c73_the_commands_of_the_readme_keep_the_pods_and_open_the_dashboard(
     server.run("kubectl apply -k deploy/kubernetes");
     assert_eq!(deployed(&server), "5 c:2");
     the_canary_is_like_the_other_pods_but_gets_no_requests(&server);
+    a_canary_of_the_earlier_files_is_replaced(&server);
 
     // The manifest of an earlier release has `replicas`.
     server.run(
@@ -84,7 +85,8 @@ fn contract_c73_the_commands_of_the_readme_keep_the_pods_and_open_the_dashboard(
 
 fn the_canary_is_like_the_other_pods_but_gets_no_requests(server: &ApiServer) {
     let applied = server.run(&script("Run a canary"));
-    assert_eq!(applied, "deployment.apps/counters-canary created\n");
+    let is_its_own = |line: &str| line.ends_with("-canary created");
+    assert!(applied.lines().all(is_its_own), "{applied}");
     let [mut expected, canary] = ["sts/counters", "deployment/counters-canary"].map(|object| {
         let pod = server.run(&format!(
             "kubectl get {object} -o jsonpath={{.spec.template}}"
@@ -92,7 +94,7 @@ fn the_canary_is_like_the_other_pods_but_gets_no_requests(server: &ApiServer) {
         serde_json::from_str::<Value>(&pod).unwrap()
     });
 
-    expected["metadata"]["labels"]["track"] = json!("canary");
+    expected["metadata"]["labels"] = json!({ "app": "counters-canary", "track": "canary" });
     let container = &mut expected["spec"]["containers"][0];
     container["image"] = json!("counters:2");
     let variables = container["env"].as_array_mut().unwrap();
@@ -101,13 +103,48 @@ fn the_canary_is_like_the_other_pods_but_gets_no_requests(server: &ApiServer) {
         1,
         json!({ "name": "NOEX_PROGRAM_VERSION", "value": "canary" }),
     );
-    // A Service sends nothing to a pod that lacks its named port.
-    let target = Manifest::kubernetes("service").text("spec.ports.0.targetPort");
-    assert_eq!(container["ports"][0]["name"], target);
-    container["ports"][0]["name"] = json!("canary-http");
-    container["readinessProbe"]["httpGet"]["port"] = json!("canary-http");
+    variables.insert(
+        2,
+        json!({ "name": "NOEX_COUNTS_IN_PARTITION", "value": "false" }),
+    );
     assert_eq!(canary, expected);
 
+    let get = |object: &str, path: &str| {
+        server.run(&format!("kubectl get {object} -o jsonpath='{{{path}}}'"))
+    };
+    assert_eq!(
+        get("sts/counters", ".spec.selector.matchLabels.app"),
+        "counters"
+    );
+    assert_eq!(get("service/counters", ".spec.selector.app"), "counters");
+    let scraped = "service/counters-headless-canary";
+    assert_eq!(get(scraped, ".spec.selector.app"), "counters-canary");
+    assert_eq!(get(scraped, ".metadata.labels.app"), "counters");
+    let rules_of = |app: &str| {
+        let policies = format!(r#".items[?(@.spec.podSelector.matchLabels.app=="{app}")]"#);
+        ["ingress", "egress"].map(|rules| get("netpol", &format!("{policies}.spec.{rules}")))
+    };
+    assert!(rules_of("counters")[1].contains("4369"));
+    assert_eq!(rules_of("counters-canary"), rules_of("counters"));
+
+    let deleted = server.run(&script("Promote or remove a canary"));
+    assert_eq!(
+        deleted.lines().count(),
+        applied.lines().count(),
+        "{deleted}"
+    );
+}
+
+/// The selector of a Deployment is immutable, and that of release 0.1.5 had the `app` of all pods.
+fn a_canary_of_the_earlier_files_is_replaced(server: &ApiServer) {
+    server.run(
+        "cp -R deploy/canary deploy/earlier-canary
+         sed -i.old 's/app: counters-canary/app: counters/' deploy/earlier-canary/deployment.yaml
+         kubectl apply -k deploy/earlier-canary
+         kubectl apply --force -k deploy/canary",
+    );
+    let app = "kubectl get deployment/counters-canary -o jsonpath={.spec.selector.matchLabels.app}";
+    assert_eq!(server.run(app), "counters-canary");
     server.run(&script("Promote or remove a canary"));
 }
 

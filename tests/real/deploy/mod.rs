@@ -2,6 +2,7 @@
 
 pub(crate) mod manifest;
 mod deploy_files;
+mod pre_stop;
 mod image;
 mod api_server;
 mod kubectl;
