@@ -159,12 +159,11 @@ watch() {
 }
 
 take_back() {
-    local reasons nodes node left=()
+    local reasons node left=()
     # shellcheck disable=SC2016 # These are variables of jq.
     {
         status '$canaries[].findings[]?.text'
         reasons=$(status '$canaries[].findings[]?.reason')
-        nodes=$(status '$canaries[].nodes[]')
     }
 
     echo '== taking the keys back'
@@ -175,10 +174,8 @@ take_back() {
     if [[ ${#drained[@]} == 0 && $(status 'any(.nodes[]; .share == "off")') == false ]]; then
         give_up "No ordinary node can take the keys. Run noex share off --version OLD, and then: noex share 0% --version $version --wait"
     fi
-    if [[ -z $nodes && -n $reasons ]]; then
-        left+=("No node of $version is up, so the others have its keys. Kill one that is frozen, or it returns with its share.")
-    elif ! noex share 0% --version "$version" --wait --strict --timeout "$timeout"; then
-        left+=("Not all keys are back, for the reason above. Stop a canary whose handlers hang, and kill one that does not answer.")
+    if ! noex share 0% --version "$version" --wait --strict --timeout "$timeout"; then
+        left+=("Not all keys are back, for the reason above. Stop a canary whose handlers hang. Kill one that does not answer.")
     fi
     if [[ $reasons == *undecodable* ]]; then
         left+=("Durable messages and jobs that the old version can't decode stay stuck. Deploy a release that decodes them, or discard them. \`noex status\` shows them.")

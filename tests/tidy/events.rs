@@ -12,6 +12,7 @@ const HARMLESS: &[&str] = &[
     "ChildrenClaimed",
     "SlotsMoved",
     "OperatorAction",
+    "ProgramEnded",
     "JobNotCancelled",
 ];
 

@@ -133,13 +133,17 @@ pub(super) fn apply(
         set_share(&node, share);
     }
 
+    let is_set = share.is_some();
     let share = share.unwrap_or(before);
     async move {
         // A status that follows the answer should show the new share.
         let mut reports = recording.latest.subscribe();
         let reported = async {
             reports
-                .wait_for(|report| report.brief.share() == share)
+                .wait_for(|report| {
+                    let standing = report.brief.standing.unwrap_or_default();
+                    standing.share == share && !(is_set && standing.has_start_share)
+                })
                 .await
                 .is_ok()
         };
