@@ -6,8 +6,24 @@ use noex::prelude::*;
 use noex_placement::entity::PlacedSlots;
 use tokio::time::sleep;
 
-use crate::servers::{Account, AccountClient, ClerkClient, Match, MatchClient};
+use crate::servers::{ClerkClient, Match, MatchClient};
 use crate::shop::{CALLER, Shop, host_singleton, secs};
+
+/// A durable entity without jobs, whose queues would make the tests slow.
+#[derive(Serialize, Deserialize)]
+struct Safe(u64);
+
+#[noex::server(entity, durable, protocol = "safe")]
+impl Safe {
+    const fn init(_key: u64) -> Self {
+        Self(0)
+    }
+
+    #[call]
+    const fn cents(&self) -> u64 {
+        self.0
+    }
+}
 
 /// Starts the nodes of both sides, splits the network, and checks that the `winners` serve durable
 /// entities during the split, and keep their other entities and the singleton after it.
@@ -15,7 +31,7 @@ use crate::shop::{CALLER, Shop, host_singleton, secs};
 /// A node whose name begins with `c` is a canary that does not count. One with `o` announces nothing,
 /// like an older release. The losers start first, so they would win a tie.
 async fn check_split(seed: u64, winners: &[&str], losers: &[&str]) {
-    let shop = Shop::new(seed).await;
+    let shop = Shop::with_slots(seed, vec![0, 256, 512, 768]).await;
     shop.net.stop(CALLER).await;
     for name in losers.iter().chain(winners) {
         join(&shop, name).await;
@@ -26,18 +42,15 @@ async fn check_split(seed: u64, winners: &[&str], losers: &[&str]) {
     sleep(secs(40)).await;
     let mut before = Vec::new();
     for key in &shop.keys {
-        let totals = shop
-            .net
-            .run_on(winners[0], Account::of(*key).totals())
-            .await;
-        assert_eq!(totals, Ok([0; 3]));
+        let cents = shop.net.run_on(winners[0], Safe::of(*key).cents()).await;
+        assert_eq!(cents, Ok(0));
         let play = async |name: &str| shop.net.run_on(name, Match::of(*key).play()).await.unwrap();
         play(losers[0]).await;
         play(winners[0]).await;
         before.push(play(winners[0]).await);
     }
-    let account = Account::of(shop.keys[0]);
-    assert!(shop.net.run_on(losers[0], account.totals()).await.is_err());
+    let safe = Safe::of(shop.keys[0]);
+    assert!(shop.net.run_on(losers[0], safe.cents()).await.is_err());
 
     shop.net.heal();
     sleep(secs(10)).await;
@@ -68,7 +81,7 @@ async fn join(shop: &Shop, name: &str) {
     }
     Box::pin(shop.net.open_store(name)).await.unwrap();
     let host = async {
-        Account::host(()).await.unwrap();
+        Safe::host(()).await.unwrap();
         Match::host(()).await.unwrap();
         host_singleton().await;
     };
