@@ -57,6 +57,8 @@ pub(crate) struct Tally {
     pub(crate) keys: u64,
     /// The highest count that any window has had.
     pub(crate) peak: u64,
+    /// The same for any minute.
+    pub(crate) peak_of_minute: u64,
     /// For jobs, all attempts of the function.
     pub(crate) attempts: u64,
 }
@@ -78,6 +80,7 @@ struct Entry {
     /// The hash of each key, with the time of its last failure.
     keys: BTreeMap<u64, Duration>,
     peak: u64,
+    peak_of_minute: u64,
     last_used: Duration,
 }
 
@@ -104,6 +107,7 @@ impl Tally {
         self.settled = self.settled.saturating_add(other.settled);
         self.keys = self.keys.saturating_add(other.keys);
         self.peak = self.peak.saturating_add(other.peak);
+        self.peak_of_minute = self.peak_of_minute.saturating_add(other.peak_of_minute);
         self.attempts = self.attempts.saturating_add(other.attempts);
     }
 }
@@ -192,15 +196,21 @@ impl Entry {
 
     fn tally(&mut self, now: Duration) -> Tally {
         let mut tally = Tally::default();
+        let mut of_minute = 0;
         for counts in &self.counts {
             tally.count += counts.failures;
             tally.attempts += counts.attempts;
             if counts.time + SETTLE_TIME <= now {
                 tally.settled += counts.failures;
             }
+            if now < counts.time + Duration::from_mins(1) {
+                of_minute += counts.failures;
+            }
         }
         self.peak = self.peak.max(tally.count);
         tally.peak = self.peak;
+        self.peak_of_minute = self.peak_of_minute.max(of_minute);
+        tally.peak_of_minute = self.peak_of_minute;
         tally.keys = self.keys.len() as u64;
         tally
     }

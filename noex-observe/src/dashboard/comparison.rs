@@ -202,7 +202,9 @@ fn is_more_frequent(own: Tally, theirs: Tally, canary: &Sample, ordinary: &Sampl
 
     // A few keys with bad data bring their failures along, and a task fails on each node alike.
     let has_more_keys = exceeds(own.keys, theirs.keys as f64 * part);
-    let is_more_than_ever = exceeds(own.settled, theirs.peak as f64);
+    // The ordinary nodes may have had such a key for less than a whole window.
+    let is_faster = own.peak_of_minute as f64 > FACTOR * theirs.peak_of_minute as f64;
+    let is_more_than_ever = is_faster && exceeds(own.settled, theirs.peak as f64);
 
     exceeds(own.settled, by_messages.max(by_slots)) && (has_more_keys || is_more_than_ever)
 }

@@ -76,13 +76,13 @@ impl Judge {
         }
 
         let loss = Loss {
+            node: id,
             program: peer.program,
             share,
             since: recording.now(),
             findings: peer.findings,
         };
         let down = Down {
-            id,
             up_since: peer.since,
             reason,
             loss,
@@ -134,7 +134,7 @@ impl Judge {
         drop(log);
 
         report.brief.standing = Some(self.standing(recording, report));
-        let has_exited = |down: &Down| has_exited(recording, &down.id, down.up_since);
+        let has_exited = |down: &Down| has_exited(recording, &down.loss.node, down.up_since);
         let briefs = running(node, report);
         report.brief.losses = self.losses.advance(&briefs, has_exited, node.uptime());
 

@@ -29,6 +29,7 @@ const LOSSES_MAX: usize = 8;
 /// What still counts against a release after one of its nodes has gone down.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(super) struct Loss {
+    pub(super) node: NodeId,
     pub(super) program: Option<String>,
     pub(super) share: Share,
     pub(super) since: Millis,
@@ -38,7 +39,6 @@ pub(super) struct Loss {
 /// A node that has gone down.
 #[derive(Debug)]
 pub(super) struct Down {
-    pub(super) id: NodeId,
     /// An uptime of this node at which the run was up. An earlier run can have had the same id.
     pub(super) up_since: Duration,
     pub(super) reason: NodeDownReason,
@@ -152,7 +152,7 @@ impl Losses {
             if let Some((reason, what)) = cause
                 && !findings.iter().any(|known| known.reason == reason)
             {
-                let name = down.id.name();
+                let name = down.loss.node.name();
                 let text = format!("{name} has {what} with a share of {}.", down.loss.share);
                 findings.insert(0, Finding { reason, text });
             }

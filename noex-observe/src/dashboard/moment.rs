@@ -199,6 +199,7 @@ fn summarize<'a>(
     for release in releases.iter().filter(|release| release.is_worse) {
         problems.push(problems::of_release(release, *time));
     }
+    problems.extend(problems::of_uneven_shares(&releases, *time));
     (figures, problems::rank(problems.into_iter()), releases)
 }
 

@@ -1,7 +1,7 @@
 //! Pure: `Problem`, a description of a current fault for the operator.
 
 use std::cmp::Reverse;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -288,6 +288,36 @@ pub(super) fn of_release(release: &Release, now: Millis) -> Problem {
     }
 }
 
+/// Returns a warning for each version whose canaries have different shares above 0 %.
+pub(super) fn of_uneven_shares(releases: &[Release], now: Millis) -> Vec<Problem> {
+    let mut shares = BTreeMap::<&str, Vec<String>>::new();
+    for release in releases {
+        if let Some(program) = &release.program
+            && release.share.slots() > Some(0)
+        {
+            shares
+                .entry(program)
+                .or_default()
+                .push(release.share.to_string());
+        }
+    }
+    shares.retain(|_, shares| shares.len() > 1);
+
+    let mut problems = Vec::new();
+    for (program, shares) in shares {
+        let title = format!("The nodes of {program} have different shares");
+        let text = format!(
+            "They have {}, so the version gets the keys of the highest one. Set its share again.",
+            shares.join(" and ")
+        );
+        problems.push(Problem {
+            since: now,
+            ..Problem::warning(Subject::Release(program.into()), title, text)
+        });
+    }
+    problems
+}
+
 /// Adds the number of jobs that gave up to the problems of their function, or adds such a problem.
 /// If jobs are rare, no node sees enough of them by itself.
 pub(super) fn add_given_up(problems: &mut Vec<Problem>, kind: &str, nodes: &[(&NodeId, &Ends)]) {
@@ -366,7 +396,9 @@ pub(super) fn add_node_counts(problems: &mut [Problem]) {
 
 /// Returns the worst level of the problems `of_node`, after symptoms were merged in `of_cluster`.
 pub(super) fn level_of(of_node: &[Problem], of_cluster: &[Problem]) -> Option<Level> {
-    let is_release = |problem: &Problem| matches!(problem.subject, Subject::Release(_));
+    let is_release = |problem: &Problem| {
+        problem.level == Level::Failure && matches!(problem.subject, Subject::Release(_))
+    };
     let has_bad_canary = of_cluster.iter().any(is_release);
     let mut worst = None;
     for problem in of_node {

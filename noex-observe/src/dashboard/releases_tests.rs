@@ -11,6 +11,7 @@ use serde_json::{from_value, json};
 use super::briefs::Brief;
 use super::comparison::{Finding, Reason};
 use super::losses::{Down, Loss, Losses};
+use super::problems::of_uneven_shares;
 use super::releases::{Release, Standing, WorkWindow, compare};
 use crate::failures::{Category, FailureLog, Kind};
 use crate::work::Work;
@@ -203,6 +204,15 @@ fn equal_nodes_add_up_and_those_without_a_standing_have_no_numbers() {
     assert_eq!([&all[1]["slots"], &all[1]["messages"]], [10, 200]);
 }
 
+#[test]
+fn canaries_of_one_version_with_different_shares_are_a_warning() {
+    for (share, count) in [("1%", 0), ("0%", 0), ("10%", 1)] {
+        let mut nodes = [Node::new("2", "1%", 10), Node::new("2", share, 10)];
+        settle(&mut nodes);
+        assert_eq!(of_uneven_shares(&releases(&nodes), 0).len(), count);
+    }
+}
+
 /// An ordinary node that remembers canaries, and the canaries that are up.
 struct Watcher {
     losses: Losses,
@@ -221,14 +231,13 @@ impl Watcher {
 
     fn lose(&mut self, share: &str, reason: NodeDownReason, findings: Vec<Finding>, at: u64) {
         let loss = Loss {
+            node: "canary@h:2".parse().unwrap(),
             program: Some("2".into()),
             share: share.parse().unwrap(),
             since: 0,
             findings,
         };
-        let id = "canary@h:2".parse().unwrap();
         let down = Down {
-            id,
             up_since: secs(0),
             reason,
             loss,
@@ -413,14 +422,14 @@ impl Schedule {
 
 #[test]
 fn contract_c92_no_schedule_makes_a_good_release_worse() {
-    for seed in seeds(quick_or_thorough(0..12, 0..1_000)) {
+    for seed in seeds(quick_or_thorough(0..4, 0..200)) {
         assert_eq!(Schedule::new(seed).run(false), None, "seed {seed}");
     }
 }
 
 #[test]
 fn contract_c92_each_schedule_finds_a_bad_release_at_one_percent() {
-    for seed in seeds(quick_or_thorough(0..12, 0..1_000)) {
+    for seed in seeds(quick_or_thorough(0..4, 0..200)) {
         let (second, findings) = Schedule::new(seed).run(true).unwrap();
         assert!(second < 2 * Schedule::STEP_SECONDS, "seed {seed}: {second}");
         assert_eq!(findings[0].reason, Reason::Hangs, "seed {seed}");

@@ -115,7 +115,12 @@ impl Survey {
             // The cluster does not notice if a frozen node is killed after it has gone down.
             state_of_silent(try_port(id).await, now.saturating_sub(since))
         };
-        Some(self.row(id, state, brief))
+        let mut row = self.row(id, state, brief);
+        // The node can have got a share after its last brief.
+        if let Some(loss) = latest.brief.losses.iter().rfind(|loss| loss.node == *id) {
+            row.share = Some(loss.share);
+        }
+        Some(row)
     }
 
     fn row(&self, id: &NodeId, state: State, brief: Option<&Brief>) -> Surveyed {
