@@ -50,17 +50,24 @@ pub(crate) struct Category {
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct Tally {
-    pub(crate) count: u64,
-    /// Those of them that are old enough to count against a canary.
-    pub(crate) settled: u64,
-    /// How many different entities have had them.
-    pub(crate) keys: u64,
-    /// The highest count that any window has had.
-    pub(crate) peak: u64,
-    /// The same for any minute.
-    pub(crate) peak_of_minute: u64,
+    /// All failures of the window. They excuse those of a canary.
+    pub(crate) all: Extent,
+    /// Those that are old enough to count against a canary.
+    pub(crate) settled: Extent,
+    /// The highest numbers that any window has had.
+    pub(crate) peak: Extent,
     /// For jobs, all attempts of the function.
     pub(crate) attempts: u64,
+}
+
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct Extent {
+    pub(crate) count: u64,
+    /// Those of the last minute.
+    pub(crate) of_minute: u64,
+    /// How many different entities have had them.
+    pub(crate) keys: u64,
 }
 
 #[derive(Debug, Default)]
@@ -77,11 +84,16 @@ pub(crate) struct FailureLog {
 #[derive(Debug, Default)]
 struct Entry {
     counts: VecDeque<Counts>,
-    /// The hash of each key, with the time of its last failure.
-    keys: BTreeMap<u64, Duration>,
-    peak: u64,
-    peak_of_minute: u64,
+    /// By the hash of each key.
+    keys: BTreeMap<u64, FailureTimes>,
+    peak: Extent,
     last_used: Duration,
+}
+
+#[derive(Debug)]
+struct FailureTimes {
+    first: Duration,
+    last: Duration,
 }
 
 #[derive(Debug)]
@@ -103,12 +115,24 @@ impl Category {
 
 impl Tally {
     pub(crate) const fn add(&mut self, other: Self) {
-        self.count = self.count.saturating_add(other.count);
-        self.settled = self.settled.saturating_add(other.settled);
-        self.keys = self.keys.saturating_add(other.keys);
-        self.peak = self.peak.saturating_add(other.peak);
-        self.peak_of_minute = self.peak_of_minute.saturating_add(other.peak_of_minute);
+        self.all.add(other.all);
+        self.settled.add(other.settled);
+        self.peak.add(other.peak);
         self.attempts = self.attempts.saturating_add(other.attempts);
+    }
+}
+
+impl Extent {
+    const fn add(&mut self, other: Self) {
+        self.count = self.count.saturating_add(other.count);
+        self.of_minute = self.of_minute.saturating_add(other.of_minute);
+        self.keys = self.keys.saturating_add(other.keys);
+    }
+
+    fn raise_to(&mut self, other: Self) {
+        self.count = self.count.max(other.count);
+        self.of_minute = self.of_minute.max(other.of_minute);
+        self.keys = self.keys.max(other.keys);
     }
 }
 
@@ -148,8 +172,16 @@ impl FailureLog {
         let mut hasher = DefaultHasher::new();
         key.hash(&mut hasher);
         let key = hasher.finish();
-        if entry.keys.len() < KEYS_MAX || entry.keys.contains_key(&key) {
-            entry.keys.insert(key, now);
+        if let Some(times) = entry.keys.get_mut(&key) {
+            times.last = now;
+        } else if entry.keys.len() < KEYS_MAX {
+            entry.keys.insert(
+                key,
+                FailureTimes {
+                    first: now,
+                    last: now,
+                },
+            );
         }
     }
 
@@ -191,28 +223,35 @@ impl FailureLog {
 impl Entry {
     fn forget_old(&mut self, now: Duration) {
         self.counts.retain(|counts| now < counts.time + WINDOW);
-        self.keys.retain(|_, time| now < *time + WINDOW);
+        self.keys.retain(|_, times| now < times.last + WINDOW);
     }
 
     fn tally(&mut self, now: Duration) -> Tally {
-        let mut tally = Tally::default();
-        let mut of_minute = 0;
-        for counts in &self.counts {
-            tally.count += counts.failures;
-            tally.attempts += counts.attempts;
-            if counts.time + SETTLE_TIME <= now {
-                tally.settled += counts.failures;
-            }
-            if now < counts.time + Duration::from_mins(1) {
-                of_minute += counts.failures;
+        let all = self.extent_until(now);
+        self.peak.raise_to(all);
+        let settled = match now.checked_sub(SETTLE_TIME) {
+            Some(end) => self.extent_until(end),
+            None => Extent::default(),
+        };
+        Tally {
+            all,
+            settled,
+            peak: self.peak,
+            attempts: self.counts.iter().map(|counts| counts.attempts).sum(),
+        }
+    }
+
+    fn extent_until(&self, end: Duration) -> Extent {
+        let mut extent = Extent::default();
+        for counts in self.counts.iter().filter(|counts| counts.time <= end) {
+            extent.count += counts.failures;
+            if end < counts.time + Duration::from_mins(1) {
+                extent.of_minute += counts.failures;
             }
         }
-        self.peak = self.peak.max(tally.count);
-        tally.peak = self.peak;
-        self.peak_of_minute = self.peak_of_minute.max(of_minute);
-        tally.peak_of_minute = self.peak_of_minute;
-        tally.keys = self.keys.len() as u64;
-        tally
+        let keys = self.keys.values().filter(|times| times.first <= end);
+        extent.keys = keys.count() as u64;
+        extent
     }
 }
 
@@ -223,7 +262,14 @@ mod tests {
     fn counts(log: &mut FailureLog, now: Duration) -> Vec<[u64; 4]> {
         let tallies = log.advance(now).into_iter();
         tallies
-            .map(|(_, tally)| [tally.count, tally.settled, tally.keys, tally.peak])
+            .map(|(_, tally)| {
+                [
+                    tally.all.count,
+                    tally.settled.count,
+                    tally.all.keys,
+                    tally.peak.count,
+                ]
+            })
             .collect()
     }
 

@@ -75,7 +75,7 @@ impl Ended {
         let ended = node.extension_or_default::<Self>();
         let counter = Arc::clone(&ended);
         node.count_ends(move |server, key, handled, reason| {
-            counter.add(server, key, handled, reason)
+            counter.add(server, key, handled, reason);
         });
         ended
     }

@@ -108,8 +108,8 @@ pub(super) fn compare(program: &str, canary: &Sample, ordinary: &Sample) -> Vec<
     for (category, tally) in &ordinary.tallies {
         let among_themselves = ordinary.tally(&Category::new(category.kind, &category.subject));
         if category.canary.as_deref() == Some(program)
-            && tally.settled > 0
-            && among_themselves.count == 0
+            && tally.settled.count > 0
+            && among_themselves.all.count == 0
         {
             let what = cut(&category.subject);
             findings.push(Finding {
@@ -145,10 +145,10 @@ fn compare_category(
     let subject = cut(&category.subject);
     let numbers = format!(
         "{} times in {} messages, against {} in {}",
-        own.count, canary.work.messages, theirs.count, ordinary.work.messages
+        own.all.count, canary.work.messages, theirs.all.count, ordinary.work.messages
     );
     let is_more_frequent = is_more_frequent(own, theirs, canary, ordinary);
-    let expected_of_jobs = usual(theirs.count, theirs.attempts) * own.attempts as f64;
+    let expected_of_jobs = usual(theirs.all.count, theirs.attempts) * own.attempts as f64;
 
     let (reason, text) = match category.kind {
         Kind::End if is_more_frequent => (
@@ -163,17 +163,21 @@ fn compare_category(
             Reason::Hangs,
             format!("Handlers of {subject} have been stuck for 5 s {numbers}."),
         ),
-        Kind::Job if exceeds(own.settled, expected_of_jobs) => (
+        Kind::Job if exceeds(own.settled.count, expected_of_jobs) => (
             Reason::Jobs,
             format!(
                 "Jobs of {subject} have failed in {} of {} attempts, against {} of {}.",
-                own.count, own.attempts, theirs.count, theirs.attempts
+                own.all.count, own.attempts, theirs.all.count, theirs.attempts
             ),
         ),
-        Kind::Undecodable if category.canary.is_none() && own.settled > 0 && theirs.count == 0 => (
-            Reason::Undecodable,
-            format!("It can't decode {subject} that the ordinary nodes have sent."),
-        ),
+        Kind::Undecodable
+            if category.canary.is_none() && own.settled.count > 0 && theirs.all.count == 0 =>
+        {
+            (
+                Reason::Undecodable,
+                format!("It can't decode {subject} that the ordinary nodes have sent."),
+            )
+        }
         Kind::End | Kind::Message | Kind::Hang | Kind::Job | Kind::Undecodable | Kind::Unknown => {
             return None;
         }
@@ -187,26 +191,26 @@ fn is_more_frequent(own: Tally, theirs: Tally, canary: &Sample, ordinary: &Sampl
         slots => (canary.slots as f64 / slots as f64).min(1.0),
     };
     // The other messages, such as those of jobs, don't move with a share.
-    let messages = |work: Work| match own.keys {
+    let messages = |work: Work| match own.settled.keys {
         0 => work.messages,
         _ => work.entity_messages,
     };
-    let mut per_message = usual(theirs.count, messages(ordinary.work));
+    let mut per_message = usual(theirs.all.count, messages(ordinary.work));
     // Nodes without keys don't show what fails now in both versions.
-    if own.keys > 0 && ordinary.slots == 0 {
+    if own.settled.keys > 0 && ordinary.slots == 0 {
         per_message = per_message.max(usual(0, 0));
     }
     let by_messages = per_message * messages(canary.work) as f64;
     // In the first minutes of a canary, a short outage is a larger part of its messages.
-    let by_slots = theirs.count as f64 * part;
+    let by_slots = theirs.all.count as f64 * part;
 
     // A few keys with bad data bring their failures along, and a task fails on each node alike.
-    let has_more_keys = exceeds(own.keys, theirs.keys as f64 * part);
+    let has_more_keys = exceeds(own.settled.keys, theirs.all.keys as f64 * part);
     // The ordinary nodes may have had such a key for less than a whole window.
-    let is_faster = own.peak_of_minute as f64 > FACTOR * theirs.peak_of_minute as f64;
-    let is_more_than_ever = is_faster && exceeds(own.settled, theirs.peak as f64);
+    let is_faster = own.settled.of_minute as f64 > FACTOR * theirs.peak.of_minute as f64;
+    let is_more_than_ever = is_faster && exceeds(own.settled.count, theirs.peak.count as f64);
 
-    exceeds(own.settled, by_messages.max(by_slots)) && (has_more_keys || is_more_than_ever)
+    exceeds(own.settled.count, by_messages.max(by_slots)) && (has_more_keys || is_more_than_ever)
 }
 
 /// Returns the failures for each attempt. Few attempts say little: without any, one in ten may fail.
