@@ -366,8 +366,8 @@ impl Node {
     }
 
     /// Prepares a [stop](Self::stop), which only gives running jobs a few seconds. No job begins on
-    /// this node any more, and each running one goes on until it has stored its next step. The jobs
-    /// then continue on other nodes.
+    /// this node any more, and each running one goes on until it has stored its next step. It then
+    /// continues on another node, where new jobs already begin meanwhile.
     ///
     /// Returns when no attempt is left, or after `limit`. Stop the node afterwards. Under
     /// [`#[noex::main]`](macro@crate::main), set `NOEX_JOB_STOP_TIMEOUT` instead.

@@ -44,15 +44,14 @@ impl Remainder {
 
         for holding in holdings {
             let (host, items) = holding.words();
+            let residents = match job_function_of(&holding.name) {
+                Some(_) => ["job", "jobs"],
+                None => ["entity", "entities"],
+            };
             for (count, [one, many], state, is_awaited) in [
                 (holding.missing, items, "to come", true),
                 (holding.leaving, items, "to leave", true),
-                (
-                    holding.residents,
-                    ["entity", "entities"],
-                    "still running",
-                    true,
-                ),
+                (holding.residents, residents, "still running", true),
                 (holding.staying, items, "that can't move", must_be_empty),
                 (
                     holding.standing_in,
@@ -167,6 +166,7 @@ mod tests {
         for (host, field, line) in [
             ("entity:cart", "staying", "a: cart: 1 slot that can't move"),
             ("noex.job:cart", "leaving", "a: cart: 1 job queue to leave"),
+            ("noex.job:cart", "residents", "a: cart: 1 job still running"),
             ("pool", "leaving", "a: pool: 1 child to leave"),
         ] {
             assert_eq!(left("1%", host, field).lines, [line]);

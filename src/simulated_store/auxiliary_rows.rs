@@ -87,7 +87,7 @@ impl AuxiliaryData {
 
         for (to, message) in &rows.sent {
             let mut message = message.clone();
-            if !message.id.is_job() {
+            if message.id.needs_number() {
                 message.id.number = self.next_number();
             }
             self.insert(to, message, delay);

@@ -46,7 +46,7 @@ pub struct AuxiliaryRows {
     /// one is already stored.
     pub summaries: Vec<(Key, Receipt)>,
     /// New messages and their receivers. The store gives them rising numbers in this order, which are
-    /// higher than those of earlier commits. A [job](MessageId::is_job) is stored as it is.
+    /// higher than those of earlier commits. A row that [needs none](MessageId::needs_number) is stored as it is.
     pub sent: Vec<(Receiver, Message)>,
     /// The messages and timers for this server that are stored or replaced (`Some`), or removed.
     pub own: BTreeMap<MessageId, Option<Message>>,

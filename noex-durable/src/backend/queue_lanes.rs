@@ -2,6 +2,7 @@
 //!
 //! | row | lane |
 //! |---|---|
+//! | an *update* from attempts on another node | `UPDATE`, the id of their residence, its number |
 //! | the *turn* of a key | `TURN`, when its last job began, the hash of the key |
 //! | the *head* of a key | `KEY`, the hash |
 //! | the *ticket* of a filed job | `KEY`, the hash, its line, the time of the job, its id |
@@ -23,6 +24,7 @@ use super::lane::TIMER;
 use super::message_page::RangeRead;
 use super::{Key, RowLane, Source};
 
+pub(super) const UPDATE: [u8; 2] = [TIMER, 0xf7];
 pub(super) const TURN: [u8; 2] = [TIMER, 0xf8];
 pub(super) const KEY: [u8; 2] = [TIMER, 0xf9];
 pub(super) const SERIES: [u8; 2] = [TIMER, 0xfa];
@@ -72,6 +74,8 @@ impl KeyHash {
 }
 
 impl RowLane {
+    pub(crate) const UPDATES: Range<Self> = Self::fixed(&UPDATE)..Self::fixed(&TURN);
+
     pub(crate) const TURNS: Range<Self> = Self::fixed(&TURN)..Self::fixed(&KEY);
 
     /// The lanes of all turns, heads and tickets.
@@ -114,6 +118,10 @@ impl MessageId {
             lane.extend(number.to_be_bytes());
         }
         RowLane(lane.into()).into_id()
+    }
+
+    pub(crate) fn of_update(residence: [u8; 16], number: u64) -> Self {
+        RowLane::of_parts(&[&UPDATE, &residence, &number.to_be_bytes()]).into_id()
     }
 
     /// Returns `true` for a row of the job or the series that begins at `start`.
@@ -195,6 +203,11 @@ mod tests {
             b"\0\xfbjjjjjjjjjjjjjjjj\0\0\0\x03",
         );
         check(series, RowKind::Steps, b"\0\xfajjjjjjjjjjjjjjjj\0\0\0\x03");
+        check(
+            MessageId::of_update([b'r'; 16], 2),
+            RowKind::Update,
+            b"\0\xf7rrrrrrrrrrrrrrrr\0\0\0\0\0\0\0\x02",
+        );
         assert_eq!(key.turn(began).time_of_turn(), began);
         assert_eq!(key.ticket(1, due, job).due_of_ticket(), due);
     }

@@ -7,7 +7,7 @@ use super::Stage;
 use super::auxiliary::{JOB_KINDS, Message, MessageId, NextAttempt};
 use super::job_lane::JobLane;
 use super::lane::SENDER;
-use super::queue_lanes::{HEAD_SIZE, KEY, PURGE, SERIES, TURN};
+use super::queue_lanes::{HEAD_SIZE, KEY, PURGE, SERIES, TURN, UPDATE};
 
 /// Expands to a stored value that has a meaning. It is a literal, so that `concat!` can put it into SQL.
 #[doc(hidden)]
@@ -85,6 +85,8 @@ pub enum RowKind {
     Head,
     /// The place of a filed job among those of its key.
     Ticket,
+    /// Steps and ends of attempts that have stayed on a node which their queue has left.
+    Update,
 }
 
 /// The state of a stored job.
@@ -109,7 +111,9 @@ impl RowKind {
     pub const fn is_internal(self) -> bool {
         match self {
             Self::Message | Self::Result | Self::Timer | Self::Job { .. } => false,
-            Self::Steps | Self::Purge | Self::Turn | Self::Head | Self::Ticket => true,
+            Self::Steps | Self::Purge | Self::Turn | Self::Head | Self::Ticket | Self::Update => {
+                true
+            }
         }
     }
 }
@@ -131,6 +135,7 @@ impl MessageId {
             };
         }
         match self.lane.first_chunk() {
+            Some(&UPDATE) => RowKind::Update,
             Some(&TURN) => RowKind::Turn,
             Some(&KEY) if self.lane.len() > HEAD_SIZE => RowKind::Ticket,
             Some(&KEY) => RowKind::Head,
@@ -174,6 +179,13 @@ impl MessageId {
     #[inline]
     pub fn is_job(&self) -> bool {
         self.job_id().is_some()
+    }
+
+    /// Returns `true` if the store gives a number to a row that is sent with this id.
+    #[must_use]
+    #[inline]
+    pub fn needs_number(&self) -> bool {
+        !self.is_job() && !self.lane.starts_with(&UPDATE)
     }
 }
 

@@ -26,11 +26,11 @@ use crate::backend::{Key, LeaseId, Row, StoredRow, Version};
 const LOG: &str = "noex_gen_server::store::key_claim";
 
 /// The format numbers of the row.
-const FREE: u32 = 0;
-const CLAIMED: u32 = 1;
+pub(super) const FREE: u32 = 0;
+pub(super) const CLAIMED: u32 = 1;
 
 /// How often the row is written again, so that the store does not remove it.
-const REFRESH_INTERVAL: Duration = Duration::from_hours(1);
+pub(crate) const REFRESH_INTERVAL: Duration = Duration::from_hours(1);
 
 /// Returns the key of the row with the claim on the state `key`.
 pub(crate) fn row_key(key: &Key) -> Key {
@@ -39,7 +39,7 @@ pub(crate) fn row_key(key: &Key) -> Key {
 }
 
 /// Returns the lease that has the claim in this row.
-fn owner(stored: Option<&StoredRow>) -> Option<LeaseId> {
+pub(super) fn owner(stored: Option<&StoredRow>) -> Option<LeaseId> {
     stored.filter(|stored| stored.row.format == CLAIMED)?.lease
 }
 

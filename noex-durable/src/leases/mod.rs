@@ -19,6 +19,7 @@ mod unsettled;
 mod auxiliary_reads;
 mod claim;
 mod key_claim;
+mod task_claim;
 mod claim_wait;
 mod succession;
 
@@ -31,7 +32,9 @@ pub(crate) use claim::{
     NOTICE, OUTBOX, OpenKey, ROSTER, Rivalry, StoredState, Taken, Until, reserved_key,
 };
 pub(crate) use connection::Connection;
+pub(crate) use key_claim::REFRESH_INTERVAL;
 pub(crate) use lease::{Lease, Writer};
 pub(crate) use reads::{Load, TooLate};
 pub(crate) use stored_time::RecentReadings;
 pub(crate) use succession::stopped;
+pub(crate) use task_claim::TaskClaim;

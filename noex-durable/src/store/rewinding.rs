@@ -35,7 +35,12 @@ fn rewound(row: &Message, now: StoredTime) -> Option<NextAttempt> {
         RowKind::Job { .. } => JobRow::decode(row).ok()?.rewound(now)?,
         RowKind::Timer => now.max(row.since),
         RowKind::Message | RowKind::Result => now,
-        RowKind::Steps | RowKind::Purge | RowKind::Turn | RowKind::Head | RowKind::Ticket => {
+        RowKind::Steps
+        | RowKind::Purge
+        | RowKind::Turn
+        | RowKind::Head
+        | RowKind::Ticket
+        | RowKind::Update => {
             return None;
         }
     };

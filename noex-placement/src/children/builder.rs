@@ -8,7 +8,7 @@ use noex_supervisor::ChildSpec;
 use noex_supervisor::parts::PlacedSpec;
 
 use super::child_servers::Children;
-use crate::host::{DistributedSupervisor, WorkerHosts, start_host};
+use crate::host::{DistributedSupervisor, start_host};
 use crate::plan::{Notice, Settings};
 
 /// The settings of a [`DistributedSupervisor`]. Created by
@@ -104,10 +104,6 @@ impl DistributedSupervisorBuilder {
             has_slots: false,
         };
         start_host(Arc::clone(&self.name), settings, move |node, host| {
-            if self.workers.is_some() {
-                let hosts = node.extension_or_default::<WorkerHosts>();
-                hosts.0.lock().insert(Arc::clone(&self.name));
-            }
             Ok(Box::new(Children::new(node, host, self)?))
         })
     }

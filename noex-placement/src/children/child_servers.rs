@@ -8,7 +8,7 @@ use std::sync::Arc;
 use noex_core::log::Escaped;
 use noex_core::mailbox::Info;
 use noex_core::{CallError, EventKind, ExitReason, LocalNode, Pid, report, task};
-use noex_durable::{Blame, Claim, States, Store, Urgency, Vacate};
+use noex_durable::{Blame, Claim, Residences, States, Store, Urgency, Vacate};
 use noex_gen_server::StartError;
 use noex_gen_server::mail::Mail;
 use noex_gen_server::task::Task;
@@ -19,6 +19,7 @@ use tokio::task::JoinSet;
 use super::builder::{DistributedSupervisorBuilder, Workers};
 use super::kept::report_dropped;
 use super::local_child::{Arrival, LocalChild};
+use super::residents::{announce, can_leave};
 use super::route_children;
 use super::starting::{StartOutcome, Starting};
 use super::stopping::{Next, Stopping};
@@ -41,6 +42,8 @@ pub(super) struct Children {
     /// Whether rebalancing also moves children that lose their state in a move.
     moves_all: bool,
     workers: Option<Workers>,
+    /// The attempts that workers have left on this node.
+    residences: Residences,
     specs: BTreeMap<ItemId, PlacedSpec>,
     servers: BTreeMap<ItemId, Server>,
     locals: BTreeMap<ItemId, LocalChild>,
@@ -104,6 +107,11 @@ impl Children {
             Ok(_) | Err(_) => None,
         };
 
+        let residences = Residences::default();
+        if builder.workers.is_some() {
+            announce(node, host, &builder.name, residences.clone())?;
+        }
+
         route_children(node);
         Ok(Self {
             node: node.clone(),
@@ -111,6 +119,7 @@ impl Children {
             supervisor: builder.name,
             moves_all: builder.moves_all,
             workers: builder.workers,
+            residences,
             specs,
             servers: BTreeMap::new(),
             locals: BTreeMap::new(),
@@ -290,6 +299,36 @@ impl Children {
         }));
     }
 
+    fn stop_servers(&self) -> Done {
+        if self.may_have_caretaker() {
+            let stop = |(pid, item): (&Pid, _)| {
+                let stopping = Stopping::new(&self.specs[item], Next::Caretaker);
+                task::within(&self.node, stopping.run(self.node.clone(), self.host, *pid))
+            };
+            let stops: JoinSet<()> = self.items_by_pid.iter().map(stop).collect();
+            return Box::pin(async { drop(stops.join_all().await) });
+        }
+
+        if self.node.is_draining() {
+            let has_unstored_state = |item: &&ItemId| {
+                self.specs[*item]
+                    .movable()
+                    .is_some_and(|movable| movable.format.is_none())
+            };
+            let dropped = self.items_by_pid.values().filter(has_unstored_state);
+            report_dropped(&self.node, dropped.count());
+        }
+
+        let running = self
+            .items_by_pid
+            .iter()
+            .map(|(pid, item)| (*pid, self.specs[item].shutdown()))
+            .collect();
+        let node = self.node.clone();
+        let host = self.host;
+        Box::pin(async move { stop_children(&node, host, running).await })
+    }
+
     /// Returns `true` if the node stops, and another one may keep what the children leave behind.
     fn may_have_caretaker(&self) -> bool {
         self.node.is_draining() && !self.node.peers().is_empty()
@@ -299,6 +338,9 @@ impl Children {
 /// Passes the messages that the children have not handled to their next holders.
 impl Drop for Children {
     fn drop(&mut self) {
+        // They end by themselves.
+        drop(self.residences.stop());
+
         let node = &self.node;
         let may_have_caretaker = self.may_have_caretaker();
         for (item, server) in std::mem::take(&mut self.servers) {
@@ -443,8 +485,12 @@ impl Servers for Children {
         let node = self.node.clone();
         let host = self.host;
         let item = Arc::clone(item);
+        let own_node = node.clone();
+        let supervisor = Arc::clone(&self.supervisor);
         let request = Vacate {
             urgency,
+            can_leave: Box::new(move || can_leave(&own_node, host, &supervisor)),
+            residences: self.residences.clone(),
             done: Box::new(move || {
                 Posted::Input(Input::Vacated { item }).post(&node, host);
                 drop(leaving);
@@ -476,33 +522,12 @@ impl Servers for Children {
     }
 
     fn stop_all(&mut self) -> Done {
-        if self.may_have_caretaker() {
-            let stop = |(pid, item): (&Pid, _)| {
-                let stopping = Stopping::new(&self.specs[item], Next::Caretaker);
-                task::within(&self.node, stopping.run(self.node.clone(), self.host, *pid))
-            };
-            let stops: JoinSet<()> = self.items_by_pid.iter().map(stop).collect();
-            return Box::pin(async { drop(stops.join_all().await) });
-        }
-
-        if self.node.is_draining() {
-            let has_unstored_state = |item: &&ItemId| {
-                self.specs[*item]
-                    .movable()
-                    .is_some_and(|movable| movable.format.is_none())
-            };
-            let dropped = self.items_by_pid.values().filter(has_unstored_state);
-            report_dropped(&self.node, dropped.count());
-        }
-
-        let running = self
-            .items_by_pid
-            .iter()
-            .map(|(pid, item)| (*pid, self.specs[item].shutdown()))
-            .collect();
-        let node = self.node.clone();
-        let host = self.host;
-        Box::pin(async move { stop_children(&node, host, running).await })
+        let residences = self.residences.stop();
+        let servers = self.stop_servers();
+        Box::pin(async {
+            servers.await;
+            residences.await;
+        })
     }
 
     fn decode(&self, item: &str, state: &[u8]) -> Decoded {
@@ -510,6 +535,14 @@ impl Servers for Children {
         let (arrival, errors) = Arrival::decode(&self.node, movable, state);
         let state = Box::new(arrival);
         Decoded { state, errors }
+    }
+
+    fn finish_handover(&mut self) -> Done {
+        Box::pin(self.residences.stop())
+    }
+
+    fn residents(&self) -> usize {
+        self.residences.attempts()
     }
 
     fn pinned(&self) -> BTreeSet<ItemId> {

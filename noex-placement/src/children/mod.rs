@@ -1,6 +1,7 @@
 //! The children of a distributed supervisor, as the items of a host.
 
 mod builder;
+mod residents;
 mod child_servers;
 mod starting;
 mod stopping;

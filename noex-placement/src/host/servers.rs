@@ -88,7 +88,7 @@ pub(crate) trait Servers: Debug + Send {
         BTreeSet::new()
     }
 
-    /// Returns how many servers are still on this node, although their items have left.
+    /// Returns how many entities or attempts are still on this node, although their items have left.
     fn residents(&self) -> usize {
         0
     }

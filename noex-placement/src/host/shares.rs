@@ -99,7 +99,6 @@ pub fn lacks_ordinary_nodes(node: &LocalNode) -> bool {
 }
 
 /// Returns the hosts with this name that accept items, the ordinary ones first.
-#[cfg(feature = "entities")]
 pub(crate) fn hosts_named(registry: &Registry, name: &str) -> Vec<Pid> {
     let mut hosts = registry.members(&local_name(name));
     hosts.extend(registry.members(&share_group(name)));

@@ -1,12 +1,13 @@
 //! How the hosts of a node that stops are told to give their items away.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
 use noex_core::stop_budget::{LAST_MOVE, TURN_MAX, turns_timeout};
 use noex_core::{LocalNode, report};
+use noex_durable::Residences;
 use noex_gen_server::GenServer;
 use noex_registry::HostName;
 use parking_lot::Mutex;
@@ -48,23 +49,27 @@ pub async fn hand_over_by(node: &LocalNode, deadline: Instant) -> bool {
     handover.await
 }
 
-/// The names of a node's hosts that have workers. Another host may be busy, and must not delay them.
+/// A node's hosts that have workers, each with the attempts that these have left behind. Another host
+/// may be busy, and must not delay them.
 #[derive(Default)]
-pub(crate) struct WorkerHosts(pub(crate) Mutex<BTreeSet<Arc<str>>>);
+pub(crate) struct WorkerHosts(pub(crate) Mutex<BTreeMap<Arc<str>, Residences>>);
 
-/// Asks the workers of `node` to run empty after their next step, and waits for that. Each moves to
-/// another node as soon as it is empty.
+/// Asks the workers of `node` to move to other nodes, and waits until their attempts have stored
+/// their next steps.
 #[doc(hidden)]
 pub async fn finish_steps(node: &LocalNode) {
     let (leaving, mut left) = mpsc::channel(1);
-    let names = node.extension_or_default::<WorkerHosts>().0.lock().clone();
+    let hosts = node.extension_or_default::<WorkerHosts>().0.lock().clone();
     for (name, host) in DistributedSupervisor::all(node) {
-        if names.contains(&*name) {
+        if hosts.contains_key(&*name) {
             Posted::Vacate(leaving.clone()).post(node, host.pid());
         }
     }
     drop(leaving);
     left.recv().await;
+    for residences in hosts.values() {
+        residences.ended().await;
+    }
 }
 
 /// Lets the hosts of entities begin a few at a time, except for the last ones. Each move is work for all

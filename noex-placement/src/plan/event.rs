@@ -164,7 +164,8 @@ pub(crate) enum Output {
     Evict { item: ItemId, winner: Pid },
     /// Ask the server of an item to run empty, and report [`Input::Vacated`] if it does.
     Vacate { item: ItemId, insists: bool },
-    /// Like [`Output::Vacate`], but the jobs of the server only finish their running steps.
+    /// Like [`Output::Vacate`], but the jobs of the server only finish their running steps, and it
+    /// may move without them.
     FinishSteps(ItemId),
     /// Make the callers of these items wait for the next holder.
     AnnounceHandover(Vec<ItemId>),

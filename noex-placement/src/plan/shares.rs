@@ -37,7 +37,7 @@ pub struct Holding {
     pub standing_in: usize,
     /// The slots that the host has yet to get.
     pub missing: usize,
-    /// The entities that are still on the node, although their slots have left.
+    /// The entities or the running jobs that are still on the node, although their items have left.
     pub residents: usize,
 }
 

@@ -336,10 +336,10 @@ impl<'a> AuxiliaryWrites<'a> {
                 id: &message.id,
                 message,
             };
-            if message.id.is_job() {
-                self.put.push(n, &to.key, row);
-            } else {
+            if message.id.needs_number() {
                 self.sent.push(n, &to.key, row);
+            } else {
+                self.put.push(n, &to.key, row);
             }
         }
 

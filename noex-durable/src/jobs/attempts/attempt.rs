@@ -30,7 +30,7 @@ use crate::jobs::functions::decode_step;
 use crate::jobs::queue::{NewStep, Outcome};
 use crate::jobs::reports::report_blocking;
 use crate::jobs::rows::{BYTES_MAX, JobRow, ReadSteps, Series, read_series};
-use crate::jobs::{Failure, JobFunction, StepId, Vacate};
+use crate::jobs::{Failure, JobFunction, StepId};
 use crate::leases::Lease;
 
 /// How often an attempt checks whether an overdue lease is renewed.
@@ -46,7 +46,7 @@ tokio::task_local! {
     static ENCLOSING: Vec<Number>;
 }
 
-/// What a queue is told.
+/// What an attempt tells its queue, or its residence.
 #[derive(Debug)]
 pub(crate) enum Event {
     /// An attempt has read the series of its job.
@@ -60,7 +60,6 @@ pub(crate) enum Event {
     },
     /// The future of the function has been dropped.
     Ended(JobId, Outcome),
-    Vacate(Vacate),
 }
 
 /// The part of `noex::job::Job` that does not depend on the type of the owner.

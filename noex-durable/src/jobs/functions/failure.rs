@@ -37,7 +37,7 @@ pub struct Failure {
 }
 
 /// What follows a [`Failure`].
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Next {
     BackOff,
     After(Duration),

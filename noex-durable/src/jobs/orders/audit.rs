@@ -100,6 +100,7 @@ impl Audit {
                 | QueueRow::Purge(_)
                 | QueueRow::Turn(_)
                 | QueueRow::WronglyDue(_)
+                | QueueRow::Update(..)
                 | QueueRow::Unknown(_) => {}
             }
         }

@@ -61,6 +61,8 @@ pub(super) struct ByKey {
     /// The key of the job that was popped last, and those of the running attempts.
     popped: KeyHash,
     attempts: BTreeMap<JobId, KeyHash>,
+    /// The attempts of an earlier queue, until the heads of their keys are read.
+    adopted: BTreeMap<JobId, (KeyHash, LineKind)>,
     /// The time since 1970.
     now: Duration,
     /// The turns, heads and tickets for the next commit, and the jobs that get another `due`.
@@ -204,9 +206,16 @@ impl Order for ByKey {
                     lines.pace.settle(now.to_duration());
                 }
             }
+            Notice::Adopted(row, kind) => {
+                let key = self.key_of_row(row);
+                self.arrivals.entry(key).or_default();
+                self.adopted.insert(row.id, (key, kind));
+            }
             Notice::Ended(id, kind) => {
-                let key = self.attempts.remove(&id).expect("it has begun");
-                self.load(key, None).handle_ended(kind);
+                if self.adopted.remove(&id).is_none() {
+                    let key = self.attempts.remove(&id).expect("it has begun");
+                    self.load(key, None).handle_ended(kind);
+                }
             }
             Notice::Page(..) | Notice::LeftRetries | Notice::Waits(..) => {}
         }
@@ -279,6 +288,7 @@ impl ByKey {
             front_read_at: StoredTime::ZERO,
             popped: KeyHash::MIN,
             attempts: BTreeMap::new(),
+            adopted: BTreeMap::new(),
             now: Duration::ZERO,
             writes: Vec::new(),
             moved: BTreeMap::new(),
@@ -409,7 +419,7 @@ impl ByKey {
         unknown.map(|key| only(&key.head())).collect()
     }
 
-    /// Puts the new jobs into the lines of their keys.
+    /// Puts the new jobs into the lines of their keys, and counts the adopted attempts.
     fn handle_heads(&mut self, found: Vec<Vec<QueueRow>>) {
         for row in found.into_iter().flatten() {
             if let QueueRow::Head(row) = row {
@@ -423,6 +433,10 @@ impl ByKey {
                 let ticket = Ticket::new(key, kind, &row);
                 lines.add(kind, Waiting { ticket, row });
             }
+        }
+        for (id, (key, kind)) in mem::take(&mut self.adopted) {
+            self.load(key, None).take_place(kind);
+            self.attempts.insert(id, key);
         }
     }
 

@@ -143,9 +143,13 @@ impl KeyLines {
 
     pub(super) fn handle_begun(&mut self, kind: LineKind, now: Duration) {
         self.pace.begin(self.setting.interval(), now);
+        self.take_place(kind);
+        self.last_begun = kind;
+    }
+
+    pub(super) fn take_place(&mut self, kind: LineKind) {
         self.running += 1;
         self.retries += usize::from(kind == LineKind::Retry);
-        self.last_begun = kind;
     }
 
     pub(super) fn handle_ended(&mut self, kind: LineKind) {

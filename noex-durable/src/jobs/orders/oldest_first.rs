@@ -108,6 +108,7 @@ impl Order for OldestFirst {
             | Notice::Controls(_)
             | Notice::Begun(..)
             | Notice::Spawned(..)
+            | Notice::Adopted(..)
             | Notice::Ended(..) => {}
         }
     }

@@ -105,6 +105,8 @@ pub(crate) enum Notice<'a> {
     Begun(JobId, LineKind),
     /// Its commit is stored, and its attempt runs from this time on.
     Spawned(JobId, StoredTime),
-    /// Its place is free.
+    /// An attempt that an earlier queue has begun takes a place. This comes before the first page.
+    Adopted(&'a StoredJob, LineKind),
+    /// The place of an attempt is free.
     Ended(JobId, LineKind),
 }

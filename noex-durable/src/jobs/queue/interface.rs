@@ -6,20 +6,27 @@ use noex_gen_server::durable::JobId;
 
 use crate::backend::StoredTime;
 use crate::backend::auxiliary::MessageId;
+use crate::jobs::functions::Next;
 use crate::jobs::rows::{
-    Change, Isolation, JobRow, Page, PagePart, QueueRow, ReadSteps, Sought, Step, StoredJob, Write,
+    Change, Isolation, JobRow, News, Page, PagePart, QueueRow, ReadSteps, ResidenceId, Resident,
+    Sought, Step, StoredJob, Write,
 };
 use crate::jobs::{Controls, Failure};
+use crate::messages::stored_cause;
 
 /// What has happened. An [`Answer`] continues a round. The other inputs wait in the shell while a
 /// commit is open.
 pub(crate) enum Input {
+    /// The list in the state of the queue. It comes before the first round.
+    Residents(Vec<Resident>),
     /// The store may have new rows.
     WakeUp,
     /// An owner on this node has stored this job.
     Arrived(StoredJob),
     /// From now on, no job begins, and no failure counts.
     Stop,
+    /// The attempts of this queue stay in this residence. The next round stores that.
+    Leave(ResidenceId),
     /// The controls were read. They are `None` if they are unchanged.
     Controls {
         changed: Option<Controls>,
@@ -71,6 +78,8 @@ pub(crate) enum Request {
     /// List the next purges and running jobs of an earlier queue, and then one job that has begun
     /// and waits.
     Left,
+    /// Read the claims of these residences, and after that the first update.
+    Update(Vec<ResidenceId>),
     /// Read a page for each of the `parts`. If asked to, read the controls at the same time, and
     /// pass them first.
     Pages {
@@ -84,7 +93,7 @@ pub(crate) enum Request {
     Places(usize),
     /// Ask whether a job that may crash the program can run now.
     Permit(JobId, Isolation),
-    /// Store the changes, and the rows of the order.
+    /// Store the changes, the rows that go with none of them, and the list of residents.
     Commit(Vec<Change>, Vec<Write>),
 }
 
@@ -92,6 +101,12 @@ pub(crate) enum Answer {
     Left {
         rows: Vec<QueueRow>,
         is_last: bool,
+        is_up: Box<dyn Fn(Creation) -> bool>,
+    },
+    Update {
+        row: Option<QueueRow>,
+        /// The residences whose claims are free.
+        ended: Vec<ResidenceId>,
         is_up: Box<dyn Fn(Creation) -> bool>,
     },
     /// `None` if only the controls were read.
@@ -111,6 +126,25 @@ pub(crate) enum Answer {
 }
 
 impl Outcome {
+    /// Returns what counts on a node that stops. What the attempt calls may have stopped already.
+    pub(crate) fn in_stop(self) -> Self {
+        match self {
+            Self::Failed(failure) if failure.next != Next::End => Self::Interrupted,
+            Self::Done(_) | Self::Failed(_) | Self::Interrupted => self,
+        }
+    }
+
+    pub(crate) fn into_news(self) -> News {
+        match self {
+            Self::Done(cast) => News::Done(cast),
+            Self::Failed(Failure { cause, next }) => News::Failed {
+                cause: stored_cause(&cause).to_string(),
+                next,
+            },
+            Self::Interrupted => News::Interrupted,
+        }
+    }
+
     pub(crate) fn size(&self) -> usize {
         match self {
             Self::Done(Some(cast)) => cast.len(),

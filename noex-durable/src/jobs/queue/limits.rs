@@ -38,6 +38,8 @@ pub(super) struct Limits {
     /// The places that are taken, and those of them that retries have.
     taken: usize,
     retries: usize,
+    /// How many of the attempts don't count for `limit_per_node`.
+    pub(super) residents: usize,
     last_begun: LineKind,
     pace: Pace,
     /// The time at which this round applies the rate.
@@ -62,6 +64,7 @@ impl Limits {
             is_suspended: false,
             taken: 0,
             retries: 0,
+            residents: 0,
             last_begun: LineKind::Other,
             pace: Pace(Duration::ZERO),
             round: StoredTime::ZERO,
@@ -127,10 +130,14 @@ impl Limits {
             }
             Some(_) | None => Duration::ZERO,
         };
-        self.taken += 1;
-        self.retries += usize::from(kind == LineKind::Retry);
+        self.take_place(kind);
         self.last_begun = kind;
         self.pace.begin(self.interval(), self.round.to_duration());
+    }
+
+    pub(super) fn take_place(&mut self, kind: LineKind) {
+        self.taken += 1;
+        self.retries += usize::from(kind == LineKind::Retry);
     }
 
     pub(super) fn handle_spawned(&mut self, now: StoredTime) {
@@ -190,7 +197,8 @@ impl Limits {
 
     fn places(&self) -> usize {
         let places = self.setting.limit.unwrap_or(RUNNING_MAX);
-        places.min(self.options.limit_per_node.unwrap_or(places))
+        let per_node = self.options.limit_per_node.unwrap_or(places);
+        places.min(per_node.saturating_add(self.residents))
     }
 
     fn interval(&self) -> Duration {

@@ -12,17 +12,18 @@ use noex_gen_server::durable::{JobId, JobOptions};
 use super::interface::{Answer, Input, NewStep, Outcome, Output, Request};
 use super::limits::Limits;
 use super::reads::Reads;
+use super::residents::Residents;
 use super::running::Running;
 use crate::backend::auxiliary::{MessageId, NextAttempt};
 use crate::backend::auxiliary_tables::PAGE_ROWS;
 use crate::backend::{JobState, RowKind, RowLane, Stage, StoredTime};
-use crate::jobs::JobError;
-use crate::jobs::functions::Next;
 use crate::jobs::orders::{Notice, Order, Read};
 use crate::jobs::rows::{
-    Cancellation, Change, Effect, End, JobRow, LineKind, NextCommit, Page, PagePart, QueueRow,
-    Reason, Setback, StoredJob, Write, is_over, only, purge_all,
+    Cancellation, Change, Effect, End, JobRow, LineKind, News, NextCommit, Page, PagePart,
+    QueueRow, Reason, ResidenceId, Setback, StoredJob, Update, UpdateEntry, Write, is_over, only,
+    purge_all,
 };
+use crate::jobs::{Failure, JobError};
 
 pub(crate) const DISCARDED: &str = "an operator has discarded it";
 
@@ -34,6 +35,8 @@ pub(crate) struct Queue {
     order: Box<dyn Order>,
     /// The attempts that take a place.
     running: BTreeMap<JobId, Running>,
+    /// Those of them that this queue does not run itself, and any that have lost their rows.
+    residents: Residents,
     commit: NextCommit,
     chores: Chores,
     /// Whether the store may have requests to cancel that the last page has not.
@@ -59,14 +62,16 @@ pub(crate) struct Setup {
 /// The answer that a round waits for. A round skips the phases that it does not need.
 ///
 /// ```text
-///   Idle ──► FirstPage ──► Cancelling ──► Purging or Sweeping ──► Placing
-///   ▲  └───► TakingOver ──┐                                          │
-///   │                     ▼                                          ▼
-///   └──────────────── Committing ◄── Isolating (repeats) ◄── Ordering (repeats)
+///   Idle ──► Updating ──► FirstPage ──► Cancelling ──► Purging or Sweeping ──► Placing
+///   ▲  │        └─────────┐                                                       │
+///   │  └───► TakingOver ──┤                                                       │
+///   │                     ▼                                                       ▼
+///   └──────────────── Committing ◄──────── Isolating (repeats) ◄──────── Ordering (repeats)
 /// ```
 enum Phase {
     Idle,
     TakingOver,
+    Updating,
     FirstPage,
     /// The page waits for the rows of the jobs that are to be cancelled.
     Cancelling(Vec<Cancellation>, Page),
@@ -103,6 +108,7 @@ impl Queue {
             },
             order,
             running: BTreeMap::new(),
+            residents: Residents::default(),
             commit: NextCommit::default(),
             may_miss_requests: false,
             is_stopping: false,
@@ -117,9 +123,11 @@ impl Queue {
             "a step that arrives during a commit would be confirmed with it"
         );
         match input {
+            Input::Residents(stored) => self.residents = Residents::new(stored),
             Input::WakeUp => self.reads.expect_more(),
             Input::Arrived(job) => self.handle_arrived(job, now),
             Input::Stop => self.is_stopping = true,
+            Input::Leave(residence) => self.handle_leave(residence),
             Input::Controls {
                 changed,
                 is_suspended,
@@ -137,6 +145,8 @@ impl Queue {
             }
             Input::Step(new, began) => self.handle_step(new, began, now),
             Input::Ended(id, outcome) => self.handle_ended(id, outcome, now),
+            // Its steps return before they get here, so they must be stored in a parked row too.
+            Input::TakenAway(id) if self.residents.contains(id) => self.interrupt(id),
             Input::TakenAway(id) => self.handle_taken_away(id),
             Input::Answer(answer) => self.handle_answer(answer, now),
         }
@@ -152,6 +162,8 @@ impl Queue {
         } else if self.is_stopping {
             // This withdraws an open request for a place, which another queue may need.
             self.ask(Request::Places(0), Phase::Placing);
+        } else if let Some(residences) = self.residents.poll_read(now) {
+            self.ask(Request::Update(residences), Phase::Updating);
         } else {
             self.read_first_page(now);
         }
@@ -173,6 +185,7 @@ impl Queue {
             beginning,
             self.order.poll_timeout(),
             self.reads.poll_timeout(),
+            self.residents.poll_timeout(),
         ];
         times.into_iter().flatten().min()
     }
@@ -190,6 +203,17 @@ impl Queue {
     pub(crate) fn running_job(&self, id: JobId) -> Option<&JobRow> {
         let running = self.running.get(&id)?;
         Some(&running.job).filter(|_| !running.is_taken_away)
+    }
+
+    pub(crate) const fn residents(&self) -> &Residents {
+        &self.residents
+    }
+
+    /// Returns `true` if it is ready for [`Input::Leave`].
+    pub(crate) fn can_leave(&self) -> bool {
+        let mut all = self.running.iter();
+        !self.is_stopping
+            && all.all(|(id, running)| running.can_stay() || self.residents.contains(*id))
     }
 
     fn ask(&mut self, request: Request, phase: Phase) {
@@ -212,7 +236,26 @@ impl Queue {
                 for row in rows {
                     self.take_over(row, &is_up, now);
                 }
+                if is_last {
+                    for id in self.residents_without_rows() {
+                        self.interrupt(id);
+                    }
+                }
                 self.store();
+            }
+            (Phase::Updating, Answer::Update { row, ended, is_up }) => {
+                match row {
+                    Some(row) => self.handle_update(row, now),
+                    // These residences have written all that they ever will.
+                    None => self.handle_ended_residences(&ended, &is_up, now),
+                }
+                // An interrupted job is older than those that wait, so a page must have it first.
+                let mut effects = self.commit.effects.values();
+                if effects.any(|effect| matches!(effect, Effect::Keep { .. })) {
+                    self.store();
+                } else {
+                    self.read_first_page(now);
+                }
             }
             // Only the controls were due.
             (Phase::FirstPage, Answer::Pages(None)) => {
@@ -278,6 +321,7 @@ impl Queue {
                         | QueueRow::Turn(_)
                         | QueueRow::Head(_)
                         | QueueRow::Ticket(_)
+                        | QueueRow::Update(..)
                         | QueueRow::WronglyDue(_)
                         | QueueRow::Unknown(_) => {}
                     }
@@ -303,6 +347,11 @@ impl Queue {
 
     /// Handles a row that an earlier queue has left.
     fn take_over(&mut self, row: QueueRow, is_up: &dyn Fn(Creation) -> bool, now: StoredTime) {
+        if let QueueRow::Job(job) = &row
+            && self.adopt(job)
+        {
+            return;
+        }
         let row = match row {
             QueueRow::Purge(id) => {
                 self.chores.purges.insert(id);
@@ -318,23 +367,117 @@ impl Queue {
             | QueueRow::Turn(_)
             | QueueRow::Head(_)
             | QueueRow::Ticket(_)
+            | QueueRow::Update(..)
             | QueueRow::WronglyDue(_)
             | QueueRow::Unknown(_) => return self.order.handle_notice(Notice::LeftRetries),
         };
-        let Some(job) = self.commit.open_or_park(&row) else {
-            return;
-        };
+        if let Some(job) = self.commit.open_or_park(&row) {
+            self.handle_lost(job, is_up, now);
+        }
+    }
 
+    /// Returns `true` if the job is that of a resident, which then takes a place.
+    fn adopt(&mut self, row: &StoredJob) -> bool {
+        if let Some(resident) = self.residents.get(row.id)
+            && row.stage == Stage::Running
+            && !self.running.contains_key(&row.id)
+            && let Ok(job) = row.open()
+            && job.data.attempt == resident.attempt
+        {
+            self.limits.take_place(resident.line());
+            self.order
+                .handle_notice(Notice::Adopted(row, resident.line()));
+            self.running.insert(row.id, Running::adopted(job, resident));
+            return true;
+        }
+        false
+    }
+
+    /// Handles an attempt whose end will never be known.
+    fn handle_lost(&mut self, job: JobRow, is_up: &dyn Fn(Creation) -> bool, now: StoredTime) {
+        let old = job.row_id();
         // A node that is still up has only lost its lease.
         let (setback, reason) = if job.data.node.map(Creation::from_bits).is_some_and(is_up) {
             job.evicted(&self.setup.options, now)
         } else {
             (job.crashed(&self.setup.options, now), Reason::Crash)
         };
-        self.commit.set_back(row.row_id, setback, reason, now);
+        self.commit.set_back(old, setback, reason, now);
+    }
+
+    fn handle_leave(&mut self, residence: ResidenceId) {
+        debug_assert!(self.can_leave(), "the next queue must know each series");
+        for (id, running) in &self.running {
+            if !self.residents.contains(*id) {
+                self.residents.add(running.as_resident(residence));
+            }
+        }
+    }
+
+    /// Applies an update in the commit that removes it.
+    fn handle_update(&mut self, row: QueueRow, now: StoredTime) {
+        self.commit.order_writes.push(Write::removal(row.id()));
+        self.residents.expect_more();
+        let QueueRow::Update(_, update) = row else {
+            return;
+        };
+        let Update {
+            residence,
+            time,
+            entries,
+        } = update;
+        let time = time.min(now);
+
+        for UpdateEntry { job, attempt, news } in entries {
+            let resident = self.residents.get(job);
+            if resident.is_none_or(|own| own.residence != residence || own.attempt != attempt) {
+                continue;
+            }
+            match news {
+                News::Step { name, value, began } => {
+                    let step = (name, value);
+                    let step = NewStep {
+                        id: job,
+                        attempt,
+                        step,
+                    };
+                    self.handle_step(step, began, time);
+                }
+                News::Done(cast) => self.handle_ended(job, Outcome::Done(cast), time),
+                News::Failed { cause, next } => {
+                    let cause = cause.into();
+                    self.handle_ended(job, Outcome::Failed(Failure { cause, next }), time);
+                }
+                News::Interrupted => self.handle_ended(job, Outcome::Interrupted, time),
+            }
+        }
+    }
+
+    fn handle_ended_residences(
+        &mut self,
+        ended: &[ResidenceId],
+        is_up: &dyn Fn(Creation) -> bool,
+        now: StoredTime,
+    ) {
+        let residents = self.residents.iter();
+        let lost = residents.filter(|resident| ended.contains(&resident.residence));
+        for id in Vec::from_iter(lost.map(|resident| resident.job)) {
+            if let Some(running) = self.free_place(id)
+                && !running.is_taken_away
+            {
+                self.handle_lost(running.job, is_up, now);
+            }
+        }
+    }
+
+    /// Returns the residents whose rows were discarded before this queue has started.
+    fn residents_without_rows(&self) -> Vec<JobId> {
+        let jobs = self.residents.iter().map(|resident| resident.job);
+        jobs.filter(|id| !self.running.contains_key(id)).collect()
     }
 
     fn read_first_page(&mut self, now: StoredTime) {
+        self.limits.residents = self.residents.len();
         if self.order.poll_page() {
             self.reads.expect_more();
         }
@@ -366,7 +509,7 @@ impl Queue {
             match row {
                 QueueRow::Cancellation(request) if self.must_interrupt(request) => {
                     // The request stays until the job has ended, so that no crash loses it.
-                    self.outputs.push_back(Output::Interrupt(request.job));
+                    self.interrupt(request.job);
                 }
                 QueueRow::Cancellation(request) => cancellations.push(request.clone()),
                 QueueRow::WronglyDue(write) => {
@@ -383,7 +526,8 @@ impl Queue {
                 QueueRow::Job(_)
                 | QueueRow::Discarded(_)
                 | QueueRow::Steps(..)
-                | QueueRow::Purge(_) => {}
+                | QueueRow::Purge(_)
+                | QueueRow::Update(..) => {}
             }
         }
 
@@ -459,7 +603,9 @@ impl Queue {
     /// Returns `true` if the next commit changes the row, or if the last attempt of its job has not
     /// ended yet, as after an operator's retry.
     fn is_in_use(&self, row: &StoredJob) -> bool {
-        self.running.contains_key(&row.id) || self.commit.has(&row.row_id)
+        self.running.contains_key(&row.id)
+            || self.residents.contains(row.id)
+            || self.commit.has(&row.row_id)
     }
 
     fn end_discarded(&mut self, row: &StoredJob, now: StoredTime) {
@@ -537,7 +683,8 @@ impl Queue {
 
     fn take_places(&mut self, now: StoredTime) {
         let mut wanted = self.limits.begin_round(self.order.waiting(), now);
-        if self.may_miss_requests {
+        // A resident without a row may have the place of any key.
+        if self.may_miss_requests || !self.residents_without_rows().is_empty() {
             wanted = 0;
         }
         self.ask(Request::Places(wanted), Phase::Placing);
@@ -629,7 +776,8 @@ impl Queue {
     fn store(&mut self) {
         let changes = self.commit.take_changes();
         let order_writes = mem::take(&mut self.commit.order_writes);
-        if changes.is_empty() && order_writes.is_empty() {
+        let has_new_list = self.residents.poll_change();
+        if changes.is_empty() && order_writes.is_empty() && !has_new_list {
             return;
         }
 
@@ -711,15 +859,18 @@ impl Queue {
 
         running.job.data.trail.add_step(&step.0, began, now);
         let row = running.job.row_id();
-        if running.add_step(step, now, self.commit.steps_of(&row)) {
+        // A tool may be removing the job. Its series must then grow only together with its row.
+        let is_marked = self.residents.get(id).is_some_and(|own| own.is_interrupted);
+        if running.add_step(step, now, self.commit.steps_of(&row)) || is_marked {
             self.commit
                 .change(row, Effect::Advance(running.job.clone()));
         } else if !self.commit.has(&row) {
             self.commit.change(row, Effect::Stay);
         }
+        self.residents.set_series_rows(id, running.series_rows());
     }
 
-    fn handle_ended(&mut self, id: JobId, outcome: Outcome, now: StoredTime) {
+    fn handle_ended(&mut self, id: JobId, mut outcome: Outcome, now: StoredTime) {
         let Some(mut running) = self.free_place(id) else {
             return;
         };
@@ -728,6 +879,9 @@ impl Queue {
         }
         let old = running.job.row_id();
         let writes = self.commit.steps_of(&old);
+        if self.is_stopping {
+            outcome = outcome.in_stop();
+        }
 
         match outcome {
             Outcome::Done(cast) => {
@@ -735,8 +889,7 @@ impl Queue {
                 let effect = Effect::Finish(running.finish(now, writes), cast);
                 self.commit.change(old, effect);
             }
-            // What it calls may have stopped with this node.
-            Outcome::Failed(failure) if !self.is_stopping || failure.next == Next::End => {
+            Outcome::Failed(failure) => {
                 let job = running.pause(now, writes);
                 let setback = job.failed(&failure, &self.setup.options, now);
                 self.commit
@@ -748,7 +901,7 @@ impl Queue {
                     *has_just_failed = true;
                 }
             }
-            Outcome::Failed(_) | Outcome::Interrupted => {
+            Outcome::Interrupted => {
                 running.job.end_attempt(End::Interrupted, now);
                 let effect = Effect::put_back(running.pause(now, writes).interrupted());
                 self.commit.change(old, effect);
@@ -761,11 +914,17 @@ impl Queue {
         if let Some(running) = self.running.get_mut(&id) {
             running.is_taken_away = true;
             self.commit.forget(&running.job.row_id());
-            self.outputs.push_back(Output::Interrupt(id));
+            self.interrupt(id);
         }
     }
 
+    fn interrupt(&mut self, id: JobId) {
+        self.residents.interrupt(id);
+        self.outputs.push_back(Output::Interrupt(id));
+    }
+
     fn free_place(&mut self, id: JobId) -> Option<Running> {
+        self.residents.remove(id);
         let running = self.running.remove(&id)?;
         self.limits.handle_ended(running.kind);
         self.order.handle_notice(Notice::Ended(id, running.kind));

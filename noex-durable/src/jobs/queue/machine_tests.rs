@@ -11,6 +11,9 @@ use crate::jobs::orders::{Share, order_for};
 use crate::jobs::rows::tests::{KEY, NODE, OPTIONS, job};
 use crate::jobs::rows::{Sought, request_to_cancel, rows_of};
 
+#[path = "residents_tests.rs"]
+mod residents;
+
 const NOW: StoredTime = StoredTime::from_millis(1_000);
 
 const LIMITED: JobOptions = JobOptions {
@@ -39,6 +42,11 @@ struct Rig {
     /// What the next read of the controls finds.
     is_paused: bool,
     is_suspended: bool,
+    /// The updates that the store has, and the residences whose claims are free.
+    updates: VecDeque<Message>,
+    ended: Vec<ResidenceId>,
+    /// The state in the last commit.
+    state: Bytes,
     pages_read: usize,
     /// The size of the last commit.
     bytes: usize,
@@ -56,6 +64,9 @@ impl Rig {
             now: NOW,
             is_paused: false,
             is_suspended: false,
+            updates: VecDeque::new(),
+            ended: Vec::new(),
+            state: Bytes::new(),
             pages_read: 0,
             bytes: 0,
         }
@@ -123,6 +134,11 @@ impl Rig {
                 is_last: true,
                 is_up: Box::new(|node| node == NODE),
             },
+            Request::Update(_) => Answer::Update {
+                row: self.updates.pop_front().map(QueueRow::decode),
+                ended: self.ended.clone(),
+                is_up: Box::new(|_| false),
+            },
             Request::Pages {
                 parts,
                 with_controls,
@@ -142,6 +158,7 @@ impl Rig {
             Request::Places(wanted) => Answer::Places(wanted),
             Request::Permit(..) => Answer::Permit(false),
             Request::Commit(stored, _) => {
+                self.state = self.queue.residents().encode();
                 self.bytes = rows_of(&stored, Vec::new(), ReceiverSlot::NAMED)
                     .load()
                     .bytes;

@@ -7,8 +7,10 @@ use std::mem;
 use std::time::Duration;
 
 use crate::backend::StoredTime;
+use crate::backend::auxiliary::NextAttempt;
 use crate::jobs::rows::{
-    BYTES_MAX, JobRow, LineKind, ReadSteps, Series, Step, StoredSteps, Write, size_of_steps,
+    BYTES_MAX, JobRow, LineKind, ReadSteps, ResidenceId, Resident, Series, Step, StoredSteps,
+    Write, size_of_steps,
 };
 
 /// How many steps are added to the row of their job.
@@ -44,6 +46,16 @@ impl Running {
             is_taken_away: false,
             rows: 0,
             fitting: None,
+        }
+    }
+
+    /// Continues an attempt that an earlier queue has begun. Its series stays one until it ends.
+    pub(super) fn adopted(mut job: JobRow, resident: &Resident) -> Self {
+        // The store keeps a parked row parked.
+        job.due = NextAttempt::RUNNING;
+        Self {
+            rows: resident.series_rows,
+            ..Self::new(job, resident.line())
         }
     }
 
@@ -109,6 +121,26 @@ impl Running {
             self.remove(series, now, writes);
         }
         self.job
+    }
+
+    /// Returns `true` if another queue could continue it.
+    pub(super) const fn can_stay(&self) -> bool {
+        !self.is_taken_away && (self.job.series().is_none() || self.rows > 0)
+    }
+
+    pub(super) fn as_resident(&self, residence: ResidenceId) -> Resident {
+        Resident {
+            job: self.job.id,
+            attempt: self.job.data.attempt,
+            residence,
+            is_retry: self.kind == LineKind::Retry,
+            series_rows: self.rows,
+            is_interrupted: false,
+        }
+    }
+
+    pub(super) const fn series_rows(&self) -> u32 {
+        self.rows
     }
 
     fn remember(&mut self, steps: Vec<Step>) {

@@ -15,6 +15,6 @@ pub(crate) use reporting::report_dropped_result;
 
 pub(super) use activity::Activity;
 pub(super) use reporting::{
-    report_blocking, report_changes, report_interrupted, report_one_node, report_other_keys,
-    report_unfit_key,
+    report_abandoned, report_blocking, report_changes, report_interrupted, report_one_node,
+    report_other_keys, report_unfit_key,
 };

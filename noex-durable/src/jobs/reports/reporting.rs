@@ -73,6 +73,14 @@ pub(crate) fn report_interrupted(queue: &Key, count: usize) {
     );
 }
 
+pub(crate) fn report_abandoned(queue: &Key, count: usize) {
+    tracing::info!(
+        target: LOG, kind = %Escaped(&queue.kind), count,
+        "interrupting jobs that have stayed on this node, because their steps can no longer be \
+         stored: they begin again on the node of their queue"
+    );
+}
+
 /// Reports the setbacks among the `changes` that a `queue` has stored.
 pub(crate) fn report_changes(node: &LocalNode, queue: &Key, changes: &[Change]) {
     let mut crashed = Vec::new();

@@ -11,6 +11,8 @@ mod step_rows;
 mod step_reads;
 mod turn_rows;
 mod cancellation;
+mod resident;
+mod update;
 mod start_order;
 mod write;
 mod changes;
@@ -28,6 +30,7 @@ pub(super) use line_kind::LineKind;
 pub(super) use next_commit::NextCommit;
 pub(super) use page::{Page, PagePart};
 pub(super) use queue_row::QueueRow;
+pub(super) use resident::{ResidenceId, Resident};
 pub(super) use row::{BYTES_MAX, Step, StoredSteps, size_of_steps};
 pub(super) use setback::{Isolation, Setback, is_over};
 pub(super) use step_reads::{ReadSteps, read_series, rows_under};
@@ -35,6 +38,7 @@ pub(super) use step_rows::{Series, purge_all};
 pub(super) use stored_job::StoredJob;
 pub(super) use trail::End;
 pub(super) use turn_rows::{Head, Sought, Ticket, only};
+pub(super) use update::{News, Update, UpdateEntry};
 pub(super) use write::Write;
 
 #[cfg(test)]

@@ -19,7 +19,7 @@ pub(crate) struct NextCommit {
     pub(crate) effects: BTreeMap<MessageId, Effect>,
     /// The rows of series. They are only stored if the effect of the same row is.
     steps: BTreeMap<MessageId, Vec<Write>>,
-    /// The rows of the order, which are stored in any case.
+    /// The rows of the order and the removal of an update, which are stored in any case.
     pub(crate) order_writes: Vec<Write>,
 }
 

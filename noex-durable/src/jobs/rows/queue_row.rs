@@ -7,6 +7,7 @@ use super::cancellation::Cancellation;
 use super::row::{Step, is_discarded};
 use super::stored_job::StoredJob;
 use super::turn_rows::{HeadRow, Ticket};
+use super::update::Update;
 use super::write::Write;
 use crate::backend::auxiliary::{Message, MessageId};
 use crate::backend::{JobState, RowKind};
@@ -23,11 +24,12 @@ pub(crate) enum QueueRow {
     Turn(HeadRow),
     Head(HeadRow),
     Ticket(Ticket),
+    Update(MessageId, Update),
     /// A [page](super::Page) had a row that must never be due. The tools of release 0.1.2 take such
     /// rows for timers. This writes it back with the same data.
     WronglyDue(Write),
     /// It is damaged, or is from a later release. It stays as it is, unless it is due, or is among
-    /// the rows of a purge or a sweep.
+    /// the rows of a purge or a sweep, or among the updates.
     Unknown(MessageId),
 }
 
@@ -49,6 +51,10 @@ impl QueueRow {
             RowKind::Turn => Self::Turn(HeadRow::decode(row)),
             RowKind::Head => Self::Head(HeadRow::decode(row)),
             RowKind::Ticket => Self::Ticket(Ticket::decode(&row)),
+            RowKind::Update => match decode_value(&row.data) {
+                Ok(update) => Self::Update(row.id, update),
+                Err(_damaged) => Self::Unknown(row.id),
+            },
         }
     }
 
@@ -69,6 +75,7 @@ impl QueueRow {
             | Self::Turn(_)
             | Self::Head(_)
             | Self::Ticket(_)
+            | Self::Update(..)
             | Self::WronglyDue(_)
             | Self::Unknown(_) => None,
         }
@@ -78,7 +85,9 @@ impl QueueRow {
         match self {
             Self::Job(job) | Self::Discarded(job) => job.row_id.clone(),
             Self::Cancellation(request) => request.row_id(),
-            Self::Steps(id, _) | Self::Purge(id) | Self::Unknown(id) => id.clone(),
+            Self::Steps(id, _) | Self::Purge(id) | Self::Update(id, _) | Self::Unknown(id) => {
+                id.clone()
+            }
             Self::Turn(row) | Self::Head(row) => row.id.clone(),
             Self::Ticket(ticket) => ticket.row_id(),
             Self::WronglyDue(write) => write.id.clone(),

@@ -204,7 +204,7 @@ pub(crate) fn size_of_steps(steps: &[Step]) -> usize {
         .sum()
 }
 
-fn is_default<T: Default + PartialEq>(value: &T) -> bool {
+pub(super) fn is_default<T: Default + PartialEq>(value: &T) -> bool {
     *value == T::default()
 }
 

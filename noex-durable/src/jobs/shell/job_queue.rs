@@ -3,12 +3,13 @@
 use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::future::pending;
+use std::mem;
 use std::sync::Arc;
 use std::time::Duration;
 
 use noex_core::inspect::Status;
 use noex_core::stop_budget::{JOB_GRACE_TIME, JOB_INTERRUPT_TIME};
-use noex_core::{ExitReason, LocalNode, Pid, task};
+use noex_core::{Creation, ExitReason, LocalNode, Pid, task};
 use noex_gen_server::durable::JobId;
 use tokio::sync::{Notify, Semaphore, mpsc, oneshot, watch};
 use tokio::task::JoinHandle;
@@ -16,6 +17,7 @@ use tokio::time::{Instant, sleep_until};
 
 use super::places::Places;
 use super::queue_rows::{Activities, QueueRows};
+use super::residence::{Residence, ResidentTask};
 use super::vacating::{Vacate, Vacating};
 use crate::backend::{BackendError, StoredTime};
 use crate::conflicts::Conflicts;
@@ -25,6 +27,7 @@ use crate::jobs::orders::order_for;
 use crate::jobs::queue::{Answer, Input, Output, Queue, Request, Setup};
 use crate::jobs::reports::report_interrupted;
 use crate::jobs::rows::{Effect, Isolation, JobRow, Page, PagePart};
+use crate::leases::TaskClaim;
 use crate::messages::{Company, Permit, Quarantine};
 
 /// How often the rows of running attempts are looked up. A shorter attempt costs no request.
@@ -48,7 +51,7 @@ pub struct JobQueue {
     task: JoinHandle<()>,
     woken: Arc<Notify>,
     stop: watch::Sender<bool>,
-    events: mpsc::UnboundedSender<Event>,
+    requests: mpsc::UnboundedSender<Vacate>,
 }
 
 struct Shell {
@@ -66,6 +69,8 @@ struct Shell {
     storing: Vec<(JobId, u32, oneshot::Sender<()>)>,
     events: mpsc::UnboundedReceiver<Event>,
     events_tx: mpsc::UnboundedSender<Event>,
+    requests: mpsc::UnboundedReceiver<Vacate>,
+    started: Instant,
     looked_at: Instant,
     /// When the queue was asked to stop, or has noticed that its node does. So the queues of all
     /// types wait at the same time.
@@ -92,9 +97,11 @@ impl JobQueue {
         number: u8,
         places: Option<Arc<Semaphore>>,
     ) -> Self {
-        #[expect(clippy::disallowed_methods, reason = "each step waits for its commit")]
-        let (events_tx, events) = mpsc::unbounded_channel();
-        let own_events = events_tx.clone();
+        #[expect(
+            clippy::disallowed_methods,
+            reason = "a host asks twice a second at most"
+        )]
+        let (requests_tx, requests) = mpsc::unbounded_channel();
         let woken = Arc::new(Notify::new());
         let (stop, mut is_stopped) = watch::channel(false);
         let own_node = node.clone();
@@ -109,10 +116,10 @@ impl JobQueue {
                 number,
                 Arc::clone(&own_woken),
             );
-            let rows = tokio::select! {
+            let (rows, residents) = tokio::select! {
                 biased;
                 _stopped = is_stopped.changed() => return Ok(()),
-                rows = open => rows?,
+                opened = open => opened?,
             };
 
             let setup = Setup {
@@ -123,6 +130,7 @@ impl JobQueue {
                 has_commits: rows.has_commits(),
             };
             let order = order_for(&setup.options, function.key, number, setup.has_commits);
+            let (events_tx, events) = event_channel();
             let mut shell = Shell {
                 pid,
                 queue: Queue::new(setup, order),
@@ -135,10 +143,13 @@ impl JobQueue {
                 permits: BTreeMap::new(),
                 storing: Vec::new(),
                 events,
-                events_tx: own_events,
+                events_tx,
+                requests,
+                started: Instant::now(),
                 looked_at: Instant::now(),
                 stopping: None,
             };
+            shell.tell(Input::Residents(residents));
             shell
                 .run(&own_woken, is_stopped)
                 .await
@@ -154,13 +165,13 @@ impl JobQueue {
             task,
             woken,
             stop,
-            events: events_tx,
+            requests: requests_tx,
         }
     }
 
     /// Asks the queue to run empty, so that it can move.
     pub fn vacate(&self, request: Vacate) {
-        let _has_ended = self.events.send(Event::Vacate(request));
+        let _has_ended = self.requests.send(request);
     }
 
     /// Lets the queue read its rows.
@@ -197,7 +208,10 @@ impl Shell {
                 self.stop();
             }
             self.round().await?;
-            self.vacating.handle_idle(!self.tasks.is_empty());
+            self.leave_attempts().await?;
+            let waits_for_residents = self.has_residents() && !self.vacating.can_leave();
+            self.vacating
+                .handle_idle(!self.tasks.is_empty() || waits_for_residents);
             if self.queue.is_busy() {
                 continue;
             }
@@ -210,6 +224,7 @@ impl Shell {
                 biased;
                 _changed = is_stopped.changed(), if !is_asked => {}
                 Some(event) = self.events.recv() => drop(self.handle_event(event)),
+                Some(request) = self.requests.recv() => self.handle_request(request),
                 () = woken.notified() => self.tell(Input::WakeUp),
                 Some(job) = self.rows.arrivals.recv() => self.tell(Input::Arrived(job)),
                 () = self.places.granted() => {}
@@ -228,6 +243,47 @@ impl Shell {
                 report_interrupted(self.rows.key(), count);
             }
         }
+    }
+
+    /// Gives the attempts to a residence, if the queue may move without them. No step may be
+    /// waiting for the next commit.
+    async fn leave_attempts(&mut self) -> Result<(), BackendError> {
+        if self.tasks.is_empty() {
+            return Ok(());
+        }
+        let Some(residences) = self.vacating.residences() else {
+            return Ok(());
+        };
+        let lease = Arc::clone(self.rows.lease());
+        if !lease.is_shared() || !self.queue.can_leave() {
+            return Ok(());
+        }
+        let id = self.rows.next_residence();
+        let Some(claim) = TaskClaim::take(&lease, &id.claim(self.rows.key())).await else {
+            return Ok(());
+        };
+
+        let mut attempts = BTreeMap::new();
+        for (job, task) in mem::take(&mut self.tasks) {
+            let resident = ResidentTask {
+                attempt: task.attempt.number(),
+                size: self.queue.running_job(job).map_or(0, JobRow::size),
+                interrupt: task.interrupt,
+                _permit: self.permits.remove(&job),
+            };
+            attempts.insert(job, resident);
+        }
+        // The events that wait go with their attempts.
+        let (events_tx, events) = event_channel();
+        self.events_tx = events_tx;
+        let events = mem::replace(&mut self.events, events);
+        let queue = self.rows.receiver.clone();
+        let listed = Residence::new(id, lease, queue, residences, attempts).start(claim, events);
+
+        self.tell(Input::Leave(id));
+        Box::pin(self.round()).await?;
+        let _node_has_ended = listed.send(());
+        Ok(())
     }
 
     /// Tells the queue what has happened, and performs its next round.
@@ -266,13 +322,18 @@ impl Shell {
         let answer = match request {
             Request::Left => {
                 let (rows, is_last) = self.rows.left_page().await?;
-                let node = self.rows.lease().node.clone();
-                let is_up = Box::new(move |creation| node.node_of(creation).is_some());
+                let is_up = self.up_nodes();
                 Answer::Left {
                     rows,
                     is_last,
                     is_up,
                 }
+            }
+            Request::Update(residences) => {
+                let ended = self.rows.ended(residences).await?;
+                let row = self.rows.first_update().await?;
+                let is_up = self.up_nodes();
+                Answer::Update { row, ended, is_up }
             }
             Request::Pages {
                 parts,
@@ -291,7 +352,8 @@ impl Shell {
             }
             Request::Permit(id, isolation) => Answer::Permit(self.take_permit(id, isolation)),
             Request::Commit(changes, order_writes) => {
-                let (stored, dropped) = self.rows.commit(changes, &order_writes).await?;
+                let state = self.queue.residents().encode();
+                let (stored, dropped) = self.rows.commit(changes, &order_writes, &state).await?;
                 for change in &stored {
                     // A job that stores a step is no suspect any more.
                     if let Effect::Advance(job) = &change.effect {
@@ -392,12 +454,16 @@ impl Shell {
             return;
         }
         self.looked_at = Instant::now();
-        let mut rows = BTreeMap::new();
+        let mut jobs = Vec::from_iter(self.queue.residents().iter().map(|resident| resident.job));
         for (id, task) in &self.tasks {
-            if task.began.elapsed() >= LOOK_INTERVAL
-                && let Some(job) = self.queue.running_job(*id)
-            {
-                rows.insert(job.row_id(), *id);
+            if task.began.elapsed() >= LOOK_INTERVAL {
+                jobs.push(*id);
+            }
+        }
+        let mut rows = BTreeMap::new();
+        for id in jobs {
+            if let Some(job) = self.queue.running_job(id) {
+                rows.insert(job.row_id(), id);
             }
         }
         // After an error, the next look finds the same rows.
@@ -412,6 +478,9 @@ impl Shell {
     }
 
     fn take_events(&mut self) {
+        while let Ok(request) = self.requests.try_recv() {
+            self.handle_request(request);
+        }
         let mut bytes = 0;
         for _event in 0..EVENTS_MAX {
             let Ok(event) = self.events.try_recv() else {
@@ -439,15 +508,6 @@ impl Shell {
                 self.tell(Input::Step(new, began));
                 size
             }
-            Event::Vacate(request) => {
-                let oldest = self.tasks.values().map(|task| task.began).min();
-                self.vacating
-                    .handle_request(request, oldest, Instant::now());
-                if self.vacating.is_leaving() {
-                    self.tasks.values().for_each(|task| task.attempt.leave());
-                }
-                0
-            }
             Event::Ended(id, outcome) => {
                 let size = outcome.size() + size_of(id);
                 self.tasks.remove(&id);
@@ -457,10 +517,32 @@ impl Shell {
         }
     }
 
+    fn handle_request(&mut self, request: Vacate) {
+        let mut oldest = self.tasks.values().map(|task| task.began).min();
+        if self.has_residents() && !(request.can_leave)() {
+            oldest = Some(self.started);
+        }
+        self.vacating
+            .handle_request(request, oldest, Instant::now());
+        if self.vacating.is_leaving() {
+            self.tasks.values().for_each(|task| task.attempt.leave());
+        }
+    }
+
     fn interrupt(&mut self, id: JobId) {
         if let Some(task) = self.tasks.get_mut(&id) {
             task.interrupt = None;
         }
+    }
+
+    fn has_residents(&self) -> bool {
+        !self.queue.residents().is_empty()
+    }
+
+    /// Returns a function that tells whether a node is up.
+    fn up_nodes(&self) -> Box<dyn Fn(Creation) -> bool> {
+        let node = self.rows.lease().node.clone();
+        Box::new(move |creation| node.node_of(creation).is_some())
     }
 
     fn has_stopped(&self) -> bool {
@@ -474,7 +556,7 @@ impl Shell {
         let now = self.rows.now();
         let delay = self.queue.poll_timeout().map(|due| due.duration_since(now));
         let mut deadlines = Vec::from_iter(self.vacating.poll_timeout());
-        if !self.tasks.is_empty() {
+        if !self.tasks.is_empty() || self.has_residents() {
             deadlines.push(self.looked_at + LOOK_INTERVAL);
         }
         if let Some(since) = self.stopping {
@@ -494,4 +576,9 @@ impl Shell {
             }
         }
     }
+}
+
+#[expect(clippy::disallowed_methods, reason = "each step waits for its commit")]
+fn event_channel() -> (mpsc::UnboundedSender<Event>, mpsc::UnboundedReceiver<Event>) {
+    mpsc::unbounded_channel()
 }

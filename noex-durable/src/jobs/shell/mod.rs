@@ -4,8 +4,11 @@ mod job_queue;
 mod queue_rows;
 mod places;
 mod vacating;
+mod residence;
+mod residences;
 
 pub use job_queue::{JobQueue, Jobs};
+pub use residences::Residences;
 pub use vacating::{Urgency, VACATE_TIME, Vacate};
 
 pub(crate) use queue_rows::Activities;

@@ -23,13 +23,11 @@ use crate::jobs::reports::{
     Activity, Summary, report_changes, report_one_node, report_other_keys, report_unfit_key,
 };
 use crate::jobs::rows::{
-    Change, Effect, PagePart, QueueRow, Reason, Sought, StoredJob, Write, rows_of, rows_under,
+    Change, Effect, PagePart, QueueRow, Reason, ResidenceId, Resident, Sought, StoredJob, Write,
+    rows_of, rows_under,
 };
 use crate::jobs::{JobError, JobFunction};
-use crate::leases::{Lease, Load, OpenKey, Writer};
-
-/// MessagePack's nil. The state of a queue only exists for its version, which fences the commits.
-const STATE: &[u8] = &[0xc0];
+use crate::leases::{Lease, Load, OpenKey, TaskClaim, Writer};
 
 /// How often a queue tries to store its declaration while others write the row.
 const DECLARATIONS_MAX: usize = 5;
@@ -44,8 +42,8 @@ pub(super) struct QueueRows {
     /// Whether it is the queue that stores the declaration, and checks the settings.
     pub(super) is_first: bool,
     function: JobFunction,
-    receiver: Receiver,
-    /// The version of the last commit, or 0.
+    pub(super) receiver: Receiver,
+    /// The version of the last commit, or 0. It fences the commits.
     version: Version,
     /// The version of the controls that were read last, and their setting for the function.
     controls: Option<(Version, Setting)>,
@@ -75,7 +73,8 @@ struct Sent {
 }
 
 impl QueueRows {
-    /// Waits until the process `pid` is the only one for the queue `number`.
+    /// Waits until the process `pid` is the only one for the queue `number`. Also returns the
+    /// residents of that queue.
     pub(super) async fn open(
         conflicts: &Conflicts,
         activities: Activities,
@@ -83,13 +82,16 @@ impl QueueRows {
         function: JobFunction,
         number: u8,
         woken: Arc<Notify>,
-    ) -> Result<Self, ExitReason> {
+    ) -> Result<(Self, Vec<Resident>), ExitReason> {
         let address = address_of(&function, number);
         let receiver = address.receiver();
         let item = address.item().into();
         let (open, stored) = conflicts
             .claim_and_read(pid, &item, receiver.key.clone(), Load::default())
             .await?;
+
+        let residents =
+            Resident::decode_all(stored.row.as_ref().and_then(|row| row.data.as_deref()));
 
         let (outcomes_tx, outcomes) = mpsc::channel(1);
         let (arrivals_tx, arrivals) = mpsc::channel(1);
@@ -115,7 +117,7 @@ impl QueueRows {
         rows.with_activity(|activity| activity.queues += usize::from(rows.runs_jobs));
         rows.lease()
             .set_writer(rows.key(), Arc::downgrade(&rows.handle));
-        Ok(rows)
+        Ok((rows, residents))
     }
 
     pub(super) fn lease(&self) -> &Arc<Lease> {
@@ -137,6 +139,32 @@ impl QueueRows {
 
     pub(super) fn has_commits(&self) -> bool {
         self.version != Version::NONE
+    }
+
+    /// Returns the id for the attempts that this queue leaves behind now.
+    pub(super) fn next_residence(&self) -> ResidenceId {
+        ResidenceId::new(self.lease().node.creation(), self.version)
+    }
+
+    /// Returns those of the `residences` whose claims are free.
+    pub(super) async fn ended(
+        &self,
+        residences: Vec<ResidenceId>,
+    ) -> Result<Vec<ResidenceId>, BackendError> {
+        let claims = Vec::from_iter(residences.iter().map(|id| id.claim(self.key())));
+        let are_free = TaskClaim::are_free(self.lease(), &claims).await?;
+        let mut ended = Vec::new();
+        for (id, is_free) in residences.into_iter().zip(are_free) {
+            if is_free {
+                ended.push(id);
+            }
+        }
+        Ok(ended)
+    }
+
+    pub(super) async fn first_update(&self) -> Result<Option<QueueRow>, BackendError> {
+        let found = self.ranges(vec![(RowLane::UPDATES, 1)]).await?;
+        Ok(found.into_iter().flatten().next())
     }
 
     /// Begins to read the earliest jobs of each part that are due soon, and the requests to cancel.
@@ -284,7 +312,8 @@ impl QueueRows {
                 | RowKind::Steps
                 | RowKind::Turn
                 | RowKind::Head
-                | RowKind::Ticket => false,
+                | RowKind::Ticket
+                | RowKind::Update => false,
             };
             if to.key != *self.key() || !is_left {
                 break;
@@ -319,15 +348,16 @@ impl QueueRows {
         Ok(found)
     }
 
-    /// Stores the changes. Returns the stored changes, and the changes of discarded rows.
+    /// Stores the changes and the `state`. Returns the stored changes, and those of discarded rows.
     pub(super) async fn commit(
         &mut self,
         mut changes: Vec<Change>,
         order_writes: &[Write],
+        state: &Bytes,
     ) -> Result<(Vec<Change>, Vec<Change>), BackendError> {
         self.keep_parked(&mut changes).await;
         let mut dropped = Vec::new();
-        while let Err(cause) = self.write(&changes, order_writes).await? {
+        while let Err(cause) = self.write(&changes, order_writes, state).await? {
             let old = Vec::from_iter(changes.iter().map(|change| change.old.clone()));
             let look = || self.try_look_up(old.clone());
             let found = self.lease().until_known(look).await?;
@@ -358,25 +388,35 @@ impl QueueRows {
         change(self.activities.lock().entry(kind).or_default());
     }
 
-    /// Parks the failed jobs that an operator has parked during their attempts. The store does not,
+    /// Parks the jobs that an operator has parked during their attempts. The store does not,
     /// because they get other rows. These are not reported: a deletion parks its jobs first too.
     async fn keep_parked(&self, changes: &mut [Change]) {
-        let mut failed = BTreeMap::new();
+        let mut kept = BTreeMap::new();
         for Change { old, effect, .. } in changes {
             if let Effect::Keep { job, reason } = effect
-                && *reason != Reason::None
+                && (*reason != Reason::None || old.stage() == Some(Stage::Running))
             {
-                failed.insert(old.clone(), (job, reason));
+                kept.insert(old.clone(), (job, reason));
             }
         }
 
-        // After an error, the operator's tool parks them again.
-        let Ok(found) = self.try_look_up(failed.keys().cloned().collect()).await else {
+        if kept.is_empty() {
+            return;
+        }
+        let rows = Vec::from_iter(kept.keys().cloned());
+        let look = || self.try_look_up(rows.clone());
+        // After an error that lasts, the commit fails too.
+        let Ok(found) = self.lease().until_known(look).await else {
             return;
         };
-        for (old, (job, reason)) in failed {
+        for (old, (job, reason)) in kept {
             if found.get(&old).is_some_and(|due| due.is_parked()) {
                 job.due = NextAttempt::PARKED;
+                job.failures = job.failures.max(1);
+                // A tool that is about to discard an interrupted job must find it in the same row.
+                if *reason == Reason::None {
+                    job.stage = old.stage().unwrap_or(job.stage);
+                }
                 *reason = Reason::None;
             }
         }
@@ -387,6 +427,7 @@ impl QueueRows {
         &mut self,
         changes: &[Change],
         order_writes: &[Write],
+        state: &Bytes,
     ) -> Result<Result<(), String>, BackendError> {
         let mut sent = Vec::new();
         let mut wake_ups = BTreeMap::new();
@@ -395,8 +436,7 @@ impl QueueRows {
             sent.push((to, row));
         }
 
-        let data = Bytes::from_static(STATE);
-        let row = Row::plain(self.key().clone(), self.version.next(), Some(data));
+        let row = Row::plain(self.key().clone(), self.version.next(), Some(state.clone()));
         let mut rows = rows_of(changes, sent, self.receiver.slot);
         rows.own.extend(order_writes.iter().map(Write::encode));
         let now = self.now();

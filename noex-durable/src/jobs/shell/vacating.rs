@@ -5,6 +5,8 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
+use super::residences::Residences;
+
 /// How long a queue begins no job in order to move for balance.
 pub const VACATE_TIME: Duration = Duration::from_millis(2_500);
 
@@ -16,6 +18,11 @@ const RETRY_DELAY: Duration = Duration::from_mins(1);
 pub struct Vacate {
     /// How hard it tries.
     pub urgency: Urgency,
+    /// Returns `true` if there is another host, and all of them know residents. Otherwise the queue
+    /// leaves no attempt behind, and also waits for those that earlier queues have left.
+    pub can_leave: Box<dyn Fn() -> bool + Send>,
+    /// Where the attempts stay that it leaves behind.
+    pub residences: Residences,
     /// Called when the queue is empty. It then stays so until it is stopped.
     pub done: Box<dyn FnOnce() + Send>,
 }
@@ -28,7 +35,8 @@ pub enum Urgency {
     Try,
     /// The queue waits until its attempts have ended.
     Wait,
-    /// Its node stops or has a share, so its attempts end after their next step.
+    /// Its node stops or has a share, so its attempts end after their next step. If it can, the
+    /// queue moves without them.
     Leave,
 }
 
@@ -101,6 +109,21 @@ impl Vacating {
     /// Returns `true` if the attempts must end after their next step.
     pub(crate) fn is_leaving(&self) -> bool {
         matches!(self, Self::Emptying { request, .. } if request.urgency == Urgency::Leave)
+    }
+
+    /// Returns `true` if the queue may move although it has residents.
+    pub(crate) fn can_leave(&self) -> bool {
+        matches!(self, Self::Emptying { request, .. } if (request.can_leave)())
+    }
+
+    /// Returns where the attempts stay, if the queue may move without them now.
+    pub(crate) fn residences(&self) -> Option<Residences> {
+        match self {
+            Self::Emptying { request, .. } if self.is_leaving() && self.can_leave() => {
+                Some(request.residences.clone())
+            }
+            Self::Open { .. } | Self::Emptying { .. } | Self::Empty => None,
+        }
     }
 }
 

@@ -40,7 +40,7 @@ impl Editor<'_> {
 
     pub(super) fn send(&mut self, to: &Receiver, message: &Message) -> Result<(), Error> {
         let mut message = message.clone();
-        if !message.id.is_job() {
+        if message.id.needs_number() {
             let number = self.last_number()? + 1;
             self.last_number = Some(number);
             message.id.number = MessageNumber::from_stored(number);

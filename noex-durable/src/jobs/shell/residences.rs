@@ -1,0 +1,69 @@
+//! `Residences`: lets a host count the attempts that its queues have left on this node, wait for
+//! them, and stop them.
+
+use noex_core::stop_budget::{JOB_GRACE_TIME, JOB_INTERRUPT_TIME};
+use tokio::sync::watch;
+use tokio::time::{Instant, sleep_until, timeout_at};
+
+/// The residences of one host. This handle is cheap to clone.
+#[derive(Debug, Clone, Default)]
+pub struct Residences(watch::Sender<State>);
+
+#[derive(Debug, Default)]
+struct State {
+    /// The last attempt of a residence counts until its claim is released.
+    attempts: usize,
+    /// When they were first asked to stop.
+    stopping: Option<Instant>,
+}
+
+impl Residences {
+    /// Returns the number of their attempts.
+    #[must_use]
+    pub fn attempts(&self) -> usize {
+        self.0.borrow().attempts
+    }
+
+    /// Waits until all attempts have ended, and that is stored.
+    pub async fn ended(&self) {
+        let mut state = self.0.subscribe();
+        let _has_sender = state.wait_for(|state| state.attempts == 0).await;
+    }
+
+    /// Gives the attempts as much time as a queue that stops, and then interrupts them. The future
+    /// only waits for that.
+    pub fn stop(&self) -> impl Future<Output = ()> + use<> {
+        let since = self.0.borrow().stopping.unwrap_or_else(Instant::now);
+        self.0.send_modify(|state| state.stopping = Some(since));
+        let residences = self.clone();
+        async move {
+            let deadline = since + JOB_GRACE_TIME + JOB_INTERRUPT_TIME;
+            // An attempt that blocks its thread counts as crashed when the lease ends.
+            let _is_blocked = timeout_at(deadline, residences.ended()).await;
+        }
+    }
+
+    pub(super) fn add(&self, attempts: usize) {
+        self.0.send_modify(|state| state.attempts += attempts);
+    }
+
+    pub(super) fn remove(&self, attempts: usize) {
+        self.0.send_modify(|state| state.attempts -= attempts);
+    }
+
+    pub(super) fn is_stopping(&self) -> bool {
+        self.0.borrow().stopping.is_some()
+    }
+
+    /// Waits until the attempts must be interrupted.
+    pub(super) async fn out_of_time(&self) {
+        let mut state = self.0.subscribe();
+        loop {
+            let stopping = state.borrow_and_update().stopping;
+            if let Some(since) = stopping {
+                return sleep_until(since + JOB_GRACE_TIME).await;
+            }
+            state.changed().await.expect("`self` has the sender");
+        }
+    }
+}
