@@ -228,7 +228,7 @@ async fn a_job_that_blocks_its_thread_is_named_while_it_does() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_free_places_under_a_limit_wait_while_a_stop_lets_one_step_finish() {
+async fn the_free_places_under_a_limit_are_used_while_a_stop_lets_one_step_finish() {
     let net = laboratory(0, &["b"]).await;
     let slow = submit(&net, Limited, steps(1, secs(25))).await;
     add_host(&net, "c").await;
@@ -240,5 +240,5 @@ async fn the_free_places_under_a_limit_wait_while_a_stop_lets_one_step_finish() 
     );
     assert_eq!(final_results(&net).await.len(), 2);
     assert_eq!(effects(slow), ["0"]);
-    assert!(attempts(later)[0] >= attempts(slow)[0] + secs(25));
+    assert!(attempts(later)[0] < attempts(slow)[0] + secs(2));
 }

@@ -48,7 +48,7 @@ async fn contract_c92_a_client_follows_its_room_and_never_seems_to_leave() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn contract_c92_a_queue_leaves_after_its_running_step() {
+async fn contract_c92_a_job_leaves_after_its_running_step() {
     let shop = Shop::new(1).await;
     shop.join("a", "off", Account::host(())).await;
     let account = Account::of(shop.keys[0]);
@@ -66,12 +66,18 @@ async fn contract_c92_a_queue_leaves_after_its_running_step() {
 async fn a_queue_that_no_longer_has_to_leave_begins_jobs_again() {
     for loses_heir in [false, true] {
         let shop = Shop::new(1).await;
-        shop.join("a", "0%", Account::host(())).await;
+        shop.join("a", "off", Account::host(())).await;
         let account = Account::of(shop.keys[0]);
         shop.call(account.order(secs(12))).await.unwrap();
         sleep(secs(1)).await;
 
+        // The queue only waits for its step beside a host that knows no residents.
         shop.join("b", "off", Account::host(())).await;
+        let heir = shop.net.node("b");
+        let group = "noex.residents/noex.job:account";
+        let host = heir.registry().local_members(group)[0];
+        assert!(heir.registry().leave(group, host));
+        shop.set("a", "0%");
         sleep(secs(2)).await;
         shop.call(account.order(secs(0))).await.unwrap();
         if loses_heir {
