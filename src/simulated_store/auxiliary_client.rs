@@ -6,7 +6,7 @@ use noex_core::id::EncodedKey;
 use noex_durable::backend::auxiliary::{Message, MessageId, Receipt, Receiver, RequestHash, View};
 use noex_durable::backend::auxiliary_tables::{
     AuxiliaryTables, Backlog, DueMessage, LogPage, LogRead, MessageList, MessageScan, Rewind,
-    RowVerdict, ViewList,
+    RowVerdict, ViewList, first_answers, size_of_entries, size_of_messages,
 };
 use noex_durable::backend::message_page::{LaneFront, LaneRead, MessageRead, RangeRead};
 use noex_durable::backend::{Answer, Key, LeaseId, NO_LEASE, StoredTime};
@@ -22,16 +22,26 @@ impl Client {
         questions: &[Q],
         answer: impl Fn(&AuxiliaryData, &Q) -> A + Send + 'static,
     ) -> Answer<'_, Vec<A>> {
+        self.answer_first(lease, questions, |_| 0, answer)
+    }
+
+    /// Answers the [first](first_answers) of the `questions` in one request.
+    fn answer_first<Q: Clone + Send + 'static, A: Send + 'static>(
+        &self,
+        lease: LeaseId,
+        questions: &[Q],
+        size: fn(&A) -> usize,
+        answer: impl Fn(&AuxiliaryData, &Q) -> A + Send + 'static,
+    ) -> Answer<'_, Vec<A>> {
         let questions = questions.to_vec();
         self.read_rows(&self.reads, move |database| {
             if lease != NO_LEASE {
                 database.check_lease(lease)?;
             }
-            Ok(Vec::from_iter(
-                questions
-                    .iter()
-                    .map(|question| answer(&database.auxiliary, question)),
-            ))
+            let answers = questions
+                .iter()
+                .map(|question| answer(&database.auxiliary, question));
+            Ok(first_answers(answers, size))
         })
     }
 }
@@ -56,7 +66,10 @@ impl AuxiliaryTables for Client {
         reads: &'a [MessageRead],
         due_by: StoredTime,
     ) -> Answer<'a, Vec<Vec<Message>>> {
-        self.answer_each(lease, reads, move |rows, read| rows.messages(read, due_by))
+        let size = |page: &Vec<Message>| size_of_messages(page);
+        self.answer_first(lease, reads, size, move |rows, read| {
+            rows.messages(read, due_by)
+        })
     }
 
     fn scan_messages<'a>(&'a self, scan: &'a MessageScan) -> Answer<'a, Vec<DueMessage>> {
@@ -71,7 +84,8 @@ impl AuxiliaryTables for Client {
     }
 
     fn ranges<'a>(&'a self, reads: &'a [RangeRead]) -> Answer<'a, Vec<Vec<Message>>> {
-        self.answer_each(NO_LEASE, reads, AuxiliaryData::range)
+        let size = |rows: &Vec<Message>| size_of_messages(rows);
+        self.answer_first(NO_LEASE, reads, size, AuxiliaryData::range)
     }
 
     fn list_messages<'a>(&'a self, list: &'a MessageList) -> Answer<'a, Vec<(Receiver, Message)>> {
@@ -90,7 +104,7 @@ impl AuxiliaryTables for Client {
     }
 
     fn entries<'a>(&'a self, lease: LeaseId, reads: &'a [LogRead]) -> Answer<'a, Vec<LogPage>> {
-        self.answer_each(lease, reads, AuxiliaryData::entries)
+        self.answer_first(lease, reads, size_of_entries, AuxiliaryData::entries)
     }
 
     fn view_digests<'a>(&'a self, keys: &'a [Key]) -> Answer<'a, Vec<Option<u64>>> {

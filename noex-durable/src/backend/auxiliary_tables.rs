@@ -28,6 +28,9 @@ pub const PAGE_ROWS: usize = 256;
 /// See [`PAGE_ROWS`].
 pub const PAGE_BYTES: usize = 1 << 20;
 
+/// A request for many pages is only answered up to the page that reaches this size.
+pub const ANSWER_BYTES: usize = 8 << 20;
+
 /// How many rows one request [skips](AuxiliaryTables::skip_to_sender) at most.
 pub const SKIPPED_MAX: usize = 32_768;
 
@@ -38,9 +41,10 @@ pub const PARK_DELAY: Duration = Duration::from_secs(3);
 
 /// The tables of receipts, messages, logs and views. If they are missing, they read as empty.
 ///
-/// A method that takes a slice returns one answer for each element. One that reads with a `lease`
-/// returns only rows that a fail-over to a synchronous standby keeps, and may fail with `LeaseLost`.
-/// With [`NO_LEASE`](super::NO_LEASE), it does neither.
+/// A method that takes a slice returns one answer for each element, or only the
+/// [first answers](first_answers) if it says so. One that reads with a `lease` returns only rows that
+/// a fail-over to a synchronous standby keeps, and may fail with `LeaseLost`. With
+/// [`NO_LEASE`](super::NO_LEASE), it does neither.
 pub trait AuxiliaryTables: Send + Sync {
     /// Fails with `BadData` and the remedy if this node can't use the tables. Until it can, a commit
     /// that has a row for them is bad data.
@@ -52,7 +56,7 @@ pub trait AuxiliaryTables: Send + Sync {
     /// Lists the receipts of a server `from` an id on, ordered by id, within the limits of a page.
     fn receipts_from<'a>(&'a self, key: &'a Key, from: RequestHash) -> Answer<'a, Vec<Receipt>>;
 
-    /// Returns a page for each of the `reads`, without the rows that are due after `due_by`.
+    /// Returns the pages of the [first](first_answers) `reads`, without the rows that are due after `due_by`.
     fn messages<'a>(
         &'a self,
         lease: LeaseId,
@@ -67,7 +71,7 @@ pub trait AuxiliaryTables: Send + Sync {
     /// Returns the front of each lane, or `None` if it has no such rows.
     fn lanes<'a>(&'a self, reads: &'a [LaneRead]) -> Answer<'a, Vec<Option<LaneFront>>>;
 
-    /// Returns the rows of each range, ordered by id.
+    /// Returns the rows of the [first](first_answers) ranges, ordered by id.
     fn ranges<'a>(&'a self, reads: &'a [RangeRead]) -> Answer<'a, Vec<Vec<Message>>>;
 
     /// Lists messages and timers, ordered by key and id, within the limits of a page.
@@ -81,8 +85,8 @@ pub trait AuxiliaryTables: Send + Sync {
     /// do not add to the cost.
     fn backlog(&self, now: StoredTime) -> Answer<'_, Vec<Backlog>>;
 
-    /// Reads pages of logs. Each page is consistent in itself. A log without entries goes on at its
-    /// trim or at its [remnant](Key::remnant), whichever is higher.
+    /// Returns the pages of the [first](first_answers) `reads`. Each is consistent in itself. A log
+    /// without entries goes on at its trim or at its [remnant](Key::remnant), whichever is higher.
     fn entries<'a>(&'a self, lease: LeaseId, reads: &'a [LogRead]) -> Answer<'a, Vec<LogPage>>;
 
     /// Returns the digest of each key's view.
@@ -370,6 +374,36 @@ pub fn page_of<T>(rows: impl IntoIterator<Item = T>, size: impl Fn(&T) -> usize)
         page.push(row);
     }
     page
+}
+
+/// Takes the answers up to the one that reaches [`ANSWER_BYTES`], and so at least one. The caller
+/// must ask the other questions again.
+pub fn first_answers<A>(
+    answers: impl IntoIterator<Item = A>,
+    size: impl Fn(&A) -> usize,
+) -> Vec<A> {
+    let mut taken = Vec::new();
+    let mut bytes = 0;
+    for answer in answers {
+        bytes += size(&answer);
+        taken.push(answer);
+        if bytes >= ANSWER_BYTES {
+            break;
+        }
+    }
+    taken
+}
+
+/// Returns the size of the values in a page of messages.
+#[must_use]
+pub fn size_of_messages(page: &[Message]) -> usize {
+    page.iter().map(|row| row.data.len()).sum()
+}
+
+/// Returns the size of the values in a page of a log.
+#[must_use]
+pub fn size_of_entries(page: &LogPage) -> usize {
+    page.entries.iter().map(|(_, data)| data.len()).sum()
 }
 
 /// Lists a page of the messages and timers of one receiver.

@@ -9,7 +9,7 @@ use std::ops::Range;
 use bytes::Bytes;
 
 use super::auxiliary::{Message, MessageId, MessageNumber, NextAttempt, Receiver};
-use super::auxiliary_tables::{PAGE_BYTES, PAGE_ROWS};
+use super::auxiliary_tables::{PAGE_BYTES, PAGE_ROWS, size_of_messages};
 use super::{Key, RowLane};
 
 /// Sorts after the lanes of all timers, and before those of all senders.
@@ -59,7 +59,7 @@ pub struct RangeRead {
     pub key: Key,
     /// The lanes.
     pub lanes: Range<Bytes>,
-    /// The maximum number of rows. Their size has no limit.
+    /// The maximum number of rows. Their size has no limit, so it is 1 for rows that can be large.
     pub limit: usize,
 }
 
@@ -99,7 +99,7 @@ pub fn share_of(lanes: usize) -> usize {
 
 /// Returns `true` if the store may have left rows out of a page with these.
 pub(crate) fn has_reached_a_limit(rows: &[Message]) -> bool {
-    let bytes: usize = rows.iter().map(|row| row.data.len()).sum();
+    let bytes = size_of_messages(rows);
     let mut lengths = BTreeMap::<_, usize>::new();
     for row in rows.iter().filter(|row| row.due.is_at_once()) {
         *lengths.entry(&row.id.lane).or_default() += 1;

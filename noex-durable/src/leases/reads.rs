@@ -160,7 +160,8 @@ impl Lease {
 /// Repeats a request that has failed for all `items` together, because one of them may be the cause.
 ///
 /// The first item shows whether the store answers at all. The others are only sent one by one if they
-/// fail together again, because that takes long with a distant store.
+/// fail together again, because that takes long with a distant store. Like a request, this may answer
+/// only the first items.
 pub(super) async fn in_parts<'a, Q, A, F>(
     items: &'a [Q],
     request: impl Fn(&'a [Q]) -> F,

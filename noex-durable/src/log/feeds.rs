@@ -29,7 +29,7 @@ const ENDS_PER_PAGE: usize = 4;
 pub(super) enum Input<'a> {
     /// The entries of a commit, and the next number after it.
     News(&'a Key, &'a [(u64, Bytes)], u64),
-    /// The answer to the last [`Output::Read`], or `None` if that has failed.
+    /// The pages for the first reads of the last [`Output::Read`], or `None` if that has failed.
     Answer(Vec<LogRead>, Option<Vec<LogPage>>),
 }
 
@@ -113,6 +113,10 @@ impl Feeds {
             }
             Input::Answer(reads, Some(pages)) => {
                 self.pages_max = PAGES_MAX.min(2 * self.pages_max);
+                // These get their turn before the next pages of the answered logs.
+                for unanswered in &reads[pages.len()..] {
+                    self.pages.push(&unanswered.key);
+                }
                 for (read, page) in reads.iter().zip(&pages) {
                     let from = match read.from {
                         LogPosition::After(number) => number + 1,
@@ -160,8 +164,13 @@ impl Feeds {
             return self.outputs.pop_front();
         }
 
-        let mut reads = Vec::new();
-        while reads.len() < self.pages_max
+        // The ends are first, because the store leaves out the reads after some large pages.
+        let ends = std::iter::from_fn(|| self.ends.pop());
+        let ends = ends.take(ENDS_PER_PAGE * self.pages_max);
+        let mut reads = Vec::from_iter(ends.map(LogRead::bounds));
+
+        let reads_max = reads.len() + self.pages_max;
+        while reads.len() < reads_max
             && let Some(key) = self.pages.pop()
         {
             if let Some(number) = self.feeds.get(&key).and_then(Feed::wanted) {
@@ -172,11 +181,6 @@ impl Feeds {
                 });
             }
         }
-        let ends = std::iter::from_fn(|| self.ends.pop());
-        reads.extend(
-            ends.take(ENDS_PER_PAGE * self.pages_max)
-                .map(LogRead::bounds),
-        );
 
         for read in &reads {
             if let Some(feed) = self.feeds.get_mut(&read.key) {

@@ -61,8 +61,9 @@ impl StateType {
         let mut left = Vec::from_iter(states.iter().map(newest));
 
         while !left.is_empty() {
-            let reads = left.split_off(left.len().saturating_sub(PAGES_MAX));
+            let mut reads = left.split_off(left.len().saturating_sub(PAGES_MAX));
             let pages = rows.auxiliary().entries(NO_LEASE, &reads).await?;
+            left.extend(reads.split_off(pages.len()));
             for (read, page) in reads.into_iter().zip(pages) {
                 for (number, data) in &page.entries {
                     report.entries += 1;

@@ -64,11 +64,17 @@ impl Timers {
                 ..MessageRead::from(receiver).after_lane(RowLane::MAX)
             }
         }));
-        let pages = tables.messages(NO_LEASE, &reads, StoredTime::MAX).await?;
+
         let mut timers = Vec::new();
-        for (read, page) in reads.iter().zip(pages) {
-            let own = page.into_iter().filter(|row| row.id.is_timer());
-            timers.extend(own.map(|row| (read.receiver.key.clone(), row)));
+        let mut unread = &reads[..];
+        while !unread.is_empty() {
+            let pages = tables.messages(NO_LEASE, unread, StoredTime::MAX).await?;
+            let (answered, rest) = unread.split_at(pages.len());
+            for (read, page) in answered.iter().zip(pages) {
+                let own = page.into_iter().filter(|row| row.id.is_timer());
+                timers.extend(own.map(|row| (read.receiver.key.clone(), row)));
+            }
+            unread = rest;
         }
         Ok(Some(timers))
     }

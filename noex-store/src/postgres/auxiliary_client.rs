@@ -13,7 +13,7 @@ use noex_durable::backend::auxiliary::{
 };
 use noex_durable::backend::auxiliary_tables::{
     AuxiliaryTables, Backlog, DueMessage, LogPage, LogPosition, LogRead, MessageList, MessageScan,
-    PAGE_ROWS, RowVerdict, SKIPPED_MAX, ViewList,
+    PAGE_ROWS, RowVerdict, SKIPPED_MAX, ViewList, first_answers, size_of_entries, size_of_messages,
 };
 use noex_durable::backend::message_page::{LaneFront, LaneRead, MessageRead, RangeRead};
 use noex_durable::backend::{Answer, BackendError, Key, LeaseId, RowLane, StoredTime};
@@ -190,6 +190,7 @@ impl<S: Session + Send> AuxiliaryTables for AuxiliaryClient<S> {
                 for row in rows.await? {
                     pages[number(&row, 7) as usize].push(message_of(&row));
                 }
+                let pages = first_answers(pages, |page| size_of_messages(page));
 
                 if era == self.era() {
                     let mut cursors = self.cursors_of(era);
@@ -274,7 +275,7 @@ impl<S: Session + Send> AuxiliaryTables for AuxiliaryClient<S> {
             for row in rows.await? {
                 ranges[number(&row, 7) as usize].push(message_of(&row));
             }
-            Ok(ranges)
+            Ok(first_answers(ranges, |rows| size_of_messages(rows)))
         })
     }
 
@@ -354,7 +355,7 @@ impl<S: Session + Send> AuxiliaryTables for AuxiliaryClient<S> {
                     page.entries.push((number, bytes_of(&row, 5)));
                 }
             }
-            Ok(pages)
+            Ok(first_answers(pages, size_of_entries))
         })
     }
 

@@ -90,6 +90,20 @@ macro_rules! page {
 
 pub(super) use page;
 
+/// Selects the `$columns` of the `$rows` that answer the first questions, up to the question `n`
+/// with which the column `data` reaches `ANSWER_BYTES`. The values of the other rows are not read.
+///
+/// The questions are numbered `WITH ORDINALITY`, so the rows need no sort, and keep their order.
+macro_rules! first_answers {
+    ($columns:literal, $($rows:expr),+) => {
+        concat!(
+            "SELECT * FROM (SELECT ", $columns, ", sum(octet_length(data)) OVER (
+                ORDER BY n RANGE BETWEEN UNBOUNDED PRECEDING AND 1 PRECEDING
+            ) earlier_bytes ", $($rows,)+ ") answers WHERE coalesce(earlier_bytes, 0) < 8388608"
+        )
+    };
+}
+
 /// Returns whether all tables exist, whether this user has all of the rights `$1` on them, and
 /// whether one of them has ever had a row. Then come their quoted names, that of the user, and the names
 /// of those whose row security can hide rows from it.
@@ -140,9 +154,9 @@ pub(super) static RECEIPTS: Statement<'_> = Statement {
 /// Reads a page of each receiver, as `MessageRead` describes it. `$5` has the highest `due`,
 /// and `$10` the lowest. `$6` to `$9` are the cursors.
 pub(super) static MESSAGES: Statement<'_> = Statement {
-    text: concat!(
-        "SELECT lane, number, due, since, failures, error, data, n - 1, {replicated}
-        FROM unnest($1, $2, $3, $4, $5, $6, $7, $10) WITH ORDINALITY
+    text: first_answers!(
+        "lane, number, due, since, failures, error, data, n - 1, {replicated}",
+        "FROM unnest($1, $2, $3, $4, $5, $6, $7, $10) WITH ORDINALITY
             wanted (kind, key, slot, after, latest_due, low, high, earliest, n), LATERAL (",
         page!(
             "data",
@@ -342,14 +356,16 @@ pub(super) static LANES: Statement<'_> = Statement {
 
 /// Returns the first rows in each range of lanes.
 pub(super) static RANGES: Statement<'_> = Statement {
-    text: "
-    SELECT lane, number, due, since, failures, error, data, n - 1
-    FROM unnest($1, $2, $3, $4, $5) WITH ORDINALITY wanted (kind, key, lowest, beyond, size, n),
-    LATERAL (
-        SELECT * FROM {schema}.noex_message
-        WHERE (kind, key) = (wanted.kind, wanted.key) AND lane >= lowest AND lane < beyond
-        ORDER BY lane, number LIMIT size
-    ) found WHERE {guard}",
+    text: first_answers!(
+        "lane, number, due, since, failures, error, data, n - 1",
+        "FROM unnest($1, $2, $3, $4, $5) WITH ORDINALITY
+            wanted (kind, key, lowest, beyond, size, n),
+        LATERAL (
+            SELECT * FROM {schema}.noex_message
+            WHERE (kind, key) = (wanted.kind, wanted.key) AND lane >= lowest AND lane < beyond
+            ORDER BY lane, number LIMIT size
+        ) found WHERE {guard}"
+    ),
     types: &[
         Type::TEXT_ARRAY,
         Type::BYTEA_ARRAY,
@@ -539,9 +555,9 @@ macro_rules! log_bounds {
 /// Reads pages of logs, after or before the numbers `$3`, as `$4` says. `$6` are the keys of their
 /// remnants. Each row has the bounds of its log. A page without entries has one row too.
 pub(super) static ENTRIES: Statement<'_> = Statement {
-    text: concat!(
-        "SELECT n - 1, start, lowest, highest, found.number, data
-        FROM unnest($1, $2, $3, $4, $5, $6) WITH ORDINALITY
+    text: first_answers!(
+        "n - 1, start, lowest, highest, found.number, data",
+        "FROM unnest($1, $2, $3, $4, $5, $6) WITH ORDINALITY
             wanted (kind, key, edge, is_after, size, remnant, n), ",
         log_bounds!(),
         " LEFT JOIN LATERAL ",

@@ -10,7 +10,7 @@ use noex_durable::backend::auxiliary::{
 };
 use noex_durable::backend::auxiliary_tables::{
     AuxiliaryTables, Backlog, DueMessage, LogPage, LogRead, MessageList, MessageScan, PAGE_ROWS,
-    Rewind, RowVerdict, ViewList,
+    Rewind, RowVerdict, ViewList, first_answers, size_of_entries, size_of_messages,
 };
 use noex_durable::backend::message_page::{LaneFront, LaneRead, MessageRead, RangeRead};
 use noex_durable::backend::{Answer, BackendError, Key, LeaseId, RowLane, StoredTime};
@@ -43,12 +43,21 @@ impl Client {
         questions: &[Q],
         answer: impl Fn(&AuxiliaryView, &Q) -> Result<A, Error> + Send + Sync + 'static,
     ) -> Answer<'_, Vec<A>> {
+        self.answer_first(questions, |_| 0, answer)
+    }
+
+    /// Answers the [first](first_answers) of the `questions` for the same moment.
+    fn answer_first<Q: Clone + Send + Sync + 'static, A: Send + 'static>(
+        &self,
+        questions: &[Q],
+        size: fn(&A) -> usize,
+        answer: impl Fn(&AuxiliaryView, &Q) -> Result<A, Error> + Send + Sync + 'static,
+    ) -> Answer<'_, Vec<A>> {
         let questions = questions.to_vec();
         self.read(Purpose::Lookup, move |view| {
-            questions
-                .iter()
-                .map(|question| answer(view, question))
-                .collect()
+            let answers = questions.iter().map(|question| answer(view, question));
+            let size = |answer: &Result<A, Error>| answer.as_ref().map_or(0, size);
+            first_answers(answers, size).into_iter().collect()
         })
     }
 
@@ -107,7 +116,8 @@ impl AuxiliaryTables for Client {
         reads: &'a [MessageRead],
         due_by: StoredTime,
     ) -> Answer<'a, Vec<Vec<Message>>> {
-        self.answer_each(reads, move |view, read| view.messages(read, due_by))
+        let size = |page: &Vec<Message>| size_of_messages(page);
+        self.answer_first(reads, size, move |view, read| view.messages(read, due_by))
     }
 
     fn scan_messages<'a>(&'a self, scan: &'a MessageScan) -> Answer<'a, Vec<DueMessage>> {
@@ -120,7 +130,8 @@ impl AuxiliaryTables for Client {
     }
 
     fn ranges<'a>(&'a self, reads: &'a [RangeRead]) -> Answer<'a, Vec<Vec<Message>>> {
-        self.answer_each(reads, AuxiliaryView::lane_range)
+        let size = |rows: &Vec<Message>| size_of_messages(rows);
+        self.answer_first(reads, size, AuxiliaryView::lane_range)
     }
 
     fn list_messages<'a>(&'a self, list: &'a MessageList) -> Answer<'a, Vec<(Receiver, Message)>> {
@@ -138,7 +149,7 @@ impl AuxiliaryTables for Client {
     }
 
     fn entries<'a>(&'a self, _lease: LeaseId, reads: &'a [LogRead]) -> Answer<'a, Vec<LogPage>> {
-        self.answer_each(reads, AuxiliaryView::entries)
+        self.answer_first(reads, size_of_entries, AuxiliaryView::entries)
     }
 
     fn view_digests<'a>(&'a self, keys: &'a [Key]) -> Answer<'a, Vec<Option<u64>>> {

@@ -6,6 +6,7 @@ mod receipts;
 mod messages;
 mod logs;
 mod views;
+mod answers;
 mod starts;
 mod random;
 mod file;

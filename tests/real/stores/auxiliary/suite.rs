@@ -3,7 +3,7 @@
 use noex_durable::backend::Backend;
 
 use super::writer::Writer;
-use super::{commits, logs, messages, receipts, starts, views};
+use super::{answers, commits, logs, messages, receipts, starts, views};
 
 pub(crate) async fn conforms(store: &dyn Backend) {
     assert_eq!(store.auxiliary().check().await, Ok(()));
@@ -14,4 +14,5 @@ pub(crate) async fn conforms(store: &dyn Backend) {
     Box::pin(views::conform(&writer)).await;
     Box::pin(starts::conform(&writer)).await;
     Box::pin(commits::conform(&mut writer)).await;
+    Box::pin(answers::conform(&writer)).await;
 }
