@@ -13,7 +13,7 @@ use super::auxiliary_tables::{PAGE_BYTES, PAGE_ROWS, size_of_messages};
 use super::{Key, RowLane};
 
 /// Sorts after the lanes of all timers, and before those of all senders.
-pub(super) const BEFORE_SENDERS: &[u8] = &[0, 0xff];
+pub const BEFORE_SENDERS: &[u8] = &[0, 0xff];
 
 /// Selects a page of ready messages and timers, which has two parts. The limits of a page hold for
 /// each of them.

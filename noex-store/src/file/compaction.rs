@@ -77,6 +77,7 @@ impl Compaction {
             }
         }
         let has_deleted = traces.has_deleted();
+        self.auxiliary.written_bytes += traces.auxiliary_bytes;
         for name in traces.auxiliary {
             self.has_remains |= self.auxiliary.handle_write(name) && has_deleted;
         }
@@ -147,9 +148,10 @@ struct AuxiliaryCopy {
     position: Fields,
     /// The rows up to `position` that were written since the last step.
     changed: BTreeSet<Fields>,
-    /// The number of writes after `position` since the last step. The next step copies that many rows
-    /// on top of its limits, so that it gains on a table that grows.
+    /// The number of writes after `position` since the last step, and the size of all writes. The
+    /// next step copies that much on top of its limits, so that it gains on a table that grows.
     ahead: usize,
+    written_bytes: usize,
     bytes: usize,
 }
 
@@ -183,11 +185,8 @@ impl AuxiliaryCopy {
 
         let after = self.position.clone();
         let ahead = mem::take(&mut self.ahead);
-        let mut limit = usize::MAX;
+        let limit = self.bytes + mem::take(&mut self.written_bytes) + STEP_BYTES;
         for (count, row) in rows.range((Excluded(&*after.0), Unbounded))?.enumerate() {
-            if count == ahead {
-                limit = self.bytes + STEP_BYTES;
-            }
             if count == ahead + STEP_ROWS || self.bytes >= limit {
                 return Ok(false);
             }

@@ -57,6 +57,8 @@ pub(crate) struct Traces {
     pub(super) states: Vec<(Key, bool)>,
     /// The names of auxiliary rows.
     pub(super) auxiliary: Vec<Fields>,
+    /// The size of those that were stored.
+    pub(super) auxiliary_bytes: usize,
     /// Whether the bytes of some of these auxiliary rows must leave the file.
     pub(super) has_deleted_auxiliary: bool,
 }

@@ -796,7 +796,7 @@ pub(super) static IMPORT_MESSAGES: Frame = Frame {
 };
 
 macro_rules! clear {
-    ($($table:literal),+) => {
+    ($($table:literal: $value:literal),+) => {
         concat!(
             "WITH own AS (
                 SELECT FROM {schema}.noex_lease WHERE id = $1 AND {guard} FOR KEY SHARE
@@ -804,8 +804,13 @@ macro_rules! clear {
             $(
                 ", ", $table, "s AS (
                     DELETE FROM {schema}.noex_", $table, " WHERE ctid = ANY (ARRAY(
-                        SELECT ctid FROM {schema}.noex_", $table, " WHERE EXISTS (TABLE own)
-                        ORDER BY kind, key LIMIT 1000
+                        SELECT place FROM ",
+                page!(
+                    16777216; "stored",
+                    "SELECT ctid place, ", $value, " AS stored FROM {schema}.noex_", $table,
+                    " WHERE EXISTS (TABLE own) ORDER BY kind, key LIMIT 1000"
+                ),
+                " found
                     )) RETURNING 1
                 )",
             )+
@@ -817,6 +822,6 @@ macro_rules! clear {
 /// Removes some rows of each table under lease `$1`. Returns whether there were any, or no row if the
 /// lease no longer exists.
 pub(super) static CLEAR: Statement<'_> = Statement {
-    text: clear!("receipt", "message", "log", "trim", "view"),
+    text: clear!("receipt": "reply", "message": "data", "log": "data", "trim": "''::bytea", "view": "''::bytea"),
     types: &[Type::INT8],
 };

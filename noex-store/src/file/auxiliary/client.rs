@@ -213,11 +213,14 @@ impl AuxiliaryTables for Client {
         Box::pin(async move {
             let sought = rewind.clone();
             let rows = self.list(move |view| view.to_rewind(&sought)).await?;
-            for page in rows.chunks(PAGE_ROWS) {
-                let page = page.to_vec();
+            let mut left = &rows[..];
+            while !left.is_empty() {
+                let page = left[..left.len().min(PAGE_ROWS)].to_vec();
                 let rewind = rewind.clone();
-                self.edit(move |editor| editor.rewind(&page, &rewind))
+                let count = self
+                    .edit(move |editor| editor.rewind(&page, &rewind))
                     .await?;
+                left = &left[count..];
             }
             Ok(())
         })

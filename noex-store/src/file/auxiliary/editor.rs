@@ -19,6 +19,9 @@ const DELETED_TIME: Duration = Duration::from_hours(24);
 /// The maximum number of rows of one sort that a purge removes. Writes wait for it.
 const STEP_ROWS: usize = 4_096;
 
+/// A step also ends with the row that reaches this size, because the file reads whole rows.
+pub(super) const STEP_BYTES: usize = 8 << 20;
+
 /// The number of messages that a purge indexes.
 const STEP_MESSAGES: usize = 128;
 
@@ -32,6 +35,12 @@ pub(crate) struct Editor<'a> {
     pub(super) last_number: Option<u64>,
     /// The names in `Unfinished` of the lanes that this transaction has changed.
     pub(super) changed_lanes: BTreeSet<Fields>,
+}
+
+/// What is left of a step that removes rows.
+struct Step {
+    rows: usize,
+    bytes: usize,
 }
 
 impl<'a> Editor<'a> {
@@ -183,13 +192,14 @@ impl<'a> Editor<'a> {
 
     /// Removes some rows of any section. Returns `true` if more may be left.
     pub(crate) fn clear(&mut self) -> Result<bool, Error> {
-        let removed = self.remove_some(&Fields::default(), &Fields(vec![0xff]), STEP_ROWS)?;
+        let mut step = Step::new();
+        let removed = self.remove_some(&Fields::default(), &Fields(vec![0xff]), &mut step)?;
         self.traces.has_deleted_auxiliary |= !removed.is_empty();
         let unfinished = removed
             .iter()
             .filter(|name| name.is_in(Section::Unfinished));
         self.changed_lanes.extend(unfinished.cloned());
-        Ok(removed.len() == STEP_ROWS)
+        Ok(step.is_over())
     }
 
     /// Stores a row, and returns the one that it replaces.
@@ -205,6 +215,7 @@ impl<'a> Editor<'a> {
                 missing.insert(self.transaction.open_table(AUXILIARY)?)
             }
         };
+        self.traces.auxiliary_bytes += name.0.len() + value.0.len();
         let old = match table.insert(&*name.0, &*value.sealed(&name))? {
             Some(old) => Some(verified_row(name.clone(), old.value())?),
             None => None,
@@ -272,12 +283,19 @@ impl<'a> Editor<'a> {
 
     fn purge_expired(&mut self, now: StoredTime) -> Result<bool, Error> {
         let all = Section::Expiries.name();
-        let expired = self.remove_some(&all, &all.clone().time(now).end(), STEP_ROWS)?;
-        for index in &expired {
+        let end = all.clone().time(now).end();
+        let mut step = Step::new();
+        let mut expired = Vec::new();
+        for index in self.first_names(&all, &end, &mut Step::new())? {
+            if step.is_over() {
+                break;
+            }
             let name = Fields(index.0[all.0.len() + 8..].into());
             let key = name.parse().server();
             let is_version = name.is_in(Section::Deleted);
-            self.remove(name)?;
+            let old = self.remove(name)?;
+            step.count(old.map_or(0, |row| row.value.len()));
+            expired.push(index);
             if is_version {
                 self.release_trim(&key)?;
             }
@@ -286,30 +304,32 @@ impl<'a> Editor<'a> {
                 self.traces.has_deleted_auxiliary = true;
             }
         }
-        Ok(expired.len() == STEP_ROWS)
+
+        self.remove_first(&all, &expired)?;
+        Ok(step.is_over())
     }
 
     fn purge_trimmed(&mut self) -> Result<bool, Error> {
         let start = Section::Trimmed.name();
         let end = Section::Trimmed.name().end();
-        let mut left = STEP_ROWS;
-        while left > 0
+        let mut step = Step::new();
+        while !step.is_over()
             && let Some(VerifiedRow { name, .. }) = self.rows.first(&start, &end)?
         {
             let key = name.parse().server();
             let log = Section::Entries.of(&key);
             let first = self.rows.trim(&key)?;
-            let count = self
-                .remove_some(&log, &log.clone().number(first), left)?
-                .len();
-            self.traces.has_deleted_auxiliary |= count > 0;
-            if count < left {
+            let removed = self.remove_some(&log, &log.clone().number(first), &mut step)?;
+            self.traces.has_deleted_auxiliary |= !removed.is_empty();
+            if !step.is_over() {
                 self.remove(name)?;
                 self.release_trim(&key)?;
             }
-            left -= count.max(1);
+            if removed.is_empty() {
+                step.count(0);
+            }
         }
-        Ok(left == 0)
+        Ok(step.is_over())
     }
 
     /// Removes the `first` of a log if the entries give the next number, or no server needs that.
@@ -326,31 +346,72 @@ impl<'a> Editor<'a> {
         Ok(())
     }
 
-    /// Removes the first rows of a range, and returns their names.
+    /// Removes the first rows of a range that fit into `step`, and returns their names.
     fn remove_some(
         &mut self,
         start: &Fields,
         end: &Fields,
-        limit: usize,
+        step: &mut Step,
     ) -> Result<Vec<Fields>, Error> {
-        let Some(table) = &mut self.rows.0 else {
-            return Ok(Vec::new());
-        };
-        let mut names = Vec::new();
-        for row in table.range(&*start.0..&*end.0)?.take(limit) {
-            let (name, _) = row?;
-            names.push(Fields(name.value().into()));
-        }
-        if let Some(last) = names.last() {
+        let names = self.first_names(start, end, step)?;
+        self.remove_first(start, &names)?;
+        Ok(names)
+    }
+
+    /// Removes the rows with these `names`, which are the first ones from `start` on.
+    fn remove_first(&mut self, start: &Fields, names: &[Fields]) -> Result<(), Error> {
+        if let Some(table) = &mut self.rows.0
+            && let Some(last) = names.last()
+        {
             table.retain_in(&*start.0..=&*last.0, |_, _| false)?;
         }
-        self.traces.auxiliary.extend_from_slice(&names);
+        self.traces.auxiliary.extend_from_slice(names);
+        Ok(())
+    }
+
+    /// Returns the names of the first rows of a range that fit into `step`.
+    fn first_names(
+        &self,
+        start: &Fields,
+        end: &Fields,
+        step: &mut Step,
+    ) -> Result<Vec<Fields>, Error> {
+        let Some(table) = &self.rows.0 else {
+            return Ok(Vec::new());
+        };
+        let mut rows = table.range(&*start.0..&*end.0)?;
+        let mut names = Vec::new();
+        while !step.is_over()
+            && let Some(row) = rows.next()
+        {
+            let (name, value) = row?;
+            step.count(value.value().len());
+            names.push(Fields(name.value().into()));
+        }
         Ok(names)
     }
 
     fn has_state(&self, key: &Key) -> Result<bool, Error> {
         let states = self.transaction.open_table(STATES)?;
         Ok(states.get(key_of(key))?.is_some())
+    }
+}
+
+impl Step {
+    const fn new() -> Self {
+        Self {
+            rows: STEP_ROWS,
+            bytes: STEP_BYTES,
+        }
+    }
+
+    const fn count(&mut self, size: usize) {
+        self.rows -= 1;
+        self.bytes = self.bytes.saturating_sub(size);
+    }
+
+    const fn is_over(&self) -> bool {
+        self.rows == 0 || self.bytes == 0
     }
 }
 

@@ -6,6 +6,7 @@
 use noex_durable::backend::Key;
 use noex_durable::backend::auxiliary::{Message, MessageId, MessageNumber, Receiver};
 use noex_durable::backend::auxiliary_tables::RowVerdict;
+use noex_durable::backend::message_page::BEFORE_SENDERS;
 use redb::Error;
 
 use super::editor::Editor;
@@ -84,7 +85,8 @@ impl Editor<'_> {
 
     pub(super) fn remove_timers(&mut self, key: &Key) -> Result<(), Error> {
         let mut start = Section::Messages.of(key);
-        let end = start.clone().end();
+        // The lanes of senders have no timers, and the first row of each can be large.
+        let end = start.clone().text(BEFORE_SENDERS).end();
         while let Some(row) = self.rows.first(&start, &end)? {
             let (to, Message { id, .. }) = row.message();
             if !id.has_number() {

@@ -10,7 +10,7 @@ use noex_durable::backend::Key;
 use noex_durable::backend::auxiliary::{MessageId, MessageNumber};
 use redb::Error;
 
-use super::editor::Editor;
+use super::editor::{Editor, STEP_BYTES};
 use super::layout::{Fields, Section, has_failed};
 use crate::file::migrations::record_unfinished_lanes;
 
@@ -77,6 +77,7 @@ impl Editor<'_> {
 
         let mut is_ready = self.is_ready(&key, &next)?;
         let end = Section::Messages.of(&key).text(&next.lane).end();
+        let mut bytes = 0;
         for _ in 0..limit {
             let start = Section::Messages.of_message(&key, &next);
             let Some(row) = self.rows.first(&start, &end)? else {
@@ -87,6 +88,11 @@ impl Editor<'_> {
             self.index(&to, &message, is_ready)?;
             is_ready &= !has_failed(&message);
             next.number = MessageNumber::from_stored(message.id.number.to_stored() + 1);
+
+            bytes += message.data.len();
+            if bytes >= STEP_BYTES {
+                break;
+            }
         }
 
         let from = Fields::default().message_number(next.number);

@@ -7,7 +7,7 @@ use noex_durable::backend::auxiliary::{JOB_KINDS, Message, MessageId};
 use noex_durable::backend::auxiliary_tables::Rewind;
 use redb::Error;
 
-use super::editor::Editor;
+use super::editor::{Editor, STEP_BYTES};
 use super::layout::{Parser, Section};
 use super::queries::AuxiliaryView;
 
@@ -51,19 +51,25 @@ impl AuxiliaryView {
 }
 
 impl Editor<'_> {
+    /// Corrects the first `rows` that fit into a step, and returns their number.
     pub(super) fn rewind(
         &mut self,
         rows: &[(Key, MessageId)],
         rewind: &Rewind,
-    ) -> Result<(), Error> {
-        for (key, id) in rows {
+    ) -> Result<usize, Error> {
+        let mut bytes = 0;
+        for (index, (key, id)) in rows.iter().enumerate() {
+            if bytes >= STEP_BYTES {
+                return Ok(index);
+            }
             let row = self.rows.get(Section::Messages.of_message(key, id))?;
             if let Some((to, message)) = row.map(|row| row.message())
                 && let Some(due) = rewind.due_of(&message)
             {
+                bytes += message.data.len();
                 self.set_message(&to, id, Some(&Message { due, ..message }))?;
             }
         }
-        Ok(())
+        Ok(rows.len())
     }
 }

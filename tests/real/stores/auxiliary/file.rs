@@ -329,3 +329,22 @@ async fn reads_are_answered_during_a_write_and_see_nothing_of_it() {
     })
     .await;
 }
+
+#[tokio::test]
+async fn contract_c94_a_purge_of_a_file_removes_large_entries_in_steps() {
+    let folder = TempDir::new().unwrap();
+    with(&file_url(&folder, "data"), async |writer| {
+        let entries = (1..=5).map(|number| (number, vec![0; 2 << 20].into()));
+        let rows = AuxiliaryRows {
+            entries: entries.collect(),
+            first: Some(6),
+            ..AuxiliaryRows::default()
+        };
+        writer.commit(&key("k", b"a"), rows).await;
+
+        let tables = writer.reader().tables;
+        assert_eq!(tables.purge(StoredTime::ZERO).await, Ok(true));
+        assert_eq!(tables.purge(StoredTime::ZERO).await, Ok(false));
+    })
+    .await;
+}
