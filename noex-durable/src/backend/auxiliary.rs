@@ -28,6 +28,13 @@ pub const JOB_KINDS: &str = "noex.job:";
 /// The maximum size of a message, an entry, a stored reply or a view.
 pub(crate) const ROW_BYTES_MAX: usize = 256 << 10;
 
+/// Returns `true` if a value or a commit of this `size` is *large*. Where a count limits the small
+/// ones, the large ones have a limit of bytes.
+#[must_use]
+pub const fn is_large(size: usize) -> bool {
+    size > ROW_BYTES_MAX
+}
+
 /// The lane of the messages that no server has sent. Their sender is `noex.sql "outside"`.
 ///
 /// It has many writers, so a lower number can be committed after a higher one.

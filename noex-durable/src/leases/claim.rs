@@ -22,7 +22,9 @@ use super::key_claim;
 use super::key_claim::{KeyClaimant, TakenKey};
 use super::lease::{Lease, State};
 use super::reads::{Load, TooLate};
-use crate::backend::{BackendError, Key, LeaseId, Row, StartRows, StoreError, StoredRow, Version};
+use crate::backend::{
+    BackendError, CLAIMS, Key, LeaseId, Row, StartRows, StoreError, StoredRow, Version,
+};
 use crate::blame::Eviction;
 
 /// The first bytes of the keys of other rows of the kind of claims. No name of an item starts with them,
@@ -48,6 +50,11 @@ pub(crate) fn retry_delay(since: Instant) -> Duration {
 /// Returns the key of a row that belongs to a lease. `prefix` is [`PROBE`] or [`ROSTER`].
 pub(crate) fn reserved_key(prefix: u8, lease: LeaseId) -> Key {
     Key::claim(&[&[prefix][..], &lease.get().to_be_bytes()].concat())
+}
+
+/// Returns `true` for the key of the [`PROBE`] of any lease.
+pub(super) fn is_probe(key: &Key) -> bool {
+    *key.kind == *CLAIMS && key.key.0.first() == Some(&PROBE)
 }
 
 /// The epoch of a claim that this node has, or the error if another cluster has the claim.

@@ -2,12 +2,15 @@
 
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::mem;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 
+use super::claim::is_probe;
 use super::late_keys::LateKeys;
+use crate::backend::auxiliary::is_large;
 use crate::backend::{Commit, Key, Row, Version};
 
 /// The limits of a batch: it is full when it reaches one of them.
@@ -37,6 +40,9 @@ pub(super) const FAST_TIME: Duration = Duration::from_millis(100);
 ///
 /// Commits are taken in their order. Once a caller has waited for one in vain, the queue is *behind*
 /// until it runs empty. It then [puts off](Self::put_off) the commits that no caller can get in time.
+///
+/// After a batch with a [large](is_large) commit, the next one has only the small commits. So these
+/// wait for one such batch, however many large commits are queued.
 #[derive(Debug)]
 pub(crate) struct WriteQueue<W> {
     rows: BTreeMap<Key, (Commit, W)>,
@@ -51,6 +57,8 @@ pub(crate) struct WriteQueue<W> {
     /// The keys of commits that have left their batch without an outcome.
     aside: BTreeSet<Key>,
     is_fast: bool,
+    /// Whether the last batch had a large commit.
+    has_taken_large: bool,
 }
 
 /// The size of some commits.
@@ -118,6 +126,7 @@ impl<W> Default for WriteQueue<W> {
             open: Vec::new(),
             aside: BTreeSet::new(),
             is_fast: false,
+            has_taken_large: false,
         }
     }
 }
@@ -208,6 +217,12 @@ impl<W> WriteQueue<W> {
     pub(crate) fn take_batch(&mut self, work_max: usize, now: Instant) -> Vec<(Commit, W)> {
         debug_assert!(self.open.len() < 2, "at most two batches are open");
 
+        let passed = if mem::take(&mut self.has_taken_large) {
+            self.take_large_keys()
+        } else {
+            Vec::new()
+        };
+
         let mut batch = Vec::new();
         let mut followed = Vec::new();
         let mut size = BatchSize::default();
@@ -226,6 +241,7 @@ impl<W> WriteQueue<W> {
             let is_repeat = repeat.is_some();
             let next = repeat.or_else(|| self.rows.remove(&key));
             let next = next.expect("each queued key has a commit");
+            let bytes_before = size.bytes;
             if !size.try_add(&next.0, work_max) {
                 if is_late {
                     self.late.keep_turn(key.clone());
@@ -242,7 +258,12 @@ impl<W> WriteQueue<W> {
             if is_repeat && self.rows.contains_key(&key) {
                 followed.push(key);
             }
+            // A late commit can be large too, and must not cost the passed ones their next turn.
+            self.has_taken_large |= passed.is_empty() && is_large(size.bytes - bytes_before);
             batch.push(next);
+        }
+        for key in passed.into_iter().rev() {
+            self.order.push_front(key);
         }
         self.is_behind &= !self.order.is_empty() || !self.late.is_empty();
 
@@ -320,6 +341,35 @@ impl<W> WriteQueue<W> {
         Some(writer)
     }
 
+    /// Takes the keys of large commits out of the order, as far as the next batch can reach. Takes
+    /// none if no small commit would pass them.
+    fn take_large_keys(&mut self) -> Vec<Key> {
+        let mut small = Vec::new();
+        let mut large = Vec::new();
+        while small.len() < BATCH_ROWS
+            && let Some(key) = self.order.pop_front()
+        {
+            let (commit, _) = self.next_of(&key);
+            let mut size = BatchSize::default();
+            size.add(commit);
+            // A probe shows that the commits before it are stored.
+            if is_large(size.bytes) || is_probe(&key) && !large.is_empty() {
+                large.push(key);
+            } else {
+                small.push(key);
+            }
+        }
+
+        if small.is_empty() {
+            self.order.extend(large);
+            return Vec::new();
+        }
+        for key in small.into_iter().rev() {
+            self.order.push_front(key);
+        }
+        large
+    }
+
     fn next_of(&self, key: &Key) -> &(Commit, W) {
         let next = self.repeats.get(key).or_else(|| self.rows.get(key));
         next.expect("each queued key has a commit")
@@ -336,11 +386,12 @@ impl<W> WriteQueue<W> {
 mod tests {
     use std::ops::Range;
 
+    use super::super::claim::{PROBE, reserved_key};
     use super::*;
-    use crate::backend::StoredTime;
     use crate::backend::auxiliary::{
         AuxiliaryRows, Message, MessageId, MessageNumber, NextAttempt,
     };
+    use crate::backend::{LeaseId, StoredTime};
 
     fn now() -> Instant {
         tokio::time::Instant::now().into_std()
@@ -533,5 +584,40 @@ mod tests {
             queue.push(row(key, 1, 1 << 20), key);
         }
         assert_eq!(take_keys(&mut queue, now()), [7, 8, 9]);
+    }
+
+    #[test]
+    fn contract_c94_small_commits_and_large_ones_take_turns() {
+        let now = now();
+        let mut queue = WriteQueue::default();
+        for key in 0..8 {
+            queue.push(row(key, 1, 2 << 20), key);
+        }
+        let mut next = |small: Range<u8>| {
+            push_all(&mut queue, small);
+            let keys = take_keys(&mut queue, now);
+            queue.close(&key(keys[0]), now);
+            keys
+        };
+        assert_eq!(next(10..12), [0, 1]);
+        assert_eq!(next(12..13), [10, 11, 12]);
+        assert_eq!(next(13..14), [2, 3]);
+        assert_eq!(next(0..0), [13]);
+        assert_eq!(next(0..0), [4, 5]);
+        assert_eq!(next(0..0), [6, 7]);
+    }
+
+    #[test]
+    fn a_probe_passes_no_large_commit() {
+        let now = now();
+        let mut queue = WriteQueue::default();
+        for key in 0..3 {
+            queue.push(row(key, 1, BATCH_BYTES), key);
+        }
+        let probe = reserved_key(PROBE, LeaseId::new(1));
+        queue.push(Row::deleted(probe, Version::FIRST).into(), 9);
+        assert_eq!(take_keys(&mut queue, now), [0]);
+        queue.close(&key(0), now);
+        assert_eq!(take_keys(&mut queue, now), [1]);
     }
 }
