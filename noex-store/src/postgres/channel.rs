@@ -161,13 +161,18 @@ impl Channel {
         if outcome.is_ok() {
             self.needs_more_time.store(false, Ordering::Relaxed);
         } else if Pace::is_timeout(sent.elapsed()) {
-            self.needs_more_time.store(true, Ordering::Relaxed);
+            self.handle_large_timeout();
         }
 
         if let Some(connection) = extended {
             let _disconnected_otherwise = self.set(&connection, settings::USUAL_TIMEOUT).await;
         }
         outcome
+    }
+
+    /// Records that a request with a large commit has timed out.
+    pub(super) fn handle_large_timeout(&self) {
+        self.needs_more_time.store(true, Ordering::Relaxed);
     }
 
     /// Counts the attempts that have failed with [`BackendError::Locked`].

@@ -1,10 +1,11 @@
 //! The writes of states, together with their auxiliary rows.
 
-use noex_durable::backend::auxiliary::DISCARDED;
+use noex_durable::backend::auxiliary::{self, DISCARDED};
 use noex_durable::backend::{
-    BackendError, Commit, Key, LeaseId, Replacement, StoredTime, is_state,
+    BackendError, Commit, Key, LeaseId, Pace, Replacement, StoredTime, is_state,
 };
 use parking_lot::Mutex;
+use tokio::time::Instant;
 
 use super::auxiliary_access::AuxiliaryAccess;
 use super::auxiliary_writes::AuxiliaryWrites;
@@ -50,14 +51,23 @@ impl Session for Writer<'_> {
 
 impl Writer<'_> {
     pub(super) async fn write(self, all: &[Commit]) -> Result<Vec<Key>, BackendError> {
-        match all {
-            [only] if is_large(only) => {
-                self.channel
-                    .write_large(Box::pin(self.write_all(all)))
-                    .await
-            }
-            _ => self.write_all(all).await,
+        if let [only] = all
+            && is_large(only)
+        {
+            return self
+                .channel
+                .write_large(Box::pin(self.write_all(all)))
+                .await;
         }
+
+        let sent = Instant::now();
+        let outcome = self.write_all(all).await;
+        // The large commit is now sent alone. A time-out of that too would make a third attempt
+        // necessary, which is late enough for the node to give up its lease.
+        if outcome.is_err() && Pace::is_timeout(sent.elapsed()) && all.iter().any(is_large) {
+            self.channel.handle_large_timeout();
+        }
+        outcome
     }
 
     async fn write_all(self, all: &[Commit]) -> Result<Vec<Key>, BackendError> {
@@ -254,13 +264,15 @@ impl Writer<'_> {
     }
 }
 
-/// Returns `true` if a commit writes many rows. The deletion of a state removes all its timers.
+/// Returns `true` if a commit writes many rows, or large ones. The deletion of a state removes all its
+/// timers.
 fn is_large(commit: &Commit) -> bool {
-    let Some(auxiliary) = &commit.auxiliary else {
+    let Some(rows) = &commit.auxiliary else {
         return false;
     };
     let is_deletion = commit.row.data.is_none() && is_state(&commit.row.key.kind);
-    is_deletion || auxiliary.load().rows >= LARGE_ROWS
+    let load = rows.load();
+    is_deletion || load.rows >= LARGE_ROWS || auxiliary::is_large(load.bytes)
 }
 
 fn refused(answer: &[tokio_postgres::Row]) -> Result<Vec<i64>, BackendError> {

@@ -134,6 +134,31 @@ async fn contract_c93_a_commit_that_is_too_large_for_the_time_limit_is_stored_wh
     assert_eq!(database.count("noex_log").await, 100);
 }
 
+/// A node gives up its lease if a third attempt fails too.
+#[tokio::test]
+#[ignore = "needs PostgreSQL"]
+async fn contract_c94_a_slow_large_value_is_stored_by_the_second_attempt() {
+    let database = PostgresServer::new().await;
+    let Writer { store, lease } = Writer::open(&database.url()).await;
+    slow_down(&database, "INSERT ON noex_log", 7_000).await;
+
+    let auxiliary = AuxiliaryRows {
+        entries: vec![(1, vec![0; 2 << 20].into())],
+        ..AuxiliaryRows::default()
+    };
+    let large = Commit {
+        row: row("large", b"a", 1),
+        auxiliary: Some(Arc::new(auxiliary)),
+    };
+    let batch = [large.clone(), row("small", b"a", 1).into()];
+    assert!(store.try_write(lease, batch.into()).await.is_err());
+    let _may_time_out = store.try_write(lease, [large].into()).await;
+    eventually("the entry is stored", async || {
+        database.count("noex_log").await == 1
+    })
+    .await;
+}
+
 #[tokio::test]
 #[ignore = "needs PostgreSQL"]
 async fn contract_c93_a_purge_that_has_timed_out_takes_smaller_steps() {
