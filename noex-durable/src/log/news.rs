@@ -8,7 +8,7 @@ use noex_registry::Registry;
 use serde::{Deserialize, Serialize};
 
 use crate::backend::Key;
-use crate::backend::auxiliary::AuxiliaryRows;
+use crate::backend::auxiliary::{AuxiliaryRows, is_large};
 use crate::backend::auxiliary_tables::page_of;
 use crate::leases::Lease;
 
@@ -21,7 +21,7 @@ pub(crate) struct News {
     store: u64,
     kind: String,
     key: Bytes,
-    /// The first entries of the commit, within the limits of a page.
+    /// The first entries of the commit, within the limits of a page, and before any large one.
     entries: Vec<(u64, Bytes)>,
     /// The number after the last entry of the commit, or its trim if that is higher.
     next: u64,
@@ -52,6 +52,9 @@ impl News {
         }
 
         let entries = commits.flat_map(|rows| &rows.entries);
+        // A node reads a large entry when a follower has room for it. Copies for all nodes would fill
+        // the lanes and the mailboxes, which the news of other logs need.
+        let entries = entries.take_while(|(_, data)| !is_large(data.len()));
         let news = Self {
             store: lease.backend().id(),
             kind: key.kind.to_string(),

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use parking_lot::Mutex;
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 
 use crate::backend::auxiliary::{AuxiliaryRows, Message, Receiver};
 use crate::backend::{Commit, Key, Row, RowLane, StoreError, StoredTime, Version};
@@ -19,11 +19,17 @@ const MESSAGES_MAX: usize = 1_024;
 /// A commit ends with the message that reaches this size.
 const COMMIT_BYTES: usize = 1 << 20;
 
+/// A longer message needs room in the queue, which has this many bytes for them. So they can't keep
+/// the short ones waiting for long, and those of callers that have given up can't fill the memory.
+const SHORT_BYTES_MAX: usize = 16 << 10;
+const ROOM_BYTES: usize = 8 << 20;
+
 type Outcome = Result<(), StoreError>;
 
 #[derive(Debug)]
 pub(crate) struct Outbox {
     queue: mpsc::Sender<Queued>,
+    room: Arc<Semaphore>,
     /// [`run`](Self::run) takes it.
     reader: Mutex<Option<mpsc::Receiver<Queued>>>,
 }
@@ -32,13 +38,19 @@ struct Queued {
     to: Receiver,
     data: Bytes,
     outcome: oneshot::Sender<Outcome>,
+    _room: Option<OwnedSemaphorePermit>,
 }
 
 impl Outbox {
     pub(crate) fn new() -> Self {
         let (queue, reader) = mpsc::channel(MESSAGES_MAX);
         let reader = Mutex::new(Some(reader));
-        Self { queue, reader }
+        let room = Arc::new(Semaphore::new(ROOM_BYTES));
+        Self {
+            queue,
+            room,
+            reader,
+        }
     }
 
     /// Writes one commit after the other, until the store is closed.
@@ -68,9 +80,21 @@ impl Outbox {
 
     /// Waits until the message is stored.
     pub(crate) async fn store(&self, to: Receiver, data: Bytes) -> Outcome {
+        let mut room = None;
+        if data.len() > SHORT_BYTES_MAX {
+            let size = u32::try_from(data.len()).expect("the size of a message is checked");
+            let permit = Arc::clone(&self.room).acquire_many_owned(size).await;
+            room = Some(permit.expect("the semaphore is never closed"));
+        }
+
         let (outcome, rx) = oneshot::channel();
         self.queue
-            .send(Queued { to, data, outcome })
+            .send(Queued {
+                to,
+                data,
+                outcome,
+                _room: room,
+            })
             .await
             .map_err(|_closed| stopped())?;
         rx.await
