@@ -2,6 +2,7 @@
 
 use std::process::ExitCode;
 
+use noex_durable::backend::auxiliary::Message;
 use noex_durable::backend::auxiliary_tables::PAGE_ROWS;
 use noex_durable::backend::pages::Rows;
 use noex_durable::backend::{Key, StoredTime};
@@ -25,6 +26,15 @@ struct Event {
     fields: Value,
 }
 
+/// The row of an event. Only one event exists at a time, because the steps of each job can be large.
+enum Source<'a> {
+    Entry(u64, &'a [u8]),
+    Waiting(&'a Key, &'a Message),
+    Sent(&'a Key, &'a Message),
+    Job(&'a Key, &'a Message),
+    Summary(Value),
+}
+
 /// Prints a line with the state, and then one for each entry, timer, message and job.
 pub(crate) fn show(store: &str, kind: &str, key: &str) -> Outcome<ExitCode> {
     run(store, NOTHING, async |rows, out| {
@@ -44,10 +54,8 @@ pub(crate) fn show(store: &str, kind: &str, key: &str) -> Outcome<ExitCode> {
         head["more"] = json!(dossier.cut);
         out.write(&head)?;
 
-        let mut events = events_of(rows, &dossier).await?;
-        events.sort_by_key(|event| event.time);
-        for event in &events {
-            out.write(event)?;
+        for (time, source) in sources_of(&dossier) {
+            out.write(&event_of(rows, time, source).await?)?;
         }
         Ok(true)
     })
@@ -86,42 +94,57 @@ pub(crate) async fn read(rows: &dyn Rows, key: Key) -> Outcome<Dossier> {
     Ok(Dossier::read(rows, key, extent).await?)
 }
 
-async fn events_of(rows: &dyn Rows, dossier: &Dossier) -> Outcome<Vec<Event>> {
-    let Dossier { key, details, .. } = dossier;
-    let mut events = Vec::new();
-    let mut add = |what, time, fields| events.push(Event { what, time, fields });
-
+/// Returns the rows of a dossier, ordered by time.
+fn sources_of(dossier: &Dossier) -> Vec<(Option<StoredTime>, Source<'_>)> {
+    let details = &dossier.details;
+    let mut sources = Vec::new();
     for (number, data) in details.log.entries.iter().rev() {
         let time = details.entry_times.get(number).copied();
-        add(
-            "entry",
-            time,
-            json!({ "number": number, "entry": json::of(data) }),
-        );
+        sources.push((time, Source::Entry(*number, data)));
     }
     for row in &details.waiting {
-        let what = if row.id.is_timer() {
-            "timer"
-        } else {
-            "message"
-        };
-        let listed = Listed::new(key, row);
-        add(what, Some(row.since), json!(Line::with_last_run(&listed)));
+        sources.push((Some(row.since), Source::Waiting(&dossier.key, row)));
     }
     for (receiver, row) in &dossier.sent {
-        let listed = Listed::new(receiver, row);
-        add("sent", Some(row.since), json!(Line::new(&listed)));
+        sources.push((Some(row.since), Source::Sent(receiver, row)));
     }
     for (queue, row) in &dossier.jobs {
-        let listed = Listed::read(rows.auxiliary(), queue, row).await?;
-        let mut fields = json!(Line::new(&listed));
-        fields["times"] = listed.times();
-        add("job", Some(row.since), fields);
+        sources.push((Some(row.since), Source::Job(queue, row)));
     }
     for (summary, expires) in &dossier.summaries {
         let mut fields = json!(summary);
         fields["expires"] = json!(expires);
-        add("summary", Some(summary.started), fields);
+        sources.push((Some(summary.started), Source::Summary(fields)));
     }
-    Ok(events)
+    sources.sort_by_key(|(time, _)| *time);
+    sources
+}
+
+async fn event_of(rows: &dyn Rows, time: Option<StoredTime>, source: Source<'_>) -> Outcome<Event> {
+    let (what, fields) = match source {
+        Source::Entry(number, data) => (
+            "entry",
+            json!({ "number": number, "entry": json::of(data) }),
+        ),
+        Source::Waiting(receiver, row) => {
+            let what = if row.id.is_timer() {
+                "timer"
+            } else {
+                "message"
+            };
+            (
+                what,
+                json!(Line::with_last_run(&Listed::new(receiver, row))),
+            )
+        }
+        Source::Sent(receiver, row) => ("sent", json!(Line::new(&Listed::new(receiver, row)))),
+        Source::Job(queue, row) => {
+            let listed = Listed::read(rows.auxiliary(), queue, row).await?;
+            let mut fields = json!(Line::new(&listed));
+            fields["times"] = listed.times();
+            ("job", fields)
+        }
+        Source::Summary(fields) => ("summary", fields),
+    };
+    Ok(Event { what, time, fields })
 }

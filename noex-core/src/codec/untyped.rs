@@ -4,7 +4,7 @@ use std::fmt;
 use std::marker::PhantomData;
 
 use serde::Deserializer;
-use serde::de::{DeserializeOwned, Error, MapAccess, SeqAccess, Unexpected, Visitor};
+use serde::de::{DeserializeOwned, Error, IgnoredAny, MapAccess, SeqAccess, Unexpected, Visitor};
 
 /// One part of a value. The parts within it are already converted to `T`.
 #[derive(Debug)]
@@ -38,6 +38,9 @@ pub enum Part<'a, T> {
 
 /// A type that can stand for a value of any type. Its `Deserialize` calls [`read_untyped`].
 pub trait FromPart: DeserializeOwned {
+    /// The elements of a list after this many are skipped.
+    const ELEMENTS_MAX: usize = usize::MAX;
+
     /// Converts a part. Returns `None` if the type can't represent it, which fails the decoding.
     fn from_part(part: Part<'_, Self>) -> Option<Self>;
 }
@@ -111,6 +114,10 @@ impl<'de, T: FromPart> Visitor<'de> for PartVisitor<T> {
         let mut elements = Vec::new();
         while let Some(element) = list.next_element()? {
             elements.push(element);
+            if elements.len() == T::ELEMENTS_MAX {
+                while list.next_element::<IgnoredAny>()?.is_some() {}
+                break;
+            }
         }
         self.convert(Part::List(elements), Unexpected::Seq)
     }

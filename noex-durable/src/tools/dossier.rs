@@ -6,11 +6,14 @@ use super::details::Details;
 use super::job_summary::summaries_of;
 use super::message_filter::MessageFilter;
 use super::selection::Selection;
-use crate::backend::auxiliary::{Message, Receipt};
+use crate::backend::auxiliary::{Message, Receipt, is_large};
 use crate::backend::auxiliary_tables::{AuxiliaryTables, PAGE_BYTES, PAGE_ROWS};
 use crate::backend::pages::Rows;
 use crate::backend::{Key, Row, StoreError, StoredTime};
 use crate::jobs::{Summary, job_function_of};
+
+/// The jobs, and the sent messages, end when the [large](is_large) ones among them reach this size.
+const LARGE_BYTES_MAX: usize = 8 << 20;
 
 /// The state of one server, and the rows that are for it or from it.
 #[derive(Debug)]
@@ -199,14 +202,21 @@ async fn sent_by(
     extent: Extent<'_>,
 ) -> Result<(Vec<(Key, Message)>, bool), StoreError> {
     let mut found = Vec::new();
+    let mut large_bytes = 0;
     for kind in kinds {
         let selection = Selection::new(tables, &MessageFilter::new(kind).sent_by(sender)).await?;
         let mut pages = selection.pages(None);
         while let Some(page) = pages.next().await? {
-            found.extend(page.into_iter().filter(|(to, _)| to != sender));
-            if found.len() > extent.limit || extent.deadline.is_some_and(|end| Instant::now() > end)
-            {
-                found.truncate(extent.limit);
+            for (to, row) in page.into_iter().filter(|(to, _)| to != sender) {
+                if found.len() == extent.limit || large_bytes >= LARGE_BYTES_MAX {
+                    return Ok((found, true));
+                }
+                if is_large(row.data.len()) {
+                    large_bytes += row.data.len();
+                }
+                found.push((to, row));
+            }
+            if extent.deadline.is_some_and(|end| Instant::now() > end) {
                 return Ok((found, true));
             }
         }

@@ -344,23 +344,31 @@ impl SelectedPages<'_> {
         self
     }
 
-    /// Lists up to `limit` messages. The others are the [rest](Self::rest).
+    /// Lists up to `limit` messages, and keeps only what `show` makes of each. The others are the
+    /// [rest](Self::rest).
     ///
     /// # Errors
     /// Those of the tables.
-    pub async fn list(&mut self, limit: usize) -> Result<Vec<Listed>, StoreError> {
-        let mut listed = Vec::<Listed>::new();
+    pub async fn list<T>(
+        &mut self,
+        limit: usize,
+        show: fn(&Listed) -> T,
+    ) -> Result<Vec<T>, StoreError> {
+        let mut shown = Vec::new();
+        let mut last = None;
         while let Some(page) = self.next().await? {
             for (receiver, row) in &page {
-                if listed.len() == limit {
-                    self.after = listed.last().map(|last| last.id.clone());
+                if shown.len() == limit {
+                    self.after = last;
                     self.is_finished = false;
-                    return Ok(listed);
+                    return Ok(shown);
                 }
-                listed.push(Listed::read(self.selection.tables, receiver, row).await?);
+                let listed = Listed::read(self.selection.tables, receiver, row).await?;
+                shown.push(show(&listed));
+                last = Some(listed.id);
             }
         }
-        Ok(listed)
+        Ok(shown)
     }
 
     /// Counts the messages.

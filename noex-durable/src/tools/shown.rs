@@ -5,6 +5,9 @@ use std::fmt::{self, Debug, Write};
 use noex_core::codec::{FromPart, Part, decode_value, read_untyped};
 use serde::{Deserialize, Deserializer};
 
+/// No caller shows more than this many bytes of a value, so longer texts and lists are cut at once.
+const SIZE_MAX: usize = 64 << 10;
+
 /// A decoded value of any type, for display. `serde_json::Value` can't be used, because it supports
 /// neither byte strings nor maps with non-string keys.
 #[expect(clippy::exhaustive_enums, reason = "only noex-observe uses it")]
@@ -38,6 +41,10 @@ impl Shown {
 }
 
 fn limited(value: fmt::Arguments<'_>, size_max: usize) -> String {
+    debug_assert!(
+        size_max <= SIZE_MAX,
+        "the value was cut when it was decoded"
+    );
     let text = String::new();
     let mut out = Limited { text, size_max };
     if out.write_fmt(value).is_err() {
@@ -84,6 +91,9 @@ impl<'de> Deserialize<'de> for Shown {
 }
 
 impl FromPart for Shown {
+    // With its separator, an element has at least three bytes.
+    const ELEMENTS_MAX: usize = SIZE_MAX / 2;
+
     fn from_part(part: Part<'_, Self>) -> Option<Self> {
         let plain = |value: &dyn Debug| Self::Plain(format!("{value:?}"));
         Some(match part {
@@ -93,12 +103,31 @@ impl FromPart for Shown {
             Part::Unsigned(number) => plain(&number),
             Part::F32(number) => plain(&f64::from(number)),
             Part::F64(number) => plain(&number),
-            Part::Text(text) => plain(&text),
-            Part::Bytes(bytes) => plain(&bytes),
+            Part::Text(text) => plain(&&text[..text.ceil_char_boundary(SIZE_MAX)]),
+            Part::Bytes(bytes) => plain(&&bytes[..bytes.len().min(SIZE_MAX)]),
             Part::List(items) => Self::List(items),
             Part::Map(pairs) => Self::Map(pairs),
             Part::Some(content) => content,
             Part::Extension(_) => return None,
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use noex_core::codec::encode_value;
+
+    use super::*;
+
+    #[test]
+    fn contract_c94_only_the_start_of_a_long_list_is_kept_for_showing_it() {
+        let encoded = encode_value(&(vec![7_u32; SIZE_MAX], "end")).unwrap();
+        let shown = Shown::of(&encoded);
+        assert!(shown.line(SIZE_MAX).ends_with('…'));
+        let Shown::List(parts) = shown else {
+            panic!("a tuple is a list");
+        };
+        assert!(matches!(&parts[0], Shown::List(kept) if kept.len() < SIZE_MAX));
+        assert_eq!(parts[1].line(9), "\"end\"");
     }
 }

@@ -77,7 +77,7 @@ pub(super) async fn parked(store: Store, listing: Listing) -> Result<Value, Stor
     let filter = MessageFilter::new(&listing.kind).parked();
     let selection = Selection::new(store.backend().auxiliary(), &filter).await?;
     let mut pages = selection.pages(after);
-    let rows = Vec::from_iter(pages.list(PAGE_SIZE).await?.iter().map(row));
+    let rows = pages.list(PAGE_SIZE, row).await?;
     Ok(json!({ "rows": rows, "has_more": pages.rest().is_some() }))
 }
 

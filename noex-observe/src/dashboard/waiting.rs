@@ -66,7 +66,7 @@ pub(super) async fn list(store: Store, conditions: Conditions) -> Result<Value, 
         Some(_) => row_with_steps,
         None => row,
     };
-    let rows = Vec::from_iter(pages.list(PAGE_SIZE).await?.iter().map(show));
+    let rows = pages.list(PAGE_SIZE, show).await?;
     Ok(json!({ "rows": rows, "next": pages.rest() }))
 }
 
