@@ -87,6 +87,8 @@ pub(crate) enum Request {
         with_controls: bool,
     },
     Ranges(Vec<Sought>),
+    /// Like `Ranges`, and with its answer, but the jobs need no arguments.
+    JobsToCancel(Vec<Sought>),
     /// List the next rows that this purge removes.
     Purged(MessageId),
     /// Take up to this many places of the node.

@@ -544,7 +544,7 @@ impl Queue {
             return self.do_chore(now);
         }
         let rows = cancellations.iter().flat_map(Cancellation::job_rows);
-        let request = Request::Ranges(rows.map(|id| only(&id.lane())).collect());
+        let request = Request::JobsToCancel(rows.map(|id| only(&id.lane())).collect());
         self.ask(request, Phase::Cancelling(cancellations, page));
     }
 

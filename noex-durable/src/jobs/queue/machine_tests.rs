@@ -150,7 +150,9 @@ impl Rig {
                 self.pages_read += parts.len();
                 Answer::Pages(Page::decode(vec![stored.into(); parts.len()]))
             }
-            Request::Ranges(ranges) => Answer::Ranges(ranges.iter().map(within).collect()),
+            Request::Ranges(ranges) | Request::JobsToCancel(ranges) => {
+                Answer::Ranges(ranges.iter().map(within).collect())
+            }
             Request::Purged(_) => Answer::Purged {
                 rows: Vec::new(),
                 is_last: true,

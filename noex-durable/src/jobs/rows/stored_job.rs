@@ -6,7 +6,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use noex_core::codec::decode_value;
+use noex_core::codec::{decode_value, encode_value};
 use noex_gen_server::durable::JobId;
 use noex_gen_server::moving::cause_of;
 
@@ -50,6 +50,12 @@ impl StoredJob {
     /// Puts it after all other filed jobs.
     pub(crate) const fn file_last(&mut self) {
         self.due = NextAttempt::LAST_FILED;
+    }
+
+    /// Frees the arguments of a job that is only opened [without them](Self::without_arguments).
+    pub(crate) fn drop_arguments(&mut self) {
+        self.data =
+            encode_value(&self.without_arguments().data).expect("plain data can be encoded");
     }
 
     /// Decodes its data, except for the arguments and the values of steps.

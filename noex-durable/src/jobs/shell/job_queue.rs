@@ -340,6 +340,9 @@ impl Shell {
                 with_controls,
             } => Answer::Pages(self.read_pages(&parts, with_controls).await?),
             Request::Ranges(ranges) => Answer::Ranges(self.rows.ranges(ranges).await?),
+            Request::JobsToCancel(ranges) => {
+                Answer::Ranges(self.rows.jobs_to_cancel(ranges).await?)
+            }
             Request::Purged(purge) => {
                 let (rows, is_last) = self.rows.purged_by(&purge).await?;
                 Answer::Purged { rows, is_last }

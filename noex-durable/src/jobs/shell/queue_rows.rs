@@ -194,6 +194,29 @@ impl QueueRows {
         Ok(found.into_iter().map(QueueRow::decode_all).collect())
     }
 
+    /// Like [`ranges`](Self::ranges), but drops the arguments of each job when it arrives. Those of
+    /// all jobs that one page cancels can have hundreds of megabytes.
+    pub(super) async fn jobs_to_cancel(
+        &self,
+        all: Vec<Sought>,
+    ) -> Result<Vec<Vec<QueueRow>>, BackendError> {
+        let mut answers = Vec::new();
+        for (lanes, limit) in all {
+            let read = RangeRead::new(self.key().clone(), lanes, limit);
+            answers.push(self.lease().reads.ranges.ask(read));
+        }
+
+        let mut found = Vec::new();
+        for answer in answers {
+            let mut rows = QueueRow::decode_all(answer.await?);
+            if let [QueueRow::Job(job)] = &mut rows[..] {
+                job.drop_arguments();
+            }
+            found.push(rows);
+        }
+        Ok(found)
+    }
+
     /// Returns the controls if they have changed. An alias obeys those of its function.
     pub(crate) async fn controls(&mut self) -> Result<Option<Controls>, BackendError> {
         let JobFunction { owner, options, .. } = self.function;
