@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use noex_gen_server::durable::JobOptions;
 
+use crate::backend::auxiliary::is_large;
 use crate::backend::{JobState, StoredTime};
 use crate::jobs::orders::{Pace, Share};
 use crate::jobs::rows::{JobRow, LineKind};
@@ -11,6 +12,10 @@ use crate::jobs::{Controls, Setting};
 
 /// How many attempts a queue runs if its function has no limit.
 const RUNNING_MAX: usize = 1_024;
+
+/// Nor does a job of such a function begin while the [large](is_large) arguments of its attempts
+/// have this size. Each queue has a share.
+const LARGE_BYTES_MAX: usize = 64 << 20;
 
 /// The time between two jobs of a function that an operator has retried, or resumed gradually.
 const SPREAD_INTERVAL: Duration = Duration::from_millis(10);
@@ -40,6 +45,8 @@ pub(super) struct Limits {
     retries: usize,
     /// How many of the attempts don't count for `limit_per_node`.
     pub(super) residents: usize,
+    /// The size of the large arguments in these places.
+    large_bytes: usize,
     last_begun: LineKind,
     pace: Pace,
     /// The time at which this round applies the rate.
@@ -65,6 +72,7 @@ impl Limits {
             taken: 0,
             retries: 0,
             residents: 0,
+            large_bytes: 0,
             last_begun: LineKind::Other,
             pace: Pace(Duration::ZERO),
             round: StoredTime::ZERO,
@@ -130,13 +138,14 @@ impl Limits {
             }
             Some(_) | None => Duration::ZERO,
         };
-        self.take_place(kind);
+        self.take_place(kind, job);
         self.last_begun = kind;
         self.pace.begin(self.interval(), self.round.to_duration());
     }
 
-    pub(super) fn take_place(&mut self, kind: LineKind) {
+    pub(super) fn take_place(&mut self, kind: LineKind, job: &JobRow) {
         self.taken += 1;
+        self.large_bytes += large_bytes_of(job);
         self.retries += usize::from(kind == LineKind::Retry);
     }
 
@@ -144,8 +153,9 @@ impl Limits {
         self.pace.settle(now.to_duration());
     }
 
-    pub(super) fn handle_ended(&mut self, kind: LineKind) {
+    pub(super) fn handle_ended(&mut self, kind: LineKind, job: &JobRow) {
         self.taken -= 1;
+        self.large_bytes -= large_bytes_of(job);
         self.retries -= usize::from(kind == LineKind::Retry);
     }
 
@@ -174,7 +184,7 @@ impl Limits {
     }
 
     pub(super) fn room(&self) -> usize {
-        if self.is_paused() || self.is_suspended {
+        if self.is_paused() || self.is_suspended || self.is_full_of_arguments() {
             return 0;
         }
         self.places().saturating_sub(self.taken)
@@ -201,6 +211,11 @@ impl Limits {
         places.min(per_node.saturating_add(self.residents))
     }
 
+    fn is_full_of_arguments(&self) -> bool {
+        let has_limit = self.setting.limit.is_some() || self.options.limit_per_node.is_some();
+        !has_limit && self.large_bytes >= LARGE_BYTES_MAX / usize::from(self.options.queues())
+    }
+
     fn interval(&self) -> Duration {
         self.setting.interval().max(self.spacing)
     }
@@ -208,6 +223,11 @@ impl Limits {
     fn spread_interval(&self) -> Duration {
         SPREAD_INTERVAL * self.options.queues().into()
     }
+}
+
+fn large_bytes_of(job: &JobRow) -> usize {
+    let size = job.data.stored.len();
+    if is_large(size) { size } else { 0 }
 }
 
 #[cfg(test)]

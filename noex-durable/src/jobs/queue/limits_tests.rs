@@ -66,3 +66,27 @@ fn a_job_that_an_operator_retries_is_no_job_of_the_pause() {
     let job = JobRow::decode(&retried).unwrap();
     assert!(!slows_a_new_queue(&job, 3_600));
 }
+
+#[test]
+fn contract_c94_large_arguments_only_limit_a_function_that_has_no_limit() {
+    for (limit, size, expected) in [
+        (None, 2 << 20, 4),
+        (None, 256 << 10, RUNNING_MAX),
+        (Some(100), 2 << 20, 100),
+    ] {
+        let mut options = OPTIONS;
+        options.limit = limit;
+        let mut limits = Limits::new(options);
+        let mut job = job(1);
+        job.data.stored = vec![0; size].into();
+
+        let mut begun = 0;
+        while limits.room() > 0 {
+            limits.handle_begun(LineKind::Other, &job);
+            begun += 1;
+        }
+        assert_eq!(begun, expected);
+        limits.handle_ended(LineKind::Other, &job);
+        assert!(limits.room() > 0);
+    }
+}

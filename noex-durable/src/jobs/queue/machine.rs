@@ -384,7 +384,7 @@ impl Queue {
             && let Ok(job) = row.open()
             && job.data.attempt == resident.attempt
         {
-            self.limits.take_place(resident.line());
+            self.limits.take_place(resident.line(), &job);
             self.order
                 .handle_notice(Notice::Adopted(row, resident.line()));
             self.running.insert(row.id, Running::adopted(job, resident));
@@ -926,7 +926,7 @@ impl Queue {
     fn free_place(&mut self, id: JobId) -> Option<Running> {
         self.residents.remove(id);
         let running = self.running.remove(&id)?;
-        self.limits.handle_ended(running.kind);
+        self.limits.handle_ended(running.kind, &running.job);
         self.order.handle_notice(Notice::Ended(id, running.kind));
         Some(running)
     }
