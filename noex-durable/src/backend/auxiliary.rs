@@ -25,7 +25,10 @@ pub const DISCARDED: &str = "a message was discarded while it was handled";
 /// The beginning of the kind of each queue of jobs.
 pub const JOB_KINDS: &str = "noex.job:";
 
-/// The maximum size of a message, an entry, a stored reply or a view.
+/// The maximum size of a message, an entry, and the arguments, each step and the result of a job.
+pub(crate) const VALUE_BYTES_MAX: usize = 2 << 20;
+
+/// The maximum size of a timer, a stored reply or a view. Release 0.1.5 stores no larger row at all.
 pub(crate) const ROW_BYTES_MAX: usize = 256 << 10;
 
 /// Returns `true` if a value or a commit of this `size` is *large*. Where a count limits the small

@@ -6,13 +6,14 @@ use noex_core::codec::encode_value;
 use noex_gen_server::durable::{has_if_exists, stored_cast_of};
 use serde::Serialize;
 
-use super::auxiliary::{Message, ROW_BYTES_MAX};
+use super::auxiliary::{Message, ROW_BYTES_MAX, is_large};
 use super::{Key, Origin, RowKind};
 
 /// What precedes the seed in [`Seeded`], after the header of the map.
 const FIELD: &[u8] = b"\xa4seed\xc4\x10";
 
-/// Larger data has no room for a seed.
+/// A seed would make longer data [large](is_large), which a timer must not be, and which release
+/// 0.1.5 can't store again. Data that is large anyway gets one.
 const DATA_BYTES_MAX: usize = ROW_BYTES_MAX - 64;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -71,7 +72,7 @@ impl Seed {
 
     /// Returns the `data` of a message or of a single timer with this seed, if it has room for it.
     pub(crate) fn add_to(self, data: Bytes) -> Bytes {
-        if data.len() > DATA_BYTES_MAX {
+        if data.len() > DATA_BYTES_MAX && !is_large(data.len()) {
             return data;
         }
         let seeded = Seeded {
@@ -112,6 +113,13 @@ mod tests {
         for size in [DATA_BYTES_MAX, ROW_BYTES_MAX] {
             assert!(Seed([0; 16]).add_to(vec![0; size].into()).len() <= ROW_BYTES_MAX);
         }
+    }
+
+    #[test]
+    fn contract_c94_a_large_message_has_a_seed() {
+        let seed = Seed([1; 16]);
+        let data = seed.add_to(vec![0; ROW_BYTES_MAX + 1].into());
+        assert_eq!(Seed::stored_in(&data), Some(seed));
     }
 
     #[test]

@@ -5,13 +5,13 @@ use std::sync::Arc;
 
 use super::history::History;
 use crate::backend::Version;
-use crate::backend::auxiliary::{AuxiliaryRows, Load, ROW_BYTES_MAX, Receipt};
+use crate::backend::auxiliary::{AuxiliaryRows, Load, ROW_BYTES_MAX, Receipt, VALUE_BYTES_MAX};
 use crate::receipts::ReadAhead;
 
 /// The limits of the messages, timers and entries in one commit of a handler.
 const HANDLER_MAX: Load = Load {
     rows: 8_192,
-    bytes: 4 << 20,
+    bytes: 8 << 20,
 };
 
 /// A server takes no message while this much waits for the store.
@@ -39,6 +39,20 @@ pub(crate) struct Collected {
     pub(crate) read_ahead: ReadAhead,
 }
 
+/// What a handler adds to its commit.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Added {
+    Message,
+    Job,
+    Entry,
+    Timer,
+    Reply,
+    View,
+    Trim,
+    /// A row that the server has read, and stores again or removes.
+    Stored,
+}
+
 /// The rows of a commit that is not confirmed yet.
 #[derive(Debug)]
 struct Queued {
@@ -49,8 +63,8 @@ struct Queued {
 
 impl Collected {
     /// Lets `add` put a row with a value of `size` bytes into the next commit. If a limit forbids
-    /// that, the commit fails instead. `what` is the subject of the error: "a message".
-    pub(crate) fn add(&mut self, what: &str, size: usize, add: impl FnOnce(&mut AuxiliaryRows)) {
+    /// that, the commit fails instead.
+    pub(crate) fn add(&mut self, what: Added, size: usize, add: impl FnOnce(&mut AuxiliaryRows)) {
         self.add_single(what, size, add);
         self.limited.add(size);
         let Load { rows, bytes } = HANDLER_MAX;
@@ -67,14 +81,15 @@ impl Collected {
     /// not count towards the totals of the commit.
     pub(crate) fn add_single(
         &mut self,
-        what: &str,
+        what: Added,
         size: usize,
         add: impl FnOnce(&mut AuxiliaryRows),
     ) {
         self.load.add(size);
-        if size > ROW_BYTES_MAX {
+        let (name, limit) = what.name_and_limit();
+        if size > limit {
             self.refuse(format!(
-                "{what} of {size} bytes is over the limit of {ROW_BYTES_MAX}"
+                "{name} of {size} bytes is over the limit of {limit}"
             ));
         } else if self.error.is_none() {
             add(&mut self.current);
@@ -88,7 +103,7 @@ impl Collected {
         if is_incidental && receipt.reply.is_some() && size <= ROW_BYTES_MAX {
             self.incidental = Some(receipt);
         } else {
-            self.add_single("a stored reply", size, |rows| rows.receipts.push(receipt));
+            self.add_single(Added::Reply, size, |rows| rows.receipts.push(receipt));
         }
     }
 
@@ -166,5 +181,22 @@ impl Collected {
     /// Returns `true` if the server may take its next message.
     pub(super) const fn has_room(&self) -> bool {
         self.queued_load.rows < QUEUED_MAX.rows && self.queued_load.bytes < QUEUED_MAX.bytes
+    }
+}
+
+impl Added {
+    /// Returns the subject of an error, and the maximum size.
+    const fn name_and_limit(self) -> (&'static str, usize) {
+        match self {
+            Self::Message => ("a message", VALUE_BYTES_MAX),
+            Self::Job => ("a job", VALUE_BYTES_MAX),
+            Self::Entry => ("a log entry", VALUE_BYTES_MAX),
+            Self::Timer => ("a timer", ROW_BYTES_MAX),
+            Self::Reply => ("a stored reply", ROW_BYTES_MAX),
+            Self::View => ("a view", ROW_BYTES_MAX),
+            Self::Trim => ("a trim", 0),
+            // Its sender has checked its size. A refusal would end the receiver at each attempt.
+            Self::Stored => ("a stored row", usize::MAX),
+        }
     }
 }

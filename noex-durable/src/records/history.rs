@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use noex_gen_server::versions::Storable;
 
-use super::collected::Collected;
+use super::collected::{Added, Collected};
 use crate::backend::auxiliary::View;
 use crate::log::first_after_deletion;
 
@@ -29,7 +29,7 @@ impl Collected {
         let number = self.history.next;
         self.history.next += 1;
         match entry {
-            Ok(data) => self.add("a log entry", data.len(), |rows| {
+            Ok(data) => self.add(Added::Entry, data.len(), |rows| {
                 rows.entries.push((number, data));
             }),
             Err(cause) => self.refuse(cause),
@@ -46,7 +46,7 @@ impl Collected {
         self.history.first = first;
         match &mut self.current.first {
             Some(earlier) => *earlier = first,
-            None => self.add_single("a trim", 0, |rows| rows.first = Some(first)),
+            None => self.add_single(Added::Trim, 0, |rows| rows.first = Some(first)),
         }
     }
 
@@ -80,7 +80,7 @@ impl Collected {
             Some(Err(cause)) => return self.refuse(cause),
         };
         if self.history.digest.replace(view.digest) != Some(view.digest) {
-            self.add_single("a view", view.json.len(), |rows| rows.view = Some(view));
+            self.add_single(Added::View, view.json.len(), |rows| rows.view = Some(view));
         }
     }
 }

@@ -6,6 +6,7 @@ use bytes::Bytes;
 use noex_gen_server::durable::{CastDigest, JobId, JobOptions};
 
 use super::Record;
+use super::collected::Added;
 use super::post::PostShell;
 use crate::backend::RowLane;
 use crate::backend::auxiliary::{AuxiliaryRows, Message, NextAttempt, Receiver};
@@ -38,7 +39,7 @@ pub(crate) fn add_job(
             if function.has_one_queue() {
                 row.due = NextAttempt::at(owner.with_post(|post| post.job_order.next_due(id, now)));
             }
-            send(owner, function, id, "a job", row.encode());
+            send(owner, function, id, Added::Job, row.encode());
         }
         Err(cause) => owner.with_collected(|collected| collected.refuse(cause)),
     }
@@ -48,7 +49,7 @@ pub(crate) fn add_job(
 pub(crate) fn cancel_job(owner: &Record, function: &JobOptions, id: JobId) {
     let data = request_to_cancel(id);
     let message = Message::sent(RowLane::of_sender(owner.key()), data, owner.now());
-    send(owner, function, id, "a message", message);
+    send(owner, function, id, Added::Message, message);
 }
 
 /// Returns the job of these `commits`, unless they have another job or a request to cancel.
@@ -64,7 +65,7 @@ pub(super) fn lone_job<'a>(
     Some((to.clone(), row.clone()))
 }
 
-fn send(owner: &Record, function: &JobOptions, id: JobId, what: &str, row: Message) {
+fn send(owner: &Record, function: &JobOptions, id: JobId, what: Added, row: Message) {
     let queue = QueueAddress {
         owner: &owner.key().kind,
         function: function.name,

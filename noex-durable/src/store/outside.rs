@@ -9,7 +9,7 @@ use parking_lot::Mutex;
 use tokio::time::timeout;
 
 use super::Store;
-use crate::backend::auxiliary::{ROW_BYTES_MAX, Receiver};
+use crate::backend::auxiliary::{Receiver, VALUE_BYTES_MAX};
 use crate::backend::{Insert, Key, StoreError};
 use crate::messages::receiver_of;
 
@@ -33,7 +33,7 @@ impl Store {
     /// [`StoreError::Unconfirmed`] if the store has not answered within 30 s, or this node has lost its
     /// lease or stopped meanwhile. The message may be stored, so a retry can deliver it twice.
     ///
-    /// After any other error, it is not stored: [`StoreError::TooLarge`] over 256 KiB,
+    /// After any other error, it is not stored: [`StoreError::TooLarge`] over 2 MiB,
     /// [`StoreError::Codec`] if it can't be encoded, [`StoreError::Invalid`] if the store has no table for
     /// messages, and [`StoreError::Unavailable`] if this node has stopped.
     ///
@@ -91,7 +91,7 @@ impl Store {
     /// before its statement ran.
     ///
     /// # Errors
-    /// [`StoreError::TooLarge`] over 256 KiB, [`StoreError::Codec`] if the message can't be encoded, and
+    /// [`StoreError::TooLarge`] over 2 MiB, [`StoreError::Codec`] if the message can't be encoded, and
     /// [`StoreError::Invalid`] if the store is not PostgreSQL.
     ///
     /// # Examples
@@ -205,10 +205,10 @@ impl Outside {
             let cause = "the name of the message's receiver is too long";
             return Err(StoreError::Codec(cause.into()));
         }
-        if data.len() > ROW_BYTES_MAX {
+        if data.len() > VALUE_BYTES_MAX {
             return Err(StoreError::TooLarge {
                 size: data.len(),
-                limit: ROW_BYTES_MAX,
+                limit: VALUE_BYTES_MAX,
             });
         }
         Ok(Self {

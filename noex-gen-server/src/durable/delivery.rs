@@ -45,9 +45,9 @@ impl<S: GenServer> Context<S> {
     ///
     /// # Errors
     /// If the cast can't be stored, the server ends instead of committing. That happens if the cast
-    /// contains a reply handle or a node-local value, if it is larger than 256 KiB, or if its own
+    /// contains a reply handle or a node-local value, if it is larger than 2 MiB, or if its own
     /// type can't decode it. It also happens if one commit has more than 8,192 messages, timers and
-    /// entries, or 4 MiB of them. "Many receivers" in `noex::guide` shows how to reach more
+    /// entries, or 8 MiB of them. "Many receivers" in `noex::guide` shows how to reach more
     /// receivers.
     ///
     /// # Examples

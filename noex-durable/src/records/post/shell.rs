@@ -20,6 +20,7 @@ use crate::messages::{
     receiver_of, slot_of,
 };
 use crate::records::Record;
+use crate::records::collected::Added;
 
 /// The highest result of `cx.backlog`. Its cost grows with this.
 const BACKLOG_MAX: usize = 10_000;
@@ -172,18 +173,17 @@ impl PostShell<'_> {
         }
 
         let message = Message::sent(RowLane::of_sender(record.key()), cast, record.now());
-        self.send_row("a message", size, receiver, message, to.wake_up);
+        self.send_row(Added::Message, size, receiver, message, to.wake_up);
         // A server that pauses for itself would only delay its backlog.
         if key != *record.key() {
             record.with_post(|post| post.outflow.count(&key));
         }
     }
 
-    /// Adds a row for another server to the commit of the running handler. `what` names it in errors.
-    /// It counts as `size` bytes.
+    /// Adds a row for another server to the commit of the running handler. It counts as `size` bytes.
     pub(crate) fn send_row(
         self,
-        what: &str,
+        what: Added,
         size: usize,
         to: Receiver,
         row: Message,
@@ -301,7 +301,7 @@ impl PostShell<'_> {
         // The intake must exist, to learn of the commit.
         self.step(|_| ());
         self.0.with_collected(|collected| {
-            collected.add("a timer", size, |rows| {
+            collected.add(Added::Timer, size, |rows| {
                 change(rows, id);
                 rows.slot = slot;
             });
@@ -314,7 +314,7 @@ impl PostShell<'_> {
         let size = row.as_ref().map_or(0, |row| row.data.len());
         let slot = slot_of(self.0.home);
         self.0.with_collected(|collected| {
-            collected.add_single("a message", size, |rows| {
+            collected.add_single(Added::Stored, size, |rows| {
                 rows.expected.insert(id.clone());
                 rows.set_own(id, row);
                 rows.slot = slot;

@@ -13,8 +13,8 @@ impl<S: HasLog> Context<S> {
     /// Adds an entry to the log, and returns its number. It is stored in the same commit as the
     /// state, so not at all if the handler panics. This also works in a handler that takes `&self`.
     ///
-    /// The commit fails, and the server ends, if the entry has more than 256 KiB, or can't be decoded
-    /// again, or if one commit has more than 8,192 entries and messages, or 4 MiB of them.
+    /// The commit fails, and the server ends, if the entry has more than 2 MiB, or can't be decoded
+    /// again, or if one commit has more than 8,192 entries and messages, or 8 MiB of them.
     ///
     /// # Examples
     /// ```

@@ -83,7 +83,7 @@ async fn deliver_to_a_later_host(place: NodePair) {
     assert!(many.iter().all(Result::is_ok));
     assert!(store.stats().commits - commits < 750);
 
-    let too_large = put(store, "ann", &"x".repeat(256 << 10)).await;
+    let too_large = put(store, "ann", &"x".repeat(2 << 20)).await;
     assert_eq!(too_large.unwrap_err().http_status(), 413);
     let too_long = store.deliver(Journal::at(Global("x".repeat(3_000))), |to| {
         to.put("".into());

@@ -141,11 +141,8 @@ async fn contract_c78_the_statement_needs_two_grants_and_fails_in_another_store(
         GRANT INSERT ON noex_message TO web; GRANT SELECT ON noex_store TO web"#;
     server.execute(grants).await;
     let prepare = |size| store.prepare(Inbox::of("ann"), |to| to.put("x".repeat(size)));
-    assert!(matches!(
-        prepare(256 << 10),
-        Err(StoreError::TooLarge { .. })
-    ));
-    let message = prepare(255 << 10).unwrap();
+    assert!(matches!(prepare(2 << 20), Err(StoreError::TooLarge { .. })));
+    let message = prepare(2_047 << 10).unwrap();
     let insert = async |session: &Session| session.execute(message.sql(), message.bytes()).await;
     let web = Session::tokio_postgres(&server.url().replace("admin", "web:web")).await;
     assert_eq!(insert(&web).await, Ok(()));

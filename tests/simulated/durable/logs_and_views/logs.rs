@@ -57,7 +57,7 @@ async fn contract_c69_a_commit_that_fails_stores_neither_state_nor_entry_nor_vie
         chat.say_and_panic().await.unwrap_err();
         for (text, cause) in [
             (UNREADABLE.into(), "no line"),
-            ("x".repeat(300_000), "over the limit"),
+            ("x".repeat(2 << 20), "over the limit"),
         ] {
             let error = chat.say(text).await.unwrap_err().to_string();
             assert!(

@@ -166,7 +166,7 @@ impl Desk {
         match how {
             Misuse::ReplyHandle => return to.odd(Some(reply), None, String::new()),
             Misuse::NodeLocal => to.odd(None, Some(NodeLocal(1)), String::new()),
-            Misuse::TooLarge => to.odd(None, None, "x".repeat(300_000)),
+            Misuse::TooLarge => to.odd(None, None, "x".repeat(2 << 20)),
             Misuse::Unreadable => to.note(Note(UNREADABLE.get().unwrap())),
             Misuse::LongName => cx.schedule("x".repeat(257), secs(1)).clear(),
             Misuse::LongKey => cx.deliver(Tray::of("x".repeat(2_000))).put(),

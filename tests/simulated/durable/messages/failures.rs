@@ -162,7 +162,7 @@ async fn a_cast_that_cannot_be_stored_fails_the_commit_and_names_the_cause() {
     for (how, cause) in [
         (Misuse::ReplyHandle, "reply handle"),
         (Misuse::NodeLocal, "`NodeLocal`"),
-        (Misuse::TooLarge, "bytes is over the limit of 262144"),
+        (Misuse::TooLarge, "bytes is over the limit of 2097152"),
         (Misuse::Unreadable, "could not be decoded again"),
         (Misuse::LongName, "a timer's name of 257 bytes"),
         (Misuse::LongKey, "a message for tray can't be stored"),

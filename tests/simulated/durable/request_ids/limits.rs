@@ -10,6 +10,7 @@ use test_servers::lists::{millis, secs};
 use tokio::time::sleep;
 
 const ROW: usize = 256 << 10;
+const VALUE: usize = 2 << 20;
 
 thread_local! {
     static RUNS: Cell<u32> = const { Cell::new(0) };
@@ -31,16 +32,20 @@ enum Work {
 }
 
 /// The most that passes, and the least that does not.
-const LIMITS: [(Work, Work); 9] = [
-    (Work::Message(ROW), Work::Message(ROW + 1)),
+const LIMITS: [(Work, Work); 6] = [
     (Work::Timer(ROW), Work::Timer(ROW + 1)),
     (Work::TimerName(256), Work::TimerName(257)),
-    (Work::Entry(ROW), Work::Entry(ROW + 1)),
     (Work::View(ROW), Work::View(ROW + 1)),
     (Work::State(1 << 20), Work::State((1 << 20) + 1)),
     (Work::Rows(8_192), Work::Rows(8_193)),
-    (Work::Bytes(4 << 20), Work::Bytes((4 << 20) + 1)),
     (Work::Rows(0), Work::NodeLocal),
+];
+
+/// The same for the limits that take long to reach.
+const LARGE_LIMITS: [(Work, Work); 3] = [
+    (Work::Message(VALUE), Work::Message(VALUE + 1)),
+    (Work::Entry(VALUE), Work::Entry(VALUE + 1)),
+    (Work::Bytes(8 << 20), Work::Bytes((8 << 20) + 1)),
 ];
 
 #[derive(Default, Serialize, Deserialize)]
@@ -165,9 +170,9 @@ impl Truck {
             }
             Work::Bytes(total) => {
                 for _ in 0..31 {
-                    cx.append(text(ROW / 2));
+                    cx.append(text(ROW));
                 }
-                cx.append(text(total - 31 * ROW / 2));
+                cx.append(text(total - 31 * ROW));
             }
             Work::NodeLocal => cx.deliver(Self::of(0)).keep(NodeLocal(1)),
         }
@@ -228,6 +233,18 @@ async fn each_kind_of_call_has_the_same_limits_and_runs_once_if_it_exceeds_one()
 }
 
 #[tokio::test(start_paused = true)]
+async fn contract_c94_a_message_and_an_entry_can_have_2_mib_and_a_commit_8_mib() {
+    let net = trucks().await;
+    let mut truck = 0;
+    for kind in [Kind::Plain, Kind::Once, Kind::Id] {
+        for limit in LARGE_LIMITS {
+            truck += 1;
+            net.run_on("b", check(truck, kind, false, limit)).await;
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_call_with_an_id_runs_once_if_its_reply_is_too_large() {
     let net = trucks().await;
     let limit = (Work::Reply(ROW), Work::Reply(ROW + 1));
@@ -237,7 +254,7 @@ async fn a_call_with_an_id_runs_once_if_its_reply_is_too_large() {
 
 #[tokio::test(start_paused = true)]
 async fn the_handler_of_a_message_has_the_same_limits() {
-    for (most, too_much) in LIMITS {
+    for (most, too_much) in LIMITS.into_iter().chain(LARGE_LIMITS) {
         let net = trucks().await;
         RUNS.set(0);
         let orders = async {
