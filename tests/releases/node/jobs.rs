@@ -93,7 +93,7 @@ async fn charge(stage: &str, id: StepId) -> Result<String, Failure> {
     }
     match stage {
         // A step that is too large parks its job at once.
-        "parked" => Ok("x".repeat(300_000)),
+        "parked" => Ok("x".repeat(3_000_000)),
         "retried" => Err("the provider is down".into()),
         "running" | LONG => std::future::pending().await,
         _ => Ok(String::new()),

@@ -135,16 +135,16 @@ async fn a_repeated_name_fails_each_attempt() {
 async fn contract_c77_too_large_a_step_or_result_parks_its_job_at_once() {
     let net = laboratory(0, &["b"]).await;
     let scripts = vec![
-        vec![Act::LargeStep(255 << 10), Act::Return(255 << 10)],
-        vec![Act::LargeStep(256 << 10), step("later")],
-        vec![Act::Return(256 << 10)],
+        vec![Act::LargeStep(2_047 << 10), Act::Return(255 << 10)],
+        vec![Act::LargeStep(2 << 20), step("later")],
+        vec![Act::Return(2 << 20)],
     ];
     let ids = submit_all(&net, Plain, scripts).await;
     let results = final_results(&net).await;
     assert!(matches!(&results[..], [(id, Ok(value))] if *id == ids[0] && value.len() == 255 << 10));
     let errors = parked(&net).await;
     assert!(
-        errors.len() == 2 && errors.iter().all(|error| error.contains("262144")),
+        errors.len() == 2 && errors.iter().all(|error| error.contains("2097152")),
         "{errors:?}"
     );
     assert_eq!(
@@ -158,7 +158,7 @@ async fn contract_c77_too_large_a_step_or_result_parks_its_job_at_once() {
 async fn too_large_arguments_fail_the_call_and_store_nothing() {
     let net = laboratory(0, &["b"]).await;
     let lab = Lab::of(0);
-    let submit = lab.submit(Plain, vec![Vec::new(), vec![step(&"n".repeat(256 << 10))]]);
+    let submit = lab.submit(Plain, vec![Vec::new(), vec![step(&"n".repeat(2 << 20))]]);
     let error = net.run_on("a", submit).await.unwrap_err();
     assert!(error.to_string().contains("a job of"), "{error}");
     assert_eq!(final_results(&net).await, []);

@@ -73,7 +73,7 @@ async fn the_deadline_ends_the_jobs_that_wait_for_a_place_and_no_running_one() {
 async fn contract_c82_with_a_deadline_a_size_limit_and_a_discard_give_a_result() {
     let net = laboratory(0, &["b"]).await;
     let store = store_of(&net);
-    let too_large = vec![vec![Act::LargeStep(1 << 20)], vec![Act::Return(1 << 20)]];
+    let too_large = vec![vec![Act::LargeStep(2 << 20)], vec![Act::Return(2 << 20)]];
     submit_all(&net, Patient, too_large).await;
     assert_eq!(given_up(&final_results(&net).await).len(), 2);
 

@@ -27,7 +27,7 @@ async fn contract_c77_jobs_are_counted_and_listed_with_their_status_steps_and_er
     let net = laboratory(0, &["b"]).await;
     let store = store_of(&net);
     let failed = submit(&net, Limited, vec![step("1"), Act::FailAfter(secs(60))]).await;
-    let parked = submit(&net, Limited, vec![Act::Return(1 << 20)]).await;
+    let parked = submit(&net, Limited, vec![Act::Return(2 << 20)]).await;
     let hung = submit_all(&net, Limited, vec![vec![Act::Hang]; 300]).await;
     sleep(secs(2)).await;
     let backlog = &store.backlog().await.unwrap()[0];

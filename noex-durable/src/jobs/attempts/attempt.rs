@@ -24,12 +24,13 @@ use tokio::time::{Instant, sleep, sleep_until};
 
 use super::blocking::watched;
 use super::steps::{Number, Start, Steps};
+use crate::backend::auxiliary::VALUE_BYTES_MAX;
 use crate::backend::{Key, RowLane};
 use crate::explorer::{self, BegunAttempt, StepFault};
 use crate::jobs::functions::decode_step;
 use crate::jobs::queue::{NewStep, Outcome};
 use crate::jobs::reports::report_blocking;
-use crate::jobs::rows::{BYTES_MAX, JobRow, ReadSteps, Series, read_series};
+use crate::jobs::rows::{JobRow, ReadSteps, Series, read_series};
 use crate::jobs::{Failure, JobFunction, StepId};
 use crate::leases::Lease;
 
@@ -360,8 +361,11 @@ impl Attempt {
         steps.bar(OVER.into());
         match (steps.take_fault(), result) {
             (Some(failure), _) | (None, Some(Err(failure))) => Outcome::Failed(failure),
-            (None, Some(Ok(Some(cast)))) if cast.len() > BYTES_MAX => {
-                let cause = format!("{} bytes are over the limit of {BYTES_MAX}", cast.len());
+            (None, Some(Ok(Some(cast)))) if cast.len() > VALUE_BYTES_MAX => {
+                let cause = format!(
+                    "{} bytes are over the limit of {VALUE_BYTES_MAX}",
+                    cast.len()
+                );
                 Outcome::Failed(Failure::unstorable("its result", &cause))
             }
             (None, Some(Ok(cast))) => Outcome::Done(cast),

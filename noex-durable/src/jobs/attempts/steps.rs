@@ -5,8 +5,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 
+use crate::backend::auxiliary::VALUE_BYTES_MAX;
 use crate::jobs::Failure;
-use crate::jobs::rows::{BYTES_MAX, Step, size_of_steps};
+use crate::jobs::rows::{Step, size_of_steps};
 
 /// The limits for all steps of a job.
 const COUNT_MAX: usize = 100_000;
@@ -85,8 +86,10 @@ impl Steps {
         self.count += 1;
         self.size += size;
 
-        if size > BYTES_MAX {
-            Err(format!("{size} bytes are over the limit of {BYTES_MAX}"))
+        if size > VALUE_BYTES_MAX {
+            Err(format!(
+                "{size} bytes are over the limit of {VALUE_BYTES_MAX}"
+            ))
         } else if self.size > TOTAL_BYTES_MAX {
             Err(format!(
                 "the steps of a job can have {TOTAL_BYTES_MAX} bytes together"

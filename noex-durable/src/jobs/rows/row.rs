@@ -15,7 +15,7 @@ use crate::backend::auxiliary::{Message, MessageId, NextAttempt};
 use crate::backend::auxiliary_tables::RowVerdict;
 use crate::backend::{Key, RowKind, RowLane, Stage, StoredTime};
 
-/// The limit for a step, for the result, and for the arguments and the steps in the row of a job.
+/// Steps are only in the row of their job while they have this size together with the arguments.
 pub(crate) const BYTES_MAX: usize = 256 << 10;
 
 /// The name and the encoded value of a step.

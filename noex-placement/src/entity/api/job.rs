@@ -68,7 +68,7 @@ impl<E: Entity> Job<E> {
     ///
     /// The attempt fails, whatever its function returns, if it has used `name` before, if `work`
     /// panics, or if the stored value is not a `T`. The job is parked, or gives up if it has
-    /// `give_up_after`, if the value can't be encoded or has more than 256 KiB. So it is if the job
+    /// `give_up_after`, if the value can't be encoded or has more than 2 MiB. So it is if the job
     /// then has more than 100,000 steps, or 64 MiB of them.
     pub fn step<T, X, W, F>(
         &self,
