@@ -8,6 +8,7 @@
 #[path = "../../releases/node/main.rs"]
 mod release;
 
+mod archive_host;
 mod bank;
 mod billing;
 mod checkout;
@@ -33,6 +34,7 @@ fn main() -> std::process::ExitCode {
         None if std::env::var_os("TEST_TICKERS").is_some() => ticker_host::main(),
         None if std::env::var_os("TEST_HALLS").is_some() => hall_host::main(),
         None if std::env::var_os("TEST_HEAVY").is_some() => heavy_host::main(),
+        None if std::env::var_os("TEST_ARCHIVE").is_some() => archive_host::main(),
         None if std::env::var_os("TEST_WALLET").is_some() => wallet_host::main(),
         None if std::env::var_os("TEST_CUSTOMERS").is_some() => customer_host::main(),
         None if std::env::var_os("TEST_PRINTER").is_some() => printer::main(),

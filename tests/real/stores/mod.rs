@@ -26,6 +26,7 @@ mod slow;
 mod ticking;
 mod halls;
 mod memory_limit;
+mod large_values;
 mod healthy;
 mod aborting;
 pub(crate) mod crashed_jobs;

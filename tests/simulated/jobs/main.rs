@@ -12,6 +12,7 @@ mod failing;
 mod outages;
 mod siblings;
 mod long_jobs;
+mod large_values;
 mod moving;
 mod renaming;
 mod schedules;

@@ -31,6 +31,7 @@ pub mod counter;
 pub mod ticker;
 pub mod hall;
 pub mod heavy;
+pub mod archive;
 pub mod courier;
 pub mod inbox;
 pub mod wallet;
