@@ -85,7 +85,9 @@ async fn live(Path(name): Path<Name>) -> Result<impl IntoResponse, Failure> {
     let views = stream::iter([first]).chain(stream::unfold(viewer, Viewer::next));
     let events = views.map(|view| Event::default().json_data(view));
     // An open stream would delay the shutdown. The page connects again.
-    Ok(Sse::new(events.take_until(shutdown_signal())))
+    let events = Sse::new(events.take_until(shutdown_signal()));
+    // Without this header, nginx buffers the events.
+    Ok(([("x-accel-buffering", "no")], events))
 }
 
 /// Follows a room for one browser.

@@ -121,5 +121,7 @@ async fn results() -> impl IntoResponse {
     let lists = stream::once(Scoreboard::of(()).latest().into_future()).try_flatten();
     let events = lists.map(|list| Event::default().json_data(list.map_err(axum::Error::new)?));
     // An open stream would delay the shutdown.
-    Sse::new(events.take_until(shutdown_signal())).keep_alive(KeepAlive::new())
+    let events = Sse::new(events.take_until(shutdown_signal())).keep_alive(KeepAlive::new());
+    // Without this header, nginx buffers the events.
+    ([("x-accel-buffering", "no")], events)
 }

@@ -89,7 +89,8 @@ async fn events(Path(room): Path<u64>) -> impl IntoResponse {
         .try_flatten()
         .map(|update| Event::default().json_data(update.map_err(axum::Error::new)?))
         .take_until(shutdown_signal());
-    Sse::new(events).keep_alive(KeepAlive::default())
+    let events = Sse::new(events).keep_alive(KeepAlive::default());
+    ([("x-accel-buffering", "no")], events)
 }
 
 #[derive(Serialize, Deserialize)]
@@ -335,6 +336,7 @@ async fn a_crash_closes_no_socket_of_a_group() {
 async fn server_sent_events_go_on_after_a_crash() {
     let net = cluster().await;
     let response = net.run_on("b", events(Path(1))).await.into_response();
+    assert_eq!(response.headers()["x-accel-buffering"], "no");
     let body = response.into_body().into_data_stream();
     let mut data = body.try_filter(|event| std::future::ready(event.starts_with(b"data")));
     let mut next = async || net.run_on("b", data.next()).await.unwrap().unwrap();
