@@ -18,6 +18,9 @@ impl Counter {
     #[cast] // has none
     fn add(&mut self, by: u64) { self.0 += by; }
 
+    #[view] // for lists and SQL
+    fn view(&self) -> u64 { self.0 }
+
     #[call]
     fn sell(&self, cx: &mut Context<Self>) {
         let hour = Duration::from_hours(1);
@@ -43,6 +46,15 @@ impl Counter {
 
     #[cast]
     fn fetched(&mut self, _id: JobId, result: Result<u64, JobError>) {}
+
+    #[connect] // returns a snapshot: at first, and after each gap
+    fn watch(&self, _user: String) -> u64 { self.0 }
+
+    #[cast]
+    fn reset(&mut self, cx: &mut Context<Self>) {
+        self.0 = 0;
+        cx.push_all(&self.0); // to all connections
+    }
 }
 
 async fn download(_tenant: String) -> std::io::Result<u64> {
@@ -61,10 +73,9 @@ async fn main() -> anyhow::Result<()> {
     tea.sell().once().await?;                // takes effect once, even through a crash
     tea.sell().id("request 1").await?;       // the same, also if you repeat it
 
-    let room = Group("room:7");
-    let lines = room.listen::<String>().await?; // a stream of published values
-    room.publish(&String::from("hello"));
-    let me = room.enter(&17_u64).await?;        // is online until it is dropped
-    let people = room.watch::<u64>()?;          // a stream of who is online
+    let mut counts = tea.watch("ann".into()).await?;    // a connection
+    let count = counts.recv().await?;
+    let news = Group("news").listen::<String>().await?; // a topic that no server owns
+    Group("news").publish(&String::from("hello"));
     Ok(())
 }
