@@ -2,7 +2,8 @@
 //! Jaeger, and then the nodes in three terminals:
 //!
 //! ```sh
-//! docker run --rm -d -p 127.0.0.1:4318:4318 -p 127.0.0.1:16686:16686 jaegertracing/all-in-one
+//! docker run --rm -d -p 127.0.0.1:4318:4318 -p 127.0.0.1:16686:16686 \
+//!     cr.jaegertracing.io/jaegertracing/jaeger:2.15.0
 //! export NOEX_SEEDS=127.0.0.1:4401
 //! NOEX_NAME=orders OTEL_SERVICE_NAME=orders NOEX_PORT=4401 cargo run --example traces
 //! NOEX_NAME=stock OTEL_SERVICE_NAME=stock NOEX_PORT=4402 cargo run --example traces
