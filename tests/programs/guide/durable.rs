@@ -52,6 +52,24 @@ impl Wallet {
     }
 
     #[call]
+    fn invite(&self, name: String, cx: &mut Context<Self>) -> Result<(), String> {
+        if name.len() > 100 {
+            return Err("the name is too long".into());
+        }
+        cx.deliver(Guest::of(name)).welcome();
+        Ok(())
+    }
+
+    #[call]
+    fn plan_gift(&self, name: String, cx: &mut Context<Self>) -> Result<(), String> {
+        if name.len() > 100 {
+            return Err("the name is too long".into());
+        }
+        cx.schedule(format!("gift/{name}"), Duration::from_hours(24)).deposit(100);
+        Ok(())
+    }
+
+    #[call]
     fn grant_bonus(&mut self, cents: u64, cx: &mut Context<Self>) {
         let end = cx.now() + Duration::from_secs(60);
         self.bonus = cents;
@@ -96,6 +114,23 @@ impl Wallet {
     #[view]
     fn view(&self) -> u64 {
         self.cents
+    }
+}
+
+#[derive(Serialize, Deserialize)]
+struct Guest {
+    is_welcome: bool,
+}
+
+#[noex::server(entity, durable, protocol = "guest")]
+impl Guest {
+    fn init(_name: String) -> Self {
+        Self { is_welcome: false }
+    }
+
+    #[cast]
+    fn welcome(&mut self) {
+        self.is_welcome = true;
     }
 }
 
@@ -174,6 +209,18 @@ async fn one_node() -> anyhow::Result<()> {
     testing::quiet().await;
     assert!(store.read::<Wallet>(8).await?.is_none());
     Ok(())
+}
+
+async fn long_names_are_refused() {
+    let _node = testing::node().await;
+    Wallet::host(()).await.unwrap();
+    Guest::host(()).await.unwrap();
+    let wallet = Wallet::of(7);
+
+    assert_eq!(wallet.invite("a".repeat(100)).await, Ok(Ok(())));
+    assert_eq!(wallet.plan_gift("a".repeat(100)).await, Ok(Ok(())));
+    assert!(wallet.invite("a".repeat(1_100)).await.unwrap().is_err());
+    assert!(wallet.plan_gift("a".repeat(1_100)).await.unwrap().is_err());
 }
 
 async fn unit_test() {
@@ -277,6 +324,7 @@ async fn run<T>(test: impl Future<Output = T>) -> T {
 
 fn main() {
     run(one_node()).unwrap();
+    run(long_names_are_refused());
     run(unit_test());
     run(cluster_test());
     run(split_test());
