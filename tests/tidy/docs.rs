@@ -113,6 +113,7 @@ fn every_snippet_of_the_guide_is_compiled_and_run() {
         "examples/traces/export.rs",
         "examples/traces/telemetry.rs",
         "tests/programs/store/sign_up.rs",
+        "tests/real/stores/lists.rs",
         "tests/simulated/connections/presence.rs",
         "tests/simulated/durable/recipes/approval.rs",
         "tests/simulated/durable/recipes/budget.rs",

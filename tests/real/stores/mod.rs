@@ -21,6 +21,7 @@ mod joining;
 mod transfers;
 mod orders;
 mod outside;
+mod lists;
 mod handover;
 mod slow;
 mod ticking;
