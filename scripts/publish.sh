@@ -5,7 +5,8 @@
 # usage: scripts/publish.sh [--upload] [--registry NAME]
 #
 # The registry accepts five new crates at once, and then one in ten minutes, so the script waits when
-# it is told to. After an error or an interruption, run it again on the same commit.
+# it is told to. After an error or an interruption, run it again on the same commit. If the
+# registry already has all crates, the script fails, because the version was probably not raised.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
@@ -68,7 +69,11 @@ fi
 
 # Cargo knows the order. Before it uploads anything, it fails for a crate that the registry has.
 left=$(crates true | wc -l)
+has_uploaded=false
 while ((left > 0)) && ! cargo publish "${options[@]}" --no-verify 2>&1 | tee "$log"; do
+    if grep -qE '^ *Uploaded ' "$log"; then
+        has_uploaded=true
+    fi
     published=$(sed -n 's/^error: crate \([^@]*\)@.* already exists on .*/\1/p' "$log")
     if [[ -n $published ]]; then
         echo "publish: continuing without $published"
@@ -80,4 +85,7 @@ while ((left > 0)) && ! cargo publish "${options[@]}" --no-verify 2>&1 | tee "$l
         fail 'stopped; the same command resumes'
     fi
 done
+if ((left == 0)) && ! $has_uploaded; then
+    fail 'nothing was uploaded: the registry already has this version of all crates; raise the version for a new release'
+fi
 echo 'publish: the registry has all crates'

@@ -127,7 +127,7 @@ async function main() {
     output: /slept 3\d{3}\n/,
     uploads: ['mock-a 200', 'mock-b 429', 'mock-b 429', 'mock-b 200'],
   });
-  await check('a repeat uploads nothing', ['--upload'], { code: 0, output: /has all crates/ });
+  await check('it fails if the version was not raised', ['--upload'], { code: 1, output: /nothing was uploaded/ });
 }
 
 main().finally(() => {
