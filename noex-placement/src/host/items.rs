@@ -169,7 +169,7 @@ impl DistributedSupervisor {
             .restart_at(item)
             .map(|at| at.saturating_duration_since(now()));
 
-        let is_worker = self.placement.settings.notice.is_some();
+        let is_worker = self.placement.settings.are_workers();
         match (cause, restart_in) {
             (Cause::NotStarted(error), _) => {
                 let restart_in = restart_in.map(|time| format!("{time:?}"));

@@ -34,6 +34,13 @@ pub(crate) struct Settings {
     pub has_slots: bool,
 }
 
+impl Settings {
+    /// Returns `true` if the servers are workers, which run empty when they are asked to.
+    pub(crate) const fn are_workers(&self) -> bool {
+        self.notice.is_some()
+    }
+}
+
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Notice {
     /// How long a server tries to run empty.

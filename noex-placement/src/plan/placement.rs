@@ -359,7 +359,7 @@ impl Placement {
         self.hosts.probe_silent(&mut self.outputs);
 
         let moves = self.shares.choose_leaving(&self.hosts, &self.items, now);
-        if self.settings.notice.is_none() {
+        if !self.settings.are_workers() {
             return self.begin_handover(moves);
         }
         // Each check asks again, because a worker that is still starting misses the request.
@@ -371,7 +371,7 @@ impl Placement {
     }
 
     fn reopen_workers(&mut self) {
-        if !self.hosts.is_stopping() && self.settings.notice.is_some() {
+        if !self.hosts.is_stopping() && self.settings.are_workers() {
             self.items.reopen_workers(&self.hosts, &mut self.outputs);
         }
     }
