@@ -258,7 +258,7 @@ fn forget_strangers<'a>(
     later: &mut Later<'a>,
     now: Instant,
 ) {
-    let Some(since) = slot.phase().unchecked_since else {
+    let Some(since) = slot.phase().unchecked_since() else {
         return;
     };
     let until = since + entities.node.router().silence_max();

@@ -13,9 +13,7 @@ use noex_registry::ItemHolder;
 pub(crate) struct SlotPhase {
     holder: Holder,
     gate: Gate,
-    /// When the residents were listed, unless their nodes are known to be members. The transitions
-    /// of [`Gate`] with * set it, and `ResidentNodesChecked` clears it.
-    pub(crate) unchecked_since: Option<Instant>,
+    resident_nodes: ResidentNodes,
 }
 
 /// The claim that holds a slot, as this node sees it.
@@ -67,6 +65,17 @@ enum Gate {
     /// next holder needs the residents.
     Cancelled,
     Open,
+}
+
+/// Whether the nodes of the residents are known to be members.
+///
+/// The transitions of [`Gate`] with * lead to `Unchecked`, and `ResidentNodesChecked` to `Checked`.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+enum ResidentNodes {
+    #[default]
+    Checked,
+    /// The list of the residents arrived at this time.
+    Unchecked(Instant),
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -145,7 +154,7 @@ impl SlotPhase {
                 Gate::Open => self.gate = Gate::Closed,
                 Gate::Closed | Gate::Asking | Gate::Cancelled => {}
             },
-            Input::ResidentNodesChecked => self.unchecked_since = None,
+            Input::ResidentNodesChecked => self.resident_nodes = ResidentNodes::Checked,
         }
         None
     }
@@ -177,9 +186,17 @@ impl SlotPhase {
         self.is_claimed() && !self.is_claimed_here()
     }
 
+    /// Returns when the residents were listed, unless their nodes are known to be members.
+    pub(crate) const fn unchecked_since(&self) -> Option<Instant> {
+        match self.resident_nodes {
+            ResidentNodes::Unchecked(since) => Some(since),
+            ResidentNodes::Checked => None,
+        }
+    }
+
     /// Moves the gate to `next`, unless this node has lost its claim in the meantime.
     fn residents_known(&mut self, next: Gate, now: Instant) -> Option<Output> {
-        self.unchecked_since = Some(now);
+        self.resident_nodes = ResidentNodes::Unchecked(now);
         if self.is_claimed_here() {
             self.gate = next;
             Some(Output::CancelDeparture)
@@ -234,12 +251,12 @@ mod tests {
         ];
         for holder in holders {
             for gate in [Closed, Asking, Cancelled, Open] {
-                for unchecked_since in [None, Some(earlier)] {
+                for resident_nodes in [ResidentNodes::Checked, ResidentNodes::Unchecked(earlier)] {
                     for input in INPUTS {
                         let before = SlotPhase {
                             holder,
                             gate,
-                            unchecked_since,
+                            resident_nodes,
                         };
                         let mut after = before;
                         let output = after.handle_input(input, now);
@@ -315,9 +332,9 @@ mod tests {
             } else if step.input == Input::ResidentNodesChecked {
                 None
             } else {
-                step.before.unchecked_since
+                step.before.unchecked_since()
             };
-            step.assert_eq(&step.after.unchecked_since, &expected);
+            step.assert_eq(&step.after.unchecked_since(), &expected);
         });
     }
 
