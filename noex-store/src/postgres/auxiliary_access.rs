@@ -5,8 +5,11 @@ use std::sync::atomic::Ordering::Relaxed;
 
 use noex_core::report;
 use noex_durable::backend::BackendError;
+use tokio_postgres::Row;
 
+use super::connection::Parameters;
 use super::reads::Session;
+use super::sql::Statement;
 use super::{auxiliary_sql, row_security};
 
 pub(super) const READER: &[&str] = &["SELECT"];
@@ -108,10 +111,21 @@ impl AuxiliaryAccess {
         }
     }
 
-    /// Takes the error of a statement that uses the tables. They are checked again after it.
-    pub(super) fn handle_error(&self, error: &BackendError) {
-        if *error != BackendError::Locked {
+    /// Runs a statement that uses the tables. If it fails, they are checked before the next one.
+    pub(super) async fn run(
+        &self,
+        session: &impl Session,
+        statement: &Statement<'_>,
+        parameters: Parameters<'_>,
+    ) -> Result<Vec<Row>, BackendError> {
+        let rows = session.run(statement, parameters).await;
+        // A lock says nothing about the rights. Any other error may come from a revoked right or a
+        // dropped table.
+        if let Err(error) = &rows
+            && *error != BackendError::Locked
+        {
             self.is_granted.store(false, Relaxed);
         }
+        rows
     }
 }

@@ -122,10 +122,7 @@ impl<S: Session> AuxiliaryClient<S> {
         parameters: Parameters<'_>,
     ) -> Result<Vec<Row>, BackendError> {
         match self.access.obstacle(session).await? {
-            None => session
-                .run(statement, parameters)
-                .await
-                .inspect_err(|error| self.access.handle_error(error)),
+            None => self.access.run(session, statement, parameters).await,
             Some(obstacle) if obstacle.may_have_rows && if_denied == IfDenied::Fail => {
                 Err(BackendError::Unavailable(obstacle.remedy))
             }

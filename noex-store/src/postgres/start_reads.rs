@@ -4,13 +4,15 @@
 use bytes::Bytes;
 use noex_durable::backend::auxiliary::Receipt;
 use noex_durable::backend::{BackendError, Key, StartRead, StartRows, StoredRow, StoredTime};
+use tokio_postgres::Row;
 
 use super::auxiliary_access::AuxiliaryAccess;
 use super::auxiliary_client::{EMPTY_LOG, set_bounds};
 use super::auxiliary_sql::STARTS;
 use super::channel::Channel;
 use super::connection::Parameters;
-use super::reads::{self, column, kind_of, number, stored_row_of, unavailable};
+use super::reads::{self, Session, column, kind_of, number, stored_row_of, unavailable};
+use super::sql::Statement;
 
 /// See [`Backend::read_for_starts`](noex_durable::backend::Backend::read_for_starts).
 pub(super) async fn read(
@@ -55,10 +57,7 @@ async fn read_all_tables(
         &column(&calls, |(start, _)| &*starts[*start].key.key.0),
         &column(&calls, |(_, id)| &id[..]),
     ];
-    let rows = channel
-        .try_execute(&STARTS, parameters)
-        .await
-        .inspect_err(|error| access.handle_error(error))?;
+    let rows = access.run(&Impatient(channel), &STARTS, parameters).await?;
 
     let mut stored = vec![None; keys.len()];
     let mut started = vec![StartRows::default(); starts.len()];
@@ -89,5 +88,18 @@ fn remnant_of(start: &StartRead) -> Option<Vec<u8>> {
         Some(start.key.remnant().key.0.to_vec())
     } else {
         None
+    }
+}
+
+/// Does not repeat a statement that has met a lock.
+struct Impatient<'a>(&'a Channel);
+
+impl Session for Impatient<'_> {
+    async fn run(
+        &self,
+        statement: &Statement<'_>,
+        parameters: Parameters<'_>,
+    ) -> Result<Vec<Row>, BackendError> {
+        self.0.try_execute(statement, parameters).await
     }
 }

@@ -168,8 +168,7 @@ impl Writer<'_> {
 
         // A statement also misses a message that is parked or retried while it runs.
         for _attempt in 0..ATTEMPTS_MAX {
-            let answer = Session::run(&self, &statement, &parameters).await;
-            match answer.inspect_err(|error| self.access.handle_error(error)) {
+            match self.access.run(&self, &statement, &parameters).await {
                 Err(BackendError::BadData(cause)) if cause.contains(DISCARDED) => {}
                 answer => return refused(&answer?),
             }
