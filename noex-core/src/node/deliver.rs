@@ -8,6 +8,7 @@ use tokio::time::Instant;
 
 use super::observe::missing_pid;
 use super::peer_quotas::Admission;
+use super::relate::BrokenLink;
 use super::{LocalNode, WeakNode};
 use crate::call::{CallError, Inbound};
 use crate::exit::ExitReason;
@@ -271,7 +272,11 @@ impl LocalNode {
             if reason == ExitReason::NoProcess {
                 self.announce_end(*to, [from.creation()]);
             }
-            self.send_linked_exit(from, *to, reason);
+            let link = BrokenLink {
+                ended: *to,
+                survivor: from,
+            };
+            self.send_linked_exit(link, reason);
         }
     }
 

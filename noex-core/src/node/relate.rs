@@ -11,6 +11,13 @@ use crate::process::Relations;
 use crate::router::RouteError;
 use crate::signal::{Signal, Target};
 
+/// A link of which one process has ended.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct BrokenLink {
+    pub(super) ended: Pid,
+    pub(super) survivor: Pid,
+}
+
 impl LocalNode {
     /// Monitors `target` for `watcher`, a process of this node. The watcher receives exactly one
     /// [`Down`] when the target ends, or at once if the target is not running or its node can't be
@@ -67,7 +74,11 @@ impl LocalNode {
             // If the process ended in between, it may have sent its exit signal before this `Link`.
             // Send another exit signal.
             self.announce_end(process, [other.creation()]);
-            self.send_linked_exit(other, process, ExitReason::NoProcess);
+            let link = BrokenLink {
+                ended: process,
+                survivor: other,
+            };
+            self.send_linked_exit(link, ExitReason::NoProcess);
         }
     }
 
@@ -129,14 +140,14 @@ impl LocalNode {
         self.notify(to, signal);
     }
 
-    /// Tells `to` that `from`, which it is linked with, has ended.
-    pub(super) fn send_linked_exit(&self, to: Pid, from: Pid, reason: ExitReason) {
+    /// Tells the survivor of a link that the other process has ended.
+    pub(super) fn send_linked_exit(&self, link: BrokenLink, reason: ExitReason) {
         let signal = Signal::Exit {
-            from,
+            from: link.ended,
             reason,
             linked: true,
         };
-        self.notify(to, signal);
+        self.notify(link.survivor, signal);
     }
 
     /// Returns the exit reason to report when the node of `target` can't be reached: `NoProcess` if
@@ -220,7 +231,11 @@ impl LocalNode {
         }
 
         for other in notifications.links {
-            self.send_linked_exit(other, pid, reason.clone());
+            let link = BrokenLink {
+                ended: pid,
+                survivor: other,
+            };
+            self.send_linked_exit(link, reason.clone());
         }
 
         for (monitor, target) in notifications.monitoring {
