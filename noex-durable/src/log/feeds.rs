@@ -41,7 +41,7 @@ pub(super) enum Output {
     Read(Vec<LogRead>),
 }
 
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(super) struct Feeds {
     feeds: BTreeMap<Key, Feed>,
     last_id: FollowerId,
@@ -69,8 +69,16 @@ struct KeyQueue {
 impl Feeds {
     pub(super) fn new() -> Self {
         Self {
+            feeds: BTreeMap::new(),
+            last_id: 0,
+            outputs: VecDeque::new(),
+            pages: KeyQueue::default(),
+            ends: KeyQueue::default(),
+            joined: VecDeque::new(),
+            next_poll: None,
+            paused_until: None,
             pages_max: PAGES_MAX,
-            ..Self::default()
+            woken: Vec::new(),
         }
     }
 
