@@ -247,3 +247,33 @@ fn input_of(session: SessionId, frame: Frame) -> Result<Option<Input>, StreamErr
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use std::future::pending;
+
+    use super::*;
+
+    /// A writer that found its queue closed would shut the connection down in order.
+    #[tokio::test]
+    async fn a_dropped_connection_aborts_its_writer_before_it_closes_the_queue() {
+        let runtime = Handle::current();
+        let (frames, mut queue) = mpsc::channel::<Frame>(1);
+        let control = Control {
+            _reader: AbortOnDrop(spawn_on(&runtime, pending::<()>())),
+            writer: AbortOnDrop(spawn_on(&runtime, pending::<()>())),
+            frames: Some(frames),
+            ending: Ending::default(),
+        };
+        let writer = control.writer.0.abort_handle();
+        let was_aborted_first = spawn_on(&runtime, async move {
+            assert!(queue.recv().await.is_none());
+            writer.is_finished()
+        });
+
+        // Once all tasks wait, this runtime runs them in the order in which they are woken.
+        tokio::task::yield_now().await;
+        drop(control);
+        assert!(was_aborted_first.await.unwrap());
+    }
+}

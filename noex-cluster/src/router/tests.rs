@@ -77,6 +77,22 @@ async fn signals_are_refused_until_the_loss_of_a_session_was_handled() {
     assert!(!Arc::ptr_eq(&router.queue_of(peer).unwrap(), &lost));
 }
 
+#[test]
+fn a_signal_to_a_lost_peer_is_refused_without_the_write_lock() {
+    let (router, peer, to) = router();
+    router.up(peer);
+    assert_eq!(router.lose(peer), Some(Loss::NeverConnected));
+
+    let (tx, rx) = std::sync::mpsc::sync_channel(1);
+    std::thread::scope(|scope| {
+        let read_lock = router.routes.get(&peer).unwrap();
+        scope.spawn(|| tx.send(router.route(&to, stop())).unwrap());
+        let routed = rx.recv_timeout(noex_testkit::TIMEOUT);
+        drop(read_lock);
+        assert_eq!(routed, Ok(Err(RouteError::NoConnection)));
+    });
+}
+
 #[tokio::test]
 async fn a_session_is_opened_if_a_process_waits_for_the_peer() {
     let (router, peer, _) = router();

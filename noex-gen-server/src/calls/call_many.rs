@@ -138,3 +138,53 @@ impl<S: GenServer, R: Send + 'static, T: IntoIterator, F> fmt::Debug for CallMan
             .finish_non_exhaustive()
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use std::sync::atomic::{AtomicUsize, Ordering};
+
+    use noex_core::{Creation, ExitReason, Pid, ReplyTo};
+
+    use crate::{Call, Context, Dest, Flow, GenServer};
+
+    static CALLS: AtomicUsize = AtomicUsize::new(0);
+
+    /// Overrides `call`, to count its uses.
+    struct Counted;
+
+    impl GenServer for Counted {
+        type Args = ();
+        type Call = ReplyTo<u64>;
+        type Cast = u64;
+
+        async fn init((): (), _cx: &mut Context<Self>) -> Result<Self, ExitReason> {
+            Ok(Self)
+        }
+
+        async fn handle_call(&mut self, _reply: ReplyTo<u64>, _cx: &mut Context<Self>) -> Flow {
+            Flow::Continue
+        }
+
+        async fn handle_cast(&mut self, _number: u64, _cx: &mut Context<Self>) -> Flow {
+            Flow::Continue
+        }
+
+        fn call<R, D, F>(to: D, make: F) -> Call<Self, R, D, F>
+        where
+            R: Send + 'static,
+            D: Dest<Self>,
+            F: FnOnce(ReplyTo<R>) -> Self::Call,
+        {
+            CALLS.fetch_add(1, Ordering::Relaxed);
+            Call::new(to, make)
+        }
+    }
+
+    #[tokio::test]
+    async fn a_server_that_overrides_call_builds_each_call_itself() {
+        let pid = Pid::new(Creation::from_bits(1), 1);
+        let outcome = Counted::call_many([pid; 2], |reply: ReplyTo<u64>| reply).await;
+        assert_eq!(outcome.failures.len(), 2);
+        assert_eq!(CALLS.load(Ordering::Relaxed), 2);
+    }
+}
