@@ -8,7 +8,7 @@
 //! | faults of the network | [`Proxy`], [`TamperingProxy`]; as root, [`Namespace`], [`Network`] |
 //! | a web server and its client | [`start_nginx`], [`Browser`] |
 //! | a condition | [`eventually`]; outside of a runtime, [`block_until`], [`poll`] |
-//! | an upper bound on the real clock | [`retry_after_stall`] |
+//! | an upper bound on the real clock | [`assert_in_time!`] in [`retry_after_stall`] |
 //! | the seeds of a random test | [`seeds`] |
 //! | fewer seeds and shorter runs by default | [`quick_or_thorough`] |
 //! | nodes of `noex-core` that are connected without sockets | [`memory`] |

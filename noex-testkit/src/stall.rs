@@ -1,6 +1,8 @@
-//! Repeats a test that has failed while its process did not run.
+//! Repeats a test that has missed a time limit while its process did not run.
 
 use std::any::Any;
+use std::env;
+use std::fs::File;
 use std::io::{Write, stderr};
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::pin::Pin;
@@ -18,11 +20,31 @@ const TICK: Duration = Duration::from_millis(5);
 /// A gap between two ticks that counts as a stall. The tightest bound of a test has 50 ms to spare.
 const STALL: Duration = Duration::from_millis(40);
 
+/// The variable with the path of a file that gets a line for each repeat. `.ci/run` counts them.
+const REPEATS_FILE: &str = "TEST_REPEATS_FILE";
+
+/// Like `assert!`, for a condition that a stall of the machine can make false.
+///
+/// [`retry_after_stall`] excuses such a failure. So don't use it to check that a call has succeeded.
+#[macro_export]
+macro_rules! assert_in_time {
+    ($condition:expr $(,)?) => {
+        assert!($condition, "timed out: {}", stringify!($condition))
+    };
+    ($condition:expr, $($message:tt)+) => {
+        assert!($condition, "timed out: {}", format_args!($($message)+))
+    };
+}
+
 /// Runs a test that has an upper bound on the real clock, on a runtime with two workers.
 ///
-/// If it fails, and the process has stalled meanwhile, it runs again on a new runtime. It only passes
-/// if one whole attempt does. Code that is slow or blocks the runtime is no stall, because a separate
-/// thread measures that.
+/// If it misses a time limit, and the process has stalled meanwhile, it runs again on a new runtime.
+/// It only passes if one whole attempt does. Code that is slow or blocks the runtime is no stall,
+/// because a separate thread measures that.
+///
+/// The time limits are [`assert_in_time!`](crate::assert_in_time), the waits of this crate such as
+/// [`eventually`](crate::eventually), and an unwrapped `tokio::time::timeout`. Any other failure
+/// ends the test at once. That includes a call that has timed out, because it may have been lost.
 pub fn retry_after_stall(test: impl AsyncFn()) {
     retry_after_stall_of(STALL, test);
 }
@@ -54,25 +76,44 @@ fn retry(stall: Duration, test: &mut dyn FnMut()) {
             is_over.store(true, Ordering::Relaxed);
             (outcome, gap.join().unwrap())
         });
-        match outcome {
-            Ok(()) => return,
-            Err(panic) if gap < stall => resume_unwind(panic),
-            Err(panic) => announce(&*panic, gap),
+        let Err(panic) = outcome else { return };
+        let text = text_of(&*panic);
+        if gap < stall || !is_time_limit(text) {
+            resume_unwind(panic);
         }
+        announce(text, gap);
     }
     test();
 }
 
-/// Writes past the capture of the test harness, which hides the output of a test that passes.
-fn announce(panic: &(dyn Any + Send), gap: Duration) {
-    let text = panic.downcast_ref::<String>().map(String::as_str);
-    let text = text
-        .or_else(|| panic.downcast_ref::<&str>().copied())
-        .unwrap_or("a panic");
+fn text_of(panic: &(dyn Any + Send)) -> &str {
+    match panic.downcast_ref::<String>() {
+        Some(text) => text.as_str(),
+        None => panic.downcast_ref::<&str>().copied().unwrap_or("a panic"),
+    }
+}
+
+/// The text tells the kind of a failure, because the test harness shows no payload of another type.
+fn is_time_limit(text: &str) -> bool {
+    text.starts_with("timed out: ") || text.ends_with(": Elapsed(())")
+}
+
+fn announce(text: &str, gap: Duration) {
     let thread = thread::current();
     let test = thread.name().unwrap_or("a test");
-    let notice = format!("== repeating {test} after a stall of {gap:?}: {text}\n");
-    stderr().write_all(notice.as_bytes()).unwrap();
+    let cause = text.lines().next().unwrap_or_default();
+    let line = format!("== repeating {test} after a stall of {gap:?}: {cause}\n");
+
+    // The test harness would hide `eprintln!` if the test passes.
+    stderr().write_all(line.as_bytes()).unwrap();
+    if let Some(path) = env::var_os(REPEATS_FILE) {
+        let mut file = File::options()
+            .create(true)
+            .append(true)
+            .open(path)
+            .unwrap();
+        file.write_all(line.as_bytes()).unwrap();
+    }
 }
 
 fn longest_gap(mut last: Instant, is_over: &AtomicBool) -> Duration {

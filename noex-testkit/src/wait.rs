@@ -3,6 +3,8 @@
 use std::thread;
 use std::time::{Duration, Instant};
 
+use crate::assert_in_time;
+
 /// How long to wait for something that should happen soon.
 pub const TIMEOUT: Duration = Duration::from_secs(20);
 
@@ -26,7 +28,7 @@ pub async fn eventually_within(
         }
     };
     let outcome = tokio::time::timeout(timeout, wait).await;
-    assert!(outcome.is_ok(), "timed out: {what}");
+    assert_in_time!(outcome.is_ok(), "{what}");
 }
 
 /// Blocks the thread until `condition` returns `true`, for at most `timeout`.
@@ -34,7 +36,7 @@ pub async fn eventually_within(
 pub fn block_until(timeout: Duration, what: &str, mut condition: impl FnMut() -> bool) {
     let deadline = Instant::now() + timeout;
     while !condition() {
-        assert!(Instant::now() < deadline, "timed out: {what}");
+        assert_in_time!(Instant::now() < deadline, "{what}");
         thread::sleep(PAUSE);
     }
 }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use noex_cluster::{Cluster, ClusterConfig, Status};
 use noex_core::{LocalNode, NodeDownReason};
-use noex_testkit::retry_after_stall;
+use noex_testkit::{assert_in_time, retry_after_stall};
 use tokio::runtime::Runtime;
 use tokio::time::timeout;
 
@@ -117,6 +117,7 @@ fn a_node_stays_up_while_user_code_blocks_its_runtime_for_a_short_time() {
         block(&runtime, DETECTION_TIME / 2).await;
         timeout(DEADLINE, b.cluster.stop()).await.unwrap();
         let (_, reason) = a.node_down().await;
+        assert_in_time!(reason != NodeDownReason::HeartbeatTimeout);
         assert_eq!(reason, NodeDownReason::GracefulShutdown);
         runtime.shutdown_background();
     });

@@ -52,7 +52,7 @@ fn contract_c60_however_many_processes_do_not_yield_they_are_waited_for_together
         let took = began.elapsed();
         assert_eq!(killed, gates.len());
         assert!(took >= LocalNode::KILL_TIMEOUT, "{took:?}");
-        assert!(took < LocalNode::KILL_TIMEOUT * 3, "{took:?}");
+        noex_testkit::assert_in_time!(took < LocalNode::KILL_TIMEOUT * 3, "{took:?}");
         drop(gates);
         until("they are gone when they yield", || {
             node.process_count() == 0

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
 use noex::prelude::*;
-use noex_testkit::{eventually, retry_after_stall_of};
+use noex_testkit::{assert_in_time, eventually, retry_after_stall_of};
 use rustix::process::Signal;
 use test_servers::probe::{Probe, ProbeCall};
 use tokio::task::JoinHandle;
@@ -39,7 +39,7 @@ async fn ends_in_order(signal: Signal) {
     let busy = ask("probe-b", start).await.unwrap();
     let time = Duration::from_millis(300);
     let mut slow = pin!(Probe::call(busy, |reply| ProbeCall::Slow(time, reply)));
-    assert!(
+    assert_in_time!(
         tokio::time::timeout(Duration::ZERO, &mut slow)
             .await
             .is_err()
@@ -57,7 +57,7 @@ async fn ends_in_order(signal: Signal) {
     assert_eq!(reason, NodeDownReason::GracefulShutdown);
     assert_eq!(c.wait_down(&b.id), "graceful_shutdown");
     assert!(b.ended(Duration::from_secs(5)), "the exit code is not 0");
-    assert!(asked.elapsed() < Duration::from_secs(5));
+    assert_in_time!(asked.elapsed() < Duration::from_secs(5));
     assert_eq!(node.registry().whereis("probe-b"), None);
 }
 
@@ -196,7 +196,7 @@ fn contract_c60_a_shutdown_waits_5_s_for_an_unanswered_call() {
         let took = asked.elapsed();
         assert!(!error.is_not_executed(), "{error}");
         let timeout = Duration::from_secs(5);
-        assert!((timeout..timeout * 2).contains(&took), "{took:?}");
+        assert_in_time!((timeout..timeout * 2).contains(&took), "{took:?}");
         let reason = down(&mut mesh.events, &b.id).await;
         assert_eq!(reason, NodeDownReason::GracefulShutdown);
         assert!(b.ended(timeout), "the exit code is not 0");
@@ -312,7 +312,7 @@ fn contract_c60_a_name_moves_while_its_old_node_still_finishes_a_call() {
         .await;
         let new = whereis("probe-c", "one").await;
         callers.go_on(100).await;
-        assert!(!slow.is_finished(), "the old holder is still busy");
+        assert_in_time!(!slow.is_finished(), "the old holder is still busy");
         assert_eq!(node.registry().whereis("one"), new);
         assert_eq!(callers.stop().await, [const { Ok(()) }; CALLERS]);
         assert_ne!(new, Some(old));

@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use noex::prelude::*;
-use noex_testkit::{TIMEOUT, eventually, retry_after_stall};
+use noex_testkit::{TIMEOUT, assert_in_time, eventually, retry_after_stall};
 use test_servers::probe::{Probe, ProbeCall};
 
 use crate::nodes::mesh::{Mesh, ask};
@@ -81,7 +81,7 @@ fn contract_c42_a_node_is_stopping_while_it_finishes_what_it_was_asked() {
         let slow = |reply| ProbeCall::Slow(Duration::from_secs(1), reply);
         let mut slow = Probe::call(Global("probe-t"), slow);
         // The first poll queues the call, so that the call of the other node has to wait for it.
-        assert!(
+        assert_in_time!(
             tokio::time::timeout(Duration::ZERO, &mut slow)
                 .await
                 .is_err()
@@ -96,10 +96,10 @@ fn contract_c42_a_node_is_stopping_while_it_finishes_what_it_was_asked() {
         let last = |reply| ProbeCall::Slow(Duration::from_millis(500), reply);
         let mut last = Probe::call(Global("probe-t"), last);
         let queued = tokio::time::timeout(Duration::ZERO, &mut last).await;
-        assert!(queued.is_err());
+        assert_in_time!(queued.is_err());
         let mut stop = pin!(node.stop());
         let begun = tokio::time::timeout(Duration::ZERO, &mut stop).await;
-        assert!(begun.is_err(), "it did not wait");
+        assert_in_time!(begun.is_err(), "it did not wait");
         assert_eq!(node.cluster().status(), Status::Stopping);
         stop.await;
         assert!(slow.await.is_ok());

@@ -4,7 +4,7 @@ use std::net::TcpListener;
 use std::time::{Duration, Instant};
 
 use noex::prelude::*;
-use noex_testkit::{eventually, retry_after_stall, retry_after_stall_of};
+use noex_testkit::{assert_in_time, eventually, retry_after_stall, retry_after_stall_of};
 use rustix::process::Signal;
 use test_servers::probe::{Probe, ProbeCall, ProbeCast};
 
@@ -40,10 +40,10 @@ fn contract_c41_a_killed_node_is_down_within_a_second_on_every_other() {
         b.kill();
         let reason = down(&mut events, &b.id).await;
         assert_eq!(reason, NodeDownReason::ConnectionClosed);
-        assert!(killed.elapsed() < Duration::from_secs(1));
+        assert_in_time!(killed.elapsed() < Duration::from_secs(1));
         assert_eq!(c.wait_down(&b.id), "connection_closed");
         let took = killed.elapsed();
-        assert!(took < Duration::from_secs(1), "{took:?}");
+        assert_in_time!(took < Duration::from_secs(1), "{took:?}");
         // The next event after `down` is about another node, which shows that there was no second
         // `down`.
         let last = Plan::new("last").seed(node.id()).start();
@@ -71,8 +71,8 @@ fn the_first_missed_heartbeats_of_a_suspended_node_are_logged_and_its_return() {
         c.logged(&silent).await;
         b.signal(Signal::CONT);
         c.logged(&["node sends heartbeats again", &id]).await;
-        assert_eq!(c.logged_times(&silent), 1, "{:#?}", c.log());
-        assert_eq!(c.logged_times(&["node down"]), 0, "{:#?}", c.log());
+        assert_in_time!(c.logged_times(&silent) == 1, "{:#?}", c.log());
+        assert_in_time!(c.logged_times(&["node down"]) == 0, "{:#?}", c.log());
     });
 }
 
@@ -97,8 +97,8 @@ fn contract_c21_a_suspended_node_is_down_in_time_and_comes_back_with_its_process
         let there = stopped.elapsed();
         let detection = interval * THRESHOLD;
         let window = interval * (THRESHOLD - 1)..detection + detection / 10;
-        assert!(window.contains(&here), "here: {here:?}");
-        assert!(window.contains(&there), "there: {there:?}");
+        assert_in_time!(window.contains(&here), "here: {here:?}");
+        assert_in_time!(window.contains(&there), "there: {there:?}");
         eventually("its names are gone", async || {
             mesh.registry().whereis("probe-b").is_none()
         })
@@ -175,16 +175,25 @@ async fn causes_no_down(hold_up: impl AsyncFn(&NodeProcess, Duration)) {
     let [b, c] = &mesh.others;
     let detection = INTERVAL * THRESHOLD;
     for _ in 0..3 {
+        let began = Instant::now();
         hold_up(b, detection.mul_f64(0.6)).await;
         // The node replies, so everything that was delayed has arrived everywhere.
-        assert_eq!(ask("probe-b", ProbeCall::Where).await.0, b.id);
+        let reply = Probe::call(Global("probe-b"), ProbeCall::Where).await;
+        // After the detection time the node is rightly down, and the call fails with it.
+        let took = began.elapsed();
+        assert_in_time!(
+            reply.is_ok() || took < detection,
+            "{reply:?} after {took:?}"
+        );
+        assert_eq!(reply.unwrap().0, b.id);
         tokio::time::sleep(INTERVAL).await;
     }
     let is_down = |line: &str| line.starts_with("down");
-    assert!(b.prints_no_line(detection, is_down));
-    assert!(c.prints_no_line(Duration::ZERO, is_down));
+    assert_in_time!(b.prints_no_line(detection, is_down));
+    assert_in_time!(c.prints_no_line(Duration::ZERO, is_down));
     for (events, id) in all_events.into_iter().zip([&b.id, &c.id]) {
-        assert_eq!(events_of(events, id).await, [""; 0]);
+        let seen = events_of(events, id).await;
+        assert_in_time!(seen.is_empty(), "{seen:?}");
     }
 }
 
@@ -205,7 +214,7 @@ fn contract_c20_interval_and_threshold_say_when_a_silent_node_is_down() {
             assert_eq!(reason, NodeDownReason::HeartbeatTimeout);
             let detection = interval * threshold;
             let window = interval * (threshold - 1)..detection + detection / 10;
-            assert!(window.contains(&took), "{detection:?}: {took:?}");
+            assert_in_time!(window.contains(&took), "{detection:?}: {took:?}");
         }
     });
 }
@@ -224,7 +233,7 @@ fn contract_c61_a_leave_is_seen_within_200_ms_without_any_heartbeat() {
         assert_eq!(reason, NodeDownReason::GracefulShutdown);
         assert_eq!(c.wait_down(&b.id), "graceful_shutdown");
         let took = left.elapsed();
-        assert!(took < Duration::from_millis(200), "{took:?}");
+        assert_in_time!(took < Duration::from_millis(200), "{took:?}");
     });
 }
 
@@ -245,7 +254,7 @@ fn contract_c61_a_node_that_leaves_is_down_at_once_and_is_not_dialled_again() {
         assert_eq!(reason, NodeDownReason::GracefulShutdown);
         assert_eq!(c.wait_down(&b.id), "graceful_shutdown");
         let took = left.elapsed();
-        assert!(took < Duration::from_millis(200), "{took:?}");
+        assert_in_time!(took < Duration::from_millis(200), "{took:?}");
         eventually("its names are gone", async || {
             node.registry().whereis("probe-b").is_none()
         })

@@ -3,7 +3,7 @@
 use std::time::Instant;
 
 use noex::prelude::*;
-use noex_testkit::{TIMEOUT, retry_after_stall};
+use noex_testkit::{TIMEOUT, assert_in_time, retry_after_stall};
 use test_servers::probe::Probe;
 
 use crate::membership::joining::dead_seed;
@@ -82,6 +82,6 @@ fn contract_c46_the_first_nodes_of_a_cluster_do_not_wait_for_the_join_timeout() 
         let began = Instant::now();
         start_together(plans);
         let took = began.elapsed();
-        assert!(took < TIMEOUT / 2, "{took:?}");
+        assert_in_time!(took < TIMEOUT / 2, "{took:?}");
     });
 }

@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use noex::prelude::*;
-use noex_testkit::{TIMEOUT, free_port, retry_after_stall_of};
+use noex_testkit::{TIMEOUT, assert_in_time, free_port, retry_after_stall_of};
 use test_servers::probe::ProbeCall;
 
 use crate::nodes::mesh::{Mesh, ask, ask_to_ask, known};
@@ -92,7 +92,7 @@ fn contract_c04_a_node_with_dead_seeds_runs_after_the_join_timeout_and_goes_on_s
         let process = Plan::new("b").seed(&seed).start();
         let took = began.elapsed();
         assert!(took >= JOIN_TIMEOUT, "{took:?}");
-        assert!(took < JOIN_TIMEOUT + Duration::from_secs(5), "{took:?}");
+        assert_in_time!(took < JOIN_TIMEOUT + Duration::from_secs(5), "{took:?}");
         let late = Node::start(config("late").port(port)).await.unwrap();
         process.wait_up(late.id());
     });

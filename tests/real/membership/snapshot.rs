@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use noex::cluster::{NodeInfo, NodeStatus, Snapshot};
 use noex::prelude::*;
-use noex_testkit::{TIMEOUT, eventually, retry_after_stall};
+use noex_testkit::{TIMEOUT, assert_in_time, eventually, retry_after_stall};
 use test_servers::probe::{Probe, ProbeCall};
 
 use crate::nodes::mesh::{Mesh, ask};
@@ -42,7 +42,7 @@ fn contract_c43_a_snapshot_tells_status_identity_uptime_and_every_node() {
         for node in &snapshot.nodes {
             assert!(node.uptime > Duration::ZERO && node.uptime < began.elapsed());
             // A node that is observed must be heard in time, otherwise it is down.
-            assert!(node.last_heartbeat_ago < INTERVAL * THRESHOLD);
+            assert_in_time!(node.last_heartbeat_ago < INTERVAL * THRESHOLD);
         }
 
         c.kill();

@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use noex::prelude::*;
-use noex_testkit::{eventually, retry_after_stall, retry_after_stall_of};
+use noex_testkit::{assert_in_time, eventually, retry_after_stall, retry_after_stall_of};
 use rustix::process::Signal;
 use test_servers::probe::{GroupCall, Probe, ProbeCall, ProbeCast};
 
@@ -225,7 +225,7 @@ fn calls_fail_at_once_when_their_session_breaks_and_the_next_signal_opens_anothe
             assert_eq!(lost.await.unwrap(), expected);
         }
         let took = closed.elapsed();
-        assert!(took < AT_ONCE, "{took:?}");
+        assert_in_time!(took < AT_ONCE, "{took:?}");
         sparse.close_proxy().await;
 
         for pid in pids {
@@ -233,7 +233,7 @@ fn calls_fail_at_once_when_their_session_breaks_and_the_next_signal_opens_anothe
             assert_eq!(same, pid);
         }
         assert_eq!(sparse.sessions(), sparse.others.len());
-        assert!(sparse.no_node_came_or_went().await);
+        assert_in_time!(sparse.no_node_came_or_went().await);
         assert_eq!(node.local().pending_calls(), 0);
     });
 }
@@ -258,7 +258,7 @@ fn names_and_groups_spread_over_a_few_sessions_and_calls_open_the_others() {
             let casts = ask(probe, ProbeCall::Casts).await;
             assert!(casts.into_iter().eq(0..1_000), "{probe}");
             let took = asked.elapsed();
-            assert!(took < AT_ONCE, "{probe}: {took:?}");
+            assert_in_time!(took < AT_ONCE, "{probe}: {took:?}");
             eventually(
                 "the name that was registered in between is known",
                 async || whereis(probe, "late").await == Some(late),
@@ -296,7 +296,7 @@ fn names_and_groups_spread_over_a_few_sessions_and_calls_open_the_others() {
         let members = Group("probes").members();
         assert_eq!(members.len(), probes.len());
         sparse.events = node.cluster().subscribe();
-        assert!(sparse.no_node_came_or_went().await);
+        assert_in_time!(sparse.no_node_came_or_went().await);
     });
 }
 
@@ -328,7 +328,7 @@ fn a_reply_handle_can_move_between_nodes_without_sessions_and_its_loss_is_notice
         let lost = CallError::NoConnection { sent: true };
         assert_eq!(lent.await.unwrap(), Err(lost));
         let took = at.elapsed();
-        assert!(took < AT_ONCE, "{took:?}");
+        assert_in_time!(took < AT_ONCE, "{took:?}");
     });
 }
 
@@ -426,7 +426,7 @@ fn a_node_that_ends_is_down_on_all_others_with_or_without_a_session() {
                 assert_eq!(other.wait_down(&ended.id), expected.to_string());
             }
             let took = since.elapsed();
-            assert!(took < Duration::from_secs(1), "{at}: {took:?}");
+            assert_in_time!(took < Duration::from_secs(1), "{at}: {took:?}");
             if let Some(watched) = watched {
                 let reason = watched.await;
                 assert!(matches!(

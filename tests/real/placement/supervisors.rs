@@ -5,7 +5,9 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use noex::prelude::*;
-use noex_testkit::{TIMEOUT, eventually, free_port, is_long_run, retry_after_stall};
+use noex_testkit::{
+    TIMEOUT, assert_in_time, eventually, free_port, is_long_run, retry_after_stall,
+};
 use rustix::process::Signal;
 use test_servers::worker::find;
 use tokio::time::sleep;
@@ -195,7 +197,7 @@ fn contract_c53_a_child_that_always_fails_is_restarted_less_and_less_often_and_a
         assert_eq!(cluster.places(&Places::new()).await, before);
         let restarts = count(&cluster.running, "started ") - before.len();
         println!("measured: {restarts} starts");
-        assert!((3..=20).contains(&restarts), "{restarts} starts");
+        assert_in_time!((3..=20).contains(&restarts), "{restarts} starts");
         assert_eq!(cluster.stop(Calls::default()).failed, 0);
     });
 }

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use noex::cluster::{Cluster, ConfigError};
 use noex::prelude::*;
-use noex_testkit::{SECRET, TIMEOUT, retry_after_stall};
+use noex_testkit::{SECRET, TIMEOUT, assert_in_time, retry_after_stall};
 use test_servers::probe::ProbeCall;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpSocket, TcpStream};
@@ -139,7 +139,7 @@ fn contract_c10_an_address_that_fails_repeatedly_is_slowed_down_and_others_are_n
         for _ in 0..8 {
             send(b.address(), [127, 0, 6, 2], Arc::clone(bytes)).await;
         }
-        assert!(quick.elapsed() < slowed / 2, "{:?}", quick.elapsed());
+        assert_in_time!(quick.elapsed() < slowed / 2, "{:?}", quick.elapsed());
     });
 }
 

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use futures_util::FutureExt;
 use noex::prelude::*;
-use noex_testkit::{TIMEOUT, eventually, retry_after_stall};
+use noex_testkit::{TIMEOUT, assert_in_time, eventually, retry_after_stall};
 use rustix::process::Signal;
 use test_servers::probe::{FoundRef, Probe, ProbeCall};
 
@@ -45,7 +45,7 @@ fn contract_c50_calls_to_an_unknown_name_and_to_the_caller_itself_fail_at_once()
             let oneself = ask_to_ask(&probe, &probe).await;
             assert_eq!(oneself, Err(CallError::CallingSelf));
         }
-        assert!(asked.elapsed() < AT_ONCE);
+        assert_in_time!(asked.elapsed() < AT_ONCE);
         mesh.has_no_open_calls().await;
     });
 }
@@ -61,12 +61,14 @@ fn contract_c50_a_call_that_is_given_up_in_the_queue_is_not_handled() {
             let slow = |reply| ProbeCall::Slow(time, reply);
             let mut slow = pin!(Probe::call(Global(&*probe), slow));
             let is_pending = tokio::time::timeout(Duration::ZERO, &mut slow).await;
-            assert!(is_pending.is_err());
+            assert_in_time!(is_pending.is_err());
             let given_up = Probe::call(Global(&*probe), ProbeCall::Where);
             let given_up = tokio::time::timeout(Duration::from_millis(50), given_up).await;
-            assert!(given_up.is_err(), "it was answered before a slow call");
+            assert_in_time!(given_up.is_err(), "it was answered before a slow call");
             slow.await.unwrap();
-            assert_eq!(ask(&probe, ProbeCall::Handled).await, before + 1, "{probe}");
+            let handled = ask(&probe, ProbeCall::Handled).await;
+            assert_in_time!(handled <= before + 1, "{probe}: it was given up too late");
+            assert_eq!(handled, before + 1, "{probe}");
         }
         mesh.has_no_open_calls().await;
     });
@@ -83,12 +85,12 @@ fn contract_c44_calls_that_get_no_reply_end_in_time_and_leave_nothing_open() {
             let never = Probe::call(Global(&*probe), ProbeCall::Never).timeout(timeout);
             assert_eq!(never.await, Err(CallError::Timeout), "{probe}");
             let took = asked.elapsed();
-            assert!(took >= timeout && took < timeout + AT_ONCE, "{took:?}");
+            assert_in_time!(took >= timeout && took < timeout + AT_ONCE, "{took:?}");
 
             let asked = Instant::now();
             let dropped = Probe::call(Global(&*probe), ProbeCall::Drop).await;
             assert_eq!(dropped, Err(CallError::ReplyDropped), "{probe}");
-            assert!(asked.elapsed() < AT_ONCE);
+            assert_in_time!(asked.elapsed() < AT_ONCE);
         }
         mesh.has_no_open_calls().await;
     });
@@ -162,7 +164,7 @@ fn contract_c44_a_call_to_a_node_that_is_killed_fails_at_once() {
         let lent = Probe::call(Global("probe-c"), lend);
         let mut open = pin!(async { tokio::join!(never, lent) });
         let is_pending = tokio::time::timeout(Duration::ZERO, &mut open).await;
-        assert!(is_pending.is_err());
+        assert_in_time!(is_pending.is_err());
         eventually(
             "the node has both handles, and that of this call",
             async || ask("probe-b", ProbeCall::OpenCalls).await == (0, 3),
@@ -173,7 +175,7 @@ fn contract_c44_a_call_to_a_node_that_is_killed_fails_at_once() {
         let lost = Err(CallError::NoConnection { sent: true });
         assert_eq!(open.await, (lost.clone(), lost));
         let took = killed.elapsed();
-        assert!(took < AT_ONCE, "{took:?}");
+        assert_in_time!(took < AT_ONCE, "{took:?}");
         let others = [c];
         let mesh = Mesh {
             node: node.clone(),

@@ -4,7 +4,7 @@ use std::future::Future;
 use std::time::{Duration, Instant};
 
 use noex::prelude::*;
-use noex_testkit::{TIMEOUT, eventually, retry_after_stall_of};
+use noex_testkit::{TIMEOUT, assert_in_time, eventually, retry_after_stall_of};
 use test_servers::probe::{Probe, ProbeCall};
 
 use crate::nodes::mesh::{Mesh, ask, known, whereis};
@@ -31,7 +31,7 @@ fn contract_c53_a_child_of_a_killed_node_answers_under_its_name_on_another() {
         .await;
         let (elsewhere, _) = ask("one", ProbeCall::Where).await;
         let took = killed.elapsed();
-        assert!(took < Duration::from_secs(2), "{took:?}");
+        assert_in_time!(took < Duration::from_secs(2), "{took:?}");
         assert_eq!(elsewhere, other.0);
         // The other child was not restarted.
         assert_eq!(ask("two", ProbeCall::Where).await, other);

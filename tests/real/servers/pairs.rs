@@ -14,7 +14,7 @@ use noex_core::call::ReplyFuture;
 use noex_core::codec::{self, Payload};
 use noex_core::signal::Encoded;
 use noex_gen_server::entity::protocol_of;
-use noex_testkit::{TIMEOUT, eventually, retry_after_stall};
+use noex_testkit::{TIMEOUT, assert_in_time, eventually, retry_after_stall};
 use test_servers::puppet::Action::{
     self, After, Call, CancelledAfter, Cast, Demonitor, DropReply, End, Exit, Finish, KeepReply,
     Link, Monitor, Note, Nothing, Panic, PassKeptReply, PassReply, Register, ReplyAfter, Resume,
@@ -635,6 +635,7 @@ fn casts_and_calls_fail_with_full_while_a_mailbox_has_no_room() {
 
             let began = Instant::now();
             let refused = Puppet::call(full, request(Note(5))).timeout(SHORT).await;
+            assert_in_time!(refused != Err(CallError::Timeout));
             assert_eq!(refused, Err(CallError::Full));
             assert!(began.elapsed() >= SHORT);
 
@@ -642,6 +643,7 @@ fn casts_and_calls_fail_with_full_while_a_mailbox_has_no_room() {
             let outcome = Puppet::call_many([full, other], request(Note(6)))
                 .timeout(LONG)
                 .await;
+            assert_in_time!(!outcome.failures.contains(&(other, CallError::Timeout)));
             assert_eq!(outcome.replies, [(other, ())]);
             assert_eq!(outcome.failures, [(full, CallError::Full)]);
             assert!(began.elapsed() >= LONG);

@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use noex::prelude::*;
-use noex_testkit::{eventually, retry_after_stall};
+use noex_testkit::{assert_in_time, eventually, retry_after_stall};
 use test_servers::probe::{Probe, ProbeCall};
 
 use crate::nodes::mesh::{Mesh, ask, whereis};
@@ -21,7 +21,7 @@ async fn panic(pid: Pid, message: &str) {
     let behind = Probe::call(pid, ProbeCall::Where);
     let (busy, culprit, behind) = tokio::join!(busy, culprit, behind);
     busy.unwrap();
-    assert!(asked.elapsed() < AT_ONCE, "{:?}", asked.elapsed());
+    assert_in_time!(asked.elapsed() < AT_ONCE, "{:?}", asked.elapsed());
     let Err(CallError::Exited(ExitReason::Panic(panic))) = &culprit else {
         panic!("the caller got {culprit:?}");
     };
