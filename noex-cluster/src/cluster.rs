@@ -651,7 +651,10 @@ mod tests {
             }
             let thread = cluster.0.thread.as_ref().unwrap();
             let ended = tokio::time::timeout(Cluster::STOP_TIMEOUT, thread.ended());
-            assert!(ended.await.is_ok(), "the cluster thread is still running");
+            noex_testkit::assert_in_time!(
+                ended.await.is_ok(),
+                "the cluster thread is still running"
+            );
             assert_eq!(cluster.status(), Status::Stopped);
         });
     }

@@ -179,12 +179,17 @@ async fn causes_no_down(hold_up: impl AsyncFn(&NodeProcess, Duration)) {
         hold_up(b, detection.mul_f64(0.6)).await;
         // The node replies, so everything that was delayed has arrived everywhere.
         let reply = Probe::call(Global("probe-b"), ProbeCall::Where).await;
-        // After the detection time the node is rightly down, and the call fails with it.
+        // A stall can extend the silence to the detection time. Then the node is rightly down.
         let took = began.elapsed();
-        assert_in_time!(
-            reply.is_ok() || took < detection,
-            "{reply:?} after {took:?}"
-        );
+        if matches!(
+            reply,
+            Err(CallError::NoConnection { .. } | CallError::NoProcess)
+        ) {
+            assert_in_time!(
+                took < INTERVAL * (THRESHOLD - 1),
+                "{reply:?} after {took:?}"
+            );
+        }
         assert_eq!(reply.unwrap().0, b.id);
         tokio::time::sleep(INTERVAL).await;
     }
