@@ -148,10 +148,10 @@ impl StopSignals {
     }
 }
 
-/// Starts a watchdog that exits with code 1 if the program is still running `limit` after the first
+/// Starts a timer that exits with code 1 if the program is still running `limit` after the first
 /// signal, request or `root_failure`, or one second after a further signal.
 ///
-/// The watchdog has its own thread and runtime, so that it also works if `main` or all workers of
+/// The timer has its own thread and runtime, so that it also works if `main` or all workers of
 /// the program's runtime are blocked.
 pub(crate) fn exit_after(limit: Duration, root_failure: Arc<RootFailure>) -> std::io::Result<()> {
     let runtime = Builder::new_current_thread().enable_all().build()?;

@@ -24,8 +24,8 @@ use super::lane::{LaneContext, LaneQueue, LaneTasks};
 use super::operator_log;
 use super::operator_log::OperatorLog;
 use super::peer_reporter::PeerReporter;
-use super::runtime_watchdog::{RuntimeStall, RuntimeWatchdog};
 use super::session::Session;
+use super::stall_detector::{RuntimeStall, StallDetector};
 use super::stream::SecureStream;
 use crate::abort_on_drop::AbortOnDrop;
 use crate::discovery::Sources;
@@ -58,7 +58,7 @@ pub(super) struct Driver {
     /// `false` once the user has asked to leave.
     pub(super) is_staying: bool,
     pub(super) initial_sync: InitialSync,
-    pub(super) watchdog: RuntimeWatchdog,
+    pub(super) stall_detector: StallDetector,
     pub(super) sources: Sources,
     /// The application's runtime, on which the lanes run.
     pub(super) runtime: Handle,
@@ -99,9 +99,9 @@ impl Driver {
                     self.handle_command(command);
                 }
                 () = settled(&self.view.router, self.leave_at) => self.leave(),
-                // Ignore the watchdog while leaving: a leave must finish even if the runtime is
+                // Ignore stalls while leaving: a leave must finish even if the runtime is
                 // blocked.
-                stall = self.watchdog.wait_until_blocked(), if self.is_staying => {
+                stall = self.stall_detector.wait_until_blocked(), if self.is_staying => {
                     if !self.wait_while_blocked(stall).await {
                         return;
                     }
@@ -137,7 +137,7 @@ impl Driver {
             return false;
         }
 
-        let waited = self.watchdog.timeout();
+        let waited = self.stall_detector.timeout();
         report!(
             warn, self.node, EventKind::RuntimeBlocked, %node, ?waited,
             "runtime blocked: no heartbeats are sent until it runs tasks again, and other nodes \
@@ -153,7 +153,7 @@ impl Driver {
                     self.handle_command(command);
                     self.perform();
                 }
-                blocked_for = self.watchdog.wait_until_resumed() => {
+                blocked_for = self.stall_detector.wait_until_resumed() => {
                     let Some(blocked_for) = blocked_for else { return false };
                     let node = &self.identity.node;
                     report!(

@@ -23,7 +23,7 @@ mod handshake_limiter;
 mod operator_log;
 mod commands;
 mod initial_sync;
-mod runtime_watchdog;
+mod stall_detector;
 mod peer_reporter;
 mod driver;
 mod thread;

@@ -24,7 +24,7 @@ use super::key_memory::KeyMemory;
 use super::operator_log::OperatorLog;
 use super::peer_reporter::PeerReporter;
 use super::rate_limiter::RateLimiter;
-use super::runtime_watchdog::RuntimeWatchdog;
+use super::stall_detector::StallDetector;
 use crate::config::{Jitter, ValidConfig};
 use crate::discovery::Sources;
 use crate::proto::backoff::BackoffPolicy;
@@ -232,7 +232,7 @@ async fn drive(parts: ThreadParts, commands: Commands, listener: TcpListener) {
         leave_at: None,
         is_staying: true,
         initial_sync,
-        watchdog: RuntimeWatchdog::new(runtime.clone(), rules.heartbeat_interval),
+        stall_detector: StallDetector::new(runtime.clone(), rules.heartbeat_interval),
         sources,
         runtime,
         miss_threshold: config.miss_threshold,

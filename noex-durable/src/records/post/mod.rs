@@ -5,7 +5,7 @@ mod state;
 mod shell;
 mod pacing;
 mod stateless;
-mod watchdog;
+mod handler_watch;
 mod aftermath;
 
 pub(super) use aftermath::Aftermath;

@@ -9,9 +9,9 @@ use noex_core::{effects, task};
 use noex_gen_server::durable::{CastDigest, Destination, Prompted, WakeUp};
 
 use super::aftermath::report_failure;
+use super::handler_watch::watch;
 use super::pacing::check_lane;
 use super::state::Post;
-use super::watchdog::watch;
 use crate::backend::auxiliary::{AuxiliaryRows, Message, MessageId, NextAttempt, Receiver};
 use crate::backend::message_page::{LaneRead, MessageRead};
 use crate::backend::{BackendError, Key, RowLane, StoredTime, Version, timer_id};
@@ -129,8 +129,8 @@ impl PostShell<'_> {
 
         if is_unwatched {
             let limit = record.message_timeout.unwrap_or(Duration::MAX);
-            let watchdog = watch(Weak::clone(&record.this), lease.node.clone(), limit);
-            drop(task::spawn(&lease.node, watchdog));
+            let handler_watch = watch(Weak::clone(&record.this), lease.node.clone(), limit);
+            drop(task::spawn(&lease.node, handler_watch));
         }
 
         let next = match (next_run(&row, now), decode(&row.data)) {

@@ -22,7 +22,7 @@ pub(crate) struct Post {
     pub(super) is_summoned: bool,
     /// The uptime of the node at which the handler of the last row has begun.
     begun: Duration,
-    /// Whether a [watchdog](super::watchdog) runs for this server.
+    /// Whether a [handler watch](super::handler_watch) runs for this server.
     is_watched: bool,
     /// Exists while a row runs that must run alone.
     pub(super) permit: Option<Permit>,
@@ -52,7 +52,7 @@ impl Post {
         }
     }
 
-    /// Records that the handler of a row begins. Returns `true` if a watchdog must be started.
+    /// Records that the handler of a row begins. Returns `true` if a handler watch must be started.
     pub(super) const fn handle_begun(&mut self, uptime: Duration) -> bool {
         self.begun = uptime;
         !std::mem::replace(&mut self.is_watched, true)
@@ -65,7 +65,7 @@ impl Post {
         })
     }
 
-    /// Like [`running`](Self::running), for the watchdog, which ends if there is no handler.
+    /// Like [`running`](Self::running), for the handler watch, which ends if there is no handler.
     pub(super) fn watched(&mut self) -> Option<Running> {
         let running = self.running();
         self.is_watched = running.is_some();

@@ -1,4 +1,4 @@
-//! `RuntimeWatchdog`: detects that the application's runtime runs no tasks.
+//! `StallDetector`: detects that the application's runtime runs no tasks.
 //!
 //! Busy processes don't delay the cluster's thread. But while the runtime is blocked, the node
 //! can't serve any request, so it must not send heartbeats.
@@ -15,7 +15,7 @@ const PROBES: u32 = 4;
 
 /// Spawns probe tasks on the application's runtime, and measures how long they wait.
 #[derive(Debug)]
-pub(super) struct RuntimeWatchdog {
+pub(super) struct StallDetector {
     runtime: Handle,
     timeout: Duration,
     probed_at: Instant,
@@ -32,8 +32,8 @@ pub(super) enum RuntimeStall {
     Ended,
 }
 
-impl RuntimeWatchdog {
-    /// Creates a watchdog. The runtime counts as blocked if a task has to wait for `timeout`.
+impl StallDetector {
+    /// Creates a detector. The runtime counts as blocked if a task has to wait for `timeout`.
     pub(super) fn new(runtime: Handle, timeout: Duration) -> Self {
         Self {
             runtime,
@@ -106,30 +106,30 @@ mod tests {
         (runtime, release)
     }
 
-    fn watchdog_of(runtime: &Runtime) -> RuntimeWatchdog {
-        RuntimeWatchdog::new(runtime.handle().clone(), TIMEOUT)
+    fn detector_of(runtime: &Runtime) -> StallDetector {
+        StallDetector::new(runtime.handle().clone(), TIMEOUT)
     }
 
     #[tokio::test]
     async fn a_blocked_runtime_is_detected_until_it_resumes() {
         let (runtime, release) = blocked();
-        let mut watchdog = watchdog_of(&runtime);
-        assert_eq!(watchdog.wait_until_blocked().await, RuntimeStall::Blocked);
+        let mut detector = detector_of(&runtime);
+        assert_eq!(detector.wait_until_blocked().await, RuntimeStall::Blocked);
         // The result is the same while the runtime stays blocked.
-        assert_eq!(watchdog.wait_until_blocked().await, RuntimeStall::Blocked);
+        assert_eq!(detector.wait_until_blocked().await, RuntimeStall::Blocked);
         let wait_until_resumed =
-            timeout_at(Instant::now() + TIMEOUT, watchdog.wait_until_resumed());
+            timeout_at(Instant::now() + TIMEOUT, detector.wait_until_resumed());
         assert!(wait_until_resumed.await.is_err());
         drop(release);
-        assert!(watchdog.wait_until_resumed().await.unwrap() >= 2 * TIMEOUT);
+        assert!(detector.wait_until_resumed().await.unwrap() >= 2 * TIMEOUT);
         runtime.shutdown_background();
     }
 
     #[tokio::test]
     async fn a_runtime_that_was_shut_down_has_ended() {
         let runtime = Builder::new_multi_thread().build().unwrap();
-        let mut watchdog = watchdog_of(&runtime);
+        let mut detector = detector_of(&runtime);
         runtime.shutdown_background();
-        assert_eq!(watchdog.wait_until_blocked().await, RuntimeStall::Ended);
+        assert_eq!(detector.wait_until_blocked().await, RuntimeStall::Ended);
     }
 }
