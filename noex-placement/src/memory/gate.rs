@@ -26,8 +26,8 @@ pub(crate) trait EntityType: Sync {
     /// Returns the number of its entities on `node`.
     fn running(&'static self, node: &LocalNode) -> usize;
 
-    /// Starts a key whose turn has come, unless it no longer waits. Returns its turn.
-    fn start(&'static self, node: &LocalNode, slot: u16, key: &EncodedKey) -> Option<Turn>;
+    /// Starts a key whose turn has come, unless it no longer waits. Returns its place.
+    fn start(&'static self, node: &LocalNode, slot: u16, key: &EncodedKey) -> Option<PlaceInLine>;
 
     /// Asks an idle entity that does not tick to stop. Returns `false` if there is none.
     fn stop_unused(&'static self, node: &LocalNode) -> bool;
@@ -52,7 +52,7 @@ pub(crate) struct Gate {
 #[derive(Default)]
 pub(super) struct State {
     pub(super) types: Vec<&'static dyn EntityType>,
-    /// How many entities may start without a turn.
+    /// How many entities may start without waiting in the line.
     pub(super) free: usize,
     pub(super) line: Line<Waiter>,
     pub(super) scans: Scans,
@@ -95,7 +95,7 @@ pub(super) struct Start {
 }
 
 /// The place of a key in the line. Dropping this gives it up.
-pub(crate) struct Turn {
+pub(crate) struct PlaceInLine {
     gate: Arc<Gate>,
     ticket: Ticket,
     /// Takes the claim of the key's slot, and keeps it.
@@ -120,7 +120,7 @@ impl Gate {
         }
     }
 
-    /// Returns `true` if an entity may start now. Otherwise its key needs a [turn](Self::wait).
+    /// Returns `true` if an entity may start now. Otherwise its key needs a [place](Self::wait).
     pub(crate) fn admit(&self) -> bool {
         if !self.is_limited() {
             return true;
@@ -145,7 +145,7 @@ impl Gate {
         key: EncodedKey,
         item: Arc<str>,
         need: Need,
-    ) -> Turn {
+    ) -> PlaceInLine {
         let waiter = Waiter::Key(entity, slot, key);
         let ticket = self.state.lock().line.add(waiter, need);
         node.interrupt_rest();
@@ -162,7 +162,7 @@ impl Gate {
             gate.changed.notify_one();
             claim
         });
-        Turn {
+        PlaceInLine {
             gate: Arc::clone(self),
             ticket,
             claim,
@@ -247,7 +247,7 @@ impl Gate {
     }
 }
 
-impl Turn {
+impl PlaceInLine {
     /// Records a further message for the key. See [`Need::add`].
     pub(crate) fn add_message(&self, call: Option<WaitingCall>) {
         self.gate.state.lock().line.add_message(self.ticket, call);
@@ -259,7 +259,7 @@ impl Turn {
     }
 }
 
-impl Drop for Turn {
+impl Drop for PlaceInLine {
     fn drop(&mut self) {
         self.claim.abort();
         self.gate.state.lock().line.remove(self.ticket);

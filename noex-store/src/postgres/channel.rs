@@ -36,7 +36,7 @@ pub(super) struct Channel {
     dialers: Vec<Dialer>,
     /// Lets one request at a time use a pooler. After an answer, a pooler may give the session to
     /// another client, although it has already forwarded a part of the next request.
-    turn: Semaphore,
+    pooler: Semaphore,
     lock_queues: LockQueues,
     lock_timeouts: AtomicU64,
     reconnects: AtomicU64,
@@ -82,7 +82,7 @@ impl Channel {
             current: Mutex::new(first.map(Arc::new)),
             connecting: Semaphore::new(1),
             dialers: Vec::from_iter((0..database.address.hosts()).map(|_| Dialer::default())),
-            turn: Semaphore::new(1),
+            pooler: Semaphore::new(1),
             lock_queues: LockQueues::default(),
             lock_timeouts: AtomicU64::new(0),
             reconnects: AtomicU64::new(0),
@@ -97,10 +97,10 @@ impl Channel {
         parameters: Parameters<'_>,
     ) -> Result<Vec<Row>, BackendError> {
         let mut connection = self.connection().await?;
-        let mut turn = None;
+        let mut permit = None;
         if connection.is_pooled {
-            let next = async { Ok(self.turn.acquire().await) };
-            turn = Some(within(self.request_timeout, next).await?);
+            let next = async { Ok(self.pooler.acquire().await) };
+            permit = Some(within(self.request_timeout, next).await?);
             // The request before this one may have dropped the connection.
             connection = self.connection().await?;
         }
@@ -108,7 +108,7 @@ impl Channel {
         // If the caller gives up, the next request to a pooler must not follow an unanswered one.
         let mut request = Request {
             channel: self,
-            connection: if turn.is_some() {
+            connection: if permit.is_some() {
                 Some(&connection)
             } else {
                 None

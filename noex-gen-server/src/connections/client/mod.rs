@@ -5,7 +5,7 @@ mod connect;
 mod connection;
 mod end;
 mod opening;
-mod turns;
+mod request_permits;
 mod attention;
 // What the connections of a node share.
 mod receivers;

@@ -12,7 +12,7 @@ use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use super::receiver::Reader;
 use super::receivers::Receivers;
-use super::turns::{Turn, Turns};
+use super::request_permits::{RequestPermit, RequestPermits};
 use crate::connections::message::Occasion;
 use crate::connections::{ClientId, Counts};
 use crate::durable::BoxFuture;
@@ -102,7 +102,7 @@ impl<T: Send> Opening<T> {
         let mut patience = Patience::new(time, occasion);
         let server = self.request.server();
         let receiver = Receivers::of(&self.node).for_server(&self.node, server.hash)?;
-        let turns = Turns::of(&self.node, server.hash);
+        let permits = RequestPermits::of(&self.node, server.hash);
         let reach = if server.is_process {
             Reach::Process
         } else {
@@ -112,15 +112,15 @@ impl<T: Send> Opening<T> {
         let mut mark_timeout = MARK_TIMEOUT;
 
         loop {
-            let turn = self.wait_for_turn(&turns, &mut patience).await?;
+            let permit = self.wait_for_permit(&permits, &mut patience).await?;
             let reader = receiver.add_reader(occasion)?;
             let sent = Instant::now();
             let request = self
                 .request
                 .send(reader.id(), self.if_exists, patience.left());
-            let answer = turns.take(turn, request).await;
+            let answer = permits.take(permit, request).await;
             if matches!(answer, Err(CallError::Timeout)) {
-                patience.renew(&turns, sent);
+                patience.renew(&permits, sent);
             }
 
             let error = match answer {
@@ -163,26 +163,26 @@ impl<T: Send> Opening<T> {
             match repeats.failed(cause, patience.left(), outside) {
                 Next::Repeat { after } => sleep(after.min(PAUSE_MAX)).await,
                 Next::FailAtDeadline(_) if error == CallError::Timeout => {
-                    return Err(turns.error_at_deadline());
+                    return Err(permits.error_at_deadline());
                 }
                 Next::Fail(_) | Next::FailAtDeadline(_) => return Err(error),
             }
         }
     }
 
-    async fn wait_for_turn(
+    async fn wait_for_permit(
         &self,
-        turns: &Arc<Turns>,
+        permits: &Arc<RequestPermits>,
         patience: &mut Patience,
-    ) -> Result<Turn, CallError> {
+    ) -> Result<RequestPermit, CallError> {
         let began = Instant::now();
-        let mut next = pin!(turns.next(&self.node));
+        let mut next = pin!(permits.next(&self.node));
         loop {
             let waited = timeout_at(patience.deadline, &mut next).await;
-            patience.renew(turns, began);
+            patience.renew(permits, began);
             match waited {
-                Ok(turn) => return Ok(turn),
-                Err(_) if patience.left().is_zero() => return Err(turns.error_at_deadline()),
+                Ok(permit) => return Ok(permit),
+                Err(_) if patience.left().is_zero() => return Err(permits.error_at_deadline()),
                 Err(_) => {}
             }
         }
@@ -209,9 +209,9 @@ impl Patience {
 
     /// Lets the time of a reconnect begin again with the last answer after `since`. A server that
     /// answers others is within reach, however many wait for it.
-    fn renew(&mut self, turns: &Turns, since: Instant) {
+    fn renew(&mut self, permits: &RequestPermits, since: Instant) {
         if let Some(time) = self.renewal
-            && let Some(answered) = turns.last_answer()
+            && let Some(answered) = permits.last_answer()
             && answered > since
         {
             self.deadline = answered + time;

@@ -1,5 +1,5 @@
-//! `Turns`: limits the requests that one node has on their way to one server, so that the server's
-//! other messages pass between the snapshots of many clients.
+//! `RequestPermits`: limits the requests that one node has on their way to one server, so that the
+//! server's other messages pass between the snapshots of many clients.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::future::poll_fn;
@@ -17,27 +17,27 @@ use crate::durable::BoxFuture;
 
 const COUNT: usize = 8;
 
-/// A node only has one turn until its first answer, and after an answer that has taken longer than
-/// this. Otherwise many nodes could fill the mailbox of a slow server with more than a minute of work,
-/// and the clients of the last one would take the server for lost.
+/// A node only has one permit until its first answer, and after an answer that has taken longer
+/// than this. Otherwise many nodes could fill the mailbox of a slow server with more than a minute
+/// of work, and the clients of the last one would take the server for lost.
 const SLOW_ANSWER: Duration = Duration::from_secs(5);
 
-/// After an answer within this time, a node has all turns. After a slower one, it has one more.
+/// After an answer within this time, a node has all permits. After a slower one, it has one more.
 const QUICK_ANSWER: Duration = Duration::from_secs(1);
 
-/// How often a turn checks that its client still polls.
+/// How often a permit checks that its client still polls.
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
-pub(super) struct Turns {
+pub(super) struct RequestPermits {
     state: Mutex<State>,
-    all: Arc<AllTurns>,
+    all: Arc<AllPermits>,
     hash: u64,
 }
 
 struct State {
     count: usize,
     taken: usize,
-    waiting: VecDeque<oneshot::Sender<Turn>>,
+    waiting: VecDeque<oneshot::Sender<RequestPermit>>,
     last_answer: Option<Instant>,
     /// Why the entity could not start, if it has not answered since.
     obstacle: Option<CallError>,
@@ -45,21 +45,21 @@ struct State {
 
 /// The right to send one request. It lasts for as long as that request waits, however long that is.
 /// It only passes on early if its client does not poll although it could go on.
-pub(super) struct Turn {
+pub(super) struct RequestPermit {
     attention: Arc<Attention>,
     _until_dropped: oneshot::Sender<()>,
 }
 
-/// The turns that are in use on a node, by the hash of their server's address.
+/// The permits that are in use on a node, by the hash of their server's address.
 #[derive(Default)]
-struct AllTurns(Mutex<BTreeMap<u64, Weak<Turns>>>);
+struct AllPermits(Mutex<BTreeMap<u64, Weak<RequestPermits>>>);
 
-impl Turns {
+impl RequestPermits {
     pub(super) fn of(node: &LocalNode, hash: u64) -> Arc<Self> {
-        let all = node.extension_or_default::<AllTurns>();
+        let all = node.extension_or_default::<AllPermits>();
         let mut by_hash = all.0.lock();
-        if let Some(turns) = by_hash.get(&hash).and_then(Weak::upgrade) {
-            return turns;
+        if let Some(permits) = by_hash.get(&hash).and_then(Weak::upgrade) {
+            return permits;
         }
         let state = State {
             count: 1,
@@ -68,44 +68,44 @@ impl Turns {
             last_answer: None,
             obstacle: None,
         };
-        let turns = Arc::new(Self {
+        let permits = Arc::new(Self {
             state: Mutex::new(state),
             all: Arc::clone(&all),
             hash,
         });
-        by_hash.insert(hash, Arc::downgrade(&turns));
-        turns
+        by_hash.insert(hash, Arc::downgrade(&permits));
+        permits
     }
 
-    /// Waits for a turn.
-    pub(super) async fn next(self: &Arc<Self>, node: &LocalNode) -> Turn {
+    /// Waits for a permit.
+    pub(super) async fn next(self: &Arc<Self>, node: &LocalNode) -> RequestPermit {
         let (grant, mut granted) = oneshot::channel();
         self.state.lock().add_waiting(grant);
         loop {
-            self.grant_free_turns(node);
-            let turn = granted.await.expect("each waiting client gets a turn");
-            let is_kept = poll_fn(|cx| Poll::Ready(turn.attention.handle_poll(cx.waker()))).await;
+            self.grant_free_permits(node);
+            let permit = granted.await.expect("each waiting client gets a permit");
+            let is_kept = poll_fn(|cx| Poll::Ready(permit.attention.handle_poll(cx.waker()))).await;
             if is_kept {
-                return turn;
+                return permit;
             }
 
-            // This client was not polled in time, and the turn has passed on. It gets the next one.
+            // This client was not polled in time, and the permit has passed on. It gets the next one.
             let grant;
             (grant, granted) = oneshot::channel();
             self.state.lock().waiting.push_front(grant);
         }
     }
 
-    /// Waits for the outcome of `request`, and ends the turn.
+    /// Waits for the outcome of `request`, and ends the permit.
     pub(super) async fn take<T>(
         &self,
-        turn: Turn,
+        permit: RequestPermit,
         mut request: BoxFuture<'_, Result<T, CallError>>,
     ) -> Result<T, CallError> {
         let began = Instant::now();
-        let waker = Waker::from(Arc::clone(&turn.attention));
+        let waker = Waker::from(Arc::clone(&permit.attention));
         let outcome = poll_fn(|cx| {
-            turn.attention.handle_poll(cx.waker());
+            permit.attention.handle_poll(cx.waker());
             request.as_mut().poll(&mut Context::from_waker(&waker))
         })
         .await;
@@ -124,15 +124,15 @@ impl Turns {
         obstacle.unwrap_or(CallError::Timeout)
     }
 
-    fn grant_free_turns(self: &Arc<Self>, node: &LocalNode) {
+    fn grant_free_permits(self: &Arc<Self>, node: &LocalNode) {
         loop {
             let Some(grant) = self.state.lock().take_next() else {
                 return;
             };
             let (until_dropped, dropped) = oneshot::channel();
             let attention = Attention::new();
-            // If the client has just given up, the turn ends at once.
-            drop(grant.send(Turn {
+            // If the client has just given up, the permit ends at once.
+            drop(grant.send(RequestPermit {
                 attention: Arc::clone(&attention),
                 _until_dropped: until_dropped,
             }));
@@ -141,7 +141,7 @@ impl Turns {
         }
     }
 
-    /// Waits for the end of a turn, and passes it on.
+    /// Waits for the end of a permit, and passes it on.
     async fn watch(
         self: Arc<Self>,
         node: LocalNode,
@@ -150,12 +150,12 @@ impl Turns {
     ) {
         while timeout(CHECK_INTERVAL, &mut dropped).await.is_err() && attention.check() {}
         self.state.lock().taken -= 1;
-        self.grant_free_turns(&node);
+        self.grant_free_permits(&node);
     }
 }
 
 impl State {
-    fn add_waiting(&mut self, grant: oneshot::Sender<Turn>) {
+    fn add_waiting(&mut self, grant: oneshot::Sender<RequestPermit>) {
         // Clients that give up must not pile up behind a request that waits for long.
         if self.waiting.len() == self.waiting.capacity() {
             self.waiting.retain(|grant| !grant.is_closed());
@@ -164,8 +164,8 @@ impl State {
         self.waiting.push_back(grant);
     }
 
-    /// Takes a free turn for the next client that still waits.
-    fn take_next(&mut self) -> Option<oneshot::Sender<Turn>> {
+    /// Takes a free permit for the next client that still waits.
+    fn take_next(&mut self) -> Option<oneshot::Sender<RequestPermit>> {
         while self.taken < self.count {
             let grant = self.waiting.pop_front()?;
             if !grant.is_closed() {
@@ -195,13 +195,13 @@ impl State {
     }
 }
 
-impl Drop for Turns {
+impl Drop for RequestPermits {
     fn drop(&mut self) {
         let mut by_hash = self.all.0.lock();
         // Another thread may have replaced the entry already.
         if by_hash
             .get(&self.hash)
-            .is_some_and(|turns| turns.strong_count() == 0)
+            .is_some_and(|permits| permits.strong_count() == 0)
         {
             by_hash.remove(&self.hash);
         }
