@@ -13,5 +13,5 @@ pub use handle::Store;
 pub use outside::PreparedMessage;
 pub use state_key::StateKey;
 
-pub(crate) use notices::{Hold, Notice, end_deleted};
+pub(crate) use notices::{Hold, OperatorNotice, end_deleted};
 pub(crate) use views::contained;

@@ -1,4 +1,4 @@
-//! `Notice`: a row with which a tool tells the nodes what an operator has done. One of them logs
+//! `OperatorNotice`: a row with which a tool tells the nodes what an operator has done. One of them logs
 //! it, and each ends the server of a state that is deleted.
 
 use std::collections::BTreeMap;
@@ -33,8 +33,8 @@ const HOLD_INTERVAL: Duration = Duration::from_millis(20);
 pub(crate) struct Hold<'a>(&'a Lease, &'a Key);
 
 #[derive(Debug, Default, Serialize, Deserialize)]
-#[serde(default)]
-pub(crate) struct Notice {
+#[serde(rename = "Notice", default)]
+pub(crate) struct OperatorNotice {
     /// What is to be logged. It is `None` once a node has done that.
     pub(crate) change: Option<String>,
     /// The login name of the operator.
@@ -52,7 +52,7 @@ struct Seen {
     is_handled: bool,
 }
 
-impl Notice {
+impl OperatorNotice {
     /// Returns its row. That has an alarm which is always due, so the scan of each node finds it.
     pub(crate) fn row(&self, lease: LeaseId, now: StoredTime) -> Row {
         let data = self.encode();
@@ -136,7 +136,7 @@ async fn handle_all(
     for old in lease.backend().read(keys).await?.into_iter().flatten() {
         let old = old.row;
         let Some(data) = &old.data else { continue };
-        let mut notice: Notice = decode_value(data).unwrap_or_default();
+        let mut notice: OperatorNotice = decode_value(data).unwrap_or_default();
 
         // It is logged before it is changed. So two nodes can log it, but no crash loses the line.
         let change = notice.change.take();

@@ -21,7 +21,7 @@ use crate::backend::{
 use crate::jobs::{job_function_of, remove_tickets};
 use crate::leases::Lease;
 use crate::log::first_after_deletion;
-use crate::store::{Hold, Notice, Store, end_deleted};
+use crate::store::{Hold, OperatorNotice, Store, end_deleted};
 
 /// The log target of the other changes to states.
 const LOG: &str = "noex_gen_server::store::repair";
@@ -125,10 +125,10 @@ impl<'a> Operator<'a> {
             Means::Tool { user, .. } => {
                 let change = Some(change);
                 let user = user.clone();
-                self.leave_notice(Notice {
+                self.leave_notice(OperatorNotice {
                     change,
                     user,
-                    ..Notice::default()
+                    ..OperatorNotice::default()
                 })
                 .await?;
             }
@@ -217,7 +217,7 @@ impl<'a> Operator<'a> {
         Ok(stored.is_none_or(|stored| stored.row.data.is_none()))
     }
 
-    async fn leave_notice(&mut self, notice: Notice) -> Result<(), StoreError> {
+    async fn leave_notice(&mut self, notice: OperatorNotice) -> Result<(), StoreError> {
         let lease = self.lease().await?;
         self.backend
             .write(lease, [notice.row(lease, self.now).into()].into())
@@ -289,10 +289,10 @@ impl<'a> Operator<'a> {
     }
 }
 
-fn notice_of_deletion(key: &Key, is_busy: bool) -> Notice {
-    Notice {
+fn notice_of_deletion(key: &Key, is_busy: bool) -> OperatorNotice {
+    OperatorNotice {
         deleted: Some((key.kind.to_string(), Bytes::copy_from_slice(&key.key.0))),
         is_busy,
-        ..Notice::default()
+        ..OperatorNotice::default()
     }
 }

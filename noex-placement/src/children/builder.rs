@@ -9,7 +9,7 @@ use noex_supervisor::parts::PlacedSpec;
 
 use super::child_servers::Children;
 use crate::host::{DistributedSupervisor, start_host};
-use crate::plan::{Notice, Settings};
+use crate::plan::{MoveNotice, Settings};
 
 /// The settings of a [`DistributedSupervisor`]. Created by
 /// [`DistributedSupervisor::builder`].
@@ -27,7 +27,7 @@ pub struct DistributedSupervisorBuilder {
 /// asked to. Users don't know of them, so no log line should name one without need.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Workers {
-    pub(crate) notice: Notice,
+    pub(crate) notice: MoveNotice,
     /// Logs that a worker of this node has lost its name to another process.
     pub(crate) report_conflict: fn(&LocalNode, Pid),
 }

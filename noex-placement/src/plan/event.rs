@@ -27,7 +27,7 @@ pub(crate) struct Settings {
     pub batch_size: usize,
     /// Set if the servers are [asked](Output::Vacate) before they move for balance. Only workers
     /// are.
-    pub notice: Option<Notice>,
+    pub notice: Option<MoveNotice>,
     /// How many items a host asks for even if there are fewer items than hosts.
     pub load_min: usize,
     /// Whether the items are the slots of an entity type. A share covers no other items.
@@ -41,8 +41,9 @@ impl Settings {
     }
 }
 
+/// How a worker is asked to run empty before it moves.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Notice {
+pub(crate) struct MoveNotice {
     /// How long a server tries to run empty.
     pub time: Duration,
     /// Whether a server that is asked a second time must go on until it is empty.

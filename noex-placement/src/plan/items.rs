@@ -10,7 +10,7 @@ use noex_core::{Creation, Pid};
 use noex_registry::ItemHolder;
 use noex_supervisor::parts::Schedule;
 
-use super::event::{ItemId, Notice, Output, Outputs};
+use super::event::{ItemId, MoveNotice, Output, Outputs};
 use super::host_order::Loads;
 use super::hosts::Hosts;
 use super::item::{Asked, Item, Server, State};
@@ -173,7 +173,7 @@ impl Items {
         &mut self,
         id: ItemId,
         by: Creation,
-        notice: Notice,
+        notice: MoveNotice,
         now: Instant,
         outputs: &mut Outputs,
     ) {

@@ -34,7 +34,7 @@ mod tests;
 
 pub use shares::Holding;
 
-pub(crate) use event::{Input, ItemId, Notice, Offer, Output, OwnOffer, Settings};
+pub(crate) use event::{Input, ItemId, MoveNotice, Offer, Output, OwnOffer, Settings};
 pub(crate) use host_order::Seed;
 pub(crate) use hosts::Tier;
 pub(crate) use placement::Placement;

@@ -67,7 +67,7 @@ pub(super) enum Item {
         offset: usize,
         value: Value,
     },
-    Notice(Notice),
+    Notice(StreamNotice),
 }
 
 impl Item {
@@ -114,7 +114,8 @@ pub(super) struct Audience {
 
 /// An item that needs no room in an outbox. Notices that wait together are sent in this order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub(super) enum Notice {
+#[serde(rename = "Notice")]
+pub(super) enum StreamNotice {
     /// The receiver may not have got all values of this bucket. After `Farewell`, it stands for
     /// all values until the sender is down.
     Gap(Bucket),

@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 
 use super::limits::Limits;
 use super::message::{
-    Answer, BATCH_SIZE_MAX, Batch, Behind, Item, Message, Notice, PART_SIZE_MAX, Value,
+    Answer, BATCH_SIZE_MAX, Batch, Behind, Item, Message, PART_SIZE_MAX, StreamNotice, Value,
 };
 
 /// How long the outbox waits for an answer before it asks. Only the answer to a probe makes it
@@ -23,7 +23,7 @@ const IDLE_CAPACITY: usize = 256;
 #[derive(Debug, Default)]
 pub(super) struct Outbox {
     /// The notices that follow the queue. As a set, they stay bounded while the outbox is full.
-    notices: BTreeSet<Notice>,
+    notices: BTreeSet<StreamNotice>,
     queue: VecDeque<Item>,
     unanswered: VecDeque<Batch>,
     /// For the first of the unanswered batches, the value of the counter when they were sent.
@@ -35,7 +35,7 @@ pub(super) struct Outbox {
 }
 
 impl Outbox {
-    pub(super) fn push_notice(&mut self, notice: Notice) {
+    pub(super) fn push_notice(&mut self, notice: StreamNotice) {
         self.notices.insert(notice);
     }
 

@@ -11,7 +11,7 @@ use noex_core::{CallError, Creation, Pid};
 use super::bucket::Bucket;
 use super::inbox::Inbox;
 use super::limits::Limits;
-use super::message::{Audience, BEHIND_MAX, Item, Message, Notice, Value};
+use super::message::{Audience, BEHIND_MAX, Item, Message, StreamNotice, Value};
 use super::outbox::Outbox;
 
 /// For how many nodes that are down the inbox is kept.
@@ -41,7 +41,7 @@ pub(super) struct Peers {
     published: BTreeSet<Bucket>,
     /// Those that it has published to after its farewell.
     late: BTreeSet<Bucket>,
-    /// For each [`Notice::Ask`], the nodes that have not confirmed it yet.
+    /// For each [`StreamNotice::Ask`], the nodes that have not confirmed it yet.
     asked: BTreeMap<Option<Bucket>, BTreeSet<Creation>>,
     /// All outboxes share it, so the numbers still rise when an outbox is replaced.
     counter: u64,
@@ -69,12 +69,12 @@ impl Peer {
         }
         // It can have listeners that this node has not learned of yet.
         for unsent in published.difference(&self.buckets) {
-            self.outbox.push_notice(Notice::Gap(*unsent));
+            self.outbox.push_notice(StreamNotice::Gap(*unsent));
         }
-        self.outbox.push_notice(Notice::Farewell);
+        self.outbox.push_notice(StreamNotice::Farewell);
         self.outbox.queue_notices();
         for bucket in late {
-            self.outbox.push_notice(Notice::Gap(*bucket));
+            self.outbox.push_notice(StreamNotice::Gap(*bucket));
         }
     }
 }
@@ -109,7 +109,7 @@ impl Peers {
         let peer = self.peer(node);
         // A farewell has already named all gaps.
         if peer.buckets.insert(bucket) && !peer.has_got_farewell && was_published {
-            peer.outbox.push_notice(Notice::Gap(bucket));
+            peer.outbox.push_notice(StreamNotice::Gap(bucket));
         }
         if self.is_closed {
             self.say_farewell(&[]);
@@ -122,13 +122,13 @@ impl Peers {
         }
     }
 
-    /// Sends [`Notice::Ask`] to these nodes. Returns `false` if there is none to wait for.
+    /// Sends [`StreamNotice::Ask`] to these nodes. Returns `false` if there is none to wait for.
     pub(super) fn ask(&mut self, nodes: &[Creation], bucket: Option<Bucket>) -> bool {
         for node in nodes {
             if let Some(peer) = self.peers.get_mut(node)
                 && !peer.has_said_farewell
             {
-                peer.outbox.push_notice(Notice::Ask(bucket));
+                peer.outbox.push_notice(StreamNotice::Ask(bucket));
                 // Without the wait, a listener still gets `Missed`, but a subscription does not.
                 if bucket.is_none() || !peer.is_overdue {
                     self.asked.entry(bucket).or_default().insert(*node);
@@ -179,7 +179,7 @@ impl Peers {
         let mut full = Vec::new();
         for (node, peer) in &mut self.peers {
             if is_first_late && peer.has_got_farewell {
-                peer.outbox.push_notice(Notice::Gap(bucket));
+                peer.outbox.push_notice(StreamNotice::Gap(bucket));
             }
             let audience = audiences.remove(node);
             if audience.is_none() && (self.is_closed || !peer.buckets.contains(&bucket)) {
@@ -194,7 +194,7 @@ impl Peers {
                     bytes: bytes.clone(),
                     audience,
                 }),
-                Some(_) | None => peer.outbox.push_notice(Notice::Gap(bucket)),
+                Some(_) | None => peer.outbox.push_notice(StreamNotice::Gap(bucket)),
             }
             if !has_room {
                 full.push(*node);
@@ -323,21 +323,23 @@ impl Peers {
                     _ => out.push(Output::Values(vec![value])),
                 }
             }
-            Item::Notice(Notice::Gap(bucket)) => {
+            Item::Notice(StreamNotice::Gap(bucket)) => {
                 if peer.has_said_farewell {
                     peer.late.insert(bucket);
                 }
                 out.push(Output::Gap(bucket));
             }
-            Item::Notice(Notice::Ask(bucket)) => {
+            Item::Notice(StreamNotice::Ask(bucket)) => {
                 // The confirmation follows the gap, so the new listener does not see that.
                 if let Some(bucket) = bucket {
                     self.add_bucket(from, bucket);
                 }
-                self.peer(from).outbox.push_notice(Notice::Confirm(bucket));
+                self.peer(from)
+                    .outbox
+                    .push_notice(StreamNotice::Confirm(bucket));
             }
-            Item::Notice(Notice::Confirm(bucket)) => out.push(Output::Confirm(from, bucket)),
-            Item::Notice(Notice::Farewell) => peer.has_said_farewell = true,
+            Item::Notice(StreamNotice::Confirm(bucket)) => out.push(Output::Confirm(from, bucket)),
+            Item::Notice(StreamNotice::Farewell) => peer.has_said_farewell = true,
         }
     }
 

@@ -10,7 +10,7 @@ use tokio::time::Instant;
 
 use super::child_spec::ChildId;
 use super::machine::WaitingMail;
-use super::notices::{Notice, Notices};
+use super::notices::{ChildNotice, Notices};
 use crate::stop_child::stop_child_with;
 use crate::tasks::Tasks;
 use crate::{Restart, Shutdown};
@@ -43,7 +43,7 @@ impl KeptChild {
         let id = Arc::clone(&self.id);
         let notices = notices.clone();
         self.watching
-            .spawn(async move { notices.add(Notice::Exited(id, pid, ended.await)) });
+            .spawn(async move { notices.add(ChildNotice::Exited(id, pid, ended.await)) });
     }
 
     pub(super) fn stop_watching(&mut self) {

@@ -15,12 +15,12 @@ pub(super) struct Notices(Arc<Shared>);
 
 #[derive(Debug, Default)]
 struct Shared {
-    unread: Mutex<Vec<Notice>>,
+    unread: Mutex<Vec<ChildNotice>>,
     added: Notify,
 }
 
 #[derive(Debug)]
-pub(super) enum Notice {
+pub(super) enum ChildNotice {
     /// The name that the child waits for is free.
     NameReleased(ChildId),
     /// This process of the child has ended.
@@ -28,12 +28,12 @@ pub(super) enum Notice {
 }
 
 impl Notices {
-    pub(super) fn add(&self, notice: Notice) {
+    pub(super) fn add(&self, notice: ChildNotice) {
         self.0.unread.lock().push(notice);
         self.0.added.notify_one();
     }
 
-    pub(super) fn take(&self) -> Vec<Notice> {
+    pub(super) fn take(&self) -> Vec<ChildNotice> {
         std::mem::take(&mut self.0.unread.lock())
     }
 

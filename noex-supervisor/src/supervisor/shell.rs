@@ -19,7 +19,7 @@ use super::children::{ChildState, Children};
 use super::error::Answer;
 use super::kept_child::{KeptChild, drain};
 use super::machine::{AfterExit, Input, Machine, Output, SupervisorKind, WaitingMail};
-use super::notices::{Notice, Notices};
+use super::notices::{ChildNotice, Notices};
 use super::taken_name::{FailedStart, TakenName};
 use crate::Shutdown;
 use crate::machine_timer::{MachineTimer, Tick};
@@ -47,7 +47,7 @@ pub(super) struct Shell {
     watches_exits: bool,
 }
 
-/// Posted after a [`Notice`], for a supervisor that waits for its mailbox.
+/// Posted after a [`ChildNotice`], for a supervisor that waits for its mailbox.
 #[derive(Debug)]
 struct NewNotice;
 
@@ -301,11 +301,11 @@ impl Shell {
     fn handle_notices(&mut self) {
         for notice in self.notices.take() {
             match notice {
-                Notice::NameReleased(child) => {
+                ChildNotice::NameReleased(child) => {
                     self.machine.handle_input(Input::NameReleased(child), now());
                 }
-                Notice::Exited(child, ..) if self.machine.is_stopping(&child) => {}
-                Notice::Exited(_, pid, reason) => self.handle_exit(pid, reason),
+                ChildNotice::Exited(child, ..) if self.machine.is_stopping(&child) => {}
+                ChildNotice::Exited(_, pid, reason) => self.handle_exit(pid, reason),
             }
         }
     }
@@ -413,7 +413,7 @@ impl Shell {
         let node = self.node.clone();
         let supervisor = self.pid;
         let notices = self.notices.clone();
-        let notice = Notice::NameReleased(Arc::clone(&child));
+        let notice = ChildNotice::NameReleased(Arc::clone(&child));
         let mut waiting = Tasks::default();
         waiting.spawn(async move {
             (&mut released).await;

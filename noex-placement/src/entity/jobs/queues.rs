@@ -19,7 +19,7 @@ use tokio::time::sleep;
 use super::conflicts::report_conflict;
 use crate::children::Workers;
 use crate::log_target::CHILDREN;
-use crate::plan::Notice;
+use crate::plan::MoveNotice;
 use crate::{DistributedSupervisor, DistributedSupervisorBuilder};
 
 /// The pause before the supervisor is started again. The one of an earlier host may still be stopping.
@@ -73,7 +73,7 @@ pub(crate) fn start_queues(
     for ((name, is_spread), children) in supervisors {
         let mut builder = DistributedSupervisor::builder(name).children(children);
         // While such a queue runs empty, the others use its places, so it can take its time.
-        let notice = Notice {
+        let notice = MoveNotice {
             time: VACATE_TIME,
             insists: is_spread,
         };
