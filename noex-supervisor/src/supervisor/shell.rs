@@ -1,4 +1,12 @@
 //! `Shell`: performs the outputs of a supervisor's machine.
+//!
+//! The shell passes an input to the machine, and performs outputs until there are none. Meanwhile
+//! the supervisor does not read its mailbox. But a start or a stop can depend on another child, which
+//! may have to be restarted first. So such events arrive as [`Notices`], and the work that they cause
+//! runs inside the step that waits. These nested steps form a stack of [`Waiting`].
+//!
+//! A *kept* child has a mailbox that outlives its processes. To *drain* it is to let the child handle
+//! the messages in that mailbox before it stops.
 
 use std::collections::BTreeMap;
 use std::future::{Future, pending, poll_fn};
@@ -41,7 +49,7 @@ pub(super) struct Shell {
     /// that watches the name.
     standbys: BTreeMap<ChildId, Tasks>,
     notices: Notices,
-    /// Empty unless the supervisor keeps mailboxes.
+    /// The mailboxes of the children. Empty unless the supervisor keeps mailboxes.
     kept: BTreeMap<ChildId, KeptChild>,
     /// Whether the exits of children become notices.
     watches_exits: bool,
@@ -98,6 +106,7 @@ impl Shell {
         }
     }
 
+    /// Handles a request, and returns its answer once all its starts and stops are done.
     pub(super) async fn request(&mut self, input: Input) -> Answer {
         self.handle(input)
             .await
@@ -105,6 +114,7 @@ impl Shell {
             .expect("the machine answers requests while it is idle")
     }
 
+    /// Handles an exit, a notice or a time-out. Returns whether the supervisor goes on.
     pub(super) async fn handle_info(&mut self, info: Info) -> Flow {
         let outcome = match info {
             Info::Other(posted) if posted.is::<NewNotice>() => {
@@ -142,7 +152,9 @@ impl Shell {
         }
     }
 
+    /// Stops all children.
     pub(super) async fn shut_down(&mut self) {
+        // The process is ending already, and has its exit reason.
         let _ended = self.handle(Input::Shutdown).await;
     }
 
@@ -151,6 +163,7 @@ impl Shell {
     }
 
     fn handle_exit(&mut self, pid: Pid, reason: ExitReason) {
+        // The machine no longer knows the pid after the input, so the child is looked up first.
         let child = self
             .children()
             .find_running(pid)
@@ -174,6 +187,7 @@ impl Shell {
         self.perform().await
     }
 
+    /// Performs outputs until the machine has none, and no start or stop is in progress.
     async fn perform(&mut self) -> Outcome {
         let mut outcome = Outcome::default();
         // The starts and stops that have to wait, the innermost last.
@@ -184,10 +198,12 @@ impl Shell {
                 if waiting.is_empty() {
                     break;
                 }
+                // The box keeps this rare wait out of the future of each request.
                 Box::pin(self.wait(&mut waiting)).await;
                 continue;
             };
 
+            // An output that is done at once gives the next input. The others `continue`.
             let input = match output {
                 Output::StartToDrain(child) if !self.is_start_needed(&child) => Input::StartIgnored,
                 Output::Start(child) | Output::StartToDrain(child) => {
@@ -215,6 +231,7 @@ impl Shell {
                     tracing::debug!(
                         supervisor = %self.pid, child = %Escaped(&child), %pid, "stopping child"
                     );
+                    // To handle its mail, the child may need another one that must be restarted.
                     if mail != WaitingMail::NotKept {
                         waiting.push(self.stop_kept(child, pid, shutdown, mail));
                         continue;
@@ -251,6 +268,7 @@ impl Shell {
             self.machine.handle_input(input, now());
         }
 
+        // The supervisor reads its mailbox again, and gets further exits from there.
         if std::mem::take(&mut self.watches_exits) {
             self.kept.values_mut().for_each(KeptChild::stop_watching);
         }
@@ -264,6 +282,7 @@ impl Shell {
             .last_mut()
             .expect("a start or a stop is in progress");
         let due = self.machine.poll_timeout().map(Instant::from_std);
+        // A step that is done comes first, so that it is not reported as slow.
         tokio::select! {
             biased;
             done = &mut innermost.step => {
@@ -279,6 +298,7 @@ impl Shell {
         }
     }
 
+    /// Tells the machine the result of a step that had to wait.
     fn handle_done(&mut self, child: &ChildId, done: Done) {
         match done {
             Done::Start(started) => {
@@ -304,12 +324,14 @@ impl Shell {
                 ChildNotice::NameReleased(child) => {
                     self.machine.handle_input(Input::NameReleased(child), now());
                 }
+                // The step that stops this child reports its end.
                 ChildNotice::Exited(child, ..) if self.machine.is_stopping(&child) => {}
                 ChildNotice::Exited(_, pid, reason) => self.handle_exit(pid, reason),
             }
         }
     }
 
+    /// Gives up the names for which no child stands by any more.
     fn end_reservations(&mut self) {
         // Dropping an entry aborts its task, which ends the reservation of the name.
         let stands_by = |child: &str| self.machine.state(child) == Some(ChildState::Standby);
@@ -327,6 +349,7 @@ impl Shell {
         }
     }
 
+    /// Returns the step for a start that was not done at its first poll.
     fn waiting_start(&mut self, child: ChildId, mut start: StartFuture) -> Waiting {
         self.watch_exits();
         let spec = &self.children().find(&child).expect("it is starting").spec;
@@ -353,6 +376,7 @@ impl Shell {
         }
     }
 
+    /// Returns the step that stops a child with a kept mailbox.
     fn stop_kept(
         &mut self,
         child: ChildId,
@@ -372,11 +396,13 @@ impl Shell {
         }
     }
 
+    /// Returns `true` if the kept mailbox of a child needs a process to drain it.
     fn is_start_needed(&self, child: &str) -> bool {
         let kept = self.kept.get(child);
         kept.is_some_and(|kept| kept.mailbox().is_start_needed())
     }
 
+    /// Returns the kept mailboxes of the running children.
     fn kept_by_pid(&self) -> BTreeMap<Pid, KeptMailbox> {
         let mut by_pid = BTreeMap::new();
         for (child, kept) in &self.kept {
@@ -387,6 +413,7 @@ impl Shell {
         by_pid
     }
 
+    /// Logs that another process has the name of a child, and spawns the task that waits for it.
     fn stand_by(&mut self, child: ChildId, taken: TakenName) {
         let TakenName {
             name,
@@ -419,6 +446,7 @@ impl Shell {
             (&mut released).await;
             notices.add(notice);
             node.post(supervisor, Info::Other(Box::new(NewNotice)));
+            // The task goes on, and must not keep the node alive.
             drop(node);
             // The name stays reserved while `released` exists. The task is aborted after the start.
             pending::<()>().await;
@@ -426,6 +454,7 @@ impl Shell {
         self.standbys.insert(child, waiting);
     }
 
+    /// Returns the start of a child. All processes of a kept child get the same mailbox.
     fn start_child(&mut self, child: &ChildId) -> StartFuture {
         let found = self.machine.children().find(child);
         let spec = &found
@@ -452,6 +481,7 @@ impl Shell {
                 } else {
                     tracing::debug!(%supervisor, child = %Escaped(child), %pid, "child started");
                 }
+                // `watch_exits` has only seen the processes that were running then.
                 if self.watches_exits
                     && let Some(kept) = self.kept.get_mut(child)
                 {
