@@ -1,5 +1,17 @@
 //! Pure: `Departure`, which decides when the residents of a slot are asked to stop.
 //!
+//! A *resident* is an entity that still runs on this node, although its slot has left. It goes to the
+//! *heir*: the new holder of the slot, or a caretaker if there is none. It is first asked to stop
+//! after its queued messages, and then with more [`Urgency`], so that a long mailbox or a slow `init`
+//! can't keep it here:
+//!
+//! | the residents | `InOrder` | `Now` | `EvenInInit` |
+//! |---|---|---|---|
+//! | are `Moving`, and may stay | at once | after `MOVE_DELAY` | never |
+//! | are `Moving`, and must go | at once | after `MOVE_DELAY` | after `ENTITY_BACKLOG_MAX` |
+//! | are `Ending`, and may stay | never | never | never |
+//! | are `Ending`, and must go | at once | after `ENTITY_BACKLOG_MAX` | at the same time |
+//!
 //! These times only decide on which node a message is handled. What is left in a mailbox goes with
 //! its key.
 
@@ -13,7 +25,7 @@ use noex_core::stop_budget::ENTITY_BACKLOG_MAX;
 /// How long a resident that takes its state along works off its mailbox.
 const MOVE_DELAY: Duration = Duration::from_millis(100);
 
-/// How the residents were asked to stop.
+/// How the residents were asked to stop. Each variant is more urgent than the one before it.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Urgency {
     #[default]
@@ -34,6 +46,7 @@ pub(crate) enum Check {
     Due,
     /// It must be told at this time.
     At(Instant),
+    /// It was told, and nothing has changed since.
     Sent,
 }
 
@@ -51,17 +64,22 @@ pub(crate) enum Leaving {
 pub(crate) struct StopRequests {
     /// The request to make now.
     pub(crate) due: Option<Urgency>,
+    /// When to poll again. `None` if no further request is planned.
     pub(crate) next_at: Option<Instant>,
 }
 
 /// How far the residents of one slot have come with leaving this node.
 #[derive(Debug, Default)]
 pub(crate) struct Departure {
+    /// The node to which the residents go.
     heir: Option<Creation>,
     /// When the residents first had a holder to go to.
     pub(crate) heir_since: Option<Instant>,
+    /// Whether the residents can't stay, because this node stops or is no host.
     must_go: bool,
+    /// When the residents were first asked to stop. The later requests count from then.
     since: Option<Instant>,
+    /// The most urgent request so far.
     pub(crate) urgency: Urgency,
     /// The movable residents that continue here, because their states could not go to the heir.
     pub(crate) staying: BTreeSet<EncodedKey>,
@@ -76,9 +94,10 @@ impl Departure {
         }
         self.heir = Some(heir);
         self.must_go = must_go;
+        // A new heir does not know which residents stay.
         self.check = Check::Due;
         if !self.staying.is_empty() {
-            // The residents that have stayed try again.
+            // What has kept these residents here may have changed, so the requests begin again.
             self.staying.clear();
             self.since = None;
             self.urgency = Urgency::NotAsked;
@@ -106,15 +125,18 @@ impl Departure {
         }
 
         let since = *self.since.get_or_insert(now);
+        // A slot that leaves late must not prolong the stop of its node.
         let stop_at = match stopping {
             Some(stopping) => stopping.min(since) + ENTITY_BACKLOG_MAX,
             None => since + ENTITY_BACKLOG_MAX,
         };
 
+        // If several requests are due, only the most urgent one is made.
         for urgency in [Urgency::InOrder, Urgency::Now, Urgency::EvenInInit] {
             let at = match urgency {
                 _ if urgency <= self.urgency => continue,
                 Urgency::NotAsked | Urgency::InOrder => since,
+                // A resident that moves takes its state along, so it can stop early.
                 Urgency::Now if leaving == Leaving::Moving => since + MOVE_DELAY,
                 Urgency::Now => stop_at,
                 Urgency::EvenInInit if self.must_go => stop_at,
@@ -157,6 +179,7 @@ impl Departure {
 
     /// Makes the check due at the time `at`, because `peer` has not taken it.
     pub(crate) fn check_again(&mut self, peer: Creation, at: Instant) {
+        // An earlier heir no longer needs to know.
         if self.heir == Some(peer) {
             self.check = Check::At(at);
         }
