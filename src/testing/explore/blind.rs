@@ -1,5 +1,10 @@
 //! `BlindSpot`, a reason why a search that passes proves too little, and `Sight`, which
 //! finds these in a run.
+//!
+//! A search only injects faults on the hosts, and only until the last `quiet` of the scenario. The
+//! scenario itself runs on the *client*, a node without faults. Work on the client, after the last
+//! `quiet` or outside of the simulation passes whether it is correct or not. The hooks of a run tell
+//! its `Sight` what happens, and the search reports the spots at its end.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -14,17 +19,26 @@ const FAR: Duration = Duration::from_hours(24 * 365);
 /// A timer that is this close to the real time was set from it.
 const NEAR: Duration = Duration::from_mins(2);
 
-/// The texts are types of servers, or handlers.
+/// A reason why the faults could not reach a part of the program. `Display` says what to do.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum BlindSpot {
+    /// This handler changes something after the last `quiet`.
     WorkAfterQuiet(String),
+    /// A server of this type runs on the client.
     OnClient(String),
+    /// A timer is set from the real clock, and so never rings.
     RealClock,
+    /// An actor of this type spawns a task that a simulated crash does not end.
     ForeignTask(String),
+    /// A server of this type has its own thread, whose timing no seed repeats.
     Thread(String),
+    /// Only plain servers have run, and the search only disturbs durable ones.
     PlainServers,
+    /// The scenario has no site for any of the chosen faults.
     NoFaultFits,
+    /// The runs differ so much that most faults have not met their sites.
     FaultsMiss,
+    /// The two versions of the program have exchanged nothing.
     NothingCrosses,
 }
 
@@ -35,9 +49,11 @@ pub(super) enum Used {
     PlainServer,
     /// Code that publishes, listens or is present in a group.
     Group,
+    /// A request that the scenario has made with `on_host`.
     OnHost,
 }
 
+/// What one run has shown about the reach of its faults.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Sight {
     spots: BTreeSet<BlindSpot>,
@@ -46,10 +62,12 @@ pub(super) struct Sight {
     on_client: Option<String>,
     /// The earliest timer that is years ahead: when it is due, and the real time at which it was set.
     far_timer: Option<(Duration, Duration)>,
-    /// The handlers that have run before the latest `quiet`, and since then.
+    /// The handlers that have changed something before the latest `quiet`, so under faults.
     disturbed: BTreeSet<Action>,
+    /// The handlers that have changed something since then.
     recent: BTreeSet<Action>,
-    /// The messages that the scenario has sent since the latest `quiet`, if there was one.
+    /// The messages that the scenario has sent since the latest `quiet`, and those that their
+    /// handlers have sent. `None` before the first `quiet`.
     sent: Option<BTreeSet<String>>,
     /// The first handler of these that was more than a check.
     late_work: Option<Action>,
@@ -64,12 +82,14 @@ impl Sight {
         self.used.insert(used);
     }
 
+    /// Notes a plain server on the client. It may be a mock, so only `close` can make it a spot.
     pub(super) fn handle_work_on_client(&mut self, server: &str) {
         self.on_client = Some(server.into());
     }
 
     /// Ends the run. Returns `true` if a fault of a host would have changed nothing.
     pub(super) fn close(&mut self, reach: Reach) -> bool {
+        // Each search disturbs these.
         if self.has(Used::DurableServer) || self.has(Used::OnHost) {
             return false;
         }
@@ -79,6 +99,8 @@ impl Sight {
             }
             return false;
         }
+
+        // No server has worked on a host, so the one on the client is probably the program.
         self.spots
             .extend(self.on_client.take().map(BlindSpot::OnClient));
         match reach {
@@ -88,18 +110,21 @@ impl Sight {
         }
     }
 
+    /// Handles a `quiet`. The work before it was not late after all.
     pub(super) fn handle_quiet(&mut self) {
         self.disturbed.append(&mut self.recent);
         self.sent = Some(BTreeSet::new());
         self.late_work = None;
     }
 
+    /// Handles a message that the scenario has sent, itself or through a handler.
     pub(super) fn handle_sent(&mut self, method: &str) {
         if let Some(sent) = &mut self.sent {
             sent.insert(method.into());
         }
     }
 
+    /// Returns `true` if the scenario has caused a message for `method` since the latest `quiet`.
     pub(super) fn is_asked(&self, method: &str) -> bool {
         self.sent.as_ref().is_some_and(|sent| sent.contains(method))
     }
@@ -107,12 +132,15 @@ impl Sight {
     /// Handles a handler that changes its state or has an effect. A check may repeat one that has
     /// run under faults, unless it `leaves_work` in the store.
     pub(super) fn handle_change(&mut self, action: Action, leaves_work: bool) {
-        if self.is_asked(&action.1) && (leaves_work || !self.disturbed.contains(&action)) {
+        // Work that the scenario has not asked for, such as that of a timer, is not its mistake.
+        let (_, method) = &action;
+        if self.is_asked(method) && (leaves_work || !self.disturbed.contains(&action)) {
             self.late_work.get_or_insert_with(|| action.clone());
         }
         self.recent.insert(action);
     }
 
+    /// Handles the end of the scenario. Only now is it known that the latest `quiet` was the last.
     pub(super) fn handle_end(&mut self) {
         if let Some((server, method)) = self.late_work.take() {
             self.spots
@@ -120,11 +148,13 @@ impl Sight {
         }
     }
 
+    /// Handles a timer that rings after `delay`. Both clocks count from the Unix epoch.
     pub(super) fn handle_timer(&mut self, clock: Duration, delay: Duration, real_time: Duration) {
         let due = clock.saturating_add(delay);
         if delay > FAR && due.abs_diff(real_time) < NEAR {
             self.spots.insert(BlindSpot::RealClock);
         }
+        // Any other far timer may be a fixed date. Only `follows_real_clock` can tell.
         if delay > FAR && self.far_timer.is_none_or(|(earliest, _)| due < earliest) {
             self.far_timer = Some((due, real_time));
         }
@@ -148,6 +178,7 @@ impl Sight {
         else {
             return false;
         };
+        // A fixed date does not move at all, and a time from the real clock moves by about `passed`.
         let passed = set_again.saturating_sub(set);
         due_again.saturating_sub(due).abs_diff(passed) < passed / 2
     }
