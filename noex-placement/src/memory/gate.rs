@@ -26,8 +26,8 @@ pub(crate) trait EntityType: Sync {
     /// Returns the number of its entities on `node`.
     fn running(&'static self, node: &LocalNode) -> usize;
 
-    /// Starts a key whose turn has come, unless it no longer waits. Returns its place.
-    fn start(&'static self, node: &LocalNode, slot: u16, key: &EncodedKey) -> Option<PlaceInLine>;
+    /// Starts a key whose turn has come, unless it no longer waits. Returns its entry.
+    fn start(&'static self, node: &LocalNode, slot: u16, key: &EncodedKey) -> Option<LineEntry>;
 
     /// Asks an idle entity that does not tick to stop. Returns `false` if there is none.
     fn stop_unused(&'static self, node: &LocalNode) -> bool;
@@ -95,7 +95,7 @@ pub(super) struct Start {
 }
 
 /// The place of a key in the line. Dropping this gives it up.
-pub(crate) struct PlaceInLine {
+pub(crate) struct LineEntry {
     gate: Arc<Gate>,
     ticket: Ticket,
     /// Takes the claim of the key's slot, and keeps it.
@@ -120,7 +120,7 @@ impl Gate {
         }
     }
 
-    /// Returns `true` if an entity may start now. Otherwise its key needs a [place](Self::wait).
+    /// Returns `true` if an entity may start now. Otherwise its key needs an [entry](Self::wait).
     pub(crate) fn admit(&self) -> bool {
         if !self.is_limited() {
             return true;
@@ -145,7 +145,7 @@ impl Gate {
         key: EncodedKey,
         item: Arc<str>,
         need: Need,
-    ) -> PlaceInLine {
+    ) -> LineEntry {
         let waiter = Waiter::Key(entity, slot, key);
         let ticket = self.state.lock().line.add(waiter, need);
         node.interrupt_rest();
@@ -162,7 +162,7 @@ impl Gate {
             gate.changed.notify_one();
             claim
         });
-        PlaceInLine {
+        LineEntry {
             gate: Arc::clone(self),
             ticket,
             claim,
@@ -247,7 +247,7 @@ impl Gate {
     }
 }
 
-impl PlaceInLine {
+impl LineEntry {
     /// Records a further message for the key. See [`Need::add`].
     pub(crate) fn add_message(&self, call: Option<WaitingCall>) {
         self.gate.state.lock().line.add_message(self.ticket, call);
@@ -259,7 +259,7 @@ impl PlaceInLine {
     }
 }
 
-impl Drop for PlaceInLine {
+impl Drop for LineEntry {
     fn drop(&mut self) {
         self.claim.abort();
         self.gate.state.lock().line.remove(self.ticket);

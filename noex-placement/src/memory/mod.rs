@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   table ── may this start? ──► Gate ◄── free starts ── Watch ◄── Capacity ◄── Gauge
-//!     ▲                           │ if not: a PlaceInLine  │
+//!     ▲                           │ if not: a LineEntry    │
 //!     │                           ▼                        │
 //!     │                          Line ── the next key ───► │
 //!     └────────── start this key; stop an idle entity ─────┘
@@ -23,7 +23,7 @@ mod shortage;
 mod gate;
 mod watch;
 
-pub(crate) use gate::{EntityType, Gate, PlaceInLine};
+pub(crate) use gate::{EntityType, Gate, LineEntry};
 pub use gauge::MemoryGauge;
 pub use limit::{MemoryLimit, MemoryLimitError};
 pub(crate) use line::{Need, WaitingCall};

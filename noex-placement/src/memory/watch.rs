@@ -16,7 +16,7 @@ use tokio::task::JoinHandle;
 use tokio::time::sleep;
 
 use super::capacity::{Capacity, Census};
-use super::gate::{EntityType, Gate, PlaceInLine, Start, Waiter};
+use super::gate::{EntityType, Gate, LineEntry, Start, Waiter};
 use super::gauge::{MemoryGauge, SystemGauge};
 use super::limit::MemoryLimit;
 use super::shortage::{Shortage, Shortages};
@@ -40,7 +40,7 @@ const CALLBACK_TIME: Duration = Duration::from_secs(1);
 /// How long starts are kept for the scans, which try again within 200 ms.
 const SCAN_TIME: Duration = Duration::from_millis(300);
 
-/// How long a place keeps the claim of its slot after the start, so that the entity finds it taken.
+/// How long an entry keeps the claim of its slot after the start, so that the entity finds it taken.
 const HANDOVER_TIME: Duration = Duration::from_millis(50);
 
 /// How many entities are stopped at most between two measurements.
@@ -132,8 +132,8 @@ struct Watch {
     was_short: bool,
     /// The starts that are in flight, each with the time since which it waits in `init`.
     starts: BTreeMap<Pid, (Start, Option<Instant>)>,
-    /// The places of the latest starts, with the times of these.
-    places: VecDeque<(Instant, PlaceInLine)>,
+    /// The entries of the latest starts, with the times of these.
+    entries: VecDeque<(Instant, LineEntry)>,
     /// When the starts that are kept for the scans are given up.
     scans_until: Instant,
     /// For each type, how far it is behind its part of the stops.
@@ -152,7 +152,7 @@ impl Watch {
             used: 0,
             was_short: false,
             starts: BTreeMap::new(),
-            places: VecDeque::new(),
+            entries: VecDeque::new(),
             scans_until: now(),
             debts: Vec::new(),
             pause: PAUSE_MIN,
@@ -184,7 +184,7 @@ impl Watch {
         self.capacity = None;
         self.start_waiting(usize::MAX, now());
         self.starts.clear();
-        self.places.clear();
+        self.entries.clear();
 
         self.measure();
         if let Some(shortage) = self.shortages.without_limit(self.used, total, now()) {
@@ -255,8 +255,8 @@ impl Watch {
 
     /// Counts the durable entities, and forgets the starts and the ends that are complete.
     fn take_census(&mut self, now: Instant) -> Census {
-        let is_old = |(at, _): &mut (Instant, PlaceInLine)| now >= *at + HANDOVER_TIME;
-        while self.places.pop_front_if(is_old).is_some() {}
+        let is_old = |(at, _): &mut (Instant, LineEntry)| now >= *at + HANDOVER_TIME;
+        while self.entries.pop_front_if(is_old).is_some() {}
 
         let mut state = self.gate.state.lock();
         for start in state.new_starts.drain(..) {
@@ -323,8 +323,8 @@ impl Watch {
             let next = self.gate.state.lock().line.pop(now);
             match next {
                 Some(Waiter::Key(entity, slot, key)) => {
-                    if let Some(place) = entity.start(&self.node, slot, &key) {
-                        self.places.push_back((now, place));
+                    if let Some(entry) = entity.start(&self.node, slot, &key) {
+                        self.entries.push_back((now, entry));
                         started += 1;
                     }
                 }

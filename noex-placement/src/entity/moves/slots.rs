@@ -437,6 +437,6 @@ fn has_keys_in_line(entities: Entities<'_>) -> bool {
     (0..SLOTS).any(|number| {
         let slot = entities.table.slot(number).lock();
         let mut keys = slot.waiting.values();
-        slot.is_open() && keys.any(|key| key.place_in_line.is_some() || key.step == Step::NoRoom)
+        slot.is_open() && keys.any(|key| key.line_entry.is_some() || key.step == Step::NoRoom)
     })
 }

@@ -8,7 +8,7 @@ use super::kind::Kind;
 use super::lookup::Table;
 use super::search::Scope;
 use super::{room, starting};
-use crate::memory::{EntityType, PlaceInLine};
+use crate::memory::{EntityType, LineEntry};
 
 impl EntityType for Kind {
     fn name(&self) -> &'static str {
@@ -19,7 +19,7 @@ impl EntityType for Kind {
         entities(self, node).common.running()
     }
 
-    fn start(&'static self, node: &LocalNode, slot: u16, key: &EncodedKey) -> Option<PlaceInLine> {
+    fn start(&'static self, node: &LocalNode, slot: u16, key: &EncodedKey) -> Option<LineEntry> {
         let entities = entities(self, node);
         entities.locked(slot, |slot, later| {
             starting::start_in_turn(entities, slot, key, later)

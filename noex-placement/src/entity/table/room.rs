@@ -60,7 +60,7 @@ pub(crate) fn take_memory(entities: Entities<'_>) -> bool {
     memory.is_none_or(|memory| memory.admit())
 }
 
-/// Gives a waiting key a place in the line, after [`take_memory`] has failed.
+/// Gives a waiting key an entry in the line, after [`take_memory`] has failed.
 pub(crate) fn wait_for_memory(entities: Entities<'_>, slot: &mut Slot, key: &EncodedKey) {
     let memory = entities.common.memory.as_ref();
     let memory = memory.expect("only durable entities wait for memory");
@@ -73,7 +73,7 @@ pub(crate) fn wait_for_memory(entities: Entities<'_>, slot: &mut Slot, key: &Enc
 
     let item = slot_name(&entities.common.host_name, slot.number);
     let kind = entities.table.kind;
-    waiting.place_in_line =
+    waiting.line_entry =
         Some(memory.wait(entities.node, kind, slot.number, key.clone(), item, need));
 }
 

@@ -26,7 +26,7 @@ use super::phase::{Input, Output, SlotPhase};
 use super::processes::{EntityProcess, Processes};
 use super::restarts::Restarts;
 use crate::courier::{Held, Queue};
-use crate::memory::PlaceInLine;
+use crate::memory::LineEntry;
 
 /// This node's view of one slot.
 #[derive(Default)]
@@ -68,7 +68,7 @@ pub(crate) struct WaitingKey {
     /// How often the holder has answered `Later`.
     pub(crate) postponed: u8,
     /// Set while the key waits because of the memory limit. Only in an open slot.
-    pub(crate) place_in_line: Option<PlaceInLine>,
+    pub(crate) line_entry: Option<LineEntry>,
 }
 
 /// What a key without a process waits for.
@@ -93,7 +93,7 @@ impl WaitingKey {
             earlier: Vec::new(),
             refused_by: Vec::new(),
             postponed: 0,
-            place_in_line: None,
+            line_entry: None,
         }
     }
 
@@ -177,7 +177,7 @@ impl Slot {
         }
         if !self.is_open() {
             for waiting in self.waiting.values_mut() {
-                waiting.place_in_line = None;
+                waiting.line_entry = None;
             }
             // These keys can't restart here, so they become residents, and follow the slot.
             for (key, _) in self.due_restarts() {

@@ -27,7 +27,7 @@ use super::room;
 use super::slot::{Slot, Step, WaitingKey};
 use crate::clock::now;
 use crate::courier::{Held, Problem, Refused};
-use crate::memory::PlaceInLine;
+use crate::memory::LineEntry;
 
 /// The maximum total size of the casts that wait until an entity ends, at the limit of entities.
 const LIMITED_BYTES_MAX: usize = 8 << 20;
@@ -94,7 +94,7 @@ pub(crate) fn tend_waiting<'a>(
     let mut ready = Vec::new();
     for (key, waiting) in &mut slot.waiting {
         fail_expired(entities, waiting, later, now);
-        if waiting.place_in_line.is_some() && !waiting.is_empty() {
+        if waiting.line_entry.is_some() && !waiting.is_empty() {
             // It starts in its turn.
         } else if let Step::Ready(at) = waiting.step
             && at > now
@@ -131,23 +131,23 @@ pub(crate) fn tend_waiting<'a>(
     }
 }
 
-/// Starts a key that has waited for memory, and returns its place. Returns `None` if the key no
+/// Starts a key that has waited for memory, and returns its entry. Returns `None` if the key no
 /// longer waits, has no message left, or must wait for something else.
 pub(crate) fn start_in_turn<'a>(
     entities: Entities<'a>,
     slot: &mut Slot,
     key: &EncodedKey,
     later: &mut Later<'a>,
-) -> Option<PlaceInLine> {
+) -> Option<LineEntry> {
     let is_full = room::is_full(entities, slot);
     let waiting = slot.waiting.get_mut(key)?;
-    waiting.place_in_line.as_ref()?;
+    waiting.line_entry.as_ref()?;
     fail_expired(entities, waiting, later, now());
-    let place = waiting.place_in_line.take();
+    let entry = waiting.line_entry.take();
 
     let is_at_limit = is_full && waiting.step == Step::NoRoom;
     if !is_at_limit && !waiting.is_empty() && start_waiting(entities, slot, key, later) {
-        return place;
+        return entry;
     }
     entities.visit_soon(slot.number);
     None
@@ -160,8 +160,8 @@ fn fail_expired(
     later: &mut Later<'_>,
     now: Instant,
 ) {
-    let lacks_room = match &waiting.place_in_line {
-        Some(place) => place.is_ready(),
+    let lacks_room = match &waiting.line_entry {
+        Some(entry) => entry.is_ready(),
         None => waiting.step == Step::NoRoom,
     };
     let error = if lacks_room {
@@ -176,7 +176,7 @@ fn fail_expired(
     later.retry_at(sweep_at);
 
     if lacks_room
-        && waiting.place_in_line.is_some()
+        && waiting.line_entry.is_some()
         && let Some(memory) = &entities.common.memory
     {
         memory.note_refused(later.failed.len() - failed_before);
@@ -338,8 +338,8 @@ fn queue_for_waiting(
         // A caller does not wait for the back-off after a failed start.
         waiting.step = Step::Ready(now());
     }
-    if let Some(place) = &waiting.place_in_line {
-        place.add_message(room::waiting_call(entities, &held));
+    if let Some(entry) = &waiting.line_entry {
+        entry.add_message(room::waiting_call(entities, &held));
     }
     waiting.queue.push(held);
     entities.visit_soon(slot.number);
