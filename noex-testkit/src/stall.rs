@@ -25,7 +25,8 @@ const REPEATS_FILE: &str = "TEST_REPEATS_FILE";
 
 /// Like `assert!`, for a condition that a stall of the machine can make false.
 ///
-/// [`retry_after_stall`] excuses such a failure. So don't use it to check that a call has succeeded.
+/// [`retry_after_stall`] excuses such a failure. So don't use it to check that a call has
+/// succeeded.
 #[macro_export]
 macro_rules! assert_in_time {
     ($condition:expr $(,)?) => {
@@ -38,9 +39,9 @@ macro_rules! assert_in_time {
 
 /// Runs a test that has an upper bound on the real clock, on a runtime with two workers.
 ///
-/// If it misses a time limit, and the process has stalled meanwhile, it runs again on a new runtime.
-/// It only passes if one whole attempt does. Code that is slow or blocks the runtime is no stall,
-/// because a separate thread measures that.
+/// If it misses a time limit, and the process has stalled meanwhile, it runs again on a new
+/// runtime. It only passes if one whole attempt does. Code that is slow or blocks the runtime is no
+/// stall, because a separate thread measures that.
 ///
 /// The time limits are [`assert_in_time!`](crate::assert_in_time), the waits of this crate such as
 /// [`eventually`](crate::eventually), and an unwrapped `tokio::time::timeout`. Any other failure

@@ -1,5 +1,5 @@
-//! `OperatorNotice`: a row with which a tool tells the nodes what an operator has done. One of them logs
-//! it, and each ends the server of a state that is deleted.
+//! `OperatorNotice`: a row with which a tool tells the nodes what an operator has done. One of them
+//! logs it, and each ends the server of a state that is deleted.
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;

@@ -40,7 +40,8 @@ const CALLBACK_TIME: Duration = Duration::from_secs(1);
 /// How long starts are kept for the scans, which try again within 200 ms.
 const SCAN_TIME: Duration = Duration::from_millis(300);
 
-/// How long an entry keeps the claim of its slot after the start, so that the entity finds it taken.
+/// How long an entry keeps the claim of its slot after the start, so that the entity finds it
+/// taken.
 const HANDOVER_TIME: Duration = Duration::from_millis(50);
 
 /// How many entities are stopped at most between two measurements.

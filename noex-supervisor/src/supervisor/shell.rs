@@ -1,12 +1,12 @@
 //! `Shell`: performs the outputs of a supervisor's machine.
 //!
 //! The shell passes an input to the machine, and performs outputs until there are none. Meanwhile
-//! the supervisor does not read its mailbox. But a start or a stop can depend on another child, which
-//! may have to be restarted first. So such events arrive as [`Notices`], and the work that they cause
-//! runs inside the step that waits. These nested steps form a stack of [`Waiting`].
+//! the supervisor does not read its mailbox. But a start or a stop can depend on another child,
+//! which may have to be restarted first. So such events arrive as [`Notices`], and the work that
+//! they cause runs inside the step that waits. These nested steps form a stack of [`Waiting`].
 //!
-//! A *kept* child has a mailbox that outlives its processes. To *drain* it is to let the child handle
-//! the messages in that mailbox before it stops.
+//! A *kept* child has a mailbox that outlives its processes. To *drain* it is to let the child
+//! handle the messages in that mailbox before it stops.
 
 use std::collections::BTreeMap;
 use std::future::{Future, pending, poll_fn};

@@ -3,8 +3,8 @@
 //!
 //! A search only injects faults on the hosts, and only until the last `quiet` of the scenario. The
 //! scenario itself runs on the *client*, a node without faults. Work on the client, after the last
-//! `quiet` or outside of the simulation passes whether it is correct or not. The hooks of a run tell
-//! its `Sight` what happens, and the search reports the spots at its end.
+//! `quiet` or outside of the simulation passes whether it is correct or not. The hooks of a run
+//! tell its `Sight` what happens, and the search reports the spots at its end.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -178,7 +178,8 @@ impl Sight {
         else {
             return false;
         };
-        // A fixed date does not move at all, and a time from the real clock moves by about `passed`.
+        // A fixed date does not move at all, and a time from the real clock moves by about
+        // `passed`.
         let passed = set_again.saturating_sub(set);
         due_again.saturating_sub(due).abs_diff(passed) < passed / 2
     }

@@ -89,7 +89,8 @@ impl RequestPermits {
                 return permit;
             }
 
-            // This client was not polled in time, and the permit has passed on. It gets the next one.
+            // This client was not polled in time, and the permit has passed on. It gets the next
+            // one.
             let grant;
             (grant, granted) = oneshot::channel();
             self.state.lock().waiting.push_front(grant);

@@ -1,9 +1,9 @@
 //! Pure: `Departure`, which decides when the residents of a slot are asked to stop.
 //!
-//! A *resident* is an entity that still runs on this node, although its slot has left. It goes to the
-//! *heir*: the new holder of the slot, or a caretaker if there is none. It is first asked to stop
-//! after its queued messages, and then with more [`Urgency`], so that a long mailbox or a slow `init`
-//! can't keep it here:
+//! A *resident* is an entity that still runs on this node, although its slot has left. It goes to
+//! the *heir*: the new holder of the slot, or a caretaker if there is none. It is first asked to
+//! stop after its queued messages, and then with more [`Urgency`], so that a long mailbox or a slow
+//! `init` can't keep it here:
 //!
 //! | the residents | `InOrder` | `Now` | `EvenInInit` |
 //! |---|---|---|---|
