@@ -56,7 +56,7 @@ serve() {
     server=$!
     eventually has server.out '^listening on '
     url=$(sed 's/^listening on //' server.out)
-    curl --silent --no-buffer "$url/events" >events.out &
+    curl --silent --no-buffer --include "$url/events" >events.out &
     eventually has events.out '"name":"tea"'
 }
 
@@ -64,6 +64,7 @@ order=(/products/tea/orders --json '{"count": 2}' --header 'Idempotency-Key: fir
 
 cargo fmt --check
 serve
+has events.out '^x-accel-buffering: no' || fail 'nginx would buffer the events'
 answers '<title>tea-room<' /
 answers 'no such product 404' /products/taa
 answers '10 left 422' /products/tea/orders --json '{"count": 4294967295}'

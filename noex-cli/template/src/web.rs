@@ -100,7 +100,9 @@ async fn events() -> impl IntoResponse {
         .map(|update| Event::default().json_data(update.map_err(axum::Error::new)?))
         // The web server can only stop when its streams have ended.
         .take_until(shutdown_signal());
-    Sse::new(events).keep_alive(KeepAlive::default())
+    let sse = Sse::new(events).keep_alive(KeepAlive::default());
+    // Without this header, nginx keeps the events in its buffer.
+    ([("x-accel-buffering", "no")], sse)
 }
 
 /// Returns a product and its price. The first call to a key creates its entity, so a name from a
