@@ -66,6 +66,8 @@ cargo fmt --check
 serve
 has events.out '^x-accel-buffering: no' || fail 'nginx would buffer the events'
 answers '<title>tea-room<' /
+answers ' 200' /readyz
+answers ' 404' /metrics
 answers 'no such product 404' /products/taa
 answers '10 left 422' /products/tea/orders --json '{"count": 4294967295}'
 answers ' 422' /products/tea/orders --json '{"count": 0}'

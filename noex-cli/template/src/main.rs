@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use axum::routing::get_service;
 use noex::prelude::*;
 use tokio::net::TcpListener;
 
@@ -17,8 +18,14 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
 
     shop::host(Arc::new(DemoProvider)).await?;
 
+    // On this port, `/readyz` only answers once the shop does. The other routes of the observer are
+    // left out, because visitors should not see the metrics.
+    let node = Node::current().ok_or("there is no current node")?;
+    let health = node.observer().await.router();
+    let routes = shop::web::routes().route("/readyz", get_service(health));
+
     println!("listening on http://{}", listener.local_addr()?);
-    axum::serve(listener, shop::web::routes())
+    axum::serve(listener, routes)
         .with_graceful_shutdown(shutdown_signal())
         .await?;
     Ok(())
