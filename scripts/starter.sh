@@ -62,6 +62,7 @@ serve() {
 
 order=(/products/tea/orders --json '{"count": 2}' --header 'Idempotency-Key: first')
 
+has Cargo.toml '{ path = "\.\.' || fail 'a relative --path must stay relative'
 cargo fmt --check
 serve
 has events.out '^x-accel-buffering: no' || fail 'nginx would buffer the events'

@@ -73,7 +73,7 @@ pub(crate) fn command() -> Command {
 pub(crate) struct Project {
     folder: PathBuf,
     name: String,
-    source: Dependency,
+    noex: Dependency,
 }
 
 impl Project {
@@ -81,7 +81,7 @@ impl Project {
         let folder = PathBuf::from(given.get_one::<String>("FOLDER").expect("it is required"));
         Ok(Self {
             name: package_name(&folder)?,
-            source: Dependency::parse(given)?,
+            noex: Dependency::parse(given)?,
             folder,
         })
     }
@@ -107,19 +107,20 @@ impl Project {
             return Err(ErrorKind::DirectoryNotEmpty.into());
         }
 
-        let source = self.source.to_toml(&self.folder.canonicalize()?);
+        let source = self.noex.to_source(&self.folder.canonicalize()?);
+        let toml = source.to_toml();
         let library = format!("{}::", self.name.replace('-', "_"));
         for (path, template) in FILES {
             let text = template
                 .replace("shop::", &library)
                 .replace("{{name}}", &self.name)
                 .replace("{{rust}}", env!("CARGO_PKG_RUST_VERSION"))
-                .replace("{{source}}", &source);
+                .replace("{{source}}", &toml);
             let path = self.folder.join(path);
             fs::create_dir_all(path.parent().expect("the file is in the project"))?;
             fs::write(path, text)?;
         }
-        Ok(source)
+        Ok(toml)
     }
 }
 
@@ -151,6 +152,8 @@ fn package_name(folder: &Path) -> Result<String, String> {
 enum Dependency {
     /// The canonical path of a clone.
     Path(PathBuf),
+    /// The same, if the user has given a relative path.
+    RelativePath(PathBuf),
     Git(String),
     Registry,
 }
@@ -158,8 +161,12 @@ enum Dependency {
 impl Dependency {
     fn parse(given: &ArgMatches) -> Result<Self, String> {
         if let Some(path) = given.get_one::<String>("path") {
-            return Self::in_clone(Path::new(path))
-                .map_err(|error| format!("--path `{path}`: {error}"));
+            let clone =
+                find_clone(Path::new(path)).map_err(|error| format!("--path `{path}`: {error}"))?;
+            if Path::new(path).is_relative() {
+                return Ok(Self::RelativePath(clone));
+            }
+            return Ok(Self::Path(clone));
         }
         match given.get_one::<String>("git") {
             Some(url) if url.contains("://") => Ok(Self::Git(url.clone())),
@@ -174,8 +181,8 @@ impl Dependency {
         let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
         // Cargo may delete the clone that `cargo install --git` has made.
         let is_cached = root.join(".cargo-ok").exists();
-        if !is_cached && let Ok(source) = Self::in_clone(&root) {
-            Ok(source)
+        if !is_cached && let Ok(clone) = find_clone(&root) {
+            Ok(Self::Path(clone))
         } else if IS_PUBLISHED {
             Ok(Self::Registry)
         } else {
@@ -183,36 +190,89 @@ impl Dependency {
         }
     }
 
-    fn in_clone(path: &Path) -> io::Result<Self> {
-        let path = path.canonicalize()?;
-        if !path.join("noex-core/Cargo.toml").exists() {
-            return Err(io::Error::other("not the root of a clone of noex"));
+    fn to_source(&self, project: &Path) -> Source {
+        match self {
+            Self::Path(clone) if !have_common_folder(project, clone) => {
+                Source::Path(clone.display().to_string())
+            }
+            Self::Path(clone) | Self::RelativePath(clone) => {
+                Source::Path(path_from(project, clone).display().to_string())
+            }
+            Self::Git(url) => Source::Git(url.clone()),
+            Self::Registry => Source::Registry,
         }
-        Ok(Self::Path(path))
-    }
-
-    fn to_toml(&self, project: &Path) -> String {
-        let (key, value) = match self {
-            Self::Path(clone) => ("path", path_from(project, clone).display().to_string()),
-            Self::Git(url) => ("git", url.clone()),
-            Self::Registry => ("version", env!("CARGO_PKG_VERSION").to_owned()),
-        };
-        // TOML has the escapes that JSON uses.
-        format!("{key} = {}", serde_json::Value::from(value))
     }
 }
 
-/// Returns a relative path if the two are in a common folder, so that they can move together.
+/// A [`Dependency`] as the files of one project name it.
+enum Source {
+    Path(String),
+    Git(String),
+    Registry,
+}
+
+impl Source {
+    fn to_toml(&self) -> String {
+        match self {
+            Self::Path(clone) => format!("path = {}", quoted(clone)),
+            Self::Git(url) => format!("git = {}", quoted(url)),
+            Self::Registry => format!("version = {}", quoted(env!("CARGO_PKG_VERSION"))),
+        }
+    }
+}
+
+/// Returns a string of JSON. TOML has the same escapes.
+fn quoted(text: &str) -> String {
+    serde_json::Value::from(text).to_string()
+}
+
+/// Returns the canonical path of the clone at `path`.
+fn find_clone(path: &Path) -> io::Result<PathBuf> {
+    let path = path.canonicalize()?;
+    if !path.join("noex-core/Cargo.toml").exists() {
+        return Err(io::Error::other("not the root of a clone of noex"));
+    }
+    Ok(path)
+}
+
+/// Returns `true` if a folder other than the root contains both, so that they can move together.
+fn have_common_folder(project: &Path, clone: &Path) -> bool {
+    project
+        .ancestors()
+        .any(|folder| folder.parent().is_some() && clone.starts_with(folder))
+}
+
+/// Returns a relative path, unless the two are on different drives.
 fn path_from(project: &Path, clone: &Path) -> PathBuf {
     let mut up = PathBuf::new();
     for common in project.ancestors() {
-        if common.parent().is_some()
-            && let Ok(down) = clone.strip_prefix(common)
-        {
+        if let Ok(down) = clone.strip_prefix(common) {
             up.extend(down);
             return up;
         }
         up.push(Component::ParentDir);
     }
     clone.to_owned()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_relative_path_leads_through_the_root() {
+        let toml = |noex: Dependency| noex.to_source(Path::new("/srv/shop")).to_toml();
+        assert_eq!(
+            toml(Dependency::RelativePath("/opt/noex".into())),
+            r#"path = "../../opt/noex""#
+        );
+        assert_eq!(
+            toml(Dependency::Path("/opt/noex".into())),
+            r#"path = "/opt/noex""#
+        );
+        assert_eq!(
+            toml(Dependency::Path("/srv/noex".into())),
+            r#"path = "../noex""#
+        );
+    }
 }
