@@ -11,8 +11,8 @@ use crate::text::harmless;
 /// Whether the registry has noex. `scripts/replace_path.sh` sets it.
 const IS_PUBLISHED: bool = false;
 
-/// The paths in a project, and their templates. With their real names, the first three would apply
-/// to this repository, and `cargo package` would leave out the folder.
+/// The paths in a project, and their templates. With their real names, those that end in `.in` would
+/// apply to this repository, and `cargo package` would leave out the folder.
 const FILES: &[(&str, &str)] = &[
     ("Cargo.toml", include_str!("../template/Cargo.toml.in")),
     (
@@ -20,6 +20,8 @@ const FILES: &[(&str, &str)] = &[
         include_str!("../template/config.toml.in"),
     ),
     (".gitignore", include_str!("../template/gitignore.in")),
+    (".dockerignore", include_str!("../template/dockerignore.in")),
+    ("Dockerfile", include_str!("../template/Dockerfile")),
     ("README.md", include_str!("../template/README.md")),
     ("src/lib.rs", include_str!("../template/src/lib.rs")),
     ("src/limit.rs", include_str!("../template/src/limit.rs")),
@@ -115,6 +117,8 @@ impl Project {
                 .replace("shop::", &library)
                 .replace("{{name}}", &self.name)
                 .replace("{{rust}}", env!("CARGO_PKG_RUST_VERSION"))
+                .replace("{{docker build}}", &source.docker_command(&self.name))
+                .replace("{{install noex}}", &source.docker_instructions())
                 .replace("{{source}}", &toml);
             let path = self.folder.join(path);
             fs::create_dir_all(path.parent().expect("the file is in the project"))?;
@@ -219,9 +223,36 @@ impl Source {
             Self::Registry => format!("version = {}", quoted(env!("CARGO_PKG_VERSION"))),
         }
     }
+
+    /// Returns the command that builds the image. A clone is outside of the project, so Docker gets
+    /// it as a second context.
+    fn docker_command(&self, name: &str) -> String {
+        match self {
+            Self::Path(clone) => {
+                let clone = quoted(clone);
+                format!("docker build --build-context noex={clone} --tag {name} .")
+            }
+            Self::Git(_) | Self::Registry => format!("docker build --tag {name} ."),
+        }
+    }
+
+    /// Returns the instructions that install the program `noex`. They also copy a clone to where the
+    /// manifest expects it.
+    fn docker_instructions(&self) -> String {
+        let install = r#"RUN ["cargo", "install", "--locked", "--root", "/cli""#;
+        match self {
+            Self::Path(clone) => {
+                let folder = quoted(&format!("{clone}/"));
+                let package = quoted(&format!("{clone}/noex-cli"));
+                format!("COPY --from=noex [\".\", {folder}]\n{install}, \"--path\", {package}]")
+            }
+            Self::Git(url) => format!(r#"{install}, "--git", {}, "noex-cli"]"#, quoted(url)),
+            Self::Registry => format!(r#"{install}, "noex-cli@{}"]"#, env!("CARGO_PKG_VERSION")),
+        }
+    }
 }
 
-/// Returns a string of JSON. TOML has the same escapes.
+/// Returns a string of JSON, which is also valid in TOML and in a Dockerfile.
 fn quoted(text: &str) -> String {
     serde_json::Value::from(text).to_string()
 }

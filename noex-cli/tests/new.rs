@@ -52,6 +52,7 @@ fn a_project_has_the_name_of_its_folder() {
         ("Cargo.toml", "name = \"tea-room\""),
         (".cargo/config.toml", "file:tea-room.redb"),
         (".cargo/config.toml", "NOEX_MEMORY_LIMIT = \"80%\""),
+        ("Dockerfile", "target/release/tea-room "),
         ("README.md", "# tea-room\n"),
         ("src/limit.rs", "struct Limit"),
         ("src/main.rs", "tea_room::host("),
@@ -80,12 +81,31 @@ fn the_path_of_noex_is_relative_to_the_project() {
 }
 
 #[test]
+fn the_image_gets_the_clone_where_the_manifest_expects_it() {
+    let home = Home::new();
+    home.write("clone/noex-core/Cargo.toml", "");
+    home.noex_new(&["shop", "--path", "clone"]).unwrap();
+
+    let dockerfile = home.read("shop/Dockerfile");
+    for part in [
+        r#"--build-context noex="../clone" "#,
+        r#"COPY --from=noex [".", "../clone/"]"#,
+        r#""--path", "../clone/noex-cli"]"#,
+    ] {
+        assert!(dockerfile.contains(part), "{dockerfile}");
+    }
+}
+
+#[test]
 fn noex_can_come_from_git() {
     let home = Home::new();
     home.noex_new(&["shop", "--git", "file:///noex"]).unwrap();
 
     let manifest = home.read("shop/Cargo.toml");
     assert_eq!(manifest.matches("{ git = \"file:///noex\",").count(), 2);
+    let dockerfile = home.read("shop/Dockerfile");
+    assert!(dockerfile.contains(r#""--git", "file:///noex", "noex-cli"]"#));
+    assert!(!dockerfile.contains("--from=noex"));
 }
 
 #[test]
