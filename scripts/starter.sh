@@ -61,6 +61,7 @@ serve() {
 }
 
 order=(/products/tea/orders --json '{"count": 2}' --header 'Idempotency-Key: first')
+restock=(/products/coffee/stock --json '{"count": 1}' --header 'Idempotency-Key: delivery')
 
 has Cargo.toml '{ path = "\.\.' || fail 'a relative --path must stay relative'
 cargo fmt --check
@@ -74,6 +75,9 @@ answers '10 left 422' /products/tea/orders --json '{"count": 4294967295}'
 answers ' 422' /products/tea/orders --json '{"count": 0}'
 answers ' 200' /products/honey/stock --json '{"count": 5}'
 eventually has events.out '"honey".*"stock":15'
+answers ' 200' "${restock[@]}"
+answers ' 200' "${restock[@]}"
+answers '"stock":11,' /products/coffee
 answers '1 202' "${order[@]}"
 kill -9 "$server"
 wait "$server" 2>/dev/null || true

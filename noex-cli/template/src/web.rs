@@ -51,7 +51,6 @@ async fn show(
     Ok(Json(reply.map_err(failed)?))
 }
 
-/// A client that sends an `Idempotency-Key` can repeat its request without ordering twice.
 async fn buy(
     State(limit): State<Arc<Limit>>,
     Path(name): Path<String>,
@@ -60,9 +59,11 @@ async fn buy(
 ) -> Result<(StatusCode, Json<u64>), ErrorResponse> {
     let (product, price) = find(&name)?;
     let call = product.buy(count.get(), price * u64::from(count.get()));
-    let reply = match headers.get("idempotency-key") {
-        Some(key) if !key.is_empty() => limit.run(&name, call.id(key.as_bytes())).await,
-        _ => limit.run(&name, call.once()).await,
+    // With `id` or `once`, noex repeats the call after a crash, and it still takes effect only once.
+    // A panic counts as a crash, so the log can show it several times.
+    let reply = match idempotency_key(&headers) {
+        Some(key) => limit.run(&name, call.id(key)).await,
+        None => limit.run(&name, call.once()).await,
     };
     match reply.map_err(failed)? {
         Ok(number) => Ok((StatusCode::ACCEPTED, Json(number))),
@@ -75,13 +76,16 @@ async fn buy(
 async fn restock(
     State(limit): State<Arc<Limit>>,
     Path(name): Path<String>,
+    headers: HeaderMap,
     Json(Amount { count }): Json<Amount>,
 ) -> Result<(), ErrorResponse> {
     let (product, _price) = find(&name)?;
-    // With `once`, noex repeats the call after a crash, and it still takes effect only once.
-    // A panic counts as a crash, so the log can show it several times.
-    let call = product.restock(count.get()).once();
-    limit.run(&name, call).await.map_err(failed)
+    let call = product.restock(count.get());
+    let reply = match idempotency_key(&headers) {
+        Some(key) => limit.run(&name, call.id(key)).await,
+        None => limit.run(&name, call.once()).await,
+    };
+    reply.map_err(failed)
 }
 
 /// Sends each product, and then its changes. After an error, the browser connects again.
@@ -112,6 +116,12 @@ fn find(name: &str) -> Result<(EntityRef<Product>, u64), (StatusCode, &'static s
         Some(&(name, price)) => Ok((Product::of(name), price)),
         None => Err((StatusCode::NOT_FOUND, "no such product")),
     }
+}
+
+/// A client that sends an `Idempotency-Key` can repeat its request, which takes effect only once.
+fn idempotency_key(headers: &HeaderMap) -> Option<&[u8]> {
+    let key = headers.get("idempotency-key")?.as_bytes();
+    if key.is_empty() { None } else { Some(key) }
 }
 
 /// Logs the cause. The client only gets it if its own request is wrong.
