@@ -9,6 +9,8 @@ use crate::payments::Payments;
 
 /// Each change stores the whole state, so it must stay small. Older orders are only in the log.
 const RECENT_ORDERS: u64 = 5;
+/// An open order stays in the state. Without a limit, an outage of the provider would fill it.
+pub const OPEN_ORDERS_MAX: usize = 200;
 
 /// The stored state, all of which the page gets. Give a new field `#[serde(default)]`, so that the
 /// stored products still load. If you rename one, keep its stored name with
@@ -28,6 +30,12 @@ pub struct Order {
     payment: JobId,
 }
 
+impl Order {
+    fn is_open(&self) -> bool {
+        matches!(self.status, Status::Paying | Status::Unknown)
+    }
+}
+
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Status {
     Paying,
@@ -38,8 +46,9 @@ pub enum Status {
 }
 
 #[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct TooFew {
-    pub left: u32,
+pub enum Refusal {
+    TooFew { left: u32 },
+    TooManyOpenOrders,
 }
 
 // Each key has one product in the whole cluster, which handles one message at a time. The macro
@@ -59,10 +68,14 @@ impl Product {
     /// Returns the number of the order. The state and the job are stored together, before the reply
     /// and the pushed value are sent.
     #[call]
-    fn buy(&mut self, count: u32, cents: u64, cx: &mut Context<Self>) -> Result<u64, TooFew> {
+    fn buy(&mut self, count: u32, cents: u64, cx: &mut Context<Self>) -> Result<u64, Refusal> {
         if count > self.stock {
-            return Err(TooFew { left: self.stock });
+            return Err(Refusal::TooFew { left: self.stock });
         }
+        if self.orders.iter().filter(|order| order.is_open()).count() >= OPEN_ORDERS_MAX {
+            return Err(Refusal::TooManyOpenOrders);
+        }
+
         self.stock -= count;
         self.order_count += 1;
         self.orders.push(Order {
@@ -129,7 +142,7 @@ impl Product {
     fn drop_old_orders(&mut self) {
         self.orders.retain(|order| {
             let is_recent = order.number + RECENT_ORDERS > self.order_count;
-            is_recent || matches!(order.status, Status::Paying | Status::Unknown)
+            is_recent || order.is_open()
         });
     }
 }

@@ -14,7 +14,7 @@ use futures_util::{StreamExt, TryStreamExt, stream};
 use noex::prelude::*;
 
 use crate::limit::Limit;
-use crate::product::{Product, ProductClient, TooFew};
+use crate::product::{Product, ProductClient, Refusal};
 
 /// The names of the products, and their prices in cents.
 const CATALOGUE: &[(&str, u64)] = &[("coffee", 1_200), ("honey", 800), ("tea", 450)];
@@ -65,12 +65,13 @@ async fn buy(
         Some(key) => limit.run(&name, call.id(key)).await,
         None => limit.run(&name, call.once()).await,
     };
-    match reply.map_err(failed)? {
-        Ok(number) => Ok((StatusCode::ACCEPTED, Json(number))),
-        Err(TooFew { left }) => {
-            Err((StatusCode::UNPROCESSABLE_ENTITY, format!("{left} left")).into())
-        }
-    }
+    let cause = match reply.map_err(failed)? {
+        Ok(number) => return Ok((StatusCode::ACCEPTED, Json(number))),
+        Err(Refusal::TooFew { left }) => format!("{left} left"),
+        Err(Refusal::TooManyOpenOrders) => "too many open payments; order again later".to_owned(),
+    };
+    // A retry with the same key would get the same refusal, so the status is not 503.
+    Err((StatusCode::UNPROCESSABLE_ENTITY, cause).into())
 }
 
 async fn restock(

@@ -13,7 +13,7 @@ use noex::testing::{self, Fault};
 use tower::ServiceExt;
 
 use shop::payments::Provider;
-use shop::product::{Product, ProductClient, Status, TooFew};
+use shop::product::{OPEN_ORDERS_MAX, Product, ProductClient, Refusal, Status};
 
 /// A mock of the provider. Like a real one, it charges once for each key.
 #[derive(Clone, Default)]
@@ -54,7 +54,30 @@ async fn no_more_is_sold_than_is_in_stock() {
     let tea = Product::of("tea");
 
     assert_eq!(tea.buy(6, 2_700).await.unwrap(), Ok(1));
-    assert_eq!(tea.buy(6, 2_700).await.unwrap(), Err(TooFew { left: 4 }));
+    let second = tea.buy(6, 2_700).await.unwrap();
+    assert_eq!(second, Err(Refusal::TooFew { left: 4 }));
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_outage_of_the_provider_does_not_fill_the_state() {
+    struct Silent;
+
+    impl Provider for Silent {
+        fn charge(&self, _key: String, _cents: u64) -> BoxFuture<'_, io::Result<bool>> {
+            Box::pin(std::future::pending())
+        }
+    }
+
+    let _node = testing::node().await;
+    shop::host(Arc::new(Silent)).await.unwrap();
+    let tea = Product::of("tea");
+    tea.restock(1_000_000).await.unwrap();
+
+    for _order in 0..OPEN_ORDERS_MAX {
+        tea.buy(1, 450).await.unwrap().unwrap();
+    }
+    let next = tea.buy(1, 450).await.unwrap();
+    assert_eq!(next, Err(Refusal::TooManyOpenOrders));
 }
 
 #[tokio::test(start_paused = true)]
