@@ -47,12 +47,19 @@ block() {
     awk -v wanted="$1" '$0 == "```" { inside = 0 } inside; $0 == "```rust" { inside = ++seen == wanted }' README.md
 }
 
+build() {
+    cargo build "$@" 2>&1 | tee build.log
+    ! has build.log '^warning' || fail 'the build has warnings'
+}
+
+# Prints the crates of a build, with their features.
+crates() { cargo tree --prefix none --format '{p} {f}' "$@" | sed 's/ (\*)$//' | sort -u; }
+
 # Builds and starts the project, follows its events, and sets `server` and `url`.
 serve() {
     rm -f ./*.out
-    cargo build 2>&1 | tee build.log
-    ! has build.log '^warning' || fail 'the build has warnings'
-    HTTP_ADDR=127.0.0.1:0 NOEX_HTTP=127.0.0.1:0 NOEX_PORT=0 cargo run --quiet >server.out 2>server.log &
+    build --features noex/testing
+    HTTP_ADDR=127.0.0.1:0 NOEX_HTTP=127.0.0.1:0 NOEX_PORT=0 cargo dev --quiet >server.out 2>server.log &
     server=$!
     eventually has server.out '^listening on '
     url=$(sed 's/^listening on //' server.out)
@@ -65,6 +72,11 @@ restock=(/products/coffee/stock --json '{"count": 1}' --header 'Idempotency-Key:
 
 has Cargo.toml '{ path = "\.\.' || fail 'a relative --path must stay relative'
 cargo fmt --check
+build
+crates --edges no-dev >plain.txt
+! has plain.txt '^noex .*[ ,]testing' || fail 'a plain build must lack the feature testing'
+crates --edges no-dev --features noex/testing >dev.txt
+crates | diff dev.txt - || fail 'the tests must share the build of cargo dev'
 serve
 has events.out '^x-accel-buffering: no' || fail 'nginx would buffer the events'
 answers '<title>tea-room<' /

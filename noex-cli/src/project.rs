@@ -96,7 +96,7 @@ impl Project {
             .map_err(|error| format!("can't create a project in `{folder}`: {error}"))?;
         Ok(harmless(&format!(
             "Created `{folder}`, with noex = {{ {source} }}. In this folder:\n\n    \
-             cargo run    # then open http://localhost:3000\n    \
+             cargo dev    # then open http://localhost:3000\n    \
              cargo test\n\n\
              The first build takes a few minutes. README.md has the next steps."
         )))
