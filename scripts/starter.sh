@@ -10,6 +10,7 @@ set -euo pipefail
 noex=$(realpath "${1?usage: scripts/starter.sh NOEX}")
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
+guide=$PWD/docs/guide
 work=$(mktemp -d)
 trap 'kill $(jobs -p) 2>/dev/null || true; wait; rm -rf "$work"' EXIT
 unset "${!NOEX_@}"
@@ -71,6 +72,9 @@ order=(/products/tea/orders --json '{"count": 2}' --header 'Idempotency-Key: fir
 restock=(/products/coffee/stock --json '{"count": 1}' --header 'Idempotency-Key: delivery')
 
 has Cargo.toml '{ path = "\.\.' || fail 'a relative --path must stay relative'
+grep -o '[a-z-]\+\.md' AGENTS.md | while read -r page; do
+    [[ -e $guide/$page ]] || fail "AGENTS.md names $page, which the guide lacks"
+done
 cargo fmt --check
 build
 crates --edges no-dev >plain.txt

@@ -21,6 +21,7 @@ const FILES: &[(&str, &str)] = &[
     ),
     (".gitignore", include_str!("../template/gitignore.in")),
     (".dockerignore", include_str!("../template/dockerignore.in")),
+    ("AGENTS.md", include_str!("../template/AGENTS.md.in")),
     ("Dockerfile", include_str!("../template/Dockerfile")),
     ("README.md", include_str!("../template/README.md")),
     ("src/lib.rs", include_str!("../template/src/lib.rs")),

@@ -52,6 +52,7 @@ fn a_project_has_the_name_of_its_folder() {
         ("Cargo.toml", "name = \"tea-room\""),
         (".cargo/config.toml", "file:tea-room.redb"),
         (".cargo/config.toml", "NOEX_MEMORY_LIMIT = \"80%\""),
+        ("AGENTS.md", "`tea-room.redb`"),
         ("Dockerfile", "target/release/tea-room "),
         ("README.md", "# tea-room\n"),
         ("src/limit.rs", "struct Limit"),
