@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
 use crate::exit::ExitReason;
-use crate::id::{CallRef, Creation};
+use crate::id::{CallRef, Creation, EncodedKey};
 use crate::router::RouteError;
 
 /// Starts the text of a `Codec` error if the server has not seen the call. A variant of its own
@@ -88,12 +88,12 @@ pub enum CallError {
     /// [`is_not_understood`](Self::is_not_understood) tells whether the receiver has refused the call.
     #[error("message can't be encoded or decoded: {0}")]
     Codec(Arc<str>),
-    /// The message is larger than the limit.
-    #[error("message of {size} bytes is over the limit of {limit}")]
+    /// The message, or the key of its entity, is larger than the limit.
+    #[error("{} of {size} bytes is over the limit of {limit}", subject_of(*limit))]
     TooLarge {
-        /// The size of the message in bytes.
+        /// The encoded size of the message or the key, in bytes.
         size: usize,
-        /// The maximum size of a message in bytes.
+        /// The maximum size in bytes.
         limit: usize,
     },
     /// The node of the server is shutting down and accepts no new calls, or a distributed child was
@@ -243,6 +243,16 @@ impl From<RouteError> for CallError {
             RouteError::Full => Self::Full,
             RouteError::TooLarge { size, limit } => Self::TooLarge { size, limit },
         }
+    }
+}
+
+/// Returns what a `TooLarge` with this limit is about. The limit of a message is at least 64 KiB, so
+/// it is never that of a key. A variant of its own would no longer match in existing programs.
+const fn subject_of(limit: usize) -> &'static str {
+    if limit == EncodedKey::SIZE_MAX {
+        "key"
+    } else {
+        "message"
     }
 }
 

@@ -165,7 +165,10 @@ async fn a_cast_that_cannot_be_stored_fails_the_commit_and_names_the_cause() {
         (Misuse::TooLarge, "bytes is over the limit of 2097152"),
         (Misuse::Unreadable, "could not be decoded again"),
         (Misuse::LongName, "a timer's name of 257 bytes"),
-        (Misuse::LongKey, "a message for tray can't be stored"),
+        (
+            Misuse::LongKey,
+            "for tray can't be stored: key of 2003 bytes",
+        ),
     ] {
         let error = net.run_on("a", Desk::of(0).misuse(how)).await.unwrap_err();
         assert!(error.to_string().contains(cause), "{how:?}: {error}");
