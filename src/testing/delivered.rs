@@ -19,6 +19,14 @@ const INTERVAL: Duration = Duration::from_millis(20);
 /// The maximum number of messages of one kind that a failure lists.
 const LISTED_MAX: usize = 10;
 
+/// What a failure says after its list.
+const ADVICE: &str = "\
+`quiet` and `delivered` wait for all retries. If a mock fails on purpose, either:
+  - let it recover before this wait;
+  - sleep for as long as the outage should last, and check the state without this wait;
+  - or run the test with `testing::explore`, where `quiet` waits until a job gives up.
+The retries of simulated hours take processor time, so give such a job a short `give_up_after` in tests.";
+
 /// Waits until all durable messages, and all timers that are due, are handled and committed. This
 /// includes the messages that their handlers send, and all jobs with their results.
 ///
@@ -31,7 +39,7 @@ const LISTED_MAX: usize = 10;
 ///
 /// # Panics
 /// Panics if the current node has no store, or if messages are left after five minutes. The panic
-/// lists their receivers and their errors.
+/// lists their receivers and their errors, and says how to test an outage that lasts longer.
 pub async fn delivered() {
     let node = LocalNode::current()
         .expect("`delivered` runs on a node: use `net.run_on(name, delivered())`");
@@ -47,7 +55,7 @@ pub async fn delivered() {
             let left = describe(tables, now)
                 .await
                 .unwrap_or_else(|error| format!(" the store has failed: {error}"));
-            panic!("messages are not delivered after {TIMEOUT:?}:{left}");
+            panic!("messages are not delivered after {TIMEOUT:?}:{left}\n{ADVICE}");
         }
         sleep(INTERVAL).await;
     }

@@ -185,6 +185,7 @@ async fn delivered_names_a_message_that_keeps_failing() {
     assert!(failure.contains("1 for `purse`"), "{failure}");
     assert!(failure.contains("to 2, failed 9 times"), "{failure}");
     assert!(failure.contains("broken purse"), "{failure}");
+    assert!(failure.contains("let it recover"), "{failure}");
 }
 
 #[tokio::test(start_paused = true)]
