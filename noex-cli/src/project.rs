@@ -11,8 +11,8 @@ use crate::text::harmless;
 /// Whether the registry has noex. `scripts/replace_path.sh` sets it.
 const IS_PUBLISHED: bool = false;
 
-/// The paths in a project, and their templates. With their real names, those that end in `.in` would
-/// apply to this repository, and `cargo package` would leave out the folder.
+/// The paths in a project, and their templates. With their real names, those that end in `.in`
+/// would apply to this repository, and `cargo package` would leave out the folder.
 const FILES: &[(&str, &str)] = &[
     ("Cargo.toml", include_str!("../template/Cargo.toml.in")),
     (
@@ -237,8 +237,8 @@ impl Source {
         }
     }
 
-    /// Returns the instructions that install the program `noex`. They also copy a clone to where the
-    /// manifest expects it.
+    /// Returns the instructions that install the program `noex`. They also copy a clone to where
+    /// the manifest expects it.
     fn docker_instructions(&self) -> String {
         let install = r#"RUN ["cargo", "install", "--locked", "--root", "/cli""#;
         match self {

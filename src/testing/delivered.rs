@@ -25,7 +25,7 @@ const ADVICE: &str = "\
   - let it recover before this wait;
   - sleep for as long as the outage should last, and check the state without this wait;
   - or run the test with `testing::explore`, where `quiet` waits until a job gives up.
-The retries of simulated hours take processor time, so give such a job a short `give_up_after` in tests.";
+Hours of retries take processor time, so give such a job a short `give_up_after` in tests.";
 
 /// Waits until all durable messages, and all timers that are due, are handled and committed. This
 /// includes the messages that their handlers send, and all jobs with their results.

@@ -59,7 +59,7 @@ async fn buy(
 ) -> Result<(StatusCode, Json<u64>), ErrorResponse> {
     let (product, price) = find(&name)?;
     let call = product.buy(count.get(), price * u64::from(count.get()));
-    // With `id` or `once`, noex repeats the call after a crash, and it still takes effect only once.
+    // With `id` or `once`, noex repeats the call after a crash, and it still takes effect once.
     // A panic counts as a crash, so the log can show it several times.
     let reply = match idempotency_key(&headers) {
         Some(key) => limit.run(&name, call.id(key)).await,

@@ -246,8 +246,8 @@ impl From<RouteError> for CallError {
     }
 }
 
-/// Returns what a `TooLarge` with this limit is about. The limit of a message is at least 64 KiB, so
-/// it is never that of a key. A variant of its own would no longer match in existing programs.
+/// Returns what a `TooLarge` with this limit is about. The limit of a message is at least 64 KiB,
+/// so it is never that of a key. A variant of its own would no longer match in existing programs.
 const fn subject_of(limit: usize) -> &'static str {
     if limit == EncodedKey::SIZE_MAX {
         "key"
