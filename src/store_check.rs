@@ -194,7 +194,7 @@ async fn check_all(rows: &dyn Rows) -> Result<CheckVerdict, StoreError> {
     }
 
     for kind in rows.kinds_with_states().await? {
-        // The state of a queue of jobs has no contents.
+        // The state of a queue of jobs has no value of the program.
         let is_queue = job_function_of(&kind).is_some();
         if !is_queue && types.iter().all(|state_type| state_type.kind() != kind) {
             let line = format!(

@@ -16,13 +16,13 @@ use tokio::time::sleep;
 
 use crate::agent::Function::{Answer, Local, Paced, Plain, Solo};
 use crate::agent::{
-    Part, agency, all_of, ask, cancel, deploy, drain, finish, record, remainder, runs_of,
+    KEY_LIMIT, Part, agency, all_of, ask, cancel, deploy, drain, finish, record, remainder, runs_of,
 };
 use crate::lab::{millis, run_name, run_seed, secs, store_of};
 
 const HOSTS: [&str; 3] = ["b", "c", "d"];
 const ROUNDS: usize = 2;
-const FAULTS: u64 = 10;
+const FAULTS: u64 = 11;
 
 struct Schedule {
     net: TestCluster,
@@ -32,6 +32,8 @@ struct Schedule {
     cancelled: BTreeSet<JobId>,
     /// Whether anything has happened that may interrupt a step.
     may_repeat: bool,
+    /// The residents that existed when the faults came.
+    residents: usize,
 }
 
 #[test]
@@ -52,17 +54,20 @@ async fn run(seed: u64) {
         jobs: BTreeMap::new(),
         cancelled: BTreeSet::new(),
         may_repeat: false,
+        residents: 0,
     };
     for host in &HOSTS[1..] {
         deploy(&schedule.net, host).await;
     }
-    // Any ten seeds in a row have each fault.
+    // Any eleven seeds in a row have each fault.
     let mut fault = seed % FAULTS;
     for _round in 0..ROUNDS {
         schedule.round(fault).await;
         fault = schedule.rng.random_range(0..FAULTS);
     }
     schedule.check().await;
+    // In a few seeds, both faults come before the move or after the last step.
+    assert!(seed != 0 || schedule.residents > 0);
 }
 
 impl Schedule {
@@ -85,6 +90,7 @@ impl Schedule {
         // The fault comes in the move, or after it.
         let window = *[200, 2_000].choose(&mut self.rng).unwrap();
         sleep(millis(100 + self.rng.random_range(0..window))).await;
+        self.residents += remainder(&self.net, old).await.1;
         if self.rng.random_bool(0.3) {
             self.cancelled.insert(ids[0]);
             cancel(&self.net, ids[0]).await;
@@ -99,6 +105,7 @@ impl Schedule {
         let time = millis(self.rng.random_range(0..5_000));
         match self.rng.random_range(0..8) {
             0 => Part::Many(self.rng.random_range(14..20)),
+            1 if self.rng.random_bool(0.2) => Part::Large(time, 2_000 << 10),
             1 => Part::Large(time, 200 << 10),
             2 | 3 => Part::Nested(self.rng.random_range(1..5)),
             4 if self.rng.random_bool(0.5) => Part::Fail(time),
@@ -122,7 +129,7 @@ impl Schedule {
         let either = *[old, new].choose(&mut self.rng).unwrap();
         let time = millis(self.rng.random_range(100..6_000));
         println!("fault {fault} after {old} has left: new {new}, either {either}, {time:?}");
-        self.may_repeat |= fault > 2;
+        self.may_repeat |= (3..=9).contains(&fault);
 
         let net = &self.net;
         let excuse = || record(|record| record.excused.push(run_name(&net.node(either))));
@@ -152,12 +159,20 @@ impl Schedule {
                 net.stop(either).await;
                 deploy(net, either).await;
             }
-            _ => {
+            9 => {
                 let store = store_of(net);
                 for function in ["answer", "solo"] {
                     store.park_messages(&all_of(function)).await.unwrap();
                     store.retry_messages(&all_of(function)).await.unwrap();
                 }
+            }
+            _ => {
+                let answer = store_of(net).job_control("agent", "answer");
+                answer.pause().await.unwrap();
+                answer.each_key().set_limit(1).await.unwrap();
+                sleep(time).await;
+                answer.each_key().set_limit(KEY_LIMIT).await.unwrap();
+                answer.resume().await.unwrap();
             }
         }
         sleep(time).await;

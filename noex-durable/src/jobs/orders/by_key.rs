@@ -11,7 +11,7 @@ use noex_gen_server::durable::{JobId, Per};
 
 use super::audit::Audit;
 use super::key_lines::{KeyLines, Waiting};
-use super::order::{Notice, Order, Read};
+use super::order::{Order, OrderNotice, Read};
 use super::share::Share;
 use crate::backend::auxiliary::{MessageId, NextAttempt};
 use crate::backend::auxiliary_tables::{PAGE_BYTES, PAGE_ROWS};
@@ -189,35 +189,35 @@ impl Order for ByKey {
         }
     }
 
-    fn handle_notice(&mut self, notice: Notice<'_>) {
+    fn handle_notice(&mut self, notice: OrderNotice<'_>) {
         match notice {
-            Notice::Ranges(found) => self.handle_ranges(found),
-            Notice::Controls(controls) => self.handle_controls(controls),
-            Notice::Begun(id, kind) => {
+            OrderNotice::Ranges(found) => self.handle_ranges(found),
+            OrderNotice::Controls(controls) => self.handle_controls(controls),
+            OrderNotice::Begun(id, kind) => {
                 self.now += TICK;
                 let now = self.now;
                 self.load(self.popped, None).handle_begun(kind, now);
                 self.attempts.insert(id, self.popped);
             }
-            Notice::Spawned(id, now) => {
+            OrderNotice::Spawned(id, now) => {
                 let lines = self.load(self.attempts[&id], None);
                 // Without a rate, the pace is only the key's place among those that wait.
                 if lines.setting.rate.is_some() {
                     lines.pace.settle(now.to_duration());
                 }
             }
-            Notice::Adopted(row, kind) => {
+            OrderNotice::Adopted(row, kind) => {
                 let key = self.key_of_row(row);
                 self.arrivals.entry(key).or_default();
                 self.adopted.insert(row.id, (key, kind));
             }
-            Notice::Ended(id, kind) => {
+            OrderNotice::Ended(id, kind) => {
                 if self.adopted.remove(&id).is_none() {
                     let key = self.attempts.remove(&id).expect("it has begun");
                     self.load(key, None).handle_ended(kind);
                 }
             }
-            Notice::Page(..) | Notice::LeftRetries | Notice::Waits(..) => {}
+            OrderNotice::Page(..) | OrderNotice::LeftRetries | OrderNotice::Waits(..) => {}
         }
     }
 

@@ -71,7 +71,7 @@ impl Rig {
         for _attempt in 0..count {
             let job = self.running.pop().unwrap();
             self.order
-                .handle_notice(Notice::Ended(job.id, kind_of(&job)));
+                .handle_notice(OrderNotice::Ended(job.id, kind_of(&job)));
             keys.extend(self.fill());
         }
         keys
@@ -107,7 +107,8 @@ impl Rig {
         let count = self.places - self.running.len();
         let mut has_read = false;
         while let Some(Read::Ranges(ranges)) = self.order.poll_read(count, self.share(), self.now) {
-            self.order.handle_notice(Notice::Ranges(self.read(ranges)));
+            self.order
+                .handle_notice(OrderNotice::Ranges(self.read(ranges)));
             has_read = true;
         }
 
@@ -117,7 +118,7 @@ impl Rig {
             let job = row.open().unwrap();
             self.last_begun = kind_of(&job);
             self.order
-                .handle_notice(Notice::Begun(job.id, self.last_begun));
+                .handle_notice(OrderNotice::Begun(job.id, self.last_begun));
             self.rows.remove(&row.row_id.lane());
             self.running.push(job);
         }

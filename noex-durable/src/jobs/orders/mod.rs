@@ -11,6 +11,6 @@ mod owner_tickets;
 
 pub(crate) use owner_tickets::remove_tickets;
 
-pub(super) use order::{Notice, Order, Read, order_for};
+pub(super) use order::{Order, OrderNotice, Read, order_for};
 pub(super) use pace::Pace;
 pub(super) use share::Share;

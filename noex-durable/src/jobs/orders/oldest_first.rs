@@ -9,7 +9,7 @@ use std::collections::VecDeque;
 use std::mem;
 use std::time::Duration;
 
-use super::order::{Notice, Order, Read};
+use super::order::{Order, OrderNotice, Read};
 use super::share::Share;
 use crate::backend::StoredTime;
 use crate::backend::auxiliary::NextAttempt;
@@ -99,17 +99,17 @@ impl Order for OldestFirst {
         None
     }
 
-    fn handle_notice(&mut self, notice: Notice<'_>) {
+    fn handle_notice(&mut self, notice: OrderNotice<'_>) {
         match notice {
-            Notice::Page(page, read_at) => self.handle_ahead(page, read_at),
-            Notice::LeftRetries => self.last_retry = Some(NextAttempt::LATEST),
-            Notice::Waits(kind, due) => self.expect(kind, due),
-            Notice::Ranges(_)
-            | Notice::Controls(_)
-            | Notice::Begun(..)
-            | Notice::Spawned(..)
-            | Notice::Adopted(..)
-            | Notice::Ended(..) => {}
+            OrderNotice::Page(page, read_at) => self.handle_ahead(page, read_at),
+            OrderNotice::LeftRetries => self.last_retry = Some(NextAttempt::LATEST),
+            OrderNotice::Waits(kind, due) => self.expect(kind, due),
+            OrderNotice::Ranges(_)
+            | OrderNotice::Controls(_)
+            | OrderNotice::Begun(..)
+            | OrderNotice::Spawned(..)
+            | OrderNotice::Adopted(..)
+            | OrderNotice::Ended(..) => {}
         }
     }
 }

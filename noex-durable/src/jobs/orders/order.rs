@@ -36,12 +36,12 @@ pub(crate) trait Order: Send + Sync {
     }
 
     /// Returns what else must be read before `count` jobs are popped. In each round, the queue asks
-    /// until this returns `None`, and passes each answer as a [`Notice`].
+    /// until this returns `None`, and passes each answer as a [`OrderNotice`].
     fn poll_read(&mut self, _count: usize, _share: Share, _now: StoredTime) -> Option<Read> {
         None
     }
 
-    fn handle_notice(&mut self, _notice: Notice<'_>) {}
+    fn handle_notice(&mut self, _notice: OrderNotice<'_>) {}
 
     /// Adds its own rows to the commit, after the last `pop` of a round.
     fn end_round(&mut self, _commit: &mut NextCommit) {}
@@ -90,7 +90,7 @@ pub(crate) enum Read {
 
 /// What a queue tells its order.
 #[derive(Debug)]
-pub(crate) enum Notice<'a> {
+pub(crate) enum OrderNotice<'a> {
     /// The answer to [`Read::Page`], and when the first page was read.
     Page(Page, StoredTime),
     /// The answer to [`Read::Ranges`], with the rows of each range.

@@ -15,9 +15,9 @@ use super::reads::Reads;
 use super::residents::Residents;
 use super::running::Running;
 use crate::backend::auxiliary::{MessageId, NextAttempt};
-use crate::backend::auxiliary_tables::PAGE_ROWS;
+use crate::backend::auxiliary_tables::{PAGE_BYTES, PAGE_ROWS};
 use crate::backend::{JobState, RowKind, RowLane, Stage, StoredTime};
-use crate::jobs::orders::{Notice, Order, Read};
+use crate::jobs::orders::{Order, OrderNotice, Read};
 use crate::jobs::rows::{
     Cancellation, Change, Effect, End, JobRow, LineKind, News, NextCommit, Page, PagePart,
     QueueRow, Reason, ResidenceId, Setback, StoredJob, Update, UpdateEntry, Write, is_over, only,
@@ -135,7 +135,7 @@ impl Queue {
                 self.limits.is_suspended = is_suspended;
                 if let Some(controls) = changed {
                     self.limits.handle_controls(&controls, now);
-                    self.order.handle_notice(Notice::Controls(&controls));
+                    self.order.handle_notice(OrderNotice::Controls(&controls));
                 }
             }
             Input::Series(id, read) => {
@@ -299,7 +299,7 @@ impl Queue {
             (Phase::Placing, Answer::Places(_)) if self.is_stopping => self.begin_jobs(0, now),
             (Phase::Placing, Answer::Places(count)) => self.read_for_order(count, now),
             (Phase::Ordering(count), Answer::Pages(Some(page))) => {
-                let notice = Notice::Page(self.screen_page(page, now), self.reads.page_at());
+                let notice = OrderNotice::Page(self.screen_page(page, now), self.reads.page_at());
                 self.order.handle_notice(notice);
                 self.read_for_order(count, now);
             }
@@ -326,7 +326,7 @@ impl Queue {
                         | QueueRow::Unknown(_) => {}
                     }
                 }
-                self.order.handle_notice(Notice::Ranges(found));
+                self.order.handle_notice(OrderNotice::Ranges(found));
                 self.read_for_order(count, now);
             }
             (Phase::Isolating(job, count), Answer::Permit(true)) => {
@@ -369,7 +369,7 @@ impl Queue {
             | QueueRow::Ticket(_)
             | QueueRow::Update(..)
             | QueueRow::WronglyDue(_)
-            | QueueRow::Unknown(_) => return self.order.handle_notice(Notice::LeftRetries),
+            | QueueRow::Unknown(_) => return self.order.handle_notice(OrderNotice::LeftRetries),
         };
         if let Some(job) = self.commit.open_or_park(&row) {
             self.handle_lost(job, is_up, now);
@@ -386,7 +386,7 @@ impl Queue {
         {
             self.limits.take_place(resident.line(), &job);
             self.order
-                .handle_notice(Notice::Adopted(row, resident.line()));
+                .handle_notice(OrderNotice::Adopted(row, resident.line()));
             self.running.insert(row.id, Running::adopted(job, resident));
             return true;
         }
@@ -430,9 +430,12 @@ impl Queue {
 
         for UpdateEntry { job, attempt, news } in entries {
             let resident = self.residents.get(job);
-            if resident.is_none_or(|own| own.residence != residence || own.attempt != attempt) {
+            let Some(resident) =
+                resident.filter(|own| own.residence == residence && own.attempt == attempt)
+            else {
                 continue;
-            }
+            };
+            let is_marked = resident.is_interrupted;
             match news {
                 News::Step { name, value, began } => {
                     let step = (name, value);
@@ -444,11 +447,14 @@ impl Queue {
                     self.handle_step(step, began, time);
                 }
                 News::Done(cast) => self.handle_ended(job, Outcome::Done(cast), time),
-                News::Failed { cause, next } => {
+                // A job that an operator has parked must not give up.
+                News::Failed { cause, next } if !is_marked => {
                     let cause = cause.into();
                     self.handle_ended(job, Outcome::Failed(Failure { cause, next }), time);
                 }
-                News::Interrupted => self.handle_ended(job, Outcome::Interrupted, time),
+                News::Failed { .. } | News::Interrupted => {
+                    self.handle_ended(job, Outcome::Interrupted, time);
+                }
             }
         }
     }
@@ -461,10 +467,16 @@ impl Queue {
     ) {
         let residents = self.residents.iter();
         let lost = residents.filter(|resident| ended.contains(&resident.residence));
+        let mut bytes = 0;
         for id in Vec::from_iter(lost.map(|resident| resident.job)) {
+            // The commit writes the row of each job, with its arguments.
+            if bytes >= PAGE_BYTES {
+                return self.residents.expect_more();
+            }
             if let Some(running) = self.free_place(id)
                 && !running.is_taken_away
             {
+                bytes += running.job.size();
                 self.handle_lost(running.job, is_up, now);
             }
         }
@@ -765,7 +777,7 @@ impl Queue {
     fn begin(&mut self, old: MessageId, job: JobRow, now: StoredTime) {
         let kind = LineKind::of(job.due, job.since, job.failures);
         self.limits.handle_begun(kind, &job);
-        self.order.handle_notice(Notice::Begun(job.id, kind));
+        self.order.handle_notice(OrderNotice::Begun(job.id, kind));
 
         let job = job.begun(&self.setup.options, self.setup.node, now);
         self.running.insert(job.id, Running::new(job.clone(), kind));
@@ -787,7 +799,7 @@ impl Queue {
                 && !job.due.is_parked()
             {
                 let kind = LineKind::of(job.due, job.since, job.failures);
-                self.order.handle_notice(Notice::Waits(kind, job.due));
+                self.order.handle_notice(OrderNotice::Waits(kind, job.due));
                 self.reads.expect(job.due);
             }
             if let Effect::Put(row) = &change.effect
@@ -822,7 +834,7 @@ impl Queue {
             if let Effect::Begin(job) = change.effect {
                 debug_assert_eq!(JobState::of(job.stage, job.due), JobState::Running);
                 self.limits.handle_spawned(now);
-                self.order.handle_notice(Notice::Spawned(job.id, now));
+                self.order.handle_notice(OrderNotice::Spawned(job.id, now));
                 self.outputs.push_back(Output::Spawn(Box::new(job)));
             }
         }
@@ -927,7 +939,8 @@ impl Queue {
         self.residents.remove(id);
         let running = self.running.remove(&id)?;
         self.limits.handle_ended(running.kind, &running.job);
-        self.order.handle_notice(Notice::Ended(id, running.kind));
+        self.order
+            .handle_notice(OrderNotice::Ended(id, running.kind));
         Some(running)
     }
 

@@ -87,6 +87,38 @@ fn a_free_claim_counts_only_after_the_last_update() {
 }
 
 #[test]
+fn contract_c94_lost_residents_with_large_arguments_are_written_one_at_a_time() {
+    let mut old = Rig::new(OPTIONS);
+    let mut left = Vec::new();
+    for number in 1..=3 {
+        let mut large = job(number);
+        large.data.stored = vec![0; 1 << 20].into();
+        assert_eq!(old.read(&[large.encode()]), format!("begin {number}"));
+        left.push(old.queue.running_job(large.id).unwrap().encode());
+    }
+    old.tell(Input::Leave(RESIDENCE));
+
+    let (mut rig, _) = old.next(&left);
+    rig.ended.push(RESIDENCE);
+    for number in 1..=3 {
+        assert_eq!(rig.round(&[]), format!("crash {number}"));
+    }
+    assert_eq!(rig.list(), []);
+}
+
+#[test]
+fn a_failure_of_a_parked_resident_does_not_make_it_give_up() {
+    let mut rig = Rig::moved(JobOptions {
+        attempts: Some(1),
+        give_up_after: Some(RESIDENTS_INTERVAL),
+        ..SOLO
+    });
+    assert_eq!(rig.tell(Input::TakenAway(job(1).id)), "interrupt 1");
+    let failed = Outcome::Failed("down".into());
+    assert_eq!(rig.update(1, failed.into_news()), "keep 1");
+}
+
+#[test]
 fn no_younger_job_takes_the_place_of_an_interrupted_resident() {
     let mut rig = Rig::moved(SOLO);
     assert_eq!(rig.read(&rows(&[2])), "");
