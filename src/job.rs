@@ -50,4 +50,4 @@ pub use noex_durable::{Failure, JobError, StepId};
 pub use noex_gen_server::durable::{HasJobs, JobId};
 pub use noex_gen_server::{Every, EveryError};
 #[cfg(feature = "entities")]
-pub use noex_placement::entity::Job;
+pub use noex_placement::entity::{Draft, Job, Piece};

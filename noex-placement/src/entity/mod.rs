@@ -21,7 +21,7 @@ mod jobs;
 mod api;
 
 pub use address::AsKey;
-pub use api::{Entity, EntityRef, Host, Job};
+pub use api::{Draft, Entity, EntityRef, Host, Job, Piece};
 #[doc(hidden)]
 pub use api::{JobCall, JobResult, job_function};
 #[doc(hidden)]

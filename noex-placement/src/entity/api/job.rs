@@ -1,11 +1,14 @@
 //! `Job`: what the function of a job gets besides its arguments.
 
 use std::fmt;
+use std::sync::atomic::{AtomicU32, Ordering};
 
-use noex_core::Wire;
+use noex_core::{CallError, Wire, task};
 use noex_durable::{Attempt, Failure, StepId};
 use noex_gen_server::durable::JobId;
+use tokio::sync::watch;
 
+use super::draft::{self, Piece};
 use super::{Entity, EntityRef};
 
 /// A running attempt of a job of the entity type `E`. It is the last parameter of a `#[job]`.
@@ -43,6 +46,8 @@ pub struct Job<E: Entity> {
     attempt: Attempt,
     key: E::Key,
     shared: E::Shared,
+    /// How many drafts the attempt has begun.
+    drafts: AtomicU32,
 }
 
 impl<E: Entity> Job<E> {
@@ -51,6 +56,7 @@ impl<E: Entity> Job<E> {
             attempt,
             key,
             shared,
+            drafts: AtomicU32::new(0),
         }
     }
 
@@ -82,6 +88,32 @@ impl<E: Entity> Job<E> {
         X: Into<Failure>,
     {
         self.attempt.step(name.into(), work)
+    }
+
+    /// Begins a text that the clients of the owner see while it grows, and returns a function that
+    /// appends to it. That function never waits and never fails, and nothing is stored.
+    ///
+    /// `write` passes each [`Piece`] to a call of the owner, which returns the result of
+    /// [`Draft::add`](super::Draft::add). [`Draft`](super::Draft) has an example.
+    ///
+    /// # Delivery
+    /// Clients see the text without a gap or a repeat, also if the owner moves or crashes. The next
+    /// draft replaces it, and so does that of the next attempt. Its end can be lost, so put the
+    /// whole text into the result of the job.
+    #[must_use = "the draft ends when this function is dropped"]
+    pub fn draft<W, F, R>(&self, write: W) -> impl Fn(&str) + Send + Sync
+    where
+        W: Fn(EntityRef<E>, Piece) -> F + Send + 'static,
+        F: Future<Output = Result<R, CallError>> + Send + 'static,
+        R: Into<Option<bool>> + 'static,
+    {
+        let number = self.drafts.fetch_add(1, Ordering::Relaxed);
+        let first = Piece::first(self.id(), self.attempt(), number);
+        let owner = self.owner();
+        let (text, unsent) = watch::channel(String::new());
+        let sending = draft::send(first, unsent, move |piece| write(owner.clone(), piece));
+        task::spawn(self.attempt.node(), sending);
+        move |new: &str| text.send_modify(|text| text.push_str(new))
     }
 
     /// Returns the id of the job.

@@ -8,9 +8,11 @@ mod erasure;
 mod entity_ref;
 mod renamed;
 mod host;
+mod draft;
 mod job;
 mod job_call;
 
+pub use draft::{Draft, Piece};
 pub use entity_ref::EntityRef;
 pub use entity_type::Entity;
 pub use host::Host;
