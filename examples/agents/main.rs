@@ -1,9 +1,9 @@
-//! Sessions with an AI agent. Each session is a durable entity, and its transcript is its log,
-//! which browsers follow as server-sent events. A stub plays the model.
+//! Sessions with an AI agent: tools, an approval, cancelling, a limit for each tenant, and a page
+//! that streams. A mock plays the model. `docs/guide/agents.md` explains the parts.
 //!
-//! Run `cargo run --example agents`, open <http://localhost:3000>, and send `count to 500`. Stop
-//! the program with Ctrl+C or `kill -9`, and start it again. The answer continues after its last
-//! stored token. The data is in the file `agents.redb`.
+//! Run `cargo run --example agents`, open <http://localhost:3000>, and send `count to 500`,
+//! `search cats` or `refund 7`. Stop the program with Ctrl+C or `kill -9`, and start it again. An
+//! unfinished answer begins again, and an approval still waits. The data is in `agents.redb`.
 //!
 //! For a cluster, run each of these nodes in a terminal of its own:
 //!
@@ -11,6 +11,7 @@
 //! # in both terminals
 //! export NOEX_SEEDS=127.0.0.1:4371,127.0.0.1:4372
 //! export NOEX_STORE=postgres://user:password@localhost/agents
+//! export NOEX_JOB_STOP_TIMEOUT=2m
 //!
 //! NOEX_NAME=a NOEX_PORT=4371 HTTP_ADDR=127.0.0.1:3001 \
 //!     cargo run --example agents --features postgres
@@ -18,9 +19,9 @@
 //!     cargo run --example agents --features postgres
 //! ```
 //!
-//! Open <http://localhost:3001/?session=7> and <http://localhost:3002/?session=7>, and stop the
-//! node that the pages name during an answer. Without `NOEX_STORE`, the second node only serves
-//! requests after the first one has ended, because a file belongs to one node.
+//! Open <http://localhost:3001/?session=7> and <http://localhost:3002/?session=7>, and stop a
+//! node during an answer. Without `NOEX_STORE`, the second node only serves requests after the first
+//! one has ended, because a file belongs to one node.
 //!
 //! Tenants take turns, and each has a limit and a rate. Open `/?session=8&tenant=acme`, or add
 //! `?tenant=acme` to the route for prompts. Without it, the tenant is the empty text.
@@ -30,7 +31,10 @@
 
 mod model;
 mod session;
+mod tools;
+mod transcript;
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use axum::extract::{DefaultBodyLimit, Path, Query, State};
@@ -39,15 +43,18 @@ use axum::response::sse::{Event, KeepAlive, Sse};
 use axum::response::{Html, IntoResponse};
 use axum::routing::{get, post};
 use axum::{BoxError, Json, Router};
-use futures_util::StreamExt;
+use futures_util::{StreamExt, TryStreamExt, stream};
 use noex::HttpStatus;
 use noex::prelude::*;
 use noex::store::{Store, StoreError};
 use tokio::net::TcpListener;
 
+use crate::model::Mock;
 use crate::session::{Session, SessionClient};
+use crate::transcript::Entry;
 
-const SESSIONS_MAX: usize = 1_000;
+const SESSIONS_MAX: usize = 10_000;
+const PAGE_LENGTH: usize = 50;
 const PROMPT_BYTES_MAX: usize = 4_096;
 
 type Failure = (StatusCode, String);
@@ -59,19 +66,22 @@ struct Caller {
 }
 
 #[derive(Deserialize)]
-struct Start {
+struct Position {
     after: Option<u64>,
+    before: Option<u64>,
 }
 
 #[noex::main]
 async fn main() -> Result<(), BoxError> {
     let store = open_store(&Node::current().ok_or("no node")?).await?;
-    Session::host(()).limit(SESSIONS_MAX).await?;
+    Session::host(Arc::new(Mock)).limit(SESSIONS_MAX).await?;
 
     let routes = Router::new()
         .route("/", get(Html(include_str!("page.html"))))
         .route("/sessions/{id}/prompts", post(ask))
         .route("/sessions/{id}/cancel", post(cancel))
+        .route("/sessions/{id}/requests/{number}", post(decide))
+        .route("/sessions/{id}/history", get(history))
         .route("/sessions/{id}/events", get(events))
         .layer(DefaultBodyLimit::max(PROMPT_BYTES_MAX))
         .with_state(store);
@@ -117,21 +127,52 @@ async fn cancel(Path(id): Path<u64>) -> Result<(), Failure> {
     }
 }
 
-/// Sends the stored entries, and then the new ones. The id of an event is the number of its entry,
-/// which a browser sends back as `Last-Event-ID` when it connects again.
+async fn decide(
+    Path((id, number)): Path<(u64, u64)>,
+    Json(is_approved): Json<bool>,
+) -> Result<StatusCode, Failure> {
+    let session = Session::of(id);
+    let decide = session.decide(number, is_approved).once().if_exists();
+    match decide.await.map_err(failure)? {
+        Some(true) => Ok(StatusCode::OK),
+        Some(false) | None => Ok(StatusCode::CONFLICT),
+    }
+}
+
+/// Returns a page of the transcript, the newest entry first.
+async fn history(
+    State(store): State<Store>,
+    Path(id): Path<u64>,
+    Query(position): Query<Position>,
+) -> Result<Json<Vec<(u64, Entry)>>, Failure> {
+    let log = store.log::<Session>(id);
+    let page = log.before(position.before.unwrap_or(u64::MAX), PAGE_LENGTH);
+    page.await.map(Json).map_err(failure)
+}
+
+/// Sends the entries after a number, and the pieces of the draft. The id of an event is the number
+/// of its entry, which a browser sends back as `Last-Event-ID` when it connects again.
 async fn events(
     State(store): State<Store>,
     Path(id): Path<u64>,
-    Query(start): Query<Start>,
+    Query(position): Query<Position>,
     headers: HeaderMap,
 ) -> impl IntoResponse {
-    let after = last_event_id(&headers).or(start.after).unwrap_or(0);
-    let events = store.log::<Session>(id).follow(after).map(|entry| {
+    let after = last_event_id(&headers).or(position.after).unwrap_or(0);
+    let entries = store.log::<Session>(id).follow(after).map(|entry| {
         let (number, entry) = entry.map_err(axum::Error::new)?;
         Event::default().id(number.to_string()).json_data(entry)
     });
+    let connection = stream::once(Session::of(id).watch().into_future());
+    let pieces = connection.try_flatten().map(|piece| {
+        let piece = piece.map_err(axum::Error::new)?;
+        Event::default().event("draft").json_data(piece)
+    });
     // An open stream would delay the shutdown.
-    Sse::new(events.take_until(shutdown_signal())).keep_alive(KeepAlive::new())
+    let events = stream::select(entries, pieces).take_until(shutdown_signal());
+    let response = Sse::new(events).keep_alive(KeepAlive::new());
+    // Without this header, nginx holds the events back.
+    ([("x-accel-buffering", "no")], response)
 }
 
 fn last_event_id(headers: &HeaderMap) -> Option<u64> {

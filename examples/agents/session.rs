@@ -1,55 +1,56 @@
-//! `Session`: the durable entity that keeps one conversation in its log. A job waits for the model,
-//! so the session handles other messages during an answer.
+//! `Session`: the durable entity that keeps one conversation in its log. Jobs wait for the model
+//! and for tools, so the session handles other messages meanwhile.
 
 use std::collections::VecDeque;
-use std::pin::pin;
+use std::sync::Arc;
 use std::time::Duration;
 
-use futures_util::StreamExt;
-use noex::job::{Failure, Job, JobError, JobId};
+use futures_util::TryStreamExt;
+use noex::job::{Draft, Failure, Job, JobError, JobId, Piece};
 use noex::prelude::*;
-use noex::store::{Log, LogError, Store};
+use noex::store::Store;
 
-use super::model::{self, Turn};
+use super::model::{Chunk, Model};
+use super::tools::Tool;
+use super::transcript::{End, Entry};
 
 /// How many turns the model gets. The log keeps the older ones too.
 const TURNS_MAX: usize = 20;
+/// How often the model may use a tool in one turn.
+const USES_MAX: u32 = 10;
+const APPROVAL_TIME: Duration = Duration::from_hours(7 * 24);
 
 #[derive(Default, Serialize, Deserialize)]
+#[serde(default)]
 pub(crate) struct Session {
     /// The numbers of the latest prompts in the log.
     prompts: VecDeque<u64>,
-    /// The job that is answering, and its latest attempt.
+    tenant: String,
+    uses: u32,
+    /// The job that the turn waits for.
     job: Option<JobId>,
-    attempt: u32,
-}
-
-/// A line of the transcript.
-#[derive(Serialize, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub(crate) enum Entry {
-    Prompt(String),
-    /// The answer begins or continues on this node.
-    Node(String),
-    Token(String),
-    End(End),
+    /// The tool that waits for the user, and the number of its entry.
+    request: Option<(u64, Tool)>,
+    #[serde(skip)]
+    draft: Draft,
 }
 
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub(crate) enum End {
+pub(crate) enum Reply {
+    Text(String),
+    Tool(String, Tool),
+    /// A stored result whose text is already in the log.
     Done,
-    Cancelled,
-    Failed,
 }
 
 #[noex::server(entity, durable, protocol = "session", log = Entry)]
 impl Session {
-    fn init(_id: u64) -> Self {
+    fn init(_id: u64, _model: Arc<dyn Model>) -> Self {
         Self::default()
     }
 
-    /// Starts a turn. This cancels the previous answer if it is incomplete.
+    /// Starts a turn. This cancels the previous one if it has not ended.
     #[call]
     fn ask(&mut self, prompt: String, #[serde(default)] tenant: String, cx: &mut Context<Self>) {
         self.cancel(cx);
@@ -57,20 +58,49 @@ impl Session {
             self.prompts.pop_front();
         }
         self.prompts.push_back(cx.append(Entry::Prompt(prompt)));
-        self.job = Some(cx.job().answer(self.prompts[0], tenant));
-        self.attempt = 0;
+        self.tenant = tenant;
+        self.uses = 0;
+        self.think(cx);
     }
 
+    /// Ends the turn, and keeps the text that the user has seen.
     #[call]
     fn cancel(&mut self, cx: &mut Context<Self>) {
+        if let Some(piece) = self.draft.whole(self.job) {
+            cx.append(Entry::Text(piece.text));
+        }
         if let Some(id) = self.job.take() {
             cx.cancel_job(id);
             cx.append(Entry::End(End::Cancelled));
         }
+        if self.request.take().is_some() {
+            cx.unschedule("approval");
+            cx.append(Entry::End(End::Cancelled));
+        }
     }
 
-    /// Lets the model continue the transcript that begins with the entry `first`. After a failure,
-    /// a move or a crash, the next attempt finds the tokens so far in the log.
+    /// Returns `false` if the entry `number` is not the request that waits, as after a second click.
+    #[call]
+    fn decide(&mut self, number: u64, is_approved: bool, cx: &mut Context<Self>) -> bool {
+        let Some((_, tool)) = self.request.take_if(|(waiting, _)| *waiting == number) else {
+            return false;
+        };
+        cx.unschedule("approval");
+        if is_approved {
+            self.start(tool, cx);
+        } else {
+            cx.append(Entry::Output("The user has not approved that.".into()));
+            self.think(cx);
+        }
+        true
+    }
+
+    #[cast]
+    fn expire(&mut self, number: u64, cx: &mut Context<Self>) {
+        self.decide(number, false, cx);
+    }
+
+    /// Lets the model continue the transcript that begins with the entry `first`.
     ///
     /// Tenants take turns for the 100 places, and the limit in `per` keeps one tenant from taking
     /// all of them. Jobs that were stored without a tenant get the default.
@@ -87,52 +117,95 @@ impl Session {
         first: u64,
         #[serde(default)] tenant: String,
         job: Job<Self>,
-    ) -> Result<End, Failure> {
+    ) -> Result<Reply, Failure> {
+        let log = Store::current()?.log::<Self>(job.key());
+        let entries = log.after(first - 1, usize::MAX).await?;
+        let history = Vec::from_iter(entries.into_iter().map(|(_, entry)| entry));
+
         tracing::info!(session = job.key(), tenant, "answering");
-        let session = job.owner();
-        // A token needs neither a step nor an id, which would each store a further row. If a call
-        // fails, the next attempt sees in the log whether its token has arrived.
-        let write = |entry| session.write(job.id(), job.attempt(), entry);
-        let node = Node::current().ok_or("no node")?;
-        // From here on, no earlier attempt can add a token.
-        write(Entry::Node(node.id().name().into())).await?;
-        let turns = read_turns(&Store::current()?.log(job.key()), first).await?;
-        let mut tokens = pin!(model::complete(&turns));
-        while let Some(token) = tokens.next().await {
-            write(Entry::Token(token)).await?;
+        let show = job.draft(async |session, piece| session.write(piece).await);
+        let mut chunks = job.shared().complete(&history);
+        let mut text = String::new();
+        while let Some(chunk) = chunks.try_next().await? {
+            match chunk {
+                Chunk::Token(token) => {
+                    show(&token);
+                    text += &token;
+                }
+                Chunk::Tool(tool) => return Ok(Reply::Tool(text, tool)),
+            }
         }
-        Ok(End::Done)
+        Ok(Reply::Text(text))
     }
 
-    /// Ignores the late entries of a cancelled job, and those of an earlier attempt.
     #[call]
-    fn write(&mut self, id: JobId, attempt: u32, entry: Entry, cx: &mut Context<Self>) {
-        if self.job == Some(id) && attempt >= self.attempt {
-            self.attempt = attempt;
-            cx.append(entry);
-        }
+    fn write(&mut self, piece: Piece, cx: &mut Context<Self>) -> bool {
+        self.draft.add(self.job, piece, cx)
+    }
+
+    #[connect]
+    fn watch(&self) -> Option<Piece> {
+        self.draft.whole(self.job)
     }
 
     #[cast]
-    fn finished(&mut self, id: JobId, result: Result<End, JobError>, cx: &mut Context<Self>) {
-        if self.job == Some(id) {
-            self.job = None;
-            cx.append(Entry::End(result.unwrap_or(End::Failed)));
+    fn finished(&mut self, id: JobId, result: Result<Reply, JobError>, cx: &mut Context<Self>) {
+        if self.job.take_if(|job| *job == id).is_none() {
+            return;
+        }
+        match result {
+            Ok(Reply::Text(text)) => {
+                cx.append(Entry::Text(text));
+                cx.append(Entry::End(End::Done));
+            }
+            Ok(Reply::Tool(text, tool)) if self.uses < USES_MAX => {
+                cx.append(Entry::Text(text));
+                self.propose(tool, cx);
+            }
+            Ok(Reply::Done) => _ = cx.append(Entry::End(End::Done)),
+            Ok(Reply::Tool(..)) | Err(_) => _ = cx.append(Entry::End(End::Failed)),
         }
     }
-}
 
-async fn read_turns(log: &Log<Session>, first: u64) -> Result<Vec<Turn>, LogError> {
-    let mut turns = Vec::<Turn>::new();
-    for (_, entry) in log.after(first - 1, usize::MAX).await? {
-        match (entry, turns.last_mut()) {
-            (Entry::Prompt(prompt), _) => turns.push(Turn {
-                prompt,
-                answer: String::new(),
-            }),
-            (Entry::Token(token), Some(turn)) => turn.answer += &token,
-            (Entry::Token(_) | Entry::Node(_) | Entry::End(_), _) => {}
+    /// It is not `abortable`, because a refund that has begun must reach the transcript.
+    #[job(
+        then = used,
+        timeout = Duration::from_mins(1),
+        give_up_after = Duration::from_mins(30)
+    )]
+    async fn use_tool(tool: Tool, job: Job<Self>) -> Result<String, Failure> {
+        job.step("run", |id| tool.run(id)).await
+    }
+
+    #[cast]
+    fn used(&mut self, id: JobId, result: Result<String, JobError>, cx: &mut Context<Self>) {
+        let output = result.unwrap_or_else(|error| format!("The tool has failed: {error}"));
+        cx.append(Entry::Output(output));
+        if self.job == Some(id) {
+            self.think(cx);
         }
     }
-    Ok(turns)
+
+    fn think(&mut self, cx: &Context<Self>) {
+        let id = cx.job().answer(self.prompts[0], self.tenant.clone());
+        cx.append(Entry::Thinking(id));
+        self.job = Some(id);
+    }
+
+    /// No job runs while a request waits, so the session can leave the memory for days.
+    fn propose(&mut self, tool: Tool, cx: &Context<Self>) {
+        self.uses += 1;
+        if tool.needs_approval() {
+            let number = cx.append(Entry::Request(tool.clone()));
+            cx.schedule("approval", APPROVAL_TIME).expire(number);
+            self.request = Some((number, tool));
+        } else {
+            self.start(tool, cx);
+        }
+    }
+
+    fn start(&mut self, tool: Tool, cx: &Context<Self>) {
+        cx.append(Entry::Use(tool.clone()));
+        self.job = Some(cx.job().use_tool(tool));
+    }
 }

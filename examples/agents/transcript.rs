@@ -1,0 +1,33 @@
+//! What the log of a session contains.
+
+use noex::job::JobId;
+use noex::prelude::*;
+
+use super::tools::Tool;
+
+/// A line of the transcript.
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub(crate) enum Entry {
+    Prompt(String),
+    /// This job asks the model. The page shows its draft until the text is stored.
+    Thinking(JobId),
+    #[serde(alias = "token")]
+    Text(String),
+    /// The model wants to use a tool, and waits for the user.
+    Request(Tool),
+    Use(Tool),
+    /// What the tool has returned, or why it has not run.
+    Output(String),
+    End(End),
+    /// Entries are never migrated, and stored logs contain this one.
+    Node(String),
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub(crate) enum End {
+    Done,
+    Cancelled,
+    Failed,
+}
