@@ -96,11 +96,13 @@ struct FailureTimes {
     last: Duration,
 }
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 struct Counts {
     time: Duration,
     failures: u64,
     attempts: u64,
+    /// The failures whose keys did not fit. Each counts as a further key.
+    unlisted_keys: u64,
 }
 
 impl Category {
@@ -150,19 +152,9 @@ impl FailureLog {
 
     pub(crate) fn add(&mut self, category: Category, failures: u64, attempts: u64) {
         let time = self.now;
-        let entry = self.entry(category);
-        if let Some(last) = entry.counts.back_mut()
-            && last.time == time
-        {
-            last.failures += failures;
-            last.attempts += attempts;
-        } else {
-            entry.counts.push_back(Counts {
-                time,
-                failures,
-                attempts,
-            });
-        }
+        let counts = self.entry(category).counts_at(time);
+        counts.failures += failures;
+        counts.attempts += attempts;
     }
 
     /// Notes an entity that has had one of the failures that were added without their keys.
@@ -182,6 +174,8 @@ impl FailureLog {
                     last: now,
                 },
             );
+        } else {
+            entry.counts_at(now).unlisted_keys += 1;
         }
     }
 
@@ -221,6 +215,16 @@ impl FailureLog {
 }
 
 impl Entry {
+    fn counts_at(&mut self, time: Duration) -> &mut Counts {
+        if self.counts.back().is_none_or(|last| last.time != time) {
+            self.counts.push_back(Counts {
+                time,
+                ..Counts::default()
+            });
+        }
+        self.counts.back_mut().expect("it is not empty")
+    }
+
     fn forget_old(&mut self, now: Duration) {
         self.counts.retain(|counts| now < counts.time + WINDOW);
         self.keys.retain(|_, times| now < times.last + WINDOW);
@@ -245,12 +249,13 @@ impl Entry {
         let mut extent = Extent::default();
         for counts in self.counts.iter().filter(|counts| counts.time <= end) {
             extent.count += counts.failures;
+            extent.keys += counts.unlisted_keys;
             if end < counts.time + Duration::from_mins(1) {
                 extent.of_minute += counts.failures;
             }
         }
         let keys = self.keys.values().filter(|times| times.first <= end);
-        extent.keys = keys.count() as u64;
+        extent.keys += keys.count() as u64;
         extent
     }
 }
@@ -295,6 +300,6 @@ mod tests {
         }
         let all = counts(&mut log, Duration::from_secs(2));
         assert_eq!(all.len(), CATEGORIES_MAX);
-        assert!(all.contains(&[2_000, 0, KEYS_MAX as u64, 2_000]));
+        assert!(all.contains(&[2_000, 0, 2_000, 2_000]));
     }
 }

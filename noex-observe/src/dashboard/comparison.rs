@@ -186,10 +186,8 @@ fn compare_category(
 }
 
 fn is_more_frequent(own: Tally, theirs: Tally, canary: &Sample, ordinary: &Sample) -> bool {
-    let part = match ordinary.slots {
-        0 => 0.0,
-        slots => (canary.slots as f64 / slots as f64).min(1.0),
-    };
+    // Ordinary nodes that have just given up their last slots still show an earlier outage.
+    let part = (canary.slots as f64 / ordinary.slots.max(1) as f64).min(1.0);
     // The other messages, such as those of jobs, don't move with a share.
     let messages = |work: Work| match own.settled.keys {
         0 => work.messages,

@@ -335,7 +335,9 @@ impl Schedule {
 
     fn new(seed: u64) -> Self {
         let mut rng = StdRng::seed_from_u64(seed);
-        let outage_start = rng.random_range(0..4 * Self::STEP_SECONDS);
+        // At 100 %, no ordinary node has keys, so an outage looks like a bad release.
+        let outage_end_max = 4 * Self::STEP_SECONDS;
+        let outage_start = rng.random_range(0..outage_end_max);
         let mut nodes = Vec::from_iter((0..3).map(|_| Node::new("1", "off", 0)));
         nodes.push(Node::new("2", "0%", 0));
         Self {
@@ -343,7 +345,7 @@ impl Schedule {
             messages_per_second: rng.random_range(50..400),
             flakiness: [0.0, 0.001, 0.01, 0.05][rng.random_range(0..4)],
             poisoned: Vec::from_iter((0..rng.random_range(0..4)).map(|_| rng.random_range(0..20))),
-            outage: outage_start..outage_start + rng.random_range(0..40),
+            outage: outage_start..outage_end_max.min(outage_start + rng.random_range(0..40)),
             has_failing_task: rng.random(),
             report_delays: [(); 4].map(|()| rng.random_range(1..=5)),
             rng,
@@ -422,7 +424,8 @@ impl Schedule {
 
 #[test]
 fn contract_c92_no_schedule_makes_a_good_release_worse() {
-    for seed in seeds(quick_or_thorough(0..4, 0..200)) {
+    // In seed 11, an outage hits more keys than a node lists. In 20, it is just before 100 %.
+    for seed in seeds(quick_or_thorough(0..4, 0..200)).chain([11, 20]) {
         assert_eq!(Schedule::new(seed).run(false), None, "seed {seed}");
     }
 }
