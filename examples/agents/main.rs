@@ -26,8 +26,9 @@
 //! Tenants take turns, and each has a limit and a rate. Open `/?session=8&tenant=acme`, or add
 //! `?tenant=acme` to the route for prompts. Without it, the tenant is the empty text.
 //!
-//! There is no login: check the user in each route, and take the tenant from the user. Let your
-//! proxy limit the open streams, and your provider the length of an answer.
+//! There is no login: check the user in each route, and take the tenant from the user. An open page
+//! keeps its session in memory, so let your proxy limit the streams. Let your provider limit the
+//! length of an answer.
 
 mod model;
 mod session;
@@ -147,7 +148,9 @@ async fn history(
 ) -> Result<Json<Vec<(u64, Entry)>>, Failure> {
     let log = store.log::<Session>(id);
     let page = log.before(position.before.unwrap_or(u64::MAX), PAGE_LENGTH);
-    page.await.map(Json).map_err(failure)
+    let page = page.await.map_err(failure)?.into_iter();
+    let page = page.map(|(number, entry)| (number, entry.shortened()));
+    Ok(Json(page.collect()))
 }
 
 /// Sends the entries after a number, and the pieces of the draft. The id of an event is the number
@@ -161,7 +164,9 @@ async fn events(
     let after = last_event_id(&headers).or(position.after).unwrap_or(0);
     let entries = store.log::<Session>(id).follow(after).map(|entry| {
         let (number, entry) = entry.map_err(axum::Error::new)?;
-        Event::default().id(number.to_string()).json_data(entry)
+        Event::default()
+            .id(number.to_string())
+            .json_data(entry.shortened())
     });
     let connection = stream::once(Session::of(id).watch().into_future());
     let pieces = connection.try_flatten().map(|piece| {

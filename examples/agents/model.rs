@@ -11,8 +11,9 @@ use super::transcript::Entry;
 const TOKEN_DELAY: Duration = Duration::from_millis(50);
 
 pub(crate) trait Model: Send + Sync {
-    /// Continues the conversation. After an error, the job tries again.
-    fn complete(&self, history: &[Entry]) -> BoxStream<'static, Result<Chunk, Failure>>;
+    /// Continues the conversation. The history can end with the start of an answer, and the first
+    /// tool ends the reply. After an error, the job tries again.
+    fn complete(&self, history: Vec<Entry>) -> BoxStream<'static, Result<Chunk, Failure>>;
 }
 
 pub(crate) enum Chunk {
@@ -23,8 +24,8 @@ pub(crate) enum Chunk {
 pub(crate) struct Mock;
 
 impl Model for Mock {
-    fn complete(&self, history: &[Entry]) -> BoxStream<'static, Result<Chunk, Failure>> {
-        let (text, tool) = Self::reply(history);
+    fn complete(&self, history: Vec<Entry>) -> BoxStream<'static, Result<Chunk, Failure>> {
+        let (text, tool) = Self::reply(&history);
         let tokens = text.split_inclusive(' ').map(String::from);
         let chunks = Vec::from_iter(tokens.map(Chunk::Token).chain(tool.map(Chunk::Tool)));
         let delayed = stream::iter(chunks).then(async |chunk| {
@@ -73,7 +74,7 @@ impl Mock {
             let first = prompts[0];
             let hint = "Try “count to 500”, “search cats”, “refund 7” or “panic”.";
             let text = format!("You said “{prompt}”, and began with “{first}”. {hint}");
-            (text, None)
+            (text.strip_prefix(&said).unwrap_or(&text).into(), None)
         }
     }
 }

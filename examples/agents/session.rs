@@ -18,6 +18,8 @@ use super::transcript::{End, Entry};
 const TURNS_MAX: usize = 20;
 /// How often the model may use a tool in one turn.
 const USES_MAX: u32 = 10;
+/// After an output of this size, the model no longer gets the earlier turns.
+const LARGE_BYTES: usize = 100_000;
 const APPROVAL_TIME: Duration = Duration::from_hours(7 * 24);
 
 #[derive(Default, Serialize, Deserialize)]
@@ -63,7 +65,7 @@ impl Session {
         self.think(cx);
     }
 
-    /// Ends the turn, and keeps the text that the user has seen.
+    /// Ends the turn, and stores the draft, which can lag just after a move or a crash.
     #[call]
     fn cancel(&mut self, cx: &mut Context<Self>) {
         if let Some(piece) = self.draft.whole(self.job) {
@@ -120,11 +122,11 @@ impl Session {
     ) -> Result<Reply, Failure> {
         let log = Store::current()?.log::<Self>(job.key());
         let entries = log.after(first - 1, usize::MAX).await?;
-        let history = Vec::from_iter(entries.into_iter().map(|(_, entry)| entry));
+        let history = entries.into_iter().map(|(_, entry)| entry).collect();
 
         tracing::info!(session = job.key(), tenant, "answering");
-        let show = job.draft(async |session, piece| session.write(piece).await);
-        let mut chunks = job.shared().complete(&history);
+        let show = job.draft(async |session, piece| session.write(piece).if_exists().await);
+        let mut chunks = job.shared().complete(history);
         let mut text = String::new();
         while let Some(chunk) = chunks.try_next().await? {
             match chunk {
@@ -158,12 +160,12 @@ impl Session {
                 cx.append(Entry::Text(text));
                 cx.append(Entry::End(End::Done));
             }
-            Ok(Reply::Tool(text, tool)) if self.uses < USES_MAX => {
+            Ok(Reply::Tool(text, tool)) => {
                 cx.append(Entry::Text(text));
                 self.propose(tool, cx);
             }
             Ok(Reply::Done) => _ = cx.append(Entry::End(End::Done)),
-            Ok(Reply::Tool(..)) | Err(_) => _ = cx.append(Entry::End(End::Failed)),
+            Err(_) => _ = cx.append(Entry::End(End::Failed)),
         }
     }
 
@@ -171,7 +173,8 @@ impl Session {
     #[job(
         then = used,
         timeout = Duration::from_mins(1),
-        give_up_after = Duration::from_mins(30)
+        give_up_after = Duration::from_mins(30),
+        limit = 100
     )]
     async fn use_tool(tool: Tool, job: Job<Self>) -> Result<String, Failure> {
         job.step("run", |id| tool.run(id)).await
@@ -179,10 +182,20 @@ impl Session {
 
     #[cast]
     fn used(&mut self, id: JobId, result: Result<String, JobError>, cx: &mut Context<Self>) {
-        let output = result.unwrap_or_else(|error| format!("The tool has failed: {error}"));
-        cx.append(Entry::Output(output));
+        let output = match result {
+            Ok(output) => output,
+            // It has not begun.
+            Err(JobError::Cancelled) => return,
+            Err(error) => format!("It is not known whether the tool has had an effect: {error}"),
+        };
+        if output.len() > LARGE_BYTES {
+            self.prompts.drain(..self.prompts.len() - 1);
+        }
         if self.job == Some(id) {
+            cx.append(Entry::Output(output));
             self.think(cx);
+        } else {
+            cx.append(Entry::Late(output));
         }
     }
 
@@ -192,10 +205,12 @@ impl Session {
         self.job = Some(id);
     }
 
-    /// No job runs while a request waits, so the session can leave the memory for days.
+    /// No job runs while a request waits, so a session without an open page leaves the memory.
     fn propose(&mut self, tool: Tool, cx: &Context<Self>) {
         self.uses += 1;
-        if tool.needs_approval() {
+        if self.uses > USES_MAX {
+            cx.append(Entry::End(End::Failed));
+        } else if tool.needs_approval() {
             let number = cx.append(Entry::Request(tool.clone()));
             cx.schedule("approval", APPROVAL_TIME).expire(number);
             self.request = Some((number, tool));

@@ -21,7 +21,7 @@ impl Tool {
         tracing::info!(tool = ?self, %id, "using a tool");
         Ok(match self {
             // An output can have up to 2 MiB.
-            Self::Search(words) => format!("A page about {words:.100}.\n").repeat(15_000),
+            Self::Search(words) => format!("A page about {words:.20}.\n").repeat(15_000),
             Self::Refund(order) => format!("Order {order} is refunded."),
         })
     }

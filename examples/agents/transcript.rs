@@ -19,6 +19,8 @@ pub(crate) enum Entry {
     Use(Tool),
     /// What the tool has returned, or why it has not run.
     Output(String),
+    /// The output of a tool whose turn was cancelled. It can arrive during a later turn.
+    Late(String),
     End(End),
     /// Entries are never migrated, and stored logs contain this one.
     Node(String),
@@ -30,4 +32,14 @@ pub(crate) enum End {
     Done,
     Cancelled,
     Failed,
+}
+
+impl Entry {
+    /// The page only shows the start of an output.
+    pub(crate) fn shortened(mut self) -> Self {
+        if let Self::Output(text) | Self::Late(text) = &mut self {
+            *text = text.chars().take(100).collect();
+        }
+        self
+    }
 }

@@ -110,6 +110,7 @@ fn every_snippet_of_the_guide_is_compiled_and_run() {
     let copies = [
         // Its test needs two crates, so only `scripts/tutorial.sh` can compile it.
         "docs/guide/next-version.md",
+        "examples/agents/session.rs",
         "examples/traces/export.rs",
         "examples/traces/telemetry.rs",
         "tests/programs/store/sign_up.rs",

@@ -285,7 +285,7 @@ fn open(browser: &Browser, addr: &str) {
 }
 
 fn type_prompt(browser: &Browser, prompt: &str) {
-    browser.until("document.querySelector('#prompt').value == ''");
+    browser.until("document.querySelector('#prompt').value == '' && !pick('#send', '').disabled");
     browser.run("document.querySelector('#prompt').focus()");
     browser.write(prompt);
     browser.press("Enter");

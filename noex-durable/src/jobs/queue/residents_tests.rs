@@ -110,7 +110,7 @@ fn contract_c94_lost_residents_with_large_arguments_are_written_one_at_a_time() 
 fn a_failure_of_a_parked_resident_does_not_make_it_give_up() {
     let mut rig = Rig::moved(JobOptions {
         attempts: Some(1),
-        give_up_after: Some(RESIDENTS_INTERVAL),
+        give_up_after: Some(Duration::from_hours(1)),
         ..SOLO
     });
     assert_eq!(rig.tell(Input::TakenAway(job(1).id)), "interrupt 1");

@@ -12,10 +12,9 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 
-/// How often a job without new text asks whether its owner still has the draft.
+/// How often a job without new text asks whether its owner still has the draft. A call that has
+/// failed is repeated after the same time.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
-
-const RETRY_DELAY: Duration = Duration::from_millis(100);
 
 /// The text that a job has [shown](super::Job::draft) so far, such as the tokens of an answer.
 /// Keep it in a field of the job's owner, with `#[serde(skip)]`.
@@ -47,7 +46,7 @@ const RETRY_DELAY: Duration = Duration::from_millis(100);
 ///
 ///     #[job(timeout = Duration::from_secs(60))]
 ///     async fn answer(job: Job<Self>) -> Result<(), Failure> {
-///         let show = job.draft(async |chat, piece| chat.write(piece).await);
+///         let show = job.draft(async |chat, piece| chat.write(piece).if_exists().await);
 ///         show("one ");
 ///         show("two");
 ///         Ok(())
@@ -199,7 +198,7 @@ where
                 offset = end;
                 let _is_silent = timeout(CHECK_INTERVAL, text.changed()).await;
             }
-            Some(false) | None => sleep(RETRY_DELAY).await,
+            Some(false) | None => sleep(CHECK_INTERVAL).await,
         }
     }
 }

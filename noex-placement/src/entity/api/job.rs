@@ -94,7 +94,8 @@ impl<E: Entity> Job<E> {
     /// appends to it. That function never waits and never fails, and nothing is stored.
     ///
     /// `write` passes each [`Piece`] to a call of the owner, which returns the result of
-    /// [`Draft::add`](super::Draft::add). [`Draft`](super::Draft) has an example.
+    /// [`Draft::add`](super::Draft::add). [`Draft`](super::Draft) has an example. With
+    /// `.if_exists()`, that call does not create an owner again that was deleted.
     ///
     /// # Delivery
     /// Clients see the text without a gap or a repeat, also if the owner moves or crashes. The next

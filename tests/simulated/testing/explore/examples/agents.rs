@@ -133,6 +133,34 @@ async fn an_approval_counts_once_and_only_for_its_request() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_denied_tool_does_not_run_and_a_cancelled_one_does_not_disturb_the_next_turn() {
+    let net = caller().await;
+    deploy(&net, "b").await;
+    let scenario = async {
+        let session = Session::of(1);
+        ask("refund 7").await;
+        let number = until(|entry| matches!(entry, Entry::Request(_))).await;
+        assert!(session.decide(number, false).await.unwrap());
+        until_done().await;
+        assert!(said().await.ends_with("The user has not approved that."));
+
+        ask("refund 8").await;
+        let number = until(|entry| matches!(entry, Entry::Request(_))).await;
+        assert!(session.decide(number, true).await.unwrap());
+        ask("count to 3").await;
+        delivered().await;
+        assert!(said().await.ends_with("That needs your approval.1 2 3 "));
+        let mut entries = transcript().await;
+        entries.retain(|(_, entry)| matches!(entry, Entry::Output(_)));
+        assert_eq!(entries.len(), 1);
+        let long = Entry::Late("ž".repeat(200)).shortened();
+        assert!(matches!(long, Entry::Late(text) if text == "ž".repeat(100)));
+    };
+    net.set_store_round_trip(Duration::from_millis(20));
+    net.run_on("a", scenario).await;
+}
+
+#[tokio::test(start_paused = true)]
 async fn contract_c94_a_draft_only_grows_while_its_owner_ends_again_and_again() {
     let net = caller().await;
     deploy(&net, "b").await;
@@ -143,7 +171,8 @@ async fn contract_c94_a_draft_only_grows_while_its_owner_ends_again_and_again() 
         let whole: String = (1..=200).map(|n| format!("{n} ")).collect();
 
         let mut shown = String::new();
-        let (mut count, mut replacements) = (0, 0);
+        let mut count = 0;
+        let mut replacements = 0;
         while shown != whole {
             let Some(piece) = pieces.recv().await.unwrap().unwrap() else {
                 continue;
