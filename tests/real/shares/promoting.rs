@@ -65,7 +65,8 @@ async fn contract_c92_the_script_stops_a_release_whose_main_returns() {
 async fn contract_c92_the_script_says_to_kill_a_frozen_canary() {
     let shop = StoreFront::start("none").await;
     let promotion = shop.promote(WATCH);
-    shop.until_status_has("not yet judged").await;
+    // A canary that freezes before its slots have arrived fails the step instead.
+    shop.until_script_says("1.5.0 is ").await;
     shop.canary.process().signal(Signal::STOP);
     check(promotion.await, 2, &["stopped answering", "Kill one"]);
 }

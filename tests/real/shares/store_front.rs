@@ -1,5 +1,6 @@
 //! `StoreFront`: two ordinary nodes and a canary on PostgreSQL, under load from 1,000 customers.
 
+use std::fs::{File, read_to_string};
 use std::process::Command;
 use std::sync::Arc;
 use std::time::Duration;
@@ -7,6 +8,7 @@ use std::time::Duration;
 use noex::prelude::*;
 use noex_testkit::{PostgresServer, cli, free_port, repository};
 use parking_lot::Mutex;
+use tempfile::NamedTempFile;
 use test_stores::customer::{Customer, CustomerClient};
 use test_stores::wait::{TIMEOUT, eventually};
 use tokio::sync::MutexGuard;
@@ -27,6 +29,8 @@ pub(super) struct StoreFront {
     pub(super) ports: [u16; 3],
     /// The errors of all calls so far.
     pub(super) errors: Arc<Mutex<Vec<CallError>>>,
+    /// What the last run of the script has printed.
+    printed: NamedTempFile,
     mistake: &'static str,
     _load: JoinSet<()>,
     _ordinary: [Host; 2],
@@ -63,6 +67,7 @@ impl StoreFront {
             canary,
             ports,
             errors,
+            printed: NamedTempFile::new().unwrap(),
             mistake,
             _load: load,
             _ordinary: ordinary,
@@ -94,23 +99,32 @@ impl StoreFront {
         exit_code
     }
 
+    pub(super) async fn until_script_says(&self, part: &str) {
+        let has_said = async || read_to_string(&self.printed).unwrap().contains(part);
+        eventually(part, has_said).await;
+    }
+
     /// Starts `deploy/promote.sh`. The future returns its exit code, and all that it has printed.
     pub(super) fn promote(&self, arguments: &str) -> impl Future<Output = (i32, String)> + use<> {
         let mut folder = std::path::PathBuf::from(cli().get_program());
         folder.pop();
         let path = format!("{}:{}", folder.display(), std::env::var("PATH").unwrap());
         let mut command = Command::new(repository().join("deploy/promote.sh"));
+        let printed = self.printed.path().to_owned();
+        let file = File::create(&printed).unwrap();
         command
             .args(arguments.split(' '))
+            .stdout(file.try_clone().unwrap())
+            .stderr(file)
             .env("PATH", path)
             .env("NOEX_HTTP", self.operator.port.to_string())
             .env("NOEX_HTTP_TOKEN", TOKEN);
-        let output = spawn_blocking(move || command.output().unwrap());
+        let status = spawn_blocking(move || command.status().unwrap());
         async {
-            let output = output.await.unwrap();
-            let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+            let status = status.await.unwrap();
+            let text = read_to_string(printed).unwrap();
             println!("{text}");
-            (output.status.code().unwrap(), text)
+            (status.code().unwrap(), text)
         }
     }
 }
