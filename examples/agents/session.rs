@@ -42,7 +42,7 @@ pub(crate) struct Session {
 pub(crate) enum Reply {
     Text(String),
     Tool(String, Tool),
-    /// A stored result whose text is already in the log.
+    /// Only stored jobs have this result. Their text is already in the log.
     Done,
 }
 

@@ -101,7 +101,7 @@ struct Counts {
     time: Duration,
     failures: u64,
     attempts: u64,
-    /// The failures whose keys did not fit. Each counts as a further key.
+    /// Failures of keys beyond `KEYS_MAX`. Each counts as one more key.
     unlisted_keys: u64,
 }
 

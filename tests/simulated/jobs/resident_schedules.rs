@@ -1,4 +1,4 @@
-//! Random jobs with all options, whose queues move while they run, and random faults meanwhile.
+//! Moves the queues of random jobs while the jobs run, and injects random faults.
 //! `NOEX_TEST_SEEDS=0..10000` runs more of them.
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -393,7 +393,7 @@ impl Queue {
         false
     }
 
-    /// Handles an attempt whose end will never be known.
+    /// Handles an attempt that has lost its node or its lease, and so reports no end.
     fn handle_lost(&mut self, job: JobRow, is_up: &dyn Fn(Creation) -> bool, now: StoredTime) {
         let old = job.row_id();
         // A node that is still up has only lost its lease.
