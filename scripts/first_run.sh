@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
 # Follows README.md as a new user does: runs its first command, checks the pages of the cluster, and
-# runs its short test command and its first program. They run in a copy of the repository, with an
-# empty build folder, and with only Rust, a C compiler and a shell in PATH. The script prints the
-# processor times of the two commands; the second should be at most 1.5 times the first.
+# runs its short test command. They run in a copy of the repository, with an empty build folder, and
+# with only Rust, a C compiler and a shell in PATH. The script prints the processor times of the two
+# commands; the second should be at most 1.5 times the first. tutorial.sh runs README's programs.
 #
 # usage: scripts/first_run.sh [FOLDER]
 #
@@ -96,26 +96,6 @@ first=$(processor_time)
 status=0
 "${as_user[@]}" scripts/short_test.sh || status=$?
 echo "== processor time: ${first}s for the first command, $(($(processor_time) - first))s for the short tests"
-
-echo '$ cargo new hello'
-SECONDS=0
-cd "$work"
-"${as_user[@]}" cargo new --quiet hello
-cd hello
-block toml | grep -v '^\[dependencies\]' >>Cargo.toml
-block rust,no_run >src/main.rs
-# It shares many dependencies with the first command, which has built them without debug information.
-"${as_user[@]}" "CARGO_TARGET_DIR=$work/noex/target" CARGO_PROFILE_DEV_DEBUG=false cargo build --quiet
-hello=$work/noex/target/debug/hello
-NOEX_PORT=0 "$hello" 2>counter.log &
-counter=$!
-eventually grep -qs '@127.0.0.1:[1-9]' counter.log
-seed=$(grep -om 1 '127.0.0.1:[1-9][0-9]*' counter.log | head -n 1)
-output=$(NOEX_SEEDS=$seed timeout 60 "$hello" 2)
-printf '%4ss  %s\n' "$SECONDS" "$output"
-[[ $output == 42 ]] || fail 'the first program must print 42'
-kill "$counter"
-wait "$counter" || fail 'the first program has failed'
 
 if [[ -n $keep ]]; then
     [[ ! -e $keep/CACHEDIR.TAG ]] || rm -r "$keep"

@@ -64,14 +64,31 @@ prepare() {
         mv "$folder/unpacking" "$folder/source"
     fi
     make_package "$1" "$folder/old" "$folder/source"
-    make_package "$1" "$folder/new" "$tree"
-    # With the same features for all releases, the working tree is built only once.
+    cat tests/releases/profile.toml >>"$folder/old/Cargo.toml"
+    # The examples of a release can need crates that the tree no longer has, and the other way round.
+    merge_lock_files "$folder/source/Cargo.lock" Cargo.lock >"$folder/old/Cargo.lock"
+
+    mirror_tree "$folder/tree"
+    merge_lock_files Cargo.lock "$folder/source/Cargo.lock" >"$folder/tree/Cargo.lock"
+    make_package "$1" "$folder/new" "$folder/tree"
+    sed -i 's|^\[package\]$|&\nworkspace = "../tree"|' "$folder/new/Cargo.toml"
+    # These are the features that `cargo test --workspace` builds.
     cat >>"$folder/new/Cargo.toml" <<TOML
 
 [target.'cfg(all())'.dependencies.noex]
-path = "$tree"
+path = "$folder/tree"
 features = [$(list_features "$tree" | sed 's/.*/"&",/')]
 TOML
+}
+
+# Makes a workspace of links to the working tree, with `../new` as a further member. Cargo identifies a
+# crate by its path in its workspace, so it finds the crates of the tree already built.
+mirror_tree() {
+    rm -rf "$1"
+    mkdir "$1"
+    ln -s "$tree"/* "$1"
+    rm -f "$1"/{Cargo.toml,Cargo.lock,target}
+    sed 's|^members = \[|& "../new",|' Cargo.toml >"$1/Cargo.toml"
 }
 
 make_package() {
@@ -79,10 +96,6 @@ make_package() {
     mkdir -p "$package/src"
     sed "s|\"NOEX|\"$noex|" "tests/releases/$release/manifest.toml" tests/releases/shared.toml \
         >"$package/Cargo.toml"
-    # The examples of a release can need crates that the tree no longer has, and the other way round.
-    local other=$tree
-    [[ $noex != "$tree" ]] || other=$package/../source
-    merge_lock_files "$noex/Cargo.lock" "$other/Cargo.lock" >"$package/Cargo.lock"
     echo 'pub use noex; #[cfg(doctest)] mod guide; #[cfg(doctest)] mod readme;' \
         >"$package/src/lib.rs"
 }
@@ -216,9 +229,10 @@ run_programs() (
 list_programs() {
     # shellcheck disable=SC2016 # The variables are those of Perl.
     cargo metadata --no-deps --format-version 1 | perl -MJSON::PP -ne '
-        my $metadata = decode_json($_);
-        for my $target (@{ $metadata->{packages}[0]{targets} }) {
-            my $path = substr $target->{src_path}, length "$metadata->{workspace_root}/";
+        my ($package) = grep { $_->{name} eq "programs" } @{ decode_json($_)->{packages} };
+        my $folder = $package->{manifest_path} =~ s/Cargo.toml$//r;
+        for my $target (@{ $package->{targets} }) {
+            my $path = substr $target->{src_path}, length $folder;
             print "$target->{kind}[0] $target->{name} $path\n" if $path !~ m{^src/};
         }'
 }

@@ -24,7 +24,7 @@ perl -i -p -e 's/(IS_PUBLISHED: bool =) false/$1 true/' noex-cli/src/project.rs
 
 # tutorial.sh and archives.sh accept both forms.
 restore="sed '/^noex/s,version = \"[^\"]*\",path = \"../noex\",'"
-RESTORE=$restore perl -i -p -e 's/block toml \|/$& $ENV{RESTORE} |/' scripts/{first_run,other_systems}.sh
+RESTORE=$restore perl -i -p -e 's/block toml \|/$& $ENV{RESTORE} |/' scripts/other_systems.sh
 
 echo 'Reword the sentences that still expect a clone:'
 git --no-pager grep --line-number --ignore-case --extended-regexp \
