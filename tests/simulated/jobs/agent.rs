@@ -31,7 +31,10 @@ pub(crate) enum Function {
     Solo,
     Plain,
     Local,
+    /// It has a rate of 5/s.
     Paced,
+    /// It has a rate of 1/s for each tenant.
+    Metered,
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -69,7 +72,7 @@ pub(crate) struct Record {
     pub(crate) calls: BTreeMap<(JobId, String), usize>,
     /// The steps that have returned their values.
     returned: BTreeSet<(JobId, String)>,
-    /// The steps that have failed or panicked on purpose.
+    /// The steps that have failed, panicked or hung on purpose.
     pub(crate) failed: BTreeSet<(JobId, String)>,
     /// The broken promises.
     faults: Vec<String>,
@@ -110,6 +113,7 @@ impl Agent {
             Function::Plain => cx.job().plain(parts),
             Function::Local => cx.job().local(parts),
             Function::Paced => cx.job().paced(parts),
+            Function::Metered => cx.job().metered(tenant, parts),
         }
     }
 
@@ -148,6 +152,11 @@ impl Agent {
         follow(Function::Paced, 0, parts, &job).await
     }
 
+    #[job(then = finished, timeout = TIMEOUT, per(tenant, limit = KEY_LIMIT, rate = "1/s"))]
+    async fn metered(tenant: u32, parts: Vec<Part>, job: Job<Self>) -> Result<usize, Failure> {
+        follow(Function::Metered, tenant, parts, &job).await
+    }
+
     #[cast]
     fn finished(&mut self, id: JobId, result: Outcome) {
         self.0.push((id, result));
@@ -171,7 +180,7 @@ impl Place {
                     && counts(other)
             };
             let limit = match run.function {
-                Function::Answer => KEY_LIMIT,
+                Function::Answer | Function::Metered => KEY_LIMIT,
                 Function::Solo => 1,
                 Function::Plain => usize::MAX,
                 Function::Local => LIMIT_PER_NODE,
@@ -258,7 +267,10 @@ async fn work(job: &Job<Agent>, index: usize, part: Part) -> Result<usize, Failu
             note_failure();
             resume_unwind(Box::new("on purpose"));
         }
-        Part::Hang if is_first => pending().await,
+        Part::Hang if is_first => {
+            note_failure();
+            pending::<()>().await;
+        }
         Part::Many(_) | Part::Fail(_) | Part::Panic(_) | Part::Hang => {}
     }
     Ok(1)
@@ -357,7 +369,7 @@ pub(crate) fn calls_of(job: JobId) -> usize {
 /// Waits until no job and no other row is left, checks the promises, and returns the results.
 pub(crate) async fn finish(net: &TestCluster) -> BTreeMap<JobId, Outcome> {
     net.run_on("a", delivered()).await;
-    for function in ["answer", "solo", "plain", "local", "paced"] {
+    for function in ["answer", "solo", "plain", "local", "paced", "metered"] {
         until_empty(net, &format!("noex.job:agent.{function}")).await;
     }
     assert_eq!(record(|record| record.faults.clone()), [""; 0]);

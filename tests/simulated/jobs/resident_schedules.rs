@@ -14,15 +14,19 @@ use rand::seq::IndexedRandom;
 use rand::{RngExt, SeedableRng};
 use tokio::time::sleep;
 
-use crate::agent::Function::{Answer, Local, Paced, Plain, Solo};
+use crate::agent::Function::{self, Answer, Local, Metered, Paced, Plain, Solo};
 use crate::agent::{
-    KEY_LIMIT, Part, agency, all_of, ask, cancel, deploy, drain, finish, record, remainder, runs_of,
+    KEY_LIMIT, Part, Run, agency, all_of, ask, cancel, deploy, drain, finish, record, remainder,
+    runs_of,
 };
 use crate::lab::{millis, run_name, run_seed, secs, store_of};
 
 const HOSTS: [&str; 3] = ["b", "c", "d"];
 const ROUNDS: usize = 2;
 const FAULTS: u64 = 11;
+
+/// The short jobs of a function with a rate in each round. Some still wait when the queue moves.
+const BURST: u32 = 8;
 
 struct Schedule {
     net: TestCluster,
@@ -77,11 +81,13 @@ impl Schedule {
             Answer, Answer, Answer, Answer, Solo, Solo, Plain, Local, Paced, Paced,
         ] {
             let parts = Vec::from_iter((0..2).map(|_| self.part()));
-            let size = parts.iter().map(size_of_part).sum();
             let tenant = u32::from(function == Answer && self.rng.random_bool(0.2));
-            let id = ask(&self.net, function, tenant, parts).await;
-            self.jobs.insert(id, size);
-            ids.push(id);
+            ids.push(self.ask(function, tenant, parts).await);
+        }
+        for number in 0..BURST {
+            let time = millis(if number < 2 { 4_000 } else { 10 });
+            self.ask(Metered, number % 2, vec![Part::Step(time)]).await;
+            self.ask(Paced, 0, vec![Part::Step(millis(10))]).await;
         }
         sleep(millis(self.rng.random_range(100..1_000))).await;
 
@@ -95,9 +101,29 @@ impl Schedule {
             self.cancelled.insert(ids[0]);
             cancel(&self.net, ids[0]).await;
         }
+        if self.rng.random_bool(0.3) {
+            let choices = [("answer", ids[1]), ("solo", ids[4]), ("plain", ids[6])];
+            let (function, id) = *choices.choose(&mut self.rng).unwrap();
+            self.discard(function, id).await;
+        }
         self.disturb(fault, old).await;
         for host in HOSTS {
             self.net.node(host).set_share(Share::OFF);
+        }
+    }
+
+    async fn ask(&mut self, function: Function, tenant: u32, parts: Vec<Part>) -> JobId {
+        let size = parts.iter().map(size_of_part).sum();
+        let id = ask(&self.net, function, tenant, parts).await;
+        self.jobs.insert(id, size);
+        id
+    }
+
+    /// A job that is discarded before its end must have no result.
+    async fn discard(&mut self, function: &str, id: JobId) {
+        let (store, job) = (store_of(&self.net), all_of(function).job(id));
+        if store.discard_messages(&job).await.unwrap() > 0 {
+            self.jobs.remove(&id);
         }
     }
 
@@ -110,6 +136,7 @@ impl Schedule {
             2 | 3 => Part::Nested(self.rng.random_range(1..5)),
             4 if self.rng.random_bool(0.5) => Part::Fail(time),
             4 => Part::Panic(time),
+            5 if self.rng.random_bool(0.2) => Part::Hang,
             _ => Part::Step(time),
         }
     }
@@ -196,9 +223,27 @@ impl Schedule {
             repeated.retain(|step, count| *count > 1 + usize::from(failed.contains(step)));
             assert_eq!(repeated, BTreeMap::new());
         }
+        self.check_rate(Paced, 0, millis(200));
+        self.check_rate(Metered, 0, secs(1));
+        self.check_rate(Metered, 1, secs(1));
         for host in HOSTS {
             let is_free = async || remainder(&self.net, host).await.1 == 0;
             eventually_within(secs(5), "no resident is left", is_free).await;
+        }
+    }
+
+    /// After a move, a crash or an outage, one attempt may begin early, but not two in a row.
+    fn check_rate(&self, function: Function, tenant: u32, interval: Duration) {
+        let mut runs = record(|record| record.runs.clone());
+        runs.retain(|run| (run.function, run.tenant) == (function, tenant));
+        // A function may catch up on 50 ms of its rate, and commits differ in their time.
+        let gap_min = interval.saturating_sub(millis(100));
+        let is_early = |pair: &[Run]| pair[1].began - pair[0].began < gap_min;
+        for three in runs.windows(3) {
+            assert!(three[2].began - three[0].began >= gap_min, "{three:?}");
+        }
+        for pair in runs.windows(2).filter(|pair| is_early(pair)) {
+            assert!(self.may_repeat || pair[0].node != pair[1].node, "{pair:?}");
         }
     }
 }
