@@ -68,7 +68,7 @@ async fn fill_and_drain(url: &str) {
 
     assert_eq!(lines_of(&["log", url, "archive", "0"]), count);
     assert_eq!(lines_of(&["messages", url, "reader"]), count);
-    assert_eq!(lines_of(&["jobs", url]), count - cancelled);
+    assert_eq!(lines_of(&["jobs", url, JOBS]), count - cancelled);
     assert!(lines_of(&["show", url, "archive", "0", "--all"]) > 10);
 
     let host = start_host("work", &caller, url, port);
