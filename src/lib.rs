@@ -702,7 +702,7 @@ pub mod prelude {
     #[cfg(feature = "entities")]
     pub use crate::entity::{Entity, EntityRef};
     #[doc(hidden)]
-    pub use crate::private::InPrelude as _;
+    pub use crate::private::{CastHints as _, InPrelude as _};
     pub use crate::process::{Down, Exit, NodeDownReason, NodeId, Pid};
     pub use crate::registry::{Global, Group, GroupEvent};
     pub use crate::store::Alarm;
@@ -727,10 +727,11 @@ pub mod __private {
     pub use crate::cast_wait_dest::HasWaitingCasts;
     pub use crate::init_error::{BoxedError, InitError, TextError, exit_reason};
     pub use crate::private::{
-        ForThen, IsCast, JobFunctions, Module, NoMessage, NoReply, NoStepType, OtherType, Pair,
-        Probe, ReplyOf, SameAs, SameReply, any_info_as, convert_back, debug_text, durable_codec,
-        for_then, info_as, is_message, name_program, own_info_as, refuse_decode, refuse_encode,
-        require_send, same, same_reply, state_codec, unhandled, unhandled_continue,
+        CastHints, DurableState, ForThen, IsCall, IsCast, JobFunctions, Module, NoMessage, NoReply,
+        NoStepType, OtherType, Pair, Probe, ReplyOf, SameAs, SameReply, any_info_as, convert_back,
+        debug_text, durable_codec, for_then, info_as, is_message, name_program, own_info_as,
+        refuse_decode, refuse_encode, require_send, same, same_reply, state_codec, unhandled,
+        unhandled_continue,
     };
     pub use crate::run::{run, run_with_logging};
     pub use crate::store_check::{DurableType, JobsOfType};

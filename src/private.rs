@@ -2,14 +2,16 @@
 
 use std::any::{Any, TypeId, type_name};
 use std::fmt::Debug;
-use std::future::Future;
+use std::future::{Future, Ready};
 use std::marker::PhantomData;
 
 use noex_core::codec::NodeLocal;
 use noex_core::mailbox::Info;
-use noex_core::{Pid, Wire, report};
+use noex_core::{CallError, Pid, Wire, report};
 use noex_durable::{JobFunction, StepType, StepWitness};
-use noex_gen_server::{Context, Flow, GenServer, Migration, ReplyTo, StateCodec, unnoticed};
+use noex_gen_server::{
+    CastError, Context, Flow, GenServer, Migration, ReplyTo, StateCodec, unnoticed,
+};
 use serde::de::Error as _;
 use serde::{Deserializer, Serialize, Serializer};
 
@@ -35,12 +37,26 @@ pub const fn state_codec<S: Wire, const N: usize>(
 
 /// Like [`state_codec`], for a durable server.
 #[must_use]
-pub const fn durable_codec<S: Wire, const N: usize>(
+pub const fn durable_codec<S: DurableState, const N: usize>(
     format: u32,
     all: Migrations<S, N>,
 ) -> Option<StateCodec<S>> {
     Some(StateCodec::durable(format).migrations(all))
 }
+
+/// The same as [`Wire`], with the hints for a state instead of those for a message.
+#[diagnostic::on_unimplemented(
+    message = "`{Self}` can't be stored",
+    label = "the state of a durable server can only hold data",
+    note = "it and the types that it contains need \
+            `#[derive(serde::Serialize, serde::Deserialize)]`, and must be `Send`",
+    note = "pass a client or a pool to `host` instead: the second parameter of `init` declares its \
+            type, a handler gets it with `Self::shared(cx)`, and a job with `job.shared()`"
+)]
+pub trait DurableState: Wire {}
+
+#[diagnostic::do_not_recommend]
+impl<T: Wire> DurableState for T {}
 
 type Migrations<S, const N: usize> = &'static [Migration<S>; N];
 
@@ -307,6 +323,39 @@ pub fn for_then<P: ForThen<T>, T>(given: P) -> T {
             make the call in a step of a job"
 )]
 pub trait IsCast {}
+
+/// Fallbacks for the methods of a call on the result of a cast. The prelude exports this trait as `_`.
+///
+/// They take `&mut self`, which the compiler tries last. So a method of a user's own trait that takes
+/// `self` or `&self` comes first.
+pub trait CastHints {
+    /// Never called, because the program does not compile.
+    fn once(&mut self) -> Ready<Result<(), CallError>>
+    where
+        Self: IsCall,
+    {
+        unreachable!("the program does not compile")
+    }
+
+    /// Never called, because the program does not compile.
+    fn id(&mut self, _id: impl Sized) -> Ready<Result<(), CallError>>
+    where
+        Self: IsCall,
+    {
+        unreachable!("the program does not compile")
+    }
+}
+
+impl<C> CastHints for Result<(), CastError<C>> {}
+
+/// Never implemented. It is the bound of the methods of [`CastHints`].
+#[diagnostic::on_unimplemented(
+    message = "only a call has `once` and `id`, and this is a cast",
+    label = "the handler is marked `#[cast]`",
+    note = "a cast has no reply, so it is never repeated: mark the handler `#[call]`, or send the \
+            cast from a durable server with `cx.deliver`"
+)]
+pub trait IsCall {}
 
 /// Fails to serialize a message that must stay on its node.
 ///

@@ -37,6 +37,7 @@ mod casts;
 #[doc(hidden)]
 pub mod connections;
 mod context;
+mod context_hints;
 mod dest;
 mod any_dest;
 #[doc(hidden)]

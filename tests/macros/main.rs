@@ -15,6 +15,7 @@ mod life;
 mod like_derived;
 mod local;
 mod old_names;
+mod own_methods;
 mod own_names;
 mod pair;
 mod prelude;
