@@ -19,10 +19,11 @@ pub(crate) enum Entry {
     Use(Tool),
     /// What the tool has returned, or why it has not run.
     Output(String),
-    /// The output of a tool whose turn was cancelled. It can arrive during a later turn.
+    /// The output of a tool that finished after the user had cancelled its turn. The next turn may
+    /// have begun by then, so the page shows this entry, but the model never gets it.
     Late(String),
     End(End),
-    /// Entries are never migrated, and stored logs contain this one.
+    /// This program never appends it. It is here so that the logs of its earlier version decode.
     Node(String),
 }
 

@@ -288,7 +288,8 @@ pub(super) fn of_release(release: &Release, now: Millis) -> Problem {
     }
 }
 
-/// Returns a warning for each version whose canaries have different shares above 0 %.
+/// Returns a warning for each version whose canaries don't all have the same share. The highest
+/// share decides how many keys the version gets. Drained nodes, at 0 %, are not compared.
 pub(super) fn of_uneven_shares(releases: &[Release], now: Millis) -> Vec<Problem> {
     let mut shares = BTreeMap::<&str, Vec<String>>::new();
     for release in releases {

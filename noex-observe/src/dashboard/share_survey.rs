@@ -21,8 +21,10 @@ use super::shares::brief_of;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// For how long a node that can't be reached is expected back. It looks like one whose machine or
-/// pod was removed, and the next release may have the same version, such as `canary`.
+/// How long an unreachable node counts as [`State::Away`] before it counts as [`State::Ended`].
+///
+/// A node that is cut off can't be told from one whose machine or pod was removed. Without a limit,
+/// a removed node would count against a later release with the same version, such as `canary`.
 const RETURN_TIME: Millis = 60 * MINUTE;
 
 #[derive(Debug, Deserialize)]

@@ -26,7 +26,9 @@ pub(crate) trait EntityType: Sync {
     /// Returns the number of its entities on `node`.
     fn running(&'static self, node: &LocalNode) -> usize;
 
-    /// Starts a key whose turn has come, unless it no longer waits. Returns its entry.
+    /// Starts the entity of a key that has waited for memory, or returns `None` if it can't start
+    /// or is not needed any more. The caller keeps the returned entry for a moment, because the
+    /// entry has the claim of the slot, which the new entity needs.
     fn start(&'static self, node: &LocalNode, slot: u16, key: &EncodedKey) -> Option<LineEntry>;
 
     /// Asks an idle entity that does not tick to stop. Returns `false` if there is none.

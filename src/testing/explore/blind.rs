@@ -30,7 +30,8 @@ pub(super) enum BlindSpot {
     RealClock,
     /// An actor of this type spawns a task that a simulated crash does not end.
     ForeignTask(String),
-    /// A server of this type has its own thread, whose timing no seed repeats.
+    /// A server of this type is blocking, so it runs on its own thread. The operating system
+    /// schedules that thread, so two runs with the same seed can differ.
     Thread(String),
     /// Only plain servers have run, and the search only disturbs durable ones.
     PlainServers,

@@ -9,7 +9,7 @@ use tokio::time::sleep;
 use crate::servers::{ClerkClient, Match, MatchClient};
 use crate::shop::{CALLER, Shop, host_singleton, secs};
 
-/// A durable entity without jobs, whose queues would make the tests slow.
+/// A durable entity. These tests don't use `Account`, because its job queues would make them slow.
 #[derive(Serialize, Deserialize)]
 struct Safe(u64);
 

@@ -107,7 +107,7 @@ pub(crate) enum Answer {
     },
     Update {
         row: Option<QueueRow>,
-        /// The residences whose claims are free.
+        /// The residences that have ended: they have released their claims, or lost their leases.
         ended: Vec<ResidenceId>,
         is_up: Box<dyn Fn(Creation) -> bool>,
     },

@@ -482,7 +482,8 @@ impl Queue {
         }
     }
 
-    /// Returns the residents whose rows were discarded before this queue has started.
+    /// Returns the jobs that still run on an earlier node of this queue, but have no row in the
+    /// store. They were discarded before this queue started.
     fn residents_without_rows(&self) -> Vec<JobId> {
         let jobs = self.residents.iter().map(|resident| resident.job);
         jobs.filter(|id| !self.running.contains_key(id)).collect()

@@ -42,8 +42,9 @@ struct Rig {
     /// What the next read of the controls finds.
     is_paused: bool,
     is_suspended: bool,
-    /// The updates that the store has, and the residences whose claims are free.
+    /// The stored updates of residences. Each `Request::Update` takes the first one.
     updates: VecDeque<Message>,
+    /// The residences that each `Request::Update` reports as ended.
     ended: Vec<ResidenceId>,
     /// The state in the last commit.
     state: Bytes,

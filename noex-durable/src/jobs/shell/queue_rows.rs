@@ -146,7 +146,8 @@ impl QueueRows {
         ResidenceId::new(self.lease().node.creation(), self.version)
     }
 
-    /// Returns those of the `residences` whose claims are free.
+    /// Returns the `residences` that have ended. A residence has a claim in the store while it
+    /// runs, so it has ended if that claim has no owner.
     pub(super) async fn ended(
         &self,
         residences: Vec<ResidenceId>,

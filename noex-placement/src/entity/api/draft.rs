@@ -90,10 +90,13 @@ enum Change {
 }
 
 impl Draft {
-    /// Adds `piece`, and pushes what is new in it to all connections. `job` is the job whose text is
-    /// wanted. Pieces of other jobs and of earlier attempts are ignored, and so are repeats.
+    /// Adds `piece` to the draft, and pushes its new text to all connections.
     ///
-    /// Return the result to the job. If it is `false`, the job sends its whole text again.
+    /// As `job`, pass the job whose text the clients should see, or `None` if there is none. Pieces
+    /// of other jobs and of earlier attempts are ignored, and so are repeats.
+    ///
+    /// Returns `false` if the draft lacks the text before `piece`, for example after a restart of
+    /// the owner. Reply to the job with this value: after `false`, it sends its whole text again.
     #[must_use = "the job needs the result"]
     pub fn add<S>(&mut self, job: Option<JobId>, piece: Piece, cx: &Context<S>) -> bool
     where
