@@ -97,6 +97,8 @@ impl JobQueue {
         number: u8,
         places: Option<Arc<Semaphore>>,
     ) -> Self {
+        // Only the host on this node sends requests, and a queue that is not blocked takes them in
+        // each round. So they only pile up while it waits for the store, and each one is small.
         #[expect(
             clippy::disallowed_methods,
             reason = "a host asks twice a second at most"
@@ -581,6 +583,12 @@ impl Shell {
     }
 }
 
+/// Returns the channel from the attempts to their queue, or to their residence.
+///
+/// Its senders bound it. A queue runs a limited number of attempts, and frees the place of one only
+/// when it has taken its end. Before that, an attempt sends at most one series, and one event for
+/// each step. A step then waits for its commit. If a job drops its steps instead of waiting, the
+/// limits on the number and the size of a job's steps still apply.
 #[expect(clippy::disallowed_methods, reason = "each step waits for its commit")]
 fn event_channel() -> (mpsc::UnboundedSender<Event>, mpsc::UnboundedReceiver<Event>) {
     mpsc::unbounded_channel()
