@@ -248,6 +248,9 @@ impl From<RouteError> for CallError {
 
 /// Returns what a `TooLarge` with this limit is about. The limit of a message is at least 64 KiB,
 /// so it is never that of a key. A variant of its own would no longer match in existing programs.
+///
+/// The rare errors for a target's name and for too many reply handles have the same limit as a key,
+/// so they say "key" too.
 const fn subject_of(limit: usize) -> &'static str {
     if limit == EncodedKey::SIZE_MAX {
         "key"
