@@ -1,4 +1,5 @@
 # Build it in this folder: {{docker build}}
+# It needs Cargo.lock, which `cargo dev` or `cargo generate-lockfile` writes.
 
 FROM rust:{{rust}}-slim-trixie AS build
 WORKDIR /source/{{name}}
