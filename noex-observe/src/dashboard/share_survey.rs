@@ -24,7 +24,8 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long an unreachable node counts as [`State::Away`] before it counts as [`State::Ended`].
 ///
 /// A node that is cut off can't be told from one whose machine or pod was removed. Without a limit,
-/// a removed node would count against a later release with the same version, such as `canary`.
+/// a removed node would look like a frozen canary of a later release, if that has the same version,
+/// such as `canary`.
 const RETURN_TIME: Millis = 60 * MINUTE;
 
 #[derive(Debug, Deserialize)]

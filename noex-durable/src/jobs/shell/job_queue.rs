@@ -585,10 +585,10 @@ impl Shell {
 
 /// Returns the channel from the attempts to their queue, or to their residence.
 ///
-/// Its senders bound it. A queue runs a limited number of attempts, and frees the place of one only
-/// when it has taken its end. Before that, an attempt sends at most one series, and one event for
-/// each step. A step then waits for its commit. If a job drops its steps instead of waiting, the
-/// limits on the number and the size of a job's steps still apply.
+/// Its senders bound it. A queue runs a limited number of attempts, and an attempt keeps its place
+/// until the queue has taken its end. Before that end, it sends at most one series, and one event
+/// for each step. A step then waits for its commit. If a job drops its steps instead of waiting,
+/// the limits on the number and the size of a job's steps still apply.
 #[expect(clippy::disallowed_methods, reason = "each step waits for its commit")]
 fn event_channel() -> (mpsc::UnboundedSender<Event>, mpsc::UnboundedReceiver<Event>) {
     mpsc::unbounded_channel()
