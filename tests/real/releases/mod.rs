@@ -18,3 +18,4 @@ mod outside;
 mod patches;
 mod long_jobs;
 mod filed_jobs;
+mod moving_queues;

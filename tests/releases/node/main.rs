@@ -19,6 +19,8 @@ mod diaries;
 mod tenants;
 #[path = "gradual_resume.rs"]
 mod gradual_resume;
+#[path = "moving_jobs.rs"]
+mod moving_jobs;
 #[path = "load.rs"]
 mod load;
 #[path = "echo.rs"]
@@ -57,6 +59,7 @@ pub(crate) async fn main() -> Result<(), Box<dyn Error>> {
             "mirror" => mirror::serve().await?,
             "serve" => load::serve().await?,
             other if other.starts_with("tenants-") => tenants::run(other).await?,
+            other if other.starts_with("moving-jobs-") => moving_jobs::run(other).await?,
             other => auxiliary::run(other).await?,
         }
     }
