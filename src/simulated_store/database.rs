@@ -13,6 +13,7 @@ use noex_durable::backend::{
     Answer, Backend, BackendError, Beat, Commit, DueRows, Insert, Key, LeaseId, NO_LEASE, Outcome,
     Replacement, Row, Scan, StartRead, StartRows, StateInfo, StoredRow, StoredTime,
 };
+use noex_durable::job_function_of;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep};
 
@@ -427,7 +428,12 @@ impl Backend for Client {
     }
 
     fn write(&self, lease: LeaseId, commits: Arc<[Commit]>) -> Answer<'_, Vec<Key>> {
-        self.store.rest.interrupt();
+        // Hours of an outage have hundreds of retries, and each minute awake takes processor time.
+        if commits.iter().all(only_retries_jobs) {
+            self.store.rest.interrupt_briefly();
+        } else {
+            self.store.rest.interrupt();
+        }
         Box::pin(async move {
             self.writes.write(self.speed(), &commits).await?;
             let fate = self.fate_of(&commits);
@@ -497,4 +503,17 @@ impl Backend for Client {
     fn insert_of(&self, to: &Receiver, data: &[u8]) -> Option<Insert> {
         Some(insert_of(to, data))
     }
+}
+
+/// Checks whether a commit only changes jobs that have failed before, and will be tried again.
+fn only_retries_jobs(commit: &Commit) -> bool {
+    let is_retry = |row: &Message| row.failures > 0 && !row.due.is_parked();
+    let only_retries = |rows: &AuxiliaryRows| {
+        let mut own = rows.own.values();
+        !rows.own.is_empty()
+            && rows.sent.is_empty()
+            && own.all(|row| row.as_ref().is_some_and(is_retry))
+    };
+    job_function_of(&commit.row.key.kind).is_some()
+        && commit.auxiliary.as_deref().is_some_and(only_retries)
 }

@@ -55,8 +55,10 @@ async fn watch(rest: Rest, network: Weak<Network>, store: SimulatedStore) {
             Some(network) => idle_time(&network, &store),
             None => return,
         };
-        if idle <= LEAD_TIME {
+        if idle.is_zero() {
             rest.interrupt();
+        } else if idle <= LEAD_TIME {
+            rest.interrupt_briefly();
         }
         sleep(INTERVAL).await;
         // Whatever could shorten the idle time interrupts the rest.

@@ -16,9 +16,10 @@ use tokio::time::Instant;
 /// acts on an event: the longest is 45 s, for the report of a backlog.
 const AWAKE_TIME: Duration = Duration::from_mins(1);
 
-/// The same in `noex::testing::explore`, which checks no reports, and spends most of its time
-/// awake. It is longer than the interval at which a test cluster looks for rows that are due.
-const EXPLORED_AWAKE_TIME: Duration = Duration::from_secs(7);
+/// The same if no report depends on it: between the retries of a job, and in
+/// `noex::testing::explore`, which checks none. It is longer than the interval at which a test cluster
+/// looks for rows that are due.
+const BRIEF_AWAKE_TIME: Duration = Duration::from_secs(7);
 
 /// Whether the nodes of one simulated cluster are at rest. Clones are the same value.
 #[derive(Debug, Clone)]
@@ -57,6 +58,12 @@ impl Rest {
         self.interrupt_for(awake_time());
     }
 
+    /// Ends the current rest for a few seconds. Another interruption must follow, such as that for a
+    /// row which becomes due, so that the loops with long delays still get their time.
+    pub fn interrupt_briefly(&self) {
+        self.interrupt_for(BRIEF_AWAKE_TIME);
+    }
+
     /// Ends the current rest. The next one begins after `time` at the earliest.
     pub fn interrupt_for(&self, time: Duration) {
         let now = Instant::now();
@@ -87,7 +94,7 @@ impl Rest {
 
 fn awake_time() -> Duration {
     if crate::explorer::is_installed() {
-        EXPLORED_AWAKE_TIME
+        BRIEF_AWAKE_TIME
     } else {
         AWAKE_TIME
     }
