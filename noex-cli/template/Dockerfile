@@ -3,7 +3,7 @@
 
 FROM rust:{{rust}}-slim-trixie AS build
 WORKDIR /source/{{name}}
-# On Kubernetes, the preStop hook of a pod drains its node with the program `noex`.
+# These lines supply noex and its program. On Kubernetes, the preStop hook of a pod uses that.
 {{install noex}}
 COPY . .
 RUN cargo build --release --locked && cp target/release/{{name}} /service
