@@ -121,7 +121,8 @@ impl Schedule {
 
     /// A job that is discarded before its end must have no result.
     async fn discard(&mut self, function: &str, id: JobId) {
-        let (store, job) = (store_of(&self.net), all_of(function).job(id));
+        let store = store_of(&self.net);
+        let job = all_of(function).job(id);
         if store.discard_messages(&job).await.unwrap() > 0 {
             self.jobs.remove(&id);
         }
