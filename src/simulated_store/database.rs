@@ -509,10 +509,9 @@ impl Backend for Client {
 fn only_retries_jobs(commit: &Commit) -> bool {
     let is_retry = |row: &Message| row.failures > 0 && !row.due.is_parked();
     let only_retries = |rows: &AuxiliaryRows| {
-        let mut own = rows.own.values();
-        !rows.own.is_empty()
-            && rows.sent.is_empty()
-            && own.all(|row| row.as_ref().is_some_and(is_retry))
+        // A job gets another row for its retry, so removed rows don't count.
+        let stored = Vec::from_iter(rows.own.values().flatten());
+        rows.sent.is_empty() && !stored.is_empty() && stored.into_iter().all(is_retry)
     };
     job_function_of(&commit.row.key.kind).is_some()
         && commit.auxiliary.as_deref().is_some_and(only_retries)

@@ -55,26 +55,27 @@ async fn watch(rest: Rest, network: Weak<Network>, store: SimulatedStore) {
             Some(network) => idle_time(&network, &store),
             None => return,
         };
-        if idle.is_zero() {
-            rest.interrupt();
-        } else if idle <= LEAD_TIME {
-            rest.interrupt_briefly();
+        match idle {
+            None => rest.interrupt(),
+            // This is repeated for as long as the row is due.
+            Some(idle) if idle <= LEAD_TIME => rest.interrupt_briefly(),
+            Some(_) => {}
         }
         sleep(INTERVAL).await;
         // Whatever could shorten the idle time interrupts the rest.
-        let left = idle.saturating_sub(INTERVAL + LEAD_TIME);
+        let left = idle
+            .unwrap_or_default()
+            .saturating_sub(INTERVAL + LEAD_TIME);
         let _either = timeout(left, rest.until_awake()).await;
     }
 }
 
 /// Returns for how long the periodic loops have no work, unless something interrupts the rest.
-fn idle_time(network: &Network, store: &SimulatedStore) -> Duration {
-    let Some(parts) = network.settled_parts() else {
-        return Duration::ZERO;
-    };
-    let mut nodes = parts.concat();
+/// Returns `None` during a fault, or if that time is unknown.
+fn idle_time(network: &Network, store: &SimulatedStore) -> Option<Duration> {
+    let mut nodes = network.settled_parts()?.concat();
     if has_clock_skew(&nodes) {
-        return Duration::ZERO;
+        return None;
     }
 
     nodes.retain(|node| Store::of(node).is_ok());
@@ -84,7 +85,7 @@ fn idle_time(network: &Network, store: &SimulatedStore) -> Duration {
     let has_own_store = |node: &LocalNode| node.extension::<OwnStore>().is_some();
     let is_all_known = nodes.iter().all(has_own_store) && nodes.len() == database.lease_count();
     if !is_all_known || network.has_cuts() || database.has_faults() {
-        return Duration::ZERO;
+        return None;
     }
 
     let clocks = nodes.iter().map(LocalNode::wall_clock);
@@ -92,9 +93,9 @@ fn idle_time(network: &Network, store: &SimulatedStore) -> Duration {
     if let Some(now) = latest
         && let Some(due) = database.next_due()
     {
-        due.to_duration().saturating_sub(now).min(FOREVER)
+        Some(due.to_duration().saturating_sub(now).min(FOREVER))
     } else {
-        FOREVER
+        Some(FOREVER)
     }
 }
 

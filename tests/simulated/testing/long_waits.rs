@@ -2,6 +2,7 @@
 
 use std::time::{Duration, SystemTime};
 
+use noex::job::{Failure, Job};
 use noex::prelude::*;
 use noex::testing::{TestCluster, cluster};
 use noex_core::EventKind;
@@ -78,6 +79,28 @@ impl Sleeper {
     }
 }
 
+/// Has a job that always fails.
+#[derive(Serialize, Deserialize)]
+struct Buyer;
+
+#[noex::server(entity, durable, protocol = "buyer")]
+impl Buyer {
+    const fn init(_key: u64) -> Self {
+        Self
+    }
+
+    #[call]
+    fn buy(&self, cx: &mut Context<Self>) {
+        cx.job().pay();
+    }
+
+    #[job(timeout = secs(30), give_up_after = DAY)]
+    async fn pay(job: Job<Self>) -> Result<(), Failure> {
+        let charge = async |_id| Err::<(), Failure>("the provider is down".into());
+        job.step("charge", charge).await
+    }
+}
+
 /// Starts "a" and "b" with the store. Only "a" hosts bells.
 async fn bells() -> TestCluster {
     let net = cluster(2).await;
@@ -137,6 +160,21 @@ async fn nothing_wakes_in_an_idle_day_and_no_lease_is_lost() {
         assert_eq!(events(&net, node, EventKind::NodePaused), 0);
         assert_eq!(events(&net, node, EventKind::LeaseLost), 0);
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_cluster_rests_between_the_retries_of_a_job() {
+    let net = cluster(1).await;
+    net.open_store("a").await.unwrap();
+    net.run_on("a", Buyer::host(())).await.unwrap();
+    net.run_on("a", Buyer::of(1).buy()).await.unwrap();
+    sleep(HOUR / 4).await;
+
+    let before = net.node("a").local().awake_time();
+    sleep(HOUR).await;
+    let awake = net.node("a").local().awake_time().saturating_sub(before);
+    // There are at least 12 retries. With a minute for each, it would be over 12 minutes.
+    assert!((secs(60)..secs(360)).contains(&awake), "{awake:?}");
 }
 
 #[tokio::test(start_paused = true)]
