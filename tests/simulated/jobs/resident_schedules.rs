@@ -233,7 +233,7 @@ impl Schedule {
         }
     }
 
-    /// After a move, a crash or an outage, one attempt may begin early, but not two in a row.
+    /// After each move, crash or outage, one attempt may begin early. Two in a row need two moves.
     fn check_rate(&self, function: Function, tenant: u32, interval: Duration) {
         let mut runs = record(|record| record.runs.clone());
         runs.retain(|run| (run.function, run.tenant) == (function, tenant));
@@ -241,7 +241,9 @@ impl Schedule {
         let gap_min = interval.saturating_sub(millis(100));
         let is_early = |pair: &[Run]| pair[1].began - pair[0].began < gap_min;
         for three in runs.windows(3) {
-            assert!(three[2].began - three[0].began >= gap_min, "{three:?}");
+            let has_moved_twice = three[0].node != three[1].node && three[1].node != three[2].node;
+            let time = three[2].began - three[0].began;
+            assert!(has_moved_twice || time >= gap_min, "{three:?}");
         }
         for pair in runs.windows(2).filter(|pair| is_early(pair)) {
             assert!(self.may_repeat || pair[0].node != pair[1].node, "{pair:?}");
