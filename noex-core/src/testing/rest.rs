@@ -3,7 +3,8 @@
 //! A cluster is *at rest* if nothing has [interrupted](Rest::interrupt) it for a minute. Then the
 //! loops that only look for work, or renew a lease, don't run, and that time does not count for any
 //! lease. Everything else goes on, such as calls, timers and time-outs. So whatever can give one of
-//! these loops work must interrupt the rest.
+//! these loops work must interrupt the rest. After [a brief interruption](Rest::interrupt_briefly),
+//! the rest begins again within seconds.
 
 use std::sync::Arc;
 use std::time::Duration;

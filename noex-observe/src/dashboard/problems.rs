@@ -288,8 +288,8 @@ pub(super) fn of_release(release: &Release, now: Millis) -> Problem {
     }
 }
 
-/// Returns a warning for each version whose canaries don't all have the same share. The highest
-/// share decides how many keys the version gets. Drained nodes, at 0 %, are not compared.
+/// Returns a warning for each version whose canary nodes have different shares, such as 1 % and
+/// 10 %. Such a version gets 10 % of the keys. Nodes with a share of 0 % are ignored.
 pub(super) fn of_uneven_shares(releases: &[Release], now: Millis) -> Vec<Problem> {
     let mut shares = BTreeMap::<&str, Vec<String>>::new();
     for release in releases {

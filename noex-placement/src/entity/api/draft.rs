@@ -92,8 +92,9 @@ enum Change {
 impl Draft {
     /// Adds `piece` to the draft, and pushes its new text to all connections.
     ///
-    /// As `job`, pass the job whose text the clients should see, or `None` if there is none. Pieces
-    /// of other jobs and of earlier attempts are ignored, and so are repeats.
+    /// `job` is the id of the job that currently writes the draft, or `None` if no job does. The
+    /// method ignores a piece that comes from another job or from an earlier attempt. It also ignores
+    /// text that the draft already has.
     ///
     /// Returns `false` if the draft lacks the text before `piece`, for example after a restart of
     /// the owner. Reply to the job with this value: after `false`, it sends its whole text again.
