@@ -187,12 +187,14 @@ impl Users {
         }
     }
 
+    /// Lets all clients read for 15 s. A room can move at any time, because a host gets its slots back
+    /// long after a fault. So they read often enough to be back before its `#[presence]` runs.
     async fn catch_up(&mut self) {
         for client in &mut self.clients {
             client.is_stalled = false;
         }
-        for _ in 0..15 {
-            sleep(SECOND).await;
+        for _ in 0..150 {
+            sleep(SECOND / 10).await;
             self.read();
         }
     }
