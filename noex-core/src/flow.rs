@@ -11,6 +11,7 @@ use std::task::{Context, Poll, Waker};
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
+use crate::mailbox::Line;
 use crate::signal::{Calls, Encoded};
 use crate::{CallError, Creation, LocalNode};
 
@@ -133,10 +134,7 @@ pub struct Waiting(Arc<Mutex<State>>);
 /// The router's side of a message that waits for credit. Dropping it tells the sender that the
 /// message is not sent.
 #[derive(Debug)]
-pub struct Deferred {
-    state: Arc<Mutex<State>>,
-    since: Instant,
-}
+pub struct Deferred(Arc<Mutex<State>>);
 
 #[derive(Debug)]
 struct State {
@@ -146,6 +144,11 @@ struct State {
     /// Whether the router still holds the `Deferred`.
     is_deferred: bool,
     sender: Option<Waker>,
+    since: Instant,
+    /// Set if the message waits for room in the mailbox, and not for bytes.
+    line: Option<Arc<Mutex<Line>>>,
+    /// Whether the message is a call that its line may still refuse.
+    is_refusable: bool,
 }
 
 /// Defers a message that has to wait for credit. Returns the sender's side and the router's side.
@@ -167,9 +170,11 @@ fn sides(message: Option<Encoded>) -> (Waiting, Deferred) {
         message,
         is_deferred: true,
         sender: None,
+        since: Instant::now(),
+        line: None,
+        is_refusable: false,
     }));
-    let since = Instant::now();
-    (Waiting(Arc::clone(&state)), Deferred { state, since })
+    (Waiting(Arc::clone(&state)), Deferred(state))
 }
 
 impl Waiting {
@@ -205,15 +210,35 @@ impl Waiting {
         }
     }
 
+    /// Lets the router [refuse](Deferred::refuse_if_late) the call, unless it `is_exempt`.
+    #[doc(hidden)]
+    pub fn allow_refusal(&self, is_exempt: fn(&Encoded) -> bool) {
+        let state = &mut *self.0.lock();
+        state.is_refusable = !state.message.as_ref().is_some_and(is_exempt);
+    }
+
     /// Returns the error to report for a call that waited for credit and then failed with `error`.
     /// If the call was never sent, it is withdrawn, and the result is an error that means "not
     /// executed".
     #[must_use]
     pub fn call_error(&self, error: CallError) -> CallError {
+        if matches!(error, CallError::Timeout | CallError::Full) {
+            self.note_failure();
+        }
         match error {
             _ if !self.withdraw() => error,
             CallError::NoConnection { .. } => CallError::NoConnection { sent: false },
             _ => CallError::Full,
+        }
+    }
+
+    fn note_failure(&self) {
+        let state = self.0.lock();
+        if state.is_refusable
+            && let Some(line) = &state.line
+        {
+            let now = Instant::now();
+            line.lock().handle_failed(now - state.since, now.into_std());
         }
     }
 }
@@ -225,27 +250,52 @@ impl Drop for Waiting {
 }
 
 impl Deferred {
+    /// Records that the message waits for room in a mailbox, after the `previous` one.
+    #[doc(hidden)]
+    pub fn line_up(&self, previous: Option<&Self>) {
+        let line = previous.and_then(|previous| previous.0.lock().line.clone());
+        self.0.lock().line = Some(line.unwrap_or_default());
+    }
+
+    /// Returns `true` if the message is a call that must not be sent, because it has waited too long
+    /// in an overload. It then fails with [`CallError::Full`] at its deadline.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn refuse_if_late(&self) -> bool {
+        let state = &mut *self.0.lock();
+        let timeout = state.message.as_ref().and_then(|message| message.remaining);
+        let (true, Some(line), Some(timeout)) = (state.is_refusable, &state.line, timeout) else {
+            return false;
+        };
+        let now = Instant::now();
+        let waited = now - state.since;
+        let is_late = line.lock().is_too_late(timeout, waited, now.into_std());
+        // Its failure must not prolong the refusals.
+        state.is_refusable = !is_late;
+        is_late
+    }
+
     /// Returns the message, which then counts as sent, or `None` if it was withdrawn.
     #[must_use]
     pub fn take(self) -> Option<Encoded> {
-        let mut state = self.state.lock();
+        let mut state = self.0.lock();
         let mut message = state.message.take()?;
         state.is_sent = true;
         if let Some(remaining) = &mut message.remaining {
-            *remaining = remaining.saturating_sub(self.since.elapsed());
+            *remaining = remaining.saturating_sub(state.since.elapsed());
         }
         Some(message)
     }
 
     /// Returns `true` if the message still waits, and `check` returns `true` for it.
     pub fn waits_and(&self, check: impl FnOnce(&Encoded) -> bool) -> bool {
-        self.state.lock().message.as_ref().is_some_and(check)
+        self.0.lock().message.as_ref().is_some_and(check)
     }
 }
 
 impl Drop for Deferred {
     fn drop(&mut self) {
-        let mut state = self.state.lock();
+        let mut state = self.0.lock();
         state.is_deferred = false;
         let sender = state.sender.take();
         drop(state);

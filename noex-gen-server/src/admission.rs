@@ -1,10 +1,10 @@
 //! `Admission`: whether a server runs the handler of a call. It skips a call whose caller has left,
 //! and while it is behind, it refuses one that it can't answer in time.
 
-use noex_core::CallError;
 use noex_core::call::{CallGuard, CallTime, Inbound, SkipReason};
 use noex_core::mailbox::Overload;
 use noex_core::process::refuse;
+use noex_core::{CallError, Encoded};
 use tokio::time::Instant;
 
 use crate::GenServer;
@@ -12,7 +12,7 @@ use crate::durable::Change;
 use crate::entity::AnyEntity;
 use crate::pending_work::LazyWork;
 use crate::request::protocol_of;
-use crate::wrapped::{COMMIT_WAIT, Envelope};
+use crate::wrapped::{COMMIT_WAIT, Envelope, PROTOCOL};
 
 /// How the encoded call of a `#[connect]` handler begins: a map with one entry, and its variant.
 const SNAPSHOT_PREFIX: &[u8] = b"\x81\xa8Connect_";
@@ -132,9 +132,25 @@ pub(crate) fn is_snapshot<S: GenServer>(call: &S::Call) -> bool {
 /// Returns `true` for the encoded calls that are never refused: requests for a snapshot, and those
 /// that noex answers without a handler.
 pub(crate) fn is_exempt(call: &Inbound) -> bool {
-    let (protocol, payload) = match Envelope::of(call) {
-        Some(envelope) => (envelope.protocol, &call.payload()[envelope.size()..]),
-        None => (call.protocol(), call.payload()),
+    is_exempt_request(Envelope::of(call), call.protocol(), call.payload())
+}
+
+/// Like [`is_exempt`], for a call that has not left its node.
+pub(crate) fn is_exempt_unsent(call: &Encoded) -> bool {
+    let (copied, shared) = call.payload.parts();
+    let start = shared.first().map_or(copied, |part| part);
+    let envelope = if call.protocol == PROTOCOL {
+        Envelope::read(start)
+    } else {
+        None
+    };
+    is_exempt_request(envelope, call.protocol, start)
+}
+
+fn is_exempt_request(envelope: Option<Envelope>, protocol: u64, payload: &[u8]) -> bool {
+    let (protocol, payload) = match envelope {
+        Some(envelope) => (envelope.protocol, &payload[envelope.size()..]),
+        None => (protocol, payload),
     };
     protocol == protocol_of::<AnyEntity>()
         || protocol == COMMIT_WAIT

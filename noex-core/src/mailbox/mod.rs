@@ -4,6 +4,7 @@
 //! outside of that lock. `push.rs` is the senders' side. `take.rs` is the receiver's side, which
 //! takes all queued messages at once. `control.rs` contains the requests that bypass the queue.
 //! `overload.rs` refuses the calls that a server can't answer in time, by the rules in `lag.rs`.
+//! `line.rs` has the rules for the calls that wait for room on another node.
 //! Messages for handlers keep their order, but a request to end the process overtakes them.
 //! `call/cell/models/mod.rs` shows how to run the loom models.
 //!
@@ -25,6 +26,7 @@ mod congestion;
 mod control;
 mod senders;
 mod lag;
+mod line;
 mod overload;
 
 pub use incoming::{Down, Exit, Incoming, Info};
@@ -35,4 +37,5 @@ pub use queue::{CAPACITY_DEFAULT, Mailbox, PushError};
 
 pub(crate) use batch::Batch;
 pub(crate) use control::{EXIT, LEASED, MARKED, SUSPENDED, UNANSWERED, UNBOUND, URGENT};
+pub(crate) use line::Line;
 pub(crate) use shared::AnyMailbox;

@@ -10,6 +10,7 @@ use noex_core::flow::{Order, Waiting};
 use noex_core::{CallError, Creation, Encoded, LocalNode, Wire};
 
 use super::{AnyReply, AnyUnqueued, Build, CallOptions};
+use crate::admission::is_exempt_unsent;
 use crate::any_dest::AnyDest;
 use crate::call_stats::{Meter, Named, variant_key};
 use crate::detailed::{Addressee, CallFailure, Notes};
@@ -130,6 +131,15 @@ impl Exchange {
         message.flow.can_wait = true;
         message.flow.order = order;
         message
+    }
+
+    /// Records whether the request to another node is `waiting` for credit.
+    #[inline]
+    pub(crate) fn set_waiting(&mut self, waiting: Option<Waiting>) {
+        if let Some(waiting) = &waiting {
+            waiting.allow_refusal(is_exempt_unsent);
+        }
+        self.waiting = waiting;
     }
 
     /// Keeps a request that the process at `to` has refused.

@@ -103,7 +103,8 @@ impl Sending {
         if can_move {
             self.handover().record_sent(node, target, &message);
         }
-        self.exchange.waiting = node.send_or_wait(target, message)?;
+        self.exchange
+            .set_waiting(node.send_or_wait(target, message)?);
         Ok(())
     }
 
@@ -207,7 +208,7 @@ impl Sending {
         let (reply, waiting) = self.handover().send_again(channel, &target, &options)?;
         callee.reply().cancel();
         self.exchange.later_reply = Some(reply);
-        self.exchange.waiting = waiting;
+        self.exchange.set_waiting(waiting);
         Ok(())
     }
 

@@ -134,7 +134,7 @@ fn send<P: Protocol + ?Sized>(
             let (call, _guard) = exchange.build(parts, kind, CallEdge::remote(), &node, caller);
             let mut message = exchange.message(protocol_of::<Remote<P>>(), Order::Plain);
             codec::encode_into(&mut message, &node, target.creation(), &call)?;
-            exchange.waiting = node.send_or_wait(&target, message)?;
+            exchange.set_waiting(node.send_or_wait(&target, message)?);
             Ok(())
         }
     }

@@ -290,7 +290,8 @@ impl Attempts {
         let node = progress.node.insert(route.node);
         progress.refused_before = node.skipped_calls().refused;
         self.exchange.failed_on = None;
-        self.exchange.waiting = node.send_or_wait(&route.target, message)?;
+        self.exchange
+            .set_waiting(node.send_or_wait(&route.target, message)?);
         Ok(())
     }
 

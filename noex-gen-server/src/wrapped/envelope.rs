@@ -110,7 +110,7 @@ impl Envelope {
         if self.id.is_some() { 33 } else { 9 }
     }
 
-    fn read(mut bytes: &[u8]) -> Option<Self> {
+    pub(crate) fn read(mut bytes: &[u8]) -> Option<Self> {
         let flags = bytes
             .try_get_u8()
             .ok()

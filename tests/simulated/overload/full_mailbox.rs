@@ -1,14 +1,15 @@
 //! An entity with a `mailbox_capacity` gets more messages than it handles.
 
+use futures_util::future::{join, join_all};
 use noex::prelude::*;
 use noex_testkit::quick_or_thorough;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
 use crate::tills::{
     CALLER, Desk, DeskClient, Market, Settings, Till, TillClient, capacity, has_begun, ms, note,
-    secs, serve,
+    secs, serve, set_handler_time,
 };
-use crate::traffic::{assert_refused_have_not_run, failed_since, goodput, offer};
+use crate::traffic::{assert_refused_have_not_run, failed_since, goodput, next_number, offer};
 
 const HOST: &str = "a";
 
@@ -62,6 +63,58 @@ async fn calls_that_wait_for_room_have_their_goodput_too() {
         assert!(share >= 0.9, "{share} from {from}");
         assert_refused_have_not_run(&outcomes);
     }
+}
+
+/// Starts a distant host whose mailboxes have room for so many calls.
+async fn distant_market(places: usize) -> Market {
+    let settings = Settings {
+        mailbox_capacity: Some(places),
+        ..Settings::default()
+    };
+    let market = Market::open(1, &[HOST], settings).await;
+    market.net.set_delay(ms(40)..=ms(50));
+    set_handler_time(ms(100));
+    market.on(CALLER, serve(next_number())).await.unwrap();
+    market
+}
+
+#[tokio::test(start_paused = true)]
+async fn contract_c93_calls_have_their_goodput_if_each_free_place_takes_a_round_trip() {
+    let loads: &[f64] = quick_or_thorough(&[5.0], &[1.5, 2.0, 3.0, 5.0, 10.0, 30.0]);
+    for load in loads {
+        let market = distant_market(3).await;
+        let calls = offer(load * 10.0, secs(30), serve);
+        let watcher = async {
+            sleep(secs(20)).await;
+            Desk::of(0).watch().timeout(secs(5)).await.map(drop)
+        };
+        let (calls, watched) = market.on(CALLER, join(calls, watcher)).await;
+        let share = goodput(&calls, &(secs(10)..secs(30))) / 10.0;
+        assert!(share >= 0.85, "{share} at {load} times the capacity");
+        assert_refused_have_not_run(&calls);
+        assert_eq!(watched, Ok(()));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn callers_that_just_fit_the_wait_for_room_succeed_again_after_a_hiccup() {
+    let market = distant_market(3).await;
+    let began = Instant::now();
+    let caller = async |_| {
+        while began.elapsed() < secs(50) {
+            let result = serve(next_number()).await;
+            let is_calm = !(secs(10)..secs(35)).contains(&began.elapsed());
+            assert!(result.is_ok() || !is_calm, "{:?}", began.elapsed());
+        }
+    };
+    let hiccup = async {
+        sleep(secs(10)).await;
+        set_handler_time(secs(3));
+        sleep(secs(1)).await;
+        set_handler_time(ms(100));
+    };
+    let callers = join_all((0..45).map(caller));
+    market.on(CALLER, join(callers, hiccup)).await;
 }
 
 #[tokio::test(start_paused = true)]

@@ -186,6 +186,9 @@ impl LaneQueue {
                     encode_head(to, signal, self.ends, &mut BytesMut::new())
                         .map_err(route_error)?;
                     let (waiting, deferred) = defer(message.clone());
+                    if !window.has_room_in_mailbox(to) {
+                        deferred.line_up(window.last_waiting(to).map(|(_, last)| last));
+                    }
                     window.wait(to, cost, (stream_of(to, signal), deferred));
                     state.count_waiting();
                     self.ran_short.notify_one();
@@ -416,7 +419,9 @@ impl LaneQueue {
         } = &mut *guard;
         let before = scheduler.load();
         for window in windows.iter_mut().flatten() {
-            window.admit_waiting(|to, deferred| push_deferred(scheduler, to, deferred));
+            window.admit_waiting(|to, (stream, deferred)| {
+                !deferred.refuse_if_late() && push_deferred(scheduler, to, (stream, deferred))
+            });
         }
         if scheduler.load() != before {
             self.pushed(guard);

@@ -161,6 +161,12 @@ impl<W> Window<W> {
         self.change(to, |account| account.waiting.push_back((cost, message)));
     }
 
+    /// Returns the last of the messages that wait for `to`.
+    pub(crate) fn last_waiting(&self, to: &Target) -> Option<&W> {
+        let (_, message) = self.accounts.get(to)?.waiting.back()?;
+        Some(message)
+    }
+
     /// Drops the withdrawn messages at the front of the queue of `to`, because a smaller message
     /// may get the credit that they did not. Returns `true` if there were any. Call
     /// [`admit_waiting`](Self::admit_waiting) then.
@@ -217,7 +223,7 @@ impl<W> Window<W> {
     }
 
     /// Passes waiting messages to `send` while there is credit, starting with the receiver that
-    /// holds the least credit. `send` returns `false` if the message was withdrawn.
+    /// holds the least credit. `send` returns `false` if it has not sent the message.
     pub(crate) fn admit_waiting(&mut self, mut send: impl FnMut(&Target, W) -> bool) {
         while let Some((demand, to)) = self.next.first()
             && Some(demand.free_needed(self.size)) <= self.left()
