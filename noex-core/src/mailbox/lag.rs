@@ -37,6 +37,8 @@ pub(super) struct Lag {
     answers: VecDeque<Duration>,
     /// A time within which three of four of them were answered. Each refusal needs it.
     answer: Duration,
+    /// The shortest of these times.
+    answer_min: Duration,
     /// When the last handler has ended.
     handled_at: Duration,
     /// When a call has last timed out, or was refused.
@@ -68,6 +70,7 @@ impl Lag {
             periods: [Period::default(); 2],
             answers: VecDeque::with_capacity(SAMPLES),
             answer: Duration::ZERO,
+            answer_min: Duration::ZERO,
             handled_at: now,
             failed_at: now,
             overflowed_at: None,
@@ -147,8 +150,12 @@ impl Lag {
 
     /// Returns `true` if a call must not begin at its turn, with so many messages `waiting` after it.
     pub(super) fn is_too_late(&self, call: CallTime, waiting: usize, now: Duration) -> bool {
-        // If all calls fit, a refusal saves none of them. Without this condition, callers in a loop
-        // that just fit would be refused again and again.
+        // Its handler would delay the next calls for nothing, and they would be late too.
+        if call.left < self.answer_min.min(time_needed_max(call)) {
+            return true;
+        }
+        // If all calls fit, a refusal with a margin saves none of them. Without this condition,
+        // callers in a loop that just fit would be refused again and again.
         let is_overloaded = !self.fits(call, waiting) || self.has_overflowed(call, now);
         is_overloaded && call.left < self.time_needed(call) + self.head_start(call, waiting)
     }
@@ -164,6 +171,7 @@ impl Lag {
             let mut times = Vec::from_iter(self.answers.iter().copied());
             times.sort_unstable();
             self.answer = times[(times.len() - 1) * 3 / 4];
+            self.answer_min = times[0];
         }
     }
 
@@ -187,9 +195,7 @@ impl Lag {
         } else {
             call.timeout / 50
         };
-        // A call that has hardly waited always begins. It shows whether the server is fast again.
-        let most = call.timeout - call.timeout / 10;
-        (2 * self.answer + way_back).min(most)
+        (2 * self.answer + way_back).min(time_needed_max(call))
     }
 
     /// Returns how much more time a call needs, so that its followers are not too late. They have
@@ -211,6 +217,11 @@ impl Lag {
         let each = (previous.time + current.time) / measured.max(1);
         each.saturating_mul(u32::try_from(messages).unwrap_or(u32::MAX))
     }
+}
+
+/// A call that has hardly waited always begins. It shows whether the server is fast again.
+fn time_needed_max(call: CallTime) -> Duration {
+    call.timeout - call.timeout / 10
 }
 
 #[cfg(test)]
@@ -258,6 +269,13 @@ mod tests {
         assert!(lag.is_too_late(call(119), 1_000, NOW));
         assert!(!lag.is_too_late(call(120), 1_000, NOW));
         assert!(!lag.is_too_late(call(20), 499, NOW));
+    }
+
+    #[test]
+    fn a_call_without_the_time_for_the_fastest_answer_is_too_late_even_if_the_next_ones_fit() {
+        let lag = after_calls([200, 300].repeat(10));
+        assert!(lag.is_too_late(call(199), 10, NOW));
+        assert!(!lag.is_too_late(call(200), 10, NOW));
     }
 
     #[test]
