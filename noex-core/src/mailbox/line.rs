@@ -60,7 +60,8 @@ mod tests {
 
     #[test]
     fn a_call_needs_a_third_of_its_time_for_a_while_after_one_has_failed() {
-        let (mut line, now) = (Line::default(), now());
+        let mut line = Line::default();
+        let now = now();
         assert!(!line.is_too_late(TIMEOUT, secs(5), now));
 
         line.handle_failed(TIMEOUT, now);
@@ -71,7 +72,8 @@ mod tests {
 
     #[test]
     fn a_call_with_a_short_time_out_says_nothing_about_the_others() {
-        let (mut line, now) = (Line::default(), now());
+        let mut line = Line::default();
+        let now = now();
         line.handle_failed(secs(1), now);
         assert!(!line.is_too_late(TIMEOUT, secs(5), now));
 
