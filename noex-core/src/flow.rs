@@ -7,6 +7,7 @@
 use std::fmt::Debug;
 use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
+use std::time::Duration;
 
 use parking_lot::Mutex;
 use tokio::time::Instant;
@@ -145,6 +146,8 @@ struct State {
     is_deferred: bool,
     sender: Option<Waker>,
     since: Instant,
+    /// How long the message has waited, once it is sent.
+    waited: Option<Duration>,
     /// Set if the message waits for room in the mailbox, and not for bytes.
     line: Option<Arc<Mutex<Line>>>,
     /// Whether the message is a call that its line may still refuse.
@@ -171,6 +174,7 @@ fn sides(message: Option<Encoded>) -> (Waiting, Deferred) {
         is_deferred: true,
         sender: None,
         since: Instant::now(),
+        waited: None,
         line: None,
         is_refusable: false,
     }));
@@ -238,7 +242,8 @@ impl Waiting {
             && let Some(line) = &state.line
         {
             let now = Instant::now();
-            line.lock().handle_failed(now - state.since, now.into_std());
+            let waited = state.waited.unwrap_or_else(|| now - state.since);
+            line.lock().handle_failed(waited, now.into_std());
         }
     }
 }
@@ -281,8 +286,10 @@ impl Deferred {
         let mut state = self.0.lock();
         let mut message = state.message.take()?;
         state.is_sent = true;
+        let waited = state.since.elapsed();
+        state.waited = Some(waited);
         if let Some(remaining) = &mut message.remaining {
-            *remaining = remaining.saturating_sub(state.since.elapsed());
+            *remaining = remaining.saturating_sub(waited);
         }
         Some(message)
     }

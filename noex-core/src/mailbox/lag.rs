@@ -25,7 +25,7 @@ const CALM_TIME: Duration = Duration::from_mins(1);
 /// is too short for a call that has spent most of its time waiting for credit.
 const ROUND_TRIP: Duration = Duration::from_millis(150);
 
-/// How long new calls are refused with a margin, at least, after one did not fit even without it.
+/// How long stricter rules apply, at least, after a call did not fit, or has timed out.
 const OVERFLOW_TIME: Duration = Duration::from_secs(10);
 
 /// What is known of a server that is behind. Times are those of the node's uptime.
@@ -43,6 +43,8 @@ pub(super) struct Lag {
     handled_at: Duration,
     /// When a call has last timed out, or was refused.
     failed_at: Duration,
+    /// When a call has last timed out in the mailbox.
+    timed_out_at: Duration,
     /// When a new call has last found more messages than fit into its time-out.
     overflowed_at: Option<Duration>,
     /// Whether no handler runs for the current message.
@@ -73,14 +75,21 @@ impl Lag {
             answer_min: Duration::ZERO,
             handled_at: now,
             failed_at: now,
+            timed_out_at: now,
             overflowed_at: None,
             is_passed: false,
             measured: Measured::Nothing,
         }
     }
 
-    /// Records that a call has timed out in the mailbox, or was refused.
-    pub(super) const fn handle_failed(&mut self, now: Duration) {
+    /// Records that a call has timed out in the mailbox.
+    pub(super) const fn handle_timed_out(&mut self, now: Duration) {
+        self.timed_out_at = now;
+        self.failed_at = now;
+    }
+
+    /// Records that a call was refused.
+    pub(super) const fn handle_refused(&mut self, now: Duration) {
         self.failed_at = now;
     }
 
@@ -150,14 +159,20 @@ impl Lag {
 
     /// Returns `true` if a call must not begin at its turn, with so many messages `waiting` after it.
     pub(super) fn is_too_late(&self, call: CallTime, waiting: usize, now: Duration) -> bool {
-        // Its handler would delay the next calls for nothing, and they would be late too.
-        if call.left < self.answer_min.min(time_needed_max(call)) {
+        if waiting > 0 && self.is_hopeless(call, now) {
             return true;
         }
         // If all calls fit, a refusal with a margin saves none of them. Without this condition,
         // callers in a loop that just fit would be refused again and again.
         let is_overloaded = !self.fits(call, waiting) || self.has_overflowed(call, now);
         is_overloaded && call.left < self.time_needed(call) + self.head_start(call, waiting)
+    }
+
+    /// Returns `true` if a call would only delay the next ones, so that they are late too. It may be
+    /// of a faster kind than the measured ones, so this ends unless calls go on timing out.
+    fn is_hopeless(&self, call: CallTime, now: Duration) -> bool {
+        now.saturating_sub(self.timed_out_at) < OVERFLOW_TIME
+            && call.left < self.answer_min.min(time_needed_max(call))
     }
 
     fn add_answer(&mut self, time: Duration) {
@@ -273,9 +288,14 @@ mod tests {
 
     #[test]
     fn a_call_without_the_time_for_the_fastest_answer_is_too_late_even_if_the_next_ones_fit() {
-        let lag = after_calls([200, 300].repeat(10));
+        let mut lag = after_calls([200, 300].repeat(10));
+        lag.handle_timed_out(NOW);
         assert!(lag.is_too_late(call(199), 10, NOW));
         assert!(!lag.is_too_late(call(200), 10, NOW));
+        assert!(!lag.is_too_late(call(199), 0, NOW));
+
+        lag.handle_refused(NOW + OVERFLOW_TIME);
+        assert!(!lag.is_too_late(call(199), 10, NOW + OVERFLOW_TIME));
     }
 
     #[test]
@@ -361,7 +381,7 @@ mod tests {
     #[test]
     fn a_server_catches_up_with_an_empty_mailbox_or_a_calm_minute() {
         let mut lag = Lag::new(ms(0));
-        lag.handle_failed(ms(1_000));
+        lag.handle_refused(ms(1_000));
         assert!(lag.is_over(0, ms(1_000)));
         assert!(!lag.is_over(1, ms(60_999)));
         assert!(lag.is_over(1, ms(61_000)));

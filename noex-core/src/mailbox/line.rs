@@ -6,6 +6,10 @@
 
 use std::time::{Duration, Instant};
 
+/// How long a failure counts. Without this end, callers in a loop that just fit would fail for ever
+/// after one hiccup.
+const FAILURE_TIME: Duration = Duration::from_secs(10);
+
 /// What is known of the calls of this node that wait for room in one mailbox. It ends when none waits.
 #[derive(Debug, Default)]
 pub(crate) struct Line {
@@ -20,17 +24,16 @@ struct Failure {
 }
 
 impl Failure {
-    /// Without this end, callers in a loop that just fit would fail for ever after one hiccup.
     fn is_recent(self, now: Instant) -> bool {
-        now.saturating_duration_since(self.at) < 2 * self.waited
+        now.saturating_duration_since(self.at) < FAILURE_TIME
     }
 }
 
 impl Line {
-    /// Records that a call has failed after it has `waited` so long, without this line's refusal.
+    /// Records that a call has failed after it has `waited` so long for room, without this line's refusal.
     pub(crate) fn handle_failed(&mut self, waited: Duration, now: Instant) {
-        // A call with a much shorter time-out says nothing about the others.
-        let is_shorter = |known: Failure| known.is_recent(now) && waited < known.waited / 2;
+        // A call with a shorter time-out says nothing about the others.
+        let is_shorter = |known: Failure| known.is_recent(now) && waited < known.waited;
         if !self.failure.is_some_and(is_shorter) {
             self.failure = Some(Failure { at: now, waited });
         }
@@ -67,7 +70,7 @@ mod tests {
         line.handle_failed(TIMEOUT, now);
         assert!(line.is_too_late(TIMEOUT, secs(5), now));
         assert!(!line.is_too_late(TIMEOUT, secs(4), now));
-        assert!(!line.is_too_late(TIMEOUT, secs(5), now + 2 * TIMEOUT));
+        assert!(!line.is_too_late(TIMEOUT, secs(5), now + FAILURE_TIME));
     }
 
     #[test]
@@ -78,7 +81,7 @@ mod tests {
         assert!(!line.is_too_late(TIMEOUT, secs(5), now));
 
         line.handle_failed(TIMEOUT, now);
-        line.handle_failed(secs(1), now);
+        line.handle_failed(secs(3), now);
         assert!(line.is_too_late(TIMEOUT, secs(5), now));
     }
 }

@@ -73,7 +73,7 @@ impl<'a> Overload<'a> {
             let lag = Lag::new(now);
             Box::new(Behind { lag, is_exempt })
         });
-        behind.lag.handle_failed(now);
+        behind.lag.handle_timed_out(now);
         let header = self.mailbox.header;
         header.pressure.fetch_or(BEHIND, Ordering::Relaxed);
     }
@@ -156,7 +156,7 @@ impl<'a> Overload<'a> {
             return false;
         }
 
-        behind.lag.handle_failed(now);
+        behind.lag.handle_refused(now);
         locked.state.extras().skipped.refused += 1;
         self.node().skip_counters().count_refused();
         true
