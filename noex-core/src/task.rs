@@ -69,10 +69,14 @@ pub fn within<F: Future>(node: &LocalNode, future: F) -> impl Future<Output = F:
 #[must_use]
 #[expect(clippy::disallowed_methods, reason = "it compares the two clocks")]
 pub fn is_clock_paused() -> bool {
-    let before = std::time::Instant::now();
-    let now = tokio::time::Instant::now();
-    // A coarse clock also seems to stand, but shows the real time.
-    now.elapsed().is_zero() && !(before..=std::time::Instant::now()).contains(&now.into_std())
+    let shows_real_time = || {
+        let before = std::time::Instant::now();
+        let now = tokio::time::Instant::now().into_std();
+        (before..=std::time::Instant::now()).contains(&now)
+    };
+    // A coarse clock also seems to stand, but always shows the real time. A paused one can show it
+    // once, in the moment in which the real time passes it.
+    tokio::time::Instant::now().elapsed().is_zero() && !(0..2).all(|_| shows_real_time())
 }
 
 pin_project! {
