@@ -288,8 +288,8 @@ pub(super) fn of_release(release: &Release, now: Millis) -> Problem {
     }
 }
 
-/// Returns a warning for each version whose canary nodes have different shares, such as 1 % and
-/// 10 %. Such a version gets 10 % of the keys. Nodes with a share of 0 % are ignored.
+/// Returns a warning for each version whose canary nodes are configured with different shares. The
+/// version then gets the largest of these shares. Nodes with a share of 0 % are ignored.
 pub(super) fn of_uneven_shares(releases: &[Release], now: Millis) -> Vec<Problem> {
     let mut shares = BTreeMap::<&str, Vec<String>>::new();
     for release in releases {

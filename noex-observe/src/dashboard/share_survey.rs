@@ -23,9 +23,9 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// How long an unreachable node counts as [`State::Away`] before it counts as [`State::Ended`].
 ///
-/// An unreachable node may come back, or may have been removed for good. The survey can't see the
-/// difference, so it assumes the removal after this time. Otherwise it would report a removed node as
-/// a frozen canary whenever a later release uses the same version name, such as `canary`.
+/// The survey does not know whether an unreachable node is frozen or was removed. After this time, it
+/// treats the node as removed. Otherwise it would report a removed node as a frozen canary whenever a
+/// later release uses the same version name, such as `canary`.
 const RETURN_TIME: Millis = 60 * MINUTE;
 
 #[derive(Debug, Deserialize)]

@@ -65,10 +65,10 @@ async fn calls_that_wait_for_room_have_their_goodput_too() {
     }
 }
 
-/// Starts a distant host whose mailboxes have room for so many calls.
-async fn distant_market(places: usize) -> Market {
+/// Starts a host with this mailbox `capacity`, a network delay of 40 to 50 ms, and handlers of 100 ms.
+async fn distant_market(capacity: usize) -> Market {
     let settings = Settings {
-        mailbox_capacity: Some(places),
+        mailbox_capacity: Some(capacity),
         ..Settings::default()
     };
     let market = Market::open(1, &[HOST], settings).await;
