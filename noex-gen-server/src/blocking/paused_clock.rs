@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use crossbeam_channel::{Sender, bounded};
-use noex_core::task::{is_clock_paused, run_blocking_on};
+use noex_core::task::{is_clock_paused, run_blocking_on, spawn_on};
 use tokio::runtime::Handle;
 use tokio::sync::oneshot::{self, error::RecvError};
 use tokio::time::{Instant, timeout};
@@ -41,7 +41,7 @@ impl Pace {
     /// Waits for the result of a job.
     pub(super) async fn wait(
         &mut self,
-        mut result: oneshot::Receiver<JobResult>,
+        result: oneshot::Receiver<JobResult>,
     ) -> Result<JobResult, RecvError> {
         if !is_clock_paused() {
             return result.await;
@@ -50,26 +50,34 @@ impl Pace {
             *self = Self::default();
         }
 
-        let result = loop {
-            if self.paced >= PACED_MAX {
-                break result.await;
-            }
+        // The thread must never wake the task with the timer. If it is interrupted in the middle of
+        // a wake-up, the timer can't wake that task, and nothing would hold the clock.
+        let (working, done) = oneshot::channel();
+        let pacing = spawn_on(&Handle::current(), std::mem::take(self).until(done));
+        let result = result.await;
+        drop(working);
+        *self = pacing.await.unwrap_or_default();
+        result
+    }
+
+    async fn until(mut self, mut done: oneshot::Receiver<()>) -> Self {
+        while self.paced < PACED_MAX {
             let began = real_now();
             let step_end = Instant::now() + STEP;
             let limit = if self.paced.is_zero() { GRACE } else { STEP };
             let _held = hold_paused_clock(limit.saturating_sub(self.worked));
-            let waited = timeout(STEP, &mut result).await;
+            let waited = timeout(STEP, &mut done).await;
             self.worked += real_now() - began;
             if Instant::now() >= step_end {
                 self.worked = Duration::ZERO;
                 self.paced += STEP;
             }
-            if let Ok(result) = waited {
-                break result;
+            if waited.is_ok() {
+                break;
             }
-        };
+        }
         self.ended = Some(Instant::now());
-        result
+        self
     }
 }
 
