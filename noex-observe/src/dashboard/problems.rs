@@ -288,8 +288,9 @@ pub(super) fn of_release(release: &Release, now: Millis) -> Problem {
     }
 }
 
-/// Returns a warning for each version whose canary nodes are configured with different shares. The
-/// version then gets the largest of these shares. Nodes with a share of 0 % are ignored.
+/// Warns if two canary nodes run the same version but ask for different shares of the keys.
+///
+/// The largest share applies. Nodes with a share of 0 % are ignored.
 pub(super) fn of_uneven_shares(releases: &[Release], now: Millis) -> Vec<Problem> {
     let mut shares = BTreeMap::<&str, Vec<String>>::new();
     for release in releases {
