@@ -425,6 +425,15 @@ impl Mail {
         trace.map_or(0, TraceContext::counted_size)
     }
 
+    /// Returns `true` for an encoded call that may be refused in an overload.
+    #[must_use]
+    pub fn is_refusable(&self) -> bool {
+        let Form::Encoded(message) = &self.form else {
+            return false;
+        };
+        self.is_call() && !crate::admission::is_exempt_unsent(message)
+    }
+
     fn remaining(&self) -> Option<Duration> {
         Some(self.first_timeout()?.saturating_sub(self.since.elapsed()))
     }

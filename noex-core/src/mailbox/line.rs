@@ -11,8 +11,9 @@ use std::time::{Duration, Instant};
 const FAILURE_TIME: Duration = Duration::from_secs(10);
 
 /// What is known of the calls of this node that wait for room in one mailbox. It ends when none waits.
+#[doc(hidden)]
 #[derive(Debug, Default)]
-pub(crate) struct Line {
+pub struct Line {
     failure: Option<Failure>,
 }
 
@@ -31,7 +32,7 @@ impl Failure {
 
 impl Line {
     /// Records that a call has failed after it has `waited` so long for room, without this line's refusal.
-    pub(crate) fn handle_failed(&mut self, waited: Duration, now: Instant) {
+    pub fn handle_failed(&mut self, waited: Duration, now: Instant) {
         // A call with a shorter time-out says nothing about the others.
         let is_shorter = |known: Failure| known.is_recent(now) && waited < known.waited;
         if !self.failure.is_some_and(is_shorter) {
@@ -40,7 +41,8 @@ impl Line {
     }
 
     /// Returns `true` if a call that has `waited` so long must leave the room to a later one.
-    pub(crate) fn is_too_late(&self, timeout: Duration, waited: Duration, now: Instant) -> bool {
+    #[must_use]
+    pub fn is_too_late(&self, timeout: Duration, waited: Duration, now: Instant) -> bool {
         let wait_max = timeout - timeout / 3;
         let is_as_long = |failure: Failure| failure.is_recent(now) && failure.waited >= wait_max;
         waited > wait_max && self.failure.is_some_and(is_as_long)

@@ -30,6 +30,7 @@ mod line;
 mod overload;
 
 pub use incoming::{Down, Exit, Incoming, Info};
+pub use line::Line;
 #[doc(hidden)]
 pub use overload::{IsExempt, Overload};
 pub use queue::Overflow;
@@ -37,5 +38,4 @@ pub use queue::{CAPACITY_DEFAULT, Mailbox, PushError};
 
 pub(crate) use batch::Batch;
 pub(crate) use control::{EXIT, LEASED, MARKED, SUSPENDED, UNANSWERED, UNBOUND, URGENT};
-pub(crate) use line::Line;
 pub(crate) use shared::AnyMailbox;

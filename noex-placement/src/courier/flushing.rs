@@ -196,7 +196,7 @@ impl Courier {
                 route.has_sent_casts |= needs_confirmation(node, &message);
                 self.pass_on(node, &held.to, holder, message).map(drop)
             };
-            match queue.send(node, &mut flush.failed, send) {
+            match queue.send(node, now(), &mut flush.failed, send) {
                 Sent::All => {}
                 Sent::UpToUnencoded => flush.unencoded.push((key.clone(), queue.lend())),
                 Sent::Blocked(delay) => flush.retry_at(Some(now() + delay)),

@@ -91,6 +91,13 @@ impl Held {
         Ok(Self { mail, ..self })
     }
 
+    /// Returns the time-out and the waiting time of a call of this node that may be refused.
+    pub(super) fn refusable_times(&self, now: Instant) -> Option<(Duration, Duration)> {
+        let (since, timeout) = self.mail.timeout()?;
+        let waited = now.saturating_duration_since(since.into_std());
+        (self.is_own && self.mail.is_refusable()).then_some((timeout, waited))
+    }
+
     /// Returns when a call is failed. A cast waits without a limit.
     pub(super) fn expiry(&self) -> Option<Instant> {
         let (since, timeout) = self.mail.timeout()?;

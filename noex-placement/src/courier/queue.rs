@@ -4,6 +4,7 @@ use std::collections::VecDeque;
 use std::mem;
 use std::time::{Duration, Instant};
 
+use noex_core::mailbox::Line;
 use noex_core::{CallError, Encoded, LocalNode};
 
 use super::Held;
@@ -31,6 +32,9 @@ pub(crate) struct Queue {
     /// Whether the worker has taken the first messages out, to encode them.
     is_lent: bool,
     is_out_of_credit: bool,
+    /// In an overload, the queue does not end after a move. Its calls then wait for room here instead
+    /// of in the session, so they need the same rules.
+    line: Line,
     /// When the queue is checked for calls that must fail. `None` if it has no calls.
     sweep_at: Option<Instant>,
 }
@@ -102,11 +106,19 @@ impl Queue {
     pub(crate) fn send(
         &mut self,
         node: &LocalNode,
+        now: Instant,
         failed: &mut Failed,
         mut send: impl FnMut(&Held, Encoded) -> Result<(), CallError>,
     ) -> Sent {
         self.is_out_of_credit = false;
         while let Some(held) = self.items.front() {
+            if let Some((timeout, waited)) = held.refusable_times(now)
+                && self.line.is_too_late(timeout, waited, now)
+            {
+                failed.extend(self.pop().map(|held| (held, CallError::Full)));
+                continue;
+            }
+
             let result = match held.mail.to_message() {
                 _ if held.mail.is_cancelled(node) => Err(CallError::Timeout),
                 None => return Sent::UpToUnencoded,
@@ -143,6 +155,11 @@ impl Queue {
             for held in self.take() {
                 match held.expiry() {
                     Some(at) if at <= now || held.mail.is_cancelled(node) => {
+                        if self.is_out_of_credit
+                            && let Some((_, waited)) = held.refusable_times(now)
+                        {
+                            self.line.handle_failed(waited, now);
+                        }
                         failed.push((held, error.clone()));
                         continue;
                     }

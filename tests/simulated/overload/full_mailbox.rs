@@ -97,6 +97,24 @@ async fn contract_c93_calls_have_their_goodput_if_each_free_place_takes_a_round_
 }
 
 #[tokio::test(start_paused = true)]
+async fn far_too_many_calls_have_their_goodput_again_after_their_entity_has_moved() {
+    let loads: &[f64] = quick_or_thorough(&[5.0], &[2.5, 3.0, 5.0, 10.0, 30.0]);
+    for load in loads {
+        let market = distant_market(3).await;
+        let calls = market.on(CALLER, offer(load * 10.0, secs(60), serve));
+        let replace_host = async {
+            market.join("b").await;
+            sleep(secs(10)).await;
+            Box::pin(market.net.stop(HOST)).await;
+        };
+        let (calls, ()) = join(calls, replace_host).await;
+        let share = goodput(&calls, &(secs(40)..secs(60))) / 10.0;
+        assert!(share >= 0.85, "{share} at {load} times the capacity");
+        assert_refused_have_not_run(&calls);
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn callers_that_just_fit_the_wait_for_room_succeed_again_after_a_hiccup() {
     let market = distant_market(3).await;
     let began = Instant::now();

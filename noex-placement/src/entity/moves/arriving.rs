@@ -101,7 +101,10 @@ pub(super) fn tend_away<'a>(
         away.is_used = true;
         let after = if is_open {
             let forward = |held: &Held, message| forward(entities, node, held, message);
-            match away.queue.send(entities.node, &mut later.failed, forward) {
+            match away
+                .queue
+                .send(entities.node, now, &mut later.failed, forward)
+            {
                 Sent::All => continue,
                 Sent::Blocked(delay) => {
                     later.retry_at(Some(now + delay));
