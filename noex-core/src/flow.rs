@@ -262,6 +262,14 @@ impl Deferred {
         self.0.lock().line = Some(line.unwrap_or_default());
     }
 
+    /// Records that a [paused](pause) call was sent after its wait in `line`, which learns if it fails.
+    #[doc(hidden)]
+    pub fn sent_from(self, line: Arc<Mutex<Line>>) {
+        let mut state = self.0.lock();
+        state.waited = Some(state.since.elapsed());
+        state.line = Some(line);
+    }
+
     /// Returns `true` if the message is a call that must not be sent, because it has waited too long
     /// in an overload. It then fails with [`CallError::Full`] at its deadline.
     #[doc(hidden)]

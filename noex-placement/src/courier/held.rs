@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
+use noex_core::flow::{self, Deferred, Waiting};
 use noex_core::id::KeyedId;
 use noex_core::{CallError, LocalNode, Pid};
 use noex_gen_server::mail::Mail;
@@ -33,6 +34,8 @@ pub(crate) struct Held {
     /// that was accepted elsewhere is limited there.
     pub(crate) baggage_size: usize,
     charge: Option<Charge>,
+    /// Set for a call whose caller [reports its failure](Self::watch_failure).
+    pub(super) deferred: Option<Deferred>,
 }
 
 /// Adds the size of a message to a sum, for as long as the message waits.
@@ -60,6 +63,7 @@ impl Held {
             is_passed: false,
             baggage_size: 0,
             charge: None,
+            deferred: None,
         }
     }
 
@@ -89,6 +93,17 @@ impl Held {
     pub(super) fn encode(self, node: &LocalNode) -> Result<Self, CallError> {
         let mail = self.mail.encode(node)?;
         Ok(Self { mail, ..self })
+    }
+
+    /// Returns the handle with which the caller tells the queue if this call fails after it was sent.
+    /// Returns `None` for a message that is never refused for being late.
+    pub(super) fn watch_failure(&mut self) -> Option<Waiting> {
+        if !self.mail.is_refusable() {
+            return None;
+        }
+        let (waiting, deferred) = flow::pause();
+        self.deferred = Some(deferred);
+        Some(waiting)
     }
 
     /// Returns the time-out and the waiting time of a call of this node that may be refused.

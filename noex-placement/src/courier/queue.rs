@@ -2,10 +2,12 @@
 
 use std::collections::VecDeque;
 use std::mem;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use noex_core::mailbox::Line;
 use noex_core::{CallError, Encoded, LocalNode};
+use parking_lot::Mutex;
 
 use super::Held;
 
@@ -33,8 +35,8 @@ pub(crate) struct Queue {
     is_lent: bool,
     is_out_of_credit: bool,
     /// In an overload, the queue does not end after a move. Its calls then wait for room here instead
-    /// of in the session, so they need the same rules.
-    line: Line,
+    /// of in the session, so they need the same rules. Most queues never have a line.
+    line: Option<Arc<Mutex<Line>>>,
     /// When the queue is checked for calls that must fail. `None` if it has no calls.
     sweep_at: Option<Instant>,
 }
@@ -112,8 +114,9 @@ impl Queue {
     ) -> Sent {
         self.is_out_of_credit = false;
         while let Some(held) = self.items.front() {
-            if let Some((timeout, waited)) = held.refusable_times(now)
-                && self.line.is_too_late(timeout, waited, now)
+            if let Some(line) = &self.line
+                && let Some((timeout, waited)) = held.refusable_times(now)
+                && line.lock().is_too_late(timeout, waited, now)
             {
                 failed.extend(self.pop().map(|held| (held, CallError::Full)));
                 continue;
@@ -136,7 +139,11 @@ impl Queue {
                     return Sent::Blocked(RETRY_DELAY);
                 }
                 Err(error) => failed.extend(self.pop().map(|held| (held, error))),
-                Ok(()) => drop(self.pop()),
+                Ok(()) => {
+                    if let Some(deferred) = self.pop().and_then(|held| held.deferred) {
+                        deferred.sent_from(Arc::clone(self.line.get_or_insert_default()));
+                    }
+                }
             }
         }
         Sent::All
@@ -158,7 +165,8 @@ impl Queue {
                         if self.is_out_of_credit
                             && let Some((_, waited)) = held.refusable_times(now)
                         {
-                            self.line.handle_failed(waited, now);
+                            let line = self.line.get_or_insert_default();
+                            line.lock().handle_failed(waited, now);
                         }
                         failed.push((held, error.clone()));
                         continue;

@@ -47,9 +47,13 @@ impl Courier {
                 }
             }
 
-            let held = Held::own(Arc::clone(to), Mail::new(message, Instant::now()));
+            let mut held = Held::own(Arc::clone(to), Mail::new(message, Instant::now()));
+            let waiting = match route.queues.get(&to.key) {
+                Some(queue) if queue.is_out_of_credit() => held.watch_failure(),
+                Some(_) | None => None,
+            };
             match self.hold_in(node, route, held) {
-                Ok(()) => Ok(None),
+                Ok(()) => Ok(waiting),
                 Err((_, error)) => Err(error),
             }
         })

@@ -97,21 +97,48 @@ async fn contract_c93_calls_have_their_goodput_if_each_free_place_takes_a_round_
 }
 
 #[tokio::test(start_paused = true)]
-async fn far_too_many_calls_have_their_goodput_again_after_their_entity_has_moved() {
-    let loads: &[f64] = quick_or_thorough(&[5.0], &[2.5, 3.0, 5.0, 10.0, 30.0]);
-    for load in loads {
+async fn too_many_calls_have_their_goodput_again_after_their_entity_has_moved() {
+    let loads: &[f64] = quick_or_thorough(&[2.0, 5.0], &[1.2, 1.5, 2.0, 2.5, 3.0, 5.0, 10.0, 30.0]);
+    for (load, is_killed) in loads.iter().flat_map(|load| [(load, false), (load, true)]) {
         let market = distant_market(3).await;
         let calls = market.on(CALLER, offer(load * 10.0, secs(60), serve));
         let replace_host = async {
             market.join("b").await;
             sleep(secs(10)).await;
-            Box::pin(market.net.stop(HOST)).await;
+            if is_killed {
+                market.net.kill(HOST);
+            } else {
+                Box::pin(market.net.stop(HOST)).await;
+            }
         };
         let (calls, ()) = join(calls, replace_host).await;
         let share = goodput(&calls, &(secs(40)..secs(60))) / 10.0;
-        assert!(share >= 0.85, "{share} at {load} times the capacity");
+        assert!(share >= 0.85, "{share} at {load}, killed: {is_killed}");
         assert_refused_have_not_run(&calls);
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn callers_that_just_fit_the_wait_for_room_succeed_again_after_a_move() {
+    let market = distant_market(3).await;
+    let began = Instant::now();
+    let caller = async |_| {
+        while began.elapsed() < secs(60) {
+            let result = serve(next_number()).await;
+            let is_calm = !(secs(10)..secs(45)).contains(&began.elapsed());
+            assert!(result.is_ok() || !is_calm, "{:?}", began.elapsed());
+        }
+    };
+    let replace_host = async {
+        sleep(secs(10)).await;
+        market.join("b").await;
+        set_handler_time(secs(3));
+        sleep(secs(1)).await;
+        set_handler_time(ms(100));
+        Box::pin(market.net.stop(HOST)).await;
+    };
+    let callers = market.on(CALLER, join_all((0..45).map(caller)));
+    join(callers, replace_host).await;
 }
 
 #[tokio::test(start_paused = true)]
