@@ -128,7 +128,8 @@ pub enum Order {
     Confirmation,
 }
 
-/// The sender's side of a message that waits for credit. Dropping it withdraws the message.
+/// The sender's side of a message that waits for credit. Dropping it withdraws the message,
+/// unless it is from [`pause`].
 #[derive(Debug)]
 pub struct Waiting(Arc<Mutex<State>>);
 
@@ -148,7 +149,7 @@ struct State {
     since: Instant,
     /// How long the message has waited, once it is sent.
     waited: Option<Duration>,
-    /// Set if the message waits for room in the mailbox, and not for bytes.
+    /// Set if the message waits for room in the mailbox, and not for bytes, or was sent from a line.
     line: Option<Arc<Mutex<Line>>>,
     /// Whether the message is a call that its line may still refuse.
     is_refusable: bool,
@@ -160,8 +161,8 @@ pub fn defer(message: Encoded) -> (Waiting, Deferred) {
     sides(Some(message))
 }
 
-/// Like [`defer`], for a message that is already queued. Its sender waits until the router drops the
-/// [`Deferred`].
+/// Like [`defer`], for a message that is already in a queue, and can't be withdrawn. The sender of a
+/// cast waits until the [`Deferred`] is dropped. The sender of a call only reports its failure.
 #[must_use]
 pub fn pause() -> (Waiting, Deferred) {
     sides(None)

@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 /// after one hiccup.
 const FAILURE_TIME: Duration = Duration::from_secs(10);
 
-/// What is known of the calls of this node that wait for room in one mailbox. It ends when none waits.
+/// What is known of the calls of this node that wait for one receiver. It ends when none waits.
 #[doc(hidden)]
 #[derive(Debug, Default)]
 pub struct Line {
@@ -43,6 +43,7 @@ impl Line {
     /// Returns `true` if a call that has `waited` so long must leave the room to a later one.
     #[must_use]
     pub fn is_too_late(&self, timeout: Duration, waited: Duration, now: Instant) -> bool {
+        // A call with an id that got `Full` earlier than this would be repeated.
         let wait_max = timeout - timeout / 3;
         let is_as_long = |failure: Failure| failure.is_recent(now) && failure.waited >= wait_max;
         waited > wait_max && self.failure.is_some_and(is_as_long)

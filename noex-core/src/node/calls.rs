@@ -26,7 +26,7 @@ impl LocalNode {
     }
 
     /// Like [`send_message`](Self::send_message). If there is no room and the message [can
-    /// wait](Encoded::flow), it is sent later, unless the returned `Waiting` is dropped first.
+    /// wait](Encoded::flow), it is sent later. See [`Waiting`] for how it is withdrawn.
     ///
     /// # Errors
     /// The same as [`send_message`](Self::send_message).

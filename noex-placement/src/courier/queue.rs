@@ -159,10 +159,13 @@ impl Queue {
     ) -> Option<Instant> {
         if self.sweep_at.is_some_and(|at| at <= now) {
             self.sweep_at = None;
+            // In an outage, `is_out_of_credit` still has its value from before.
+            let lacks_room = self.is_out_of_credit && *error == CallError::Full;
             for held in self.take() {
                 match held.expiry() {
                     Some(at) if at <= now || held.mail.is_cancelled(node) => {
-                        if self.is_out_of_credit
+                        if lacks_room
+                            && at <= now
                             && let Some((_, waited)) = held.refusable_times(now)
                         {
                             let line = self.line.get_or_insert_default();
