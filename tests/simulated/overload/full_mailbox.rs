@@ -3,7 +3,7 @@
 use futures_util::future::{join, join_all};
 use noex::prelude::*;
 use noex_testkit::quick_or_thorough;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 
 use crate::tills::{
     CALLER, Desk, DeskClient, Market, Settings, Till, TillClient, capacity, has_begun, ms, note,
@@ -137,8 +137,14 @@ async fn callers_that_just_fit_the_wait_for_room_succeed_again_after_a_move() {
         set_handler_time(ms(100));
         Box::pin(market.net.stop(HOST)).await;
     };
-    let callers = market.on(CALLER, join_all((0..45).map(caller)));
-    join(callers, replace_host).await;
+    // Its calls are cancelled while they wait, which is no sign of an overload.
+    let impatient = async {
+        while began.elapsed() < secs(60) {
+            let _given_up = timeout(ms(3600), serve(next_number())).await;
+        }
+    };
+    let callers = join(join_all((0..45).map(caller)), impatient);
+    join(market.on(CALLER, callers), replace_host).await;
 }
 
 #[tokio::test(start_paused = true)]
