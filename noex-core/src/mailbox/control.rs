@@ -3,6 +3,7 @@
 use std::collections::VecDeque;
 use std::task::{Context, Poll, Waker};
 
+use super::claim::Claims;
 use super::congestion::Congestion;
 use super::overload::Behind;
 use super::senders::Senders;
@@ -82,6 +83,7 @@ pub(super) struct MailboxExtras {
     urgent: VecDeque<Info>,
     /// The senders that wait for room.
     pub(super) senders: Senders,
+    pub(super) claims: Claims,
     /// Number of messages that were dropped because the mailbox was full.
     pub(super) dropped: u64,
     /// Tracks the overdraft, which lets local senders exceed the capacity. The first value is the

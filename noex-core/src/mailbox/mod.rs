@@ -25,10 +25,13 @@ mod take;
 mod congestion;
 mod control;
 mod senders;
+mod claim;
 mod lag;
 mod line;
 mod overload;
 
+#[doc(hidden)]
+pub use claim::RoomClaim;
 pub use incoming::{Down, Exit, Incoming, Info};
 pub use line::Line;
 #[doc(hidden)]

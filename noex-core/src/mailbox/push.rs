@@ -114,7 +114,8 @@ impl<M> Mailbox<M> {
     #[cfg_attr(not(debug_assertions), inline(always))]
     fn push_in_place(&self, make: impl FnOnce() -> M) -> Result<(), PushError<M>> {
         let mut locked = self.locked.lock();
-        if locked.state.sealed || !self.header.has_room(locked.items.len()) {
+        let header = &self.header;
+        if locked.state.sealed || !header.has_room(locked.items.len()) || header.may_be_claimed() {
             return self.push_locked(locked, make(), IfFull::Fail);
         }
         let make = || Incoming::Message(make());
@@ -262,10 +263,18 @@ impl Header {
     fn admit(&self, state: &mut State, queued: usize, if_full: IfFull<'_>) -> Admission {
         if state.sealed {
             Admission::Closed
-        } else if self.has_room(queued) {
+        } else if self.has_room(queued + self.places_to_leave(state, if_full)) {
             Admission::Queued
         } else {
             self.admit_to_full(state, queued, if_full)
+        }
+    }
+
+    #[inline]
+    fn places_to_leave(&self, state: &State, if_full: IfFull<'_>) -> usize {
+        match if_full {
+            IfFull::Fail => self.claimed_places(state),
+            IfFull::Wait(_) | IfFull::Exceed => 0,
         }
     }
 
@@ -275,7 +284,7 @@ impl Header {
             state.extras().dropped += 1;
             return Admission::Displacing;
         }
-        if self.has_room_for_start(state, queued) || self.take_overdraft(state, queued) {
+        if self.has_room_for_start(state, queued) || self.take_overdraft(state, queued, if_full) {
             return Admission::Queued;
         }
         match if_full {
@@ -293,19 +302,21 @@ impl Header {
     /// full, because messages with credit are always accepted. So that local senders are not
     /// starved, they may then queue up to `capacity` extra messages. This overdraft is renewed once
     /// the receiver has handled the messages that were queued when it began.
-    fn take_overdraft(&self, state: &mut State, queued: usize) -> bool {
+    fn take_overdraft(&self, state: &mut State, queued: usize, if_full: IfFull<'_>) -> bool {
         if self.encoded_bytes.load(Ordering::Relaxed) == 0 {
             return false;
         }
         let handled = self.handled(state);
         let waiting = self.waiting(queued) as u64;
+        let limit = self.capacity as usize - self.places_to_leave(state, if_full);
         let (until, count) = &mut state.extras().overdraft;
         if handled >= *until {
             *until = handled + waiting;
             *count = 0;
         }
-        *count = count.saturating_add(1);
-        *count <= self.capacity
+        let is_allowed = (*count as usize) < limit;
+        *count += u32::from(is_allowed);
+        is_allowed
     }
 
     /// Increases `encoded_bytes` by the size of an item that is about to be queued.

@@ -4,6 +4,7 @@ use std::fmt;
 use std::num::NonZeroUsize;
 use std::task::Waker;
 
+use super::claim::RoomClaim;
 use super::items::Items;
 use super::shared::{AnyMailbox, Header, Locked, Shared, State};
 use crate::sync::Mutex;
@@ -138,6 +139,13 @@ impl<M> Mailbox<M> {
     #[must_use]
     pub fn is_sealed(&self) -> bool {
         self.as_any().is_sealed()
+    }
+
+    /// Keeps the last free place for the senders that wait, until the claim is dropped.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn claim_room(&self) -> RoomClaim {
+        self.as_any().claim_room()
     }
 
     /// Forgets a sender that no longer waits for room. If other senders share its waker, the caller

@@ -23,6 +23,9 @@ pub(super) const ROOM_WANTED: u8 = 1;
 /// A flag of [`Header::pressure`]: the server is [behind](super::Overload::is_behind).
 pub(super) const BEHIND: u8 = 2;
 
+/// A flag of [`Header::pressure`]: a sender may have a [claim](super::RoomClaim).
+pub(super) const CLAIMED: u8 = 4;
+
 /// The two parts of a mailbox, with the items `Q`.
 pub(crate) struct Shared<'a, Q: ?Sized> {
     pub(crate) header: &'a Header,
@@ -49,7 +52,7 @@ pub(crate) struct Header {
     pub(super) capacity: u32,
     /// Flags of the pending control requests.
     pub(super) control_flags: AtomicU8,
-    /// The flags [`ROOM_WANTED`] and [`BEHIND`]. Written under the lock.
+    /// The flags [`ROOM_WANTED`], [`BEHIND`] and [`CLAIMED`]. Written under the lock.
     pub(super) pressure: AtomicU8,
     /// The kind of the last message that the process took.
     pub(crate) last_kind: LastKind,
@@ -124,8 +127,9 @@ impl AnyMailbox<'_> {
 
     pub(super) fn is_refusing(&self) -> bool {
         let locked = self.locked.lock();
+        let claimed = self.header.claimed_places(&locked.state);
         locked.state.overflow == Overflow::Refuse
-            && !self.header.has_room(locked.items.len())
+            && !self.header.has_room(locked.items.len() + claimed)
             && !self
                 .header
                 .has_room_for_start(&locked.state, locked.items.len())

@@ -57,6 +57,34 @@ async fn senders_that_gave_up_do_not_use_up_the_wake_ups_of_others() {
 }
 
 #[tokio::test]
+async fn the_last_free_place_is_kept_for_senders_that_wait_until_each_claim_is_dropped() {
+    let node = LocalNode::start(id(1));
+    let options = SpawnOptions::default().capacity(NonZeroUsize::new(2).unwrap());
+    let spawn = || {
+        node.spawn::<u32, _, _>(options.clone(), async |_mailbox| {
+            std::future::pending().await
+        })
+    };
+
+    let process = spawn();
+    let mailbox = process.mailbox();
+    let _claim = mailbox.claim_room();
+    drop(mailbox.claim_room());
+    mailbox.push(1).unwrap();
+    assert!(mailbox.is_refusing());
+    assert!(matches!(mailbox.push(2), Err(PushError::Full(2))));
+    assert!(matches!(mailbox.push_with(|| 2), Err(PushError::Full(2))));
+    let cx = Context::from_waker(Waker::noop());
+    mailbox.poll_push(3, &cx).unwrap();
+    assert!(matches!(mailbox.poll_push(4, &cx), Err(PushError::Full(4))));
+
+    let process = spawn();
+    drop(process.mailbox().claim_room());
+    process.mailbox().push_with(|| 1).unwrap();
+    process.mailbox().push_with(|| 2).unwrap();
+}
+
+#[tokio::test]
 async fn a_signal_to_a_name_on_an_earlier_run_of_the_node_is_dropped() {
     let node = LocalNode::start(id(1));
     let former = Creation::from_bits(1);

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 
 use noex_core::call::CallGuard;
-use noex_core::mailbox::PushError;
+use noex_core::mailbox::{PushError, RoomClaim};
 use noex_core::process::Process;
 use noex_core::{CallError, Pid, TraceContext};
 use parking_lot::Mutex;
@@ -22,6 +22,8 @@ pub(crate) struct Unqueued<S: GenServer> {
     follows_name: bool,
     /// The waker that the mailbox has while the request waits for room.
     waker: Option<Waker>,
+    /// Stays while the call is woken, when the mailbox no longer has its waker.
+    claim: Option<RoomClaim>,
 }
 
 /// An [`Unqueued`] request, independent of the type of its server.
@@ -48,6 +50,7 @@ impl<S: GenServer> Unqueued<S> {
             request,
             follows_name: false,
             waker: None,
+            claim: None,
         })
     }
 
@@ -67,10 +70,12 @@ impl<S: GenServer> AnyUnqueued for Unqueued<S> {
     fn poll_queued(&mut self, cx: &Context<'_>) -> Poll<Result<(), CallError>> {
         let request = Self::take(self);
         self.waker = None;
+        let claim = self.claim.take();
         let (request, outcome) = match self.process.mailbox().poll_push(request, cx) {
             Ok(()) => return Poll::Ready(Ok(())),
             Err(PushError::Full(request)) => {
                 self.waker = Some(cx.waker().clone());
+                self.claim = claim.or_else(|| Some(self.process.mailbox().claim_room()));
                 (request, Poll::Pending)
             }
             Err(PushError::Closed(request)) => (request, Poll::Ready(Err(CallError::NoProcess))),

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 
-use noex_core::mailbox::PushError;
+use noex_core::mailbox::{PushError, RoomClaim};
 use noex_core::process::Process;
 use noex_core::{
     CallError, Creation, Encoded, LocalNode, Target, TraceContext, codec, server_name,
@@ -103,6 +103,7 @@ pub(crate) trait AnyProcess {
     fn is_current(&self) -> bool;
     fn is_sealed(&self) -> bool;
     fn is_refusing(&self) -> bool;
+    fn claim_room(&self) -> RoomClaim;
     fn forget_sender(&self, sender: &Waker);
 }
 
@@ -121,6 +122,10 @@ impl<M: Send + 'static> AnyProcess for Process<M> {
 
     fn is_refusing(&self) -> bool {
         self.mailbox().is_refusing()
+    }
+
+    fn claim_room(&self) -> RoomClaim {
+        self.mailbox().claim_room()
     }
 
     fn forget_sender(&self, sender: &Waker) {

@@ -5,7 +5,7 @@ use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use noex_core::flow::Waiting;
-use noex_core::mailbox::PushError;
+use noex_core::mailbox::{PushError, RoomClaim};
 use noex_core::{CallError, LocalNode, Target, TraceContext, effects};
 use tokio::time::{Sleep, sleep};
 
@@ -51,7 +51,9 @@ pub(crate) enum Mode {
 enum Wait {
     Nothing,
     /// Room in the mailbox of the process that the cast has found.
-    Room,
+    Room {
+        _claim: RoomClaim,
+    },
     /// Flow-control credit for sending to another node.
     Credit {
         waiting: Waiting,
@@ -88,6 +90,10 @@ impl Queueing {
             Poll::Ready(outcome) => outcome,
             Poll::Pending => ready!(self.poll_deadline(cast, cx)),
         };
+        // The sender may keep the finished future, but must not keep a claim.
+        if matches!(self.wait, Wait::Room { .. }) {
+            self.wait = Wait::Nothing;
+        }
         if matches!(outcome, Err(CallError::Full)) {
             cast.count_refused();
         }
@@ -141,7 +147,7 @@ impl Queueing {
                     can_retry: false, ..
                 } => Err(CallError::Full),
                 Wait::Nothing | Wait::Credit { .. } => cast.place(self.if_exists),
-                Wait::Room => Ok(Place::Local),
+                Wait::Room { .. } => Ok(Place::Local),
                 Wait::Retry(delay) => {
                     ready!(delay.as_mut().poll(cx));
                     cast.place(self.if_exists)
@@ -189,7 +195,9 @@ impl Queueing {
                 Poll::Ready(Err(CallError::Full))
             }
             Err(PushError::Full(())) => {
-                self.wait = Wait::Room;
+                self.wait = Wait::Room {
+                    _claim: cast.process().claim_room(),
+                };
                 Poll::Pending
             }
         }
@@ -292,7 +300,7 @@ impl Queueing {
                 Ok(())
             }
             Wait::Credit { waiting, .. } if !waiting.withdraw() => Ok(()),
-            Wait::Room => {
+            Wait::Room { .. } => {
                 cast.process().forget_sender(cx.waker());
                 cx.waker().wake_by_ref();
                 Err(CallError::Full)

@@ -6,8 +6,8 @@ use noex_testkit::quick_or_thorough;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::tills::{
-    CALLER, Desk, DeskClient, Market, Settings, Till, TillClient, capacity, has_begun, ms, note,
-    secs, serve, set_handler_time,
+    CALLER, Desk, DeskClient, Market, Settings, Till, TillCast, TillClient, capacity, has_begun,
+    ms, note, secs, serve, set_handler_time,
 };
 use crate::traffic::{assert_refused_have_not_run, failed_since, goodput, next_number, offer};
 
@@ -22,28 +22,50 @@ async fn market() -> Market {
     Market::open(1, &[HOST], settings).await
 }
 
-async fn call(number: u64) -> Result<(), CallError> {
-    match number % 3 {
-        0 => Till::of(0).sell(number).await,
-        1 => Till::of(0).sell(number).once().await,
-        _ => Till::of(0).read(number).if_exists().await.map(drop),
+#[derive(Debug, Clone, Copy)]
+enum Way {
+    Call,
+    Once,
+    IfExists,
+    CastWait,
+}
+
+async fn request(way: Way, number: u64) -> Result<(), CallError> {
+    let till = Till::of(0);
+    match way {
+        Way::Call => till.sell(number).await,
+        Way::Once => till.sell(number).once().await,
+        Way::IfExists => till.read(number).if_exists().await.map(drop),
+        Way::CastWait => {
+            let sent = till.cast_wait(TillCast::Note { number }).await;
+            sent.map_err(|_not_sent| CallError::Full)
+        }
     }
 }
 
 #[tokio::test(start_paused = true)]
 async fn contract_c93_calls_succeed_beside_too_many_casts_if_the_mailbox_has_a_capacity() {
-    for (casts_from, calls_from) in [(HOST, HOST), (CALLER, HOST), (HOST, CALLER)] {
+    let nodes = [(HOST, HOST), (CALLER, HOST), (HOST, CALLER)];
+    let ways = [Way::Call, Way::Once, Way::IfExists, Way::CastWait];
+    for (way, (casts_from, calls_from)) in ways
+        .into_iter()
+        .flat_map(|way| nodes.map(|nodes| (way, nodes)))
+    {
         let market = market().await;
         market.on(CALLER, Till::of(0).sell(u64::MAX)).await.unwrap();
 
         let time = secs(quick_or_thorough(12, 60));
         let cast = |number| async move { note(0, number) };
         let casts = market.on(casts_from, offer(2.0 * capacity(), time, cast));
+        let call = |number| request(way, number);
         let calls = market.on(calls_from, offer(2.0, time + secs(5), call));
         let (casts, calls) = tokio::join!(casts, calls);
 
         let failed = failed_since(&calls, secs(0));
-        assert!(failed.is_empty(), "{casts_from}, {calls_from}: {failed:?}");
+        assert!(
+            failed.is_empty(),
+            "{way:?}, {casts_from}, {calls_from}: {failed:?}"
+        );
         assert!(failed_since(&casts, secs(0)).len() > casts.len() / 3);
         for cast in casts {
             assert!(matches!(cast.result, Ok(()) | Err(CallError::Full)));
