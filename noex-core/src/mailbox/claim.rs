@@ -7,9 +7,11 @@ use std::sync::{Arc, Weak};
 
 use super::shared::{CLAIMED, Header, State};
 use super::{AnyMailbox, Overflow};
+use crate::process::is_mailbox_of_current_process;
 use crate::sync::Ordering;
 
-/// While one exists, senders that don't wait leave the last free place of the mailbox empty.
+/// While one exists, senders that don't wait leave one place to those that do: the last free one, or the
+/// last of the overdraft.
 #[derive(Debug)]
 pub struct RoomClaim {
     _shared: Arc<()>,
@@ -28,6 +30,14 @@ impl AnyMailbox<'_> {
         self.header.pressure.fetch_or(CLAIMED, Ordering::Relaxed);
         RoomClaim { _shared: shared }
     }
+
+    pub(super) fn is_last_place_claimed(&self) -> bool {
+        if !self.header.may_be_claimed() {
+            return false;
+        }
+        let locked = self.locked.lock();
+        self.header.claims_apply(&locked.state) && !self.header.has_room(locked.items.len() + 1)
+    }
 }
 
 impl Header {
@@ -40,12 +50,20 @@ impl Header {
     /// Returns the number of places that a sender must leave empty if it does not wait: 0 or 1.
     #[inline]
     pub(super) fn claimed_places(&self, state: &State) -> usize {
-        let is_claimed = self.may_be_claimed() && self.update_claimed(state);
-        usize::from(is_claimed && state.overflow == Overflow::Refuse)
+        usize::from(self.may_be_claimed() && self.claims_apply(state))
+    }
+
+    /// Returns `true` if the running code must respect a claim.
+    #[cold]
+    fn claims_apply(&self, state: &State) -> bool {
+        // The holder of a claim may not be polled any more, and must not close an idle mailbox.
+        let is_idle = self.is_receiver_waiting();
+        // A server that drives itself with casts needs the place of the message that it handles.
+        let is_own = is_mailbox_of_current_process(std::ptr::from_ref(self).addr());
+        self.update_claimed(state) && state.overflow == Overflow::Refuse && !is_idle && !is_own
     }
 
     /// Returns `true` if a claim exists. Otherwise clears the flag, which a dropped claim can't do.
-    #[cold]
     fn update_claimed(&self, state: &State) -> bool {
         let extras = state.existing_extras();
         let is_claimed = extras.is_some_and(|extras| extras.claims.0.strong_count() > 0);

@@ -38,7 +38,8 @@ enum Admission {
 }
 
 impl<M> Mailbox<M> {
-    /// Queues a typed message. If the mailbox is full, its [`Overflow`] decides what happens.
+    /// Queues a typed message. If the mailbox is full, its [`Overflow`] decides what happens. While
+    /// calls or casts wait for room, the last free place is kept for them.
     ///
     /// # Errors
     /// Returns the message in a [`PushError`] if the mailbox refused it or the process has ended.

@@ -148,6 +148,13 @@ impl<M> Mailbox<M> {
         self.as_any().claim_room()
     }
 
+    /// Returns `true` if a [claim](Self::claim_room) leaves no place for a sender that does not wait.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_last_place_claimed(&self) -> bool {
+        self.as_any().is_last_place_claimed()
+    }
+
     /// Forgets a sender that no longer waits for room. If other senders share its waker, the caller
     /// must wake it, so that they wait again.
     #[doc(hidden)]

@@ -127,9 +127,8 @@ impl AnyMailbox<'_> {
 
     pub(super) fn is_refusing(&self) -> bool {
         let locked = self.locked.lock();
-        let claimed = self.header.claimed_places(&locked.state);
         locked.state.overflow == Overflow::Refuse
-            && !self.header.has_room(locked.items.len() + claimed)
+            && !self.header.has_room(locked.items.len())
             && !self
                 .header
                 .has_room_for_start(&locked.state, locked.items.len())

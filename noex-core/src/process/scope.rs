@@ -232,14 +232,17 @@ fn with_current_process<T>(look: impl FnOnce(&dyn AnyProcess) -> Option<T>) -> O
         .unwrap_or_default()
 }
 
-/// Returns `true` if the running code belongs to a process with a parent, and the header of its
-/// mailbox has this address.
+/// Returns `true` if the running code belongs to the process whose mailbox has a header with this address.
+pub(crate) fn is_mailbox_of_current_process(header_addr: usize) -> bool {
+    let own_addr =
+        with_current_process(|process| Some(std::ptr::from_ref(process.mailbox().header).addr()));
+    own_addr == Some(header_addr)
+}
+
+/// Like [`is_mailbox_of_current_process`], if that process has a parent.
 pub(crate) fn is_mailbox_of_current_child(header_addr: usize) -> bool {
-    let is_own = with_current_process(|process| {
-        let own_addr = std::ptr::from_ref(process.mailbox().header).addr();
-        Some(own_addr == header_addr && !process.is_root())
-    });
-    is_own == Some(true)
+    is_mailbox_of_current_process(header_addr)
+        && with_current_process(|process| Some(process.is_root())) == Some(false)
 }
 
 /// Returns the address of the current process, or 0 if there is none. This is cheaper than getting

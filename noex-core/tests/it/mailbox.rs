@@ -60,18 +60,14 @@ async fn senders_that_gave_up_do_not_use_up_the_wake_ups_of_others() {
 async fn the_last_free_place_is_kept_for_senders_that_wait_until_each_claim_is_dropped() {
     let node = LocalNode::start(id(1));
     let options = SpawnOptions::default().capacity(NonZeroUsize::new(2).unwrap());
-    let spawn = || {
-        node.spawn::<u32, _, _>(options.clone(), async |_mailbox| {
-            std::future::pending().await
-        })
-    };
+    let spawn = || node.spawn::<u32, _, _>(options, async |_mailbox| std::future::pending().await);
 
     let process = spawn();
     let mailbox = process.mailbox();
     let _claim = mailbox.claim_room();
     drop(mailbox.claim_room());
     mailbox.push(1).unwrap();
-    assert!(mailbox.is_refusing());
+    assert!(mailbox.is_last_place_claimed());
     assert!(matches!(mailbox.push(2), Err(PushError::Full(2))));
     assert!(matches!(mailbox.push_with(|| 2), Err(PushError::Full(2))));
     let cx = Context::from_waker(Waker::noop());
@@ -82,6 +78,30 @@ async fn the_last_free_place_is_kept_for_senders_that_wait_until_each_claim_is_d
     drop(process.mailbox().claim_room());
     process.mailbox().push_with(|| 1).unwrap();
     process.mailbox().push_with(|| 2).unwrap();
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_claim_holds_back_no_message_to_an_idle_process_or_from_the_process_itself() {
+    let node = LocalNode::start(id(1));
+    let (give, given) = oneshot::channel::<Arc<Process<u32>>>();
+    let (report, reported) = oneshot::channel();
+    let options = SpawnOptions::default().capacity(NonZeroUsize::MIN);
+    let process = node.spawn(options, async |mut mailbox| {
+        mailbox.recv().await;
+        let itself = given.await.unwrap();
+        report.send(itself.mailbox().push(3).is_ok()).unwrap();
+        std::future::pending().await
+    });
+    let _claim = process.mailbox().claim_room();
+
+    // The paused clock only advances when the process waits.
+    tokio::time::sleep(LONG).await;
+    process.mailbox().push(1).unwrap();
+    tokio::time::sleep(LONG).await;
+    assert!(matches!(process.mailbox().push(2), Err(PushError::Full(2))));
+
+    assert!(give.send(Arc::clone(&process)).is_ok());
+    assert!(reported.await.unwrap());
 }
 
 #[tokio::test]

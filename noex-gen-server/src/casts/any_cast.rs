@@ -103,6 +103,7 @@ pub(crate) trait AnyProcess {
     fn is_current(&self) -> bool;
     fn is_sealed(&self) -> bool;
     fn is_refusing(&self) -> bool;
+    fn is_last_place_claimed(&self) -> bool;
     fn claim_room(&self) -> RoomClaim;
     fn forget_sender(&self, sender: &Waker);
 }
@@ -122,6 +123,10 @@ impl<M: Send + 'static> AnyProcess for Process<M> {
 
     fn is_refusing(&self) -> bool {
         self.mailbox().is_refusing()
+    }
+
+    fn is_last_place_claimed(&self) -> bool {
+        self.mailbox().is_last_place_claimed()
     }
 
     fn claim_room(&self) -> RoomClaim {

@@ -25,6 +25,8 @@ const RETRY_DELAY: Duration = Duration::from_millis(5);
 /// The state of a cast that waits for room.
 pub(crate) struct Queueing {
     wait: Wait,
+    /// Set while the cast waits for room in a mailbox of this node.
+    claim: Option<RoomClaim>,
     mode: Mode,
     /// Whether the cast was passed to the table of an entity or a distributed child.
     is_for_table: bool,
@@ -51,9 +53,7 @@ pub(crate) enum Mode {
 enum Wait {
     Nothing,
     /// Room in the mailbox of the process that the cast has found.
-    Room {
-        _claim: RoomClaim,
-    },
+    Room,
     /// Flow-control credit for sending to another node.
     Credit {
         waiting: Waiting,
@@ -67,6 +67,7 @@ impl Queueing {
     pub(crate) const fn new(mode: Mode, timeout: Duration) -> Self {
         Self {
             wait: Wait::Nothing,
+            claim: None,
             mode,
             is_for_table: false,
             if_exists: false,
@@ -91,9 +92,7 @@ impl Queueing {
             Poll::Pending => ready!(self.poll_deadline(cast, cx)),
         };
         // The sender may keep the finished future, but must not keep a claim.
-        if matches!(self.wait, Wait::Room { .. }) {
-            self.wait = Wait::Nothing;
-        }
+        self.claim = None;
         if matches!(outcome, Err(CallError::Full)) {
             cast.count_refused();
         }
@@ -128,6 +127,9 @@ impl Queueing {
             if cause != CallError::Full || !effects::has_room() {
                 return Poll::Ready(Err(cause));
             }
+            if matches!(cast.place(self.if_exists), Ok(Place::Local)) {
+                self.claim = Some(cast.process().claim_room());
+            }
             self.wait = Wait::retry();
         }
     }
@@ -147,7 +149,7 @@ impl Queueing {
                     can_retry: false, ..
                 } => Err(CallError::Full),
                 Wait::Nothing | Wait::Credit { .. } => cast.place(self.if_exists),
-                Wait::Room { .. } => Ok(Place::Local),
+                Wait::Room => Ok(Place::Local),
                 Wait::Retry(delay) => {
                     ready!(delay.as_mut().poll(cx));
                     cast.place(self.if_exists)
@@ -195,9 +197,8 @@ impl Queueing {
                 Poll::Ready(Err(CallError::Full))
             }
             Err(PushError::Full(())) => {
-                self.wait = Wait::Room {
-                    _claim: cast.process().claim_room(),
-                };
+                self.claim = Some(cast.process().claim_room());
+                self.wait = Wait::Room;
                 Poll::Pending
             }
         }
@@ -300,7 +301,7 @@ impl Queueing {
                 Ok(())
             }
             Wait::Credit { waiting, .. } if !waiting.withdraw() => Ok(()),
-            Wait::Room { .. } => {
+            Wait::Room => {
                 cast.process().forget_sender(cx.waker());
                 cx.waker().wake_by_ref();
                 Err(CallError::Full)

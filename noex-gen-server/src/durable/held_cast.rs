@@ -24,7 +24,7 @@ pub(crate) fn hold_cast(
     if !effects::has_room() {
         return Err(CallError::Full);
     }
-    let place = match checked_place(cast, if_exists) {
+    let place = match checked_place(cast, mode, if_exists) {
         // A name can still lead to a server when the cast is sent.
         Err(CallError::Draining) => Err(CallError::Draining),
         Err(CallError::NoProcess) if cast.to().as_entity().is_some() => Err(CallError::NoProcess),
@@ -68,10 +68,10 @@ pub(crate) fn hold_cast(
 }
 
 /// Finds the server of a cast. Fails if the cast would be refused now.
-fn checked_place(cast: &mut dyn AnyCast, if_exists: bool) -> Result<Place, CallError> {
+fn checked_place(cast: &mut dyn AnyCast, mode: Mode, if_exists: bool) -> Result<Place, CallError> {
     let place = cast.place(if_exists)?;
     match &place {
-        Place::Local => check_room(cast)?,
+        Place::Local => check_room(cast, mode)?,
         Place::Unplaced(entity) => check_table(&entity.node, &entity.target())?,
         Place::Remote { node, target } => {
             check_table(node, target)?;
@@ -85,13 +85,14 @@ fn checked_place(cast: &mut dyn AnyCast, if_exists: bool) -> Result<Place, CallE
 
 /// Fails if a mailbox of this node would refuse a cast now. A held cast that passes this check is
 /// queued later even if the mailbox has become full by then.
-fn check_room(cast: &mut dyn AnyCast) -> Result<(), CallError> {
+fn check_room(cast: &mut dyn AnyCast, mode: Mode) -> Result<(), CallError> {
     while cast.process().is_sealed() {
         if !cast.follow_name() {
             return Err(CallError::NoProcess);
         }
     }
-    if cast.process().is_refusing() {
+    let process = cast.process();
+    if process.is_refusing() || (mode == Mode::HeldCast && process.is_last_place_claimed()) {
         Err(CallError::Full)
     } else {
         Ok(())

@@ -7,6 +7,7 @@ use std::task::{Context, Poll, Wake, Waker};
 use std::time::Duration;
 
 use noex_core::call::{CallEdge, CallGuard};
+use noex_core::mailbox::RoomClaim;
 use noex_core::{CallError, LocalNode, effects, explorer};
 use tokio::time::sleep;
 
@@ -32,6 +33,8 @@ enum Offer<C> {
     /// The workers are full, and wake the task when they have room.
     Waiting {
         cast: C,
+        /// One for each worker that can make room.
+        claims: Vec<RoomClaim>,
         is_worker_missing: bool,
     },
 }
@@ -53,7 +56,7 @@ impl<P: Protocol + ?Sized> PoolTarget<P> {
     fn offer(&self, mut cast: P::Cast, cx: &Context<'_>) -> Offer<P::Cast> {
         let mut is_worker_missing = false;
         let mut is_sender_full = false;
-        let mut can_get_room = false;
+        let mut claims = Vec::new();
         for name in self.pool.__workers().unwrap_or_default() {
             let Some(worker) = find_named::<P>(self.node(), name) else {
                 is_worker_missing = true;
@@ -65,15 +68,16 @@ impl<P: Protocol + ?Sized> PoolTarget<P> {
             match error {
                 // While the sender waits, it can't make room in its own mailbox.
                 CastError::Full(_) if worker.edge().is_self_call() => is_sender_full = true,
-                CastError::Full(_) => can_get_room = true,
+                CastError::Full(_) => claims.push(worker.claim_room()),
                 _ => is_worker_missing = true,
             }
             cast = error.into_message();
         }
 
-        if can_get_room {
+        if !claims.is_empty() {
             Offer::Waiting {
                 cast,
+                claims,
                 is_worker_missing,
             }
         } else if is_sender_full {
@@ -102,8 +106,12 @@ impl<P: Protocol + ?Sized> PoolTarget<P> {
                 Offer::Finished(outcome) => return Poll::Ready(outcome),
                 Offer::Waiting {
                     cast,
+                    claims,
                     is_worker_missing,
-                } => (cast, is_worker_missing),
+                } => {
+                    place.claims = claims;
+                    (cast, is_worker_missing)
+                }
             };
             if deadline.as_mut().poll(cx).is_ready() {
                 return Poll::Ready(Err(refused::<P>(cast)));
@@ -132,6 +140,7 @@ struct Place<'a, P: Protocol + ?Sized> {
     /// It differs from the waker of the task, which may wait at the same workers for other
     /// messages.
     waker: Waker,
+    claims: Vec<RoomClaim>,
 }
 
 struct TaskWaker(Waker);
@@ -146,7 +155,12 @@ impl<'a, P: Protocol + ?Sized> Place<'a, P> {
     fn new(pool: &'a PoolTarget<P>, task: &Waker) -> Self {
         let task = Arc::new(TaskWaker(task.clone()));
         let waker = Waker::from(Arc::clone(&task));
-        Self { pool, task, waker }
+        Self {
+            pool,
+            task,
+            waker,
+            claims: Vec::new(),
+        }
     }
 }
 
@@ -184,6 +198,10 @@ impl<P: Protocol + ?Sized> ProtocolTarget<P> for PoolTarget<P> {
 
     fn try_cast(&self, cast: P::Cast, cx: Option<&Context<'_>>) -> Result<(), CastError<P::Cast>> {
         self.chosen.try_cast(cast, cx)
+    }
+
+    fn claim_room(&self) -> RoomClaim {
+        self.chosen.claim_room()
     }
 
     fn forget_sender(&self, sender: &Waker) {

@@ -7,6 +7,7 @@ use std::task::{Context, Waker};
 use std::time::Duration;
 
 use noex_core::call::{CallEdge, CallGuard};
+use noex_core::mailbox::RoomClaim;
 use noex_core::process::Process;
 use noex_core::{CallError, LocalNode, Pid};
 use parking_lot::RwLock;
@@ -45,6 +46,8 @@ pub(super) trait ProtocolTarget<P: Protocol + ?Sized>: Send + Sync {
     /// Like [`cast`](Self::cast), for one of several attempts, so it is neither counted nor
     /// announced. If the mailbox is full, the task of `cx` is woken when there is room.
     fn try_cast(&self, cast: P::Cast, cx: Option<&Context<'_>>) -> Result<(), CastError<P::Cast>>;
+    /// Keeps the last free place of the mailbox for the senders that wait.
+    fn claim_room(&self) -> RoomClaim;
     /// Undoes the wait of a [`try_cast`](Self::try_cast) with this waker.
     fn forget_sender(&self, sender: &Waker);
     /// Holds a cast sent by a durable server until the sender's state is stored.
@@ -93,6 +96,10 @@ impl<P: Protocol + ?Sized, S: Accepts<P>> ProtocolTarget<P> for Process<Request<
             Ok(()) => Ok(()),
             Err(error) => cast_again(self, error, by).map_err(unwrap_error::<P, S>),
         }
+    }
+
+    fn claim_room(&self) -> RoomClaim {
+        self.mailbox().claim_room()
     }
 
     fn forget_sender(&self, sender: &Waker) {

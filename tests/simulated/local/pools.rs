@@ -138,6 +138,33 @@ async fn a_cast_to_a_full_pool_goes_to_the_first_worker_with_room() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_cast_that_waits_for_a_full_pool_is_not_starved_by_casts_that_do_not() {
+    let _node = Node::start_local().await;
+    let pool = pool_of(1);
+    start(&pool).await;
+    fill(&pool, 0, 1, false).await;
+    let work = WorkRef::at(pool);
+    let flooded = work.clone();
+    noex::spawn(async move {
+        loop {
+            // It tries a few times in the moment in which the worker takes its next item.
+            for _ in 0..3 {
+                let _mostly_full = flooded.work(1, false);
+                tokio::task::yield_now().await;
+            }
+            sleep(SECOND / 2).await;
+        }
+    });
+
+    for _ in 0..5 {
+        sleep(SECOND * 3 + SECOND / 4).await;
+        let began = Instant::now();
+        noex::cast_wait(&work).work(1, false).await.unwrap();
+        assert!(began.elapsed() <= SECOND);
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_cast_to_a_full_pool_outlasts_a_worker_and_finds_its_successor() {
     let _node = Node::start_local().await;
     let pool = pool_of(2);

@@ -75,6 +75,22 @@ async fn contract_c93_calls_succeed_beside_too_many_casts_if_the_mailbox_has_a_c
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_durable_server_that_waits_for_room_gets_it_beside_too_many_casts() {
+    let market = market().await;
+    let cast = |number| async move { note(0, number) };
+    let casts = offer(2.0 * capacity(), secs(12), cast);
+    let notes = async {
+        for _ in 0..20 {
+            sleep(ms(500)).await;
+            let began = Instant::now();
+            assert_eq!(Till::of(1).pass_note(next_number(), 0).await, Ok(true));
+            assert!(began.elapsed() < ms(500));
+        }
+    };
+    market.on(HOST, join(casts, notes)).await;
+}
+
+#[tokio::test(start_paused = true)]
 async fn calls_that_wait_for_room_have_their_goodput_too() {
     for from in [HOST, CALLER] {
         let market = market().await;

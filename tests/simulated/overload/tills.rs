@@ -131,6 +131,13 @@ impl Till {
         work(number).await;
     }
 
+    /// Sends a `note` to the till `next`, and waits for room.
+    #[call]
+    pub(crate) async fn pass_note(&self, number: u64, next: u64) -> bool {
+        let note = TillCast::Note { number };
+        Self::of(next).cast_wait(note).await.is_ok()
+    }
+
     #[call]
     pub(crate) async fn read(&self, number: u64) {
         work(number).await;
