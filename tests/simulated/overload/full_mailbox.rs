@@ -78,7 +78,8 @@ async fn contract_c93_calls_succeed_beside_too_many_casts_if_the_mailbox_has_a_c
 async fn a_durable_server_that_waits_for_room_gets_it_beside_too_many_casts() {
     let market = market().await;
     let cast = |number| async move { note(0, number) };
-    let casts = offer(2.0 * capacity(), secs(12), cast);
+    // The durable server looks for room every 5 ms.
+    let casts = offer(1000.0, secs(12), cast);
     let notes = async {
         for _ in 0..20 {
             sleep(ms(500)).await;
