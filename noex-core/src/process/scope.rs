@@ -232,7 +232,8 @@ fn with_current_process<T>(look: impl FnOnce(&dyn AnyProcess) -> Option<T>) -> O
         .unwrap_or_default()
 }
 
-/// Returns `true` if the running code belongs to the process whose mailbox has a header with this address.
+/// Returns `true` if a mailbox belongs to the current process. `header_addr` is the address of the
+/// mailbox's header, which identifies the mailbox.
 pub(crate) fn is_mailbox_of_current_process(header_addr: usize) -> bool {
     let own_addr =
         with_current_process(|process| Some(std::ptr::from_ref(process.mailbox().header).addr()));

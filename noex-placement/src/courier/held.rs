@@ -34,7 +34,8 @@ pub(crate) struct Held {
     /// that was accepted elsewhere is limited there.
     pub(crate) baggage_size: usize,
     charge: Option<Charge>,
-    /// Set for a call whose caller [reports its failure](Self::watch_failure).
+    /// Lets the caller tell the queue if this call fails after it was sent. Only
+    /// [`watch_failure`](Self::watch_failure) sets it.
     pub(super) deferred: Option<Deferred>,
 }
 
