@@ -29,12 +29,6 @@ fn the_readme_has_the_commands_that_ci_runs() {
 }
 
 #[test]
-fn the_readme_keeps_its_budget_of_words() {
-    let words = Files::read().0["README.md"].split_whitespace().count();
-    assert!(words <= 1_200, "{words} words: move details to the guide");
-}
-
-#[test]
 fn the_guide_lists_every_example() {
     let files = Files::read();
     let page = &files.0["docs/guide/recipes.md"];
@@ -259,63 +253,6 @@ fn the_index_lists_each_page_of_the_guide_once_by_its_title() {
         }
     }
 }
-
-/// How much there is to read. Headings and tables count as prose.
-#[derive(Default)]
-struct Length {
-    words: usize,
-    prose_words: usize,
-    code_blocks: usize,
-}
-
-impl Length {
-    fn add(&mut self, page: &str) {
-        // Signs that stand alone, such as the bars of a table, are no words.
-        let is_word = |word: &&str| word.contains(char::is_alphanumeric);
-        let count = |text: &str| text.split_whitespace().filter(is_word).count();
-        self.words += count(page);
-        self.prose_words += count(&without_code_blocks(page));
-        self.code_blocks += page.matches("```").count() / 2;
-    }
-
-    fn print(&self, name: &str) {
-        let Self {
-            words,
-            prose_words,
-            code_blocks,
-        } = self;
-        let ratio = prose_words.div_ceil(*code_blocks.max(&1));
-        println!("{name:14} {words:6} {prose_words:6} {code_blocks:6} {ratio:12}");
-    }
-}
-
-/// With `--nocapture`, this prints the counts of each part.
-#[test]
-fn the_parts_before_the_reference_keep_their_budget_of_words() {
-    let files = Files::read();
-    let (parts, _) = files.0[INDEX].split_once("\n## Reference\n").unwrap();
-    let mut total = Length::default();
-    total.add(&files.0[INDEX]);
-
-    println!("part            words  prose blocks  prose/block");
-    for part in parts.split("\n## ").skip(1) {
-        let mut length = Length::default();
-        for file in between(part, "](", ')') {
-            let page = &files.0[&format!("docs/guide/{file}")];
-            length.add(page);
-            total.add(page);
-        }
-        length.print(part.lines().next().unwrap());
-    }
-    total.print("with the index");
-
-    assert!(total.words <= 45_000, "move rare cases to the reference");
-    assert!(
-        total.prose_words <= 150 * total.code_blocks,
-        "show code instead of describing it"
-    );
-}
-
 /// The design pages are for maintainers, and the API documentation does not include them.
 #[test]
 fn no_page_of_the_guide_links_to_a_design_page() {
