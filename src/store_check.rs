@@ -262,7 +262,10 @@ fn print(out: &mut dyn Write, line: &str) {
 }
 
 #[cfg(feature = "store")]
-use noex_store::open_to_read as open;
+async fn open(url: &str) -> Result<Box<dyn Rows>, StoreError> {
+    noex_store::show_progress();
+    noex_store::open_to_read(url).await
+}
 
 #[cfg(not(feature = "store"))]
 fn open(_url: &str) -> std::future::Ready<Result<Box<dyn Rows>, StoreError>> {

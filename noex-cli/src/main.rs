@@ -65,6 +65,7 @@ fn run() -> Result<ExitCode, Box<dyn Error>> {
     let mut given = Vec::from_iter(env::args_os());
     arguments::join_percent_sign(&mut given);
     arguments::add_default_store(&mut given)?;
+    noex_store::show_progress();
 
     match arguments::parse(&given)? {
         Task::Print(text) => output::print_line(text.trim_end())?,

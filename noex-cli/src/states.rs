@@ -6,7 +6,7 @@ use std::process::ExitCode;
 
 use noex_core::id::EncodedKey;
 use noex_durable::backend::pages::{Pages, Rows};
-use noex_durable::backend::{Key, Row, StateInfo, StoredTime};
+use noex_durable::backend::{Key, Row, StateInfo, StoredTime, is_state};
 use noex_durable::{KeyPattern, job_function_of};
 use serde::Serialize;
 use serde_json::Value;
@@ -96,9 +96,10 @@ pub(crate) fn run(
     }
 }
 
-/// Returns the kinds that have states: all of them, or only the `wanted` one.
+/// Returns the kinds that have states or tombstones: all of them, or only the `wanted` one.
 async fn kinds(rows: &dyn Rows, wanted: Option<String>) -> Outcome<Vec<String>> {
-    let mut kinds = rows.kinds_with_states().await?;
+    let mut kinds = rows.kinds().await?;
+    kinds.retain(|kind| is_state(kind));
     kinds.retain(|kind| wanted.as_ref().is_none_or(|wanted| wanted == kind));
     Ok(kinds)
 }

@@ -20,4 +20,6 @@ mod postgres;
 mod copy;
 
 pub use copy::{CopyError, Progress, Step, backup, copy};
-pub use open::{OpenError, host_addrs, migrate, open, open_to_read, set_patches, try_open};
+pub use open::{
+    OpenError, host_addrs, migrate, open, open_to_read, set_patches, show_progress, try_open,
+};

@@ -121,6 +121,12 @@ pub async fn host_addrs(url: &str) -> Vec<IpAddr> {
     }
 }
 
+/// From now on, long reads of PostgreSQL print their progress to stderr, if that is a terminal. This
+/// applies to the whole process, so it is for tools, not for nodes.
+pub fn show_progress() {
+    postgres::show_progress();
+}
+
 fn not_shared() -> StoreError {
     let reason = "the node does not share its file: it is still starting, is of an earlier release, \
                   or does not run on Linux; try again, or stop it first";
@@ -192,7 +198,7 @@ mod postgres {
 
     use super::{Arc, Backend, IfMissing, Portable, Rows, StoreError};
     use crate::postgres::{PostgresRows, PostgresStore, check_exists};
-    pub(super) use crate::postgres::{host_addrs, migrate, set_patches};
+    pub(super) use crate::postgres::{host_addrs, migrate, set_patches, show_progress};
 
     pub(super) async fn open(
         written: &str,
@@ -290,4 +296,6 @@ mod postgres {
     fn missing_feature() -> StoreError {
         StoreError::Invalid("the program was built without the feature `postgres` of noex".into())
     }
+
+    pub(super) const fn show_progress() {}
 }

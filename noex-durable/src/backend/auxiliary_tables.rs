@@ -82,7 +82,8 @@ pub trait AuxiliaryTables: Send + Sync {
     fn settle<'a>(&'a self, rows: &'a [(Key, MessageId)], verdict: RowVerdict) -> Answer<'a, u64>;
 
     /// Returns the backlog of each kind that has one, sorted by kind. Timers that are due after `now`
-    /// do not add to the cost.
+    /// do not add to the cost. A backlog of thousands of rows may be counted in parts, each at its own
+    /// moment.
     fn backlog(&self, now: StoredTime) -> Answer<'_, Vec<Backlog>>;
 
     /// Returns the pages of the [first](first_answers) `reads`. Each is consistent in itself. A log

@@ -128,8 +128,15 @@ pub trait Backend: Debug + Send + Sync + 'static {
     /// Lists states that are not deleted.
     fn scan<'a>(&'a self, scan: &'a Scan) -> Answer<'a, Vec<StateInfo>>;
 
+    /// Returns `true` if this kind has a state. The cost is bounded, so a store may also say so if it
+    /// finds thousands of recently deleted states first.
+    fn may_have_states(&self, kind: Arc<str>) -> Answer<'_, bool> {
+        Box::pin(async move { Ok(!self.scan(&Scan::first_states(kind, 1)).await?.is_empty()) })
+    }
+
     /// Returns for each of `rows` whether its scan for the time `due_by` would find something. This
     /// takes one request for all alarms, and one for all messages. It does not wait for a standby.
+    /// If many messages are blocked, it may return `true` instead of looking at them all.
     fn are_due<'a>(&'a self, rows: &'a [DueRows], due_by: StoredTime) -> Answer<'a, Vec<bool>>;
 
     /// Returns the distinct values of `Key::kind` among all rows, sorted.

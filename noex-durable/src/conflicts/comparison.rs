@@ -20,7 +20,7 @@ use super::Conflicts;
 use super::standing::{Refusal, Standing};
 use super::store_server::{ServerOf, StoreServer};
 use super::subjects::{NameStatus, States, Subject, Subjects};
-use crate::backend::{Backend, BackendError, Key, Row, Scan, encode_key, is_state, read_row};
+use crate::backend::{Backend, BackendError, Key, Row, encode_key, is_state, read_row};
 use crate::blame::Eviction;
 
 /// The released log target, on which users filter.
@@ -89,7 +89,7 @@ impl Comparisons {
         let mut found = BTreeSet::new();
         for kind in backend.kinds().await? {
             // `kinds` also lists the kinds that have only deleted states.
-            if is_state(&kind) && has_kind(backend, kind.as_str().into()).await? {
+            if is_state(&kind) && backend.may_have_states(kind.as_str().into()).await? {
                 found.insert(kind);
             }
         }
@@ -476,16 +476,11 @@ async fn has_any(conflicts: &Conflicts, states: &[States]) -> Result<bool, Backe
             let row = read_row(backend, &key).await?;
             row.data.is_some() && !subjects.read().is_initial(name, &row)
         } else {
-            has_kind(backend, Arc::clone(&states.kind)).await?
+            backend.may_have_states(Arc::clone(&states.kind)).await?
         };
         if has_state {
             return Ok(true);
         }
     }
     Ok(false)
-}
-
-async fn has_kind(backend: &dyn Backend, kind: Arc<str>) -> Result<bool, BackendError> {
-    let first = Scan::first_states(kind, 1);
-    Ok(!backend.scan(&first).await?.is_empty())
 }

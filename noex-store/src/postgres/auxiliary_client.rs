@@ -13,7 +13,8 @@ use noex_durable::backend::auxiliary::{
 };
 use noex_durable::backend::auxiliary_tables::{
     AuxiliaryTables, Backlog, DueMessage, LogPage, LogPosition, LogRead, MessageList, MessageScan,
-    PAGE_ROWS, RowVerdict, SKIPPED_MAX, ViewList, first_answers, size_of_entries, size_of_messages,
+    PAGE_BYTES, PAGE_ROWS, RowVerdict, SKIPPED_MAX, ViewList, first_answers, size_of_entries,
+    size_of_messages,
 };
 use noex_durable::backend::message_page::{LaneFront, LaneRead, MessageRead, RangeRead};
 use noex_durable::backend::{Answer, BackendError, Key, LeaseId, RowLane, StoredTime};
@@ -27,8 +28,9 @@ use super::cursors::Cursors;
 use super::errors::lacks_character;
 use super::purges::Purge;
 use super::reads::{Session, column, kind_of, number, optional_number, unavailable};
-use super::search_sql;
 use super::sql::Statement;
+use super::stretch::STRETCH_ROWS;
+use super::{backlog, progress, search_sql};
 
 /// How many receipts or entries a statement removes at most.
 const PURGED_MAX: usize = 5_000;
@@ -89,7 +91,7 @@ impl<S: Session> AuxiliaryClient<S> {
     }
 
     /// Answers `count` questions. The rows have the index of their question.
-    async fn look_up(
+    pub(super) async fn look_up(
         &self,
         if_denied: IfDenied,
         count: usize,
@@ -160,80 +162,13 @@ impl<S: Session + Send> AuxiliaryTables for AuxiliaryClient<S> {
         reads: &'a [MessageRead],
         due_by: StoredTime,
     ) -> Answer<'a, Vec<Vec<Message>>> {
-        Box::pin(async move {
-            let receivers = || reads.iter().map(|read| &read.receiver);
-            // A request that has opened a connection may have had the cursors of another server.
-            loop {
-                let era = self.era();
-                let cursors = self.cursors_of(era).arrays(receivers());
-                let parameters: Parameters<'_> = &[
-                    &column(reads, |read| kind_of(&read.receiver.key.kind)),
-                    &column(reads, |read| &*read.receiver.key.key.0),
-                    &column(reads, |read| read.receiver.slot.to_stored()),
-                    &column(reads, |read| &*read.after),
-                    &column(reads, |read| {
-                        signed(due_by.min(read.until.time()).as_millis())
-                    }),
-                    &cursors.lows,
-                    &cursors.highs,
-                    &cursors.lanes,
-                    &cursors.numbers,
-                    &column(reads, |read| signed(read.from.to_stored())),
-                ];
-
-                let count = reads.len();
-                let rows = self.look_up(IfDenied::Empty, count, &sql::MESSAGES, parameters);
-                let mut pages = vec![Vec::new(); count];
-                for row in rows.await? {
-                    pages[number(&row, 7) as usize].push(message_of(&row));
-                }
-                let pages = first_answers(pages, |page| size_of_messages(page));
-
-                if era == self.era() {
-                    let mut cursors = self.cursors_of(era);
-                    for (receiver, page) in receivers().zip(&pages) {
-                        cursors.handle_page(receiver, page);
-                    }
-                    return Ok(pages);
-                }
-            }
-        })
+        Box::pin(self.read_pages(reads, due_by))
     }
 
     fn scan_messages<'a>(&'a self, scan: &'a MessageScan) -> Answer<'a, Vec<DueMessage>> {
         debug_assert!(scan.slots.is_sorted(), "the slots of a scan are sorted");
 
-        Box::pin(async move {
-            let after = scan.after.as_ref();
-            let first = after.map_or(i16::MIN, |last| last.slot.to_stored());
-            let done = scan.slots.partition_point(|slot| slot.to_stored() < first);
-            // As in `messages`, an answer only counts if the cursors were of its era.
-            loop {
-                let era = self.era();
-                let busy = self.cursors_of(era).busy_receivers(&scan.kind);
-                let cursors = self.cursors_of(era).arrays(busy.iter());
-                let parameters: Parameters<'_> = &[
-                    &kind_of(&scan.kind),
-                    &column(&scan.slots[done..], |slot| slot.to_stored()),
-                    &signed(scan.due_by.as_millis()),
-                    &first,
-                    &after.map_or(-1, |last| signed(last.due.to_stored())),
-                    &after.map_or(&[][..], |last| &*last.key.0),
-                    &signed(scan.limit as u64),
-                    &column(&busy, |receiver| receiver.slot.to_stored()),
-                    &column(&busy, |receiver| &*receiver.key.key.0),
-                    &cursors.lows,
-                    &cursors.highs,
-                    &cursors.lanes,
-                    &cursors.numbers,
-                ];
-
-                let rows = self.scan(IfDenied::Empty, &sql::SCAN, parameters).await?;
-                if era == self.era() {
-                    return Ok(column(&rows, due_message_of));
-                }
-            }
-        })
+        Box::pin(self.find_receivers(scan))
     }
 
     fn lanes<'a>(&'a self, reads: &'a [LaneRead]) -> Answer<'a, Vec<Option<LaneFront>>> {
@@ -278,19 +213,38 @@ impl<S: Session + Send> AuxiliaryTables for AuxiliaryClient<S> {
 
     fn list_messages<'a>(&'a self, list: &'a MessageList) -> Answer<'a, Vec<(Receiver, Message)>> {
         Box::pin(async move {
-            let (key, lane, after) = start_of(list);
             let statement = if list.is_parked_only {
                 &sql::LIST_PARKED
             } else {
                 &sql::LIST
             };
-            let parameters: Parameters<'_> = &[&kind_of(&list.kind), &key, &lane, &after];
-            let rows = self.scan(IfDenied::Fail, statement, parameters).await?;
-            Ok(column(&rows, |row| {
-                let key = Key::new(Arc::clone(&list.kind), row.get::<_, &[u8]>(8).into());
-                let slot = ReceiverSlot::from_stored(row.get(7));
-                (Receiver { key, slot }, message_of(row))
-            }))
+            let mut rest = list.clone();
+            let mut page = Vec::new();
+            let mut bytes = 0;
+            loop {
+                let (key, lane, after) = start_of(&rest);
+                let parameters: Parameters<'_> = &[&kind_of(&list.kind), &key, &lane, &after];
+                let rows = self.scan(IfDenied::Fail, statement, parameters).await?;
+                for row in &rows {
+                    let message = message_of(row);
+                    if list.is_parked_only && message.due != NextAttempt::PARKED {
+                        continue;
+                    }
+                    let key = Key::new(Arc::clone(&list.kind), row.get::<_, &[u8]>(8).into());
+                    let slot = ReceiverSlot::from_stored(row.get(7));
+                    bytes += message.data.len();
+                    page.push((Receiver { key, slot }, message));
+                    if page.len() == PAGE_ROWS || bytes >= PAGE_BYTES {
+                        return Ok(page);
+                    }
+                }
+
+                let Some(last) = rows.last().filter(|row| row.get("is_last")) else {
+                    return Ok(page);
+                };
+                rest.after = Some((last.get::<_, &[u8]>(8).into(), message_of(last).id));
+                progress::add_rows(STRETCH_ROWS - rows.len());
+            }
         })
     }
 
@@ -315,20 +269,7 @@ impl<S: Session + Send> AuxiliaryTables for AuxiliaryClient<S> {
     }
 
     fn backlog(&self, now: StoredTime) -> Answer<'_, Vec<Backlog>> {
-        Box::pin(async move {
-            let parameters: Parameters<'_> = &[&signed(now.as_millis())];
-            let rows = self.scan(IfDenied::Fail, &sql::BACKLOG, parameters).await?;
-            let mut backlog = column(&rows, |row| Backlog {
-                kind: row.get::<_, &str>(0).into(),
-                waiting: number(row, 1),
-                oldest: optional_number(row, 2).map(StoredTime::from_millis),
-                parked: number(row, 3),
-                running: number(row, 4),
-                retried: number(row, 5),
-            });
-            backlog.sort_by(|one, other| one.kind.cmp(&other.kind));
-            Ok(backlog)
-        })
+        Box::pin(backlog::count(self, now))
     }
 
     fn entries<'a>(&'a self, _lease: LeaseId, reads: &'a [LogRead]) -> Answer<'a, Vec<LogPage>> {
@@ -424,13 +365,15 @@ impl<S: Session + Send> AuxiliaryTables for AuxiliaryClient<S> {
             let parameters: Parameters<'_> =
                 &[&kind, &key, &lane, &after, &sender.as_stored(), &limit];
             let rows = self.scan(IfDenied::Fail, &search_sql::SKIP_TO_SENDER, parameters);
-            Ok(rows.await?.first().map(|row| {
-                let id = MessageId {
-                    lane: bytes_of(row, 1),
-                    number: MessageNumber::from_stored(number(row, 2)),
-                };
-                (row.get::<_, &[u8]>(0).into(), id)
-            }))
+            let Some(row) = rows.await?.pop() else {
+                return Ok(None);
+            };
+            progress::add_rows(number(&row, 3) as usize);
+            let id = MessageId {
+                lane: bytes_of(&row, 1),
+                number: MessageNumber::from_stored(number(&row, 2)),
+            };
+            Ok(Some((row.get::<_, &[u8]>(0).into(), id)))
         })
     }
 
@@ -491,7 +434,7 @@ fn start_of(list: &MessageList) -> (&[u8], &[u8], i64) {
 }
 
 /// Reads the first three columns.
-fn due_message_of(row: &Row) -> DueMessage {
+pub(super) fn due_message_of(row: &Row) -> DueMessage {
     DueMessage {
         slot: ReceiverSlot::from_stored(row.get(0)),
         due: NextAttempt::from_stored(number(row, 1)),

@@ -12,6 +12,7 @@ use super::auxiliary_writes::{AuxiliaryWrites, MessageRow};
 use super::connection::Parameters;
 use super::postgres_store::PostgresStore;
 use super::reads::{number, optional_number};
+use super::sql::Statement;
 use crate::portable::{AuxiliaryRow, AuxiliaryTable, Export, Portable};
 
 /// The position of a row: its kind and key, and what else orders the rows of its table.
@@ -46,16 +47,44 @@ impl Export for PostgresStore {
                 AuxiliaryTable::Entries => &sql::EXPORT_ENTRIES,
                 AuxiliaryTable::Views => &sql::EXPORT_VIEWS,
             };
-            let Position {
-                kind,
-                key,
-                bytes,
-                number,
-            } = after.map_or(Position::START, position_of);
-            let parameters: Parameters<'_> = &[&kind, &key, &bytes, &number];
-            let rows = self.auxiliary.scan(IfDenied::Fail, statement, parameters);
-            rows.await?.iter().map(|row| row_of(table, row)).collect()
+            let after = after.map_or(Position::START, position_of);
+            let mut rows = self.export_page(statement, after).await?;
+            if matches!(table, AuxiliaryTable::Entries) {
+                rows = self.skip_trimmed(rows).await?;
+            }
+            rows.iter().map(|row| row_of(table, row)).collect()
         })
+    }
+}
+
+impl PostgresStore {
+    /// Returns the entries of `page` that are not trimmed, or else those of the next page that has any.
+    async fn skip_trimmed(&self, mut page: Vec<Row>) -> Result<Vec<Row>, BackendError> {
+        let is_trimmed = |row: &Row| row.get::<_, i64>("number") < row.get::<_, i64>("first");
+        while page.iter().all(is_trimmed)
+            && let Some(last) = page.pop()
+        {
+            let last_trimmed = Position {
+                kind: last.get("kind"),
+                key: last.get("key"),
+                bytes: &[],
+                number: last.get::<_, i64>("first") - 1,
+            };
+            page = self.export_page(&sql::EXPORT_ENTRIES, last_trimmed).await?;
+        }
+        page.retain(|row| !is_trimmed(row));
+        Ok(page)
+    }
+
+    async fn export_page(
+        &self,
+        statement: &Statement<'_>,
+        after: Position<'_>,
+    ) -> Result<Vec<Row>, BackendError> {
+        let parameters: Parameters<'_> = &[&after.kind, &after.key, &after.bytes, &after.number];
+        self.auxiliary
+            .scan(IfDenied::Fail, statement, parameters)
+            .await
     }
 }
 

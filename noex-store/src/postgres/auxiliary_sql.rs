@@ -12,6 +12,7 @@ use tokio_postgres::types::Type;
 
 use super::row_security::hides;
 use super::sql::{Frame, Statement, wanted_states};
+use super::stretch::stretch;
 
 /// The condition that no failed message precedes the message `m` in its lane.
 macro_rules! is_ready {
@@ -26,24 +27,26 @@ macro_rules! is_ready {
 
 /// The table `lanes`, with the lanes of the server `wanted` that follow `$after`. A lane `is_free` if
 /// its first message is tried at once, and the table ends with the 256th of these. It takes one
-/// step for each lane, however long that is.
+/// step for each lane, however long that is. After `$steps` steps, it ends with a row that `is_stop`.
 ///
 /// The elements `wanted.low` to `wanted.high` of the arrays `$lanes` and `$numbers` are its
 /// [cursors](super::cursors). A step ends before the lane of the next one, or enters it at its number.
 /// If that lane is empty, it is listed as not free.
 macro_rules! lanes {
-    ($after:expr, $lanes:literal, $numbers:literal) => {
+    ($after:expr, $lanes:literal, $numbers:literal, $steps:literal) => {
         concat!(
-            "WITH RECURSIVE lanes (lane, front, is_free, count) AS (
+            "WITH RECURSIVE lanes (lane, front, is_free, count, steps, is_stop) AS (
                 SELECT ",
             $after,
-            ", 0::bigint, false, 0
+            ", 0::bigint, false, 0, 0, false
                 UNION ALL
                 SELECT next.lane, next.number, next.due = ",
             stored!(due_at_once),
             ", count + (next.due = ",
             stored!(due_at_once),
-            ")::int
+            ")::int, steps + 1, steps + 1 = ",
+            $steps,
+            "
                 FROM lanes LEFT JOIN LATERAL (
                     SELECT * FROM unnest(",
             $lanes,
@@ -65,7 +68,7 @@ macro_rules! lanes {
                     UNION ALL
                     SELECT busy.lane, 0, 1 WHERE busy.lane IS NOT NULL
                     LIMIT 1
-                ) next WHERE count < 256
+                ) next WHERE count < 256 AND NOT is_stop
             ) "
         )
     };
@@ -152,12 +155,15 @@ pub(super) static RECEIPTS: Statement<'_> = Statement {
 };
 
 /// Reads a page of each receiver, as `MessageRead` describes it. `$5` has the highest `due`,
-/// and `$10` the lowest. `$6` to `$9` are the cursors.
+/// and `$10` the lowest. `$6` to `$9` are the cursors. A row that `is_stop` is no message: it has
+/// the lane after which the read must continue.
 pub(super) static MESSAGES: Statement<'_> = Statement {
     text: first_answers!(
-        "lane, number, due, since, failures, error, data, n - 1, {replicated}",
+        "lane, number, due, since, failures, error, data, n - 1, is_stop, {replicated}",
         "FROM unnest($1, $2, $3, $4, $5, $6, $7, $10) WITH ORDINALITY
             wanted (kind, key, slot, after, latest_due, low, high, earliest, n), LATERAL (",
+        lanes!("wanted.after", "$8", "$9", 1024),
+        "SELECT *, false is_stop FROM ",
         page!(
             "data",
             "SELECT lane, number, due, since, failures, error, data FROM {schema}.noex_message m
@@ -167,10 +173,9 @@ pub(super) static MESSAGES: Statement<'_> = Statement {
             is_ready!(),
             " ORDER BY due, key LIMIT 256"
         ),
-        " UNION ALL ",
+        " timed UNION ALL SELECT *, false FROM ",
         page!(
             "data",
-            lanes!("wanted.after", "$8", "$9"),
             "SELECT m.lane, number, due, since, failures, error, data FROM lanes, LATERAL (
                 SELECT *, count(*) OVER earlier turn, max(due) OVER earlier latest FROM (
                     SELECT * FROM {schema}.noex_message
@@ -180,7 +185,9 @@ pub(super) static MESSAGES: Statement<'_> = Statement {
                 ) front WINDOW earlier AS (ROWS UNBOUNDED PRECEDING)
             ) m WHERE is_free AND latest = 0 ORDER BY turn, m.lane LIMIT 256"
         ),
-        ") found WHERE {guard}"
+        " at_once UNION ALL
+            SELECT lane, NULL, NULL, NULL, NULL, NULL, NULL, NULL, true FROM lanes WHERE is_stop
+        ) found WHERE {guard}"
     ),
     types: &[
         Type::TEXT_ARRAY,
@@ -196,9 +203,11 @@ pub(super) static MESSAGES: Statement<'_> = Statement {
     ],
 };
 
-/// Each `due` and key with a ready message in the slot `place`. `$start` is the kind, and the `due`
+/// Each `due` and key with a due message in the slot `place`. `$start` is the kind, and the `due`
 /// and the key after which it begins. `$busy` has the busy receivers of that kind. `$3`, `$8`, `$12`
 /// and `$13` are those of [`SCAN`].
+///
+/// The `state` is `ready` or `blocked`, or `unknown` if the first 32 lanes are all blocked.
 macro_rules! fronts {
     ($start:literal, $busy:literal) => {
         concat!(
@@ -235,38 +244,40 @@ macro_rules! fronts {
                     LIMIT 1
                 ) next
             )
-            SELECT due, key FROM fronts wanted WHERE CASE
-                WHEN is_ready IS NOT FALSE THEN is_ready
+            SELECT due, key, coalesce(CASE
+                WHEN is_ready THEN 'ready'
                 WHEN due = ",
             stored!(due_at_once),
             " THEN (",
             lanes!(
                 concat!("decode('", stored!(hex_before_senders), "', 'hex')"),
                 "$12",
-                "$13"
+                "$13",
+                32
             ),
-            "SELECT is_free FROM lanes WHERE is_free LIMIT 1)
+            "SELECT CASE WHEN is_free THEN 'ready' ELSE 'unknown' END
+                    FROM lanes WHERE is_free OR is_stop LIMIT 1)
                 ELSE (
-                    SELECT true FROM {schema}.noex_message m
+                    SELECT 'ready' FROM {schema}.noex_message m
                     WHERE (slot, kind, due, key) = (place, wanted.kind, wanted.due, wanted.key)
                         AND ",
             is_ready!(),
             " ORDER BY number LIMIT 1
                 )
-            END"
+            END, 'blocked') state FROM fronts wanted WHERE is_ready IS NOT NULL"
         )
     };
 }
 
-/// Returns each slot, `due` and key that has a ready message of kind `$1` in the slots `$2` that is
-/// due by `$3`, after the slot, `due` and key `$4` to `$6`. It takes one step for each of them, and not
-/// for each message. A kind without messages needs one lookup, not one per slot.
+/// Returns the first `$7` slots, `due`s and keys after `$4` to `$6` that have a message of kind `$1` in
+/// the slots `$2` that is due by `$3`, each with its `state`. It takes one step for each of them, and
+/// not for each message. A kind without messages needs one lookup, not one per slot.
 ///
 /// `$8` and `$9` are the slots and keys of busy receivers, and `$10` to `$13` their cursors. The steps
 /// jump over their messages, and their lanes are asked instead.
 pub(super) static SCAN: Statement<'_> = Statement {
     text: concat!(
-        "SELECT place, due, key FROM unnest($2) place, LATERAL (",
+        "SELECT place, due, key, state FROM unnest($2) place, LATERAL (",
         fronts!(
             "$1, CASE WHEN place = $4 THEN $5 ELSE -1 END, $6",
             "unnest($8, $9, $10, $11)"
@@ -295,8 +306,9 @@ pub(super) static SCAN: Statement<'_> = Statement {
     ],
 };
 
-/// Returns the index of each of the kinds `$1` for which [`SCAN`] finds something. A kind has the
-/// elements `$4` to `$5` of the slots, and `$6` to `$7` of the busy receivers.
+/// Returns the index of each of the kinds `$1` for which [`SCAN`] may find a ready message. It gives up
+/// after 64 blocked receivers. A kind has the elements `$4` to `$5` of the slots, and `$6` to `$7` of
+/// the busy receivers.
 ///
 /// For a single slot, the lookup of the kind would save nothing, and each queue of jobs would pass
 /// over the removed rows of the other queues.
@@ -307,13 +319,16 @@ pub(super) static DUE_MESSAGES: Statement<'_> = Statement {
         WHERE {guard} AND CASE WHEN first_slot = last_slot OR first_busy <= last_busy OR (
             SELECT key FROM {schema}.noex_message WHERE kind = sought.kind ORDER BY key LIMIT 1
         ) IS NOT NULL THEN (
-            SELECT true FROM unnest($2[first_slot:last_slot]) place, LATERAL (",
+            SELECT true FROM (
+                SELECT state, row_number() OVER (ROWS UNBOUNDED PRECEDING) step
+                FROM unnest($2[first_slot:last_slot]) place, LATERAL (",
         fronts!(
             "sought.kind, -1::bigint, ''::bytea",
             "unnest($8[first_busy:last_busy], $9[first_busy:last_busy],
                 $10[first_busy:last_busy], $11[first_busy:last_busy])"
         ),
-        " LIMIT 1) found LIMIT 1
+        " LIMIT 64) found
+            ) numbered WHERE state <> 'blocked' OR step = 64 LIMIT 1
         ) END"
     ),
     types: &[
@@ -375,18 +390,25 @@ pub(super) static RANGES: Statement<'_> = Statement {
     ],
 };
 
-/// Lists the messages of kind `$1` after the key, lane and number `$2` to `$4`.
+/// Lists the messages of kind `$1` after the key, lane and number `$2` to `$4`. It reads a stretch of
+/// the rows that are `$indexed`, and returns those that are `$wanted`, and the last one.
 macro_rules! list {
-    ($condition:expr) => {
+    ($indexed:literal, $wanted:expr) => {
         Statement {
             text: concat!(
-                "SELECT lane, number, due, since, failures, error, data, slot, key FROM ",
+                "SELECT lane, number, due, since, failures, error, data, slot, key, is_last FROM ",
                 page!(
                     "data",
-                    "SELECT * FROM {schema}.noex_message
-                    WHERE kind = $1 AND (key, lane, number) > ($2, $3, $4) AND ",
-                    $condition,
-                    " ORDER BY key, lane, number LIMIT 256"
+                    "SELECT * FROM ",
+                    stretch!(
+                        "SELECT * FROM {schema}.noex_message
+                        WHERE kind = $1 AND (key, lane, number) > ($2, $3, $4) AND ",
+                        $indexed,
+                        " ORDER BY key, lane, number"
+                    ),
+                    " stretch WHERE is_last OR ",
+                    $wanted,
+                    " LIMIT 256"
                 ),
                 " found WHERE {guard}"
             ),
@@ -395,9 +417,9 @@ macro_rules! list {
     };
 }
 
-pub(super) static LIST: Statement<'_> = list!("true");
+pub(super) static LIST: Statement<'_> = list!("true", "true");
 pub(super) static LIST_PARKED: Statement<'_> =
-    list!(concat!("failures > 0 AND due = ", stored!(due_parked)));
+    list!("failures > 0", concat!("due = ", stored!(due_parked)));
 
 /// Changes the messages with the kinds, keys, lanes and numbers `$1` to `$4`, if their `due` has this
 /// `$relation` to that of a parked one. It waits for no commit, so it can't deadlock with one.
@@ -481,47 +503,6 @@ pub(super) static GIVE_UP: Statement<'_> = settle!(
     ),
     "="
 );
-
-/// Sums up the messages that are due by `$1`, or have failed. It jumps from each slot and kind to
-/// the next, over the timers that are due later.
-pub(super) static BACKLOG: Statement<'_> = Statement {
-    text: concat!(
-        "
-    WITH RECURSIVE queues (slot, kind) AS (
-        (SELECT slot, kind FROM {schema}.noex_message WHERE slot IS NOT NULL
-            ORDER BY slot, kind LIMIT 1)
-        UNION ALL
-        SELECT next.* FROM queues, LATERAL (
-            SELECT slot, kind FROM {schema}.noex_message
-            WHERE slot IS NOT NULL AND (slot, kind) > (queues.slot, queues.kind)
-            ORDER BY slot, kind LIMIT 1
-        ) next
-    )
-    SELECT kind, count(*) FILTER (WHERE NOT is_parked), min(since) FILTER (WHERE NOT is_parked),
-        count(*) FILTER (WHERE is_parked), count(*) FILTER (WHERE is_running),
-        count(*) FILTER (WHERE has_failed AND NOT is_parked AND NOT is_running)
-    FROM (
-        SELECT kind, since, false has_failed, false is_parked, false is_running
-        FROM queues, LATERAL (
-            SELECT since FROM {schema}.noex_message
-            WHERE (slot, kind) = (queues.slot, queues.kind) AND due <= $1 AND failures = 0
-            ORDER BY due OFFSET 0
-        ) found
-        UNION ALL
-        SELECT kind, since, true, due = ",
-        stored!(due_parked),
-        ",
-            due = ",
-        stored!(due_running),
-        " AND substr(lane, 1, 2) = decode('",
-        stored!(hex_running_lanes),
-        "', 'hex')
-        FROM {schema}.noex_message WHERE failures > 0
-    ) backlog
-    WHERE {guard} GROUP BY kind"
-    ),
-    types: &[Type::INT8],
-};
 
 /// The `trim` of the log `wanted`, and the `lowest` and the `highest` number above it. `start` is the
 /// trim, or the number of the remnant if that is higher and the log is empty.
@@ -758,15 +739,16 @@ pub(super) static EXPORT_TRIMS: Statement<'_> = export!(
     WHERE (kind, key) >= ($1, $2) AND (kind, key, 0) > ($1, $2, $4) ORDER BY kind, key"
 );
 
+/// Includes the trimmed entries, whose `number` is below `first`.
 pub(super) static EXPORT_ENTRIES: Statement<'_> = export!(
     "data",
     "SELECT number, data, kind, key,
-        (SELECT (SELECT appended FROM (SELECT e.*) stored) FROM (SELECT NULL::bigint appended) absent)
-    FROM {schema}.noex_log e
-    WHERE (kind, key, number) > ($1, $2, $4) AND number >= coalesce((
-        SELECT first FROM {schema}.noex_trim
-        WHERE kind = e.kind AND key BETWEEN e.key AND e.key ORDER BY key
-    ), 0) ORDER BY kind, key, number"
+        (SELECT (SELECT appended FROM (SELECT e.*) stored) FROM (SELECT NULL::bigint appended) absent),
+        coalesce((
+            SELECT first FROM {schema}.noex_trim
+            WHERE kind = e.kind AND key BETWEEN e.key AND e.key ORDER BY key
+        ), 0) AS first
+    FROM {schema}.noex_log e WHERE (kind, key, number) > ($1, $2, $4) ORDER BY kind, key, number"
 );
 
 pub(super) static EXPORT_VIEWS: Statement<'_> = export!(

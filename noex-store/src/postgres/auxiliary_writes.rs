@@ -105,11 +105,13 @@ const TAKEN: Part = concat!(
     ), not_taken AS (SELECT count(*) - (SELECT count(*) FROM taken) count FROM {rows})"
 );
 
+/// The lanes of timers begin with a zero byte, so this passes over no message that waits for the key.
 const DELETED: Part = "timers AS (
     DELETE FROM {schema}.noex_message WHERE ctid = ANY (ARRAY(
         SELECT unnest(ARRAY(
             SELECT ctid FROM {schema}.noex_message
-            WHERE (kind, key, number) = (r.kind, r.key, 0) ORDER BY lane
+            WHERE (kind, key, number) = (r.kind, r.key, 0) AND lane < decode('01', 'hex')
+            ORDER BY lane
         )) FROM {rows}
     ))
 ), old_views AS (

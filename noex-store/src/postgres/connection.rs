@@ -23,7 +23,7 @@ use super::errors::{self, unavailable};
 use super::login::{Cause, LoginError};
 use super::sql::{self, Statement};
 use super::standby_wait::{MAY_EMIT, StandbyWait};
-use super::{alterations, locks, numbers, pooler, row_security, settings};
+use super::{alterations, locks, numbers, pooler, progress, row_security, settings};
 use crate::schema::Schema;
 
 const CLOSE_TIMEOUT: Duration = Duration::from_millis(100);
@@ -182,7 +182,9 @@ impl Connection {
             self.run(tables, &numbers::CATCH_UP, &[], limit).await?;
             self.has_caught_up.store(true, Relaxed);
         }
-        self.run(tables, statement, parameters, limit).await
+        let rows = self.run(tables, statement, parameters, limit).await?;
+        progress::add_rows(rows.len());
+        Ok(rows)
     }
 
     /// Changes a setting of the session. Behind a pooler, this does nothing.
@@ -354,8 +356,8 @@ impl Connection {
         let types = statement.types.iter().cloned();
         let parameters = Vec::from_iter(parameters.iter().copied().zip(types));
 
-        if self.has_short_waits {
-            let begin = settings::for_transaction();
+        if self.has_short_waits || self.rights == READER {
+            let begin = settings::for_transaction(lock_timeout);
             // All three are sent at once. After an error, the `COMMIT` rolls back.
             let (begun, rows, committed) = tokio::join!(
                 biased;

@@ -5,19 +5,17 @@ use std::time::Duration;
 
 use noex_durable::backend::auxiliary_tables::AuxiliaryTables;
 use noex_durable::backend::pages::{Reading, Rows};
-use noex_durable::backend::{
-    BackendError, Content, Key, Scan, StateInfo, StoreError, StoredRow, Usage,
-};
+use noex_durable::backend::{BackendError, Key, Scan, StateInfo, StoreError, StoredRow, Usage};
 
 use super::auxiliary_access::{AuxiliaryAccess, READER};
-use super::auxiliary_client::{AuxiliaryClient, IfDenied};
+use super::auxiliary_client::AuxiliaryClient;
 use super::connection::{Connection, Parameters, Tables, within};
 use super::existing::no_store;
 use super::locate::locate;
 use super::postgres_store::{OPEN_TIMEOUT, open_primary};
-use super::reads::{self, Session, number};
-use super::search_sql;
+use super::reads::{self, Session};
 use super::sql::Statement;
+use super::usage;
 
 /// Longer than that of a node, because no call waits for the answer, and it is not retried.
 const REQUEST_TIMEOUT: Duration = Duration::from_mins(1);
@@ -100,26 +98,7 @@ impl Rows for PostgresRows {
     }
 
     fn usage(&self) -> Reading<'_, Usage> {
-        Box::pin(async {
-            let mut usage = Usage::default();
-            for (content, statement) in [
-                (Content::States, &search_sql::STATE_USAGE),
-                (Content::Views, &search_sql::VIEW_USAGE),
-                (Content::Logs, &search_sql::LOG_USAGE),
-                (Content::Receipts, &search_sql::RECEIPT_USAGE),
-                (Content::Summaries, &search_sql::SUMMARY_USAGE),
-                (Content::Messages, &search_sql::MESSAGE_USAGE),
-            ] {
-                let rows = match content {
-                    Content::States => self.session.run(statement, &[]).await?,
-                    _ => self.auxiliary.scan(IfDenied::Fail, statement, &[]).await?,
-                };
-                for row in rows {
-                    usage.add(row.get(0), content, number(&row, 1), number(&row, 2));
-                }
-            }
-            Ok(usage)
-        })
+        Box::pin(async { Ok(usage::measure(&self.auxiliary).await?) })
     }
 
     fn auxiliary(&self) -> &dyn AuxiliaryTables {

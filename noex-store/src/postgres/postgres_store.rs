@@ -319,6 +319,10 @@ impl Backend for PostgresStore {
         Box::pin(reads::scan(&*self.reads, scan))
     }
 
+    fn may_have_states(&self, kind: Arc<str>) -> Answer<'_, bool> {
+        Box::pin(async move { reads::may_have_states(&*self.reads, &kind).await })
+    }
+
     fn auxiliary(&self) -> &dyn AuxiliaryTables {
         &self.auxiliary
     }

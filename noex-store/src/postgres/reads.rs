@@ -7,8 +7,9 @@ use noex_durable::backend::{
 
 use super::connection::Parameters;
 use super::errors::lacks_character;
-use super::patch;
 use super::sql::{self, Statement};
+use super::stretch::STRETCH_ROWS;
+use super::{patch, progress};
 
 /// Runs statements.
 pub(super) trait Session: Sync {
@@ -66,12 +67,7 @@ pub(super) async fn scan(
     let kind = &*scan.kind;
     let limit = scan.limit as i64;
     let after = scan.after.as_ref();
-    // Continue after the last key of the previous page. Appending a zero byte gives the smallest key
-    // that is greater.
-    let key = match after {
-        Some(last) => [&*last.key.0, &[0]].concat(),
-        None => Vec::new(),
-    };
+    let key = after.map_or_else(Vec::new, |last| successor(&last.key.0));
     let due = after
         .and_then(|last| last.due)
         .unwrap_or(StoredTime::ZERO)
@@ -82,7 +78,7 @@ pub(super) async fn scan(
             let parameters: Parameters<'_> = &[&kind, &key, &limit, &due, &by];
             session.run(&sql::ALARMS, parameters).await
         }
-        None => session.run(&sql::STATES, &[&kind, &key, &limit]).await,
+        None => live_states(session, scan, key).await,
     };
     let rows = rows.map_err(|error| unavailable(&error))?;
 
@@ -95,12 +91,58 @@ pub(super) async fn scan(
     }))
 }
 
+/// Returns `true` if the kind has a state, or a whole stretch of tombstones.
+pub(super) async fn may_have_states(
+    session: &impl Session,
+    kind: &str,
+) -> Result<bool, BackendError> {
+    let lowest: &[u8] = &[];
+    let rows = session
+        .run(&sql::STATES, &[&kind, &lowest, &1_i64])
+        .await
+        .map_err(|error| unavailable(&error))?;
+    Ok(!rows.is_empty())
+}
+
 pub(super) async fn kinds(session: &impl Session) -> Result<Vec<String>, BackendError> {
     let rows = session
         .run(&sql::KINDS, &[])
         .await
         .map_err(|error| unavailable(&error))?;
     Ok(column(&rows, |row| row.get(0)))
+}
+
+/// Fills the page of a `scan` from the key `lowest` on, with a statement for each stretch.
+async fn live_states(
+    session: &impl Session,
+    scan: &Scan,
+    mut lowest: Vec<u8>,
+) -> Result<Vec<tokio_postgres::Row>, BackendError> {
+    let mut page = Vec::new();
+    let mut has_more = true;
+    while has_more && page.len() < scan.limit {
+        let room = (scan.limit - page.len()) as i64;
+        let rows = session
+            .run(&sql::STATES, &[&&*scan.kind, &lowest, &room])
+            .await?;
+        match rows.last() {
+            Some(last) if last.get("is_last") => {
+                lowest = successor(last.get(0));
+                progress::add_rows(STRETCH_ROWS - rows.len());
+            }
+            Some(_) | None => has_more = false,
+        }
+        page.extend(
+            rows.into_iter()
+                .filter(|row| optional_number(row, 4).is_some()),
+        );
+    }
+    Ok(page)
+}
+
+/// Returns the smallest key that is greater than `key`.
+fn successor(key: &[u8]) -> Vec<u8> {
+    [key, &[0]].concat()
 }
 
 /// A patch that does not fit its base is returned as it is. It can't be decoded, so only its own

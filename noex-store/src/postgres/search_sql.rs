@@ -32,7 +32,7 @@ pub(super) static REMOVE_SUMMARIES: Statement<'_> = Statement {
 /// is the `$6`th one. The lane of a job has 18 bytes before that of its owner.
 pub(super) static SKIP_TO_SENDER: Statement<'_> = Statement {
     text: "
-    SELECT key, lane, number FROM (
+    SELECT key, lane, number, place FROM (
         SELECT *, row_number() OVER (ROWS UNBOUNDED PRECEDING) place FROM (
             SELECT key, lane, number FROM {schema}.noex_message
             WHERE kind = $1 AND (key, lane, number) > ($2, $3, $4)
@@ -50,12 +50,27 @@ pub(super) static SKIP_TO_SENDER: Statement<'_> = Statement {
 };
 
 /// Merges the slots `$2`. It returns the first `$5` pairs of a `due` and a key after `$3` and `$4`.
+/// Only the slots with the earliest pairs are read further, with one step for each pair.
 pub(super) static NEXT_DUE: Statement<'_> = Statement {
     text: "
-    SELECT place, due, key FROM unnest($2) place, LATERAL (
-        SELECT DISTINCT ON (due, key) due, key FROM {schema}.noex_message
-        WHERE (slot, kind) = (place, $1) AND (due, key) > ($3, $4) ORDER BY due, key LIMIT $5
-    ) found WHERE {guard} ORDER BY due, key LIMIT $5",
+    WITH RECURSIVE firsts AS (
+        SELECT place, due, key FROM unnest($2) place, LATERAL (
+            SELECT due, key FROM {schema}.noex_message
+            WHERE (slot, kind) = (place, $1) AND (due, key) > ($3, $4) ORDER BY due, key LIMIT 1
+        ) found ORDER BY due, key LIMIT $5
+    ), pairs (place, due, key, step) AS (
+        SELECT *, 1 FROM firsts
+        UNION ALL
+        SELECT place, next.*, step + 1 FROM pairs, LATERAL (
+            SELECT due, key FROM {schema}.noex_message
+            WHERE (slot, kind) = (place, $1) AND (due, key) > (pairs.due, pairs.key)
+            ORDER BY due, key LIMIT 1
+        ) next
+        WHERE step < $5 AND (
+            (pairs.due, pairs.key) < (SELECT due, key FROM firsts OFFSET greatest($5 - 1, 0))
+        ) IS NOT FALSE
+    )
+    SELECT place, due, key FROM pairs WHERE {guard} ORDER BY due, key LIMIT $5",
     types: &[
         Type::TEXT,
         Type::INT2_ARRAY,
@@ -74,41 +89,3 @@ pub(super) static ENTRY_TIMES: Statement<'_> = Statement {
     WHERE (kind, key) = ($1, $2) AND number >= $3 AND number < $4 AND {guard} ORDER BY number",
     types: &[Type::TEXT, Type::BYTEA, Type::INT8, Type::INT8],
 };
-
-/// Sums up the rows of each kind in a table. A value counts as it is stored, without reading it.
-macro_rules! usage {
-    ($size:literal, $rows:literal) => {
-        Statement {
-            text: concat!(
-                "SELECT kind, count(*), sum(octet_length(kind) + octet_length(key) + ",
-                $size,
-                ")::bigint FROM {schema}.",
-                $rows,
-                " AND {guard} GROUP BY kind"
-            ),
-            types: &[],
-        }
-    };
-}
-
-pub(super) static STATE_USAGE: Statement<'_> = usage!(
-    "pg_column_size(data) + coalesce((
-        SELECT (SELECT pg_column_size(base) FROM (SELECT s.*) stored)
-        FROM (SELECT NULL::bytea base) absent
-    ), 0)",
-    "noex_state s WHERE data IS NOT NULL"
-);
-pub(super) static VIEW_USAGE: Statement<'_> =
-    usage!("8 + pg_column_size(view)", "noex_view WHERE true");
-pub(super) static LOG_USAGE: Statement<'_> =
-    usage!("16 + pg_column_size(data)", "noex_log WHERE true");
-pub(super) static RECEIPT_USAGE: Statement<'_> = usage!(
-    "34 + coalesce(pg_column_size(reply), 0)",
-    "noex_receipt WHERE part < 2"
-);
-pub(super) static SUMMARY_USAGE: Statement<'_> =
-    usage!("34 + pg_column_size(reply)", "noex_receipt WHERE part = 2");
-pub(super) static MESSAGE_USAGE: Statement<'_> = usage!(
-    "34 + octet_length(lane) + coalesce(pg_column_size(error), 0) + pg_column_size(data)",
-    "noex_message WHERE true"
-);

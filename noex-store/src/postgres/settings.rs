@@ -75,16 +75,18 @@ pub(super) fn for_script() -> String {
     )
 }
 
-/// Returns what precedes a statement behind a pooler, if it must not wait for locks. A statement locks
-/// its tables before it can change a setting. The server ends the transaction if this node freezes
-/// before it has sent the `COMMIT`.
+/// Returns what precedes a statement for states or auxiliary rows behind a pooler. A statement locks
+/// its tables and is planned before it can change a setting. The server ends the transaction if this
+/// node freezes before it has sent the `COMMIT`.
 ///
 /// The estimated cost of a scan is so high that the server would compile it each time, which can
-/// take seconds.
-pub(super) fn for_transaction() -> String {
+/// take seconds. And with outdated statistics, it would sort all rows of a kind to find the first ones.
+pub(super) fn for_transaction(lock_timeout: &str) -> String {
     format!(
-        "BEGIN ISOLATION LEVEL READ COMMITTED; SET LOCAL lock_timeout = '{LOCK_TIMEOUT}'; \
-         SET LOCAL idle_in_transaction_session_timeout = '2s'; SET LOCAL jit = off"
+        "BEGIN ISOLATION LEVEL READ COMMITTED; SET LOCAL lock_timeout = '{lock_timeout}'; \
+         SET LOCAL idle_in_transaction_session_timeout = '2s'; SET LOCAL jit = off; \
+         SET LOCAL enable_indexscan = on; SET LOCAL enable_seqscan = off; \
+         SET LOCAL enable_bitmapscan = off; SET LOCAL enable_sort = off"
     )
 }
 

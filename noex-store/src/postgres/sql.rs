@@ -6,6 +6,7 @@
 use tokio_postgres::types::Type;
 
 use super::standby_wait::StandbyWait;
+use super::stretch::stretch;
 
 /// A statement, with the types of its parameters. Its text can contain these placeholders:
 ///
@@ -388,7 +389,7 @@ macro_rules! list_states {
     SELECT key, version, format, due, CASE WHEN ",
             base!(),
             " IS NULL THEN octet_length(data)
-        ELSE ('x' || encode(substr(data, 5, 4), 'hex'))::bit(32)::bigint END
+        ELSE ('x' || encode(substr(data, 5, 4), 'hex'))::bit(32)::bigint END size
     FROM {schema}.noex_state s"
         )
     };
@@ -421,11 +422,16 @@ pub(super) static READ: Statement<'_> = Statement {
     types: &[Type::TEXT_ARRAY, Type::BYTEA_ARRAY, Type::TEXT],
 };
 
+/// Lists up to `$3` states in the stretch from the key `$2` on. The last row of the stretch is listed
+/// even if it is a tombstone, which has no size.
 pub(super) static STATES: Statement<'_> = Statement {
     text: concat!(
-        list_states!(),
-        "
-    WHERE kind = $1 AND key >= $2 AND data IS NOT NULL AND {replicated} ORDER BY key LIMIT $3"
+        "SELECT * FROM ",
+        stretch!(
+            list_states!(),
+            " WHERE kind = $1 AND key >= $2 ORDER BY key"
+        ),
+        " stretch WHERE (size IS NOT NULL OR is_last) AND {replicated} LIMIT $3"
     ),
     types: &[Type::TEXT, Type::BYTEA, Type::INT8],
 };
@@ -457,7 +463,7 @@ pub(super) static PURGE: Statement<'_> = Statement {
     text: "
     DELETE FROM {schema}.noex_state WHERE {guard} AND ctid = ANY (ARRAY(
         SELECT ctid FROM {schema}.noex_state WHERE deleted < now() - interval '1 day'
-        LIMIT $1 FOR UPDATE SKIP LOCKED
+        ORDER BY deleted LIMIT $1 FOR UPDATE SKIP LOCKED
     )) RETURNING 1",
     types: &[Type::INT8],
 };
