@@ -2,7 +2,7 @@
 //! several rounds, and each figure is the median of these rounds.
 //!
 //! ```text
-//! cargo bench -p noex-store --bench store                      # all parts but `outages`; it takes long
+//! cargo bench -p noex-store --bench store                      # all but `pages` and `outages`; it takes long
 //! cargo bench -p noex-store --bench store -- file calls log    # some parts, on one store
 //! ```
 //!
@@ -24,6 +24,7 @@
 //! | `followers` | 10,000 followers of 1,000 logs against 1,000 |
 //! | `until` | a wait for a state against a durable call; what 10,000 waiting callers cost |
 //! | `broadcast`, `broadcast=COUNT` | one message to each of a million entities |
+//! | `pages`, `pages=N` | the pages that each statement reads in PostgreSQL, with N and 10 N rows; N is at least 1,000 |
 //! | `outages` | how long a cluster on PostgreSQL gives no answers after a fault |
 //! | `tiny` | sizes that only show whether the benchmark works |
 //!
@@ -46,6 +47,7 @@ mod long_log;
 mod followers;
 mod waiting;
 mod broadcast;
+mod pages;
 mod outages;
 mod memory;
 mod scratch_store;
@@ -92,6 +94,7 @@ fn main() -> ExitCode {
     let mut stores = Vec::new();
     let mut parts = Vec::new();
     let mut has_outages = false;
+    let mut page_rows = None;
     let mut steady_time = Duration::from_secs(rounds::scaled(20, 2));
     let mut receivers = rounds::scaled(1_000_000, 2_500);
     for argument in env::args()
@@ -111,14 +114,20 @@ fn main() -> ExitCode {
             parts.push(part);
         } else if argument == "jobs" {
             parts.extend(PARTS.iter().filter(|part| part.starts_with("jobs=")));
+        } else if let Some(Ok(rows @ 1_000..)) = argument.strip_prefix("pages=").map(str::parse) {
+            page_rows = Some(rows);
+        } else if argument == "pages" {
+            page_rows = Some(rounds::scaled(10_000, 1_000));
         } else if argument == "outages" {
             has_outages = true;
         } else if argument != "tiny" {
-            eprintln!("unknown: {argument}; use {STORES:?}, {PARTS:?}, `outages` or `tiny`");
+            eprintln!(
+                "unknown: {argument}; use {STORES:?}, {PARTS:?}, `pages`, `outages` or `tiny`"
+            );
             return ExitCode::FAILURE;
         }
     }
-    if parts.is_empty() && !has_outages {
+    if parts.is_empty() && page_rows.is_none() && !has_outages {
         parts = PARTS.into();
     }
     for store in STORES
@@ -129,6 +138,9 @@ fn main() -> ExitCode {
             let runtime = Runtime::new().unwrap();
             runtime.block_on(Box::pin(measure(store, part, steady_time, receivers)));
         }
+    }
+    if let Some(rows) = page_rows {
+        Runtime::new().unwrap().block_on(pages::measure(rows));
     }
     if has_outages {
         Runtime::new().unwrap().block_on(outages::measure());

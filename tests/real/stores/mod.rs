@@ -16,6 +16,7 @@ mod settings;
 mod pooler;
 mod failover;
 mod neighbours;
+mod growth;
 mod cluster;
 mod joining;
 mod transfers;

@@ -26,6 +26,7 @@ pub mod crashing;
 pub mod customer;
 pub mod program;
 pub mod nodes;
+pub mod growth;
 
 pub mod counter;
 pub mod ticker;
