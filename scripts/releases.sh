@@ -241,6 +241,8 @@ is_program_unchanged() {
     local source=$1 path=$2
     if [[ $path == examples/* ]]; then
         is_example_unchanged "$source" "$(cut -d/ -f1,2 <<<"$path")"
+    elif [[ $path == */main.rs ]]; then
+        is_same_code "$source/${path%/*}" "$tree/${path%/*}"
     else
         has_same_file "$source/$path"
     fi
@@ -356,16 +358,58 @@ write_fixtures() {
     write_and_kill "$node" "file:$files/killed.redb" 'write-rows write'
     write_and_kill "$node" "$2" 'write-rows write'
     (exec_node "$node" "file:$files/ahead.redb" '+100y' tenants-write-delay)
+    write_and_kill "$node" "file:$files/large.redb" large-values-write
     gzip -9 -n --keep "$files"/*.redb
     mv "$files"/*.gz "$fixtures"
-    psql -q "$2" -c 'DROP FUNCTION public.clock_timestamp'
-    pg_dump --no-owner "$2" | grep -v '^\\\(un\)\?restrict\|^--\|^$' >"$fixtures/dump.sql"
+    dump_database "$2" >"$fixtures/dump.sql"
 
     record_readings "$node" "$noex" "file:$files/closed.redb" >"$fixtures/closed.readings"
     record_readings "$node" "$noex" "file:$files/killed.redb" >"$fixtures/killed.readings"
     record_readings "$node" "$noex" "$2" >"$fixtures/dump.readings"
+
+    set_store_aside "$2" dumped_first
+    write_and_kill "$node" "$2" large-values-write
+    dump_database "$2" | gzip -9 -n >"$fixtures/large.sql.gz"
+
+    set_store_aside "$2" dumped_large
+    write_residents "$node" "$2" "$files"
+    dump_database "$2" | gzip -9 -n >"$fixtures/residents.sql.gz"
     rm -r "$files"
 }
+
+dump_database() {
+    psql -q "$1" -c 'DROP FUNCTION public.clock_timestamp'
+    pg_dump --no-owner --exclude-schema='dumped_*' "$1" | grep -v '^\\\(un\)\?restrict\|^--\|^$'
+}
+
+# Renames the schema of the store, so that the next node creates a new store.
+set_store_aside() {
+    psql -q "$1" -c "ALTER SCHEMA public RENAME TO $2; CREATE SCHEMA public"
+}
+
+# Drains a node with running jobs. The node that takes their queue is suspended, so the updates of
+# these jobs stay unread. Both nodes are killed at the end.
+write_residents() (
+    local node=$1 url=$2 task output news
+    cd "$3"
+    pids=()
+    trap 'kill -9 "${pids[@]}"' EXIT
+    for task in leave adopt; do
+        exec {output}< <(exec_node "$node" "$url" '-10y' "residents-$task stay")
+        pids+=("$!")
+        read -r -u "$output"
+    done
+    kill -STOP "${pids[1]}"
+    touch go
+
+    SECONDS=0
+    for news in Done Failed Interrupted; do
+        until [[ $(psql -At "$url" -c "SELECT 1 FROM noex_message WHERE data LIKE '%news%$news%'") ]]; do
+            ((SECONDS < 10)) || fail "no resident has stored the update '$news'"
+            sleep 0.1
+        done
+    done
+)
 
 # Prints what the release itself reads from a store: commands with their output, and then the ids of
 # the jobs that its timers start. This changes the store.

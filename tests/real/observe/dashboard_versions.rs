@@ -63,7 +63,7 @@ async fn contract_c72_a_node_of_the_latest_release_shows_its_version_and_reads_t
     let port = free_port();
     let folder = tempfile::tempdir().unwrap();
     assert_eq!(new.request("/new/odd-texts").await, "Ok(())");
-    let program = repository().join("target/releases/3a798ca7/node");
+    let program = repository().join("target/releases/32da1143/node");
     assert!(program.exists(), "run `scripts/releases.sh node` first");
     let _old = NodeCommand::new(program, "old")
         .clear_variables()
@@ -85,7 +85,7 @@ async fn contract_c72_a_node_of_the_latest_release_shows_its_version_and_reads_t
     .await;
     let lines = status_lines(new.port);
     let has = |lines: &[String], start: &str| lines.iter().any(|it| it.starts_with(start));
-    assert!(has(&lines, "old 0.1.5 programs"), "{lines:#?}");
+    assert!(has(&lines, "old 0.1.6 programs"), "{lines:#?}");
     assert!(has(&lines, &format!("new {VERSION} noex")), "{lines:#?}");
 
     eventually("the old node shows a problem of the new one", async || {

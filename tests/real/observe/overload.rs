@@ -92,7 +92,7 @@ async fn contract_c93_an_overload_is_one_problem_with_the_key_or_the_node_and_on
 async fn contract_c93_a_node_of_the_latest_release_shows_the_overload_of_a_new_one() {
     let new = start("new", None);
     let port = free_port();
-    let program = repository().join("target/releases/3a798ca7/node");
+    let program = repository().join("target/releases/32da1143/node");
     assert!(program.exists(), "run `scripts/releases.sh node` first");
     let old = NodeCommand::new(program, "old")
         .clear_variables()
@@ -111,12 +111,6 @@ async fn contract_c93_a_node_of_the_latest_release_shows_the_overload_of_a_new_o
     let slow = ("warning", "The store is slow for new");
     let low = ("warning", "new is low on memory");
     problems(new.port, &[overloaded, slow, low]).await;
-
-    // The release lists the symptom too, and takes both events for one unknown kind.
-    status_when(port, "the old node shows the problems", |moment| {
-        let text = moment["problems"].to_string();
-        text.contains(overloaded.1) && text.contains(slow.1)
-    })
-    .await;
+    problems(port, &[overloaded, slow, low]).await;
     assert_eq!(old.log().lines_with(&["bad_message"]), [""; 0]);
 }

@@ -50,6 +50,8 @@ fn check_keys_and_variables(releases: Vec<Release>) {
             "CHECK_STORE",
             "JOB_STOP_TIMEOUT",
             "SHARE",
+            "STOP_TIMEOUT",
+            "MEMORY_LIMIT",
         ];
         let names = variables.keys().cloned();
         let names: Vec<_> = names

@@ -1,4 +1,4 @@
-//! Moves a queue with a running step in a cluster of current nodes and one of the latest release.
+//! Moves a queue with a running step between a current node and one of the latest release.
 //! The nodes run `tests/releases/node/moving_jobs.rs`.
 
 use std::fs;
@@ -19,10 +19,20 @@ const IN_LONG_STEP: [&str; 3] = [
 
 #[tokio::test]
 #[ignore = "needs PostgreSQL, and the latest release: `scripts/releases.sh node`"]
-async fn contract_c94_beside_the_latest_release_a_queue_waits_for_its_running_step() {
-    let mut site = Site::in_long_step().await;
-    site.join(&Release::latest().program()).await;
-    site.drain_until("n0", "1 job queue to leave").await;
+async fn contract_c94_the_latest_release_adopts_a_resident_of_the_current_code() {
+    check_move(&Program::current(), &Release::latest().program()).await;
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL, and the latest release: `scripts/releases.sh node`"]
+async fn contract_c94_the_current_code_adopts_a_resident_of_the_latest_release() {
+    check_move(&Release::latest().program(), &Program::current()).await;
+}
+
+async fn check_move(from: &Program, to: &Program) {
+    let mut site = Site::in_long_step(from).await;
+    site.join(to).await;
+    site.drain_until("n0", "1 job still running").await;
     assert_eq!(site.journal(), IN_LONG_STEP);
 
     site.end_long_steps();
@@ -41,37 +51,6 @@ async fn contract_c94_beside_the_latest_release_a_queue_waits_for_its_running_st
     }
 }
 
-#[tokio::test]
-#[ignore = "needs PostgreSQL, and the latest release: `scripts/releases.sh node`"]
-async fn contract_c94_if_the_latest_release_erases_a_resident_only_its_open_step_begins_again() {
-    let mut site = Site::in_long_step().await;
-    site.join(&Program::current()).await;
-    site.drain_until("n0", "1 job still running").await;
-
-    // In a drain, the queue waits for its resident, and keeps the limit.
-    site.join(&Release::latest().program()).await;
-    site.drain_until("n1", "1 job queue to leave").await;
-    assert_eq!(site.journal(), IN_LONG_STEP);
-
-    // A stop does not wait. Attempts may overlap until the residence has read the erased list.
-    assert!(site.nodes[1].terminate(TIMEOUT).await.success());
-    site.await_drain("n0");
-    let log = site.nodes[0].log();
-    let abandoned = log.lines_with(&["interrupting jobs that have stayed on this node"]);
-    assert_eq!(abandoned.len(), 1);
-
-    site.end_long_steps();
-    site.finish().await;
-
-    assert_eq!(
-        site.steps(0),
-        ["first on n0", "long on n0", "long on n2", "last on n2"]
-    );
-    assert_eq!(site.steps(1), ["first on n2", "long on n2", "last on n2"]);
-    assert_eq!(site.steps(2), ["first on n2", "long on n2", "last on n2"]);
-    assert_eq!(site.steps(3), ["first on n3", "long on n3", "last on n3"]);
-}
-
 /// Nodes that find each other in their store. Each starts the job that has its number.
 struct Site {
     nodes: Vec<Process>,
@@ -82,8 +61,8 @@ struct Site {
 }
 
 impl Site {
-    /// Starts a current node, and waits until its job is in the long step.
-    async fn in_long_step() -> Self {
+    /// Starts the first node, and waits until its job is in the long step.
+    async fn in_long_step(program: &Program) -> Self {
         let mut site = Self {
             nodes: Vec::new(),
             operator: Operator {
@@ -94,7 +73,7 @@ impl Site {
             database: PostgresServer::new().await,
         };
         fs::write(site.group.folder().join("journal"), "").unwrap();
-        site.join(&Program::current()).await;
+        site.join(program).await;
         eventually("the long step runs", async || {
             site.journal() == IN_LONG_STEP
         })
@@ -119,9 +98,7 @@ impl Site {
         })
         .await;
         for node in &mut self.nodes {
-            if !node.has_ended() {
-                assert!(node.terminate(TIMEOUT).await.success());
-            }
+            assert!(node.terminate(TIMEOUT).await.success());
         }
 
         let mut last = self.spawn(&Program::current(), "moving-jobs-check");

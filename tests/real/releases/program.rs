@@ -2,7 +2,7 @@
 //! tree.
 
 use std::fs::{self, File};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 use noex_testkit::{NodeCommand, PostgresServer, Process, example, repository, run};
@@ -20,6 +20,9 @@ const THIRD: &str = "814feb72";
 
 /// The commit of release 0.1.3.
 const FOURTH: &str = "5914e9a5";
+
+/// The commit of release 0.1.6.
+const SEVENTH: &str = "32da1143";
 
 /// An entry of `tests/releases/list.txt`.
 #[derive(Debug)]
@@ -60,6 +63,15 @@ impl Release {
         Self {
             commit: THIRD.into(),
         }
+    }
+
+    /// Returns the releases that store residents and values over 256 KiB.
+    pub(super) fn since_seventh() -> Vec<Self> {
+        let mut releases = Self::all();
+        let first = releases
+            .iter()
+            .position(|release| release.commit == SEVENTH);
+        releases.split_off(first.unwrap())
     }
 
     /// Returns all releases but the latest one, the oldest first.
@@ -109,11 +121,14 @@ impl Release {
 
     /// Starts a database server, and restores the dump of the release.
     pub(super) async fn restore(&self) -> PostgresServer {
-        let server = PostgresServer::new().await;
-        run(Command::new("psql")
-            .args(["--no-psqlrc", "--set=ON_ERROR_STOP=1", &server.url()])
-            .stdin(File::open(self.fixture("dump.sql")).unwrap()));
-        server
+        restore(&self.fixture("dump.sql")).await
+    }
+
+    /// Starts a database server, and restores one of the compressed dumps of the release.
+    pub(super) async fn restore_packed(&self, name: &str) -> PostgresServer {
+        let folder = TempDir::new().unwrap();
+        self.unpack(name, &folder);
+        restore(&folder.path().join(name)).await
     }
 
     pub(super) fn program(&self) -> Program {
@@ -125,6 +140,14 @@ impl Release {
             has_jobs: self.has_jobs(),
         }
     }
+}
+
+async fn restore(dump: &Path) -> PostgresServer {
+    let server = PostgresServer::new().await;
+    run(Command::new("psql")
+        .args(["--no-psqlrc", "--set=ON_ERROR_STOP=1", &server.url()])
+        .stdin(File::open(dump).unwrap()));
+    server
 }
 
 #[derive(Debug, Clone, PartialEq)]

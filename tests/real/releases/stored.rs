@@ -8,7 +8,7 @@ use tempfile::TempDir;
 
 use super::program::{Program, Release};
 use super::readings::check_readings;
-use crate::cli::program::{file_url, noex};
+use crate::cli::program::{copy, file_url, noex};
 
 const FILES: [&str; 2] = ["closed.redb", "killed.redb"];
 
@@ -76,6 +76,45 @@ async fn contract_c80_the_database_of_each_release_opens_whole() {
         let server = release.restore().await;
         check_whole(&release, "dump.sql", &server.url()).await;
     }
+}
+
+#[test]
+fn contract_c80_the_large_values_in_a_file_of_each_release_are_intact() {
+    for release in Release::since_seventh() {
+        let folder = TempDir::new().unwrap();
+        let url = release.unpack("large.redb", &folder);
+        Program::current().run("large-values-use", &url).unwrap();
+    }
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL"]
+async fn contract_c80_the_large_values_in_a_database_of_each_release_are_intact() {
+    check_dump_and_its_copy("large.sql", "large-values-use").await;
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL"]
+async fn contract_c80_the_residents_of_each_release_continue_after_their_unread_updates() {
+    for log in check_dump_and_its_copy("residents.sql", "residents-use").await {
+        // Only an update has this failure.
+        assert!(log.contains("the camera is broken"), "{log}");
+    }
+}
+
+/// Runs `task` on the restored database, and on a copy of that database in a file. Returns the logs.
+async fn check_dump_and_its_copy(dump: &str, task: &str) -> Vec<String> {
+    let mut logs = Vec::new();
+    for release in Release::since_seventh() {
+        let server = release.restore_packed(dump).await;
+        let folder = TempDir::new().unwrap();
+        let file = file_url(&folder, "copy.redb");
+        copy(&server.url(), &file).await.unwrap();
+        for url in [server.url(), file] {
+            logs.push(Program::current().run(task, &url).unwrap());
+        }
+    }
+    logs
 }
 
 #[tokio::test]

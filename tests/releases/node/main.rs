@@ -21,6 +21,10 @@ mod tenants;
 mod gradual_resume;
 #[path = "moving_jobs.rs"]
 mod moving_jobs;
+#[path = "residents.rs"]
+mod residents;
+#[path = "large_values.rs"]
+mod large_values;
 #[path = "load.rs"]
 mod load;
 #[path = "echo.rs"]
@@ -60,6 +64,8 @@ pub(crate) async fn main() -> Result<(), Box<dyn Error>> {
             "serve" => load::serve().await?,
             other if other.starts_with("tenants-") => tenants::run(other).await?,
             other if other.starts_with("moving-jobs-") => moving_jobs::run(other).await?,
+            other if other.starts_with("residents-") => residents::run(other).await?,
+            other if other.starts_with("large-values-") => large_values::run(other).await?,
             other => auxiliary::run(other).await?,
         }
     }
