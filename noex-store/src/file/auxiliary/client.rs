@@ -9,14 +9,17 @@ use noex_durable::backend::auxiliary::{
     Message, MessageId, NextAttempt, Receipt, Receiver, RequestHash, View,
 };
 use noex_durable::backend::auxiliary_tables::{
-    AuxiliaryTables, Backlog, DueMessage, LogPage, LogRead, MessageList, MessageScan, PAGE_ROWS,
-    Rewind, RowVerdict, ViewList, first_answers, size_of_entries, size_of_messages,
+    AuxiliaryTables, Backlog, DueMessage, LogPage, LogRead, MessageList, MessageScan, PAGE_BYTES,
+    PAGE_ROWS, Rewind, RowVerdict, ViewList, first_answers, page_of, size_of_entries,
+    size_of_messages,
 };
 use noex_durable::backend::message_page::{LaneFront, LaneRead, MessageRead, RangeRead};
 use noex_durable::backend::{Answer, BackendError, Key, LeaseId, RowLane, StoredTime};
 use redb::Error;
 
+use super::backlog::BacklogCount;
 use super::editor::Editor;
+use super::layout::{Fields, Section};
 use super::queries::AuxiliaryView;
 use super::readers::{Purpose, Readers};
 use crate::file::owner::{Owner, in_time};
@@ -35,6 +38,26 @@ impl Client {
         work: impl Fn(&AuxiliaryView) -> Result<T, Error> + Send + Sync + 'static,
     ) -> Answer<'_, T> {
         self.read(Purpose::List, work)
+    }
+
+    async fn list_parked(
+        &self,
+        list: &MessageList,
+    ) -> Result<Vec<(Receiver, Message)>, BackendError> {
+        let size = |(_, message): &(Receiver, Message)| message.data.len();
+        let (start, end) = Section::Stuck.names_of(list);
+        let mut next = Some(start);
+        let mut rows = Vec::new();
+        while rows.len() < PAGE_ROWS
+            && rows.iter().map(size).sum::<usize>() < PAGE_BYTES
+            && let Some(start) = next
+        {
+            let end = end.clone();
+            let found = self.list(move |view| view.parked(&start, &end)).await?;
+            rows.extend(found.rows);
+            next = found.next;
+        }
+        Ok(page_of(rows, size))
     }
 
     /// Answers each of the `questions` for the same moment.
@@ -135,6 +158,9 @@ impl AuxiliaryTables for Client {
     }
 
     fn list_messages<'a>(&'a self, list: &'a MessageList) -> Answer<'a, Vec<(Receiver, Message)>> {
+        if list.is_parked_only {
+            return Box::pin(self.list_parked(list));
+        }
         let list = list.clone();
         self.list(move |view| view.list(&list))
     }
@@ -145,7 +171,13 @@ impl AuxiliaryTables for Client {
     }
 
     fn backlog(&self, now: StoredTime) -> Answer<'_, Vec<Backlog>> {
-        self.list(move |view| view.backlog(now))
+        Box::pin(async move {
+            let mut count = BacklogCount::new(now);
+            while !count.is_finished() {
+                count = self.list(move |view| count.clone().step(view)).await?;
+            }
+            Ok(count.into_backlogs())
+        })
     }
 
     fn entries<'a>(&'a self, _lease: LeaseId, reads: &'a [LogRead]) -> Answer<'a, Vec<LogPage>> {
@@ -211,16 +243,23 @@ impl AuxiliaryTables for Client {
 
     fn rewind(&self, rewind: Rewind) -> Answer<'_, ()> {
         Box::pin(async move {
-            let sought = rewind.clone();
-            let rows = self.list(move |view| view.to_rewind(&sought)).await?;
-            let mut left = &rows[..];
-            while !left.is_empty() {
-                let page = left[..left.len().min(PAGE_ROWS)].to_vec();
-                let rewind = rewind.clone();
-                let count = self
-                    .edit(move |editor| editor.rewind(&page, &rewind))
+            let mut next = Some(Fields::default());
+            while let Some(start) = next {
+                let sought = rewind.clone();
+                let found = self
+                    .list(move |view| view.to_rewind(&sought, &start))
                     .await?;
-                left = &left[count..];
+                next = found.next;
+
+                let mut left = &found.rows[..];
+                while !left.is_empty() {
+                    let page = left[..left.len().min(PAGE_ROWS)].to_vec();
+                    let rewind = rewind.clone();
+                    let count = self
+                        .edit(move |editor| editor.rewind(&page, &rewind))
+                        .await?;
+                    left = &left[count..];
+                }
             }
             Ok(())
         })

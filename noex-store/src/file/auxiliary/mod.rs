@@ -6,6 +6,7 @@
 mod layout;
 mod sections;
 mod queries;
+mod backlog;
 mod searches;
 mod editor;
 mod queues;

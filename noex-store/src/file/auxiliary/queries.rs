@@ -1,17 +1,16 @@
 //! `AuxiliaryView`: answers the questions of `AuxiliaryTables` for one moment.
 
-use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 use std::iter::once;
 use std::ops::Bound;
-use std::sync::Arc;
 
 use noex_core::id::EncodedKey;
 use noex_durable::backend::auxiliary::{
     Message, MessageId, NextAttempt, Receipt, Receiver, RequestHash, View,
 };
 use noex_durable::backend::auxiliary_tables::{
-    Backlog, DueMessage, LogPage, LogPosition, LogRead, MessageList, MessageScan, PAGE_BYTES,
-    PAGE_ROWS, ViewList,
+    DueMessage, LogPage, LogPosition, LogRead, MessageList, MessageScan, PAGE_BYTES, PAGE_ROWS,
+    ViewList,
 };
 use noex_durable::backend::message_page::{LaneFront, LaneRead, MessageRead, RangeRead, in_turns};
 use noex_durable::backend::{Key, StoredTime};
@@ -21,6 +20,17 @@ use super::layout::{Fields, Parser, Section, VerifiedRow, ready_name};
 use super::sections::{AUXILIARY, Raw, Sections, page};
 
 pub(crate) type AuxiliaryView = Sections<ReadOnlyTable<Raw, Raw>>;
+
+/// A read that has to pass more rows than this is split into steps. Other reads wait for a step, and
+/// the file can't reuse space during one.
+pub(super) const READ_STEP: usize = 4_096;
+
+/// What a step of a long read has found.
+pub(super) struct Found<T> {
+    pub(super) rows: Vec<T>,
+    /// The name from which the next step goes on. `None` after the last step.
+    pub(super) next: Option<Fields>,
+}
 
 impl AuxiliaryView {
     pub(crate) fn open(transaction: &ReadTransaction) -> Result<Self, Error> {
@@ -150,64 +160,33 @@ impl AuxiliaryView {
     }
 
     pub(super) fn list(&self, list: &MessageList) -> Result<Vec<(Receiver, Message)>, Error> {
-        let size = |(_, message): &(Receiver, Message)| message.data.len();
-        let rows = |section: Section| {
-            let (start, end) = section.names_of(list);
-            self.range(&start, &end)
-        };
-
-        if !list.is_parked_only {
-            return page(rows(Section::Messages)?.map(|row| Ok(row?.message())), size);
-        }
-
-        // An error is kept, so that it fails the page.
-        let parked = rows(Section::Stuck)?.filter(|row| match row {
-            Ok(row) => row.fields().due().is_parked(),
-            Err(_) => true,
-        });
-        let parked = parked.map(|row| {
-            let row = row?;
-            let mut name = row.name.parse();
-            self.indexed(&name.server(), &name.message_id())
-        });
-        page(parked, size)
+        let (start, end) = Section::Messages.names_of(list);
+        let rows = self.range(&start, &end)?.map(|row| Ok(row?.message()));
+        page(rows, |(_, message)| message.data.len())
     }
 
-    pub(super) fn backlog(&self, now: StoredTime) -> Result<Vec<Backlog>, Error> {
-        let mut kinds = BTreeMap::new();
-        let mut start = Section::Ready.name();
-        let end = Section::Ready.name().end();
-        while let Some(row) = self.first(&start, &end)? {
-            let mut name = row.name.parse();
-            let kind = name.string();
-            let slot = Section::Ready.of_kind(&kind).slot(name.slot());
-            let due_by = now.min(NextAttempt::LATEST.time());
-            for row in self.range(&slot, &slot.clone().time(due_by).end())? {
-                let row = row?;
-                let mut value = row.fields();
-                let since = value.time();
-                let failures = value.number();
-                // The failed ones are counted below.
-                if failures == 0 {
-                    backlog_of(&mut kinds, &kind).add_waiting(since);
-                }
-            }
-            start = slot.end();
-        }
-
-        for row in self.under(&Section::Stuck.name())? {
+    /// Takes a step through a range of `Stuck`, and returns at most a page of parked messages.
+    pub(super) fn parked(
+        &self,
+        start: &Fields,
+        end: &Fields,
+    ) -> Result<Found<(Receiver, Message)>, Error> {
+        let mut rows = Vec::new();
+        let mut bytes = 0;
+        for (count, row) in self.range(start, end)?.enumerate() {
             let row = row?;
-            let mut value = row.fields();
-            let due = value.due();
-            let since = value.time();
-            let failures = value.number();
-            if due.is_due_by(now) || failures > 0 {
+            if count == READ_STEP || rows.len() == PAGE_ROWS || bytes >= PAGE_BYTES {
+                let next = Some(row.name);
+                return Ok(Found { rows, next });
+            }
+            if row.fields().due().is_parked() {
                 let mut name = row.name.parse();
-                let backlog = backlog_of(&mut kinds, &name.server().kind);
-                backlog.add(&name.message_id(), due, since, failures > 0);
+                let (to, message) = self.indexed(&name.server(), &name.message_id())?;
+                bytes += message.data.len();
+                rows.push((to, message));
             }
         }
-        Ok(kinds.into_values().collect())
+        Ok(Found { rows, next: None })
     }
 
     pub(super) fn entries(&self, read: &LogRead) -> Result<LogPage, Error> {
@@ -272,13 +251,16 @@ impl AuxiliaryView {
     }
 
     /// Returns the first message of each lane in the second part of a page. It takes one step for each
-    /// lane, however long that is.
+    /// lane, however long that is. If many lanes are blocked, it finds the others in the index.
     fn fronts(&self, read: &MessageRead) -> Result<Vec<Message>, Error> {
-        let all = Section::Messages.of(&read.receiver.key);
+        let key = &read.receiver.key;
+        let all = Section::Messages.of(key);
         let end = all.clone().end();
         let mut start = all.clone().text(&read.after).end();
         let mut fronts = Vec::new();
         let mut bytes = 0;
+        let mut blocked = 0_usize;
+        let mut ready_lanes = None;
         while fronts.len() < PAGE_ROWS
             && bytes < PAGE_BYTES
             && let Some(row) = self.first(&start, &end)?
@@ -288,9 +270,43 @@ impl AuxiliaryView {
             if message.due.is_at_once() {
                 bytes += message.data.len();
                 fronts.push(message);
+            } else {
+                blocked += 1;
+                // The limit grows with the walk, so the shorter of the two ways sets the cost.
+                if ready_lanes.is_none() && blocked >= PAGE_ROWS && blocked.is_power_of_two() {
+                    ready_lanes = self.ready_lanes(key, 4 * blocked)?;
+                }
+            }
+            if let Some(lanes) = &ready_lanes {
+                start = lanes.range(start..).next().unwrap_or(&end).clone();
             }
         }
         Ok(fronts)
+    }
+
+    /// Returns the names in `Messages` of the lanes with a ready message that is tried at once, or
+    /// `None` if the server has more than `limit` such messages.
+    fn ready_lanes(&self, key: &Key, limit: usize) -> Result<Option<BTreeSet<Fields>>, Error> {
+        let kind = Section::Ready.of_kind(&key.kind);
+        let end = kind.clone().end();
+        let mut start = kind.clone();
+        let mut lanes = BTreeSet::new();
+        let mut count = 0;
+        // A message has the slot that its sender gave it, which need not be that of the read.
+        while let Some(first) = self.first(&start, &end)? {
+            let slot = Parser(&first.name.0[kind.0.len()..]).slot();
+            let server = ready_name(&key.kind, slot, NextAttempt::AT_ONCE, &key.key.0);
+            for row in self.under(&server)? {
+                count += 1;
+                if count > limit {
+                    return Ok(None);
+                }
+                let lane = Parser(&row?.name.0[server.0.len() + 8..]).text();
+                lanes.insert(Section::Messages.of(key).text(&lane));
+            }
+            start = kind.clone().slot(slot).end();
+        }
+        Ok(Some(lanes))
     }
 
     /// Returns a message that an index has named.
@@ -299,11 +315,4 @@ impl AuxiliaryView {
         let missing = || Error::Corrupted(format!("a message for {key:?} is missing"));
         Ok(row.ok_or_else(missing)?.message())
     }
-}
-
-fn backlog_of<'a>(kinds: &'a mut BTreeMap<Arc<str>, Backlog>, kind: &Arc<str>) -> &'a mut Backlog {
-    kinds.entry(Arc::clone(kind)).or_insert_with(|| Backlog {
-        kind: Arc::clone(kind),
-        ..Backlog::default()
-    })
 }

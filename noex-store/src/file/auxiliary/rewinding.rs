@@ -1,52 +1,93 @@
 //! Finds and corrects the rows that wait for too long, because the clock has gone back.
 
-use std::collections::BTreeSet;
-
 use noex_durable::backend::Key;
 use noex_durable::backend::auxiliary::{JOB_KINDS, Message, MessageId};
-use noex_durable::backend::auxiliary_tables::Rewind;
+use noex_durable::backend::auxiliary_tables::{PAGE_ROWS, Rewind};
 use redb::Error;
 
 use super::editor::{Editor, STEP_BYTES};
-use super::layout::{Parser, Section};
-use super::queries::AuxiliaryView;
+use super::layout::{Fields, Parser, Section};
+use super::queries::{AuxiliaryView, Found, READ_STEP};
 
 impl AuxiliaryView {
-    /// Returns the rows that have an [earlier](Rewind::due_of) time. Waiting timers cost nothing.
-    pub(super) fn to_rewind(&self, rewind: &Rewind) -> Result<Vec<(Key, MessageId)>, Error> {
-        let far = rewind.suspects.clone();
-        let mut candidates = BTreeSet::new();
-        for row in self.under(&Section::Stuck.name())? {
-            let row = row?;
-            if far.contains(&row.fields().due()) {
-                let mut name = row.name.parse();
-                candidates.insert((name.server(), name.message_id()));
-            }
+    /// Takes a step from the name `start`, and returns the rows that have an
+    /// [earlier](Rewind::due_of) time. Waiting timers cost nothing.
+    pub(super) fn to_rewind(
+        &self,
+        rewind: &Rewind,
+        start: &Fields,
+    ) -> Result<Found<(Key, MessageId)>, Error> {
+        let mut suspects = self.suspect_jobs(rewind, start)?;
+        if suspects.next.is_none() {
+            let failed = self.suspect_failures(rewind, start)?;
+            suspects.rows.extend(failed.rows);
+            suspects.next = failed.next;
         }
 
-        // A job has a time even if it has not failed.
-        let mut start = Section::Timed.name().raw(JOB_KINDS.as_bytes());
-        let end = start.clone().end();
-        while let Some(first) = self.first(&start, &end)? {
-            let queue = first.name.parse().server();
-            let timed = Section::Timed.of(&queue);
-            for row in self.range(&timed.clone().due(far.start), &timed.clone().due(far.end))? {
-                let id = Parser(&row?.name.0[timed.0.len() + 8..]).message_id();
-                candidates.insert((queue.clone(), id));
-            }
-            start = timed.end();
-        }
-
-        let mut found = Vec::new();
-        for (key, id) in candidates {
+        let mut rows = Vec::new();
+        for (key, id) in suspects.rows {
             let row = self.get(Section::Messages.of_message(&key, &id))?;
             if let Some((_, message)) = row.map(|row| row.message())
                 && rewind.due_of(&message).is_some()
             {
-                found.push((key, id));
+                rows.push((key, id));
             }
         }
-        Ok(found)
+        let next = suspects.next;
+        Ok(Found { rows, next })
+    }
+
+    /// A job has a time even if it has not failed.
+    fn suspect_jobs(
+        &self,
+        rewind: &Rewind,
+        start: &Fields,
+    ) -> Result<Found<(Key, MessageId)>, Error> {
+        let far = &rewind.suspects;
+        let jobs = Section::Timed.name().raw(JOB_KINDS.as_bytes());
+        let end = jobs.clone().end();
+        let mut start = jobs.max(start.clone());
+        let mut rows = Vec::new();
+        while let Some(first) = self.first(&start, &end)? {
+            let queue = first.name.parse().server();
+            let timed = Section::Timed.of(&queue);
+            let from = first.name.max(timed.clone().due(far.start));
+            for row in self.range(&from, &timed.clone().due(far.end))? {
+                let name = row?.name;
+                if rows.len() == PAGE_ROWS {
+                    let next = Some(name);
+                    return Ok(Found { rows, next });
+                }
+                let id = Parser(&name.0[timed.0.len() + 8..]).message_id();
+                rows.push((queue.clone(), id));
+            }
+            start = timed.end();
+        }
+        Ok(Found { rows, next: None })
+    }
+
+    fn suspect_failures(
+        &self,
+        rewind: &Rewind,
+        start: &Fields,
+    ) -> Result<Found<(Key, MessageId)>, Error> {
+        let start = Section::Stuck.name().max(start.clone());
+        let mut rows = Vec::new();
+        for (count, row) in self
+            .range(&start, &Section::Stuck.name().end())?
+            .enumerate()
+        {
+            let row = row?;
+            if count == READ_STEP || rows.len() == PAGE_ROWS {
+                let next = Some(row.name);
+                return Ok(Found { rows, next });
+            }
+            if rewind.suspects.contains(&row.fields().due()) {
+                let mut name = row.name.parse();
+                rows.push((name.server(), name.message_id()));
+            }
+        }
+        Ok(Found { rows, next: None })
     }
 }
 

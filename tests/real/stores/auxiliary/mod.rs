@@ -10,6 +10,7 @@ mod answers;
 mod starts;
 mod random;
 mod file;
+mod large_file;
 mod copy;
 mod writer;
 
