@@ -46,6 +46,12 @@ pub enum CopyError {
          not overwritten: stop that node, and choose a new file or schema"
     )]
     TargetChanged,
+    /// The disk of the target is nearly full. A node may need the rest.
+    #[error(
+        "target: gave up before its disk is full: free some space and run the command again, or \
+         choose another disk"
+    )]
+    NoRoom,
     /// The final comparison has failed.
     #[error("the stores differ after the copy: check that no node runs, and run the command again")]
     Different,

@@ -1,5 +1,7 @@
 //! `Source`: the store that is copied. It is never created, and its states are only read.
 
+use std::path::Path;
+
 use noex_durable::backend::pages::Rows;
 use noex_durable::backend::{Answer, BackendError, Key, Origin, StoreError, Version};
 
@@ -43,9 +45,8 @@ impl Source {
     }
 
     /// Opens a file as it is at this moment, even if its node runs.
-    pub(super) fn open_running(url: &str) -> Result<Self, CopyError> {
-        let path = file_of(url).ok_or(CopyError::NotAFile)?;
-        let file = Snapshot::of_any(&path).map_err(CopyError::Source)?;
+    pub(super) fn open_running(path: &Path) -> Result<Self, CopyError> {
+        let file = Snapshot::of_any(path).map_err(CopyError::Source)?;
         Ok(Self::File(file.ok_or(CopyError::SourceNotShared)?.into()))
     }
 

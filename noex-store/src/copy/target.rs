@@ -1,5 +1,6 @@
 //! `Target`: the store that receives a copy.
 
+use std::fs::File;
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -11,7 +12,7 @@ use super::error::CopyError;
 use super::mark::{Mark, sum_of};
 use super::reader::{Reader, keys_of};
 use super::sole_lease::SoleLease;
-use crate::file::FileStore;
+use crate::file::{FileStore, disk};
 use crate::open::{IfMissing, file_of, open_database};
 use crate::portable::{AuxiliaryRow, Portable};
 
@@ -164,6 +165,7 @@ impl Target {
 
     pub(super) async fn put_auxiliary(&self, rows: Vec<AuxiliaryRow>) -> Result<(), CopyError> {
         self.check_is_unused().await?;
+        self.check_has_room(rows.iter().map(AuxiliaryRow::size).sum())?;
         self.lease
             .backend
             .import(self.lease.number, rows.into())
@@ -194,6 +196,9 @@ impl Target {
             return Ok(());
         };
 
+        let data = rows.iter().filter_map(|row| row.data.as_ref());
+        self.check_has_room(data.map(|data| data.len()).sum())?;
+
         if is_state(&first.key.kind) {
             let mut mark = self.stored_mark().await?.ok_or(CopyError::TargetInUse)?;
             mark.handle_write(old, &rows);
@@ -215,6 +220,18 @@ impl Target {
         } else {
             Err(CopyError::TargetInUse)
         }
+    }
+
+    /// Fails if rows of this size would take the reserve of a file's disk.
+    fn check_has_room(&self, bytes: usize) -> Result<(), CopyError> {
+        // A row can take twice its size in the file.
+        if let Some(path) = &self.path
+            && let Ok(file) = File::open(path)
+            && disk::space_of(&file).is_some_and(|space| space.spare() <= 2 * bytes as u64)
+        {
+            return Err(CopyError::NoRoom);
+        }
+        Ok(())
     }
 
     async fn stored_mark(&self) -> Result<Option<Mark>, CopyError> {

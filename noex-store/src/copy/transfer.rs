@@ -1,12 +1,16 @@
 //! `Transfer`: the steps of a copy.
 
 use std::fs;
+use std::path::Path;
+
+use noex_durable::backend::StoreError;
 
 use super::auxiliary_rows;
 use super::error::CopyError;
 use super::reader::keys_of;
 use super::source::{Epochs, Source};
-use super::target::{Target, deleted, is_copy};
+use super::target::{Target, check_is_whole, deleted, is_copy};
+use crate::file::{Snapshot, disk};
 use crate::open::file_of;
 
 /// The number of auxiliary rows between two reports.
@@ -55,9 +59,35 @@ pub async fn copy(from: &str, to: &str, report: &dyn Fn(Progress)) -> Result<u64
 /// # Errors
 /// See [`CopyError`].
 pub async fn backup(from: &str, to: &str, report: &dyn Fn(Progress)) -> Result<u64, CopyError> {
-    file_of(to).ok_or(CopyError::NotAFile)?;
+    let source = file_of(from).ok_or(CopyError::NotAFile)?;
+    let target = file_of(to).ok_or(CopyError::NotAFile)?;
     check_are_different(from, to)?;
-    run(Source::open_running(from)?, to, report).await
+
+    let is_new = fs::symlink_metadata(&target).is_err();
+    let mut outcome = Err(CopyError::NoRoom);
+    if let Some(image) = Snapshot::of_image(&source, &target) {
+        outcome = run(Source::File(image.into()), to, report).await;
+    }
+    // Without the image, the target may have enough room.
+    if matches!(outcome, Err(CopyError::NoRoom)) {
+        outcome = async { run(Source::open_running(&source)?, to, report).await }.await;
+    }
+
+    if is_new && matches!(outcome, Err(CopyError::NoRoom | CopyError::Source(_))) {
+        return_space(&source, &target).await;
+    }
+    outcome
+}
+
+/// Removes an unfinished backup from the disk of its source, because the node needs the space.
+async fn return_space(source: &Path, target: &Path) {
+    // Another process may have finished the backup, or still be writing it.
+    if disk::are_on_one_disk(source, target)
+        && let Ok(Some(backup)) = Snapshot::of_closed(target)
+        && matches!(check_is_whole(&backup).await, Err(StoreError::Invalid(_)))
+    {
+        let _the_first_error_matters_more = fs::remove_file(target);
+    }
 }
 
 /// Compares the paths of files, because the ids can't be compared while the source is locked.

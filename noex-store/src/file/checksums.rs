@@ -10,12 +10,14 @@ use std::collections::BTreeMap;
 use twox_hash::XxHash3_128;
 
 pub(super) const HEADER_SIZE: usize = 320;
-const PAGE_SIZE: u64 = 4_096;
+pub(super) const PAGE_SIZE: u64 = 4_096;
 
-/// The position of the flags in the header, and the two flags that are used here.
+/// The position of the flags in the header, and the flags.
 const FLAGS: usize = 9;
 const SECOND_COMMIT_IS_LATEST: u8 = 1;
 const NOT_CLOSED: u8 = 2;
+const TWO_PHASES: u8 = 4;
+const LATEST_IS_NOT_DURABLE: u8 = 8;
 
 /// The first byte of a page.
 pub(super) const LEAF: u8 = 1;
@@ -62,6 +64,32 @@ const TABLES: Tree = Tree {
 /// Returns `true` if the last writer of a file has closed it without an error.
 pub(super) const fn was_closed(header: &[u8; HEADER_SIZE]) -> bool {
     header[FLAGS] & NOT_CLOSED == 0
+}
+
+/// Returns a header that has only the last durable commit of `header`, without redb's own tables. A
+/// snapshot does not protect their pages, and redb needs none of them. Returns `None` after damage.
+pub(super) fn header_of_image(header: &[u8; HEADER_SIZE]) -> Option<Vec<u8>> {
+    let is_second_latest = header[FLAGS] & SECOND_COMMIT_IS_LATEST != 0;
+    let is_latest_durable = header[FLAGS] & LATEST_IS_NOT_DURABLE == 0;
+    let start = if is_second_latest == is_latest_durable {
+        192
+    } else {
+        64
+    };
+    let (commit, checksum) = header[start..start + 128].split_at(112);
+    if XxHash3_128::oneshot(commit).to_le_bytes() != checksum {
+        return None;
+    }
+
+    let mut commit = commit.to_vec();
+    // These are the flag and the root of redb's own tables.
+    commit[2] = 0;
+    commit[40..72].fill(0);
+    commit.extend(XxHash3_128::oneshot(&commit).to_le_bytes());
+
+    let mut image = [&header[..64], &commit, &commit].concat();
+    image[FLAGS] = NOT_CLOSED | TWO_PHASES;
+    Some(image)
 }
 
 impl Checksums {

@@ -1,5 +1,6 @@
 //! `Compactor`: decides when the file is compacted, and shares the thread with the requests.
 
+use std::io;
 use std::time::Duration;
 
 use noex_core::report;
@@ -7,6 +8,8 @@ use redb::Error;
 use tokio::time::Instant;
 
 use super::compaction::Compaction;
+use super::disk::megabytes;
+use super::estimate::Estimate;
 use super::locked_file::LockedFile;
 use super::tables::Traces;
 
@@ -23,28 +26,42 @@ const RETRY_DELAY: Duration = Duration::from_mins(10);
 /// number of changed states that the next step has to copy again.
 const STEP_PAUSE_MAX: Duration = Duration::from_millis(100);
 
+/// How often a write checks whether another process reads the file.
+const READER_CHECK_INTERVAL: Duration = Duration::from_millis(100);
+
+/// The file is compacted if it has grown by half, and at least by this much, while it was read.
+const GROWTH_MIN: u64 = 4 << 20;
+
 pub(super) struct Compactor {
+    /// It comes before a compaction, unless the disk clearly has room.
+    estimate: Option<Estimate>,
     running: Option<Compaction>,
-    /// The time of the next step. `None` if the file has no bytes of deleted states.
+    /// The time of the next step. `None` if the file needs no compaction.
     due: Option<Instant>,
     /// The end of the pause after the last compaction.
     paused_until: Instant,
+    next_reader_check: Instant,
+    /// The size of the file when its current readers were first seen.
+    size_before_readers: Option<u64>,
 }
 
 impl Compactor {
     pub(super) fn new(file: &mut LockedFile) -> Self {
         let now = Instant::now();
         Self {
+            estimate: None,
             running: None,
             due: if has_remains(file) { Some(now) } else { None },
             paused_until: now,
+            next_reader_check: now,
+            size_before_readers: None,
         }
     }
 
     pub(super) fn handle_write(&mut self, file: &mut LockedFile, traces: Traces) {
         if let Some(compaction) = &mut self.running {
             compaction.handle_write(traces);
-        } else if self.due.is_none() && has_remains(file) {
+        } else if self.due.is_none() && (has_remains(file) || self.have_readers_left_waste(file)) {
             self.due = Some(self.paused_until.max(Instant::now() + DELAY));
         }
     }
@@ -72,18 +89,79 @@ impl Compactor {
         self.due
     }
 
+    /// Returns `true` once after the exit of readers under which the file has grown a lot.
+    fn have_readers_left_waste(&mut self, file: &LockedFile) -> bool {
+        let now = Instant::now();
+        if now < self.next_reader_check {
+            return false;
+        }
+        self.next_reader_check = now + READER_CHECK_INTERVAL;
+
+        let size = || file.space().map_or(0, |space| space.used);
+        if file.has_reader() {
+            self.size_before_readers.get_or_insert_with(size);
+            return false;
+        }
+        match self.size_before_readers.take() {
+            Some(before) => size() > before + GROWTH_MIN.max(before / 2),
+            None => false,
+        }
+    }
+
+    /// Fails if the disk has no room for a second file. Returns `false` if it takes more steps to
+    /// find that out.
+    fn check_room(&mut self, file: &mut LockedFile) -> Result<bool, Error> {
+        let mut estimate = self.estimate.take().unwrap_or_default();
+        // A crash can have left a draft.
+        file.remove_draft()?;
+        let Some(space) = file.space() else {
+            return Ok(true);
+        };
+        if space.spare() > 2 * space.used {
+            return Ok(true);
+        }
+
+        let is_complete = file.with_tables(|tables| estimate.step(&tables.view()?))?;
+        if estimate.bytes() >= space.spare() {
+            let reason = format!(
+                "not started, because the disk has only {} free; it needs up to {}",
+                megabytes(space.free),
+                megabytes(space.used.max(estimate.bytes()) + space.reserve())
+            );
+            return Err(io::Error::other(reason).into());
+        }
+        if !is_complete {
+            self.estimate = Some(estimate);
+        }
+        Ok(is_complete)
+    }
+
     fn try_step(&mut self, file: &mut LockedFile) -> Result<(), Error> {
         let began = Instant::now();
+        let after_pause = || Some(Instant::now() + began.elapsed().min(STEP_PAUSE_MAX));
+        if self.running.is_none() && !self.check_room(file)? {
+            self.due = after_pause();
+            return Ok(());
+        }
+        if let Some(space) = file.space()
+            && space.is_low()
+        {
+            let free = megabytes(space.free);
+            let reason = format!("stopped, because the disk has only {free} left");
+            return Err(io::Error::other(reason).into());
+        }
+
         let mut compaction = match self.running.take() {
             Some(running) => running,
             None => Compaction::begin(file)?,
         };
         if !compaction.step(file)? {
             self.running = Some(compaction);
-            self.due = Some(Instant::now() + began.elapsed().min(STEP_PAUSE_MAX));
+            self.due = after_pause();
             return Ok(());
         }
         let bytes = compaction.finish(file)?;
+        self.size_before_readers = None;
         tracing::info!(path = ?file.path(), bytes, "store compacted");
         let pause = PAUSE_PER_MIB.mul_f64(bytes as f64 / f64::from(1 << 20));
         self.paused_until = Instant::now() + pause.clamp(DELAY, PAUSE_MAX);

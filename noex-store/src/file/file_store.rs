@@ -104,7 +104,7 @@ impl Backend for FileStore {
     }
 
     fn begin_lease(&self) -> Answer<'_, LeaseId> {
-        self.owner.request(Tables::begin_lease)
+        self.owner.begin_lease()
     }
 
     fn renew<'a>(&'a self, lease: LeaseId, _expired: &'a [Beat]) -> Answer<'a, Vec<Beat>> {

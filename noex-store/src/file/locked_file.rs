@@ -4,16 +4,22 @@ use std::fs::{self, File, OpenOptions, TryLockError};
 use std::io::{self, ErrorKind, Seek, Write};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::thread;
 use std::time::Duration;
 
 use noex_durable::backend::{Row, StoreError};
+use parking_lot::Mutex;
 use redb::{Database, Error};
+use tokio::time::Instant;
 
 use super::access;
 use super::auxiliary::Gate;
+use super::disk::{self, Space};
+use super::full_disk::{FullDisk, Opening, is_full};
 use super::staged_file::StagedFile;
 use super::tables::Tables;
+use super::used_pages::UsedPages;
 use super::verified_file::VerifiedFile;
 use crate::OpenError;
 use crate::schema::NewerSchema;
@@ -42,6 +48,9 @@ pub(super) struct LockedFile {
     /// The open database. It is dropped after an error, because redb then refuses all requests. The
     /// next request reopens it.
     tables: Option<Tables>,
+    opening: Opening,
+    /// Set from a write that has found the disk full until one succeeds.
+    full_disk: Option<FullDisk>,
 }
 
 impl LockedFile {
@@ -118,6 +127,32 @@ impl LockedFile {
         &self.path
     }
 
+    pub(super) fn space(&self) -> Option<Space> {
+        disk::space_of(&self.file)
+    }
+
+    pub(super) fn has_reader(&self) -> bool {
+        disk::has_reader(&self.file)
+    }
+
+    /// Like [`with_tables`](Self::with_tables), for `work` that needs room on the disk.
+    pub(super) fn write<T>(
+        &mut self,
+        work: impl FnOnce(&Tables) -> Result<T, Error>,
+    ) -> Result<T, Error> {
+        self.check_has_room()?;
+        let outcome = self.with_tables(work);
+        if let Err(error) = &outcome
+            && let Some(full_disk) = FullDisk::of(error, Instant::now().into_std())
+        {
+            let error = full_disk.error(self.has_reader());
+            self.full_disk.get_or_insert(full_disk);
+            return Err(error.into());
+        }
+        self.full_disk = None;
+        outcome
+    }
+
     pub(super) fn with_tables<T>(
         &mut self,
         work: impl FnOnce(&Tables) -> Result<T, Error>,
@@ -155,6 +190,8 @@ impl LockedFile {
                         path,
                         is_rename_synced: true,
                         tables: None,
+                        opening: Opening::default(),
+                        full_disk: None,
                     });
                 }
                 Err(TryLockError::WouldBlock) => thread::sleep(LOCK_RETRY_DELAY),
@@ -175,18 +212,74 @@ impl LockedFile {
         Ok(())
     }
 
-    fn check(&self) -> Result<Tables, Error> {
+    /// Fails if the disk was full, and a write would most likely fail again.
+    fn check_has_room(&mut self) -> Result<(), Error> {
+        let Some(full_disk) = &mut self.full_disk else {
+            return Ok(());
+        };
+        if self.opening.was_hindered && !disk::has_reader(&self.file) {
+            full_disk.handle_reader_exit();
+            self.tables = None;
+        }
+        // Reopening the database makes room.
+        self.with_tables(|_| Ok(()))?;
+
+        let free = self.space().map_or(0, |space| space.free);
+        if let Some(full_disk) = &mut self.full_disk {
+            full_disk.admit(free, self.opening, Instant::now().into_std())?;
+        }
+        Ok(())
+    }
+
+    fn check(&mut self) -> Result<Tables, Error> {
         if self.file.metadata()?.len() == 0 {
             return Err(Error::Corrupted("the file is empty".into()));
         }
-        self.open_tables(Tables::existing)
+
+        // A reader that comes later sees the latest commit, and so needs no unused page.
+        let needs_room = self.full_disk.is_some() || self.space().is_some_and(Space::is_low);
+        let was_hindered = needs_room && self.has_reader();
+        let began = Instant::now();
+        let tables = if needs_room && !was_hindered {
+            self.open_and_make_room()?
+        } else {
+            self.open_tables(Tables::existing)?
+        };
+        let took = began.elapsed();
+        self.opening = Opening { took, was_hindered };
+        Ok(tables)
+    }
+
+    /// Opens the database, and returns its unused pages to the file system. redb itself can't
+    /// recover from a full disk, because it frees pages only in a commit, which needs new ones.
+    fn open_and_make_room(&self) -> Result<Tables, Error> {
+        let used_pages = Arc::new(Mutex::new(UsedPages::default()));
+        let staged = StagedFile::new(self.file.try_clone()?).with_locks();
+        let database = VerifiedFile::open(staged.clone(), CACHE_SIZE, Some(&used_pages))?;
+        let tables = Tables::existing(database)?;
+
+        // On a copy-on-write file system, even the header needs room. The next attempt then has it.
+        let applied = staged.apply().map_err(io::Error::from);
+        if applied.as_ref().err().is_none_or(is_full) {
+            // The commit that was verified must be durable before the previous one is destroyed.
+            self.file.sync_data()?;
+            let gaps = used_pages.lock().gaps(self.file.metadata()?.len());
+            for gap in gaps {
+                if let Err(error) = disk::punch_hole(&self.file, gap) {
+                    tracing::debug!(%error, "the unused space of the store was not released");
+                    break;
+                }
+            }
+        }
+        applied?;
+        Ok(tables)
     }
 
     /// Opens the database, and passes it to `accept`. Nothing is written to the file unless both
     /// succeed.
     fn open_tables(&self, accept: fn(Database) -> Result<Tables, Error>) -> Result<Tables, Error> {
         let staged = StagedFile::new(self.file.try_clone()?).with_locks();
-        let database = VerifiedFile::open(staged.clone(), CACHE_SIZE)?;
+        let database = VerifiedFile::open(staged.clone(), CACHE_SIZE, None)?;
         let tables = accept(database)?;
         staged.apply().map_err(redb::StorageError::from)?;
         Ok(tables)

@@ -3,17 +3,23 @@
 mod file_store;
 mod owner;
 mod locked_file;
+mod full_disk;
 mod staged_file;
 mod verified_file;
 mod checksums;
+mod used_pages;
 mod tables;
 mod view;
 mod auxiliary;
 mod migrations;
 mod compactor;
+mod estimate;
 mod compaction;
 mod access;
+pub(crate) mod disk;
 mod snapshot;
+mod shared_file;
+mod image;
 
 pub(crate) use file_store::FileStore;
 pub(crate) use snapshot::Snapshot;

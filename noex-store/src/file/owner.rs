@@ -83,6 +83,10 @@ impl Owner {
         self.request_with(|file, _| file.with_tables(work))
     }
 
+    pub(super) fn begin_lease(&self) -> Answer<'_, LeaseId> {
+        self.request_with(|file, _| file.write(Tables::begin_lease))
+    }
+
     /// Runs `work`, which writes rows, unless it needs a `lease` that is not the current one.
     pub(super) fn change<T: Send + 'static>(
         &self,
@@ -90,7 +94,7 @@ impl Owner {
         work: impl FnOnce(&Tables) -> Result<Edited<T>, Error> + Send + 'static,
     ) -> Answer<'_, T> {
         let answer = self.request_with(move |file, compactor| {
-            let edited = file.with_tables(|tables| match lease {
+            let edited = file.write(|tables| match lease {
                 Some(lease) if lease != tables.lease() => Ok(Err(BackendError::LeaseLost)),
                 Some(_) | None => work(tables),
             });
@@ -170,5 +174,5 @@ fn serve(
 /// goes on with it.
 fn finish_lanes(file: &mut LockedFile) {
     let step = |tables: &Tables| tables.edit_auxiliary(|editor| editor.reindex_some(CLOSING_STEP));
-    while let Ok(Ok((true, _))) = file.with_tables(step) {}
+    while let Ok(Ok((true, _))) = file.write(step) {}
 }

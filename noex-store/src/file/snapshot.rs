@@ -10,12 +10,14 @@ use std::{io, thread};
 use noex_durable::backend::auxiliary_tables::AuxiliaryTables;
 use noex_durable::backend::pages::{Reading, Rows};
 use noex_durable::backend::{Key, Scan, StateInfo, StoreError, StoredRow, Usage};
-use redb::{ConcurrencyMode, Database, DatabaseError, Error, ReadableDatabase};
+use redb::{ConcurrencyMode, Database, DatabaseError, Error, ReadOnlyDatabase, ReadableDatabase};
 
 use super::access;
 use super::auxiliary::Client;
+use super::image::Image;
 use super::locked_file::{CACHE_SIZE, store_error};
 use super::migrations::schema_of;
+use super::shared_file::SharedFile;
 use super::staged_file::StagedFile;
 use super::view::View;
 
@@ -31,6 +33,8 @@ pub(crate) struct Snapshot {
 pub(crate) struct Moment {
     view: View,
     path: PathBuf,
+    /// The file, if a node uses it.
+    shared: Option<SharedFile>,
     /// The database, and the lock if no node has it.
     _open: Box<dyn Send + Sync>,
 }
@@ -40,7 +44,10 @@ impl Moment {
         &self,
         work: impl FnOnce(&View) -> Result<T, Error>,
     ) -> Result<T, StoreError> {
-        guarded(&self.path, || work(&self.view))
+        guarded(&self.path, || match &self.shared {
+            Some(shared) => shared.confirm(work(&self.view)),
+            None => work(&self.view),
+        })
     }
 }
 
@@ -56,6 +63,15 @@ impl Snapshot {
         retry(path, || match Self::open_closed(path)? {
             None if cfg!(target_os = "linux") => Self::open_shared(path),
             closed => Ok(closed),
+        })
+    }
+
+    /// Opens an [`Image`] of a running node's file, in the directory of `target`. Returns `None` if
+    /// no node uses the file, or no image can be made. The file must then be read directly.
+    pub(crate) fn of_image(path: &Path, target: &Path) -> Option<Self> {
+        guarded(path, || Self::open_image(path, target)).unwrap_or_else(|error| {
+            tracing::debug!(%error, "no image of the store was made");
+            None
         })
     }
 
@@ -76,23 +92,44 @@ impl Snapshot {
         if file.metadata()?.len() == 0 {
             return Err(Error::Corrupted("the file is empty".into()));
         }
+        Self::open_unshared(file, path).map(Some)
+    }
+
+    fn open_image(path: &Path, target: &Path) -> Result<Option<Self>, Error> {
+        let file = File::open(path)?;
+        if !cfg!(target_os = "linux") || file.try_lock_shared().is_ok() {
+            return Ok(None);
+        }
+        let image = Image::begin(&file, target)?;
+        // A compaction may have replaced the file in the meantime.
+        drop(file);
+        let file = {
+            let shared = SharedFile::new(File::open(path)?)?;
+            let database = open_beside_node(&mut Database::builder(), &shared)?;
+            let _snapshot = database.begin_read()?;
+            image.finish(&shared)?
+        };
+        Self::open_unshared(file, path).map(Some)
+    }
+
+    fn open_unshared(file: File, path: &Path) -> Result<Self, Error> {
         // The repair after a crash stays in memory, because the changes are never applied.
         let database = Database::builder()
             .set_cache_size(CACHE_SIZE / 4)
             .set_check_integrity_on_open(true)
             .create_with_backend(StagedFile::new(file))?;
-        Self::new(database, path).map(Some)
+        Self::new(database, path, None)
     }
 
     fn open_shared(path: &Path) -> Result<Option<Self>, Error> {
         let file = File::open(path)?;
-        let opened = Database::builder()
-            .set_cache_size(CACHE_SIZE / 4)
-            .set_check_integrity_on_open(true)
-            .set_concurrency_mode(ConcurrencyMode::SingleWriter)
-            .open_read_only_with_backend(redb::backends::FileBackend::new(file.try_clone()?));
+        let shared = SharedFile::new(file.try_clone()?)?;
+        let opened = open_beside_node(
+            Database::builder().set_check_integrity_on_open(true),
+            &shared,
+        );
         let snapshot = match opened {
-            Ok(database) => Self::new(database, path).map(Some),
+            Ok(database) => Self::new(database, path, Some(shared.clone())).map(Some),
             // The node holds none of the locks of a writer that shares its file.
             Err(DatabaseError::RepairAborted) => Ok(None),
             Err(error) => Err(error.into()),
@@ -101,17 +138,19 @@ impl Snapshot {
         if snapshot.is_err() && !access::is_at(&file, path)? {
             return Ok(None);
         }
-        snapshot
+        shared.confirm(snapshot)
     }
 
     fn new(
         database: impl ReadableDatabase + Send + Sync + 'static,
         path: &Path,
+        shared: Option<SharedFile>,
     ) -> Result<Self, Error> {
         schema_of(&database)?;
         let moment = Arc::new(Moment {
             view: View::new(database.begin_read()?)?,
             path: path.into(),
+            shared,
             _open: Box::new(database),
         });
         let auxiliary = Client::Snapshot(Arc::clone(&moment));
@@ -140,6 +179,16 @@ impl Rows for Snapshot {
     fn auxiliary(&self) -> &dyn AuxiliaryTables {
         &self.auxiliary
     }
+}
+
+fn open_beside_node(
+    builder: &mut redb::Builder,
+    file: &SharedFile,
+) -> Result<ReadOnlyDatabase, DatabaseError> {
+    builder
+        .set_cache_size(CACHE_SIZE / 4)
+        .set_concurrency_mode(ConcurrencyMode::SingleWriter)
+        .open_read_only_with_backend(file.clone())
 }
 
 #[expect(clippy::disallowed_methods, reason = "nothing else runs yet")]

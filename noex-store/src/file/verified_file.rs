@@ -4,14 +4,15 @@
 
 use std::io::{self, ErrorKind};
 use std::ops::Bound;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Weak};
 
 use parking_lot::Mutex;
 use redb::{BackendError, Database, Error, StorageBackend};
 
 use super::checksums::{Checksums, HEADER_SIZE, LEAF, was_closed};
 use super::staged_file::StagedFile;
+use super::used_pages::UsedPages;
 
 #[derive(Debug)]
 pub(super) struct VerifiedFile {
@@ -20,12 +21,19 @@ pub(super) struct VerifiedFile {
     /// Whether a repair is listing the pages of our tables, which it has just verified. It reads
     /// each leaf again only to see that it is one, and clears its cache afterwards.
     is_listing_pages: Arc<AtomicBool>,
+    /// Where the pages that are read or written are noted, for as long as the opener wants them.
+    used_pages: Weak<Mutex<UsedPages>>,
 }
 
 impl VerifiedFile {
     /// Opens the database in `file`. All of it is read only if its last writer has not closed it:
-    /// after a crash, or after an error such as a damaged page.
-    pub(super) fn open(file: StagedFile, cache_size: usize) -> Result<Database, Error> {
+    /// after a crash, or after an error such as a damaged page. It is also read to find the
+    /// `used_pages`.
+    pub(super) fn open(
+        file: StagedFile,
+        cache_size: usize,
+        used_pages: Option<&Arc<Mutex<UsedPages>>>,
+    ) -> Result<Database, Error> {
         // A shorter file is new, or redb refuses it.
         let mut header = [0; HEADER_SIZE];
         if file.len().map_err(io::Error::from)? >= HEADER_SIZE as u64 {
@@ -36,11 +44,12 @@ impl VerifiedFile {
             file,
             checksums: Mutex::new(Checksums::new(&header)),
             is_listing_pages: Arc::clone(&is_listing_pages),
+            used_pages: used_pages.map(Arc::downgrade).unwrap_or_default(),
         };
         let database = Database::builder()
             .set_cache_size(cache_size)
             .set_concurrency_mode(verified.file.concurrency_mode())
-            .set_check_integrity_on_open(!was_closed(&header))
+            .set_check_integrity_on_open(!was_closed(&header) || used_pages.is_some())
             .set_repair_callback(move |repair| {
                 // redb reports these values before and after that step.
                 let is_listing = (0.6..0.9).contains(&repair.progress());
@@ -48,6 +57,12 @@ impl VerifiedFile {
             })
             .create_with_backend(verified)?;
         Ok(database)
+    }
+
+    fn note_use(&self, offset: u64, length: usize) {
+        if let Some(pages) = self.used_pages.upgrade() {
+            pages.lock().add(offset, length);
+        }
     }
 }
 
@@ -62,6 +77,7 @@ impl StorageBackend for VerifiedFile {
             return Ok(());
         }
         self.file.read(offset, out)?;
+        self.note_use(offset, out.len());
         let is_header = offset == 0;
         if is_header || self.checksums.lock().verify(offset, out) {
             return Ok(());
@@ -72,6 +88,7 @@ impl StorageBackend for VerifiedFile {
 
     fn write(&self, offset: u64, data: &[u8]) -> Result<(), BackendError> {
         self.checksums.lock().handle_write(offset, data);
+        self.note_use(offset, data.len());
         self.file.write(offset, data)
     }
 

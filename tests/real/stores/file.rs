@@ -1,9 +1,8 @@
 //! Tests the file store with crashes, a full disk, a damaged file, and a second node.
 
 use std::fs::{self, File};
-use std::io::{self, Read};
-use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::io;
+use std::path::Path;
 use std::time::Duration;
 
 use futures_util::future::join_all;
@@ -18,6 +17,7 @@ use test_stores::wait::eventually;
 use crate::stores::checker::check;
 use crate::stores::conformance::{read, row, write_all};
 use crate::stores::note::{NoteClient, start_note};
+use crate::stores::small_disk::SmallDisk;
 
 fn url_in(folder: impl AsRef<Path>) -> String {
     format!("file:{}/data", folder.as_ref().display())
@@ -60,10 +60,9 @@ async fn contract_c65_a_hundred_kills_lose_no_answered_change_and_store_none_by_
 #[tokio::test]
 #[ignore = "needs mount namespaces"]
 async fn contract_c65_calls_wait_while_the_disk_is_full_and_nothing_is_lost() {
-    let mount_point = TempDir::new().unwrap();
-    let (mut owner, disk) = small_disk(mount_point.path());
-    let mut nodes = nodes_in(&disk);
-    let filler = disk.join("filler");
+    let disk = SmallDisk::new(32 << 20);
+    let mut nodes = nodes_in(disk.path());
+    let filler = disk.path().join("filler");
     let run = nodes.start().await;
     for (size, is_killed) in [(20_000, false), (200_000, true)] {
         nodes.served(None).await;
@@ -89,30 +88,6 @@ async fn contract_c65_calls_wait_while_the_disk_is_full_and_nothing_is_lost() {
             .iter()
             .any(|it| matches!(it.event, Event::Failed { .. }))
     );
-    owner.wait().unwrap();
-}
-
-/// Mounts a file system of 32 MB. Returns a helper process and the path of the file system, which
-/// exists until the helper's standard input is closed.
-fn small_disk(mount_point: &Path) -> (Child, PathBuf) {
-    let mount = |namespaces| {
-        let script = "mount -t tmpfs -o size=32m tmpfs $0 && echo && exec cat";
-        let mut command = Command::new("unshare");
-        command
-            .args([namespaces, "sh", "-c", script])
-            .arg(mount_point);
-        let mut owner = command
-            .stdin(Stdio::piped())
-            .stdout(Stdio::piped())
-            .stderr(Stdio::null())
-            .spawn()
-            .ok()?;
-        owner.stdout.as_mut()?.read_exact(&mut [0]).ok()?;
-        let disk = format!("/proc/{}/root{}", owner.id(), mount_point.display());
-        Some((owner, disk.into()))
-    };
-    let disk = ["-m", "-rm"].into_iter().find_map(mount);
-    disk.expect("this test needs mount namespaces: `unshare -m` or `unshare -rm`")
 }
 
 #[tokio::test]

@@ -7,6 +7,7 @@
 pub(crate) mod conformance;
 pub(crate) mod auxiliary;
 mod file;
+mod file_readers;
 mod postgres;
 mod postgres_auxiliary;
 pub(crate) mod patches;
@@ -46,5 +47,6 @@ mod bank;
 pub(crate) mod checker;
 pub(crate) mod host;
 pub(crate) mod note;
+mod small_disk;
 pub(crate) mod waiting;
 pub(crate) mod stored_wallets;
