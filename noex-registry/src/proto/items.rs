@@ -178,7 +178,7 @@ impl Machine {
             return;
         };
         if !self.items.is_local(name) {
-            return;
+            return self.alias_lost(name, lost, winner);
         }
         for alias in self.forget_item(name) {
             self.release_local(&Key::Name(alias));
@@ -195,6 +195,18 @@ impl Machine {
         if let Some(pid) = lost.process() {
             let winner = winner.pid;
             self.outputs.push_back(Output::EvictServer { pid, winner });
+        }
+    }
+
+    /// Stops the server of an item if a plain process has won one of its other names. The item
+    /// itself is not contested then, so the server would run on as a second copy.
+    fn alias_lost(&mut self, name: &Arc<str>, lost: &Claim, winner: &Claim) {
+        if winner.host.is_some() {
+            return;
+        }
+        self.items.remove_alias(name);
+        if !lost.is_draining() && self.items.run_by(lost.pid).is_some() {
+            self.evict(name, lost.pid, winner.pid);
         }
     }
 

@@ -550,7 +550,7 @@ impl Machine {
         }
     }
 
-    fn evict(&mut self, name: &Arc<str>, pid: Pid, winner: Pid) {
+    pub(super) fn evict(&mut self, name: &Arc<str>, pid: Pid, winner: Pid) {
         let name = Arc::clone(name);
         self.outputs.push_back(Output::Evict { name, pid, winner });
     }
