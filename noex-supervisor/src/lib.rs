@@ -19,6 +19,7 @@
 
 mod machine_timer;
 mod intensity;
+mod outages;
 mod policy;
 mod root_failure;
 mod schedule;

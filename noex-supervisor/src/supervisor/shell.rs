@@ -9,6 +9,7 @@
 //! handle the messages in that mailbox before it stops.
 
 use std::collections::BTreeMap;
+use std::fmt::Display;
 use std::future::{Future, pending, poll_fn};
 use std::pin::Pin;
 use std::sync::Arc;
@@ -31,6 +32,7 @@ use super::notices::{ChildNotice, Notices};
 use super::taken_name::{FailedStart, TakenName};
 use crate::Shutdown;
 use crate::machine_timer::{MachineTimer, Tick};
+use crate::outages::{Failure, Outages};
 use crate::root_failure::gave_up;
 use crate::stop_child::{stop_child, stop_children_with};
 use crate::tasks::Tasks;
@@ -45,6 +47,7 @@ pub(super) struct Shell {
     pid: Pid,
     machine: Machine,
     timer: MachineTimer,
+    outages: Outages,
     /// The children that are waiting for another process to release their name, each with the task
     /// that watches the name.
     standbys: BTreeMap<ChildId, Tasks>,
@@ -95,6 +98,7 @@ impl Shell {
             pid: cx.pid(),
             machine,
             timer: MachineTimer::new(cx.node(), cx.pid()),
+            outages: Outages::new(cx.pid(), None),
             standbys: BTreeMap::new(),
             notices: Notices::default(),
             kept: BTreeMap::new(),
@@ -108,8 +112,14 @@ impl Shell {
 
     /// Handles a request, and returns its answer once all its starts and stops are done.
     pub(super) async fn request(&mut self, input: Input) -> Answer {
-        self.handle(input)
-            .await
+        let outcome = self.handle(input).await;
+        self.outages.retain(|child| {
+            matches!(
+                self.machine.state(child),
+                Some(ChildState::Running(_) | ChildState::Restarting)
+            )
+        });
+        outcome
             .answer
             .expect("the machine answers requests while it is idle")
     }
@@ -175,6 +185,9 @@ impl Shell {
         if let Some(child) = child {
             let next = self.machine.after_exit(&child, now);
             log_exit(&self.node, self.pid, &child, pid, &exited, next);
+            if matches!(next, AfterExit::RestartedAfter(_)) && Outages::is_own_fault(&exited) {
+                self.record_failure(&child, Failure::Crash, &exited);
+            }
         } else {
             tracing::debug!(
                 supervisor = %self.pid, %pid, reason = %Escaped(&exited), "linked process ended"
@@ -468,8 +481,27 @@ impl Shell {
         spec.start(self.pid, Given::Mailbox(kept.for_start(spec.restart)))
     }
 
+    fn record_start(&mut self, child: &str, started: &Result<Pid, FailedStart>) {
+        match started {
+            Ok(_) => self.outages.started(child),
+            Err(FailedStart::Other(StartError::Init(reason))) if !Outages::is_own_fault(reason) => {
+                self.outages.forget(child);
+            }
+            Err(FailedStart::Other(error)) => self.record_failure(child, Failure::Start, error),
+            Err(FailedStart::NameTaken(_)) => self.outages.forget(child),
+        }
+    }
+
+    fn record_failure(&mut self, child: &str, failure: Failure, error: &dyn Display) {
+        // The children of a dynamic supervisor have no names that an operator would know.
+        if self.machine.rules.kind == SupervisorKind::Static {
+            self.outages.failed(&self.node, child, failure, error);
+        }
+    }
+
     /// Logs the result of a start, and returns it as an input for the machine.
     fn start_result(&mut self, child: &ChildId, started: Result<Pid, FailedStart>) -> Input {
+        self.record_start(child, &started);
         let supervisor = self.pid;
         match started {
             Ok(pid) => {

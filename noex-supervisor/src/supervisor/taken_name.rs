@@ -17,6 +17,13 @@ pub struct TakenName {
     pub(super) released: HolderChange,
 }
 
+impl TakenName {
+    /// Waits until the child can take the name, which then stays reserved until `self` is dropped.
+    pub async fn reserve(&mut self) {
+        (&mut self.released).await;
+    }
+}
+
 /// Why a child did not start.
 #[derive(Debug)]
 #[non_exhaustive]

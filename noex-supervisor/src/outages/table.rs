@@ -1,0 +1,193 @@
+//! `Outages`: the failing children of one supervisor, in a table of its node.
+
+use std::collections::BTreeMap;
+use std::fmt::Display;
+use std::sync::Arc;
+use std::time::Instant;
+
+use noex_core::{ExitReason, LocalNode, Pid};
+use noex_durable::Blame;
+use parking_lot::Mutex;
+
+use super::streak::{Failure, Streak};
+
+/// Longer errors are cut. The log has the whole text.
+const ERROR_SIZE_MAX: usize = 400;
+
+/// A child that should run, but has been failing for some seconds.
+#[derive(Debug, Clone)]
+#[non_exhaustive]
+pub struct DownChild {
+    /// The process of its supervisor.
+    pub supervisor: Pid,
+    /// The name of its supervisor, if that is a distributed one.
+    pub supervisor_name: Option<Arc<str>>,
+    /// Its id within the supervisor.
+    pub id: Arc<str>,
+    /// How it has failed last.
+    pub failure: Failure,
+    /// Its last error.
+    pub error: String,
+    /// Whether it has just moved to another node.
+    pub has_left: bool,
+}
+
+impl DownChild {
+    /// Returns the cluster-wide name of a distributed child, and the id of any other.
+    #[must_use]
+    pub fn name(&self) -> String {
+        match &self.supervisor_name {
+            Some(supervisor) => format!("{supervisor}/{}", self.id),
+            None => self.id.to_string(),
+        }
+    }
+}
+
+/// Returns the children that are down on `node`.
+#[must_use]
+pub fn down_children(node: &LocalNode) -> Vec<DownChild> {
+    let now = now();
+    let mut down = Vec::new();
+    for (supervisor, entry) in &*node.extension_or_default::<Table>().0.lock() {
+        for (id, streak) in &entry.streaks {
+            if streak.is_down(now) {
+                down.push(DownChild {
+                    supervisor: *supervisor,
+                    supervisor_name: entry.name.clone(),
+                    id: Arc::clone(id),
+                    failure: streak.last,
+                    error: streak.error.clone(),
+                    has_left: streak.has_left(),
+                });
+            }
+        }
+    }
+    down
+}
+
+/// Records the failures of one supervisor's children. Dropping it forgets them.
+#[derive(Debug)]
+pub struct Outages {
+    supervisor: Pid,
+    name: Option<Arc<str>>,
+    /// `None` until the first failure, so that healthy supervisors share no lock.
+    table: Option<Arc<Table>>,
+}
+
+/// An extension of a node.
+#[derive(Debug, Default)]
+struct Table(Mutex<BTreeMap<Pid, Entry>>);
+
+#[derive(Debug)]
+struct Entry {
+    name: Option<Arc<str>>,
+    streaks: Streaks,
+}
+
+type Streaks = BTreeMap<Arc<str>, Streak>;
+
+impl Outages {
+    /// Returns an empty record. Only a distributed supervisor has a `name`.
+    #[must_use]
+    pub const fn new(supervisor: Pid, name: Option<Arc<str>>) -> Self {
+        Self {
+            supervisor,
+            name,
+            table: None,
+        }
+    }
+
+    /// Returns `true` unless the exit is orderly, or is the fault of the cluster or the store.
+    #[must_use]
+    pub fn is_own_fault(reason: &ExitReason) -> bool {
+        !reason.is_orderly()
+            && !matches!(reason, ExitReason::NameConflict(_))
+            && Blame::of(reason) == Blame::Server
+    }
+
+    /// Records a failure, and returns the number of consecutive ones.
+    pub fn failed(
+        &mut self,
+        node: &LocalNode,
+        child: &str,
+        failure: Failure,
+        error: &dyn Display,
+    ) -> u32 {
+        let error = error.to_string();
+        let error = error[..error.floor_char_boundary(ERROR_SIZE_MAX)].to_owned();
+
+        let table = self
+            .table
+            .get_or_insert_with(|| node.extension_or_default());
+        let mut table = table.0.lock();
+        let entry = table.entry(self.supervisor).or_insert_with(|| Entry {
+            name: self.name.clone(),
+            streaks: Streaks::new(),
+        });
+        let streak = Streak::after(entry.streaks.remove(child), failure, error, now());
+        let count = streak.count;
+        entry.streaks.insert(child.into(), streak);
+        count
+    }
+
+    /// Records that a child begins to start.
+    pub fn starting(&self, child: &str) {
+        self.update(child, Streak::starting);
+    }
+
+    /// Records that a child runs.
+    pub fn started(&self, child: &str) {
+        self.update(child, Streak::started);
+    }
+
+    /// Records that a child was working off its messages when it crashed.
+    pub fn progressed(&self, child: &str) {
+        self.update(child, Streak::progressed);
+    }
+
+    /// Records that a child has moved to another node.
+    pub fn left(&self, child: &str) {
+        self.update(child, Streak::left);
+    }
+
+    /// Forgets the failures of a child.
+    pub fn forget(&self, child: &str) {
+        self.with_streaks(|streaks| drop(streaks.remove(child)));
+    }
+
+    /// Forgets the children that should no longer run, and those that have recovered.
+    pub(crate) fn retain(&self, should_run: impl Fn(&str) -> bool) {
+        self.with_streaks(|streaks| {
+            let now = now();
+            streaks.retain(|child, streak| should_run(child) && !streak.is_over(now));
+        });
+    }
+
+    fn update(&self, child: &str, change: fn(&mut Streak, Instant)) {
+        self.with_streaks(|streaks| match streaks.get_mut(child) {
+            Some(streak) if streak.is_over(now()) => drop(streaks.remove(child)),
+            Some(streak) => change(streak, now()),
+            None => {}
+        });
+    }
+
+    fn with_streaks(&self, change: impl FnOnce(&mut Streaks)) {
+        if let Some(table) = &self.table
+            && let Some(entry) = table.0.lock().get_mut(&self.supervisor)
+        {
+            change(&mut entry.streaks);
+        }
+    }
+}
+
+impl Drop for Outages {
+    fn drop(&mut self) {
+        if let Some(table) = &self.table {
+            table.0.lock().remove(&self.supervisor);
+        }
+    }
+}
+
+fn now() -> Instant {
+    tokio::time::Instant::now().into_std()
+}
