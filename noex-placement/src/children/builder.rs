@@ -19,6 +19,7 @@ pub struct DistributedSupervisorBuilder {
     pub(super) name: Arc<str>,
     min_hosts: usize,
     pub(super) moves_all: bool,
+    pub(super) move_after: Option<u32>,
     pub(crate) workers: Option<Workers>,
     pub(super) children: Vec<PlacedSpec>,
 }
@@ -39,6 +40,7 @@ impl DistributedSupervisor {
             name: name.into(),
             min_hosts: 1,
             moves_all: false,
+            move_after: None,
             workers: None,
             children: Vec::new(),
         }
@@ -79,6 +81,20 @@ impl DistributedSupervisorBuilder {
     /// wait. Use this only for children that can afford to lose their in-memory state.
     pub const fn rebalance(mut self) -> Self {
         self.moves_all = true;
+        self
+    }
+
+    /// Moves a child to another node after it has failed this many times in a row on this one. By
+    /// default, a child is always restarted on its node.
+    ///
+    /// A failure is a start that fails or times out, or a crash. A run of 5 s resets the count. The
+    /// child moves with its mailbox when its restart is due, and tries the nodes that list it in
+    /// turn. If there is no other node, it is restarted here. 0 has the same effect as 1.
+    ///
+    /// For ten minutes, a node remembers the count and the backoff of a child that it has given up,
+    /// and takes no children for rebalancing.
+    pub const fn move_after(mut self, failures: u32) -> Self {
+        self.move_after = Some(failures);
         self
     }
 

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
+use std::fmt::Display;
 use std::future::ready;
 use std::sync::Arc;
 
@@ -12,7 +13,9 @@ use noex_durable::{Blame, Claim, Residences, States, Store, Urgency, Vacate};
 use noex_gen_server::StartError;
 use noex_gen_server::mail::Mail;
 use noex_gen_server::task::Task;
-use noex_supervisor::parts::{FailedStart, PlacedSpec, Tasks, stop_child_with, stop_children};
+use noex_supervisor::parts::{
+    FailedStart, Failure, Outages, PlacedSpec, TakenName, Tasks, stop_child_with, stop_children,
+};
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinSet;
 
@@ -41,6 +44,9 @@ pub(super) struct Children {
     supervisor: Arc<str>,
     /// Whether rebalancing also moves children that lose their state in a move.
     moves_all: bool,
+    /// See [`DistributedSupervisorBuilder::move_after`].
+    move_after: Option<u32>,
+    outages: Outages,
     workers: Option<Workers>,
     /// The attempts that workers have left on this node.
     residences: Residences,
@@ -59,7 +65,8 @@ pub(super) struct Children {
     tasks: Tasks,
     /// The node's store. `None` unless the store is shared between nodes or a child is durable.
     store: Option<Store>,
-    /// The items that are waiting for their claim in the store. Removing an entry cancels the wait.
+    /// The items that are waiting for a name, or for their claim in the store. Removing an entry
+    /// cancels the wait.
     claiming: BTreeMap<ItemId, oneshot::Sender<()>>,
 }
 
@@ -79,6 +86,13 @@ enum Server {
 struct Started {
     item: ItemId,
     outcome: StartOutcome,
+}
+
+/// What a child needs before it starts.
+struct Claims {
+    in_store: Option<Claim>,
+    /// The name for which the child has stood by. It is reserved until this is dropped.
+    name: Option<TakenName>,
 }
 
 impl Children {
@@ -116,7 +130,9 @@ impl Children {
         Ok(Self {
             node: node.clone(),
             host,
+            outages: Outages::new(host, Some(Arc::clone(&builder.name))),
             supervisor: builder.name,
+            move_after: builder.move_after,
             moves_all: builder.moves_all,
             workers: builder.workers,
             residences,
@@ -134,21 +150,34 @@ impl Children {
         })
     }
 
-    /// Returns a future that claims the item in the store. Without a store, the future returns
-    /// `Ok(None)` at once.
+    /// Returns a future that waits for the name that was `taken`, if any, and then claims the item
+    /// in the store, if there is one.
     fn claim(
         &mut self,
         item: &ItemId,
-    ) -> impl Future<Output = Result<Option<Claim>, ExitReason>> + use<> {
+        mut taken: Option<TakenName>,
+    ) -> impl Future<Output = Result<Claims, ExitReason>> + use<> {
         let store = self.store.clone();
         let item = Arc::clone(item);
         let (tx, stopped) = oneshot::channel();
         self.claiming.insert(Arc::clone(&item), tx);
+        let claims = async move {
+            if let Some(name) = &mut taken {
+                name.reserve().await;
+            }
+            let in_store = match store {
+                Some(store) => Some(store.claim(&item).await.map_err(ExitReason::error)?),
+                None => None,
+            };
+            Ok(Claims {
+                in_store,
+                name: taken,
+            })
+        };
         async move {
-            let Some(store) = store else { return Ok(None) };
             tokio::select! {
                 biased;
-                claim = store.claim(&item) => claim.map(Some).map_err(ExitReason::error),
+                claims = claims => claims,
                 _ = stopped => Err(ExitReason::Shutdown),
             }
         }
@@ -164,10 +193,13 @@ impl Children {
         match outcome {
             StartOutcome::TimedOut => {
                 self.locals.entry(Arc::clone(&item)).or_default().slow_inits += 1;
-                let cause = Cause::NotStarted("init took too long".to_owned());
+                let error = "init took too long";
+                self.failed(&item, Failure::Start, &error);
+                let cause = Cause::NotStarted(error.to_owned());
                 self.ended(item, None, Some(cause));
             }
             StartOutcome::Running(pid) => {
+                self.outages.started(self.specs[&item].id());
                 self.locals
                     .entry(Arc::clone(&item))
                     .or_default()
@@ -185,6 +217,9 @@ impl Children {
             // Only a newer program can load its state. Its messages wait until it has moved.
             StartOutcome::Failed(FailedStart::Other(StartError::Init(ExitReason::Moved))) => {
                 self.ended(item, None, None);
+            }
+            StartOutcome::Failed(FailedStart::NameTaken(taken)) if end.is_none() => {
+                self.stand_by(item, taken);
             }
             StartOutcome::Failed(error) => {
                 let is_ignored = matches!(
@@ -204,6 +239,9 @@ impl Children {
                 };
                 if is_logged && let Some(local) = self.locals.get_mut(&item) {
                     local.start_failed(&self.node, &reason);
+                }
+                if is_logged && Outages::is_own_fault(&reason) {
+                    self.failed(&item, Failure::Start, &reason);
                 }
                 let finished = if is_ignored { Some(reason) } else { None };
                 self.ended(item, finished, cause);
@@ -231,7 +269,40 @@ impl Children {
         } else {
             Some(reason.clone())
         };
+        if is_restarted && !is_moving && Outages::is_own_fault(&reason) {
+            self.failed(&item, Failure::Crash, &reason);
+        }
         self.ended(item, finished, Some(Cause::Exited(pid, reason)));
+    }
+
+    /// Counts a failure, and tells the host if the child should move because of it.
+    fn failed(&mut self, item: &ItemId, failure: Failure, error: &dyn Display) {
+        if self.workers.is_some() {
+            return;
+        }
+        let child = self.specs[item].id();
+        let failures = self.outages.failed(&self.node, child, failure, error);
+        if self.move_after.is_some_and(|limit| failures >= limit) {
+            tracing::info!(
+                target: LOG, supervisor = %Escaped(&self.supervisor), child, failures,
+                "child keeps failing: its restart is left to another node, if one can run it"
+            );
+            let item = Arc::clone(item);
+            Posted::Input(Input::KeepsFailing { item }).post(&self.node, self.host);
+        }
+    }
+
+    /// Starts a child again as soon as its name is free. A backoff would leave the name unused.
+    fn stand_by(&mut self, item: ItemId, taken: TakenName) {
+        let supervisor = &self.supervisor;
+        let child = self.specs[&item].id();
+        let name = format!("{taken:?}");
+        report!(
+            target: LOG, warn, self.node, EventKind::ChildFailed, %supervisor, child, name,
+            "child stands by: another process has its name"
+        );
+        self.outages.forget(child);
+        self.spawn_after(Some(taken), item, None);
     }
 
     /// Tells the host that a server has ended. `finished` is the reason if it is not restarted.
@@ -242,6 +313,12 @@ impl Children {
         let remains = local.seat.lock();
         let has_progressed = remains.has_progressed && !remains.mail.is_empty();
         drop(remains);
+        let child = self.specs[&item].id();
+        if !is_restarted {
+            self.outages.forget(child);
+        } else if has_progressed && matches!(cause, Some(Cause::Exited(..))) {
+            self.outages.progressed(child);
+        }
         if local.is_lost {
             self.left(&item, Fate::Lost);
         } else if let Some(reason) = finished {
@@ -258,6 +335,12 @@ impl Children {
 
     /// Starts a child. `arrival` is `None` if the child had no holder, or is restarted.
     fn spawn(&mut self, item: ItemId, arrival: Option<Arrival>) {
+        self.outages.starting(self.specs[&item].id());
+        self.spawn_after(None, item, arrival);
+    }
+
+    /// Like [`Self::spawn`], but first waits for the name that was `taken`.
+    fn spawn_after(&mut self, taken: Option<TakenName>, item: ItemId, arrival: Option<Arrival>) {
         let node = self.node.clone();
         let host = self.host;
         let spec = self.specs[&item].clone();
@@ -274,7 +357,7 @@ impl Children {
         arrival.unwrap_or_default().take_seat(&node, &local.seat);
         let seat = local.seat.clone();
         let slow_inits = local.slow_inits;
-        let claim = self.claim(&item);
+        let claim = self.claim(&item, taken);
         let child = Starting {
             node,
             host,
@@ -291,7 +374,11 @@ impl Children {
                 child.fetch().await;
             }
             let outcome = match claim.await {
-                Ok(claim) => child.start(claim, slow_inits).await,
+                Ok(Claims { in_store, name }) => {
+                    let outcome = child.start(in_store, slow_inits).await;
+                    drop(name);
+                    outcome
+                }
                 Err(reason) => StartOutcome::failed_with(reason),
             };
             let Starting { node, item, .. } = child;
@@ -455,10 +542,12 @@ impl Servers for Children {
             Fate::Unconfirmed => local.leave(&self.node, item, fate),
             _ if self.servers.contains_key(item) => local.is_lost = true,
             Fate::Released => {
+                self.outages.left(self.specs[item].id());
                 local.deposit(&self.node, item);
                 self.locals.remove(item);
             }
             Fate::HandedOver(_) | Fate::Lost => {
+                self.outages.left(self.specs[item].id());
                 local.leave(&self.node, item, fate);
                 self.locals.remove(item);
             }

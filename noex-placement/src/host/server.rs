@@ -46,6 +46,8 @@ const LOCAL_NAMES: &str = "noex.distributed/";
 /// - A child that ends is restarted on its node, as its [`Restart`](noex_supervisor::Restart)
 ///   says, and keeps its mailbox. The delay is 0.1 s. It doubles up to 30 s while the child keeps
 ///   failing within 5 s. The other children are not affected.
+///   With [`move_after`](crate::DistributedSupervisorBuilder::move_after), a child that keeps
+///   failing moves to another node.
 ///   If the child is not to be restarted, it has ended for the whole cluster, and calls to it fail
 ///   with `CallError::NoProcess`.
 /// - During a network partition, a child can run on both sides. When the partition ends, the one on
@@ -61,7 +63,8 @@ const LOCAL_NAMES: &str = "noex.distributed/";
 /// still runs when the whole time is over.
 ///
 /// Each child has the cluster-wide name `supervisor/child`, in addition to any names that it is
-/// started with.
+/// started with. If another process has one of these `Global` names, the child waits until the name
+/// is free.
 ///
 /// # Examples
 /// ```

@@ -32,6 +32,8 @@ pub(super) struct Balance {
     load_min: usize,
     /// The time of the next check whether this host has too few items.
     check_at: Option<Instant>,
+    /// The time before which this host asks for no items.
+    paused_until: Option<Instant>,
     /// The items that this host has requested from other hosts, each with the deadline of the
     /// request.
     pulled: BTreeMap<ItemId, Instant>,
@@ -51,6 +53,7 @@ impl Balance {
             rebalances: settings.rebalances,
             load_min: settings.load_min,
             check_at: None,
+            paused_until: None,
             pulled: BTreeMap::new(),
         };
         balance.start(now);
@@ -59,7 +62,14 @@ impl Balance {
 
     pub(super) fn start(&mut self, now: Instant) {
         if self.rebalances {
-            self.check_at = Some(now + PULL_DELAY);
+            self.check_at = Some(now + PULL_DELAY).max(self.paused_until);
+        }
+    }
+
+    pub(super) const fn pause_until(&mut self, end: Instant) {
+        self.paused_until = Some(end);
+        if self.check_at.is_some() {
+            self.check_at = Some(end);
         }
     }
 
@@ -70,6 +80,7 @@ impl Balance {
     /// Sets the time of the next check, and forgets the requests that have timed out.
     pub(super) fn begin_check(&mut self, now: Instant) {
         self.check_at = Some(now + BALANCE_INTERVAL);
+        self.paused_until = None;
         self.pulled.retain(|_, until| *until > now);
     }
 
@@ -144,6 +155,11 @@ impl Balance {
 
     pub(super) const fn check_at(&self) -> Option<Instant> {
         self.check_at
+    }
+
+    /// Returns the time of the next check, if that ends a pause.
+    pub(super) fn resumes_at(&self) -> Option<Instant> {
+        self.paused_until.and(self.check_at)
     }
 
     /// Chooses the items for the request of a known host. This host only spares what it has beyond

@@ -115,6 +115,8 @@ pub(crate) enum Input {
     Claimed { item: ItemId, is_claimed: bool },
     /// The server of an item is working off its messages, so its next restart is not delayed more.
     Progressed { item: ItemId },
+    /// The server of an item has failed so often that another host should make the next attempt.
+    KeepsFailing { item: ItemId },
     /// The server of an item has ended, or has failed to start.
     ServerEnded { item: ItemId, is_restarted: bool },
     /// Other nodes were told that these items are about to move, so callers now wait for the next

@@ -7,11 +7,13 @@ use std::time::Instant;
 
 use noex_core::{Creation, Pid};
 use noex_registry::ItemHolder;
+use noex_supervisor::parts::STREAK_MEMORY;
 
 use super::balance::{Balance, Pull};
 use super::batches::Batches;
 use super::claiming::Claiming;
 use super::event::{Input, ItemId, Output, Outputs, Settings};
+use super::failing::Failing;
 use super::host_order::Seed;
 use super::hosts::{Host, Hosts, Tier};
 use super::item::{Move, State};
@@ -30,6 +32,7 @@ pub(crate) struct Placement {
     // Why an item comes or leaves.
     claiming: Claiming,
     balance: Balance,
+    failing: Failing,
     pub(super) batches: Batches,
     pub(super) shares: Shares,
 
@@ -52,6 +55,7 @@ impl Placement {
             items,
             claiming,
             balance: Balance::new(settings, now),
+            failing: Failing::default(),
             batches: Batches::new(settings.batch_size),
             shares: Shares::new(settings),
             outputs: Outputs::new(),
@@ -66,6 +70,7 @@ impl Placement {
             Input::Heard { node } => self.heard(node, now),
             Input::HostItems { node, items } => self.host_items(node, items, now),
             Input::HostGone { node, was_lost } => self.host_gone(node, was_lost, now),
+            Input::KeepsFailing { item } => self.failing.keeps_failing(item),
             Input::Progressed { item } => self.items.progressed(&item),
             Input::HolderChanged {
                 item,
@@ -125,7 +130,7 @@ impl Placement {
     pub(crate) fn handle_timeout(&mut self, now: Instant) {
         while let Some(item) = self.items.pop_due(now) {
             match self.items.state(&item) {
-                Some(State::Waiting) => self.items.start(item, now, &mut self.outputs),
+                Some(State::Waiting) => self.restart(item, now),
                 Some(State::Offered { to, attempt }) => self.offer_failed(item, to, attempt, now),
                 _ => {}
             }
@@ -166,6 +171,7 @@ impl Placement {
             self.claiming.check_at(),
             self.batches.next_at(),
             self.items.next_due(),
+            self.balance.resumes_at(),
         ]
         .into_iter()
         .flatten()
@@ -261,6 +267,7 @@ impl Placement {
         if is_claimed {
             self.claiming.claim_granted(&item);
             self.balance.got_item(&item);
+            self.failing.got_item(&item, &mut self.items, now);
             self.items.start(item, now, &mut self.outputs);
         } else {
             self.claiming.claim_refused(&item, now);
@@ -276,7 +283,19 @@ impl Placement {
         }
     }
 
+    fn restart(&mut self, item: ItemId, now: Instant) {
+        match self.failing.next_host(&item, &self.hosts, &self.items, now) {
+            Some(to) => {
+                // Rebalancing would undo the move.
+                self.balance.pause_until(now + STREAK_MEMORY);
+                self.begin_handover(vec![Move { item, to }]);
+            }
+            None => self.items.start(item, now, &mut self.outputs),
+        }
+    }
+
     fn lost(&mut self, item: &ItemId, winner: Pid, now: Instant) {
+        self.failing.lost_item(item);
         self.items.lose(item, winner, &mut self.outputs);
         // A handover also ends this way, with the claim of the next host.
         self.check_handed_over(now);
