@@ -409,3 +409,21 @@ tests:
     promql_expr_test:
       - { eval_time: 15m, expr: 'count(noex:recent_events)', exp_samples: [{ value: 4 }] }
       - { eval_time: 15m, expr: ALERTS, exp_samples: [] }
+
+  # A child is down for a moment in minute 2. From minute 6 to 8, it fails on one node after the other.
+  - interval: 1m
+    input_series:
+      - { series: 'noex_child_down{job="shop",instance="a",child="feeds/acme",error="no licence"}', values: _x2 1 stale _x2 1 stale 1 stale }
+      - { series: 'noex_child_down{job="shop",instance="b",child="feeds/acme",error="disk full"}', values: _x7 1 stale }
+    alert_rule_test:
+      - eval_time: 7m
+        alertname: NoexChildDown
+        exp_alerts:
+          - exp_labels: { job: shop, child: feeds/acme, error: disk full, severity: critical }
+            exp_annotations:
+              summary: 'feeds/acme is down: disk full'
+              runbook: docs/guide/troubleshooting.md#a-child-is-down
+    promql_expr_test:
+      - { eval_time: 2m, expr: 'count(ALERTS{alertname="NoexChildDown"})', exp_samples: [] }
+      - { eval_time: 8m, expr: 'count(ALERTS{alertname="NoexChildDown",alertstate="firing"})', exp_samples: [{ value: 1 }] }
+      - { eval_time: 9m, expr: 'count(ALERTS{alertname="NoexChildDown"})', exp_samples: [] }

@@ -218,6 +218,16 @@ groups:
           summary: 'No node runs some children of {{ $labels.supervisor }}'
           runbook: docs/guide/troubleshooting.md#children-run-nowhere
 
+      # `for` would start again whenever the child moves, or its error changes.
+      - alert: NoexChildDown
+        expr: |
+          max by (job, child, error) (noex_child_down)
+            and on (job, child) noex_child_down offset 1m
+        labels: { severity: critical }
+        annotations:
+          summary: '{{ $labels.child }} is down: {{ $labels.error }}'
+          runbook: docs/guide/troubleshooting.md#a-child-is-down
+
       - alert: NoexEntitiesFail
         expr: noex:recent_events{event="entity_failed"} > 5
         labels: { severity: warning }

@@ -218,14 +218,22 @@ impl Listing {
                     Some(process) => (&process.server, process.mailbox.to_string()),
                     None => (&branch.state, String::new()),
                 };
+                let (kind, reason) = match &branch.down {
+                    Some(down) => ("Down".to_owned(), &down.error),
+                    None => (kind.clone().unwrap_or_default(), &branch.restarts.reason),
+                };
                 let cells = vec![
                     [&indent, name.unwrap_or_default(), &children].concat(),
-                    kind.clone().unwrap_or_default(),
+                    kind,
                     mailbox,
                     branch.restarts.count.to_string(),
-                    branch.restarts.reason.clone(),
+                    reason.clone(),
                 ];
-                Row::of(process, cells)
+                let mut row = Row::of(process, cells);
+                if branch.down.is_some() {
+                    row.level = Some(Level::Failure);
+                }
+                row
             }));
         }
 

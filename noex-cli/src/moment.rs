@@ -134,8 +134,15 @@ pub(crate) struct Branch {
     pub(crate) id: Option<String>,
     pub(crate) process: Option<Process>,
     pub(crate) state: Option<String>,
+    pub(crate) down: Option<Down>,
     pub(crate) children: Option<u64>,
     pub(crate) restarts: Restarts,
+}
+
+/// Why a child is down.
+#[derive(Debug, Deserialize)]
+pub(crate) struct Down {
+    pub(crate) error: String,
 }
 
 #[derive(Debug, Deserialize)]

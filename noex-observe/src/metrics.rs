@@ -3,15 +3,16 @@
 
 use std::any::type_name;
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use noex_cluster::NodeStatus;
 use noex_core::{EventKind, LocalNode};
-use noex_durable::{Backlog, Store, StoreStats, has_queue, job_function_of};
+use noex_durable::{Backlog, Store, StoreStats, error_group, has_queue, job_function_of};
 use noex_gen_server::call_stats::{self, DURATION_BOUNDS};
 use noex_gen_server::connections::Counts;
 use noex_placement::{DistributedChildInfo, share_of};
 use noex_registry::Registry;
+use noex_supervisor::parts::{Failure, down_children};
 
 use crate::dashboard::{DashboardServer, program_version};
 use crate::exposition::Exposition;
@@ -20,7 +21,7 @@ use crate::state::{ServerTotals, Session, State};
 use crate::supervisors;
 
 /// The maximum number of peers that get their own time series. The same limit applies to
-/// distributed supervisors.
+/// distributed supervisors, and to children that are down.
 const LABELS_MAX: usize = 64;
 
 pub(crate) async fn render(state: &State) -> String {
@@ -42,6 +43,7 @@ pub(crate) async fn render(state: &State) -> String {
         &state.node,
         &supervisors::placement(&state.node).await,
     );
+    children_down(&mut out, &state.node);
     out.text
 }
 
@@ -555,6 +557,26 @@ async fn registry(out: &mut Exposition, node: &LocalNode) {
         "How often listeners on this node have got Missed.",
     )
     .value(publishing.gaps);
+}
+
+fn children_down(out: &mut Exposition, node: &LocalNode) {
+    out.metric(
+        "noex_child_down",
+        "1 while a child of a supervisor keeps failing on this node, with its error.",
+    );
+    // The children of two local supervisors can have the same labels.
+    let mut series = BTreeSet::new();
+    for child in down_children(node).iter().take(LABELS_MAX) {
+        // Metrics need no token, and the reason of a crash can quote a message.
+        let error = match child.failure {
+            Failure::Start => error_group(&child.error),
+            Failure::Crash => "it keeps crashing; the dashboard has the error".to_owned(),
+        };
+        series.insert((child.name(), error));
+    }
+    for (child, error) in &series {
+        out.sample(&[("child", child), ("error", error)], 1);
+    }
 }
 
 fn placement(

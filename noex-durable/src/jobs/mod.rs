@@ -21,13 +21,13 @@ pub use functions::{
     Controls, Failure, JobError, JobFunction, JobKey, KeyShape, StepType, StepWitness, has_queue,
     job_function_of, job_host_name, job_kind, job_queue_name, key_text,
 };
-pub use reports::{Ends, Failing, GivenUp, JobActivity, JobOutcome, Summary};
+pub use reports::{Ends, Failing, GivenUp, JobActivity, JobOutcome, Summary, error_group};
 pub use shell::{JobQueue, Jobs, Residences, Urgency, VACATE_TIME, Vacate};
 
 pub(crate) use functions::{QueueAddress, Setting};
 pub(crate) use orders::remove_tickets;
 pub(crate) use queue::CONTROLS_TIME;
-pub(crate) use reports::{error_group, report_dropped_result};
+pub(crate) use reports::report_dropped_result;
 pub(crate) use rows::{
     JobRow, Span, StartOrder, is_discarded, read_steps, remove_series, request_to_cancel,
     verdict_to_discard, with_first_steps,

@@ -88,12 +88,13 @@ function isOwn({ name, depth, size, process, below, child_restarts }) {
 function flatten(item, opened, route) {
   if (isOwn(item) && !route.own && !route.filter) return [];
   const isPartial = item.size > item.below.length;
-  const isFolded = isPartial || isOfJobs(item.name);
+  const isFolded = (isPartial || isOfJobs(item.name)) && !item.below.some(({ down }) => down);
   const isOpen = Boolean(route.filter) || (opened[item.key] ?? item.isOpen ?? !isFolded);
   // Sort by name, so that a child keeps its position when it restarts.
   item.below.sort((a, b) => a.name.localeCompare(b.name));
   const below = isOpen ? item.below.flatMap((child) => flatten(child, opened, route)) : [];
-  const isShown = below.length > 0 || matches(route, item.name, item.process?.server);
+  const isShown =
+    below.length > 0 || matches(route, item.name, item.process?.server, item.down?.name);
   return isShown ? [{ ...item, isOpen, isPartial }, ...below] : [];
 }
 
@@ -103,9 +104,10 @@ function Row(row) {
   // count, unless the supervisor itself has been restarted.
   const isSummary = size != null && (!isOpen || isPartial || below.some(({ id }) => !id));
   const restarts = isSummary && !row.restarts.count ? row.child_restarts : row.restarts;
+  const reason = row.down?.error ?? restarts?.reason;
   const listed = isPartial && isOpen ? `${below.length} of ` : '';
   return html`
-    <tr class="${processLevel(process)} ${depth === 0 && 'root'}">
+    <tr class="${row.down ? 'failure' : processLevel(process)} ${depth === 0 && 'root'}">
       <td><div class="branch">
         ${Array.from({ length: depth }, () => html`<i class="guide" />`)}
         ${below.length === 0 && html`<i class="leaf" />`}
@@ -121,7 +123,7 @@ function Row(row) {
           ${process?.server}${isPartial && ` · ${listed}${plural(size, 'child', 'children')}`}
         </small>
         ${process?.trouble && html`<span class="pill">${process.trouble}</span>`}
-        ${state && html`<span class="pill">${state.toLowerCase()}</span>`}
+        ${state && html`<span class="pill">${row.down ? 'down' : state.toLowerCase()}</span>`}
         ${state === 'Stopped' && html`<${Start} supervisor=${row.parent.process.pid} id=${name} />`}
       </div></td>
       <td class="number medium toned">${process && size == null && count(process.mailbox)}</td>
@@ -129,9 +131,9 @@ function Row(row) {
       <td class="number">
         ${restarts?.count > 0 && html`<span class="pill warning">${count(restarts.count)}</span>`}
       </td>
-      <td class="medium soft" title=${restarts?.reason}>
+      <td class="medium soft" title=${reason}>
         ${restarts?.count > 0 && html`<time>${time(restarts.time)}</time> `}
-        ${restarts?.count > 0 && restarts !== row.restarts && 'in a child: '}${restarts?.reason}
+        ${restarts?.count > 0 && restarts !== row.restarts && 'in a child: '}${reason}
       </td>
     </tr>`;
 }

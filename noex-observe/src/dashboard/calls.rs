@@ -10,6 +10,9 @@ use super::names::short_type;
 
 const WINDOW: Duration = Duration::from_secs(10);
 
+/// The message of the calls that have failed before their message was built.
+const NO_MESSAGE: &str = "unknown";
+
 /// The lower bound of the first histogram bucket. Interpolation on a logarithmic scale needs a
 /// bound above zero.
 const DURATION_MIN: Duration = Duration::from_micros(1);
@@ -113,6 +116,11 @@ impl CallRow {
             *sum = sum.saturating_add(count);
         }
         self.estimate();
+    }
+
+    /// Returns `false` for the row of the calls that found no server. All of these have failed.
+    pub(super) fn has_message(&self) -> bool {
+        self.message != NO_MESSAGE
     }
 
     pub(super) fn failure_rate(&self) -> f32 {

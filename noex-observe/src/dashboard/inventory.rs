@@ -7,6 +7,7 @@ use noex_core::inspect::ProcessSummary;
 use noex_core::{LocalNode, Pid};
 use noex_gen_server::versions::Catalog;
 use noex_placement::DistributedSupervisor;
+use noex_supervisor::parts::{DownChild, down_children};
 use noex_supervisor::{ChildInfo, ChildState, Supervisor};
 use serde::{Deserialize, Serialize};
 
@@ -46,11 +47,22 @@ pub(super) struct Branch {
     pub(super) process: Option<Process>,
     /// The state of a child that is not running. `None` if `process` is set.
     state: Option<ChildState>,
+    /// Set if the child keeps failing.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    down: Option<Down>,
     /// The number of running children, listed or not. `None` if this is not a supervisor.
     children: Option<usize>,
     restarts: Restarts,
     /// The restarts of all children of a supervisor, listed or not.
     child_restarts: Restarts,
+}
+
+/// Why a child is down.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+struct Down {
+    /// The name that its problem has.
+    name: String,
+    error: String,
 }
 
 impl Inventory {
@@ -111,6 +123,7 @@ impl Inventory {
             );
             let tree = Tree {
                 ids: &ids,
+                down: &down_children(node),
                 children: &children,
                 hosts: hosts
                     .into_iter()
@@ -159,6 +172,7 @@ fn slot_sizes(node: &LocalNode) -> BTreeMap<&'static str, Vec<u32>> {
 /// The data needed to turn a `TreeRow` into a `Branch`: child ids, stopped children and restarts.
 struct Tree<'a> {
     ids: &'a BTreeMap<Pid, &'a str>,
+    down: &'a [DownChild],
     children: &'a BTreeMap<Pid, Vec<ChildInfo>>,
     /// The names of the distributed supervisors.
     hosts: BTreeMap<Pid, String>,
@@ -183,6 +197,7 @@ impl Tree<'_> {
                 .map(cut),
             process: Some(process),
             state: None,
+            down: None,
             children: if is_supervisor(&row.process) {
                 Some(row.children)
             } else {
@@ -192,19 +207,47 @@ impl Tree<'_> {
             child_restarts: self.restarts(pid, None),
         };
 
-        let children = self.children.get(&pid).into_iter().flatten();
-        let absent = children
-            .filter(|child| child.pid.is_none())
-            .map(move |child| Branch {
+        let absent = self
+            .absent(&row.process)
+            .into_iter()
+            .map(move |(id, state, down)| Branch {
                 depth: row.depth + 1,
-                id: Some(cut(&child.id)),
+                id: Some(cut(id)),
                 process: None,
-                state: Some(child.state),
+                state: Some(state),
+                down,
                 children: None,
-                restarts: self.restarts(pid, Some(&child.id)),
+                restarts: self.restarts(pid, Some(id)),
                 child_restarts: Restarts::default(),
             });
         [running].into_iter().chain(absent)
+    }
+
+    /// Returns the ids and states of the children that have no process. Those that are down come
+    /// first, and are also known if the supervisor does not answer.
+    fn absent(&self, supervisor: &ProcessSummary) -> Vec<(&str, ChildState, Option<Down>)> {
+        let mut absent = Vec::new();
+        let down = self
+            .down
+            .iter()
+            .filter(|child| child.supervisor == supervisor.pid && !child.has_left);
+        for child in down.take(listed_children(supervisor)) {
+            let name = cut(&child.name());
+            let error = child.error.clone();
+            absent.push((
+                &*child.id,
+                ChildState::Restarting,
+                Some(Down { name, error }),
+            ));
+        }
+
+        let listed: BTreeSet<&str> = absent.iter().map(|(id, ..)| *id).collect();
+        for child in self.children.get(&supervisor.pid).into_iter().flatten() {
+            if child.pid.is_none() && !listed.contains(&*child.id) {
+                absent.push((&*child.id, child.state, None));
+            }
+        }
+        absent
     }
 
     fn restarts(&self, supervisor: Pid, child: Option<&str>) -> Restarts {

@@ -10,6 +10,7 @@ use noex_durable::{Backlog, Ends, Failing, JobActivity, job_function_of};
 use noex_gen_server::durable::NOT_DECODED;
 use noex_placement::Holding;
 use noex_registry::HostName;
+use noex_supervisor::parts::{DownChild, Failure};
 use serde::{Deserialize, Serialize};
 
 use super::calls::CallRow;
@@ -91,7 +92,7 @@ pub(super) struct Problem {
 pub(super) enum Subject {
     Node(NodeId),
     Process(String),
-    /// The id of a child, or the kind of a function with jobs.
+    /// The id or the cluster-wide name of a child, or the kind of a function with jobs.
     Child(String),
     Calls(String),
     Placement(String),
@@ -197,9 +198,20 @@ pub(super) fn of_node(
             .iter()
             .filter_map(|(kind, activity)| of_function(kind, activity, backlog)),
     );
+    found.extend(
+        report
+            .down_children
+            .iter()
+            .map(|child| of_down_child(id, child)),
+    );
     found.extend(processes.into_iter().filter_map(of_process));
     // Only the first problem of a type stays. Prefer one that no overload can hide.
-    let mut calls = Vec::from_iter(report.calls.iter().filter_map(of_calls));
+    let mut calls = Vec::from_iter(
+        report
+            .calls
+            .iter()
+            .filter_map(|row| of_calls(row, &report.calls)),
+    );
     calls.sort_by_key(|problem| problem.symptom_of.is_some());
     found.extend(calls);
     found.extend(report.placement.iter().filter_map(of_placement));
@@ -210,7 +222,17 @@ pub(super) fn of_node(
             .filter_map(|holding| of_holding(id, holding)),
     );
     found.extend(recent.iter().filter_map(of_event));
-    found.extend(recent.iter().filter_map(|event| of_restart(event, recent)));
+    for event in recent {
+        let is_its_child = |child: &DownChild| {
+            *child.id == *event.field("child")
+                && child.supervisor_name.as_deref() == Some(event.field("supervisor"))
+        };
+        if let Some(problem) = of_restart(event, recent)
+            && !report.down_children.iter().any(is_its_child)
+        {
+            found.push(problem);
+        }
+    }
 
     for problem in &mut found {
         problem.since = match before.iter().find(|known| known.subject == problem.subject) {
@@ -532,23 +554,42 @@ fn of_process(process: &Process) -> Option<Problem> {
     Some(Problem::new(level, Subject::Process(pid.clone()), title, text).about(Some(name)))
 }
 
-fn of_calls(calls: &CallRow) -> Option<Problem> {
+fn of_down_child(id: &NodeId, child: &DownChild) -> Problem {
+    let name = cut(&child.name());
+    let what = match child.failure {
+        Failure::Start => "fails to start",
+        Failure::Crash => "keeps crashing",
+    };
+    let title = format!("{name} is down");
+    let text = format!("It {what} on {}: {}", id.name(), child.error);
+    Problem::failure(Subject::Child(name), title, text).about(child.supervisor_name.as_deref())
+}
+
+fn of_calls(calls: &CallRow, all: &[CallRow]) -> Option<Problem> {
     let (error, _) = calls
         .errors
         .iter()
         .max_by(|(_, a), (_, b)| a.total_cmp(b))?;
-    let share = (calls.failure_rate() / calls.rate).min(1.0);
+    let server = &calls.server;
+    // A call that found no server could have had any message.
+    let (judged, rate) = if calls.has_message() {
+        (format!("{server}::{}", calls.message), calls.rate)
+    } else {
+        let of_server = all.iter().filter(|row| row.server == *server);
+        (
+            format!("the calls to {server}"),
+            of_server.map(|row| row.rate).sum(),
+        )
+    };
+    let share = (calls.failure_rate() / rate).min(1.0);
     let is_failing = share >= FAILURE_SHARE && calls.failure_rate() >= FAILURE_RATE;
     if !is_failing {
         return None;
     }
-    let CallRow {
-        server, message, ..
-    } = calls;
     let is_symptom = [CallError::Full.name(), CallError::Timeout.name()].contains(&error.as_str());
     let percent = share * 100.0;
     let error = error.replace('_', " ");
-    let text = format!("{percent:.0} % of {server}::{message} end with “{error}”.");
+    let text = format!("{percent:.0} % of {judged} end with “{error}”.");
     let title = format!("Calls to {server} fail");
     let mut problem = Problem::failure(Subject::Calls(server.clone()), title, text);
     if is_symptom {

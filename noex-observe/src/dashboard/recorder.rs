@@ -12,6 +12,7 @@ use noex_gen_server::call_stats;
 use noex_gen_server::connections::Counts;
 use noex_placement::holdings;
 use noex_registry::Registry;
+use noex_supervisor::parts::down_children;
 use serde_json::json;
 use tokio::time::{Instant, sleep, sleep_until};
 
@@ -206,6 +207,7 @@ impl Recorder {
             events: Arc::clone(&recording.events.lock().rows),
             briefs: Arc::clone(&recording.briefs.lock()),
             holdings: Arc::clone(&recording.holdings.lock()),
+            down_children: down_children(node),
             ..Report::default()
         };
         report.brief.figures = self.figures(recording, &report.calls);
@@ -228,6 +230,7 @@ impl Recorder {
             &activity,
             &before.brief.problems,
         );
+        report.down_children = Vec::new();
         let more_troubled = state.census.borrow().more_troubled;
         report.brief.more_problems = more_troubled + problems::limit(&mut report.brief.problems);
         report

@@ -7,6 +7,7 @@ use std::time::Duration;
 use noex_core::NodeId;
 use noex_placement::Holding;
 use noex_registry::PublishingStats;
+use noex_supervisor::parts::DownChild;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
@@ -47,6 +48,9 @@ pub(crate) struct Report {
     /// Only its problem is kept and sent.
     #[serde(skip)]
     pub(super) overload: Option<Overload>,
+    /// Only their problems are kept and sent.
+    #[serde(skip)]
+    pub(super) down_children: Vec<DownChild>,
     /// All nodes of the cluster, as this node sees them. Not sent to other nodes.
     pub(super) members: Arc<[Member]>,
     /// The latest summaries received from other nodes. Not sent to other nodes.

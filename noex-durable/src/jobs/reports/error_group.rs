@@ -11,7 +11,8 @@ const BEFORE_LIMITS: [&str; 3] = ["no step within ", "no step for ", "has not en
 
 /// Replaces the words of `error` that have a digit or an `@` with `#`, except for status codes and
 /// time limits. Applying it to its own result changes nothing.
-pub(crate) fn error_group(error: &str) -> String {
+#[must_use]
+pub fn error_group(error: &str) -> String {
     let (step, cause) = split_step(error);
     let mut group = String::new();
     if let Some(step) = step {

@@ -8,9 +8,9 @@ mod reporting;
 
 pub use activity::{Failing, JobActivity};
 pub use ends::{Ends, GivenUp};
+pub use error_group::error_group;
 pub use summary::{JobOutcome, Summary};
 
-pub(crate) use error_group::error_group;
 pub(crate) use reporting::report_dropped_result;
 
 pub(super) use activity::Activity;
