@@ -256,9 +256,14 @@ async fn supervisors() -> anyhow::Result<()> {
     let root = Supervisor::builder().child(ChildSpec::supervisor("prices", prices));
     root.start().await?;
 
-    let start = || Price::start(100).name(Global("gold"));
-    let root = Supervisor::builder().child(ChildSpec::new("gold", start));
+    let singletons = || {
+        let gold = ChildSpec::new("gold", || Price::start(100).name(Global("gold")));
+        DistributedSupervisor::builder("singletons").child(gold).move_after(3).start()
+    };
+    let root = Supervisor::builder().child(ChildSpec::supervisor("singletons", singletons));
     root.start().await?;
+
+    Global("gold").wait_for_holder().await?;
     assert_eq!(Global("gold").get().await?, 100);
     Ok(())
 }
