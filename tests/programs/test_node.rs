@@ -9,6 +9,7 @@ mod quitter;
 mod batch;
 mod shop;
 mod joiner;
+mod failing;
 mod workers;
 mod ledgers;
 mod handover;
@@ -28,6 +29,7 @@ fn main() -> std::process::ExitCode {
         "batch" => batch::main(),
         "shop" => shop::main(),
         "joiner" => joiner::main(),
+        "failing" => failing::main(),
         "workers" => workers::main(),
         "ledgers" => ledgers::main(),
         "handover" => handover::main(),

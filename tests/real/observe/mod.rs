@@ -2,7 +2,7 @@
 
 mod observing;
 mod ledger;
-mod dashboard;
+pub(crate) mod dashboard;
 mod nginx;
 mod dashboard_proxy;
 mod dashboard_text;

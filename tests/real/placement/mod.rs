@@ -2,6 +2,7 @@
 
 pub(crate) mod places;
 mod standby;
+mod failing;
 mod supervisors;
 mod entities;
 mod credit;

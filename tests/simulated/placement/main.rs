@@ -18,6 +18,8 @@
 
 mod supervisors;
 mod full_mailbox;
+mod failing;
+mod singleton;
 mod asking;
 mod remote_start;
 mod ended_names;

@@ -28,6 +28,7 @@ pub mod ledger_checker;
 
 pub mod probe;
 pub mod puppet;
+pub mod fragile;
 pub mod part;
 pub mod worker;
 pub mod counter;

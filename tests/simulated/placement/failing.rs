@@ -1,0 +1,227 @@
+//! Children that keep failing: when they move, and when they count as down.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex};
+
+use noex::prelude::*;
+use noex::supervisor::RestartDelay;
+use noex::testing::{TestCluster, cluster};
+use noex_supervisor::parts::down_children;
+use test_servers::fragile::{BROKEN, ERROR, FragileClient, Health, Surroundings, children};
+use test_servers::lists::{millis, secs};
+use tokio::time::sleep;
+
+/// The health of each node, and what its children have done.
+#[derive(Default)]
+pub(crate) struct Ward {
+    health: Mutex<BTreeMap<String, Health>>,
+    starts: Mutex<Vec<String>>,
+    notes: Mutex<Vec<u32>>,
+}
+
+impl Surroundings for Ward {
+    fn starting(&self, node: &str) -> Health {
+        self.starts.lock().unwrap().push(node.to_owned());
+        self.health
+            .lock()
+            .unwrap()
+            .get(node)
+            .copied()
+            .unwrap_or_default()
+    }
+
+    fn noted(&self, number: u32) {
+        self.notes.lock().unwrap().push(number);
+    }
+}
+
+impl Ward {
+    pub(crate) fn set(&self, nodes: &[&str], health: Health) {
+        for node in nodes {
+            self.health
+                .lock()
+                .unwrap()
+                .insert((*node).to_owned(), health);
+        }
+    }
+
+    pub(crate) fn shared(self: &Arc<Self>) -> Arc<dyn Surroundings> {
+        Arc::<Self>::clone(self)
+    }
+
+    pub(crate) fn take_starts(&self) -> Vec<String> {
+        std::mem::take(&mut self.starts.lock().unwrap())
+    }
+
+    pub(crate) fn notes(&self) -> Vec<u32> {
+        self.notes.lock().unwrap().clone()
+    }
+}
+
+async fn host(net: &TestCluster, nodes: &[&str], count: usize, ward: &Arc<Ward>) {
+    for node in nodes {
+        let builder =
+            DistributedSupervisor::builder("all").children(children(count, &ward.shared()));
+        net.run_on(node, builder.rebalance().move_after(3).start())
+            .await
+            .unwrap();
+    }
+    sleep(secs(1)).await;
+}
+
+async fn place(net: &TestCluster, child: usize) -> String {
+    let call = async { Global(format!("all/{child}")).node_name().await };
+    net.run_on("a", call).await.unwrap()
+}
+
+async fn crash(net: &TestCluster) {
+    net.run_on("a", async { Global("all/0").crash() })
+        .await
+        .unwrap();
+}
+
+pub(crate) fn down(net: &TestCluster, nodes: &[&str]) -> Vec<String> {
+    let children = nodes
+        .iter()
+        .flat_map(|node| down_children(net.node(node).local()));
+    let mut names = Vec::from_iter(children.map(|child| child.name()));
+    names.dedup();
+    names
+}
+
+#[tokio::test(start_paused = true)]
+async fn contract_c96_a_child_leaves_a_node_on_which_it_keeps_failing_and_keeps_its_casts() {
+    let slow = Health::Fails(secs(7));
+    let hangs = Health::Slow(secs(9_999));
+    for health in [BROKEN, Health::Crashes, slow, hangs] {
+        let net = cluster(2).await;
+        let ward = Arc::<Ward>::default();
+        host(&net, &["a"], 1, &ward).await;
+        host(&net, &["b"], 1, &ward).await;
+        ward.set(&["a"], health);
+        crash(&net).await;
+        for number in 0..20 {
+            sleep(millis(50)).await;
+            net.run_on("b", async { Global("all/0").note(number) })
+                .await
+                .unwrap();
+        }
+        sleep(secs(100)).await;
+        assert_eq!(ward.take_starts(), ["a", "a", "a", "b"], "{health:?}");
+        assert_eq!(ward.notes(), Vec::from_iter(0..20), "{health:?}");
+        assert_eq!(down(&net, &["a", "b"]), [""; 0]);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn contract_c96_children_find_the_only_node_that_works() {
+    let net = cluster(5).await;
+    let ward = Arc::<Ward>::default();
+    ward.set(&["a", "b", "c"], BROKEN);
+    host(&net, &["e"], 0, &ward).await;
+    host(&net, &["a", "b", "c", "d"], 12, &ward).await;
+    sleep(secs(4)).await;
+    for child in 0..12 {
+        assert_eq!(place(&net, child).await, "d");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn contract_c96_a_broken_new_node_returns_its_children_and_takes_none_for_ten_minutes() {
+    let net = cluster(3).await;
+    let ward = Arc::<Ward>::default();
+    ward.set(&["c"], BROKEN);
+    host(&net, &["a", "b"], 12, &ward).await;
+    host(&net, &["c"], 12, &ward).await;
+    sleep(secs(15)).await;
+    assert!(ward.take_starts().iter().any(|node| node == "c"));
+    for child in 0..12 {
+        assert_ne!(place(&net, child).await, "c");
+    }
+
+    ward.set(&["c"], Health::Good);
+    sleep(secs(580)).await;
+    assert_eq!(ward.take_starts(), [""; 0]);
+    sleep(secs(30)).await;
+    assert_eq!(ward.take_starts(), ["c"; 4]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn contract_c96_a_child_that_fails_everywhere_backs_off_and_is_down_until_it_recovers() {
+    let nodes = ["a", "b", "c"];
+    for health in [BROKEN, Health::Fails(secs(20))] {
+        let net = cluster(3).await;
+        let ward = Arc::<Ward>::default();
+        ward.set(&nodes, health);
+        host(&net, &nodes, 1, &ward).await;
+        sleep(secs(200)).await;
+        ward.take_starts();
+        for _ in 0..120 {
+            assert_eq!(down(&net, &nodes), ["all/0"], "{health:?}");
+            sleep(secs(1)).await;
+        }
+        assert!(ward.take_starts().len() <= 6);
+
+        ward.set(&["b"], Health::Good);
+        sleep(secs(100)).await;
+        assert_eq!(place(&net, 0).await, "b");
+        assert_eq!(down(&net, &nodes), [""; 0]);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn occasional_crashes_with_slow_restarts_neither_move_a_child_nor_count_as_down() {
+    let net = cluster(2).await;
+    let ward = Arc::<Ward>::default();
+    host(&net, &["a"], 1, &ward).await;
+    host(&net, &["b"], 1, &ward).await;
+    ward.set(&["a"], Health::Slow(secs(10)));
+    for _ in 0..4 {
+        crash(&net).await;
+        for _ in 0..16 {
+            sleep(secs(1)).await;
+            assert_eq!(down(&net, &["a"]), [""; 0]);
+        }
+    }
+    assert_eq!(ward.take_starts(), ["a"; 5]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_child_without_another_host_restarts_on_its_node() {
+    let net = cluster(1).await;
+    let ward = Arc::<Ward>::default();
+    ward.set(&["a"], BROKEN);
+    host(&net, &["a"], 1, &ward).await;
+    sleep(secs(8)).await;
+    assert!(
+        down_children(net.node("a").local())[0]
+            .error
+            .contains(ERROR)
+    );
+    ward.set(&["a"], Health::Good);
+    sleep(secs(8)).await;
+    assert_eq!(place(&net, 0).await, "a");
+}
+
+#[tokio::test(start_paused = true)]
+async fn contract_c96_the_child_of_a_local_supervisor_is_down_until_it_is_terminated() {
+    for health in [BROKEN, Health::Crashes] {
+        let net = cluster(1).await;
+        let ward = Arc::<Ward>::default();
+        let delay = RestartDelay {
+            first: secs(3),
+            max: secs(3),
+        };
+        let child = test_servers::fragile::standby(ward.shared());
+        let root = Supervisor::builder().restart_delay(delay).child(child);
+        let root = net.run_on("a", root.start()).await.unwrap();
+        ward.set(&["a"], health);
+        net.run_on("a", async { Global("gold").crash() })
+            .await
+            .unwrap();
+        sleep(secs(10)).await;
+        assert_eq!(down(&net, &["a"]), ["gold"], "{health:?}");
+        net.run_on("a", root.terminate_child("gold")).await.unwrap();
+        assert_eq!(down(&net, &["a"]), [""; 0]);
+    }
+}
