@@ -23,6 +23,10 @@ const LOG: &str = "noex_gen_server::durable::messages::patrol";
 
 const INTERVAL: Duration = Duration::from_secs(15);
 
+/// A large backlog takes long to count. The pause after it is this many times as long, up to a limit.
+const PAUSE_FACTOR: u32 = 3;
+const PAUSE_MAX: Duration = Duration::from_mins(10);
+
 /// A message is reported when it has been next for this long. A take-over is faster.
 const WAIT_MAX: Duration = Duration::from_secs(30);
 
@@ -58,9 +62,16 @@ pub(crate) async fn patrol(lease: &Lease) -> Infallible {
             .rewind(rewind_at(StoredTime::ceil(lease.now())))
             .await;
         lease.node.sleep_or_rest(INTERVAL).await;
+        let began = Instant::now();
         if patrol.round().await.is_err() {
             // The store logs its own outages, and they are not the fault of a receiver.
             patrol.seen.retain(|_, since| since.is_none());
+            continue;
+        }
+
+        let pause = (began.elapsed() * PAUSE_FACTOR).min(PAUSE_MAX);
+        if pause > INTERVAL {
+            lease.node.sleep_or_rest(pause - INTERVAL).await;
         }
     }
 }
