@@ -41,9 +41,10 @@ impl PageCounter {
     pub fn take(&self, request: &'static str) -> Vec<Cost> {
         let lines = self.server.psql(
             r"WITH costs AS MATERIALIZED (
-                SELECT calls, (shared_blks_hit + shared_blks_read) / calls pages,
+                SELECT sum(calls), div(sum(shared_blks_hit + shared_blks_read), sum(calls)) pages,
                     regexp_replace(query, '\s+', ' ', 'g')
-                FROM pg_stat_statements WHERE query LIKE '%public.noex%' ORDER BY pages DESC
+                FROM pg_stat_statements WHERE query ~ 'public\.noex'
+                GROUP BY query ORDER BY pages DESC
             )
             SELECT * FROM costs
             WHERE (SELECT pg_stat_statements_reset()::text || count(*) FROM costs) IS NOT NULL",

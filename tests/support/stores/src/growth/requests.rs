@@ -235,10 +235,8 @@ impl<'a> Requests<'a> {
         };
         assert_eq!(tables.list_messages(&list).await.unwrap().len(), 256);
         self.record("list messages");
-        tables
-            .skip_to_sender(&list, &RowLane::default())
-            .await
-            .unwrap();
+        let sender: RowLane = serde_json::from_value("unknown".into()).unwrap();
+        tables.skip_to_sender(&list, &sender).await.unwrap();
         self.record("search for a sender");
         list.is_parked_only = true;
         assert_eq!(tables.list_messages(&list).await.unwrap().len(), 1);
