@@ -3,7 +3,9 @@
 use std::future::ready;
 
 use noex_core::id::EncodedKey;
-use noex_durable::backend::auxiliary::{Message, MessageId, Receipt, Receiver, RequestHash, View};
+use noex_durable::backend::auxiliary::{
+    Message, MessageId, NextAttempt, Receipt, Receiver, RequestHash, View,
+};
 use noex_durable::backend::auxiliary_tables::{
     AuxiliaryTables, Backlog, DueMessage, LogPage, LogRead, MessageList, MessageScan, Rewind,
     RowVerdict, ViewList, first_answers, size_of_entries, size_of_messages,
@@ -76,6 +78,17 @@ impl AuxiliaryTables for Client {
         let scan = scan.clone();
         self.read_rows(&self.scans, move |database| {
             Ok(database.auxiliary.scan(&scan))
+        })
+    }
+
+    fn sweep<'a>(
+        &'a self,
+        scan: &'a MessageScan,
+        from: NextAttempt,
+    ) -> Answer<'a, Vec<DueMessage>> {
+        let scan = scan.clone();
+        self.read_rows(&self.scans, move |database| {
+            Ok(database.auxiliary.sweep(&scan, from))
         })
     }
 

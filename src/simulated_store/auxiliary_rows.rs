@@ -9,8 +9,8 @@ use bytes::Bytes;
 use noex_core::id::EncodedKey;
 use noex_core::testing::WallClock;
 use noex_durable::backend::auxiliary::{
-    AuxiliaryRows, DISCARDED, Message, MessageId, MessageNumber, Receipt, Receiver, ReceiverSlot,
-    RequestHash, View,
+    AuxiliaryRows, DISCARDED, Message, MessageId, MessageNumber, NextAttempt, Receipt, Receiver,
+    ReceiverSlot, RequestHash, View,
 };
 use noex_durable::backend::auxiliary_tables::{
     Backlog, DueMessage, LogPage, LogPosition, LogRead, MessageList, MessageScan, PAGE_ROWS,
@@ -287,6 +287,10 @@ impl AuxiliaryData {
     }
 
     pub(super) fn scan(&self, scan: &MessageScan) -> Vec<DueMessage> {
+        self.sweep(scan, NextAttempt::AT_ONCE)
+    }
+
+    pub(super) fn sweep(&self, scan: &MessageScan, from: NextAttempt) -> Vec<DueMessage> {
         let receivers: BTreeSet<_> = self
             .messages
             .iter()
@@ -297,7 +301,7 @@ impl AuxiliaryData {
         for (key, slot) in receivers {
             if key.kind == scan.kind && scan.slots.binary_search(&slot).is_ok() {
                 for message in self.ready(key) {
-                    if message.due.is_due_by(scan.due_by) {
+                    if message.due >= from && message.due.is_due_by(scan.due_by) {
                         found.insert(DueMessage {
                             slot,
                             due: message.due,

@@ -68,6 +68,12 @@ pub trait AuxiliaryTables: Send + Sync {
     /// empty one ends the scan.
     fn scan_messages<'a>(&'a self, scan: &'a MessageScan) -> Answer<'a, Vec<DueMessage>>;
 
+    /// Like [`scan_messages`](Self::scan_messages), but skips the rows that are due before `from`
+    /// without reading them. The result may have duplicates, and servers whose rows are not ready.
+    /// It is shorter than the limit only at the end of the scan.
+    fn sweep<'a>(&'a self, scan: &'a MessageScan, from: NextAttempt)
+    -> Answer<'a, Vec<DueMessage>>;
+
     /// Returns the front of each lane, or `None` if it has no such rows.
     fn lanes<'a>(&'a self, reads: &'a [LaneRead]) -> Answer<'a, Vec<Option<LaneFront>>>;
 

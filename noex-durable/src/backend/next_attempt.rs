@@ -24,7 +24,7 @@ impl NextAttempt {
     pub(super) const RETRIED: Self = Self(stored!(due_retried));
 
     /// An operator has ended the delay after a failure. The failures still count.
-    pub(super) const HASTENED: Self = Self(stored!(due_hastened));
+    pub(crate) const HASTENED: Self = Self(stored!(due_hastened));
 
     /// An attempt of the job is running, so no scan finds it.
     pub(crate) const RUNNING: Self = Self(stored!(due_running));

@@ -134,6 +134,11 @@ impl<Q: Send + Sync, A: Send> Questions<Q, A> {
         }
     }
 
+    /// Returns the number of questions that wait for a request.
+    pub(crate) fn queued_count(&self) -> usize {
+        self.waiting.lock().as_ref().map_or(0, VecDeque::len)
+    }
+
     async fn serve(
         &self,
         lease: &Lease,

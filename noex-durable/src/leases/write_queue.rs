@@ -335,6 +335,11 @@ impl<W> WriteQueue<W> {
         self.is_behind
     }
 
+    /// Returns the number of commits that wait for a batch.
+    pub(crate) fn queued_count(&self) -> usize {
+        self.rows.len()
+    }
+
     /// Returns the writer of the commit that is first in the order.
     pub(crate) fn first_writer(&self) -> Option<&W> {
         let (_, writer) = self.next_of(self.order.front()?);

@@ -183,6 +183,10 @@ async fn read_first_page(
     let post = PostShell(record);
     if !server.take_wake_up() {
         post.accept_wake_ups();
+        // Its timers may be part of a backlog, where the scan would take long to reach them.
+        if has_state && record.shared.scanner.is_behind(&record.key().kind) {
+            post.wake();
+        }
         return Ok(());
     }
 

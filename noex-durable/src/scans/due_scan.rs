@@ -6,17 +6,23 @@ use std::time::Duration;
 use noex_core::LocalNode;
 use noex_core::id::EncodedKey;
 use parking_lot::Mutex;
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
-use crate::backend::auxiliary_tables::MessageScan;
+use crate::backend::auxiliary_tables::{DueMessage, MessageScan};
 use crate::backend::{Answer, Answered, DueRows, Key, Pace, Scan, StoredTime};
-use crate::leases::Leases;
+use crate::leases::{Lease, Leases};
 
 pub(super) const PAGE_SIZE: usize = 1_000;
 
 /// The pause between two pages of messages, so that a large backlog leaves the store to other
 /// requests.
 const PAGE_PAUSE: Duration = Duration::from_millis(50);
+
+/// After a page has woken more servers than this, the next one waits until no more reads and
+/// commits are queued. Otherwise a backlog would move into the queues that all servers share.
+const QUEUED_MAX: usize = 256;
+const QUEUE_WAIT_MAX: Duration = Duration::from_secs(1);
+const QUEUE_POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 /// A server that may have to be started.
 #[derive(Debug)]
@@ -85,7 +91,32 @@ impl<'a> DueScan<'a> {
 }
 
 impl Pages<'_> {
-    async fn read<T>(&self, request: Answer<'_, Vec<T>>) -> Option<Vec<T>> {
+    /// Wakes the servers of a `page` that run on this node, and returns the others.
+    pub(super) async fn wake(&self, kind: &Arc<str>, page: Vec<DueMessage>) -> Vec<DueServer> {
+        let lease = self.leases.lease();
+        let mut woken = 0;
+        let mut asleep = Vec::new();
+        for message in page {
+            let key = Key::new(Arc::clone(kind), message.key);
+            if lease.as_ref().is_some_and(|lease| lease.wake(&key)) {
+                woken += 1;
+            } else {
+                asleep.push(DueServer {
+                    key: key.key,
+                    due: message.due.time(),
+                });
+            }
+        }
+
+        if let Some(lease) = lease
+            && woken > QUEUED_MAX
+        {
+            let _goes_on_anyway = timeout(QUEUE_WAIT_MAX, short_queues(&lease)).await;
+        }
+        asleep
+    }
+
+    pub(super) async fn read<T>(&self, request: Answer<'_, Vec<T>>) -> Option<Vec<T>> {
         let answered = |page: &Vec<T>, time| Answered::items(page.len(), time);
         let connection = &self.leases.connection;
         connection
@@ -118,18 +149,13 @@ async fn next_messages(pages: &Pages<'_>, scan: &mut MessageScan) -> Option<Vec<
     let tables = pages.leases.backend().auxiliary();
     let page = pages.read(tables.scan_messages(scan)).await?;
     scan.after = Some(page.last()?.clone());
+    Some(pages.wake(&scan.kind, page).await)
+}
 
-    let lease = pages.leases.lease();
-    let mut asleep = Vec::new();
-    for message in page {
-        let key = Key::new(Arc::clone(&scan.kind), message.key);
-        let runs_here = lease.as_ref().is_some_and(|lease| lease.wake(&key));
-        if !runs_here {
-            asleep.push(DueServer {
-                key: key.key,
-                due: message.due.time(),
-            });
-        }
+async fn short_queues(lease: &Lease) {
+    while let Some(commits) = lease.with(|state| state.writes.queued_count())
+        && commits + lease.reads.messages.queued_count() > QUEUED_MAX
+    {
+        sleep(QUEUE_POLL_INTERVAL).await;
     }
-    Some(asleep)
 }

@@ -6,9 +6,12 @@
 //!                   ├── wakes the queues of jobs that have some
 //!                   └── gives each other kind a DueScan, which lists its servers at its own pace
 //! ```
+//!
+//! A pass over a backlog can take minutes. Meanwhile, *sweeps* find what falls due behind it.
 
 mod scanner;
 mod due_scan;
+mod sweeps;
 
 pub use due_scan::{DueScan, DueServer};
 pub use scanner::{Scanner, Sought};

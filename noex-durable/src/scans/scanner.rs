@@ -9,11 +9,13 @@ use std::{fmt, mem};
 use noex_core::{LocalNode, task};
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep, sleep_until};
 
-use super::DueScan;
 use super::due_scan::{PAGE_SIZE, Pages};
-use crate::backend::auxiliary::{JOB_KINDS, ReceiverSlot};
+use super::sweeps::{Scope, Sweeps};
+use super::{DueScan, DueServer};
+use crate::backend::auxiliary::{JOB_KINDS, NextAttempt, ReceiverSlot};
+use crate::backend::auxiliary_tables::MessageScan;
 use crate::backend::{DueRows, Key, Pace, StoredTime};
 use crate::leases::{LEAD_TIME, Leases};
 
@@ -31,6 +33,8 @@ pub struct Scanner {
     message_pace: Mutex<Pace>,
     /// The kinds of named servers that have such a task.
     named_kinds: Mutex<BTreeSet<Arc<str>>>,
+    /// The kind of each pass that is [`Behind`].
+    behind: Mutex<Vec<Arc<str>>>,
 }
 
 /// What a [`DueScan`] looks for.
@@ -55,6 +59,12 @@ struct Request {
     found: oneshot::Sender<DueRows>,
 }
 
+/// Marks a kind for as long as its pass is late.
+struct Behind<'a> {
+    scanner: &'a Scanner,
+    kind: &'a Arc<str>,
+}
+
 impl Scanner {
     pub(crate) fn new(leases: Leases) -> Self {
         Self {
@@ -64,6 +74,7 @@ impl Scanner {
             alarm_pace: Mutex::new(Pace::new(PAGE_SIZE)),
             message_pace: Mutex::new(Pace::new(PAGE_SIZE)),
             named_kinds: Mutex::default(),
+            behind: Mutex::default(),
         }
     }
 
@@ -93,13 +104,64 @@ impl Scanner {
         DueScan::new(pages, rows, self.due_by(node))
     }
 
-    /// In the next round, wakes the servers that run on this node and have messages or timers due
-    /// soon. Returns how long it has taken to read them.
-    pub async fn wake_running(&self, node: &LocalNode, kind: &str, sought: &Sought) -> Duration {
-        let mut pass = self.next_pass(node, kind, sought.clone()).await;
-        let began = Instant::now();
-        while let Some(_not_running) = pass.next_page().await {}
-        began.elapsed()
+    /// Runs beside a pass over messages, and does nothing unless that pass misses a round. From then
+    /// on, it wakes the running servers on time, and gives `start_soon` the other servers whose
+    /// timers have just fallen due.
+    pub async fn sweep(
+        &self,
+        node: &LocalNode,
+        kind: &str,
+        sought: &Sought,
+        start_soon: &(dyn Fn(Vec<DueServer>) + Sync),
+    ) -> Infallible {
+        let now = || self.leases.connection.now(node);
+        // The previous pass may have ended just before its next sweep, a round ago.
+        let mut sweeps = Sweeps::new(StoredTime::floor(now().saturating_sub(2 * INTERVAL)));
+        sleep(INTERVAL).await;
+
+        let kind = Arc::from(kind);
+        let _behind = Behind::new(self, &kind);
+        let pace = Mutex::new(Pace::new(PAGE_SIZE));
+        let pages = Pages {
+            leases: &self.leases,
+            node: node.clone(),
+            pace: &pace,
+        };
+        let tables = self.leases.backend().auxiliary();
+        loop {
+            let next_round = Instant::now() + INTERVAL;
+            sweeps.begin_round(StoredTime::floor(now()));
+            while Instant::now() < next_round
+                && let Some(sweep) = sweeps.current()
+            {
+                let scope = sweep.scope;
+                let from = NextAttempt::from_stored(sweep.dues.start.as_millis());
+                let scan = MessageScan {
+                    kind: Arc::clone(&kind),
+                    slots: sought.slots(),
+                    due_by: sweep.due_by(),
+                    after: sweep.after.clone(),
+                    limit: pace.lock().limit(),
+                };
+                // The next round retries the page, and the store logs its own outages.
+                let Some(mut page) = pages.read(tables.sweep(&scan, from)).await else {
+                    break;
+                };
+
+                sweeps.handle_page(&page, scan.limit);
+                page.dedup();
+                let asleep = pages.wake(&kind, page).await;
+                if scope == Scope::Recent {
+                    start_soon(asleep);
+                }
+            }
+            sleep_until(next_round).await;
+        }
+    }
+
+    /// Returns `true` while a pass over the messages of this `kind` takes longer than a round.
+    pub(crate) fn is_behind(&self, kind: &Arc<str>) -> bool {
+        self.behind.lock().contains(kind)
     }
 
     /// From now on, wakes the named servers of this `kind` that have messages or timers due soon.
@@ -112,13 +174,11 @@ impl Scanner {
         let own_node = node.clone();
         let kind = Arc::clone(kind);
         drop(task::spawn(node, async move {
-            // A message starts no named server.
-            let sought = Sought::MessagesOfNames;
             loop {
                 tokio::select! {
                     biased;
                     () = scanner.leases.closed() => return,
-                    _ = scanner.wake_running(&own_node, &kind, &sought) => {}
+                    () = scanner.wake_named(&own_node, &kind) => {}
                 }
             }
         }));
@@ -130,6 +190,18 @@ impl Scanner {
             biased;
             never = self.scan_alarms(node) => never,
             never = self.scan_messages(node) => never,
+        }
+    }
+
+    /// Makes the next pass over the named servers of a `kind`. A message starts none of them.
+    async fn wake_named(&self, node: &LocalNode, kind: &str) {
+        let sought = Sought::MessagesOfNames;
+        let mut scan = self.next_pass(node, kind, sought.clone()).await;
+        let pass = async { while let Some(_not_running) = scan.next_page().await {} };
+        tokio::select! {
+            biased;
+            () = pass => {}
+            never = self.sweep(node, kind, &sought, &drop) => match never {},
         }
     }
 
@@ -200,12 +272,36 @@ impl Request {
         let kind = Arc::clone(&self.kind);
         Some(match &*sought {
             Sought::Alarms => DueRows::Alarms(kind),
-            Sought::MessagesOfSlots(slots) => DueRows::Messages(
-                kind,
-                slots().into_iter().map(ReceiverSlot::entity).collect(),
-            ),
-            Sought::MessagesOfNames => DueRows::Messages(kind, vec![ReceiverSlot::NAMED]),
+            Sought::MessagesOfSlots(_) | Sought::MessagesOfNames => {
+                DueRows::Messages(kind, sought.slots())
+            }
         })
+    }
+}
+
+impl<'a> Behind<'a> {
+    fn new(scanner: &'a Scanner, kind: &'a Arc<str>) -> Self {
+        scanner.behind.lock().push(Arc::clone(kind));
+        Self { scanner, kind }
+    }
+}
+
+impl Drop for Behind<'_> {
+    fn drop(&mut self) {
+        let mut kinds = self.scanner.behind.lock();
+        let index = kinds.iter().position(|kind| kind == self.kind);
+        kinds.swap_remove(index.expect("`new` has added the kind"));
+    }
+}
+
+impl Sought {
+    /// Returns the slots whose messages are sought.
+    fn slots(&self) -> Vec<ReceiverSlot> {
+        match self {
+            Self::Alarms => Vec::new(),
+            Self::MessagesOfSlots(slots) => slots().into_iter().map(ReceiverSlot::entity).collect(),
+            Self::MessagesOfNames => vec![ReceiverSlot::NAMED],
+        }
     }
 }
 

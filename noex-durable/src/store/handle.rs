@@ -369,7 +369,7 @@ impl Store {
         tokio::select! {
             biased;
             never = Box::pin(purge(&lease)) => never,
-            never = Box::pin(patrol(&lease)) => never,
+            never = Box::pin(patrol(&lease, self.scanner())) => never,
             never = Box::pin(watch_notices(&lease, self.scanner())) => never,
             never = Box::pin(self.conflicts().keep(&lease)) => never,
         }

@@ -17,6 +17,7 @@ use crate::backend::{BackendError, Key, NO_LEASE, StoredTime};
 use crate::jobs::{has_queue, job_function_of};
 use crate::leases::Lease;
 use crate::messages::{MessageSource, cast_name};
+use crate::scans::Scanner;
 
 /// The log target, beside the released ones.
 const LOG: &str = "noex_gen_server::durable::messages::patrol";
@@ -33,7 +34,8 @@ const WAIT_MAX: Duration = Duration::from_secs(30);
 /// How many new receivers of each kind are looked at in a round. The next round goes on after them.
 const RECEIVERS_MAX: usize = 32;
 
-/// A backlog is reported at this length if it is older than [`WAIT_MAX`], and whenever it has doubled.
+/// A backlog that is older than [`WAIT_MAX`] is reported at this length, or if it is that of a
+/// [`Crowd`]. It is reported again whenever it has doubled.
 const BACKLOG_MAX: u64 = 10_000;
 
 /// An attempt that is due: the receiver, the row, its `since` and its failures.
@@ -41,20 +43,34 @@ type Attempt = (Receiver, MessageId, StoredTime, u32);
 
 struct Patrol<'a> {
     lease: &'a Lease,
+    scanner: &'a Scanner,
     /// When each attempt was first seen, or `None` once it is reported.
     seen: BTreeMap<Attempt, Option<Instant>>,
     /// Where the scan of each kind goes on.
     positions: BTreeMap<Arc<str>, DueMessage>,
     /// The length of each backlog when it was reported.
     backlogs: BTreeMap<Arc<str>, u64>,
+    /// The length of each backlog in the last round.
+    lengths: BTreeMap<Arc<str>, u64>,
 }
 
-pub(crate) async fn patrol(lease: &Lease) -> Infallible {
+/// Why many receivers of a kind wait, although nothing is wrong with them.
+#[derive(Clone, Copy)]
+enum Crowd {
+    /// Their backlog is being worked off.
+    Shrinking,
+    /// This node can't start them as fast as their work falls due.
+    WaitingToStart,
+}
+
+pub(crate) async fn patrol(lease: &Lease, scanner: &Scanner) -> Infallible {
     let mut patrol = Patrol {
         lease,
+        scanner,
         seen: BTreeMap::new(),
         positions: BTreeMap::new(),
         backlogs: BTreeMap::new(),
+        lengths: BTreeMap::new(),
     };
     loop {
         let _repeated_in_the_next_round = lease
@@ -85,18 +101,29 @@ impl Patrol<'_> {
         };
 
         let mut found = BTreeSet::new();
+        let mut crowds = BTreeMap::new();
+        let lengths = mem::take(&mut self.lengths);
         let reported = mem::take(&mut self.backlogs);
         for backlog in self.lease.auxiliary().backlog(now).await? {
             // Jobs wait for their limit, and have time limits of their own.
             if has_queue(&self.lease.node, &backlog.kind) {
                 continue;
             }
-            if is_older(&backlog, WAIT_MAX) && backlog.waiting >= BACKLOG_MAX {
+            self.lengths
+                .insert(Arc::clone(&backlog.kind), backlog.waiting);
+            if !is_older(&backlog, INTERVAL / 3) {
+                continue;
+            }
+
+            let last_length = lengths.get(&backlog.kind).copied();
+            let crowd = self.crowd_of(&backlog, last_length, now).await?;
+            if let Some(crowd) = crowd {
+                crowds.insert(Arc::clone(&backlog.kind), crowd);
+            }
+            if is_older(&backlog, WAIT_MAX) && (backlog.waiting >= BACKLOG_MAX || crowd.is_some()) {
                 self.check_length(&backlog, reported.get(&backlog.kind).copied());
             }
-            if is_older(&backlog, INTERVAL / 3) {
-                found.extend(self.next_receivers(backlog.kind, now).await?);
-            }
+            found.extend(self.next_receivers(backlog.kind, now).await?);
         }
 
         let mut receivers = found.clone();
@@ -117,6 +144,14 @@ impl Patrol<'_> {
                 None if found.contains(&receiver) => Some(Instant::now()),
                 None => continue,
             };
+            let waits_for_its_turn = match crowds.get(&receiver.key.kind) {
+                Some(Crowd::Shrinking) => true,
+                Some(Crowd::WaitingToStart) => self.lease.server_of(&receiver.key).is_none(),
+                None => false,
+            };
+            if waits_for_its_turn && since.is_some() {
+                continue;
+            }
             if since.take_if(|since| since.elapsed() >= WAIT_MAX).is_some() {
                 self.report_waiting(&receiver.key, &row, now);
             }
@@ -126,26 +161,58 @@ impl Patrol<'_> {
         Ok(())
     }
 
+    /// Returns `None` unless many receivers wait for their turn.
+    async fn crowd_of(
+        &self,
+        backlog: &Backlog,
+        last_length: Option<u64>,
+        now: StoredTime,
+    ) -> Result<Option<Crowd>, BackendError> {
+        let crowd = if last_length.is_some_and(|last| backlog.waiting < last) {
+            Crowd::Shrinking
+        } else if self.scanner.is_behind(&backlog.kind) {
+            Crowd::WaitingToStart
+        } else {
+            return Ok(None);
+        };
+        let page = self.scan(&backlog.kind, None, now).await?;
+        Ok(if page.len() == RECEIVERS_MAX {
+            Some(crowd)
+        } else {
+            None
+        })
+    }
+
+    async fn scan(
+        &self,
+        kind: &Arc<str>,
+        after: Option<DueMessage>,
+        now: StoredTime,
+    ) -> Result<Vec<DueMessage>, BackendError> {
+        let scan = MessageScan {
+            kind: Arc::clone(kind),
+            slots: ReceiverSlot::all().collect(),
+            due_by: now,
+            after,
+            limit: RECEIVERS_MAX,
+        };
+        self.lease.auxiliary().scan_messages(&scan).await
+    }
+
     /// Returns the next receivers of this `kind` that have a ready row.
     async fn next_receivers(
         &mut self,
         kind: Arc<str>,
         now: StoredTime,
     ) -> Result<Vec<Receiver>, BackendError> {
-        let scan = MessageScan {
-            after: self.positions.remove(&kind),
-            kind,
-            slots: ReceiverSlot::all().collect(),
-            due_by: now,
-            limit: RECEIVERS_MAX,
-        };
-        let page = self.lease.auxiliary().scan_messages(&scan).await?;
+        let after = self.positions.remove(&kind);
+        let page = self.scan(&kind, after, now).await?;
         if let Some(last) = page.get(RECEIVERS_MAX - 1) {
-            self.positions.insert(Arc::clone(&scan.kind), last.clone());
+            self.positions.insert(Arc::clone(&kind), last.clone());
         }
 
         let receivers = page.into_iter().map(|found| Receiver {
-            key: Key::new(Arc::clone(&scan.kind), found.key),
+            key: Key::new(Arc::clone(&kind), found.key),
             slot: found.slot,
         });
         Ok(receivers.collect())
@@ -174,8 +241,9 @@ impl Patrol<'_> {
         if reported.is_none() {
             report!(
                 target: LOG, warn, self.lease.node, EventKind::MessageBacklog, %kind, waiting,
-                "many durable messages wait: their receivers are too slow, or a failed message \
-                 holds them back; nothing limits a backlog"
+                "many durable messages wait: this type has a backlog of messages or timers; after \
+                 a burst, it drains by itself; if it keeps growing, the receivers are too slow, or \
+                 a failed message holds them back"
             );
         }
     }

@@ -6,7 +6,9 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use noex_core::id::EncodedKey;
-use noex_durable::backend::auxiliary::{Message, MessageId, Receipt, Receiver, RequestHash, View};
+use noex_durable::backend::auxiliary::{
+    Message, MessageId, NextAttempt, Receipt, Receiver, RequestHash, View,
+};
 use noex_durable::backend::auxiliary_tables::{
     AuxiliaryTables, Backlog, DueMessage, LogPage, LogRead, MessageList, MessageScan, RowVerdict,
     ViewList,
@@ -165,6 +167,7 @@ impl AuxiliaryTables for Spy {
         receipts(calls: &'a [(Key, RequestHash)]) -> Vec<Vec<Receipt>>;
         messages(lease: LeaseId, reads: &'a [MessageRead], due_by: StoredTime) -> Vec<Vec<Message>>;
         scan_messages(scan: &'a MessageScan) -> Vec<DueMessage>;
+        sweep(scan: &'a MessageScan, from: NextAttempt) -> Vec<DueMessage>;
         lanes(reads: &'a [LaneRead]) -> Vec<Option<LaneFront>>;
         ranges(reads: &'a [RangeRead]) -> Vec<Vec<Message>>;
         receipts_from(key: &'a Key, from: RequestHash) -> Vec<Receipt>;

@@ -171,6 +171,14 @@ impl<S: Session + Send> AuxiliaryTables for AuxiliaryClient<S> {
         Box::pin(self.find_receivers(scan))
     }
 
+    fn sweep<'a>(
+        &'a self,
+        scan: &'a MessageScan,
+        from: NextAttempt,
+    ) -> Answer<'a, Vec<DueMessage>> {
+        Box::pin(super::sweep::page(self, scan, from))
+    }
+
     fn lanes<'a>(&'a self, reads: &'a [LaneRead]) -> Answer<'a, Vec<Option<LaneFront>>> {
         Box::pin(async move {
             let parameters: Parameters<'_> = &[

@@ -5,6 +5,7 @@ mod postgres_rows;
 mod reads;
 mod start_reads;
 mod due_rows;
+mod sweep;
 mod writes;
 mod purges;
 mod patch;

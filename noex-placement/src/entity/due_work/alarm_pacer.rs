@@ -1,6 +1,6 @@
 //! Pure: `AlarmPacer`, which decides when the entities with due alarms are started.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::{Duration, Instant};
 
 use noex_core::id::EncodedKey;
@@ -28,6 +28,9 @@ const PAUSE_MAX: Duration = Duration::from_millis(200);
 /// The limits of the delay before an alarm that has failed more than once is tried again.
 const BACKOFF_MIN: Duration = Duration::from_secs(1);
 const BACKOFF_MAX: Duration = Duration::from_mins(5);
+
+/// How many recent alarms are kept. Older ones wait until the scan finds them.
+const RECENT_MAX: usize = 1_000;
 
 /// The outcome of an attempt to start an entity. `P` is its process.
 pub(super) enum Attempt<P> {
@@ -60,6 +63,10 @@ pub(super) struct AlarmPacer<P> {
     pub(super) others: usize,
     /// The alarms whose entities are not started yet.
     waiting: VecDeque<Alarm>,
+    /// The alarms that have fallen due during a long scan. They get every other start, the latest
+    /// one first.
+    recent: BTreeSet<Alarm>,
+    turn: Queue,
     loading: BTreeMap<EncodedKey, Started<P>>,
     loaded: BTreeMap<EncodedKey, Started<P>>,
     /// How many of `loaded` were slow at the last look.
@@ -70,9 +77,16 @@ pub(super) struct AlarmPacer<P> {
     blocked_since: Option<Instant>,
 }
 
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct Alarm {
-    key: EncodedKey,
     due: u64,
+    key: EncodedKey,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Queue {
+    Waiting,
+    Recent,
 }
 
 struct Started<P> {
@@ -96,6 +110,8 @@ impl<P> AlarmPacer<P> {
             reserve: 0,
             others: 0,
             waiting: VecDeque::new(),
+            recent: BTreeSet::new(),
+            turn: Queue::Recent,
             loading: BTreeMap::new(),
             loaded: BTreeMap::new(),
             slow: 0,
@@ -136,7 +152,15 @@ impl<P> AlarmPacer<P> {
         {
             return;
         }
-        self.waiting.push_back(Alarm { key, due });
+        self.waiting.push_back(Alarm { due, key });
+    }
+
+    /// Adds an alarm that has just fallen due, and need not wait for the backlog of the scan.
+    pub(super) fn add_recent(&mut self, key: EncodedKey, due: u64) {
+        self.recent.insert(Alarm { due, key });
+        if self.recent.len() > RECENT_MAX {
+            self.recent.pop_first();
+        }
     }
 
     /// Starts as many entities as there is room for. If alarms are left, returns how long to wait
@@ -157,10 +181,15 @@ impl<P> AlarmPacer<P> {
         // Each refusal stops an idle entity, so their number follows that of the starts.
         while refused.len() < self.room()
             && refused.len() < REFUSALS_MIN + 2 * started
-            && let Some(Alarm { key, due }) = self.waiting.pop_front()
+            && let Some((queue, Alarm { due, key })) = self.take_next()
         {
             match start(&key) {
                 Attempt::Started(process) => {
+                    self.turn = match queue {
+                        Queue::Waiting => Queue::Recent,
+                        Queue::Recent => Queue::Waiting,
+                    };
+                    self.loaded.remove(&key);
                     self.loading.insert(
                         key,
                         Started {
@@ -171,12 +200,15 @@ impl<P> AlarmPacer<P> {
                     );
                     started += 1;
                 }
-                Attempt::NoRoom => refused.push(Alarm { key, due }),
+                Attempt::NoRoom => refused.push((queue, Alarm { due, key })),
                 Attempt::NotNeeded => {}
             }
         }
-        for alarm in refused.into_iter().rev() {
-            self.waiting.push_front(alarm);
+        for (queue, alarm) in refused.into_iter().rev() {
+            match queue {
+                Queue::Waiting => self.waiting.push_front(alarm),
+                Queue::Recent => self.add_recent(alarm.key, alarm.due),
+            }
         }
         debug_assert!(
             started == 0 || self.unfinished() <= self.total_max,
@@ -208,6 +240,15 @@ impl<P> AlarmPacer<P> {
 
     pub(super) fn unfinished(&self) -> usize {
         self.loading.len() + self.loaded.len()
+    }
+
+    fn take_next(&mut self) -> Option<(Queue, Alarm)> {
+        if (self.turn == Queue::Recent || self.waiting.is_empty())
+            && let Some(alarm) = self.recent.pop_last()
+        {
+            return Some((Queue::Recent, alarm));
+        }
+        Some((Queue::Waiting, self.waiting.pop_front()?))
     }
 
     /// Returns how many more entities may start now.

@@ -7,7 +7,8 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use noex_core::id::EncodedKey;
 use noex_core::{LocalNode, task};
-use noex_durable::{Sought, Store};
+use noex_durable::{DueServer, Sought, Store};
+use parking_lot::Mutex;
 use tokio::task::JoinHandle;
 use tokio::time::sleep;
 
@@ -52,7 +53,8 @@ async fn start_due(
     let node = &table.node;
     let common = table.entities().common;
     let memory = Gate::of(node);
-    let mut pacer = AlarmPacer::new(limit);
+    // Only this task uses it, from a pass and from the sweeps beside that pass.
+    let pacer = Mutex::new(AlarmPacer::new(limit));
     // The table logs the entities that it can't start.
     let start = |key: &EncodedKey| {
         memory.before_scan_start();
@@ -71,7 +73,8 @@ async fn start_due(
     };
 
     let mut counted = 0;
-    let mut advance = |pacer: &mut AlarmPacer<StartedEntity>| {
+    let mut advance = || {
+        let mut pacer = pacer.lock();
         pacer.set_limit(limit.min(memory.places()));
         pacer.others = unfinished.load(Ordering::Relaxed) - counted;
         let pause = pacer.advance(start, look, now());
@@ -83,19 +86,26 @@ async fn start_due(
         pause
     };
 
+    let start_soon = |servers: Vec<DueServer>| {
+        let mut pacer = pacer.lock();
+        for server in servers {
+            pacer.add_recent(server.key, server.due.as_millis());
+        }
+    };
+
     let scanner = store.scanner();
     loop {
         let mut scan = scanner.next_pass(node, common.name, sought.clone()).await;
-        pacer.begin_scan(look, now());
+        pacer.lock().begin_scan(look, now());
         // A pass without a page must also update the sum.
-        advance(&mut pacer);
+        advance();
         let pass = async {
             while let Some(page) = scan.next_page().await {
                 for server in page {
-                    pacer.add(server.key, server.due.as_millis(), now());
+                    pacer.lock().add(server.key, server.due.as_millis(), now());
                 }
-                while let Some(pause) = advance(&mut pacer) {
-                    if pacer.is_stalled(now()) {
+                while let Some(pause) = advance() {
+                    if pacer.lock().is_stalled(now()) {
                         table.entities().courier.count(node, Problem::WorkStalled);
                     }
                     sleep(pause).await;
@@ -105,16 +115,11 @@ async fn start_due(
 
         // A pass can wait for room without end. Running entities need none, but only a scan tells
         // them of a timer that was far ahead.
-        let waking = async {
-            loop {
-                // A long backlog would otherwise keep the store busy.
-                sleep(10 * scanner.wake_running(node, common.name, &sought).await).await;
-            }
-        };
+        let sweeps = scanner.sweep(node, common.name, &sought, &start_soon);
         tokio::select! {
             biased;
             () = pass => {}
-            () = waking, if purpose == Purpose::Messages => {}
+            never = sweeps, if purpose == Purpose::Messages => match never {},
         }
     }
 }

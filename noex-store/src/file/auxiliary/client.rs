@@ -148,6 +148,15 @@ impl AuxiliaryTables for Client {
         self.list(move |view| view.scan(&scan))
     }
 
+    fn sweep<'a>(
+        &'a self,
+        scan: &'a MessageScan,
+        from: NextAttempt,
+    ) -> Answer<'a, Vec<DueMessage>> {
+        let scan = scan.clone();
+        self.list(move |view| view.sweep(&scan, from))
+    }
+
     fn lanes<'a>(&'a self, reads: &'a [LaneRead]) -> Answer<'a, Vec<Option<LaneFront>>> {
         self.answer_each(reads, AuxiliaryView::lane)
     }

@@ -100,8 +100,17 @@ impl AuxiliaryView {
         Ok(messages)
     }
 
-    /// Each step seeks the next row that can be a result, so later timers cost one step for each slot.
     pub(crate) fn scan(&self, scan: &MessageScan) -> Result<Vec<DueMessage>, Error> {
+        self.sweep(scan, NextAttempt::AT_ONCE)
+    }
+
+    /// Each step seeks the next row that can be a result, so earlier and later timers cost one step
+    /// for each slot.
+    pub(super) fn sweep(
+        &self,
+        scan: &MessageScan,
+        from: NextAttempt,
+    ) -> Result<Vec<DueMessage>, Error> {
         debug_assert!(scan.slots.is_sorted(), "the slots of a scan are sorted");
 
         let kind = Section::Ready.of_kind(&scan.kind);
@@ -122,7 +131,9 @@ impl AuxiliaryView {
             let due = name.due();
             let key = name.text()[..].into();
 
-            if due.is_due_by(scan.due_by) && scan.slots.binary_search(&slot).is_ok() {
+            if due < from {
+                start = kind.clone().slot(slot).due(from);
+            } else if due.is_due_by(scan.due_by) && scan.slots.binary_search(&slot).is_ok() {
                 let message = DueMessage { slot, due, key };
                 start = after(&message);
                 found.push(message);

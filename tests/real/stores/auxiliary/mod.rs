@@ -6,6 +6,7 @@ mod receipts;
 mod messages;
 mod logs;
 mod views;
+mod sweeps;
 mod answers;
 mod starts;
 mod random;

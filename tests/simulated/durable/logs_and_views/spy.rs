@@ -10,7 +10,7 @@ use noex::store::Store;
 use noex::testing::{TestCluster, cluster};
 use noex_core::id::EncodedKey;
 use noex_durable::backend::auxiliary::{
-    AuxiliaryRows, Message, MessageId, Receipt, Receiver, RequestHash, View,
+    AuxiliaryRows, Message, MessageId, NextAttempt, Receipt, Receiver, RequestHash, View,
 };
 use noex_durable::backend::auxiliary_tables::{
     AuxiliaryTables, Backlog, DueMessage, LogPage, LogRead, MessageList, MessageScan, RowVerdict,
@@ -163,6 +163,7 @@ impl AuxiliaryTables for Spy {
         receipts(calls: &'a [(Key, RequestHash)]) -> Vec<Vec<Receipt>>;
         messages(lease: LeaseId, reads: &'a [MessageRead], due_by: StoredTime) -> Vec<Vec<Message>>;
         scan_messages(scan: &'a MessageScan) -> Vec<DueMessage>;
+        sweep(scan: &'a MessageScan, from: NextAttempt) -> Vec<DueMessage>;
         lanes(reads: &'a [LaneRead]) -> Vec<Option<LaneFront>>;
         ranges(reads: &'a [RangeRead]) -> Vec<Vec<Message>>;
         receipts_from(key: &'a Key, from: RequestHash) -> Vec<Receipt>;

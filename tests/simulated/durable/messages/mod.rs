@@ -10,5 +10,6 @@ mod named;
 mod warnings;
 mod plain_casts;
 mod load;
+mod backlogs;
 mod worker;
 mod isolation;
