@@ -51,7 +51,8 @@ pub(crate) enum Task {
     Delete {
         store: String,
         kind: String,
-        key: String,
+        /// `None` selects the whole type.
+        key: Option<String>,
         is_confirmed: bool,
     },
     Timers {
@@ -260,7 +261,7 @@ fn task(matches: &ArgMatches) -> Result<Task, String> {
                 "delete" => Task::Delete {
                     store: required("STORE"),
                     kind: required("KIND"),
-                    key: required("KEY"),
+                    key: text(given, "KEY"),
                     is_confirmed: given.get_flag("yes"),
                 },
                 "timers" => Task::Timers {

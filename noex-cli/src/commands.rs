@@ -52,6 +52,9 @@ summaries, and ends the server. First it prints what it would remove and what wo
 STORE is written as in NOEX_STORE: file:data.redb, or postgres://user@host/database.
 Nodes can use a database meanwhile. While a node has a file open, use its dashboard instead.
 
+With --all, it removes a type that the program no longer has, with its stored replies too. It refuses
+while a node hosts the type, or has the file open. After an interruption, run it again.
+
 Exits with 0, with 1 if there is nothing to remove or something is stored again afterwards, and with
 2 if the store can't be changed.";
 const USAGE: &str = "\
@@ -161,13 +164,17 @@ fn store_command() -> Command {
             within.help("Only those that ring within this time, such as 12h"),
         ])
         .after_help(TIMERS);
-    let delete = read("delete", "Removes all that is stored for a key")
-        .args([
-            one_kind.clone(),
-            key.clone().required(true),
-            flag("yes", "Does not ask"),
-        ])
-        .after_help(DELETE);
+    let delete = read(
+        "delete",
+        "Removes all that is stored for a key, or for a retired type",
+    )
+    .args([
+        one_kind.clone(),
+        key.clone().required_unless_present("all"),
+        flag("all", "Removes all keys of KIND, which no node may host").conflicts_with("KEY"),
+        flag("yes", "Does not ask"),
+    ])
+    .after_help(DELETE);
     let all = flag(
         "all",
         "Prints all that is stored for KEY, also its jobs, ordered by time",

@@ -17,7 +17,7 @@ use crate::text::harmless;
 const STORED_AGAIN: &str = "noex: a call or a message has created it again; end what sends these, \
                             or add `.if_exists()` to it, and run this command again";
 
-const NO_SERVER: &str = "this kind belongs to noex itself, so nothing was changed; `noex store \
+pub(crate) const NO_SERVER: &str = "this kind belongs to noex itself, so nothing was changed; `noex store \
                          discard` removes jobs";
 
 pub(crate) fn run(store: &str, kind: &str, key: &str, is_confirmed: bool) -> Outcome<ExitCode> {
@@ -66,7 +66,7 @@ async fn delete(store: &str, key: Key) -> Outcome<Dossier> {
     after
 }
 
-fn print_list(title: &str, items: &[String]) -> Outcome<()> {
+pub(crate) fn print_list(title: &str, items: &[String]) -> Outcome<()> {
     let items = if items.is_empty() {
         "nothing".into()
     } else {

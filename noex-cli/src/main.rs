@@ -39,6 +39,7 @@ mod jobs;
 mod dossier;
 mod change;
 mod deletion;
+mod retirement;
 mod job_settings;
 mod json;
 mod project;
@@ -97,7 +98,12 @@ fn run() -> Result<ExitCode, Box<dyn Error>> {
             kind,
             key,
             is_confirmed,
-        } => return deletion::run(&store, &kind, &key, is_confirmed),
+        } => {
+            return match key {
+                Some(key) => deletion::run(&store, &kind, &key, is_confirmed),
+                None => retirement::run(&store, &kind, is_confirmed),
+            };
+        }
         Task::Timers {
             store,
             kind,

@@ -2,8 +2,8 @@
 //!
 //! This crate is a part of `noex`. Programs depend on `noex`, not on this crate.
 //!
-//! `copy`, `backup`, `migrate` and `set_patches` are commands of `noex store`. Its other commands,
-//! and the check before a deployment, use `open_to_read`.
+//! `copy`, `backup`, `migrate`, `set_patches` and `Retirement` are commands of `noex store`. Its
+//! other commands, and the check before a deployment, use `open_to_read`.
 //!
 //! A backend only executes requests. The logic for batches, retries, leases and claims is in
 //! `noex-durable`.
@@ -18,8 +18,10 @@ mod file;
 #[cfg(feature = "postgres")]
 mod postgres;
 mod copy;
+mod retirement;
 
 pub use copy::{CopyError, Progress, Step, backup, copy};
 pub use open::{
     OpenError, host_addrs, migrate, open, open_to_read, set_patches, show_progress, try_open,
 };
+pub use retirement::{Amounts, Retirement, RetirementError};

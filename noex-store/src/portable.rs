@@ -6,6 +6,8 @@ use bytes::Bytes;
 use noex_durable::backend::auxiliary::{Message, Receipt, Receiver, View};
 use noex_durable::backend::{Answer, Backend, Key, LeaseId, StoredTime};
 
+use crate::retirement::Retire;
+
 /// A store that can list its auxiliary rows.
 pub(crate) trait Export: Sync {
     /// Returns the rows of `table` that follow `after`, which is a row of the same table. The limits
@@ -23,7 +25,7 @@ pub(crate) trait Export: Sync {
 /// A backend that can be the source and the target of a copy. No node uses it meanwhile.
 ///
 /// The methods that take a `lease` fail with `LeaseLost` unless it exists for their whole duration.
-pub(crate) trait Portable: Backend + Export {
+pub(crate) trait Portable: Backend + Export + Retire {
     /// Stores a page of `export` in one transaction. The store has none of its rows yet. Messages keep
     /// their numbers, and those that are sent later get higher ones.
     fn import(&self, lease: LeaseId, rows: Arc<[AuxiliaryRow]>) -> Answer<'_, ()>;

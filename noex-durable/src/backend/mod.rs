@@ -29,6 +29,7 @@ pub mod pages;
 mod replacing;
 mod pace;
 mod usage;
+pub mod hosting;
 mod json;
 mod written_key;
 mod message_ref;

@@ -22,7 +22,7 @@ use crate::portable::{AuxiliaryRow, AuxiliaryTable, Export, Portable};
 /// when the `FileStore` is closed or dropped.
 pub(crate) struct FileStore {
     id: u64,
-    owner: Owner,
+    pub(super) owner: Owner,
     auxiliary: Client,
 }
 

@@ -11,6 +11,7 @@ mod used_pages;
 mod tables;
 mod view;
 mod auxiliary;
+mod retiring;
 mod migrations;
 mod compactor;
 mod estimate;

@@ -29,6 +29,7 @@ mod auxiliary_sql;
 mod search_sql;
 mod usage;
 mod progress;
+mod retiring;
 mod outside_insert;
 mod numbers;
 mod row_security;

@@ -13,6 +13,7 @@ mod idle_session;
 mod publishing;
 mod interfaces;
 mod tools;
+mod retiring;
 mod auxiliary;
 mod outside;
 mod patches;

@@ -20,7 +20,7 @@ const DELETED_TIME: Duration = Duration::from_hours(24);
 const STEP_ROWS: usize = 4_096;
 
 /// A step also ends with the row that reaches this size, because the file reads whole rows.
-pub(super) const STEP_BYTES: usize = 8 << 20;
+pub(crate) const STEP_BYTES: usize = 8 << 20;
 
 /// The number of messages that a purge indexes.
 const STEP_MESSAGES: usize = 128;
@@ -425,6 +425,6 @@ fn wall_clock() -> Duration {
         .unwrap_or_default()
 }
 
-fn expiry(expires: StoredTime, name: &Fields) -> Fields {
+pub(super) fn expiry(expires: StoredTime, name: &Fields) -> Fields {
     Section::Expiries.name().time(expires).raw(&name.0)
 }

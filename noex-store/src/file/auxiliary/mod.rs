@@ -13,11 +13,12 @@ mod queues;
 mod reindexing;
 mod rewinding;
 mod export;
+mod retiring;
 mod client;
 mod readers;
 
 pub(super) use client::Client;
-pub(super) use editor::Editor;
+pub(super) use editor::{Editor, STEP_BYTES};
 pub(super) use layout::{Fields, verified};
 pub(super) use queries::AuxiliaryView;
 pub(super) use readers::{Gate, Readers};

@@ -4,4 +4,5 @@ mod shop;
 mod terminal;
 mod page;
 mod rows;
+mod retiring;
 mod giving_up;
