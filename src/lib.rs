@@ -590,9 +590,10 @@ pub use stopping::shutdown_signal;
 #[cfg(feature = "cluster")]
 pub mod cluster {
     pub use noex_cluster::{
-        Advertise, BindError, Cluster, ClusterConfig, ClusterEvent, ConfigError, Discovery,
-        DiscoveryError, Dns, Events, Jitter, Missed, NodeInfo, NodeStatus, Preset, Secret,
-        SecretError, SessionStats, Snapshot, StaticList, Status,
+        Advertise, BackoffSettings, BindError, Cluster, ClusterConfig, ClusterEvent, ConfigError,
+        Discovery, DiscoveryError, Dns, Events, Jitter, Missed, NodeInfo, NodeStatus, Preset,
+        Secret, SecretError, Seed, SeedError, SessionStats, Snapshot, StaticList, Stats, Status,
+        Subscription, ValidConfig,
     };
 }
 
@@ -639,12 +640,14 @@ pub mod gen_server {
     pub use crate::local_call::{LocalCall, LocalProtocolCall};
     pub use noex_core::call::{Deadlock, DeadlockedProcess, Deadlocks, SkippedCalls};
     pub use noex_core::codec::{NodeLocal, Wire};
+    #[doc(hidden)]
+    pub use noex_gen_server::Request;
     pub use noex_gen_server::{
-        Accepted, Accepts, Address, At, Call, CallError, CallFailure, CallIfExists, CallMany,
-        CallManyOutcome, CallOnce, CastError, CastWait, Connect, Connection, ConnectionEnd,
-        Context, Dest, Detailed, Flow, GenServer, HasConnections, HasKey, Inspect, Migration, Name,
-        Protocol, ProtocolCall, ProtocolCastWait, ProtocolRef, ReplyTo, Retry, ServerRef, Start,
-        StartError, StateCodec, Stop, StopOnDrop, Until, Whereis,
+        Accepted, Accepts, Address, AgentCall, At, Call, CallError, CallFailure, CallIfExists,
+        CallMany, CallManyOutcome, CallOnce, CastError, CastWait, Connect, Connection,
+        ConnectionEnd, Context, Dest, Detailed, Flow, GenServer, HasConnections, HasKey, Inspect,
+        Migration, Name, Protocol, ProtocolCall, ProtocolCastWait, ProtocolRef, ReplyTo, Retry,
+        ServerRef, Start, StartError, StateCodec, Stop, StopOnDrop, Until, Whereis,
     };
 }
 
@@ -652,18 +655,23 @@ pub mod gen_server {
 /// that runs the processes.
 pub mod process {
     pub use noex_core::mailbox::{Down, Exit, Incoming, Info, Overflow};
-    pub use noex_core::process::{Process, Receiver, SpawnOptions};
+    pub use noex_core::node::Ended;
+    pub use noex_core::process::{EnterGuard, FindError, Process, Receiver, SpawnOptions};
     pub use noex_core::{
         Creation, ExitReason, LocalNode, MonitorRef, NameError, NodeDownReason, NodeId,
-        NodeIdError, Panic, Peer, PeerEvent, Pid, TimerRef, current_pid,
+        NodeIdError, Panic, Peer, PeerEvent, Pid, RouteError, TimerRef, current_pid,
     };
+
+    // Signatures in this module mention these types, but their contents are internal.
+    #[doc(hidden)]
+    pub use noex_core::{Target, call::Inbound, call::ReplyFuture, mailbox::Mailbox};
 }
 
 /// Names and groups that the whole cluster knows.
 pub mod registry {
     pub use noex_registry::{
         Global, Group, GroupEvent, Listener, Missed, Presence, PresenceError, PresenceWatcher,
-        Registry, Subscription,
+        PublishingStats, Registry, Stats, Subscription,
     };
 }
 
@@ -679,8 +687,8 @@ pub mod supervisor {
     pub use noex_supervisor::supervisor::{
         ChildCounts, ChildInfo, ChildKind, ChildSpec, ChildState, DeleteChildError,
         DynamicSupervisor, DynamicSupervisorBuilder, DynamicSupervisorClient, Partition,
-        PartitionSupervisor, RestartChildError, StartChildError, Supervisor, SupervisorBuilder,
-        SupervisorClient, TaskSupervisor, TerminateChildError,
+        PartitionSupervisor, RestartChildError, SpawnTask, StartChildError, Supervisor,
+        SupervisorBuilder, SupervisorClient, TaskSupervisor, TerminateChildError,
     };
     pub use noex_supervisor::{
         Application, ApplicationServer, AutoShutdown, Restart, RestartDelay, Shutdown, Spawner,

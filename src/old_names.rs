@@ -143,6 +143,6 @@ pub mod distributed {
 pub(crate) mod in_supervisor {
     #[doc(hidden)]
     pub use noex_supervisor::supervisor::{
-        DynamicSupervisorArgs, DynamicSupervisorCall, SpawnTask, SupervisorArgs, SupervisorCall,
+        DynamicSupervisorArgs, DynamicSupervisorCall, SupervisorArgs, SupervisorCall,
     };
 }

@@ -73,7 +73,8 @@ impl Events {
 /// A subscription that `main` owns is dropped before the node stops. Detach it to get the events of
 /// the shutdown.
 #[derive(Debug)]
-#[must_use = "dropping a subscription ends it"]
+#[must_use = "dropping this removes the callback, and so does `let _ =`: call `.detach()`, or keep \
+              it in a named variable"]
 pub struct Subscription {
     /// `None` after `detach`.
     task: Option<JoinHandle<()>>,

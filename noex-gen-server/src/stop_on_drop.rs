@@ -33,7 +33,7 @@ use crate::{GenServer, ServerRef};
 /// # Ok(())
 /// # }
 /// ```
-#[must_use = "the server stops when this is dropped"]
+#[must_use = "the server stops when this is dropped, even by `let _ =`: keep it in a variable"]
 pub struct StopOnDrop<S: GenServer> {
     server: ServerRef<S>,
     /// `None` if there is no node from which the server could be reached.

@@ -75,7 +75,7 @@ impl Registry {
 
 /// A member of a group that has a value. Created by [`Group::enter`]. Dropping it leaves the group.
 #[derive(Debug)]
-#[must_use = "the member leaves when this is dropped"]
+#[must_use = "the member leaves when this is dropped, even by `let _ =`: keep it in a variable"]
 pub struct Presence<T> {
     registry: Arc<Registry>,
     group: Arc<str>,
