@@ -22,6 +22,8 @@ pub enum ApplicationError {
     Failed(ExitReason),
 }
 
+noex_core::exit_reason_from!(ApplicationError);
+
 /// Prints the `Display` text, because Rust prints the error of `main` with `Debug`.
 impl fmt::Debug for ApplicationError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

@@ -166,6 +166,8 @@ pub enum BindError {
     NodeId(#[from] NodeIdError),
 }
 
+noex_core::exit_reason_from!(BindError);
+
 /// Returns a hint on how to fix the error, to append to its message. May be empty.
 fn advice(source: &io::Error) -> &'static str {
     if source.kind() == io::ErrorKind::AddrInUse {

@@ -34,6 +34,8 @@ pub enum ClusterEvent {
 #[non_exhaustive]
 pub struct Missed(pub u64);
 
+noex_core::exit_reason_from!(Missed);
+
 /// A stream of events, in the order in which they happened.
 ///
 /// See [`Cluster`](crate::Cluster) for an example.

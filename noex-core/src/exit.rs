@@ -15,6 +15,10 @@ const CAUSES_MAX: usize = 32;
 /// Why a process ended. Links and monitors report the reason to other processes, also on other
 /// nodes.
 ///
+/// `?` and `into` convert the errors of noex, [`std::io::Error`] and boxed errors to an
+/// [`Error`](Self::Error) that includes their causes. For other types, use
+/// [`with_causes`](Self::with_causes) or [`error`](Self::error).
+///
 /// # Examples
 /// ```
 /// use noex::ExitReason;
@@ -114,6 +118,41 @@ impl fmt::Display for ExitReason {
 
 /// Lets `main` return the exit reason of a process as its error.
 impl Error for ExitReason {}
+
+/// Lets `?` convert this error type to an [`ExitReason`]. One impl for all errors would overlap
+/// with `From<T> for T`, because an exit reason is an error itself.
+#[doc(hidden)]
+#[macro_export]
+macro_rules! exit_reason_from {
+    ($error:ty) => {
+        impl From<$error> for $crate::ExitReason {
+            fn from(error: $error) -> Self {
+                Self::with_causes(&error)
+            }
+        }
+    };
+}
+
+exit_reason_from!(std::io::Error);
+
+// A generic `Box<E>` would conflict with a program's own `From<Box<MyError>>`.
+impl From<Box<dyn Error + '_>> for ExitReason {
+    fn from(error: Box<dyn Error + '_>) -> Self {
+        Self::with_causes(&*error)
+    }
+}
+
+impl From<Box<dyn Error + Send + '_>> for ExitReason {
+    fn from(error: Box<dyn Error + Send + '_>) -> Self {
+        Self::with_causes(&*error)
+    }
+}
+
+impl From<Box<dyn Error + Send + Sync + '_>> for ExitReason {
+    fn from(error: Box<dyn Error + Send + Sync + '_>) -> Self {
+        Self::with_causes(&*error)
+    }
+}
 
 /// Returns the text of `error`, followed by those of its sources.
 pub fn text_with_causes(error: &(impl Error + ?Sized)) -> String {

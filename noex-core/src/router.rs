@@ -121,6 +121,8 @@ pub enum RouteError {
     },
 }
 
+crate::exit_reason_from!(RouteError);
+
 /// The router of a node without a cluster. It reaches no other node.
 #[derive(Debug, Clone, Copy, Default)]
 #[non_exhaustive]

@@ -52,6 +52,8 @@ pub enum ShareError {
     Malformed,
 }
 
+crate::exit_reason_from!(ShareError);
+
 impl Share {
     /// No share: the node is ordinary. This is the default.
     pub const OFF: Self = Self(None);

@@ -14,7 +14,7 @@ use tokio::time::Instant;
 use crate::durable::{is_durable, store_time};
 use crate::ending::Seat;
 use crate::pending_work::{Continuation, LazyWork, PendingWork};
-use crate::{GenServer, Request, ServerRef};
+use crate::{Flow, GenServer, Request, ServerRef, unnoticed};
 
 /// The operations that a server can perform as a process: monitors, links, timers and more. Every
 /// callback receives it.
@@ -286,6 +286,19 @@ impl<S: GenServer> Context<S> {
             }
         };
         effects::hold_or_run(exit);
+    }
+
+    /// Converts a result to the [`Flow`] that a handler returns: `Ok` continues, and an error stops
+    /// the server.
+    ///
+    /// Unlike a plain [`Flow::Stop`], this logs the error if the server has no supervisor to report
+    /// it. `#[noex::server]` does the same for a cast handler that returns a `Result`.
+    #[must_use = "the server only stops if the handler returns this"]
+    pub fn stop_on_error(&self, result: Result<(), impl Into<ExitReason>>) -> Flow {
+        match result {
+            Ok(()) => Flow::Continue,
+            Err(error) => unnoticed::failed(self, error.into()),
+        }
     }
 
     /// Returns the other nodes that are up now. From now on,

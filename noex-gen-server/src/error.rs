@@ -37,6 +37,8 @@ pub enum StartError {
     NoNode,
 }
 
+noex_core::exit_reason_from!(StartError);
+
 impl StartError {
     pub(crate) fn of_name(error: &NameError, pid: Pid) -> Self {
         match error {
@@ -103,6 +105,12 @@ impl<C> CastError<C> {
             | Self::NoConnection(message)
             | Self::Other(message, _) => message,
         }
+    }
+}
+
+impl<C> From<CastError<C>> for ExitReason {
+    fn from(error: CastError<C>) -> Self {
+        Self::with_causes(&error)
     }
 }
 

@@ -130,7 +130,8 @@ pub trait GenServer: Sized + Send + 'static {
     /// # Errors
     /// If it returns an error, the server does not start, and the starter receives the error.
     ///
-    /// [`ExitReason::with_causes`] converts an error together with its causes. For an
+    /// `?` converts the errors of noex, [`std::io::Error`] and boxed errors.
+    /// [`ExitReason::with_causes`] converts any other error together with its causes. For an
     /// `anyhow::Error`, use [`ExitReason::error`]. `#[noex::server]` does this for you.
     fn init(
         args: Self::Args,

@@ -44,6 +44,8 @@ pub(crate) const CONNECTION_TIMEOUT: Duration = Duration::from_secs(10);
 #[non_exhaustive]
 pub struct AddressError;
 
+noex_core::exit_reason_from!(AddressError);
+
 /// Parses the value of `NOEX_HTTP`. A port without an IP address means that port on `127.0.0.1`,
 /// and so does `localhost:port`. Blanks and quotes around the text are ignored.
 ///

@@ -170,3 +170,5 @@ pub enum ConfigError {
     #[error("NOEX_SHARE: {0}")]
     Share(ShareError),
 }
+
+noex_core::exit_reason_from!(ConfigError);

@@ -53,6 +53,8 @@ pub enum SeedError {
     Name(String),
 }
 
+noex_core::exit_reason_from!(SeedError);
+
 impl FromStr for Seed {
     type Err = SeedError;
 

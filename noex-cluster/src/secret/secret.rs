@@ -136,6 +136,8 @@ pub enum SecretError {
     FileEmpty(PathBuf),
 }
 
+noex_core::exit_reason_from!(SecretError);
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -131,6 +131,8 @@ pub enum CallError {
     ReplyNotStored,
 }
 
+crate::exit_reason_from!(CallError);
+
 impl CallError {
     /// Returns the error of a call that its receiver can't decode.
     #[doc(hidden)]

@@ -55,6 +55,8 @@ pub enum NodeIdError {
     Port(String),
 }
 
+crate::exit_reason_from!(NodeIdError);
+
 impl NodeId {
     /// Creates an id from its parts. An IPv6 host is given without brackets.
     ///

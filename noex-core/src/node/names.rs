@@ -27,6 +27,8 @@ pub enum NameError {
     Invalid,
 }
 
+crate::exit_reason_from!(NameError);
+
 impl LocalNode {
     /// Registers a local name for a process of this node. The name is freed when the process ends.
     ///

@@ -307,6 +307,8 @@ pub enum FindError {
     OtherMessages,
 }
 
+crate::exit_reason_from!(FindError);
+
 /// The maximum depth of nested initializations on one thread. Nesting occurs when a process starts
 /// another one during its own initialization. The depth is limited because each level uses stack
 /// space.

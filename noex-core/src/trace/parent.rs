@@ -47,6 +47,8 @@ pub type Traced<F> = Instrumented<TaskLocalFuture<TraceParent, F>>;
 #[non_exhaustive]
 pub struct TraceParentError;
 
+crate::exit_reason_from!(TraceParentError);
+
 impl TraceParent {
     /// The `tracing` target of the span in which traced code runs.
     pub const TARGET: &str = "noex::request";

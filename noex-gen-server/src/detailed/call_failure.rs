@@ -21,6 +21,8 @@ const CAUSE_LEN_MAX: usize = 512;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CallFailure(pub(super) Box<Facts>);
 
+noex_core::exit_reason_from!(CallFailure);
+
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Facts {
     pub(super) error: CallError,

@@ -41,3 +41,5 @@ pub enum StoreError {
     #[error("{0}")]
     Refused(String),
 }
+
+noex_core::exit_reason_from!(StoreError);

@@ -33,6 +33,8 @@ pub struct Token {
 #[non_exhaustive]
 pub struct TokenError;
 
+noex_core::exit_reason_from!(TokenError);
+
 impl FromStr for Token {
     type Err = TokenError;
 

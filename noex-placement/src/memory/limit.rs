@@ -49,6 +49,8 @@ pub enum MemoryLimitError {
     Malformed,
 }
 
+noex_core::exit_reason_from!(MemoryLimitError);
+
 impl MemoryLimit {
     /// No limit. This is the default.
     pub const OFF: Self = Self(Amount::Off);

@@ -25,3 +25,5 @@ pub enum PresenceError {
     #[error(transparent)]
     Codec(CallError),
 }
+
+noex_core::exit_reason_from!(PresenceError);

@@ -75,6 +75,8 @@ impl<N: AsRef<str>> Group<N> {
 #[expect(clippy::exhaustive_structs, reason = "programs match `Err(Missed)`")]
 pub struct Missed;
 
+noex_core::exit_reason_from!(Missed);
+
 /// A [`Stream`] of the values that are published to a group. Created by [`Group::listen`].
 ///
 /// A listener that is not read delays no other one. The stream only ends when its node stops.

@@ -32,6 +32,8 @@ pub enum StartChildError {
     Call(#[from] CallError),
 }
 
+noex_core::exit_reason_from!(StartChildError);
+
 /// Why a child was not stopped.
 #[derive(Debug, Clone, PartialEq, Eq, Error, Serialize, Deserialize)]
 #[non_exhaustive]
@@ -43,6 +45,8 @@ pub enum TerminateChildError {
     #[error("no reply from the supervisor: {0}")]
     Call(#[from] CallError),
 }
+
+noex_core::exit_reason_from!(TerminateChildError);
 
 /// Why a stopped child was not started.
 #[derive(Debug, Clone, PartialEq, Eq, Error, Serialize, Deserialize)]
@@ -70,6 +74,8 @@ pub enum RestartChildError {
     Call(#[from] CallError),
 }
 
+noex_core::exit_reason_from!(RestartChildError);
+
 /// Why a child was not removed.
 #[derive(Debug, Clone, PartialEq, Eq, Error, Serialize, Deserialize)]
 #[non_exhaustive]
@@ -88,6 +94,8 @@ pub enum DeleteChildError {
     #[error("no reply from the supervisor: {0}")]
     Call(#[from] CallError),
 }
+
+noex_core::exit_reason_from!(DeleteChildError);
 
 /// The machine's reply to a request.
 #[derive(Debug, Clone, PartialEq)]

@@ -140,3 +140,5 @@ pub enum JobError {
     #[error("the job has given up: {0}")]
     GaveUp(String),
 }
+
+noex_core::exit_reason_from!(JobError);

@@ -59,6 +59,8 @@ pub enum EveryError {
     NeverMatches(String),
 }
 
+noex_core::exit_reason_from!(EveryError);
+
 /// The stored form of an [`Every`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]

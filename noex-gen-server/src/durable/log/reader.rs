@@ -66,6 +66,8 @@ pub enum LogError {
     Store(#[from] StoreError),
 }
 
+noex_core::exit_reason_from!(LogError);
+
 impl<S: HasLog> Log<S> {
     #[doc(hidden)]
     #[must_use]
