@@ -66,6 +66,7 @@ mod action;
 mod admission;
 mod intake;
 mod server;
+mod default_terminate;
 mod server_process;
 mod server_ref;
 mod start;

@@ -9,6 +9,7 @@ use noex_core::process::catch;
 use noex_core::{ExitReason, Pid, ReplyTo, Wire, report};
 
 use crate::call_stats::{count_refused_cast, variant_name};
+use crate::default_terminate::{DefaultTerminate, is_overridden};
 use crate::{
     Accepted, At, Call, CallMany, CastError, CastWait, Context, Dest, Start, StateCodec, Stop,
     casts, unnoticed,
@@ -30,7 +31,7 @@ use crate::{
 ///
 /// #[derive(Serialize, Deserialize)]
 /// enum CounterCall {
-///     Get(ReplyTo<u64>),
+///     Get { reply: ReplyTo<u64> },
 /// }
 ///
 /// impl GenServer for Counter {
@@ -44,7 +45,7 @@ use crate::{
 ///
 ///     async fn handle_call(&mut self, call: CounterCall, _cx: &mut Context<Self>) -> Flow {
 ///         match call {
-///             CounterCall::Get(reply) => reply.send(self.0),
+///             CounterCall::Get { reply } => reply.send(self.0),
 ///         }
 ///         Flow::Continue
 ///     }
@@ -60,7 +61,7 @@ use crate::{
 /// let _node = Node::start_local().await;
 /// let counter = Counter::start(40).await?;
 /// counter.cast(2)?;
-/// assert_eq!(counter.call(CounterCall::Get).await?, 42);
+/// assert_eq!(counter.call(|reply| CounterCall::Get { reply }).await?, 42);
 /// counter.stop().await?;
 /// # Ok(())
 /// # }
@@ -69,7 +70,8 @@ pub trait GenServer: Sized + Send + 'static {
     /// The arguments of [`init`](Self::init).
     type Args: Send + 'static;
     /// The calls that the server handles: an enum in which each variant carries a [`ReplyTo`] for
-    /// its own type of reply.
+    /// its own type of reply. Prefer struct variants, which can gain a field in a rolling
+    /// deployment.
     type Call: Wire;
     /// The casts that the server handles.
     type Cast: Wire;
@@ -113,9 +115,9 @@ pub trait GenServer: Sized + Send + 'static {
     #[doc(hidden)]
     const CONNECT_CALL: &'static str = "";
 
-    /// Whether the server has a `#[terminate]` method.
+    /// Whether the server implements [`terminate`](Self::terminate).
     #[doc(hidden)]
-    const HAS_TERMINATE: bool = false;
+    const HAS_TERMINATE: bool = is_overridden(Self::terminate);
 
     /// Whether `handle_info` gets the wake-ups for the server, which is not durable.
     #[doc(hidden)]
@@ -195,7 +197,8 @@ pub trait GenServer: Sized + Send + 'static {
 
     /// Runs last when the server ends normally: after a request to stop, after [`Flow::Stop`], or
     /// after the end of its parent if the server [traps exit signals](Context::trap_exit). It does
-    /// not run after a panic or a kill.
+    /// not run after a panic or a kill. If a supervisor stops a server that does not trap exits,
+    /// this method is skipped, and a warning is logged.
     ///
     /// It also runs before the state [moves](Self::STATE_CODEC), with [`ExitReason::Moved`]. If
     /// this method saves data elsewhere, save it for that reason too, because the next node can
@@ -208,7 +211,7 @@ pub trait GenServer: Sized + Send + 'static {
         cx: &mut Context<Self>,
     ) -> impl Future<Output = ()> + Send {
         let _unused = (reason, cx);
-        async {}
+        DefaultTerminate
     }
 
     /// Describes the state in readable text, for [`Inspect::state`](crate::Inspect::state).

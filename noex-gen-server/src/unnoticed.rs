@@ -33,7 +33,8 @@ fn report_item(pid: Pid, server: &str, work: &LazyWork) {
     {
         report!(
             warn, EventKind::ProgrammingError, %pid, server, item,
-            "items of an attached stream are dropped: add an #[info] method that takes this type"
+            "items of an attached stream are dropped: add an #[info] method that takes this type, \
+             or implement handle_info"
         );
     }
 }

@@ -307,7 +307,7 @@ impl ProcessType {
         }
     }
 
-    /// Sets whether the server has a `#[terminate]` method, which an exit signal would skip.
+    /// Sets whether the server has a `terminate` method, which an exit signal would skip.
     #[doc(hidden)]
     #[must_use]
     pub const fn with_terminate(mut self, has_terminate: bool) -> Self {

@@ -216,8 +216,8 @@ fn warn_of_skipped_terminate(process: &dyn AnyProcess, reason: &ExitReason) {
         let server = process_type.server_type();
         report!(
             warn, *process.node(), EventKind::ProgrammingError, pid = %process.pid(), server?,
-            "server stopped without its #[terminate] method: call `cx.trap_exit(true)` in `init`, \
-             or in a #[continue_] method if the server can start without `init`"
+            "server stopped without its terminate method: call `cx.trap_exit(true)` in `init`, \
+             and in `after_move` or a #[continue_] method if the server can start without `init`"
         );
     }
 }

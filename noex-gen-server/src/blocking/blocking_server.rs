@@ -123,7 +123,8 @@ pub trait BlockingServer: Sized + 'static {
         Flow::Continue
     }
 
-    /// See [`GenServer::terminate`].
+    /// See [`GenServer::terminate`]. Call `cx.trap_exit(true)` in `init`, or a supervisor stops
+    /// the server without running this method. Only `#[noex::server(blocking)]` warns about that.
     fn terminate(&mut self, reason: &ExitReason, cx: &mut BlockingContext<Self>) {
         let _unused = (reason, cx);
     }

@@ -7,6 +7,7 @@ use std::future::Future;
 use noex_core::{ExitReason, Wire};
 
 use super::{Event, StateMachine, Transition};
+use crate::default_terminate::DefaultTerminate;
 use crate::{Context, GenServer, Start};
 
 /// The [`Context`] of a state machine: monitors, links, timers and more.
@@ -175,7 +176,7 @@ pub trait GenStateMachine: Sized + Send + 'static {
         cx: &mut StateContext<Self>,
     ) -> impl Future<Output = ()> + Send {
         let _unused = (state, reason, cx);
-        async {}
+        DefaultTerminate
     }
 
     /// Describes the data and the state in readable text, see [`GenServer::describe`].

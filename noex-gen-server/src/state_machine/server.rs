@@ -14,6 +14,7 @@ use super::machine::{Input, Machine, Next, Output, Step, TimeoutKey};
 use super::traces::{Running, TimeoutTraces};
 use super::{Event, GenStateMachine, StateContext};
 use crate::context::Deadline;
+use crate::default_terminate::is_overridden_by_machine;
 use crate::{Flow, GenServer};
 
 /// The server that runs a [`GenStateMachine`]. Started by [`GenStateMachine::start`].
@@ -62,6 +63,8 @@ impl<M: GenStateMachine> GenServer for StateMachine<M> {
     type Args = M::Args;
     type Call = M::Call;
     type Cast = M::Cast;
+
+    const HAS_TERMINATE: bool = is_overridden_by_machine(M::terminate);
 
     async fn init(args: M::Args, cx: &mut StateContext<M>) -> Result<Self, ExitReason> {
         let (data, state) = M::init(args, cx).await?;
