@@ -197,6 +197,8 @@ mod private;
 #[cfg(doctest)]
 mod readme;
 mod run;
+#[cfg(feature = "cluster")]
+mod main_config;
 #[cfg(feature = "testing")]
 mod simulated_store;
 mod shutdown_request;
@@ -235,6 +237,23 @@ pub use noex_gen_server::{
 ///     Counter::start(0).name("counter").await?;
 ///     shutdown_signal().await;
 ///     Ok(())
+/// }
+/// ```
+///
+/// To configure the node in code, name a function with `config`. It returns a [`ClusterConfig`] or
+/// a `Result` with one, and runs after logging is set up. If it returns an error, the program ends.
+/// Start from [`ClusterConfig::from_env`] to keep variables such as `NOEX_SEEDS` working.
+///
+/// ```no_run
+/// use noex::cluster::{ClusterConfig, ConfigError};
+///
+/// fn cluster_config() -> Result<ClusterConfig, ConfigError> {
+///     Ok(ClusterConfig::from_env()?.cluster_name("shop"))
+/// }
+///
+/// #[noex::main(config = cluster_config)]
+/// async fn main() {
+///     noex::shutdown_signal().await;
 /// }
 /// ```
 ///
@@ -734,6 +753,8 @@ pub mod prelude {
 pub mod __private {
     pub use crate::cast_wait_dest::HasWaitingCasts;
     pub use crate::init_error::{BoxedError, InitError, TextError, exit_reason};
+    #[cfg(feature = "cluster")]
+    pub use crate::main_config::IntoConfig;
     pub use crate::private::{
         CastHints, DurableState, ForThen, IsCall, IsCast, JobFunctions, Module, NoMessage, NoReply,
         NoStepType, OtherType, Pair, Probe, ReplyOf, SameAs, SameReply, any_info_as, convert_back,

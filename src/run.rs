@@ -43,30 +43,40 @@ where
     task::spawn(&node, future)
 }
 
-/// Runs `body` as the main task of a new node, which is configured from the environment.
-pub fn run<B, F>(worker_threads: Option<usize>, body: B) -> ExitCode
+/// Calls the function that `#[noex::main(config = …)]` names.
+type Configure = fn() -> Result<ClusterConfig, String>;
+
+/// A node without a network has no configuration.
+#[cfg(not(feature = "cluster"))]
+type ClusterConfig = Infallible;
+
+/// Runs `body` as the main task of a new node. Without `configure`, the node is configured from the
+/// environment.
+pub fn run<B, F>(worker_threads: Option<usize>, configure: Option<Configure>, body: B) -> ExitCode
 where
     B: FnOnce() -> F,
     F: Future<Output: Termination>,
 {
     init_logging();
-    run_with(worker_threads, || Ok::<_, Infallible>(()), body)
+    run_with(worker_threads, configure, || Ok::<_, Infallible>(()), body)
 }
 
 /// Like [`run`], for a program that sets up its logging with the function `logging`. The guard that
 /// this returns is dropped after the node has stopped.
 pub fn run_with_logging<G, E: Display, F: Future<Output: Termination>>(
     worker_threads: Option<usize>,
+    configure: Option<Configure>,
     logging: impl FnOnce() -> Result<G, E>,
     body: impl FnOnce() -> F,
 ) -> ExitCode {
     // This comes first, so that `logging` can replace the hook or add to it.
     log_panics();
-    run_with(worker_threads, logging, body)
+    run_with(worker_threads, configure, logging, body)
 }
 
 fn run_with<G, E: Display, F: Future<Output: Termination>>(
     worker_threads: Option<usize>,
+    configure: Option<Configure>,
     logging: impl FnOnce() -> Result<G, E>,
     body: impl FnOnce() -> F,
 ) -> ExitCode {
@@ -99,7 +109,7 @@ fn run_with<G, E: Display, F: Future<Output: Termination>>(
     let code = match logging() {
         Ok(_guard) => {
             let body = Box::pin(async { body().await.report() });
-            run_on(&runtime, &node, root_failure, times, body)
+            run_on(&runtime, &node, configure, root_failure, times, body)
         }
         Err(error) => refuse(&format!("cannot set up logging: {error}")),
     };
@@ -118,11 +128,27 @@ type Body<'a> = Pin<Box<dyn Future<Output = ExitCode> + 'a>>;
 fn run_on(
     runtime: &Runtime,
     node: &OnceLock<LocalNode>,
+    configure: Option<Configure>,
     root_failure: Arc<RootFailure>,
     times: StopTimes,
     body: Body<'_>,
 ) -> ExitCode {
-    let code = runtime.block_on(run_node(node, root_failure, times, body));
+    // Listen first, so that a signal is not missed while the configuration is loaded.
+    let signals = match StopSignals::listen() {
+        Ok(signals) => signals,
+        Err(error) => return refuse(&format!("cannot listen for signals: {error}")),
+    };
+
+    // This is outside of `block_on`, so that the function may block on a future itself.
+    let mut config = None;
+    if let Some(configure) = configure {
+        match configure() {
+            Ok(configured) => config = Some(configured),
+            Err(error) => return refuse(&format!("cannot configure the node: {error}")),
+        }
+    }
+
+    let code = runtime.block_on(run_node(node, config, signals, root_failure, times, body));
     if let Some(node) = node.get() {
         node.flush_log();
     }
@@ -146,15 +172,13 @@ fn runtime(
 
 async fn run_node(
     bound: &OnceLock<LocalNode>,
+    config: Option<ClusterConfig>,
+    mut signals: StopSignals,
     root_failure: Arc<RootFailure>,
     times: StopTimes,
     body: Body<'_>,
 ) -> ExitCode {
-    let mut signals = match StopSignals::listen() {
-        Ok(signals) => signals,
-        Err(error) => return refuse(&format!("cannot listen for signals: {error}")),
-    };
-    let node = match start_node().await {
+    let node = match start_node(config).await {
         Ok(node) => node,
         Err(error) => return refuse(&format!("cannot start the node: {error}")),
     };
@@ -301,16 +325,20 @@ fn exit_code(node: &LocalNode, code: ExitCode) -> ExitCode {
     code
 }
 
-/// Starts a node that is configured by environment variables.
+/// Starts a node with `config`, or else with the configuration in the environment variables.
 #[cfg(feature = "cluster")]
-async fn start_node() -> Result<Node, BindError> {
-    Node::start(ClusterConfig::from_env()?).await
+async fn start_node(config: Option<ClusterConfig>) -> Result<Node, BindError> {
+    let config = match config {
+        Some(config) => config,
+        None => ClusterConfig::from_env()?,
+    };
+    Node::start(config).await
 }
 
 /// Starts a node without a network, because without the feature `cluster` there is no other kind.
 /// This is an exception to the rule that features only add something.
 #[cfg(not(feature = "cluster"))]
-async fn start_node() -> Result<Node, String> {
+async fn start_node(_config: Option<ClusterConfig>) -> Result<Node, String> {
     use crate::node::{MEMORY_LIMIT_VARIABLE, memory_limit_from_env};
 
     let memory_limit = memory_limit_from_env().map_err(|(value, error)| {

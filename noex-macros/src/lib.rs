@@ -19,7 +19,8 @@ use quote::quote;
 use crate_path::CratePath;
 
 /// Starts the runtime, logging, and the node with its cluster, in this order. Logging and the node
-/// are configured by environment variables. The function runs as soon as the cluster is running.
+/// are configured by environment variables, unless the arguments `logging` and `config` name
+/// functions for that. The function runs as soon as the cluster is running.
 /// When it returns, or on SIGTERM or SIGINT, the node shuts down: it hands over its cluster-wide
 /// names, finishes calls in progress, stops its servers and leaves the cluster. After a signal the
 /// exit code is 0, otherwise it depends on the result of the function.

@@ -11,6 +11,8 @@ struct Arguments {
     worker_threads: Option<LitInt>,
     /// The function that sets up logging.
     logging: Option<Path>,
+    /// The function that returns the configuration of the node.
+    config: Option<Path>,
 }
 
 impl Parse for Arguments {
@@ -28,9 +30,12 @@ impl Parse for Arguments {
                                 `Result`: write `logging = set_up_logging`";
                     Error::new(error.span(), hint)
                 })?);
+            } else if key == "config" {
+                input.parse::<Token![=]>()?;
+                arguments.config = Some(parse_config(input)?);
             } else {
                 let hint = "unknown argument; write `worker_threads = 4`, `logging = set_up`, \
-                            `crate = actors`, or no argument";
+                            `config = cluster_config`, `crate = actors`, or no argument";
                 return Err(Error::new(key.span(), hint));
             }
 
@@ -49,6 +54,18 @@ fn parse_threads(input: ParseStream<'_>) -> syn::Result<LitInt> {
         return Err(Error::new(value.span(), hint));
     }
     Ok(value)
+}
+
+fn parse_config(input: ParseStream<'_>) -> syn::Result<Path> {
+    let span = input.span();
+    if let Ok(function) = input.parse()
+        && (input.is_empty() || input.peek(Token![,]))
+    {
+        return Ok(function);
+    }
+    let hint = "`config` names a function that returns a `ClusterConfig`, or a `Result` with one: \
+                write `config = cluster_config`";
+    Err(Error::new(span, hint))
 }
 
 /// Returns the expansion, or the errors and the original function.
@@ -107,9 +124,17 @@ fn rewrite(arguments: &Arguments, function: TokenStream) -> syn::Result<TokenStr
         Some(threads) => quote! { ::core::option::Option::Some(#threads) },
         None => quote! { ::core::option::Option::None },
     };
+    let config = match &arguments.config {
+        Some(config) => quote! {
+            ::core::option::Option::Some(|| __noex::__private::IntoConfig::into_config(#config()))
+        },
+        None => quote! { ::core::option::Option::None },
+    };
     let run = match &arguments.logging {
-        Some(logging) => quote! { __noex::__private::run_with_logging(#threads, #logging, body) },
-        None => quote! { __noex::__private::run(#threads, body) },
+        Some(logging) => {
+            quote! { __noex::__private::run_with_logging(#threads, #config, #logging, body) }
+        }
+        None => quote! { __noex::__private::run(#threads, #config, body) },
     };
 
     Ok(quote! {

@@ -5,6 +5,7 @@
 
 mod node;
 mod program;
+mod configured;
 mod quitter;
 mod batch;
 mod shop;
@@ -25,6 +26,8 @@ fn main() -> std::process::ExitCode {
     match std::env::var("TEST_PROGRAM").as_deref().unwrap_or("node") {
         "node" => node::main(),
         "program" => program::main(),
+        "own_discovery" => configured::with_discovery(),
+        "fixed_name" => configured::with_fixed_name(),
         "quitter" => quitter::main(),
         "batch" => batch::main(),
         "shop" => shop::main(),
