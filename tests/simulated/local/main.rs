@@ -4,6 +4,7 @@
 
 mod streams;
 mod errors;
+mod by_hand;
 mod owners;
 mod recipients;
 mod pools;
