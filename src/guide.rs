@@ -48,6 +48,12 @@ mod blocking_work {}
 #[doc = include_str!("../docs/guide/shared-protocols.md")]
 mod shared_protocols {}
 
+#[doc = include_str!("../docs/guide/gen-server.md")]
+mod gen_server {}
+
+#[doc = include_str!("../docs/guide/forming-a-cluster.md")]
+mod forming_a_cluster {}
+
 #[doc = include_str!("../docs/guide/supervision.md")]
 mod supervision {}
 

@@ -130,7 +130,7 @@
 //! | topic | start with |
 //! |---|---|
 //! | servers, calls, replies | [`server`](macro@server), [`ServerRef`], [`ReplyTo`] |
-//! | servers without the macro | [`GenServer`], [`guide::across_nodes`] |
+//! | servers without the macro | [`GenServer`], [`guide::gen_server`] |
 //! | order, loss and repeats of messages | [`guide::guarantees`] |
 //! | plain timers, links, monitors | [`Context`] |
 //! | errors, and when a retry is safe | [`CallError`], [`StartError`], [`ExitReason`] |
