@@ -331,7 +331,8 @@ fn is_stop_request(item: &Item) -> bool {
 }
 
 /// Keeps the mailbox and the state of a distributed child between two of its processes. For a
-/// supervised child, it only leads to its [`KeptMailbox`].
+/// supervised child, it leads to its [`KeptMailbox`], and gets the messages that move with its
+/// global name.
 #[derive(Debug, Clone, Default)]
 pub struct Seat(Arc<Mutex<Remains>>);
 

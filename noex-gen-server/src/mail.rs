@@ -18,6 +18,7 @@ use tokio::time::Instant;
 
 use crate::durable::is_wake_up;
 use crate::request::{Plain, protocol_of};
+use crate::server_process::ServerProcess;
 use crate::{GenServer, Request};
 
 /// Receives the encoded form of a call, so that its caller can send it again.
@@ -444,6 +445,19 @@ impl Mail {
             Form::Local(local) => local.timeout,
         }
     }
+}
+
+/// Seals the mailbox of `pid`, a server that has not started, and takes its calls and casts.
+#[must_use]
+pub fn take_unstarted<S: GenServer>(node: &LocalNode, pid: Pid) -> Vec<Mail> {
+    let mut mail = Vec::new();
+    if let Ok(process) = node.find::<Request<S>>(pid) {
+        process.mailbox().seal();
+        while let Some(item) = ServerProcess::take_item(&*process, &mut |_| true) {
+            mail.extend(Mail::of_item(item, node));
+        }
+    }
+    mail
 }
 
 impl fmt::Debug for Mail {

@@ -52,6 +52,12 @@ pub trait Name: fmt::Debug + Send + 'static {
         None
     }
 
+    /// Returns the name if it is a `Global` one.
+    #[doc(hidden)]
+    fn global_name(&self) -> Option<&str> {
+        None
+    }
+
     /// Waits until `holder` no longer has this name, and `node` can register it. If the holder is
     /// about to end, this also waits for its end, but only for a limited time. Returns `None` for
     /// names that are local to one node.
@@ -233,6 +239,24 @@ impl<S: GenServer> Start<S> {
         self.starter.refused_name.take()
     }
 
+    /// Returns the `Global` names that the server will register.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn global_names(&self) -> Vec<Arc<str>> {
+        self.starter.global_names()
+    }
+
+    /// Returns the seat of the server. While a clone exists, it gets the messages that no
+    /// successor takes.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn own_seat(&self) -> Option<Seat> {
+        match &self.starter.options {
+            Some(options) => options.seat.clone(),
+            None => None,
+        }
+    }
+
     /// Spawns the process, which reports the result of `init` to the starter.
     fn spawn(&mut self, args: S::Args) -> Result<(), StartError> {
         let mut spawn = self.starter.prepare()?;
@@ -319,6 +343,14 @@ impl Starter {
             failed: None,
             refused_name: None,
         }
+    }
+
+    fn global_names(&self) -> Vec<Arc<str>> {
+        let names = self.options.iter().flat_map(|options| &options.names);
+        names
+            .filter_map(|name| name.global_name())
+            .map(Arc::from)
+            .collect()
     }
 
     /// If `init` does not wait, starting a server never yields. This yields before the process is

@@ -182,6 +182,10 @@ impl<N: AsRef<str> + fmt::Debug + Send + 'static> Name for Global<N> {
         Some(self.0.as_ref())
     }
 
+    fn global_name(&self) -> Option<&str> {
+        Some(self.0.as_ref())
+    }
+
     fn released(&self, node: &LocalNode, holder: Pid) -> Option<HolderChange> {
         released(node, self.0.as_ref(), holder)
     }

@@ -1,12 +1,16 @@
 //! `ItemRouter`: takes the messages for the names of items, which must wait while these move.
 
 use noex_core::{LocalNode, Pid, Target};
+use noex_gen_server::mail::Mail;
 use noex_gen_server::unplaced::Unplaced;
 
 /// Keeps the messages for the names of items in order. Implemented by noex-placement.
 pub trait ItemRouter: Send + Sync {
     /// Returns where a message for `name` goes, or `None` if it goes straight to `holder`.
     fn detour(&self, node: &LocalNode, name: &str, holder: Option<Pid>) -> Option<Detour>;
+
+    /// Sends messages from a mailbox to the holder of `name`, before those that wait for it.
+    fn forward(&self, node: &LocalNode, name: &str, mail: Vec<Mail>);
 }
 
 /// The way of a message through an [`ItemRouter`].

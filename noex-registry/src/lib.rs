@@ -30,6 +30,7 @@ mod published;
 mod waiters;
 mod standby;
 mod items;
+mod kept_names;
 mod item_observer;
 mod item_router;
 mod holder_check;
@@ -52,6 +53,8 @@ pub use item_observer::ItemObserver;
 #[doc(hidden)]
 pub use item_router::{Detour, ItemRouter};
 pub use items::Item;
+#[doc(hidden)]
+pub use kept_names::NameKeeper;
 pub use presence::{Presence, PresenceError, PresenceWatcher};
 pub use proto::{ClaimHistory, GroupEvent, ItemEvent, ItemHolder};
 #[doc(hidden)]

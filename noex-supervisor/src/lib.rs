@@ -25,6 +25,7 @@ mod root_failure;
 mod schedule;
 mod stop_child;
 mod tasks;
+mod subtree;
 
 pub mod application;
 pub mod spawner;

@@ -5,6 +5,7 @@ pub use crate::machine_timer::{MachineTimer, Tick};
 pub use crate::outages::{DownChild, Failure, Outages, STREAK_MEMORY, down_children};
 pub use crate::schedule::Schedule;
 pub use crate::stop_child::{stop_child_with, stop_children};
+pub use crate::subtree::{Root, Subtree};
 pub use crate::supervisor::child_spec::{Movable, PlacedSpec};
 pub use crate::supervisor::taken_name::{FailedStart, TakenName};
 pub use crate::tasks::Tasks;

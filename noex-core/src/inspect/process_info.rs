@@ -94,6 +94,13 @@ pub struct MailboxInfo {
 }
 
 impl LocalNode {
+    /// Returns the process that `pid`, a running process of this node, was linked to at its start.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn parent_of(&self, pid: Pid) -> Option<Pid> {
+        self.process(pid)?.parent()
+    }
+
     /// Returns a snapshot of `pid`, a process of this node, even if it is busy or blocked. Returns
     /// `None` if the process is not running.
     ///

@@ -158,6 +158,12 @@ impl KeptMailbox {
         Some((started.pid(), Ended::of_process(&*started)))
     }
 
+    /// Returns the process that has the messages, if it has not started yet.
+    #[must_use]
+    pub fn unstarted(&self) -> Option<Pid> {
+        self.0.state.lock().next.as_ref().map(|next| next.pid())
+    }
+
     /// Returns `true` if messages wait for a start of the child.
     #[must_use]
     pub fn is_start_needed(&self) -> bool {

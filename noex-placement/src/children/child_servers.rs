@@ -13,8 +13,10 @@ use noex_durable::{Blame, Claim, Residences, States, Store, Urgency, Vacate};
 use noex_gen_server::StartError;
 use noex_gen_server::mail::Mail;
 use noex_gen_server::task::Task;
+use noex_registry::NameKeeper;
 use noex_supervisor::parts::{
-    FailedStart, Failure, Outages, PlacedSpec, TakenName, Tasks, stop_child_with, stop_children,
+    FailedStart, Failure, Outages, PlacedSpec, Root, Subtree, TakenName, Tasks, stop_child_with,
+    stop_children,
 };
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinSet;
@@ -25,7 +27,7 @@ use super::local_child::{Arrival, LocalChild};
 use super::residents::{announce, can_leave};
 use super::route_children;
 use super::starting::{StartOutcome, Starting};
-use super::stopping::{Next, Stopping};
+use super::stopping::{BACKLOG_NESTED, BACKLOG_NESTED_ON_LAST_HOST, Next, Stopping};
 use super::table::courier_of;
 use crate::host::{
     AnyState, Cause, Change, Decoded, Done, End, Fate, ItemEnded, Leaving, Packed, Posted, Servers,
@@ -80,6 +82,15 @@ enum Server {
     /// the server once it has started.
     Starting(Option<End>),
     Running(Pid),
+    /// The server has ended, but workers below it still have their mailboxes.
+    Ending,
+}
+
+/// Posted to the supervisor when the workers below an ended server have ended too.
+struct WorkersEnded {
+    item: ItemId,
+    finished: Option<ExitReason>,
+    cause: Option<Cause>,
 }
 
 /// Posted to the supervisor when a server has started, or has failed to start.
@@ -187,7 +198,7 @@ impl Children {
         self.claiming.remove(&item);
         let end = match self.servers.remove(&item) {
             Some(Server::Starting(end)) => end,
-            Some(Server::Arriving(_) | Server::Running(_)) | None => None,
+            Some(Server::Arriving(_) | Server::Running(_) | Server::Ending) | None => None,
         };
 
         match outcome {
@@ -200,10 +211,10 @@ impl Children {
             }
             StartOutcome::Running(pid) => {
                 self.outages.started(self.specs[&item].id());
-                self.locals
-                    .entry(Arc::clone(&item))
-                    .or_default()
-                    .failed_starts = 0;
+                let local = self.locals.entry(Arc::clone(&item)).or_default();
+                local.failed_starts = 0;
+                let keeper = NameKeeper::new(&self.node, &item);
+                local.subtree.started(&self.node, &keeper, pid);
                 self.items_by_pid.insert(pid, Arc::clone(&item));
                 self.servers.insert(Arc::clone(&item), Server::Running(pid));
                 if let Some(reason) = self.ended_early.remove(&pid) {
@@ -307,6 +318,27 @@ impl Children {
 
     /// Tells the host that a server has ended. `finished` is the reason if it is not restarted.
     fn ended(&mut self, item: ItemId, finished: Option<ExitReason>, cause: Option<Cause>) {
+        let local = self.locals.entry(Arc::clone(&item)).or_default();
+        let orphans = local.subtree.processes(&self.node);
+        if orphans.is_empty() {
+            return self.tree_ended(item, finished, cause);
+        }
+
+        self.servers.insert(Arc::clone(&item), Server::Ending);
+        let node = self.node.clone();
+        let host = self.host;
+        let ended = WorkersEnded {
+            item,
+            finished,
+            cause,
+        };
+        self.tasks.spawn(async move {
+            Subtree::await_orphans(&node, orphans).await;
+            node.post(host, Info::Other(Box::new(ended)));
+        });
+    }
+
+    fn tree_ended(&mut self, item: ItemId, finished: Option<ExitReason>, cause: Option<Cause>) {
         let is_restarted = finished.is_none();
         let local = self.locals.entry(Arc::clone(&item)).or_default();
         self.moving.remove(&item);
@@ -323,6 +355,8 @@ impl Children {
             self.left(&item, Fate::Lost);
         } else if let Some(reason) = finished {
             local.fail(&self.node, &CallError::Exited(reason), |_| true);
+            let keeper = NameKeeper::new(&self.node, &item);
+            local.subtree.finish(&self.node, &keeper);
         }
         let ended = ItemEnded {
             item,
@@ -354,7 +388,14 @@ impl Children {
             .insert(Arc::clone(&item), Server::Starting(None));
         let was_free = arrival.is_none() && !self.locals.contains_key(&item);
         let local = self.locals.entry(Arc::clone(&item)).or_default();
-        arrival.unwrap_or_default().take_seat(&node, &local.seat);
+        let subtree = local.subtree.clone();
+        arrival
+            .unwrap_or_default()
+            .take_seat(&node, &local.seat, &subtree);
+        let keeper = NameKeeper::new(&node, &item);
+        subtree.prepare_start(&keeper);
+        let root = Root::new(subtree.clone(), keeper);
+        local.root = Some(root.clone());
         let seat = local.seat.clone();
         let slow_inits = local.slow_inits;
         let claim = self.claim(&item, taken);
@@ -364,6 +405,8 @@ impl Children {
             item,
             spec,
             seat,
+            subtree,
+            root,
         };
 
         // Run the child's start closure in a process, because the closure may use the current node.
@@ -388,6 +431,9 @@ impl Children {
 
     fn stop_servers(&self) -> Done {
         if self.may_have_caretaker() {
+            for local in self.locals.values() {
+                local.subtree.leave(Some(BACKLOG_NESTED_ON_LAST_HOST));
+            }
             let stop = |(pid, item): (&Pid, _)| {
                 let stopping = Stopping::new(&self.specs[item], Next::Caretaker);
                 task::within(&self.node, stopping.run(self.node.clone(), self.host, *pid))
@@ -397,6 +443,9 @@ impl Children {
         }
 
         if self.node.is_draining() {
+            for local in self.locals.values() {
+                local.subtree.leave(None);
+            }
             let has_unstored_state = |item: &&ItemId| {
                 self.specs[*item]
                     .movable()
@@ -432,7 +481,8 @@ impl Drop for Children {
         let may_have_caretaker = self.may_have_caretaker();
         for (item, server) in std::mem::take(&mut self.servers) {
             if let Server::Arriving(arrival) = server {
-                arrival.take_seat(node, &self.locals.entry(item).or_default().seat);
+                let local = self.locals.entry(item).or_default();
+                arrival.take_seat(node, &local.seat, &local.subtree);
             }
         }
         for (item, local) in &mut self.locals {
@@ -464,7 +514,8 @@ impl Servers for Children {
             return self.spawn(item, None);
         };
         let arrival = *state.downcast::<Arrival>().unwrap_or_default();
-        if arrival.has_mail() {
+        if arrival.needs_release() {
+            NameKeeper::new(&self.node, &item).claim(arrival.names());
             self.servers.insert(item, Server::Arriving(arrival));
         } else {
             self.spawn(item, Some(arrival));
@@ -483,7 +534,7 @@ impl Servers for Children {
             (Some(Server::Arriving(arrival)), _) => {
                 if matches!(end, End::InOrder) {
                     let local = self.locals.entry(Arc::clone(&item)).or_default();
-                    std::mem::take(arrival).take_seat(&self.node, &local.seat);
+                    std::mem::take(arrival).take_seat(&self.node, &local.seat, &local.subtree);
                 }
                 self.servers.remove(&item);
                 self.ended(item, None, None);
@@ -493,6 +544,9 @@ impl Servers for Children {
                 self.claiming.remove(&item);
             }
             (Some(&mut Server::Running(pid)), End::InOrder) => {
+                if let Some(local) = self.locals.get(&item) {
+                    local.subtree.leave(Some(BACKLOG_NESTED));
+                }
                 let stopping = Stopping::new(&self.specs[&item], Next::Host);
                 self.tasks
                     .spawn(stopping.run(self.node.clone(), self.host, pid));
@@ -507,7 +561,7 @@ impl Servers for Children {
                     stop_child_with(&node, host, pid, shutdown, request).await;
                 });
             }
-            (None, _) => {}
+            (Some(Server::Ending) | None, _) => {}
         }
     }
 
@@ -531,6 +585,14 @@ impl Servers for Children {
             }
         };
         Box::pin(ready(local.pack(&self.node, state)))
+    }
+
+    fn release_names(&mut self, item: &ItemId) {
+        if let Some(local) = self.locals.get(item) {
+            local
+                .subtree
+                .release(&self.node, &NameKeeper::new(&self.node, item));
+        }
     }
 
     fn left(&mut self, item: &ItemId, fate: Fate) {
@@ -596,7 +658,10 @@ impl Servers for Children {
                     .locals
                     .get(item)
                     .and_then(|local| local.seat.lock().pid),
-                Server::Arriving(_) | Server::Starting(None) | Server::Running(_) => None,
+                Server::Arriving(_)
+                | Server::Starting(None)
+                | Server::Running(_)
+                | Server::Ending => None,
             };
             if let Some(pid) = pid {
                 report!(
@@ -606,6 +671,13 @@ impl Servers for Children {
                 );
                 self.node.count_overdue_kills(1);
                 self.node.end_process(pid, ExitReason::Killed);
+            }
+            if (pid.is_some() || matches!(server, Server::Ending))
+                && let Some(local) = self.locals.get(item)
+            {
+                for pid in local.subtree.processes(&self.node) {
+                    self.node.end_process(pid, ExitReason::Killed);
+                }
             }
         }
     }
@@ -710,10 +782,16 @@ impl Servers for Children {
     fn handle_info(&mut self, info: Info) {
         if let Info::Exit(exit) = info {
             self.exited(exit.from, exit.reason);
-        } else if let Info::Other(posted) = info
-            && let Ok(started) = posted.downcast()
-        {
-            self.started(*started);
+        } else if let Info::Other(posted) = info {
+            match posted.downcast() {
+                Ok(started) => self.started(*started),
+                Err(other) => {
+                    if let Ok(ended) = other.downcast::<WorkersEnded>() {
+                        self.servers.remove(&ended.item);
+                        self.tree_ended(ended.item, ended.finished, ended.cause);
+                    }
+                }
+            }
         }
     }
 }

@@ -1,5 +1,6 @@
 //! `LocalChild`: the mailbox and the state of a child between its processes, and how they move.
 
+use std::collections::BTreeMap;
 use std::mem;
 use std::sync::Arc;
 
@@ -10,12 +11,12 @@ use noex_core::{CallError, Creation, EventKind, ExitReason, LocalNode, report};
 use noex_gen_server::ending::Seat;
 use noex_gen_server::mail::Mail;
 use noex_gen_server::moving::State;
-use noex_supervisor::parts::Movable;
+use noex_supervisor::parts::{Movable, Root, Subtree};
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
-use super::table::{courier_of, id_of, kept_on};
-use crate::courier::{Carried, Held, Key, Problem};
+use super::table::{courier_of, forward, id_of, kept_on};
+use crate::courier::{Carried, Key, Problem};
 use crate::host::Fate;
 use crate::log_target::CHILDREN as LOG;
 use crate::start_limits::FAILED_STARTS_MAX;
@@ -24,7 +25,10 @@ use crate::start_limits::FAILED_STARTS_MAX;
 #[derive(Debug, Default)]
 pub(super) struct LocalChild {
     pub(super) seat: Seat,
-    /// Whether the messages in the seat were sent with the last offer.
+    pub(super) subtree: Subtree,
+    /// Leads the supervisors below the current process to the subtree.
+    pub(super) root: Option<Root>,
+    /// Whether the messages in the seats were sent with the last offer.
     is_packed: bool,
     /// Whether the child is lost, but still running.
     pub(super) is_lost: bool,
@@ -39,6 +43,9 @@ struct Parcel {
     from: Creation,
     state: Option<Bytes>,
     mail: Vec<Carried>,
+    /// The mailboxes of the workers below the child, by their kept names.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    workers: BTreeMap<Arc<str>, Vec<Carried>>,
 }
 
 /// A decoded [`Parcel`].
@@ -47,6 +54,7 @@ pub(super) struct Arrival {
     from: Option<Creation>,
     state: Option<State>,
     mail: Vec<Mail>,
+    workers: BTreeMap<Arc<str>, Vec<Mail>>,
 }
 
 impl Arrival {
@@ -76,25 +84,49 @@ impl Arrival {
             }
         }
 
-        for carried in parcel.mail {
-            let message = carried.into_message(node.creation());
-            arrival.mail.push(Mail::new(message, Instant::now()));
+        let unpack = |mail: Vec<Carried>| -> Vec<Mail> {
+            let messages = mail
+                .into_iter()
+                .map(|carried| carried.into_message(node.creation()));
+            messages
+                .map(|message| Mail::new(message, Instant::now()))
+                .collect()
+        };
+        arrival.mail = unpack(parcel.mail);
+        for (name, mail) in parcel.workers {
+            arrival.workers.insert(name, unpack(mail));
         }
         (arrival, errors)
     }
 
-    pub(super) const fn has_mail(&self) -> bool {
-        !self.mail.is_empty()
+    /// Returns `true` if it has messages or names, which the previous holder must give up first.
+    pub(super) fn needs_release(&self) -> bool {
+        !self.mail.is_empty() || !self.workers.is_empty()
     }
 
-    /// Puts what has arrived into the seat, for the next process.
-    pub(super) fn take_seat(self, node: &LocalNode, seat: &Seat) {
-        let Self { from, state, mail } = self;
+    /// Returns the kept names of the workers.
+    pub(super) fn names(&self) -> Vec<Arc<str>> {
+        self.workers.keys().cloned().collect()
+    }
+
+    /// Puts what has arrived into the seats, for the next processes.
+    pub(super) fn take_seat(self, node: &LocalNode, seat: &Seat, subtree: &Subtree) {
+        let Self {
+            from,
+            state,
+            mail,
+            workers,
+        } = self;
         if let Some(from) = from {
-            for message in mail.iter().filter_map(Mail::to_message) {
+            let all = mail.iter().chain(workers.values().flatten());
+            for message in all.filter_map(Mail::to_message) {
                 node.confirm_handles(from, &message.replies);
             }
         }
+        for (name, mail) in workers {
+            subtree.add_arrived(name).lock().mail.extend(mail);
+        }
+
         let mut remains = seat.lock();
         remains.mail.extend(mail);
         // A previous state is dropped after the lock is released.
@@ -120,41 +152,47 @@ impl LocalChild {
 
     pub(super) fn pack(&mut self, node: &LocalNode, state: Option<Bytes>) -> Option<Bytes> {
         self.is_packed = true;
-        if state.is_none() && self.seat.lock().mail.is_empty() {
+        let seats = self.subtree.seats();
+        if state.is_none() && seats.is_empty() && self.seat.lock().mail.is_empty() {
             return Some(Bytes::new());
-        }
-
-        let mut encoded = Vec::new();
-        for mail in self.take_mail() {
-            let is_call = mail.is_call();
-            match mail.encode(node) {
-                Ok(mail) => encoded.push(mail),
-                Err(_told_to_the_caller) if is_call => {}
-                Err(error) => courier_of(node).count(node, Problem::dropped_cast(&error)),
-            }
         }
 
         // Each message has a copy of its baggage, which must not make the parcel too large.
         let mut budget = BaggageBudget::default();
         let mut charges = Vec::new();
-        let mut mail = Vec::new();
-        for mut message in encoded.iter().filter_map(Mail::to_message) {
-            if let Some(trace) = &mut message.trace {
-                charges.extend(budget.charge(trace));
+        let mut pack_seat = |seat: &Seat| {
+            let encoded = encode_mail(node, take_mail(seat));
+            let mut mail = Vec::new();
+            for mut message in encoded.iter().filter_map(Mail::to_message) {
+                if let Some(trace) = &mut message.trace {
+                    charges.extend(budget.charge(trace));
+                }
+                mail.push(Carried::new(message));
             }
-            mail.push(Carried::new(message));
-        }
+            seat.lock().mail.extend(encoded);
+            mail
+        };
 
-        self.seat.lock().mail.extend(encoded);
+        let mail = pack_seat(&self.seat);
+        let mut workers = BTreeMap::new();
+        for (name, seat) in seats {
+            workers.insert(name, pack_seat(&seat));
+        }
         let from = node.creation();
-        encode_value(&Parcel { from, state, mail }).ok()
+        encode_value(&Parcel {
+            from,
+            state,
+            mail,
+            workers,
+        })
+        .ok()
     }
 
     /// Passes on or drops what is left of a child that is no longer this node's to run.
     pub(super) fn leave(&self, node: &LocalNode, item: &str, fate: Fate) {
-        match (fate, id_of(item).map(Arc::new)) {
-            (Fate::HandedOver(to), _) if self.is_packed => {
-                for mail in self.take_mail() {
+        match fate {
+            Fate::HandedOver(to) if self.is_packed => {
+                for mail in self.seats().iter().flat_map(take_mail) {
                     node.pass_handles(&mail.into_message().replies, to);
                 }
             }
@@ -162,14 +200,13 @@ impl LocalChild {
             _ if self.is_packed => {
                 self.fail(node, &CallError::NoConnection { sent: true }, |_| true);
             }
-            (Fate::Unconfirmed, _) => {}
-            (_, Some(to)) => {
-                let held = self
-                    .take_mail()
-                    .map(|mail| Held::new(Arc::clone(&to), mail));
-                courier_of(node).adopt(node, held);
+            Fate::Unconfirmed => {}
+            Fate::HandedOver(_) | Fate::Lost | Fate::Released | Fate::Refused => {
+                forward(node, item, take_mail(&self.seat));
+                for (name, seat) in self.subtree.seats() {
+                    forward(node, &name, take_mail(&seat));
+                }
             }
-            (_, None) => self.fail(node, &CallError::NoProcess, |_| true),
         }
 
         if matches!(fate, Fate::Lost) && self.seat.lock().state.is_some() {
@@ -213,8 +250,12 @@ impl LocalChild {
 
     /// Fails the messages for which `is_failed` returns `true`.
     pub(super) fn fail(&self, node: &LocalNode, error: &CallError, is_failed: fn(&Mail) -> bool) {
-        let (failed, kept): (Vec<_>, Vec<_>) = self.take_mail().partition(is_failed);
-        self.seat.lock().mail.extend(kept);
+        let mut failed = Vec::new();
+        for seat in self.seats() {
+            let mut waiting = take_mail(&seat);
+            failed.extend(waiting.extract_if(.., |mail| is_failed(mail)));
+            seat.lock().mail.extend(waiting);
+        }
         for mail in failed {
             if mail.is_cast() {
                 courier_of(node).count(node, Problem::dropped_cast(error));
@@ -228,7 +269,28 @@ impl LocalChild {
         self.is_packed = false;
     }
 
-    fn take_mail(&self) -> impl DoubleEndedIterator<Item = Mail> + use<> {
-        mem::take(&mut self.seat.lock().mail).into_iter()
+    /// Returns the seats of the child and of its workers.
+    fn seats(&self) -> Vec<Seat> {
+        let mut seats = vec![self.seat.clone()];
+        seats.extend(self.subtree.seats().into_iter().map(|(_, seat)| seat));
+        seats
     }
+}
+
+fn take_mail(seat: &Seat) -> Vec<Mail> {
+    mem::take(&mut seat.lock().mail).into()
+}
+
+/// Returns the messages that can be encoded, and fails the others.
+fn encode_mail(node: &LocalNode, waiting: Vec<Mail>) -> Vec<Mail> {
+    let mut encoded = Vec::new();
+    for mail in waiting {
+        let is_call = mail.is_call();
+        match mail.encode(node) {
+            Ok(mail) => encoded.push(mail),
+            Err(_told_to_the_caller) if is_call => {}
+            Err(error) => courier_of(node).count(node, Problem::dropped_cast(&error)),
+        }
+    }
+    encoded
 }

@@ -7,8 +7,8 @@ use noex_core::{EventKind, ExitReason, LocalNode, Pid, report};
 use noex_durable::Claim;
 use noex_gen_server::StartError;
 use noex_gen_server::ending::Seat;
-use noex_registry::Item;
-use noex_supervisor::parts::{FailedStart, PlacedSpec};
+use noex_registry::{Item, NameKeeper};
+use noex_supervisor::parts::{FailedStart, PlacedSpec, Root, Subtree};
 use tokio::time::timeout;
 
 use super::kept::fetch;
@@ -26,6 +26,8 @@ pub(super) struct Starting {
     pub(super) item: ItemId,
     pub(super) spec: PlacedSpec,
     pub(super) seat: Seat,
+    pub(super) subtree: Subtree,
+    pub(super) root: Root,
 }
 
 /// How the start of a child has ended.
@@ -51,7 +53,8 @@ impl Starting {
                 "state can't be decoded: the child starts again without it"
             );
         }
-        arrival.take_seat(node, &self.seat);
+        NameKeeper::new(node, item).claim(arrival.names());
+        arrival.take_seat(node, &self.seat, &self.subtree);
     }
 
     /// Starts the child. If its `init` takes too long, kills it.
@@ -65,7 +68,8 @@ impl Starting {
         };
 
         let name = Item(Arc::clone(item));
-        let mut start = pin!(self.spec.start(self.host, name, seat.clone(), claim));
+        let root = self.root.clone();
+        let mut start = pin!(self.spec.start(self.host, name, seat.clone(), claim, root));
         let new_process = || seat.lock().pid.filter(|pid| Some(*pid) != previous);
         let outcome = match timeout(init_timeout(slow_inits), &mut start).await {
             Ok(result) => StartOutcome::from(result),

@@ -14,6 +14,13 @@ use tokio::time::sleep;
 /// How long a movable child works off its mailbox before it moves. The rest moves with it.
 const BACKLOG_MOVABLE: Duration = Duration::from_millis(100);
 
+/// How long the workers below a child do so, together. It is short, because calls to a worker that
+/// has stopped wait for all others.
+pub(super) const BACKLOG_NESTED: Duration = Duration::from_secs(1);
+
+/// The same on the last host, where the rest is lost if the whole cluster stops.
+pub(super) const BACKLOG_NESTED_ON_LAST_HOST: Duration = Duration::from_millis(2_500);
+
 /// Where a child goes.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Next {

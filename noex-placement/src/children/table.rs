@@ -9,6 +9,7 @@ use bytes::Bytes;
 use noex_core::id::{EncodedKey, KeyedId};
 use noex_core::{CallError, Creation, LocalNode, Pid, Target, task};
 use noex_durable::Store;
+use noex_gen_server::mail::Mail;
 use noex_registry::{Detour, ItemRouter, Registry};
 use parking_lot::Mutex;
 
@@ -73,6 +74,20 @@ pub(super) fn id_of(name: &str) -> Option<KeyedId> {
     })
 }
 
+/// Sends messages from a mailbox to the holder of `name`, before those that wait for it.
+pub(super) fn forward(node: &LocalNode, name: &str, mail: Vec<Mail>) {
+    let Some(to) = id_of(name).map(Arc::new) else {
+        for mail in mail {
+            mail.fail(node, &CallError::NoProcess);
+        }
+        return;
+    };
+    let held = mail
+        .into_iter()
+        .map(|mail| Held::new(Arc::clone(&to), mail));
+    courier_of(node).adopt(node, held);
+}
+
 impl Names {
     fn whereis(&self, name: &[u8]) -> Option<Pid> {
         self.registry.upgrade()?.whereis(str::from_utf8(name).ok()?)
@@ -80,6 +95,10 @@ impl Names {
 }
 
 impl ItemRouter for Courier<Names> {
+    fn forward(&self, node: &LocalNode, name: &str, mail: Vec<Mail>) {
+        forward(node, name, mail);
+    }
+
     fn detour(&self, node: &LocalNode, name: &str, holder: Option<Pid>) -> Option<Detour> {
         let courier = self.erased();
         let id = id_of(name)?;

@@ -64,6 +64,7 @@ impl DistributedSupervisor {
             host,
             stalled_lease,
             all_slots,
+            keeps_names,
             content,
         } = message;
 
@@ -71,6 +72,9 @@ impl DistributedSupervisor {
             self.hosts.heard_from(from, host);
         }
         self.hosts.set_heard(from);
+        if keeps_names {
+            self.hosts.keep_names.insert(from);
+        }
 
         if let Some(lease) = stalled_lease {
             self.probe_for(from, lease, cx);
@@ -183,6 +187,7 @@ impl DistributedSupervisor {
                 _ => None,
             },
             all_slots,
+            keeps_names: !self.placement.settings.has_slots,
             content,
         };
 

@@ -23,6 +23,9 @@ pub struct HostMessage {
     /// Replaces `Store` and `Items` for a host of entities. The content is then an empty `Pull`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) all_slots: Option<AllSlots>,
+    /// Whether the sender takes the names of workers in a parcel. Only hosts of children do.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(super) keeps_names: bool,
     pub(super) content: Content,
 }
 

@@ -167,6 +167,12 @@ impl Claim {
         }
     }
 
+    /// Returns the claim to a kept name that has no worker any more. It makes waiting messages fail,
+    /// and loses against the claim of any process.
+    pub(crate) const fn retired(host: Pid, history: ClaimHistory) -> Self {
+        Self::of_host(host, history).finished().tentative(true)
+    }
+
     /// Returns the same claim with `pid` as the process that has the name.
     pub(crate) const fn with_pid(self, pid: Pid) -> Self {
         Self { pid, ..self }
@@ -204,6 +210,10 @@ impl Claim {
 
     pub(crate) const fn is_tentative(&self) -> bool {
         self.is_tentative
+    }
+
+    pub(crate) const fn is_retired(&self) -> bool {
+        self.is_tentative && self.is_finished
     }
 
     pub(crate) const fn is_reservation(&self) -> bool {

@@ -10,6 +10,7 @@ use noex_core::{Creation, Pid};
 use super::claim::ClaimHistory;
 use super::group_event::GroupEvent;
 use super::item_table::{HandedOver, Interest, ItemEvent};
+use super::kept_names::KeptChange;
 use super::message::Message;
 
 /// The current time on the monotonic clock and on the wall clock.
@@ -87,6 +88,12 @@ pub(crate) enum Input {
     RunItem { item: Arc<str>, pid: Pid },
     /// The server of an item that this node owns has ended and will not be restarted.
     FinishItem { item: Arc<str> },
+    /// Change the names that an item of this node keeps for its workers.
+    KeptNames {
+        item: Arc<str>,
+        names: Vec<Arc<str>>,
+        change: KeptChange,
+    },
     /// A host releases an item that it owns.
     ReleaseItem { item: Arc<str> },
     /// Items of this node are about to be handed over. The nodes in `asked` have to confirm the

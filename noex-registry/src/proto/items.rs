@@ -168,6 +168,7 @@ impl Machine {
             // Detach the name from its item. Another local process may now register the name, and
             // must not lose it when the item is released.
             self.items.remove_alias(&name);
+            self.kept_names.remove(&name);
         }
         self.release_local(&Key::Name(name));
     }
@@ -177,9 +178,15 @@ impl Machine {
         let Some(host) = lost.host else {
             return;
         };
+        if self.kept_names.remove(name)
+            && let Some(worker) = lost.process()
+        {
+            self.evict(name, worker, winner.pid);
+        }
         if !self.items.is_local(name) {
             return self.alias_lost(name, lost, winner);
         }
+        self.release_kept_names(name, Some(winner.pid));
         for alias in self.forget_item(name) {
             self.release_local(&Key::Name(alias));
         }
@@ -212,7 +219,9 @@ impl Machine {
 
     /// Records the holder of an item. Returns `true` if the name belonged to an item before.
     pub(super) fn publish_item(&mut self, name: &Arc<str>, standing: &Standing) -> bool {
-        let winner = standing.winner.filter(|claim| claim.host.is_some());
+        let winner = standing
+            .winner
+            .filter(|claim| claim.host.is_some() && !claim.is_retired());
         let holder = winner.map(|claim| ItemHolder {
             node: claim.origin(),
             is_draining: claim.is_draining(),
@@ -236,6 +245,7 @@ impl Machine {
 
     /// Forgets an item of this node. Returns the other names of its server.
     fn forget_item(&mut self, item: &str) -> BTreeSet<Arc<str>> {
+        self.release_kept_names(item, None);
         let Some(local) = self.items.remove_local(item) else {
             return BTreeSet::new();
         };

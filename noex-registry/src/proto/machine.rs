@@ -14,6 +14,7 @@ use super::event::{Input, Now, Output};
 use super::group_event::GroupEvent;
 use super::item_name::SlotName;
 use super::item_table::{ItemHolder, Items};
+use super::kept_names::KeptNames;
 use super::local_entries::LocalEntries;
 use super::message::{Message, Unregister};
 use super::message_budget::MessageBudget;
@@ -47,6 +48,7 @@ pub(crate) struct Machine {
     watchers: Watchers,
     name_handoff: NameHandoff,
     pub(super) items: Items,
+    pub(super) kept_names: KeptNames,
     /// Whether this node is stopping.
     pub(super) is_draining: bool,
     pub(super) confirmations: Confirmations,
@@ -81,6 +83,7 @@ impl Machine {
             watchers: Watchers::default(),
             name_handoff: NameHandoff::default(),
             items: Items::default(),
+            kept_names: KeptNames::default(),
             is_draining: false,
             confirmations: Confirmations::default(),
             asking: Asking::default(),
@@ -149,6 +152,11 @@ impl Machine {
             Input::Unreachable { node, round } => self.answered(node, round, 0),
             Input::RunItem { item, pid } => self.run_item(item, pid),
             Input::FinishItem { item } => self.finish_item(&item),
+            Input::KeptNames {
+                item,
+                names,
+                change,
+            } => self.change_kept_names(item, names, &change, now),
             Input::ReleaseItem { item } => self.release_item(item),
             Input::AnnounceHandover {
                 items,
@@ -247,7 +255,7 @@ impl Machine {
     /// process takes over the name.
     pub(crate) fn holder(&self, name: &str) -> Option<Pid> {
         let winner = self.table.winner(name)?;
-        if winner.is_reservation() {
+        if winner.is_reservation() || winner.is_retired() {
             None
         } else {
             Some(winner.pid)
@@ -316,6 +324,10 @@ impl Machine {
     }
 
     fn register(&mut self, name: Arc<str>, pid: Pid, now: Now) {
+        if self.register_kept_name(&name, pid) {
+            return;
+        }
+
         let holder = self.table.winner(&name).copied();
         let of_item = self.claim_of_item_run_by(pid);
         let is_same_item = |holder: &Claim| {
@@ -341,13 +353,14 @@ impl Machine {
         });
 
         let former = self.table.claim(&name, self.me).copied();
-        if let Some(former) = former.filter(|former| former.host.is_none()) {
+        if let Some(former) = former.filter(|former| former.host.is_none() || former.is_retired()) {
             self.release(&Key::Name(Arc::clone(&name)));
-            if !former.is_reservation() {
+            if !former.is_tentative() {
                 self.evict(&name, former.pid, pid);
             }
         }
 
+        self.kept_names.remove(&name);
         self.items.add_alias(pid, &name);
         self.add_local(Entry::Claim { name, claim });
     }
@@ -366,10 +379,10 @@ impl Machine {
 
     /// Returns `true` if a process of this node can take over the name, because the current
     /// holder's node is stopping, or this node has reserved it. A node that is itself stopping
-    /// takes over no names.
-    fn can_take_over(&self, claim: &Claim) -> bool {
+    /// only takes retired names.
+    pub(super) fn can_take_over(&self, claim: &Claim) -> bool {
         let is_reserved_here = claim.is_reservation() && claim.origin() == self.me;
-        (claim.is_offered() || is_reserved_here) && !self.is_draining
+        claim.is_retired() || ((claim.is_offered() || is_reserved_here) && !self.is_draining)
     }
 
     fn join(&mut self, group: Arc<str>, pid: Pid) {
@@ -404,6 +417,7 @@ impl Machine {
         }
         self.release_all_of(pid);
         self.item_process_ended(pid);
+        self.worker_ended(pid);
     }
 
     fn node_up(&mut self, node: Creation, now: Now) {
@@ -608,7 +622,7 @@ impl Machine {
     }
 
     /// Removes an entry of this node, but does not publish the removal. Returns the entry's owner.
-    fn release(&mut self, key: &Key) -> Option<Pid> {
+    pub(super) fn release(&mut self, key: &Key) -> Option<Pid> {
         let pid = self.table.remove(key, self.me)?.owner();
         self.local.release(pid, key);
         self.unwatch(pid);
@@ -637,6 +651,7 @@ impl Machine {
         self.local.has_entries(pid)
             || self.watchers.is_watching(pid)
             || self.items.contains(pid)
+            || self.kept_names.is_worker(pid)
             || pid == node_pid(self.me)
     }
 }

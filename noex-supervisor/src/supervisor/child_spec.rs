@@ -20,6 +20,7 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::oneshot;
 
 use super::taken_name::FailedStart;
+use crate::subtree::{NestedStart, Root};
 use crate::{Restart, Shutdown};
 
 /// The name of a child within its supervisor.
@@ -32,6 +33,7 @@ type StartChild = dyn Fn(Pid, Given) -> StartFuture + Send + Sync;
 pub(super) enum Given {
     Nothing,
     Mailbox(KeptMailbox),
+    Nested(NestedStart),
     Placed(Placed),
 }
 
@@ -43,6 +45,8 @@ pub(super) struct Placed {
     seat: Seat,
     /// Its claim in the store, if it needs one.
     claim: Option<Claim>,
+    /// Lets the supervisors below it find their subtree.
+    root: Root,
 }
 
 /// Type-erased functions for moving the state of a child to another node.
@@ -172,12 +176,16 @@ impl ChildSpec {
             match start() {
                 Ok(start) => {
                     let start = start.link_with(parent);
-                    let mut start = match given {
-                        Given::Nothing => start,
-                        Given::Mailbox(kept) => start.kept_mailbox(kept),
-                        Given::Placed(placed) => with_placement(start, placed),
+                    let (mut start, vacancy) = match given {
+                        Given::Nothing => (start, None),
+                        Given::Mailbox(kept) => (start.kept_mailbox(kept), None),
+                        Given::Nested(nested) => nested.prepare(start),
+                        Given::Placed(placed) => (with_placement(start, placed), None),
                     };
                     Box::pin(async move {
+                        if let Some(vacancy) = vacancy {
+                            vacancy.await;
+                        }
                         let started = (&mut start).await;
                         started
                             .map(|server| server.pid())
@@ -323,6 +331,11 @@ impl ChildSpec {
         &self.id
     }
 
+    /// Returns `true` if the child is movable, but not durable.
+    pub(super) fn has_movable_state(&self) -> bool {
+        self.movable.is_some_and(|movable| movable.format.is_none())
+    }
+
     /// Starts the child, linked to its supervisor.
     pub(super) fn start(&self, parent: Pid, given: Given) -> StartFuture {
         let start = self.start.as_ref();
@@ -374,9 +387,23 @@ impl PlacedSpec {
     }
 
     /// Starts the child, linked to its supervisor `host`.
-    pub fn start(&self, host: Pid, item: Item, seat: Seat, claim: Option<Claim>) -> StartFuture {
-        self.0
-            .start(host, Given::Placed(Placed { item, seat, claim }))
+    pub fn start(
+        &self,
+        host: Pid,
+        item: Item,
+        seat: Seat,
+        claim: Option<Claim>,
+        root: Root,
+    ) -> StartFuture {
+        self.0.start(
+            host,
+            Given::Placed(Placed {
+                item,
+                seat,
+                claim,
+                root,
+            }),
+        )
     }
 }
 
@@ -387,7 +414,10 @@ fn spawn_task(
     given: Given,
 ) -> Result<Pid, StartError> {
     let node = LocalNode::current().ok_or(StartError::NoNode)?;
-    let Given::Placed(Placed { item, claim, .. }) = given else {
+    let Given::Placed(Placed {
+        item, claim, root, ..
+    }) = given
+    else {
         return Ok(Task::spawn_child(&node, parent, None, future).pid());
     };
     let (go, gate) = oneshot::channel();
@@ -398,6 +428,7 @@ fn spawn_task(
     };
     let pid = Task::spawn_child(&node, parent, None, gated).pid();
     item.register(&node, pid)
+        .and_then(|()| root.register(&node, pid))
         .map_err(|error| StartError::Init(ExitReason::error(error)))?;
     if let Some(claim) = claim {
         claim.bind(pid);
@@ -418,7 +449,10 @@ async fn end_task(error: Box<dyn Error + Send + Sync>) {
 }
 
 fn with_placement<S: GenServer>(start: Start<S>, placed: Placed) -> Start<S> {
-    let start = start.first_name(placed.item).seat(placed.seat);
+    let start = start
+        .first_name(placed.item)
+        .name(placed.root)
+        .seat(placed.seat);
     match placed.claim {
         Some(claim) => start.name(claim),
         None => start,

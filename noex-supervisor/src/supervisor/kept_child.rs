@@ -5,13 +5,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use noex_core::process::{Keep, KeptMailbox};
+use noex_core::stop_budget::child_backlog;
 use noex_core::{ExitReason, LocalNode, Pid};
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep_until};
 
 use super::child_spec::ChildId;
 use super::machine::WaitingMail;
 use super::notices::{ChildNotice, Notices};
 use crate::stop_child::stop_child_with;
+use crate::subtree::Worker;
 use crate::tasks::Tasks;
 use crate::{Restart, Shutdown};
 
@@ -23,15 +25,18 @@ pub(super) struct KeptChild {
     /// When the child began to empty its mailbox. All its processes share one shutdown time.
     drains_since: Option<Instant>,
     watching: Tasks,
+    /// `None` outside of a distributed child.
+    worker: Option<Worker>,
 }
 
 impl KeptChild {
-    pub(super) fn new(id: ChildId) -> Self {
+    pub(super) fn new(id: ChildId, worker: Option<Worker>) -> Self {
         Self {
             mailbox: KeptMailbox::new(Arc::clone(&id)),
             id,
             drains_since: None,
             watching: Tasks::default(),
+            worker,
         }
     }
 
@@ -81,7 +86,21 @@ impl KeptChild {
             *limit = limit.saturating_sub(now - since);
         }
 
+        let backlog_deadline = self.backlog_deadline();
         async move {
+            // The messages that are left at the deadline go to the next process.
+            let mut urging = Tasks::default();
+            if let Some(mut deadline) = backlog_deadline {
+                if let Shutdown::After(limit) = shutdown {
+                    deadline = deadline.min(now + child_backlog(limit));
+                }
+                let mailbox = mailbox.clone();
+                urging.spawn(async move {
+                    sleep_until(deadline).await;
+                    let _has_process = mailbox.stop_before_messages();
+                });
+            }
+
             let request = || {
                 let is_asked = if mail == WaitingMail::Handled {
                     drain(&mailbox)
@@ -123,10 +142,33 @@ impl KeptChild {
     pub(super) const fn mailbox(&self) -> &KeptMailbox {
         &self.mailbox
     }
+
+    pub(super) fn worker(&self) -> Option<Worker> {
+        self.worker.clone()
+    }
+
+    /// Returns `true` if messages wait that only a new process on this node can handle.
+    pub(super) fn is_start_needed(&self) -> bool {
+        self.mailbox.is_start_needed() && self.backlog_deadline().is_none()
+    }
+
+    /// Closes the mailbox of a child that is not restarted, and gives up its global names.
+    pub(super) fn finish(self) {
+        if let Some(worker) = &self.worker {
+            worker.finish(&self.mailbox);
+        }
+    }
+
+    fn backlog_deadline(&self) -> Option<Instant> {
+        self.worker.as_ref()?.backlog_deadline()
+    }
 }
 
 impl Drop for KeptChild {
     fn drop(&mut self) {
+        if let Some(worker) = &self.worker {
+            worker.leave(&self.mailbox);
+        }
         self.mailbox.close();
     }
 }

@@ -177,7 +177,7 @@ impl Machine {
             && *self.outermost_work() == Work::Ending(ExitReason::Shutdown)
     }
 
-    fn is_ending(&self) -> bool {
+    pub(super) fn is_ending(&self) -> bool {
         matches!(self.outermost_work(), Work::Ending(_))
     }
 
@@ -645,6 +645,7 @@ pub(super) struct Rules {
     pub(super) restart_delay: RestartDelay,
     pub(super) kind: SupervisorKind,
     pub(super) keeps_mailboxes: bool,
+    pub(super) keeps_global_names: bool,
 }
 
 /// Whether the supervisor has a fixed list of children, or starts them at run time.

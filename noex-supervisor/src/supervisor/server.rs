@@ -188,7 +188,7 @@ impl SupervisorBuilder {
     ///
     /// - Calls and casts to a local name are queued during a restart, in order and up to the
     ///   capacity. A pid or a [`ServerRef`] still goes stale, and a `Global` name is still
-    ///   released.
+    ///   released, unless you use [`keep_global_names`](Self::keep_global_names).
     /// - The message that was being handled is never repeated. Timers, signals, items of streams
     ///   and the postponed events of a state machine end with their process.
     /// - If no restart follows, the waiting calls fail, and the casts are counted in a log line. A
@@ -230,6 +230,40 @@ impl SupervisorBuilder {
     pub const fn keep_mailboxes(mut self) -> Self {
         self.args.rules.keeps_mailboxes = true;
         self
+    }
+
+    /// Makes the `Global` names and the mailboxes of the workers follow this supervisor to another
+    /// node, if it is a child of a `DistributedSupervisor` or runs below one. By default, messages to
+    /// a worker fail or are lost while its tree moves.
+    ///
+    /// - Calls and casts to these names wait during a move or a restart, and keep their order.
+    /// - The option includes [`keep_mailboxes`](Self::keep_mailboxes), and also applies to the
+    ///   supervisors below this one. It covers the names that are set with [`Start::name`].
+    /// - A name is released when its worker is not restarted.
+    /// - Only durable workers keep their state. The others start with `init`, even if they are
+    ///   `movable`.
+    ///
+    /// Outside of a distributed child, the option is the same as `keep_mailboxes`.
+    ///
+    /// # Examples
+    /// ```
+    /// use noex::prelude::*;
+    /// # struct Mailer;
+    /// # #[noex::server]
+    /// # impl Mailer {
+    /// #     fn init() -> Self { Self }
+    /// # }
+    ///
+    /// let shop = ChildSpec::supervisor("shop", || {
+    ///     let mailer = ChildSpec::new("mailer", || Mailer::start(()).name(Global("mailer")));
+    ///     Supervisor::builder().keep_global_names().child(mailer).start()
+    /// });
+    /// let builder = DistributedSupervisor::builder("trees").child(shop);
+    /// # drop(builder);
+    /// ```
+    pub const fn keep_global_names(mut self) -> Self {
+        self.args.rules.keeps_global_names = true;
+        self.keep_mailboxes()
     }
 
     /// Sets whether the supervisor ends with

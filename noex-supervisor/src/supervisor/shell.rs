@@ -27,7 +27,7 @@ use super::child_spec::{ChildId, ChildKind, ChildSpec, Given, StartFuture};
 use super::children::{ChildState, Children};
 use super::error::Answer;
 use super::kept_child::{KeptChild, drain};
-use super::machine::{AfterExit, Input, Machine, Output, SupervisorKind, WaitingMail};
+use super::machine::{AfterExit, Input, Machine, Output, SupervisorKind, WaitingMail, Work};
 use super::notices::{ChildNotice, Notices};
 use super::taken_name::{FailedStart, TakenName};
 use crate::Shutdown;
@@ -35,6 +35,7 @@ use crate::machine_timer::{MachineTimer, Tick};
 use crate::outages::{Failure, Outages};
 use crate::root_failure::gave_up;
 use crate::stop_child::{stop_child, stop_children_with};
+use crate::subtree::{Branch, NestedStart, Worker};
 use crate::tasks::Tasks;
 
 /// How long a start may take without a warning.
@@ -56,6 +57,9 @@ pub(super) struct Shell {
     kept: BTreeMap<ChildId, KeptChild>,
     /// Whether the exits of children become notices.
     watches_exits: bool,
+    /// `None` outside of a distributed child.
+    branch: Option<Arc<Branch>>,
+    has_reported_states: bool,
 }
 
 /// Posted after a [`ChildNotice`], for a supervisor that waits for its mailbox.
@@ -88,11 +92,13 @@ impl Shell {
     /// Starts the initial children of the supervisor that runs in `cx`. Also enables `trap_exit`,
     /// so that the supervisor receives the exits of linked processes as messages.
     pub(super) async fn begin<S: GenServer>(
-        machine: Machine,
+        mut machine: Machine,
         specs: Vec<ChildSpec>,
         cx: &Context<S>,
     ) -> Result<Self, ExitReason> {
         cx.trap_exit(true);
+        let branch = Branch::join(cx.node(), cx.pid(), machine.rules.keeps_global_names);
+        machine.rules.keeps_mailboxes |= branch.as_ref().is_some_and(|branch| branch.keeps_names);
         let mut shell = Self {
             node: cx.node().clone(),
             pid: cx.pid(),
@@ -103,6 +109,8 @@ impl Shell {
             notices: Notices::default(),
             kept: BTreeMap::new(),
             watches_exits: false,
+            branch,
+            has_reported_states: false,
         };
         match shell.handle(Input::Begin(specs)).await.end {
             None => Ok(shell),
@@ -164,6 +172,7 @@ impl Shell {
 
     /// Stops all children.
     pub(super) async fn shut_down(&mut self) {
+        self.report_lost_states();
         // The process is ending already, and has its exit reason.
         let _ended = self.handle(Input::Shutdown).await;
     }
@@ -244,6 +253,7 @@ impl Shell {
                     tracing::debug!(
                         supervisor = %self.pid, child = %Escaped(&child), %pid, "stopping child"
                     );
+                    self.note_restart(pid);
                     // To handle its mail, the child may need another one that must be restarted.
                     if mail != WaitingMail::NotKept {
                         waiting.push(self.stop_kept(child, pid, shutdown, mail));
@@ -265,7 +275,7 @@ impl Shell {
                     continue;
                 }
                 Output::CloseMailbox(child) => {
-                    self.kept.remove(&child);
+                    self.close_mailbox(&child);
                     continue;
                 }
                 Output::Answer(answer) => {
@@ -286,6 +296,7 @@ impl Shell {
             self.kept.values_mut().for_each(KeptChild::stop_watching);
         }
         self.timer.set(self.machine.poll_timeout());
+        self.retire_unused_names();
         outcome
     }
 
@@ -412,7 +423,7 @@ impl Shell {
     /// Returns `true` if the kept mailbox of a child needs a process to drain it.
     fn is_start_needed(&self, child: &str) -> bool {
         let kept = self.kept.get(child);
-        kept.is_some_and(|kept| kept.mailbox().is_start_needed())
+        kept.is_some_and(KeptChild::is_start_needed)
     }
 
     /// Returns the kept mailboxes of the running children.
@@ -473,12 +484,68 @@ impl Shell {
         let spec = &found
             .expect("the machine only starts children that exist")
             .spec;
-        if !self.machine.rules.keeps_mailboxes {
-            return spec.start(self.pid, Given::Nothing);
+        let new_worker = || Some(Worker::new(&self.node, self.branch.as_ref()?));
+        let (worker, mailbox) = if self.machine.rules.keeps_mailboxes {
+            let entry = self.kept.entry(Arc::clone(child));
+            let kept = entry.or_insert_with(|| KeptChild::new(Arc::clone(child), new_worker()));
+            (kept.worker(), Some(kept.for_start(spec.restart)))
+        } else {
+            (new_worker(), None)
+        };
+        let given = match (worker, mailbox) {
+            (Some(worker), mailbox) => Given::Nested(NestedStart { worker, mailbox }),
+            (None, Some(mailbox)) => Given::Mailbox(mailbox),
+            (None, None) => Given::Nothing,
+        };
+        spec.start(self.pid, given)
+    }
+
+    /// Closes the mailbox of a child. If this supervisor ends, its next process may start the child
+    /// again, so the global names stay.
+    fn close_mailbox(&mut self, child: &str) {
+        if let Some(kept) = self.kept.remove(child)
+            && !self.machine.is_ending()
+        {
+            kept.finish();
         }
-        let entry = self.kept.entry(Arc::clone(child));
-        let kept = entry.or_insert_with(|| KeptChild::new(Arc::clone(child)));
-        spec.start(self.pid, Given::Mailbox(kept.for_start(spec.restart)))
+    }
+
+    /// Tells the workers below a stopping `child` if they will be restarted with their messages.
+    fn note_restart(&self, child: Pid) {
+        let is_restart = match self.machine.outermost_work() {
+            Work::Restarting(_) => true,
+            Work::Ending(reason) => *reason != ExitReason::Shutdown,
+            Work::Idle | Work::Starting | Work::Requested(_) | Work::Ended => false,
+        };
+        if is_restart && let Some(branch) = &self.branch {
+            branch.stops_for_restart(child);
+        }
+    }
+
+    /// Gives up the global names that ended supervisors have left, unless a restart is due.
+    fn retire_unused_names(&self) {
+        if let Some(branch) = &self.branch
+            && self.machine.work == Work::Idle
+            && self.machine.poll_timeout().is_none()
+        {
+            branch.retire_unused(&self.node, &|pid| {
+                self.children().find_running(pid).is_some()
+            });
+        }
+    }
+
+    /// Logs the movable children once, if this supervisor ends because its tree leaves the node.
+    fn report_lost_states(&mut self) {
+        let Some(branch) = &self.branch else { return };
+        if self.has_reported_states || !branch.is_leaving() {
+            return;
+        }
+        self.has_reported_states = true;
+        for child in self.children().iter() {
+            if child.state.pid().is_some() && child.spec.has_movable_state() {
+                branch.report_lost_state(&self.node, child.spec.id());
+            }
+        }
     }
 
     fn record_start(&mut self, child: &str, started: &Result<Pid, FailedStart>) {
@@ -540,6 +607,13 @@ impl Shell {
                 Input::StartFailed(error)
             }
         }
+    }
+}
+
+/// A supervisor that is killed does not shut down.
+impl Drop for Shell {
+    fn drop(&mut self) {
+        self.report_lost_states();
     }
 }
 

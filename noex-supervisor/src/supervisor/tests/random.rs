@@ -89,6 +89,7 @@ impl Harness {
             restart_delay: settings.delay,
             kind,
             keeps_mailboxes: false,
+            keeps_global_names: false,
         };
         Self {
             machine: Machine::new(rules),

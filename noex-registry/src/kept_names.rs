@@ -1,0 +1,90 @@
+//! `NameKeeper`: keeps the global names of the workers below a distributed child.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use noex_core::{CallError, LocalNode, Pid, task};
+use noex_gen_server::mail::Mail;
+use tokio::time::sleep;
+
+use crate::Registry;
+use crate::proto::{Input, KeptChange, is_valid_name};
+
+/// How long a retired name keeps its claim, so that all nodes fail the messages that wait for it.
+const RETIRED_TIME: Duration = Duration::from_secs(1);
+
+/// Changes the names that an item of this node keeps for its workers.
+#[derive(Debug, Clone)]
+pub struct NameKeeper {
+    registry: Arc<Registry>,
+    item: Arc<str>,
+}
+
+impl NameKeeper {
+    /// Returns the keeper of `item`.
+    ///
+    /// # Panics
+    /// If the node has no registry.
+    #[must_use]
+    pub fn new(node: &LocalNode, item: &Arc<str>) -> Self {
+        Self {
+            registry: Registry::of(node).expect("a node with items has a registry"),
+            item: Arc::clone(item),
+        }
+    }
+
+    /// Returns the name of the item.
+    #[must_use]
+    pub fn item(&self) -> &str {
+        &self.item
+    }
+
+    /// Claims those of `names` that are not taken, so that messages wait for their workers.
+    pub fn claim(&self, mut names: Vec<Arc<str>>) {
+        names.retain(|name| is_valid_name(name));
+        self.change(names, KeptChange::Claim);
+    }
+
+    /// Keeps `names` once the process `worker` has registered them.
+    pub fn expect(&self, names: Vec<Arc<str>>, worker: Pid) {
+        self.change(names, KeptChange::Expect(worker));
+    }
+
+    /// Releases names that are about to become ordinary ones.
+    pub fn release(&self, names: Vec<Arc<str>>) {
+        self.change(names, KeptChange::Release);
+    }
+
+    /// Releases names that no worker will use, and makes their waiting messages fail.
+    pub fn retire(&self, node: &LocalNode, names: Vec<Arc<str>>) {
+        if names.is_empty() {
+            return;
+        }
+        self.change(names.clone(), KeptChange::Retire);
+        let keeper = self.clone();
+        drop(task::spawn(node, async move {
+            sleep(RETIRED_TIME).await;
+            keeper.change(names, KeptChange::Forget);
+        }));
+    }
+
+    /// Sends accepted messages to the next holder of `name`. They fail if the name is retired.
+    pub fn forward(&self, node: &LocalNode, name: &str, mail: Vec<Mail>) {
+        if let Some(router) = self.registry.router.get() {
+            return router.forward(node, name, mail);
+        }
+        for mail in mail {
+            mail.fail(node, &CallError::NoProcess);
+        }
+    }
+
+    fn change(&self, names: Vec<Arc<str>>, change: KeptChange) {
+        if !names.is_empty() {
+            self.registry.handle_now(Input::KeptNames {
+                item: Arc::clone(&self.item),
+                names,
+                change,
+            });
+        }
+    }
+}
