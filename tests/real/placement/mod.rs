@@ -4,6 +4,7 @@ pub(crate) mod places;
 mod standby;
 mod failing;
 mod supervisors;
+pub(crate) mod nested;
 mod entities;
 mod credit;
 mod handover;

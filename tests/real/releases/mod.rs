@@ -8,6 +8,7 @@ mod schema;
 mod cluster;
 mod upgrade;
 mod shares;
+mod nested;
 mod refusal;
 mod idle_session;
 mod publishing;

@@ -152,7 +152,7 @@ async fn restore(dump: &Path) -> PostgresServer {
 
 #[derive(Debug, Clone, PartialEq)]
 pub(super) struct Program {
-    path: PathBuf,
+    pub(super) path: PathBuf,
     pub(super) has_auxiliary_rows: bool,
     pub(super) has_jobs: bool,
 }

@@ -29,6 +29,8 @@ mod large_values;
 mod load;
 #[path = "echo.rs"]
 mod echo;
+#[path = "nested.rs"]
+mod nested;
 #[path = "mirror.rs"]
 mod mirror;
 #[path = "exactly_once.rs"]
@@ -60,6 +62,9 @@ pub(crate) async fn main() -> Result<(), Box<dyn Error>> {
             "use-diaries" => diaries::check().await?,
             "write-gradual-resume" => gradual_resume::write().await?,
             "echo" => echo::serve().await?,
+            "nested-host" => nested::host(true).await?,
+            "nested-host-plain" => nested::host(false).await?,
+            "nested-send" => nested::send().await?,
             "mirror" => mirror::serve().await?,
             "serve" => load::serve().await?,
             other if other.starts_with("tenants-") => tenants::run(other).await?,

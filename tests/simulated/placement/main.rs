@@ -20,6 +20,7 @@ mod supervisors;
 mod full_mailbox;
 mod failing;
 mod singleton;
+mod nested;
 mod asking;
 mod remote_start;
 mod ended_names;

@@ -1,0 +1,135 @@
+//! Deployments of a distributed child with named workers below it. The program is
+//! `tests/releases/node/nested.rs`.
+
+use std::path::Path;
+use std::time::Duration;
+
+use noex_testkit::{NodeCommand, PostgresServer, Process, eventually_within, example, free_port};
+
+const TIMEOUT: Duration = Duration::from_secs(60);
+
+/// A client, and the hosts that have replaced each other.
+pub(crate) struct Deployment {
+    client: Process,
+    port: u16,
+    store: Option<String>,
+    hosts: Vec<Process>,
+}
+
+impl Deployment {
+    pub(crate) fn start(client: &Path, host: &Path, store: Option<String>) -> Self {
+        let port = free_port();
+        let client = run(&node(client, "client", "nested-send").port(port));
+        let mut deployment = Self {
+            client,
+            port,
+            store,
+            hosts: Vec::new(),
+        };
+        deployment.add_host(host, "nested-host", 0);
+        deployment.command("find");
+        deployment.command("ping");
+        deployment
+    }
+
+    pub(crate) fn add_host(&mut self, program: &Path, task: &str, sibling_millis: u64) {
+        let mut host = node(program, &format!("host{}", self.hosts.len()), task)
+            .seed_ports([self.port])
+            .variable("NOEX_JOIN_TIMEOUT", "60s")
+            .variable("SIBLING_MILLIS", sibling_millis);
+        if let Some(url) = &self.store {
+            host = host.store(url);
+        }
+        self.hosts.push(run(&host));
+    }
+
+    /// Stops the host before the newest one.
+    pub(crate) async fn stop_old_host(&mut self) {
+        let old = self.hosts.len() - 2;
+        assert!(self.hosts[old].terminate(TIMEOUT).await.success());
+    }
+
+    /// Replaces the host under load, with a backlog and a crash.
+    pub(crate) async fn deploy(&mut self, sibling_millis: u64) {
+        self.add_host(&example("test_store_node"), "nested-host", sibling_millis);
+        for command in ["crash", "backlog", "load"] {
+            self.command(command);
+        }
+        self.stop_old_host().await;
+        let new = self.hosts.last().unwrap();
+        let has_handled = async || !new.output().lines_with(&["handled"]).is_empty();
+        eventually_within(TIMEOUT, "the new host handles casts", has_handled).await;
+        self.check(self.command("ping")).await;
+    }
+
+    /// Returns the number of casts that the client has sent after this command.
+    pub(crate) fn command(&self, command: &str) -> usize {
+        self.client.write(&format!("{command}\n")).unwrap();
+        self.client.read_line(TIMEOUT).unwrap().parse().unwrap()
+    }
+
+    /// Checks that the hosts handle each of the casts once, and in order.
+    pub(crate) async fn check(&self, sent: usize) {
+        let handled = || -> Vec<String> {
+            let hosts = self.hosts.iter();
+            hosts
+                .flat_map(|host| host.output().lines_with(&["handled"]))
+                .collect()
+        };
+        eventually_within(TIMEOUT, "all casts are handled", async || {
+            handled().len() >= sent
+        })
+        .await;
+        let expected: Vec<_> = (0..sent)
+            .map(|number| format!("handled {number}"))
+            .collect();
+        assert_eq!(handled(), expected);
+    }
+
+    async fn check_lost_state(&self, host: usize) {
+        let log = self.hosts[host].log();
+        let is_logged = async || {
+            !log.lines_with(&["state_lost", "trees/shop", "back"])
+                .is_empty()
+        };
+        eventually_within(TIMEOUT, "the lost state is logged", is_logged).await;
+    }
+}
+
+fn node(program: &Path, name: &str, task: &str) -> NodeCommand {
+    NodeCommand::new(program, name)
+        .heartbeat_interval(Duration::from_secs(5))
+        .log("warn")
+        .variable("RELEASE_TASK", task)
+}
+
+fn run(node: &NodeCommand) -> Process {
+    let process = node.spawn();
+    assert_eq!(process.read_line(TIMEOUT).unwrap(), "running");
+    process
+}
+
+#[tokio::test]
+#[ignore = "takes long: backlogs, and a worker that starts for 6 s"]
+async fn contract_c96_nested_workers_of_real_nodes_lose_no_message_in_a_deployment() {
+    let program = example("test_store_node");
+    let mut deployment = Deployment::start(&program, &program, None);
+    deployment.deploy(6_000).await;
+    deployment.check_lost_state(0).await;
+
+    // The state is also logged without the option.
+    for _ in 0..2 {
+        deployment.add_host(&program, "nested-host-plain", 0);
+        deployment.stop_old_host().await;
+    }
+    deployment.check_lost_state(2).await;
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL"]
+async fn contract_c96_nested_workers_lose_no_message_in_a_deployment_with_a_store() {
+    let server = PostgresServer::new().await;
+    let program = example("test_store_node");
+    let mut deployment = Deployment::start(&program, &program, Some(server.url()));
+    deployment.deploy(0).await;
+}
