@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll, Waker, ready};
 use std::time::Duration;
 
-use noex_core::call::ReplyFuture;
+use noex_core::call::{ProcessWait, ReplyFuture};
 use noex_core::mailbox::Overflow;
 use noex_core::node::Ended;
 use noex_core::process::{KeptMailbox, Process, SpawnOptions, current_pid};
@@ -131,6 +131,7 @@ struct Starting {
     pid: Pid,
     parent: Option<Pid>,
     ready: ReplyFuture<Result<(), FailedStart>>,
+    wait: Option<ProcessWait>,
 }
 
 /// No field is ever pinned.
@@ -257,6 +258,13 @@ impl<S: GenServer> Start<S> {
         }
     }
 
+    /// Returns the process of the server while its `init` runs.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn starting_pid(&self) -> Option<Pid> {
+        Some(self.starter.starting.as_ref()?.pid)
+    }
+
     /// Spawns the process, which reports the result of `init` to the starter.
     fn spawn(&mut self, args: S::Args) -> Result<(), StartError> {
         let mut spawn = self.starter.prepare()?;
@@ -279,6 +287,7 @@ impl<S: GenServer> Start<S> {
             pid: process.pid(),
             parent: spawn.options.link,
             ready: spawn.ready,
+            wait: None,
         });
         self.process = Some(process);
         Ok(())
@@ -444,7 +453,12 @@ impl Starting {
     /// Waits for the result of `init`.
     #[inline]
     fn poll_ready(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), FailedStart>> {
-        let error = match ready!(Pin::new(&mut self.ready).poll(cx)) {
+        let Poll::Ready(ready) = Pin::new(&mut self.ready).poll(cx) else {
+            // Each poll notes the wait again, because the future can move to another process.
+            self.wait = self.node.note_wait_for(self.pid);
+            return Poll::Pending;
+        };
+        let error = match ready {
             Ok(done) => return Poll::Ready(done),
             Err(CallError::Exited(reason)) => StartError::Init(reason),
             Err(CallError::Timeout) => StartError::Timeout,

@@ -29,6 +29,7 @@ pub async fn stop_child_with(
     request: impl FnOnce() -> Result<(), RouteError>,
 ) {
     let mut ended = node.ended(child);
+    let _wait = node.note_wait_for(child);
     match shutdown {
         Shutdown::After(limit) => {
             log_unsent(child, request());
@@ -90,6 +91,7 @@ pub(crate) async fn stop_children_with(
     // Wait in the order of the deadlines, so that no child is killed late.
     waiting.sort_by_key(|(deadline, ..)| (deadline.is_none(), *deadline));
     for (deadline, child, mut ended) in waiting {
+        let _wait = node.note_wait_for(child);
         let Some(deadline) = deadline else {
             ended.await;
             continue;

@@ -23,8 +23,11 @@ pub struct CallEdge {
 }
 
 /// A flag in `CallEdge::callee`: if it is set, the call fails when it is part of a deadlock. The
-/// lowest bit is unused, because processes have even addresses.
+/// lowest two bits are unused, because processes are aligned.
 const FAIL_ON_DEADLOCK: usize = 1;
+
+/// A flag in `CallEdge::callee`: the caller waits for the callee to start or exit, not for a reply.
+const IS_WAIT: usize = 2;
 
 /// The value of `CallEdge::callee` after the call was found to be part of a deadlock.
 const DEADLOCK: usize = usize::MAX;
@@ -64,6 +67,15 @@ impl CallEdge {
         }
     }
 
+    /// Returns the `CallEdge` of the current process while it waits for the process at the address
+    /// `callee` to start or exit.
+    pub(crate) fn of_wait(callee: usize) -> Self {
+        Self {
+            caller: current_process_addr(),
+            callee: callee | IS_WAIT,
+        }
+    }
+
     /// Sets whether the call should fail if it is part of a deadlock.
     #[must_use]
     pub const fn fail_on_deadlock(mut self, fail: bool) -> Self {
@@ -84,7 +96,11 @@ impl CallEdge {
     }
 
     pub(super) const fn callee(&self) -> usize {
-        self.callee & !FAIL_ON_DEADLOCK
+        self.callee & !(FAIL_ON_DEADLOCK | IS_WAIT)
+    }
+
+    pub(super) const fn is_call(&self) -> bool {
+        self.callee & IS_WAIT == 0
     }
 
     pub(super) const fn fails_on_deadlock(&self) -> bool {

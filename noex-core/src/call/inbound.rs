@@ -328,6 +328,14 @@ impl RemoteReplier {
         }
     }
 
+    pub(super) fn note_receiver(&self, pid: Pid) {
+        if let Some(process) = self.node.process(pid)
+            && let Some(mut receiver) = self.node.inbound_calls().open.get_mut(&self.address)
+        {
+            *receiver = Some(process.addr());
+        }
+    }
+
     pub(crate) fn is_wanted(&self) -> bool {
         let calls = self.node.inbound_calls();
         calls.cancellations.load(Ordering::Acquire) == self.cancellations

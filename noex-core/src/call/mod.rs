@@ -24,6 +24,7 @@ mod reply_future;
 mod reply_to;
 mod skipped;
 mod awaited;
+mod process_wait;
 #[cfg(test)]
 #[cfg(not(noex_loom))]
 mod tests;
@@ -35,6 +36,7 @@ pub use deadline::{Wait, deadline_after};
 pub use deadlock::{Deadlock, DeadlockedProcess, Deadlocks};
 pub use error::{CallError, ReplyAddress};
 pub use inbound::Inbound;
+pub use process_wait::ProcessWait;
 pub use reply_future::{CallGuard, ReplyFuture};
 pub use reply_to::ReplyTo;
 pub use retry::Retry;

@@ -78,6 +78,16 @@ impl<R: Send + 'static> ReplyTo<R> {
         self.0 = Handle::remote(Some(remote));
         is_wanted
     }
+
+    /// Tells the deadlock detector that the reply to an encoded call waits for `pid`, a process of
+    /// this node, and no longer for the process that received the call.
+    #[doc(hidden)]
+    pub fn note_depends_on(&mut self, pid: crate::Pid) {
+        if let Some(remote) = self.0.take_remote(|_| true) {
+            remote.note_receiver(pid);
+            self.0 = Handle::remote(Some(remote));
+        }
+    }
 }
 
 impl<R: Wire> ReplyTo<R> {

@@ -11,7 +11,7 @@ use parking_lot::Mutex;
 use super::SpawnOptions;
 use super::relations::Relations;
 use super::scope::current_process_addr;
-use crate::call::{ReplyFuture, ReplyTo};
+use crate::call::{CallEdge, ReplyFuture, ReplyTo, Wait};
 use crate::exit::ExitReason;
 use crate::id::{EncodedKey, Pid};
 use crate::inspect::{MessageKind, Origin};
@@ -242,6 +242,11 @@ impl dyn AnyProcess {
         !self.origin().is_linked()
     }
 
+    pub(crate) fn has_remote_parent(&self) -> bool {
+        self.parent()
+            .is_some_and(|parent| parent.creation() != self.node().creation())
+    }
+
     pub(crate) fn parent(&self) -> Option<Pid> {
         let header = self.header();
         if !header.origin.is_linked() {
@@ -288,7 +293,9 @@ impl dyn AnyProcess {
         timeout: Duration,
         caller: &Waker,
     ) -> ReplyFuture<ExitReason> {
-        let (ended, observer, _guard) = ReplyFuture::new(self.node(), timeout, caller);
+        let edge = CallEdge::of_wait(self.addr());
+        let (ended, observer, _guard) =
+            ReplyFuture::with_edge(edge, self.node(), Wait::For(timeout), caller);
         if let Err(observer) = self.mailbox().stop(reason, observer) {
             observer.send_now(ExitReason::NoProcess);
         }

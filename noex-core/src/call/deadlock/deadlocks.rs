@@ -50,6 +50,9 @@ impl LocalNode {
     /// processes continues until one of the calls ends, usually because it times out. A cycle through
     /// several nodes is reported by one of them, after about a second.
     ///
+    /// A process that waits for another one to start or stop, as a supervisor does, counts as its
+    /// caller.
+    ///
     /// The check knows only the caller and the callee of each call. If the callee passes the reply
     /// handle on and then waits for its caller, this also looks like a deadlock.
     ///

@@ -48,7 +48,7 @@ pub(super) fn waits_of(node: &LocalNode, owner: u32) -> Vec<Wait<WaitingCall>> {
                 call,
                 caller: call.edge.caller(),
                 callee,
-                fails: fails_all || call.asks_to_fail(),
+                fails: (fails_all && call.is_call()) || call.asks_to_fail(),
             });
         }
     }
@@ -71,6 +71,11 @@ impl WaitingCall {
 
     pub(super) const fn asks_to_fail(&self) -> bool {
         self.edge.fails_on_deadlock()
+    }
+
+    /// Returns `false` if the caller waits for a process to start or exit. Only a call can fail.
+    pub(super) const fn is_call(&self) -> bool {
+        self.edge.is_call()
     }
 
     pub(super) fn fail(&self) {

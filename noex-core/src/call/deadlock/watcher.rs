@@ -18,6 +18,9 @@ use crate::node::{LocalNode, WeakNode};
 use crate::process::AnyProcess;
 use crate::{EventKind, report};
 
+const WAIT_HINT: &str = "a process that starts or stops another one, as a supervisor does, answers \
+                         no calls meanwhile; call it after `init`, or from a task";
+
 /// Checks the calls of a node for deadlocks.
 #[derive(Debug)]
 pub(in crate::call) struct DeadlockWatcher {
@@ -105,11 +108,12 @@ impl Check<'_> {
         else {
             return false;
         };
-        self.report(chain);
+        let is_of_calls = cycle.iter().all(|edge| edge.call.is_call());
+        self.report(chain, if is_of_calls { None } else { Some(WAIT_HINT) });
 
         let mut may_fail = Vec::from_iter(cycle.iter().filter(|edge| edge.call.asks_to_fail()));
         if may_fail.is_empty() && self.node.deadlock_reports().fails_calls() {
-            may_fail.extend(cycle);
+            may_fail.extend(cycle.iter().filter(|edge| edge.call.is_call()));
         }
         // A start that fails is repeated, and would meet the same deadlock.
         let failing = may_fail
@@ -176,7 +180,7 @@ impl Check<'_> {
 
             if chain.len() == cycle.len() {
                 if probes.handle_confirmed(hop) {
-                    self.report(chain);
+                    self.report(chain, None);
                     if wait.fails {
                         wait.call.fail();
                     }
@@ -191,11 +195,11 @@ impl Check<'_> {
         }
     }
 
-    fn report(&self, chain: Vec<DeadlockedProcess>) {
+    fn report(&self, chain: Vec<DeadlockedProcess>, hint: Option<&str>) {
         let deadlock = Deadlock { chain };
         let chain = &deadlock;
         report!(
-            warn, self.node, EventKind::Deadlock, %chain,
+            warn, self.node, EventKind::Deadlock, %chain, hint?,
             "deadlock: these processes wait for each other until one of their calls ends"
         );
         self.node.deadlock_reports().publish(deadlock);

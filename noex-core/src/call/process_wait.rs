@@ -1,0 +1,36 @@
+//! `ProcessWait`: shows the deadlock detector that a process waits for another to start or exit.
+
+use std::task::Waker;
+use std::time::Duration;
+
+use super::{CallEdge, ReplyFuture, ReplyTo, Wait};
+use crate::id::Pid;
+use crate::node::LocalNode;
+
+/// While it exists, the wait counts as a call in the search for deadlocks. Unlike a call, it is
+/// never chosen to fail.
+#[derive(Debug)]
+pub struct ProcessWait {
+    // This is dropped first, so that the handle does not count as an unanswered call.
+    _waiting: ReplyFuture<()>,
+    _handle: ReplyTo<()>,
+}
+
+impl LocalNode {
+    /// Records that the current process waits for `pid` to start or exit. Returns `None` outside of
+    /// a process, or if `pid` does not run on this node.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn note_wait_for(&self, pid: Pid) -> Option<ProcessWait> {
+        let edge = CallEdge::of_wait(self.process(pid)?.addr());
+        if !edge.is_edge() {
+            return None;
+        }
+        let (waiting, handle, _guard) =
+            ReplyFuture::with_edge(edge, self, Wait::For(Duration::MAX), Waker::noop());
+        Some(ProcessWait {
+            _waiting: waiting,
+            _handle: handle,
+        })
+    }
+}
