@@ -710,8 +710,8 @@ pub mod supervisor {
         SupervisorBuilder, SupervisorClient, TaskSupervisor, TerminateChildError,
     };
     pub use noex_supervisor::{
-        Application, ApplicationServer, AutoShutdown, Restart, RestartDelay, Shutdown, Spawner,
-        Strategy, register_server,
+        Application, ApplicationServer, AutoShutdown, RemoteStart, Restart, RestartDelay, Shutdown,
+        Spawner, Strategy, register_server,
     };
 }
 

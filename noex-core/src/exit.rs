@@ -12,6 +12,9 @@ use crate::id::Pid;
 /// The maximum number of causes in the text of an error. A chain of sources can be a cycle.
 const CAUSES_MAX: usize = 32;
 
+/// The explanation of [`ExitReason::node_stopping`]. Other nodes compare it, so it must not change.
+const NODE_STOPPING: &str = "its node is stopping";
+
 /// Why a process ended. Links and monitors report the reason to other processes, also on other
 /// nodes.
 ///
@@ -86,6 +89,18 @@ impl ExitReason {
     #[must_use]
     pub fn with_causes(error: &(impl Error + ?Sized)) -> Self {
         Self::Error(text_with_causes(error).into())
+    }
+
+    /// Returns the reason with which a stopping node stops a process whose parent is remote.
+    pub(crate) fn node_stopping() -> Self {
+        Self::ShutdownWith(NODE_STOPPING.into())
+    }
+
+    /// Returns `true` if the process had a remote parent, and exited because its node is stopping.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_node_stopping(&self) -> bool {
+        matches!(self, Self::ShutdownWith(why) if &**why == NODE_STOPPING)
     }
 
     /// Returns `true` for a normal end, a shutdown or a move. If a child ended in this way, a

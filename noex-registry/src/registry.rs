@@ -369,6 +369,13 @@ impl Registry {
         self.published.names()
     }
 
+    /// Returns one of the names of a process of this node.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn name_of(&self, pid: Pid) -> Option<Arc<str>> {
+        self.driver.lock().machine().name_of(pid)
+    }
+
     /// Returns the members of a group on all nodes, sorted and without duplicates.
     #[must_use]
     pub fn members(&self, group: &str) -> Vec<Pid> {
@@ -469,8 +476,16 @@ impl Registry {
     /// Waits until the nodes that have a session with this node know its members, but only briefly.
     /// A node that has let such a wait time out is not waited for until it has answered.
     pub(crate) async fn announce_members(&self) {
+        self.announce_briefly(None).await;
+    }
+
+    /// Waits briefly until the node `also`, and those that have a session with this node, know its
+    /// names and members.
+    #[doc(hidden)]
+    pub async fn announce_briefly(&self, also: Option<Creation>) {
         let number = OnceLock::new();
-        let mut confirmed = pin!(self.confirmed(|asked, request| {
+        let mut confirmed = pin!(self.confirmed(|mut asked, request| {
+            asked.extend(also.filter(|node| *node != self.creation));
             number.get_or_init(|| request);
             Input::AnnounceMembers { asked, request }
         }));

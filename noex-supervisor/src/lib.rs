@@ -3,7 +3,7 @@
 //! This crate is a part of `noex`. Programs depend on `noex`, not on this crate.
 //!
 //! ```text
-//!   Supervisor               children on its own node, with the restart strategies of Erlang/OTP
+//!   Supervisor               local and remote children, with the restart strategies of Erlang/OTP
 //!   DynamicSupervisor        children that are started at run time, such as one per connection
 //!   PartitionSupervisor      several servers of one kind, each for a share of the keys
 //!   TaskSupervisor           tasks, with or without a caller that awaits the result
@@ -14,8 +14,8 @@
 //! Pure state machines make the decisions, and the processes around them carry them out.
 //!
 //! This crate may know processes, servers, the names of the registry, and what is to blame for the
-//! end of a durable server. It does not know which nodes exist, and never chooses the node of a child:
-//! `noex-placement` does, with the [`parts`].
+//! end of a durable server. It never chooses the node of a child. The user's closure does that for a
+//! remote child, and `noex-placement` for a distributed one, with the [`parts`].
 
 mod machine_timer;
 mod intensity;
@@ -38,7 +38,7 @@ pub mod __private;
 pub use application::{Application, ApplicationServer};
 pub use policy::{AutoShutdown, Restart, RestartDelay, Shutdown, Strategy};
 pub use root_failure::RootFailure;
-pub use spawner::Spawner;
+pub use spawner::{RemoteStart, Spawner};
 pub use supervisor::{
     ChildInfo, ChildSpec, ChildState, DynamicSupervisor, DynamicSupervisorClient, Partition,
     PartitionSupervisor, Supervisor, SupervisorClient, TaskSupervisor,

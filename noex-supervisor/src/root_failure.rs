@@ -1,6 +1,10 @@
 //! `RootFailure`: reports that a supervisor without a parent gave up.
 
+use std::sync::Arc;
+
+use noex_core::inspect::ProcessInfo;
 use noex_core::{EventKind, ExitReason, LocalNode, Pid, report};
+use noex_registry::Registry;
 use tokio::sync::SetOnce;
 
 /// Reports that a root supervisor of a node gave up: it restarted its children too often, stopped
@@ -25,14 +29,16 @@ impl RootFailure {
 /// Logs that a supervisor gave up, and reports it if it is a root supervisor.
 pub(crate) fn gave_up(node: &LocalNode, supervisor: Pid, reason: &ExitReason) {
     let info = node.process_info(supervisor);
+    let name = info.as_ref().and_then(|info| name_of(node, info));
+    let name = name.as_deref();
     if info.is_none_or(|info| info.started_linked) {
         report!(
-            warn, node, EventKind::SupervisorGaveUp, %supervisor, %reason,
+            warn, node, EventKind::SupervisorGaveUp, %supervisor, name?, %reason,
             "supervisor gave up and stopped its children: its parent decides what to do"
         );
     } else if let Some(failure) = node.extension::<RootFailure>() {
         report!(
-            error, node, EventKind::SupervisorGaveUp, %supervisor, %reason,
+            error, node, EventKind::SupervisorGaveUp, %supervisor, name?, %reason,
             "root supervisor gave up: ending the program"
         );
         // `set` fails only if another root supervisor has already given up, so the error can be
@@ -40,8 +46,15 @@ pub(crate) fn gave_up(node: &LocalNode, supervisor: Pid, reason: &ExitReason) {
         let _is_first = failure.0.set(());
     } else {
         report!(
-            error, node, EventKind::SupervisorGaveUp, %supervisor, %reason,
+            error, node, EventKind::SupervisorGaveUp, %supervisor, name?, %reason,
             "root supervisor gave up: its children stay stopped"
         );
     }
+}
+
+fn name_of(node: &LocalNode, supervisor: &ProcessInfo) -> Option<Arc<str>> {
+    if let Some(name) = supervisor.names.first() {
+        return Some(Arc::clone(name));
+    }
+    Registry::of(node)?.name_of(supervisor.pid)
 }

@@ -83,7 +83,7 @@ impl LocalNode {
         self.inbound_calls().drained().await;
     }
 
-    /// Stops the processes that were started without a link, one after the other, the most recently
+    /// Stops the processes that have no parent on this node, one after the other, the most recently
     /// started first. If time runs short, slow ones of one type stop together. Processes that are
     /// linked with them end with them. Returns how many had to be killed.
     ///
@@ -141,7 +141,7 @@ impl LocalNode {
                         warn, self, EventKind::UncleanStop, %pid, server?,
                         "process did not stop in time: killing it"
                     );
-                    self.kill(pid);
+                    self.kill_overdue(pid);
                     killed.push((pid, asked.ended));
                 }
             }
@@ -167,7 +167,7 @@ impl LocalNode {
         }
         for Root { pid, .. } in left.into_iter().rev() {
             killed.push((pid, self.ended(pid)));
-            self.kill(pid);
+            self.kill_overdue(pid);
         }
         let count = killed.len();
         self.count_overdue_kills(count);
@@ -204,13 +204,14 @@ impl LocalNode {
         self.flush_log();
     }
 
-    /// Returns the processes that were started without a link, the oldest first.
+    /// Returns the processes that have no parent on this node, the oldest first.
     fn roots(&self, kept: Option<Pid>) -> Vec<Root> {
         let me = current_pid();
         let mut roots = Vec::new();
         for process in self.live_processes() {
             let pid = process.pid();
-            if Some(pid) != me && Some(pid) != kept && process.is_root() {
+            let is_root = process.is_root() || process.has_remote_parent();
+            if Some(pid) != me && Some(pid) != kept && is_root {
                 let server = process.origin().process_type().server_type();
                 roots.push(Root { pid, server });
             }
@@ -251,11 +252,30 @@ impl LocalNode {
 
     fn ask_to_stop(&self, root: Root, stop_by: Instant) -> Asked {
         let ended = self.ended(root.pid);
-        self.post(root.pid, Info::Stop(ExitReason::Shutdown));
+        let reason = if self.has_remote_parent(root.pid) {
+            ExitReason::node_stopping()
+        } else {
+            ExitReason::Shutdown
+        };
+        self.post(root.pid, Info::Stop(reason));
         Asked {
             root,
             ended,
             stop_by,
+        }
+    }
+
+    fn has_remote_parent(&self, pid: Pid) -> bool {
+        self.process(pid)
+            .is_some_and(|process| process.has_remote_parent())
+    }
+
+    fn kill_overdue(&self, pid: Pid) {
+        if self.has_remote_parent(pid) {
+            // Its supervisor would count `Killed` as a failure of the child.
+            self.end_process(pid, ExitReason::node_stopping());
+        } else {
+            self.kill(pid);
         }
     }
 

@@ -323,6 +323,16 @@ impl Machine {
         self.origins.versions().map(|(node, _)| node)
     }
 
+    /// Returns one of the names of a process of this node.
+    pub(crate) fn name_of(&self, pid: Pid) -> Option<Arc<str>> {
+        for key in self.local.keys_of(pid) {
+            if let Key::Name(name) = key {
+                return Some(name);
+            }
+        }
+        None
+    }
+
     fn register(&mut self, name: Arc<str>, pid: Pid, now: Now) {
         if self.register_kept_name(&name, pid) {
             return;

@@ -4,7 +4,8 @@
 ///
 /// The type is identified by its [`protocol`](noex_gen_server::GenServer::protocol) name. Its
 /// `Args` must be [`Wire`](noex_core::Wire). Call the macro once, next to the type's definition, in
-/// every program that runs such servers.
+/// every program that runs such servers. It also accepts any other type that implements
+/// [`RemoteStart`](crate::RemoteStart).
 ///
 /// # Examples
 /// ```

@@ -1,14 +1,19 @@
 //! `Spawner`: starts servers on its own node at the request of other nodes.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
 use noex_core::{
-    CallError, Creation, ExitReason, LocalNode, NodeId, Pid, ReplyTo, Target, Wire, report,
+    CallError, Creation, ExitReason, LocalNode, NodeId, Pid, ReplyTo, Target, Wire, report, task,
 };
 use noex_gen_server::{Address, Context, Dest, Flow, GenServer, ServerRef, Start, StartError};
+use noex_registry::Registry;
 use serde::{Deserialize, Serialize};
+use tokio::time::sleep;
 
+use super::child_request::{ChildReply, ChildRequest, group_of};
+use super::hosted_child::{HostedChild, HostedChildren};
 use super::server_type::{INIT_TIMEOUT, ServerType, encode_args};
 use crate::tasks::Tasks;
 
@@ -18,6 +23,9 @@ const NAME: &str = "noex.spawner";
 /// How long a caller waits for the reply of a spawner. This is longer than [`INIT_TIMEOUT`], after
 /// which the spawner replies at the latest.
 const REPLY_TIMEOUT: Duration = INIT_TIMEOUT.saturating_add(Duration::from_secs(5));
+
+/// The pause before a request is repeated because a queue was full.
+const FULL_DELAY: Duration = Duration::from_millis(100);
 
 /// Starts servers on other nodes. Each node has one spawner.
 ///
@@ -51,6 +59,7 @@ const REPLY_TIMEOUT: Duration = INIT_TIMEOUT.saturating_add(Duration::from_secs(
 pub struct Spawner {
     server_types: BTreeMap<&'static str, &'static ServerType>,
     starts: Tasks,
+    children: Arc<HostedChildren>,
 }
 
 /// The calls of a [`Spawner`].
@@ -65,6 +74,12 @@ pub enum SpawnerCall {
         args: Vec<u8>,
         /// Receives the pid of the new server, or the reason why it did not start.
         reply: ReplyTo<Result<Pid, StartError>>,
+    },
+    /// Starts the remote child of a supervisor.
+    #[doc(hidden)]
+    StartChild {
+        request: ChildRequest,
+        reply: ReplyTo<ChildReply>,
     },
 }
 
@@ -81,7 +96,8 @@ impl Spawner {
     /// Starts a server on the node `on`, and waits for its `init`, which has a time limit of 30 s.
     ///
     /// The server is not linked to the caller, and has no supervisor. To keep a server running
-    /// somewhere in the cluster, use a `DistributedSupervisor`.
+    /// somewhere in the cluster, use a `DistributedSupervisor`, or a
+    /// [remote child](crate::ChildSpec::remote).
     ///
     /// # Errors
     /// [`StartError::UnknownType`] if the program of the node has not registered the server type.
@@ -109,6 +125,37 @@ impl Spawner {
         .await;
         Ok(ServerRef::from_pid(started.map_err(StartError::Node)??))
     }
+
+    /// Asks the spawner of the node `creation` to start a child. As for a local child, its `init`
+    /// has no time limit.
+    pub(crate) async fn start_child(
+        node: &LocalNode,
+        creation: Creation,
+        request: &ChildRequest,
+    ) -> Result<ChildReply, CallError> {
+        // The child may call its earlier siblings by their names.
+        if let Some(registry) = Registry::of(node) {
+            registry.announce_briefly(Some(creation)).await;
+        }
+        loop {
+            let node = node.clone();
+            let request = request.clone();
+            let make = |reply| SpawnerCall::StartChild { request, reply };
+            let call = Self::call(SpawnerOf { node, creation }, make);
+            match call.timeout(Duration::MAX).await {
+                // If only the reply was lost, the next request stops the child that has started.
+                Err(CallError::Full | CallError::ReplyQueueFull) => sleep(FULL_DELAY).await,
+                reply => return reply,
+            }
+        }
+    }
+
+    fn find_type(&self, protocol: &str) -> Result<&'static ServerType, StartError> {
+        match self.server_types.get(protocol) {
+            Some(server_type) => Ok(server_type),
+            None => Err(StartError::UnknownType(protocol.into())),
+        }
+    }
 }
 
 impl GenServer for Spawner {
@@ -116,7 +163,7 @@ impl GenServer for Spawner {
     type Call = SpawnerCall;
     type Cast = ();
 
-    async fn init(_args: (), _cx: &mut Context<Self>) -> Result<Self, ExitReason> {
+    async fn init(_args: (), cx: &mut Context<Self>) -> Result<Self, ExitReason> {
         let mut server_types = BTreeMap::new();
         for server_type in inventory::iter::<ServerType> {
             let protocol = (server_type.protocol)();
@@ -129,28 +176,50 @@ impl GenServer for Spawner {
                 );
             }
         }
+
+        if let Some(registry) = Registry::of(cx.node()) {
+            for protocol in server_types.keys() {
+                registry
+                    .join(&group_of(protocol), cx.pid())
+                    .map_err(ExitReason::error)?;
+            }
+        }
         Ok(Self {
             server_types,
             starts: Tasks::default(),
+            children: Arc::default(),
         })
     }
 
     async fn handle_call(&mut self, call: SpawnerCall, cx: &mut Context<Self>) -> Flow {
-        let SpawnerCall::Start {
-            protocol,
-            args,
-            reply,
-        } = call;
-        let Some(server_type) = self.server_types.get(protocol.as_str()) else {
-            reply.send(Err(StartError::UnknownType(protocol.into())));
-            return Flow::Continue;
-        };
         let node = cx.node().clone();
-        let start = server_type.start;
-        // The arguments are decoded in the new task, because decoding runs user code, which can
-        // panic.
-        self.starts
-            .spawn(async move { reply.send(start(&node, &args).await) });
+        match call {
+            SpawnerCall::Start {
+                protocol,
+                args,
+                reply,
+            } => match self.find_type(&protocol) {
+                // The arguments are decoded in the new task, because decoding runs user code, which
+                // can panic.
+                Ok(server_type) => self.starts.spawn(async move {
+                    reply.send((server_type.start)(&node, &args).await);
+                }),
+                Err(error) => reply.send(Err(error)),
+            },
+            SpawnerCall::StartChild { request, reply } => match self.find_type(&request.protocol) {
+                Ok(server_type) => {
+                    let all = Arc::clone(&self.children);
+                    let child = HostedChild {
+                        node,
+                        server_type,
+                        request,
+                        all,
+                    };
+                    self.starts.spawn(task::within(cx.node(), child.run(reply)));
+                }
+                Err(error) => reply.send(ChildReply::Failed(error)),
+            },
+        }
         Flow::Continue
     }
 

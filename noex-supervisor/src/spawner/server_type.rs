@@ -3,11 +3,16 @@
 use std::fmt;
 use std::future::Future;
 use std::pin::Pin;
+use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use noex_core::codec::{decode_value, encode_state};
 use noex_core::{CallError, LocalNode, Pid, Wire};
-use noex_gen_server::{GenServer, StartError};
+use noex_gen_server::{GenServer, Start, StartError};
+use noex_registry::Global;
+
+use super::{ChildRequest, RemoteStart};
+use crate::supervisor::taken_name::FailedStart;
 
 /// How long the `init` of a server may take.
 pub(super) const INIT_TIMEOUT: Duration = Duration::from_secs(30);
@@ -17,19 +22,45 @@ pub struct ServerType {
     pub(super) protocol: fn() -> &'static str,
     /// Starts a server with these encoded `Args`.
     pub(super) start: fn(&LocalNode, &[u8]) -> Starting,
+    /// Prepares the start of a remote child.
+    pub(super) start_child: fn(&LocalNode, &ChildRequest) -> Prepared,
 }
 
 inventory::collect!(ServerType);
 
 type Starting = Pin<Box<dyn Future<Output = Result<Pid, StartError>> + Send>>;
 
+type Prepared = Result<Box<dyn ChildStart>, CallError>;
+
+/// The [`Start`] of a server of any type.
+pub(super) trait ChildStart: Send {
+    fn poll_started(&mut self, cx: &mut Context<'_>) -> Poll<Result<Pid, FailedStart>>;
+
+    /// Returns the process while its `init` runs.
+    fn pid(&self) -> Option<Pid>;
+}
+
+impl<S: GenServer> ChildStart for Start<S> {
+    fn poll_started(&mut self, cx: &mut Context<'_>) -> Poll<Result<Pid, FailedStart>> {
+        Poll::Ready(match ready!(Pin::new(&mut *self).poll(cx)) {
+            Ok(server) => Ok(server.pid()),
+            Err(error) => Err(FailedStart::new(error, self.take_refused_name())),
+        })
+    }
+
+    fn pid(&self) -> Option<Pid> {
+        self.starting_pid()
+    }
+}
+
 impl ServerType {
     /// Describes the server type `S`.
     #[must_use]
-    pub const fn of<S: GenServer<Args: Wire>>() -> Self {
+    pub const fn of<S: RemoteStart>() -> Self {
         Self {
-            protocol: S::protocol,
+            protocol: S::type_name,
             start: start::<S>,
+            start_child: start_child::<S>,
         }
     }
 }
@@ -40,19 +71,28 @@ impl fmt::Debug for ServerType {
     }
 }
 
-fn start<S: GenServer<Args: Wire>>(node: &LocalNode, args: &[u8]) -> Starting {
+fn start<S: RemoteStart>(node: &LocalNode, args: &[u8]) -> Starting {
     let args = {
         // Enter the node, because server references in the arguments are bound to the current node
         // when they are decoded.
         let _inside = node.enter();
         decode_args(args)
     };
-    let start = args.map(|args| S::start(args).on(node).timeout(INIT_TIMEOUT));
+    let start = args.map(|args| S::start_here(args).on(node).timeout(INIT_TIMEOUT));
     Box::pin(async move { Ok(start.map_err(StartError::Node)?.await?.pid()) })
 }
 
+fn start_child<S: RemoteStart>(node: &LocalNode, request: &ChildRequest) -> Prepared {
+    let _inside = node.enter();
+    let mut start = S::start_here(decode_args(&request.args)?);
+    if let Some(name) = &request.name {
+        start = start.first_name(Global(name.clone()));
+    }
+    Ok(Box::new(start.on(node).link_with(request.parent)))
+}
+
 /// Encodes arguments in the same format as messages: MessagePack with named fields.
-pub(super) fn encode_args<T: Wire>(args: &T) -> Result<Vec<u8>, CallError> {
+pub(crate) fn encode_args<T: Wire>(args: &T) -> Result<Vec<u8>, CallError> {
     encode_state(args).map(Vec::from)
 }
 

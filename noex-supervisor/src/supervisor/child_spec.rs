@@ -19,6 +19,7 @@ use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use tokio::sync::oneshot;
 
+use super::remote_child::RemoteChild;
 use super::taken_name::FailedStart;
 use crate::subtree::{NestedStart, Root};
 use crate::{Restart, Shutdown};
@@ -123,6 +124,8 @@ pub struct ChildSpec {
     /// The closure that starts the child. `None` after a temporary child has started, because it is
     /// never started again.
     start: Option<Arc<StartChild>>,
+    /// How to start the child on another node. It is dropped together with `start`.
+    pub(super) remote: Option<Arc<RemoteChild>>,
 }
 
 impl ChildSpec {
@@ -277,6 +280,7 @@ impl ChildSpec {
             kind: ChildKind::Worker,
             is_significant: false,
             movable: None,
+            remote: None,
             start: Some(Arc::new(move |parent, given| start(parent, given))),
         }
     }
@@ -336,8 +340,18 @@ impl ChildSpec {
         self.movable.is_some_and(|movable| movable.format.is_none())
     }
 
+    pub(super) const fn is_remote(&self) -> bool {
+        self.remote.is_some()
+    }
+
     /// Starts the child, linked to its supervisor.
     pub(super) fn start(&self, parent: Pid, given: Given) -> StartFuture {
+        if let Some(remote) = &self.remote
+            && !matches!(given, Given::Placed(_))
+        {
+            let id = Arc::clone(&self.id);
+            return Box::pin(Arc::clone(remote).start(parent, id, self.shutdown));
+        }
         let start = self.start.as_ref();
         start.expect("a temporary child is started once")(parent, given)
     }
@@ -347,6 +361,7 @@ impl ChildSpec {
     pub(super) fn started(&mut self) {
         if self.restart == Restart::Temporary {
             self.start = None;
+            self.remote = None;
         }
     }
 }

@@ -31,7 +31,8 @@ pub enum ChildState {
     /// The child has ended and will be restarted.
     Restarting,
     /// Another process owns the child's cluster-wide name, usually on another node that runs the
-    /// same program. The child starts when the name is free.
+    /// same program. The child starts when the name is free. A [remote](ChildSpec::remote) child
+    /// also stands by while it has no node.
     Standby,
     /// The child was stopped, or has ended and is not restarted.
     Stopped,
@@ -95,6 +96,8 @@ pub(super) struct Child {
     pub(super) is_taking_over: bool,
     /// Whether messages are kept for the child.
     pub(super) has_mailbox: bool,
+    /// Whether its next restart [does not count](super::lost_node) towards the limit.
+    pub(super) has_free_restart: bool,
 }
 
 impl Child {
@@ -151,6 +154,7 @@ impl Children {
             started: None,
             is_taking_over: false,
             has_mailbox: false,
+            has_free_restart: false,
         };
         self.by_index.insert(index, child);
         true

@@ -51,6 +51,9 @@ impl Machine {
             Input::Started(pid) => self.started(pid, now),
             Input::StartIgnored => self.start_ignored(),
             Input::NameTaken(name) => self.name_taken(name, now),
+            Input::StartBlocked(error) => {
+                self.stand_by(error, now);
+            }
             Input::NameReleased(id) => {
                 if self.state(&id) == Some(ChildState::Standby) && !self.is_ending() {
                     self.schedule.set(id, now);
@@ -201,6 +204,7 @@ impl Machine {
         if let Some(child) = self.children.find_mut(&id) {
             child.started = Some(now);
             child.is_taking_over = false;
+            child.has_free_restart = false;
             child.has_mailbox = self.rules.keeps_mailboxes;
             child.spec.started();
         }
@@ -227,23 +231,29 @@ impl Machine {
     }
 
     fn name_taken(&mut self, name: TakenName, now: Instant) {
-        match self.work {
-            Work::Starting | Work::Restarting(_) => {
-                if let Some(Step::Start(id)) = self.in_flight.take() {
-                    self.schedule.remove(&id);
-                    self.children.set_state(&id, ChildState::Standby);
-                    if let Some(child) = self.children.find_mut(&id) {
-                        child.is_taking_over = true;
-                    }
-                    // The name may be taken for days, so messages must not wait for this child.
-                    self.close_mailbox(&id);
-                    self.outputs.push_back(Output::StandBy(id, name));
-                }
-            }
-            Work::Requested(_) | Work::Idle | Work::Ending(_) | Work::Ended => {
-                self.start_failed(StartError::AlreadyStarted(name.holder), now);
-            }
+        if let Some(id) = self.stand_by(StartError::AlreadyStarted(name.holder), now) {
+            self.outputs.push_back(Output::StandBy(id, name));
         }
+    }
+
+    /// Lets the child that is starting stand by, and returns it. If the current work can't wait,
+    /// the start fails with `error` instead.
+    fn stand_by(&mut self, error: StartError, now: Instant) -> Option<ChildId> {
+        if !self.work.allows_standby() {
+            self.start_failed(error, now);
+            return None;
+        }
+        let Some(Step::Start(id)) = self.in_flight.take() else {
+            return None;
+        };
+        self.schedule.remove(&id);
+        self.children.set_state(&id, ChildState::Standby);
+        if let Some(child) = self.children.find_mut(&id) {
+            child.is_taking_over = true;
+        }
+        // The child may stand by for days, so messages must not wait for it.
+        self.close_mailbox(&id);
+        Some(id)
     }
 
     fn start_failed(&mut self, error: StartError, now: Instant) {
@@ -321,7 +331,11 @@ impl Machine {
             return;
         }
 
-        if !child.spec.restart.applies_to(reason) {
+        // A transient child that its node has stopped has not finished its work.
+        let is_remote = child.spec.is_remote();
+        let is_displaced =
+            is_remote && reason.is_node_stopping() && child.spec.restart == Restart::Transient;
+        if !child.spec.restart.applies_to(reason) && !is_displaced {
             let is_significant = child.spec.is_significant;
             self.child_finished(&id);
             let auto_shutdown = self.rules.auto_shutdown;
@@ -332,6 +346,9 @@ impl Machine {
         // Neither counts as a restart. A failed message has a delay of its own.
         if is_name_lost(reason) || Blame::of(reason) == Blame::Message {
             return self.name_lost(id, now);
+        }
+        if is_remote {
+            self.note_remote_exit(&id, pid, reason);
         }
         if self.work == Work::Idle && self.rules.restart_delay.first.is_zero() {
             self.children.set_state(&id, ChildState::Restarting);
@@ -429,7 +446,7 @@ impl Machine {
     }
 
     fn restart(&mut self, id: &str, now: Instant) {
-        if !self.rules.intensity.admit(now) {
+        if !self.admit_restart(id, now) {
             let text = format!("children were restarted too often, most recently `{id}`");
             return self.end(ExitReason::ShutdownWith(text.into()));
         }
@@ -570,7 +587,9 @@ pub(super) enum Input {
     StartIgnored,
     /// The start in progress has failed, because another process owns the child's name.
     NameTaken(TakenName),
-    /// The name that this child is waiting for has become free.
+    /// The remote child whose start is in progress has no node, or its name is taken there.
+    StartBlocked(StartError),
+    /// The name or the node that this child is waiting for has become available.
     NameReleased(ChildId),
     /// The start in progress has failed.
     StartFailed(StartError),
@@ -694,6 +713,10 @@ pub(super) enum Work {
 }
 
 impl Work {
+    pub(super) const fn allows_standby(&self) -> bool {
+        matches!(self, Self::Starting | Self::Restarting(_))
+    }
+
     /// Returns what happens next if a child fails to start during the current work, for the log.
     pub(super) const fn after_failed_start(&self) -> &'static str {
         match self {

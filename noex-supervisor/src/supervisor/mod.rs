@@ -1,9 +1,11 @@
-//! `Supervisor` and its variants, which keep the children of one node running.
+//! `Supervisor` and its variants, which keep their children running.
 
 pub(crate) mod taken_name;
 pub(crate) mod child_spec;
+mod remote_child;
 mod children;
 mod machine;
+mod lost_node;
 mod nested_start;
 mod kept_child;
 mod notices;

@@ -36,7 +36,7 @@ impl Machine {
             Some((at, id)) if *at <= now => Arc::clone(id),
             Some(_) | None => return,
         };
-        if self.state(&id) != Some(ChildState::Standby) && !self.rules.intensity.admit(now) {
+        if self.state(&id) != Some(ChildState::Standby) && !self.admit_restart(&id, now) {
             if self.is_draining() {
                 self.child_finished(&id);
             } else {

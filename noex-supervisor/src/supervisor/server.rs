@@ -16,7 +16,7 @@ use super::shell::Shell;
 use crate::intensity::Intensity;
 use crate::{AutoShutdown, RestartDelay, Shutdown, Strategy};
 
-/// A server that keeps its children, which are processes on the same node, running.
+/// A server that keeps its children running, on its own node or [on others](ChildSpec::remote).
 ///
 /// It starts the children in order, each after the `init` of the previous one, and stops them in
 /// reverse order. While it starts or stops a child, it handles no other messages, as in Erlang/OTP.

@@ -20,7 +20,7 @@ use noex_core::log::Escaped;
 use noex_core::mailbox::Info;
 use noex_core::process::KeptMailbox;
 use noex_core::{EventKind, ExitReason, LocalNode, Pid, report};
-use noex_gen_server::{Context, Flow, GenServer, StartError};
+use noex_gen_server::{Context, Flow, GenServer, HolderChange, StartError};
 use tokio::time::{Instant, sleep_until, timeout};
 
 use super::child_spec::{ChildId, ChildKind, ChildSpec, Given, StartFuture};
@@ -124,7 +124,7 @@ impl Shell {
         self.outages.retain(|child| {
             matches!(
                 self.machine.state(child),
-                Some(ChildState::Running(_) | ChildState::Restarting)
+                Some(ChildState::Running(_) | ChildState::Restarting | ChildState::Standby)
             )
         });
         outcome
@@ -443,7 +443,7 @@ impl Shell {
             name,
             holder,
             node,
-            mut released,
+            released,
         } = taken;
 
         if holder.creation() == node {
@@ -460,7 +460,11 @@ impl Shell {
                 holder_node, "child stands by: its name is held"
             );
         }
+        self.start_after(child, released);
+    }
 
+    /// Spawns the task that tells the supervisor when a child that stands by can start.
+    fn start_after(&mut self, child: ChildId, mut released: HolderChange) {
         let node = self.node.clone();
         let supervisor = self.pid;
         let notices = self.notices.clone();
@@ -556,6 +560,13 @@ impl Shell {
             }
             Err(FailedStart::Other(error)) => self.record_failure(child, Failure::Start, error),
             Err(FailedStart::NameTaken(_)) => self.outages.forget(child),
+            Err(FailedStart::Blocked(blocked)) => {
+                if matches!(blocked.error, StartError::AlreadyStarted(_)) {
+                    self.outages.forget(child);
+                } else {
+                    self.record_failure(child, Failure::Start, &blocked.cause);
+                }
+            }
         }
     }
 
@@ -572,7 +583,13 @@ impl Shell {
         let supervisor = self.pid;
         match started {
             Ok(pid) => {
-                if self.standbys.contains_key(child) {
+                if pid.creation() != self.node.creation() {
+                    let host = self.node.last_id_of(pid.creation());
+                    let host = host.as_ref().map(tracing::field::display);
+                    tracing::info!(
+                        %supervisor, child = %Escaped(child), %pid, host, "remote child started"
+                    );
+                } else if self.standbys.contains_key(child) {
                     tracing::info!(
                         %supervisor, child = %Escaped(child), %pid,
                         "child takes over: its name is free"
@@ -589,6 +606,18 @@ impl Shell {
                 Input::Started(pid)
             }
             Err(FailedStart::NameTaken(name)) => Input::NameTaken(name),
+            Err(FailedStart::Blocked(blocked)) => {
+                if self.machine.work.allows_standby() {
+                    if !self.standbys.contains_key(child) {
+                        tracing::info!(
+                            %supervisor, child = %Escaped(child),
+                            "child stands by: {}", blocked.cause
+                        );
+                    }
+                    self.start_after(Arc::clone(child), blocked.retry);
+                }
+                Input::StartBlocked(blocked.error)
+            }
             Err(FailedStart::Other(StartError::Init(ExitReason::Normal))) => {
                 tracing::debug!(%supervisor, child = %Escaped(child), "child has nothing to do");
                 Input::StartIgnored
@@ -646,8 +675,10 @@ fn log_exit(
         tracing::debug!(
             %supervisor, child, %pid, reason = %Escaped(&reason), "child ended: {next}"
         );
-    } else if matches!(reason, ExitReason::NameConflict(_)) && next == AfterExit::StandsBy {
-        // The registry warns of the conflict.
+    } else if (matches!(reason, ExitReason::NameConflict(_)) && next == AfterExit::StandsBy)
+        || reason.is_node_stopping()
+    {
+        // The registry warns of a conflict, and a deployment is no failure.
         let reason = reason.to_string();
         tracing::info!(%supervisor, child, %pid, reason, "child ended: {next}");
     } else {

@@ -6,15 +6,17 @@ use noex_core::process::{Contained, catch};
 use noex_core::{Creation, ExitReason, LocalNode, Pid};
 use noex_gen_server::{HolderChange, Name, StartError};
 
+use super::remote_child::Blocked;
+
 /// A cluster-wide name that another process owns, which prevented a child from starting.
 pub struct TakenName {
     /// The `Debug` output of the name.
     pub(super) name: String,
-    pub(super) holder: Pid,
+    pub(crate) holder: Pid,
     /// The node on which the child should have started.
     pub(super) node: Creation,
     /// A future that completes when the name is free for the child to take.
-    pub(super) released: HolderChange,
+    pub(crate) released: HolderChange,
 }
 
 impl TakenName {
@@ -30,6 +32,8 @@ impl TakenName {
 pub enum FailedStart {
     /// Another process has a name of the child.
     NameTaken(TakenName),
+    /// A remote child can't start yet.
+    Blocked(Blocked),
     /// Any other reason.
     Other(StartError),
 }
@@ -37,7 +41,7 @@ pub enum FailedStart {
 impl FailedStart {
     /// Classifies the error of a child's start. If the start failed because a name could not be
     /// registered, `refused_name` contains the node that refused the name, and the name itself.
-    pub(super) fn new(error: StartError, refused_name: Option<(LocalNode, Box<dyn Name>)>) -> Self {
+    pub(crate) fn new(error: StartError, refused_name: Option<(LocalNode, Box<dyn Name>)>) -> Self {
         let Some((node, name)) = refused_name else {
             return Self::Other(error);
         };
@@ -69,6 +73,7 @@ impl fmt::Display for FailedStart {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::NameTaken(taken) => write!(f, "another process has its name: {taken:?}"),
+            Self::Blocked(blocked) => f.write_str(blocked.cause),
             Self::Other(error) => error.fmt(f),
         }
     }

@@ -23,6 +23,7 @@ mod singleton;
 mod nested;
 mod asking;
 mod remote_start;
+mod remote_children;
 mod ended_names;
 
 mod scenarios;

@@ -1,0 +1,290 @@
+//! `RemoteChild`: chooses the node of a child, and asks that node's spawner to start it.
+
+use std::any::TypeId;
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+use std::future::ready;
+use std::sync::Arc;
+use std::time::Duration;
+
+use noex_core::process::{Contained, catch};
+use noex_core::{CallError, EventKind, ExitReason, LocalNode, NodeId, Pid, report, task};
+use noex_gen_server::{HolderChange, StartError};
+use noex_registry::{Global, Registry};
+use tokio::time::{Instant, sleep, timeout};
+
+use super::child_spec::{ChildId, ChildSpec};
+use super::taken_name::FailedStart;
+use super::{DynamicSupervisor, Supervisor};
+use crate::Shutdown;
+use crate::spawner::{ChildReply, ChildRequest, RemoteStart, Spawner, encode_args, group_of};
+
+/// How often a child without a node repeats its choice.
+const CHOICE_INTERVAL: Duration = Duration::from_millis(200);
+
+/// The pause before a node that was unreachable is tried again.
+const RETRY_DELAY: Duration = Duration::from_secs(2);
+
+/// How long a child waits for a node before a warning. A shorter wait is normal while a
+/// cluster boots.
+const WARNING_DELAY: Duration = Duration::from_secs(10);
+
+/// How often a taken name is tried again while its holder runs, which may have unregistered it.
+const NAME_INTERVAL: Duration = Duration::from_mins(1);
+
+type Choose = dyn Fn(&[NodeId]) -> Option<NodeId> + Send + Sync;
+
+impl ChildSpec {
+    /// Describes a child that runs on the node that `choose` picks at each start and restart. The
+    /// supervisor's strategy and its start and stop order apply as they do to a local child.
+    ///
+    /// `choose` gets the nodes that have registered `S` with
+    /// [`register_server!`](crate::register_server) and are not stopping, including the
+    /// supervisor's own. The list is sorted and never empty. If the chosen node can't be reached,
+    /// `choose` is called again without it. Until it returns a node of the list, the child
+    /// [stands by](crate::ChildState::Standby), and `choose` is called periodically.
+    ///
+    /// - A lost node counts as one restart, however many children it had. A node that stops
+    ///   gracefully counts as none.
+    /// - The child is stopped if its supervisor exits or becomes unreachable. In a partition, its
+    ///   successor can start before that.
+    /// - Its mailbox is lost in a restart, even with `keep_mailboxes`.
+    ///
+    /// To start a supervisor, or to set options of the start, implement [`RemoteStart`]. A
+    /// `DistributedSupervisor` chooses nodes itself, and can't start this child.
+    ///
+    /// # Examples
+    /// ```
+    /// use noex::prelude::*;
+    /// # struct Encoder;
+    /// # #[noex::server]
+    /// # impl Encoder {
+    /// #     fn init(_quality: u8) -> Self { Self }
+    /// # }
+    ///
+    /// noex::supervisor::register_server!(Encoder);
+    ///
+    /// # fn main() {
+    /// let encoder = ChildSpec::remote::<Encoder>("encoder", 80, |nodes| {
+    ///     nodes.iter().find(|node| node.name().starts_with("gpu")).cloned()
+    /// });
+    /// let builder = Supervisor::builder().strategy(Strategy::OneForAll).child(encoder);
+    /// # drop(builder);
+    /// # }
+    /// ```
+    pub fn remote<S: RemoteStart>(
+        id: impl Into<Arc<str>>,
+        args: S::Input,
+        choose: impl Fn(&[NodeId]) -> Option<NodeId> + Send + Sync + 'static,
+    ) -> Self {
+        Self::of_remote::<S>(id.into(), None, args, Box::new(choose))
+    }
+
+    /// Like [`remote`](Self::remote), but registers the child under `name` before its `init` runs.
+    /// While another process has the name, the child stands by.
+    pub fn remote_named<S: RemoteStart>(
+        id: impl Into<Arc<str>>,
+        name: Global<impl AsRef<str>>,
+        args: S::Input,
+        choose: impl Fn(&[NodeId]) -> Option<NodeId> + Send + Sync + 'static,
+    ) -> Self {
+        let Global(name) = name;
+        let name = name.as_ref().to_owned();
+        Self::of_remote::<S>(id.into(), Some(name), args, Box::new(choose))
+    }
+
+    fn of_remote<S: RemoteStart>(
+        id: ChildId,
+        name: Option<String>,
+        args: S::Input,
+        choose: Box<Choose>,
+    ) -> Self {
+        const PLACED: &str = "a distributed supervisor chooses the nodes of its children: use \
+                              `ChildSpec::new`, or put the remote child under a `Supervisor`";
+        let encoded = encode_args(&args);
+        drop(args);
+
+        // Only a distributed supervisor calls this closure.
+        let mut spec = Self::with_start(id, |_, _| Box::pin(ready(Err(failure(PLACED)))));
+        spec.remote = Some(Arc::new(RemoteChild {
+            protocol: S::type_name(),
+            args: encoded,
+            name,
+            choose: Contained::new(choose),
+        }));
+
+        let supervisors = [
+            TypeId::of::<Supervisor>(),
+            TypeId::of::<DynamicSupervisor>(),
+        ];
+        if supervisors.contains(&TypeId::of::<S::Server>()) {
+            spec.of_supervisor()
+        } else {
+            spec
+        }
+    }
+}
+
+/// Why a remote child can't start yet. It has not failed, so it stands by.
+pub struct Blocked {
+    /// What the caller of `start_child` or `restart_child` gets instead.
+    pub(crate) error: StartError,
+    /// The cause, for the log.
+    pub(super) cause: &'static str,
+    /// Completes when another attempt may succeed.
+    pub(super) retry: HolderChange,
+}
+
+impl fmt::Debug for Blocked {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.cause)
+    }
+}
+
+pub(super) struct RemoteChild {
+    protocol: &'static str,
+    args: Result<Vec<u8>, CallError>,
+    name: Option<String>,
+    choose: Contained<Box<Choose>>,
+}
+
+impl RemoteChild {
+    /// Starts the child on the first chosen node that accepts it.
+    pub(super) async fn start(
+        self: Arc<Self>,
+        parent: Pid,
+        id: ChildId,
+        shutdown: Shutdown,
+    ) -> Result<Pid, FailedStart> {
+        let not_started = |error| FailedStart::Other(StartError::Node(error));
+        let node = LocalNode::current().ok_or(FailedStart::Other(StartError::NoNode))?;
+        let request = ChildRequest {
+            protocol: self.protocol.to_owned(),
+            args: self.args.clone().map_err(not_started)?,
+            parent,
+            id,
+            name: self.name.clone(),
+            shutdown,
+        };
+
+        let mut excluded = BTreeSet::new();
+        while let Some(spawner) = self.choose_spawner(&node, &excluded)? {
+            match Spawner::start_child(&node, spawner.creation(), &request).await {
+                Ok(ChildReply::Started(pid)) => {
+                    // The child's own `Link` is lost if the session ends right after the reply.
+                    node.link(parent, pid);
+                    return Ok(pid);
+                }
+                Ok(ChildReply::NameTaken(holder)) => {
+                    return Err(FailedStart::Blocked(Blocked {
+                        error: StartError::AlreadyStarted(holder),
+                        cause: "its name is held",
+                        retry: Box::pin(wait_for_exit(node, holder)),
+                    }));
+                }
+                Ok(ChildReply::Failed(error)) => return Err(FailedStart::Other(error)),
+                Ok(ChildReply::Stopping)
+                | Err(
+                    CallError::NoConnection { .. }
+                    | CallError::Draining
+                    | CallError::NoProcess
+                    | CallError::Exited(_)
+                    | CallError::ReplyDropped,
+                ) => {
+                    excluded.insert(spawner);
+                }
+                Err(error) => return Err(not_started(error)),
+            }
+        }
+
+        let cause = self.why_no_node(&node);
+        let chosen = self.wait_for_node(node.clone(), parent, request.id, excluded);
+        Err(FailedStart::Blocked(Blocked {
+            error: StartError::Init(ExitReason::error(cause)),
+            cause,
+            retry: Box::pin(task::within(&node, chosen)),
+        }))
+    }
+
+    /// Returns the spawner of the node that the user's closure picks.
+    fn choose_spawner(
+        &self,
+        node: &LocalNode,
+        excluded: &BTreeSet<Pid>,
+    ) -> Result<Option<Pid>, FailedStart> {
+        let mut spawners = self.spawners(node);
+        spawners.retain(|_, spawner| !excluded.contains(spawner));
+        if spawners.is_empty() {
+            return Ok(None);
+        }
+
+        let nodes: Vec<NodeId> = spawners.keys().cloned().collect();
+        match catch(|| (self.choose)(&nodes)) {
+            Ok(chosen) => Ok(chosen.and_then(|id| spawners.remove(&id))),
+            Err(panic) => Err(failure(format_args!(
+                "the closure that chooses the node {panic}"
+            ))),
+        }
+    }
+
+    fn spawners(&self, node: &LocalNode) -> BTreeMap<NodeId, Pid> {
+        let Some(registry) = Registry::of(node) else {
+            return BTreeMap::new();
+        };
+        registry
+            .members(&group_of(self.protocol))
+            .into_iter()
+            .filter_map(|spawner| Some((node.node_of(spawner.creation())?, spawner)))
+            .collect()
+    }
+
+    fn why_no_node(&self, node: &LocalNode) -> &'static str {
+        if self.spawners(node).is_empty() {
+            "no running node has registered its type with `register_server!`"
+        } else {
+            "no reachable node was chosen for it"
+        }
+    }
+
+    async fn wait_for_node(
+        self: Arc<Self>,
+        node: LocalNode,
+        supervisor: Pid,
+        child: ChildId,
+        mut excluded: BTreeSet<Pid>,
+    ) {
+        let began = Instant::now();
+        let mut has_warned = false;
+        loop {
+            sleep(CHOICE_INTERVAL).await;
+            if began.elapsed() >= RETRY_DELAY {
+                excluded.clear();
+            }
+            // If the closure panics, the next start reports that.
+            if !matches!(self.choose_spawner(&node, &excluded), Ok(None)) {
+                return;
+            }
+
+            if !has_warned && began.elapsed() >= WARNING_DELAY {
+                has_warned = true;
+                report!(
+                    warn, node, EventKind::ChildFailed, %supervisor, %child,
+                    protocol = self.protocol, cause = self.why_no_node(&node),
+                    "child has no node: it stands by until one is chosen"
+                );
+            }
+        }
+    }
+}
+
+/// Waits until `holder` may have released its name.
+async fn wait_for_exit(node: LocalNode, holder: Pid) {
+    if timeout(NAME_INTERVAL, node.ended(holder)).await == Ok(ExitReason::NoConnection) {
+        // The holder may still run, and be reachable for other nodes.
+        sleep(RETRY_DELAY).await;
+    }
+}
+
+fn failure(text: impl fmt::Display) -> FailedStart {
+    FailedStart::Other(StartError::Init(ExitReason::error(text)))
+}

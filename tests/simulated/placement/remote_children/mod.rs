@@ -1,0 +1,7 @@
+//! Supervisors on the node `a`, with children on other nodes.
+
+mod stage;
+mod strategies;
+mod nodes;
+mod orphans;
+mod deadlocks;

@@ -1,0 +1,156 @@
+//! `Stage`: a child that misbehaves on request, and records its life in the journal of the test.
+
+use std::cell::RefCell;
+use std::time::Duration;
+
+use noex::gen_server::Start;
+use noex::prelude::*;
+use noex::supervisor::{RemoteStart, SupervisorBuilder, register_server};
+use noex::testing::TestCluster;
+use tokio::time::sleep;
+
+pub(super) const HOUR: Duration = Duration::from_hours(1);
+
+thread_local! {
+    static JOURNAL: RefCell<Vec<String>> = RefCell::default();
+    static ALIVE: RefCell<Vec<String>> = RefCell::default();
+}
+
+/// Returns the completed starts (`+id@node`) and stops (`-id@node`) since the last call.
+pub(super) fn journal() -> String {
+    JOURNAL.take().join(" ")
+}
+
+/// Returns the stages that exist, including those in `init` or `terminate`.
+pub(super) fn alive() -> String {
+    let mut alive = ALIVE.with_borrow(Vec::clone);
+    alive.sort();
+    alive.join(" ")
+}
+
+/// Advances the paused clock past failure detection and the restarts that follow.
+pub(super) async fn pass_time() {
+    sleep(Duration::from_secs(30)).await;
+}
+
+#[derive(Clone, Serialize, Deserialize)]
+pub(super) struct Script {
+    pub(super) id: String,
+    pub(super) init: Duration,
+    pub(super) terminate: Duration,
+    /// The global name of a stage that `init` calls.
+    pub(super) needs: Option<String>,
+}
+
+pub(super) fn script(id: &str) -> Script {
+    Script {
+        id: id.to_owned(),
+        init: Duration::from_millis(300),
+        terminate: Duration::from_millis(300),
+        needs: None,
+    }
+}
+
+pub(super) struct Stage {
+    label: String,
+    terminate: Duration,
+}
+
+impl GenServer for Stage {
+    type Args = Script;
+    type Call = ReplyTo<()>;
+    type Cast = ExitReason;
+
+    async fn init(script: Script, cx: &mut Context<Self>) -> Result<Self, ExitReason> {
+        cx.trap_exit(true);
+        let stage = Self {
+            label: format!("{}@{}", script.id, cx.node().id().name()),
+            terminate: script.terminate,
+        };
+        ALIVE.with_borrow_mut(|alive| alive.push(stage.label.clone()));
+        if let Some(name) = script.needs {
+            Self::call(Global(name), |reply| reply)
+                .await
+                .map_err(ExitReason::error)?;
+        }
+        sleep(script.init).await;
+        JOURNAL.with_borrow_mut(|journal| journal.push(format!("+{}", stage.label)));
+        Ok(stage)
+    }
+
+    async fn handle_call(&mut self, reply: ReplyTo<()>, _cx: &mut Context<Self>) -> Flow {
+        reply.send(());
+        Flow::Continue
+    }
+
+    async fn handle_cast(&mut self, reason: ExitReason, _cx: &mut Context<Self>) -> Flow {
+        Flow::Stop(reason)
+    }
+
+    async fn terminate(&mut self, _reason: &ExitReason, _cx: &mut Context<Self>) {
+        sleep(self.terminate).await;
+        JOURNAL.with_borrow_mut(|journal| journal.push(format!("-{}", self.label)));
+    }
+}
+
+impl Drop for Stage {
+    fn drop(&mut self) {
+        ALIVE.with_borrow_mut(|alive| {
+            let place = alive.iter().position(|label| *label == self.label);
+            alive.remove(place.unwrap());
+        });
+    }
+}
+
+register_server!(Stage);
+
+/// A supervisor with a local stage, which has a local name, and the remote stage `leaf`.
+pub(super) struct Subtree;
+
+impl RemoteStart for Subtree {
+    type Input = Script;
+    type Server = Supervisor;
+
+    fn type_name() -> &'static str {
+        "subtree"
+    }
+
+    fn start_here(inner: Script) -> Start<Supervisor> {
+        Supervisor::builder()
+            .child(ChildSpec::new("inner", move || {
+                Stage::start(inner.clone()).name("inner")
+            }))
+            .child(remote(script("leaf"), "cba"))
+            .start()
+    }
+}
+
+register_server!(Subtree);
+
+/// Chooses the first available node. Each letter of `names` is a node.
+pub(super) fn prefer(names: &'static str) -> impl Fn(&[NodeId]) -> Option<NodeId> {
+    move |nodes| {
+        let find = |name| nodes.iter().find(|node| node.name().starts_with(name));
+        names.chars().find_map(find).cloned()
+    }
+}
+
+pub(super) fn remote(script: Script, nodes: &'static str) -> ChildSpec {
+    let id = script.id.clone();
+    ChildSpec::remote_named::<Stage>(&*id, Global(&id), script, prefer(nodes))
+}
+
+pub(super) fn local(id: &'static str) -> ChildSpec {
+    ChildSpec::new(id, move || Stage::start(script(id)).name(Global(id)))
+}
+
+pub(super) async fn start(net: &TestCluster, builder: SupervisorBuilder) -> ServerRef<Supervisor> {
+    net.settle().await;
+    net.run_on("a", builder.start()).await.unwrap()
+}
+
+pub(super) async fn end(net: &TestCluster, id: &str, reason: ExitReason) {
+    net.run_on("a", async { Stage::cast(Global(id), reason).unwrap() })
+        .await;
+    pass_time().await;
+}
