@@ -213,6 +213,10 @@ impl Listing {
                     Some(count) => format!(" ({count})"),
                     None => String::new(),
                 };
+                let host = match &branch.node {
+                    Some(node) => format!(" on {node}"),
+                    None => String::new(),
+                };
                 let indent = "│ ".repeat(usize::from(branch.depth) + 1);
                 let (kind, mailbox) = match process {
                     Some(process) => (&process.server, process.mailbox.to_string()),
@@ -223,7 +227,7 @@ impl Listing {
                     None => (kind.clone().unwrap_or_default(), &branch.restarts.reason),
                 };
                 let cells = vec![
-                    [&indent, name.unwrap_or_default(), &children].concat(),
+                    [&indent, name.unwrap_or_default(), &children, &host].concat(),
                     kind,
                     mailbox,
                     branch.restarts.count.to_string(),

@@ -136,6 +136,8 @@ pub(crate) struct Branch {
     pub(crate) state: Option<String>,
     pub(crate) down: Option<Down>,
     pub(crate) children: Option<u64>,
+    /// The node of a remote child.
+    pub(crate) node: Option<String>,
     pub(crate) restarts: Restarts,
 }
 

@@ -29,7 +29,7 @@ const QUEUED_MAX: usize = 8_192;
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct TreeRow {
-    /// The number of supervisors above the process.
+    /// The number of supervisors above the process on its node. A remote child has none.
     pub depth: usize,
     /// The child id of the process. `None` for a root supervisor, for children of a dynamic
     /// supervisor, and for children of a supervisor that is too busy to answer.
@@ -105,7 +105,9 @@ impl Forest {
                 }
                 *count += 1;
             }
-            None if is_supervisor => self.roots.push(process.pid),
+            None if is_supervisor || remote_parent(process).is_some() => {
+                self.roots.push(process.pid)
+            }
             None => {}
         }
         if is_supervisor {
@@ -139,6 +141,13 @@ impl Forest {
             })
         })
     }
+}
+
+/// Returns the parent of a process, if that is on another node.
+pub(crate) fn remote_parent(process: &ProcessSummary) -> Option<Pid> {
+    process
+        .parent
+        .filter(|parent| parent.creation() != process.pid.creation())
 }
 
 pub(crate) fn is_supervisor(process: &ProcessSummary) -> bool {

@@ -11,6 +11,7 @@ mod batch;
 mod shop;
 mod joiner;
 mod failing;
+mod remote_tree;
 mod workers;
 mod ledgers;
 mod handover;
@@ -33,6 +34,7 @@ fn main() -> std::process::ExitCode {
         "shop" => shop::main(),
         "joiner" => joiner::main(),
         "failing" => failing::main(),
+        "remote_tree" => remote_tree::main(),
         "workers" => workers::main(),
         "ledgers" => ledgers::main(),
         "handover" => handover::main(),

@@ -60,7 +60,8 @@ function nest({ id, name, lists }, index) {
     const parent = path[depth];
     const name = id ?? process.name ?? process.pid;
     const key = `${parent.key}/${name}`;
-    const to = process && toProcess(process.pid);
+    const pid = process?.pid ?? branch.remote_pid;
+    const to = pid && toProcess(pid);
     path[depth + 1] = {
       ...branch,
       key,
@@ -94,7 +95,7 @@ function flatten(item, opened, route) {
   item.below.sort((a, b) => a.name.localeCompare(b.name));
   const below = isOpen ? item.below.flatMap((child) => flatten(child, opened, route)) : [];
   const isShown =
-    below.length > 0 || matches(route, item.name, item.process?.server, item.down?.name);
+    below.length > 0 || matches(route, item.name, item.process?.server, item.down?.name, item.node);
   return isShown ? [{ ...item, isOpen, isPartial }, ...below] : [];
 }
 
@@ -122,6 +123,7 @@ function Row(row) {
         <small>
           ${process?.server}${isPartial && ` · ${listed}${plural(size, 'child', 'children')}`}
         </small>
+        ${row.node && html`<small>on ${row.node}</small>`}
         ${process?.trouble && html`<span class="pill">${process.trouble}</span>`}
         ${state && html`<span class="pill">${row.down ? 'down' : state.toLowerCase()}</span>`}
         ${state === 'Stopped' && html`<${Start} supervisor=${row.parent.process.pid} id=${name} />`}

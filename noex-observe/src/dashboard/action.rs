@@ -2,9 +2,8 @@
 
 use std::fmt::Display;
 
-use noex_core::inspect::ProcessSummary;
 use noex_core::mailbox::Info;
-use noex_core::{EventKind, ExitReason, LocalNode, Pid, report};
+use noex_core::{CallError, EventKind, ExitReason, LocalNode, Pid, report};
 use noex_gen_server::GenServer;
 use noex_supervisor::{
     ChildInfo, DynamicSupervisor, DynamicSupervisorClient, Restart, Supervisor, SupervisorClient,
@@ -59,8 +58,9 @@ pub(super) async fn perform(node: LocalNode, pid: Pid, action: Action) -> Result
         "action requested through the dashboard"
     );
 
+    let needs_supervisor = info.started_linked && matches!(action, Action::Stop | Action::Restart);
     let supervisor = match info.parent {
-        Some(parent) if info.started_linked => node.process_summary(parent).filter(is_supervisor),
+        Some(parent) if needs_supervisor => as_supervisor(&node, parent).await?,
         Some(_) | None => None,
     };
     let found = |is_found: bool| {
@@ -84,49 +84,69 @@ pub(super) async fn perform(node: LocalNode, pid: Pid, action: Action) -> Result
     }
 }
 
-async fn stop(
-    node: &LocalNode,
-    pid: Pid,
-    supervisor: Option<ProcessSummary>,
-) -> Result<(), ActionError> {
+/// The supervisor of a process.
+#[derive(Clone, Copy)]
+enum Parent {
+    Static(Pid),
+    Dynamic(Pid),
+    Distributed,
+}
+
+async fn as_supervisor(node: &LocalNode, pid: Pid) -> Result<Option<Parent>, ActionError> {
+    if pid.creation() == node.creation() {
+        return Ok(match node.process_summary(pid) {
+            Some(process) if is::<Supervisor>(&process) => Some(Parent::Static(pid)),
+            Some(process) if is::<DynamicSupervisor>(&process) => Some(Parent::Dynamic(pid)),
+            Some(process) if is_supervisor(&process) => Some(Parent::Distributed),
+            Some(_) | None => None,
+        });
+    }
+
+    // Only a call reveals the type of a process on another node.
+    match Supervisor::at(pid).count_children().await {
+        Ok(_) => return Ok(Some(Parent::Static(pid))),
+        Err(CallError::WrongServer) => {}
+        Err(error) => return Err(failed(error)),
+    }
+    match DynamicSupervisor::at(pid).count_children().await {
+        Ok(_) => Ok(Some(Parent::Dynamic(pid))),
+        Err(CallError::WrongServer) => Ok(None),
+        Err(error) => Err(failed(error)),
+    }
+}
+
+async fn stop(node: &LocalNode, pid: Pid, supervisor: Option<Parent>) -> Result<(), ActionError> {
     // Resume the process first, because a suspended process would not handle the stop request.
     node.resume(pid);
 
     match supervisor {
-        Some(supervisor) if is::<Supervisor>(&supervisor) => {
-            let child = child_of(&supervisor, pid).await?;
-            Supervisor::at(supervisor.pid)
+        Some(Parent::Static(supervisor)) => {
+            let child = child_of(supervisor, pid).await?;
+            Supervisor::at(supervisor)
                 .terminate_child(&child.id)
                 .await
                 .map_err(failed)
         }
-        Some(supervisor) if is::<DynamicSupervisor>(&supervisor) => {
-            DynamicSupervisor::at(supervisor.pid)
-                .terminate_child(pid)
-                .await
-                .map_err(failed)
-        }
-        _ => {
+        Some(Parent::Dynamic(supervisor)) => DynamicSupervisor::at(supervisor)
+            .terminate_child(pid)
+            .await
+            .map_err(failed),
+        Some(Parent::Distributed) | None => {
             node.post(pid, Info::Stop(ExitReason::Shutdown));
             Ok(())
         }
     }
 }
 
-async fn restart(
-    node: &LocalNode,
-    pid: Pid,
-    supervisor: ProcessSummary,
-) -> Result<(), ActionError> {
-    if !is::<Supervisor>(&supervisor) {
+async fn restart(node: &LocalNode, pid: Pid, supervisor: Parent) -> Result<(), ActionError> {
+    let Parent::Static(parent) = supervisor else {
         // Dynamic and distributed supervisors have no restart call. Kill the process instead, which
         // they handle like a crash.
         return node
             .exit(node.pid(), pid, ExitReason::Killed)
             .or(Err(ActionError::NoProcess));
-    }
-    let child = child_of(&supervisor, pid).await?;
-    let parent = supervisor.pid;
+    };
+    let child = child_of(parent, pid).await?;
     if child.restart == Restart::Temporary {
         return Err(ActionError::NotRestartable);
     }
@@ -142,8 +162,8 @@ async fn start(supervisor: Pid, child: &str) -> Result<(), ActionError> {
         .map_err(failed)
 }
 
-async fn child_of(supervisor: &ProcessSummary, pid: Pid) -> Result<ChildInfo, ActionError> {
-    let children = Supervisor::at(supervisor.pid)
+async fn child_of(supervisor: Pid, pid: Pid) -> Result<ChildInfo, ActionError> {
+    let children = Supervisor::at(supervisor)
         .which_children()
         .await
         .map_err(failed)?;

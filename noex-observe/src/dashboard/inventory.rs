@@ -19,7 +19,7 @@ use super::placement::{self, Placement};
 use super::recording::Recording;
 use crate::TreeRow;
 use crate::processes::unblock;
-use crate::supervisors::{self, is, is_supervisor};
+use crate::supervisors::{self, is, is_supervisor, remote_parent};
 
 /// The maximum number of rows in the trees of a node.
 const BRANCHES_MAX: usize = 500;
@@ -42,8 +42,8 @@ pub(super) struct Inventory {
 /// A row of a supervision tree. The rows of its children follow it.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(super) struct Branch {
-    depth: usize,
-    id: Option<String>,
+    pub(super) depth: usize,
+    pub(super) id: Option<String>,
     pub(super) process: Option<Process>,
     /// The state of a child that is not running. `None` if `process` is set.
     state: Option<ChildState>,
@@ -51,10 +51,25 @@ pub(super) struct Branch {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     down: Option<Down>,
     /// The number of running children, listed or not. `None` if this is not a supervisor.
-    children: Option<usize>,
-    restarts: Restarts,
+    pub(super) children: Option<usize>,
+    pub(super) restarts: Restarts,
     /// The restarts of all children of a supervisor, listed or not.
     child_restarts: Restarts,
+    /// The name of the child's node, if that is not the node of its supervisor.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) node: Option<String>,
+    /// The pid of a child on another node. That node reports its `process`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) remote_pid: Option<String>,
+    /// The pid of the supervisor, if it is on another node.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) remote_parent: Option<String>,
+}
+
+impl Branch {
+    pub(super) fn pid(&self) -> Option<&str> {
+        Some(&self.process.as_ref()?.pid)
+    }
 }
 
 /// Why a child is down.
@@ -122,6 +137,7 @@ impl Inventory {
                 recording.now(),
             );
             let tree = Tree {
+                node,
                 ids: &ids,
                 down: &down_children(node),
                 children: &children,
@@ -171,6 +187,7 @@ fn slot_sizes(node: &LocalNode) -> BTreeMap<&'static str, Vec<u32>> {
 
 /// The data needed to turn a `TreeRow` into a `Branch`: child ids, stopped children and restarts.
 struct Tree<'a> {
+    node: &'a LocalNode,
     ids: &'a BTreeMap<Pid, &'a str>,
     down: &'a [DownChild],
     children: &'a BTreeMap<Pid, Vec<ChildInfo>>,
@@ -181,7 +198,7 @@ struct Tree<'a> {
 
 impl Tree<'_> {
     /// Returns the branch for the process in `row`, followed by a branch for each of its children
-    /// that is not running.
+    /// that is not running on this node.
     fn branches(&self, row: &TreeRow, process: Process) -> impl Iterator<Item = Branch> {
         let ProcessSummary { pid, parent, .. } = row.process;
         let id = self.ids.get(&pid).copied();
@@ -205,6 +222,9 @@ impl Tree<'_> {
             },
             restarts,
             child_restarts: self.restarts(pid, None),
+            node: None,
+            remote_pid: None,
+            remote_parent: remote_parent(&row.process).map(|parent| parent.to_string()),
         };
 
         let absent = self
@@ -214,17 +234,23 @@ impl Tree<'_> {
                 depth: row.depth + 1,
                 id: Some(cut(id)),
                 process: None,
-                state: Some(state),
+                state: match state.pid() {
+                    Some(_) => None,
+                    None => Some(state),
+                },
                 down,
                 children: None,
                 restarts: self.restarts(pid, Some(id)),
                 child_restarts: Restarts::default(),
+                node: state.pid().and_then(|pid| self.node_name(pid)),
+                remote_pid: state.pid().map(|pid| pid.to_string()),
+                remote_parent: None,
             });
         [running].into_iter().chain(absent)
     }
 
-    /// Returns the ids and states of the children that have no process. Those that are down come
-    /// first, and are also known if the supervisor does not answer.
+    /// Returns the ids and states of the children that have no process here. Those that are down
+    /// come first, and are also known if the supervisor does not answer.
     fn absent(&self, supervisor: &ProcessSummary) -> Vec<(&str, ChildState, Option<Down>)> {
         let mut absent = Vec::new();
         let down = self
@@ -243,11 +269,18 @@ impl Tree<'_> {
 
         let listed: BTreeSet<&str> = absent.iter().map(|(id, ..)| *id).collect();
         for child in self.children.get(&supervisor.pid).into_iter().flatten() {
-            if child.pid.is_none() && !listed.contains(&*child.id) {
+            let is_here = child
+                .pid
+                .is_some_and(|pid| pid.creation() == self.node.creation());
+            if !is_here && !listed.contains(&*child.id) {
                 absent.push((&*child.id, child.state, None));
             }
         }
         absent
+    }
+
+    fn node_name(&self, pid: Pid) -> Option<String> {
+        Some(self.node.last_id_of(pid.creation())?.name().to_owned())
     }
 
     fn restarts(&self, supervisor: Pid, child: Option<&str>) -> Restarts {

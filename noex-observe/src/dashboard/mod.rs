@@ -25,6 +25,7 @@ mod overload;
 mod census;
 mod names;
 mod inventory;
+mod joined_trees;
 mod placement;
 mod members;
 mod calls;

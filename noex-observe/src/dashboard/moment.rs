@@ -13,6 +13,7 @@ use super::calls::CallRow;
 use super::census::Process;
 use super::events::EventRow;
 use super::inventory::Branch;
+use super::joined_trees;
 use super::members::{Member, MemberState};
 use super::placement::{Placement, first_named};
 use super::problems::{self, Level, Problem};
@@ -61,7 +62,7 @@ struct Node<'a> {
 struct Lists<'a> {
     connections: &'a [Connection],
     processes: &'a [Process],
-    tree: &'a [Branch],
+    tree: Vec<Branch>,
     #[serde(skip_serializing_if = "Option::is_none")]
     publishing: Option<PublishingStats>,
 }
@@ -96,6 +97,8 @@ impl<'a> Moment<'a> {
             }
         }
 
+        let trees: Vec<_> = parts.iter().map(|(id, part)| (id, &*part.tree)).collect();
+        let mut trees = joined_trees::join(&trees);
         let nodes = own.members.iter().map(|member| {
             let brief = if member.state == MemberState::Up {
                 brief_of(&member.id)
@@ -117,7 +120,7 @@ impl<'a> Moment<'a> {
                 lists: parts.get(&member.id).map(|part| Lists {
                     connections: &part.connections,
                     processes: &part.processes,
-                    tree: &part.tree,
+                    tree: trees.remove(&member.id).unwrap_or_default(),
                     publishing: part.publishing,
                 }),
             }

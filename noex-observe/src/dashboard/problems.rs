@@ -221,7 +221,7 @@ pub(super) fn of_node(
             .iter()
             .filter_map(|holding| of_holding(id, holding)),
     );
-    found.extend(recent.iter().filter_map(of_event));
+    found.extend(recent.iter().filter_map(|event| of_event(event, recent)));
     for event in recent {
         let is_its_child = |child: &DownChild| {
             *child.id == *event.field("child")
@@ -750,7 +750,7 @@ fn of_function(kind: &str, activity: &JobActivity, backlog: &[Backlog]) -> Optio
     Some(Problem::warning(Subject::Child(kind.into()), title, text))
 }
 
-fn of_event(event: &EventRow) -> Option<Problem> {
+fn of_event(event: &EventRow, recent: &[EventRow]) -> Option<Problem> {
     let title = match event.kind {
         EventKind::Deadlock => "Processes were deadlocked",
         EventKind::SupervisorGaveUp => "A supervisor gave up",
@@ -772,6 +772,13 @@ fn of_event(event: &EventRow) -> Option<Problem> {
     if event.kind == EventKind::StateNeedsCanary {
         text = format!("{text}: {}", event.field("reason"));
     }
+    if event.kind == EventKind::SupervisorGaveUp {
+        let reason = event.field("reason").trim_start_matches("shutdown: ");
+        text = format!(
+            "Supervisor {}: {reason}; {text}",
+            supervisor_name(event, recent)
+        );
+    }
     let name = ["entity", "kind", "supervisor", "item", "server"]
         .into_iter()
         .find_map(|field| event.fields.get(field));
@@ -782,6 +789,19 @@ fn of_event(event: &EventRow) -> Option<Problem> {
         text,
     );
     Some(problem.about(name.map(String::as_str)))
+}
+
+/// Returns the name of a supervisor that gave up, or else its id as a child, or else its pid.
+fn supervisor_name<'a>(event: &'a EventRow, recent: &'a [EventRow]) -> &'a str {
+    if let Some(name) = event.fields.get("name") {
+        return name;
+    }
+    let pid = event.field("supervisor");
+    let id = recent
+        .iter()
+        .filter(|other| other.field("pid") == pid)
+        .find_map(|exit| exit.fields.get("child"));
+    id.map_or(pid, String::as_str)
 }
 
 fn of_restart(event: &EventRow, recent: &[EventRow]) -> Option<Problem> {

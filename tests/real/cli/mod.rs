@@ -10,4 +10,4 @@ mod job_tools;
 mod job_settings;
 mod keys;
 mod on_call;
-mod terminal;
+pub(crate) mod terminal;

@@ -96,7 +96,7 @@ async fn exits_with(code: i32, arguments: &[&str]) -> String {
 }
 
 /// A program in a pseudo-terminal of 80 columns and 24 rows.
-struct Terminal {
+pub(crate) struct Terminal {
     process: Process,
     keyboard: File,
     /// The side of the program. macOS resets the modes of a terminal when this side is closed.
@@ -105,7 +105,7 @@ struct Terminal {
 }
 
 impl Terminal {
-    fn run(mut command: Command) -> Self {
+    pub(crate) fn run(mut command: Command) -> Self {
         let keyboard = File::from(openpt(OpenptFlags::RDWR | OpenptFlags::NOCTTY).unwrap());
         grantpt(&keyboard)
             .and_then(|()| unlockpt(&keyboard))
@@ -143,7 +143,7 @@ impl Terminal {
     }
 
     /// Types `keys`, and waits until the screen contains all of `texts`.
-    fn expect(&mut self, keys: &str, texts: &[&str]) {
+    pub(crate) fn expect(&mut self, keys: &str, texts: &[&str]) {
         self.keyboard.write_all(keys.as_bytes()).unwrap();
         self.wait(|screen| {
             let rows: String = screen

@@ -1,6 +1,7 @@
 //! Children and entities that move between nodes.
 
 pub(crate) mod places;
+pub(crate) mod remote_children;
 mod standby;
 mod failing;
 mod supervisors;

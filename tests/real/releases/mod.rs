@@ -12,6 +12,7 @@ mod nested;
 mod refusal;
 mod idle_session;
 mod publishing;
+mod remote_children;
 mod interfaces;
 mod tools;
 mod retiring;
