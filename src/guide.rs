@@ -69,6 +69,9 @@ mod distributed_supervision {}
 #[doc = include_str!("../docs/guide/nested-workers.md")]
 mod nested_workers {}
 
+#[doc = include_str!("../docs/guide/trees-across-nodes.md")]
+mod trees_across_nodes {}
+
 #[doc = include_str!("../docs/guide/streams.md")]
 mod streams {}
 
