@@ -13,6 +13,7 @@ mod load;
 mod orders;
 mod pipeline;
 mod scheduler;
+mod supervision_tree;
 mod task_queue;
 mod collector;
 mod traces;
