@@ -457,6 +457,7 @@ impl Node {
             "stopping node: handing over its names"
         );
         cluster.prepare_stop();
+        Spawner::withdraw(local);
         let earlier_kills = local.overdue_kills();
         let is_handed_over = hand_over_by(local, asked + budget.handover_end()).await;
         let limits = budget.after_handover(asked.elapsed());

@@ -16,6 +16,7 @@ use noex_registry::Registry;
 use parking_lot::Mutex;
 use tokio::time::{sleep, timeout};
 
+use super::boundary::Boundary;
 use super::child_request::{ChildReply, ChildRequest};
 use super::server_type::ServerType;
 use crate::stop_child::stop_child;
@@ -40,6 +41,7 @@ pub(super) struct HostedChild {
     pub(super) node: LocalNode,
     pub(super) server_type: &'static ServerType,
     pub(super) request: ChildRequest,
+    pub(super) boundary: Boundary,
     pub(super) all: Arc<HostedChildren>,
 }
 
@@ -87,7 +89,7 @@ impl HostedChild {
         let mut started = self.attempt(reply).await;
         // The name stays reserved until the first result is dropped.
         if let Err(FailedStart::NameTaken(taken)) = &mut started
-            && timeout(NAME_TIMEOUT, &mut taken.released).await.is_ok()
+            && timeout(NAME_TIMEOUT, taken.reserve()).await.is_ok()
         {
             started = self.attempt(reply).await;
         }
@@ -107,9 +109,10 @@ impl HostedChild {
             return Err(failed(ExitReason::Shutdown));
         }
         // Decoding the arguments and building the start both run user code.
-        let mut start = catch(|| (self.server_type.start_child)(&self.node, &self.request))
-            .map_err(|panic| failed(ExitReason::Panic(panic)))?
-            .map_err(|error| FailedStart::Other(StartError::Node(error)))?;
+        let mut start =
+            catch(|| (self.server_type.start_child)(&self.node, &self.request, &self.boundary))
+                .map_err(|panic| failed(ExitReason::Panic(panic)))?
+                .map_err(|error| FailedStart::Other(StartError::Node(error)))?;
 
         poll_fn(|cx| {
             let polled = start.poll_started(cx);

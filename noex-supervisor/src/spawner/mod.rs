@@ -3,6 +3,7 @@
 mod register;
 mod remote_start;
 mod child_request;
+mod boundary;
 mod server_type;
 mod hosted_child;
 mod server;
@@ -12,5 +13,6 @@ pub use remote_start::RemoteStart;
 pub use server::{Spawner, SpawnerCall};
 pub use server_type::ServerType;
 
+pub(crate) use boundary::Boundary;
 pub(crate) use child_request::group_of;
 pub(crate) use server_type::encode_args;

@@ -12,6 +12,7 @@ use noex_registry::Registry;
 use serde::{Deserialize, Serialize};
 use tokio::time::sleep;
 
+use super::boundary::Boundary;
 use super::child_request::{ChildReply, ChildRequest, group_of};
 use super::hosted_child::{HostedChild, HostedChildren};
 use super::server_type::{INIT_TIMEOUT, ServerType, encode_args};
@@ -91,6 +92,19 @@ impl Spawner {
     #[doc(hidden)]
     pub fn start(node: &LocalNode) -> Start<Self> {
         <Self as GenServer>::start(()).on(node).name(NAME)
+    }
+
+    /// Takes `node` off the candidates for remote children. A stopping node does that before it
+    /// hands over its supervisors, which would otherwise send their children back to it.
+    #[doc(hidden)]
+    pub fn withdraw(node: &LocalNode) {
+        if let Some(registry) = Registry::of(node)
+            && let Some(spawner) = node.whereis(NAME)
+        {
+            for server_type in inventory::iter::<ServerType> {
+                registry.leave(&group_of((server_type.protocol)()), spawner);
+            }
+        }
     }
 
     /// Starts a server on the node `on`, and waits for its `init`, which has a time limit of 30 s.
@@ -213,6 +227,7 @@ impl GenServer for Spawner {
                         node,
                         server_type,
                         request,
+                        boundary: Boundary::new(cx.node()),
                         all,
                     };
                     self.starts.spawn(task::within(cx.node(), child.run(reply)));

@@ -9,6 +9,7 @@ use noex_registry::NameKeeper;
 use parking_lot::{Mutex, RwLock};
 
 use super::Subtree;
+use crate::spawner::Boundary;
 
 /// A distributed child, or a supervisor below it. Its descendants find it until it is dropped.
 #[derive(Debug)]
@@ -38,6 +39,9 @@ impl Branch {
             let found = all.0.read().get(&pid).and_then(Weak::upgrade);
             if let Some(above) = found {
                 break above;
+            }
+            if Boundary::is_at(node, pid) {
+                return None;
             }
             line.push(pid);
             pid = node.parent_of(pid)?;

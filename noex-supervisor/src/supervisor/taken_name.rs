@@ -16,7 +16,7 @@ pub struct TakenName {
     /// The node on which the child should have started.
     pub(super) node: Creation,
     /// A future that completes when the name is free for the child to take.
-    pub(crate) released: HolderChange,
+    pub(super) released: HolderChange,
 }
 
 impl TakenName {

@@ -224,3 +224,16 @@ async fn contract_c96_operators_see_a_remote_child_under_its_supervisor() {
     let text = "Supervisor root: children were restarted too often, most recently `encoder`";
     eventually(text, async || status(&[&port], &[]).1.contains(text)).await;
 }
+
+#[tokio::test]
+#[ignore = "takes long, and needs `cargo build -p noex-cli`"]
+async fn a_child_without_a_node_is_a_problem_until_it_runs() {
+    let mut tree = Tree::start();
+    tree.order("start OneForOne encoder:d");
+    let port = tree.port().await;
+    let is_down = || status(&[&port], &[]).1.contains("encoder is down");
+    eventually("it is a problem", async || is_down()).await;
+    let _d = tree.add("d");
+    tree.sees("+encoder@d").await;
+    eventually("the problem is gone", async || !is_down()).await;
+}

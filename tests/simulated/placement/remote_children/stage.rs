@@ -104,7 +104,7 @@ impl Drop for Stage {
 
 register_server!(Stage);
 
-/// A supervisor with a local stage, which has a local name, and the remote stage `leaf`.
+/// A supervisor with a local stage, which has both kinds of name, and the remote stage `leaf`.
 pub(super) struct Subtree;
 
 impl RemoteStart for Subtree {
@@ -118,7 +118,9 @@ impl RemoteStart for Subtree {
     fn start_here(inner: Script) -> Start<Supervisor> {
         Supervisor::builder()
             .child(ChildSpec::new("inner", move || {
-                Stage::start(inner.clone()).name("inner")
+                Stage::start(inner.clone())
+                    .name("inner")
+                    .name(Global("inner"))
             }))
             .child(remote(script("leaf"), "cba"))
             .start()

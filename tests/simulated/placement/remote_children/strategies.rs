@@ -8,7 +8,7 @@ use noex::testing::{cluster, cluster_with_seed};
 use noex_testkit::seeds;
 
 use super::stage::{
-    HOUR, Script, Subtree, alive, end, journal, local, prefer, remote, script, start,
+    HOUR, Script, Subtree, alive, end, journal, local, pass_time, prefer, remote, script, start,
 };
 
 #[tokio::test(start_paused = true)]
@@ -103,4 +103,27 @@ async fn an_init_has_no_time_limit() {
     };
     start(&net, Supervisor::builder().child(remote(slow, "b"))).await;
     assert_eq!(journal(), "+x@b");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_remote_subtree_keeps_its_order_when_its_supervisor_moves() {
+    let net = cluster(3).await;
+    net.settle().await;
+    let tree = ChildSpec::supervisor("tree", || {
+        let subtree = ChildSpec::remote::<Subtree>("subtree", script("inner"), prefer("ac"));
+        Supervisor::builder()
+            .keep_global_names()
+            .children([subtree, local("z")])
+            .start()
+    });
+    for node in ["a", "b"] {
+        let host = DistributedSupervisor::builder("app").child(tree.clone());
+        net.run_on(node, async { host.start().await.unwrap() })
+            .await;
+        pass_time().await;
+    }
+    assert_eq!(journal(), "+inner@a +leaf@c +z@a");
+    net.stop("a").await;
+    pass_time().await;
+    assert_eq!(journal(), "-z@a -leaf@c -inner@a +inner@c +leaf@c +z@b");
 }
