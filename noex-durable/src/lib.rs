@@ -50,7 +50,7 @@ pub use tools::{RefreshReport, Repair};
 // These are for the other crates of noex.
 pub use backend::{MessageRef, encode_key};
 pub use blame::{Blame, Eviction, OUTSIDE_CAUSES};
-pub use conflicts::{ClusterName, Conflicts, JoinScope, Joiner, States};
+pub use conflicts::{ClusterName, Conflicts, JoinScope, Joiner, OtherStore, States};
 pub use jobs::{Attempt, JobFunction, JobQueue, Jobs, StepType, StepWitness};
 pub use jobs::{Controls, Failing, JobActivity, JobKey, KeyShape, Summary, key_text};
 pub use jobs::{Ends, GivenUp, error_group};

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use noex_core::{ExitReason, LocalNode, Pid};
 
 use super::comparison::Comparisons;
+use super::other_stores::OtherStores;
 use super::own_hosts::OwnHosts;
 use super::partition::Partition;
 use super::rival::Rival;
@@ -20,6 +21,7 @@ use crate::leases::{
 pub struct Conflicts {
     pub(super) leases: Leases,
     pub(super) comparisons: Arc<Comparisons>,
+    pub(super) others: Arc<OtherStores>,
     pub(super) hosts: Arc<OwnHosts>,
     pub(super) partition: Arc<Partition>,
 }
@@ -29,17 +31,19 @@ impl Conflicts {
         Ok(Self {
             leases: leases.clone(),
             comparisons: Arc::new(Comparisons::new(node, leases.backend()).await?),
+            others: Arc::default(),
             hosts: Arc::default(),
             partition: Arc::default(),
         })
     }
 
-    /// Keeps the roster, and compares the sides, for as long as `lease` lasts.
+    /// Keeps the roster, and compares the sides and the stores, for as long as `lease` lasts.
     pub(crate) async fn keep(&self, lease: &Lease) -> Infallible {
         tokio::select! {
             biased;
             never = roster::keep(lease, &self.hosts) => never,
             never = self.partition.keep(lease) => never,
+            never = self.recheck_others(lease), if lease.is_shared() => never,
         }
     }
 

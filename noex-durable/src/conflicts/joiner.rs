@@ -32,6 +32,9 @@ const LOG: &str = "noex_gen_server::store::roster";
 /// stay the same, and none of them belongs to a stranger.
 const ROUND_INTERVAL: Duration = Duration::from_secs(1);
 
+/// The same while a rival has yet to renew its lease. It does that, or loses it, within seconds.
+const NEW_RIVAL_INTERVAL: Duration = Duration::from_millis(100);
+
 /// How often the roster is searched for members that were lost.
 const SEARCH_INTERVAL: Duration = Duration::from_mins(10);
 
@@ -141,7 +144,12 @@ impl Joiner {
                 searched = Instant::now();
                 let _repeated_later = joiner.dial_lost_members(lease).await;
             }
-            let _elapsed = timeout(ROUND_INTERVAL, joiner.has_work.notified()).await;
+            let interval = if joiner.strangers.lock().has_new_rival() {
+                NEW_RIVAL_INTERVAL
+            } else {
+                ROUND_INTERVAL
+            };
+            let _elapsed = timeout(interval, joiner.has_work.notified()).await;
         }
     }
 
@@ -170,7 +178,8 @@ impl Joiner {
             for rival in rivals {
                 strangers.handle_rival(rival);
             }
-            strangers.handle_beats(&beats)
+            let renewed = lease.connection.renewed.lock();
+            strangers.handle_beats(&beats, |rival| renewed.contains(rival))
         };
         self.served.store(requested, Ordering::Release);
 

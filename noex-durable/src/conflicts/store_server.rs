@@ -6,7 +6,7 @@ use noex_core::{CallError, Creation, ExitReason, LocalNode, Pid, Target};
 use noex_gen_server::{Address, Context, Dest, Flow, GenServer};
 
 use super::Conflicts;
-use super::comparison::Compare;
+use super::questions::Compare;
 use crate::backend::StoreError;
 use crate::log::{Followers, News, STORE_SERVER};
 

@@ -1,7 +1,8 @@
 //! Pure: `Strangers`, which decides which nodes in the store this node dials, and waits for.
 //!
 //! A *stranger* has a lease and the cluster name of this node, but has never been in its cluster. A
-//! *rival* is a stranger that this node has to join.
+//! *rival* is a stranger that this node has to join. It is only dialled after its lease was seen being
+//! renewed, because in a copy of a store, the roster lists the nodes of the original.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -69,12 +70,19 @@ impl Strangers {
     }
 
     /// Begins the next attempt to join the rivals. `beats` are the renewal counters of the leases.
-    pub(super) fn handle_beats(&mut self, beats: &BTreeMap<LeaseId, u64>) -> Vec<Output> {
+    pub(super) fn handle_beats(
+        &mut self,
+        beats: &BTreeMap<LeaseId, u64>,
+        is_renewed: impl Fn(LeaseId) -> bool,
+    ) -> Vec<Output> {
         let mut outputs = Vec::new();
         for (lease, rival) in &mut self.rivals {
             let Some(node) = self.listing.strangers.get(lease) else {
                 continue;
             };
+            if !is_renewed(*lease) {
+                continue;
+            }
             match (*rival, beats.get(lease).copied()) {
                 (Rival::New, Some(beat)) => *rival = Rival::Dialled { first_beat: beat },
                 (Rival::Dialled { first_beat }, Some(beat))
@@ -99,6 +107,13 @@ impl Strangers {
     /// Returns `true` if the roster can't have changed in a way that matters.
     pub(super) fn is_current(&self, beats: &BTreeMap<LeaseId, u64>) -> bool {
         self.is_empty() && self.rivals.is_empty() && beats.keys().eq(&self.listing.others)
+    }
+
+    /// Returns `true` if a rival has not been dialled yet.
+    pub(super) fn has_new_rival(&self) -> bool {
+        self.rivals
+            .values()
+            .any(|rival| matches!(rival, Rival::New))
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -145,7 +160,16 @@ mod tests {
     }
 
     fn at_beat(strangers: &mut Strangers, beat: u64) -> Vec<Output> {
-        strangers.handle_beats(&[(OWN, beat), (STRANGER, beat)].into())
+        strangers.handle_beats(&[(OWN, beat), (STRANGER, beat)].into(), |_| true)
+    }
+
+    #[test]
+    fn a_rival_whose_lease_is_not_renewed_is_awaited_but_not_dialled() {
+        let mut strangers = strangers();
+        strangers.handle_rival(STRANGER);
+        let beats = [(OWN, 1), (STRANGER, 9)].into();
+        assert_eq!(strangers.handle_beats(&beats, |lease| lease == OWN), []);
+        assert_eq!(strangers.awaited("a@h:1"), [node().creation]);
     }
 
     #[test]

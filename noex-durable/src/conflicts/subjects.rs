@@ -45,12 +45,20 @@ pub(crate) struct Subjects {
     /// A refusal lasts until the node ends. Otherwise a node would take over with the wrong store
     /// as soon as the other one stops.
     refused: BTreeMap<States, Refusal>,
+    /// Whether all durable servers are refused, because the store is a copy.
+    refuses_all: bool,
+    /// Whether any subject has ever been ready.
+    has_been_ready: bool,
 }
 
 #[derive(Debug, Default)]
 struct Entry {
     states: Arc<[States]>,
     users: usize,
+    /// How many of the users are undecided contests.
+    contests: usize,
+    /// Whether this node has begun to run the subject, or stands by for a node with the same store.
+    is_ready: bool,
     /// The row that this node has written after `init`, if the store had no state for this name.
     initial: Option<Row>,
 }
@@ -79,6 +87,37 @@ impl Subjects {
         if entry.users == 0 {
             entries.remove(&name);
         }
+    }
+
+    /// Keeps a subject until [`end_contest`](Self::end_contest) is called with the same arguments.
+    pub(crate) fn begin_contest(&mut self, subject: &Subject, states: &Arc<[States]>) {
+        self.add(subject, states);
+        let (entries, name) = self.entries(subject);
+        entries.get_mut(&name).expect("it was added").contests += 1;
+    }
+
+    pub(crate) fn end_contest(&mut self, subject: &Subject, states: &[States]) {
+        let (entries, name) = self.entries(subject);
+        entries.get_mut(&name).expect("it was added").contests -= 1;
+        self.remove(subject, states);
+    }
+
+    pub(crate) fn set_ready(&mut self, subject: &Subject) {
+        let (entries, name) = self.entries(subject);
+        let Some(entry) = entries.get_mut(&name) else {
+            return;
+        };
+        entry.is_ready = true;
+        let states = Arc::clone(&entry.states);
+        for (name, _) in children(subject, &states) {
+            self.set_ready(&name);
+        }
+        self.has_been_ready = true;
+    }
+
+    /// Leaves all present and future subjects to other nodes.
+    pub(crate) const fn refuse_all(&mut self) {
+        self.refuses_all = true;
     }
 
     /// Keeps a name that is a subject now until the node ends.
@@ -111,11 +150,30 @@ impl Subjects {
     }
 
     pub(crate) fn states(&self, subject: &Subject) -> Option<Arc<[States]>> {
-        let entry = match subject {
-            Subject::Host(name) => self.hosts.get(name),
-            Subject::Name(name) => self.names.get(name),
-        };
-        entry.map(|entry| Arc::clone(&entry.states))
+        self.entry(subject).map(|entry| Arc::clone(&entry.states))
+    }
+
+    pub(crate) fn ready(&self) -> Vec<Subject> {
+        let hosts = self.hosts.keys().cloned().map(Subject::Host);
+        let names = self.names.keys().cloned().map(Subject::Name);
+        hosts
+            .chain(names)
+            .filter(|subject| self.is_ready(subject))
+            .collect()
+    }
+
+    pub(crate) fn is_ready(&self, subject: &Subject) -> bool {
+        self.entry(subject).is_some_and(|entry| entry.is_ready)
+    }
+
+    pub(crate) const fn has_been_ready(&self) -> bool {
+        self.has_been_ready
+    }
+
+    /// Returns `true` if the server `name` is not ready, and a contest for it has no outcome yet.
+    pub(crate) fn is_undecided(&self, name: &str) -> bool {
+        let entry = self.names.get(name);
+        entry.is_some_and(|entry| !entry.is_ready && entry.contests > 0)
     }
 
     /// Returns `true` if `row` has only what `init` has returned on this node. The version alone
@@ -131,10 +189,11 @@ impl Subjects {
         let Some(entry) = self.names.get(name) else {
             return NameStatus::Foreign;
         };
-        if entry
-            .states
-            .iter()
-            .any(|states| self.refused.contains_key(states))
+        if self.refuses_all
+            || entry
+                .states
+                .iter()
+                .any(|states| self.refused.contains_key(states))
         {
             NameStatus::Refused
         } else {
@@ -144,15 +203,25 @@ impl Subjects {
 
     pub(crate) fn has_lost(&self, states: &[States]) -> bool {
         let is_lost = |states| self.refused.get(states) == Some(&Refusal::Lost);
-        states.iter().any(is_lost)
+        self.refuses_all || states.iter().any(is_lost)
     }
 
     /// Returns the refusal of the first states that `is_wanted` selects.
     pub(crate) fn refusal(&self, is_wanted: impl Fn(&States) -> bool) -> Option<Refusal> {
+        if self.refuses_all {
+            return Some(Refusal::Lost);
+        }
         self.refused
             .iter()
             .find(|(states, _)| is_wanted(states))
             .map(|(_, refusal)| *refusal)
+    }
+
+    fn entry(&self, subject: &Subject) -> Option<&Entry> {
+        match subject {
+            Subject::Host(name) => self.hosts.get(name),
+            Subject::Name(name) => self.names.get(name),
+        }
     }
 
     fn entries(&mut self, subject: &Subject) -> (&mut BTreeMap<Arc<str>, Entry>, Arc<str>) {

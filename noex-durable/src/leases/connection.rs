@@ -10,6 +10,7 @@ use parking_lot::Mutex;
 use tokio::task::AbortHandle;
 use tokio::time::{Instant, sleep};
 
+use super::renewed_leases::RenewedLeases;
 use super::stored_time::stored_time;
 use crate::backend::{Answer, Answered, Backend, BackendError, Pace};
 
@@ -44,6 +45,9 @@ pub(crate) struct Connection {
     pub(crate) backend: Arc<dyn Backend>,
     /// Whether the tables of auxiliary rows were found.
     pub(crate) has_tables: AtomicBool,
+    /// Whether this node has queued a write of any state.
+    pub(super) has_written_states: AtomicBool,
+    pub(crate) renewed: Mutex<RenewedLeases>,
     stats: Mutex<StoreStats>,
     /// When each cause of the current outage was last logged.
     reported: Mutex<BTreeMap<String, Instant>>,
@@ -68,6 +72,8 @@ impl Connection {
         Self {
             backend,
             has_tables: AtomicBool::new(false),
+            has_written_states: AtomicBool::new(false),
+            renewed: Mutex::default(),
             stats: Mutex::default(),
             reported: Mutex::default(),
             reported_slow: Mutex::default(),

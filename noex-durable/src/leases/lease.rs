@@ -110,6 +110,9 @@ pub(crate) struct Lease {
     unconfirmed_claims: watch::Sender<()>,
     /// When the application's runtime last ran the task of this lease.
     progress: watch::Sender<Instant>,
+    /// How many renewals were sent, and what that count was for the last one that has succeeded.
+    renewals_sent: AtomicU64,
+    last_renewal: watch::Sender<u64>,
 }
 
 /// The mutable state of a lease. Its queues need no size limit, because each server has at most one
@@ -174,6 +177,8 @@ impl Lease {
             unconfirmed: watch::Sender::new(()),
             unconfirmed_claims: watch::Sender::new(()),
             progress: watch::Sender::new(Instant::now()),
+            renewals_sent: AtomicU64::new(0),
+            last_renewal: watch::Sender::new(0),
         };
 
         if lease.is_shared() {
@@ -282,6 +287,19 @@ impl Lease {
                 return;
             }
             sleep(left).await;
+        }
+    }
+
+    /// Waits until a renewal that is sent from now on has succeeded. Returns `None` if the lease is
+    /// overdue before that. This needs a shared store.
+    pub(crate) async fn next_renewal(&self) -> Option<()> {
+        self.node.interrupt_rest();
+        let sent = self.renewals_sent.load(Ordering::SeqCst);
+        let mut last = self.last_renewal.subscribe();
+        tokio::select! {
+            biased;
+            _renewed = last.wait_for(|last| *last > sent) => Some(()),
+            () = self.overdue() => None,
         }
     }
 
@@ -456,6 +474,11 @@ impl Lease {
         writer: Arc<dyn Writer>,
     ) -> Result<Version, BackendError> {
         let unconfirmed = if crate::backend::is_state(&commit.row.key.kind) {
+            let has_written = &self.connection.has_written_states;
+            // All cores share this flag, so it is only written once.
+            if !has_written.load(Ordering::Relaxed) {
+                has_written.store(true, Ordering::Relaxed);
+            }
             &self.unconfirmed
         } else {
             &self.unconfirmed_claims
@@ -584,6 +607,7 @@ impl Lease {
             let expired = self
                 .with(|state| state.watch.expired(sent.into_std()))
                 .ok_or(BackendError::LeaseLost)?;
+            self.renewals_sent.fetch_add(1, Ordering::SeqCst);
             let beats = self.connection.backend.renew(self.number, &expired).await?;
             self.extend(sent, skipped);
             Ok((sent.into_std(), beats))
@@ -592,6 +616,12 @@ impl Lease {
             let (sent, beats) = self.connection.retry(&self.node, renew).await.ok()?;
             let now = lease_clock(&self.node).into_std();
             let next = self.with(|state| state.watch.handle_answer(sent, &beats, now))?;
+            self.connection
+                .renewed
+                .lock()
+                .handle_reading(self.number, &beats);
+            self.last_renewal
+                .send_replace(self.renewals_sent.load(Ordering::SeqCst));
             sleep_until((next + self.node.rested()).into()).await;
             self.node.until_awake().await;
         }

@@ -7,6 +7,7 @@ mod connection;
 mod stored_time;
 mod lease;
 mod lease_watch;
+mod renewed_leases;
 mod stall;
 mod read_queue;
 mod reads;

@@ -268,6 +268,16 @@ impl Leases {
         }
     }
 
+    /// Returns the lease of this node, if the store is shared and the lease is not overdue.
+    pub(crate) fn renewed_lease(&self) -> Option<Arc<Lease>> {
+        self.lease()
+            .filter(|lease| lease.is_shared() && !lease.is_overdue())
+    }
+
+    pub(crate) fn has_written_states(&self) -> bool {
+        self.connection.has_written_states.load(Ordering::Relaxed)
+    }
+
     /// Waits until this node has a lease. Returns `None` if the store is closed.
     pub(crate) async fn next_lease(&self) -> Option<Arc<Lease>> {
         let mut status = self.status.subscribe();

@@ -37,14 +37,29 @@ pub(super) fn register(
         key: key_of(server.server_type().protocol, location),
         item: Arc::clone(&location.item),
     };
-    // A host has looked for the rivals of its children.
-    if location.host.is_some() || !Joiner::may_have_rivals(&server.node, conflicts) {
+    // A host has looked for the rivals of its children, and has compared its store.
+    if location.host.is_some() {
         return register_now(conflicts, &server, names);
     }
+    let may_have_rivals = Joiner::may_have_rivals(&server.node, conflicts);
+    let undecided = names
+        .iter()
+        .filter_map(|name| name.as_key())
+        .find(|name| conflicts.is_undecided(name))
+        .map(String::from);
+    if !may_have_rivals && undecided.is_none() {
+        return register_now(conflicts, &server, names);
+    }
+
     let conflicts = conflicts.clone();
     Box::pin(async move {
-        let items = [Arc::clone(&server.item)];
-        conflicts.join_rivals(&server.node, &items).await;
+        if may_have_rivals {
+            let items = [Arc::clone(&server.item)];
+            conflicts.join_rivals(&server.node, &items).await;
+        }
+        if let Some(name) = undecided {
+            conflicts.until(|| !conflicts.is_undecided(&name)).await;
+        }
         register_now(&conflicts, &server, names).await
     })
 }
@@ -64,6 +79,7 @@ fn register_now(
         return barred();
     }
 
+    let mut subjects = Vec::new();
     for name in names {
         if let Some(text) = name.as_key()
             && name.released(node, pid).is_some()
@@ -73,10 +89,14 @@ fn register_now(
                 name: Some(Arc::clone(&server.item)),
             };
             conflicts.add_name(node, pid, text, states);
+            subjects.push(Subject::Name(text.into()));
         }
         if let Err(error) = name.register(node, pid) {
             return refused(conflicts, server, error, name);
         }
+    }
+    for subject in &subjects {
+        conflicts.set_ready(subject);
     }
 
     match refusal {

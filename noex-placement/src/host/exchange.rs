@@ -7,6 +7,7 @@ use noex_core::{Creation, Pid, task};
 use noex_gen_server::{CastError, Context, GenServer};
 use noex_registry::GroupEvent;
 
+use super::admission::Direction;
 use super::host_store::HostStore;
 use super::message::{AllSlots, Content, HostMessage};
 use super::server::{DistributedSupervisor, local_name};
@@ -85,6 +86,8 @@ impl DistributedSupervisor {
             }
             self.hosts.set_all_items(from);
             self.update_host(from, cx);
+        } else if matches!(content, Content::Pull(_) | Content::Offer { .. }) {
+            self.pass_move(from, Direction::Incoming, content, cx);
         } else {
             self.handle_content(from, content, cx);
         }
@@ -92,7 +95,7 @@ impl DistributedSupervisor {
         self.handle(Input::Heard { node: from }, cx);
     }
 
-    fn handle_content(&mut self, from: Creation, content: Content, cx: &Context<Self>) {
+    pub(super) fn handle_content(&mut self, from: Creation, content: Content, cx: &Context<Self>) {
         let input = match content {
             Content::Items(items) => {
                 self.hosts.set_items(from, items);
@@ -102,7 +105,7 @@ impl DistributedSupervisor {
             Content::Introduce => return self.introduce(from, cx),
             Content::LeaseOverdue(lease) => {
                 if self
-                    .store_of(from)
+                    .store_of(from, cx)
                     .is_some_and(|store| store.leases().is_removed(lease))
                 {
                     self.send(from, Content::LeaseRemoved(lease), cx);
@@ -110,13 +113,13 @@ impl DistributedSupervisor {
                 return;
             }
             Content::LeaseRemoved(lease) => {
-                if let Some(store) = self.store_of(from) {
+                if let Some(store) = self.store_of(from, cx) {
                     store.leases().cut_off(lease);
                 }
                 return;
             }
             Content::Wrote(lease) => {
-                if let Some(store) = self.store_of(from) {
+                if let Some(store) = self.store_of(from, cx) {
                     store.leases().other_wrote(lease);
                 }
                 return;

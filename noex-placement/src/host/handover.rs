@@ -8,6 +8,7 @@ use noex_core::{EventKind, report};
 use noex_gen_server::Context;
 use tokio::time::{sleep, timeout};
 
+use super::admission::Direction;
 use super::message::Content;
 use super::server::{DistributedSupervisor, Posted};
 use super::servers::{Change, Decoded, Fate};
@@ -83,7 +84,7 @@ impl DistributedSupervisor {
                     is_forced,
                     is_needed,
                 };
-                return self.send(to, content, cx);
+                return self.pass_move(to, Direction::Outgoing, content, cx);
             }
             (Progress::NotPacked, _) => {
                 let item = Arc::clone(&item);

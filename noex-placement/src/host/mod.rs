@@ -26,6 +26,7 @@ mod transfers;
 mod stopping;
 mod shares;
 mod store_checks;
+mod admission;
 mod unloadable;
 mod host_store;
 

@@ -16,6 +16,7 @@ use noex_supervisor::parts::{MachineTimer, Tasks, Tick};
 use tokio::sync::oneshot;
 use tokio::time::timeout;
 
+use super::admission::{Direction, HeldMoves};
 use super::client::DistributedSupervisorCall;
 use super::handover::ANNOUNCE_TIMEOUT;
 use super::hosts::Hosts;
@@ -100,6 +101,7 @@ pub struct DistributedSupervisor {
     /// The decoded states of the items that this host has taken over but not started yet.
     pub(super) arrived: BTreeMap<ItemId, AnyState>,
     pub(super) hosts: Hosts,
+    pub(super) held_moves: BTreeMap<Creation, HeldMoves>,
     pub(super) tasks: Tasks,
     /// The pending replies to callers that wait until all children of this node are handed over.
     handed_over: Vec<ReplyTo<()>>,
@@ -113,6 +115,8 @@ pub struct DistributedSupervisor {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Role {
     Active,
+    /// The host accepts no items until a running host is proven to have the same store.
+    Unproven,
     /// The host accepts no items until its node can reach the store again.
     CutOff,
     /// The host will never accept items again, because its node is stopping.
@@ -159,6 +163,8 @@ pub(crate) enum Posted {
     LogTakeovers,
     /// This node could write and read, after another host has reported that this lease is stalled.
     Probed(Creation, u64),
+    /// It is now known which store this node has, or the node is down.
+    StoreKnown(Creation),
 }
 
 impl Posted {
@@ -240,7 +246,9 @@ impl DistributedSupervisor {
                 Output::Offer(offer) => self.send_state(offer, cx),
                 Output::TakeBack { item, attempts } => self.take_back(item, attempts, cx),
                 Output::Release(item) => self.release(item),
-                Output::Pull { items, from } => self.send(from, Content::Pull(items), cx),
+                Output::Pull { items, from } => {
+                    self.pass_move(from, Direction::Outgoing, Content::Pull(items), cx);
+                }
                 Output::HandedOver if self.handed_over.is_empty() => {}
                 Output::HandedOver => {
                     let replies = std::mem::take(&mut self.handed_over);
@@ -314,6 +322,7 @@ impl DistributedSupervisor {
                 }
                 Posted::Hurry => self.servers.hurry(),
                 Posted::Probed(asker, lease) => self.send(asker, Content::Wrote(lease), cx),
+                Posted::StoreKnown(other) => self.release_moves(other, cx),
                 Posted::LogTakeovers => {
                     let items = std::mem::take(&mut self.taken_over);
                     self.servers.log(Change::TakenOver, &items);
@@ -365,6 +374,7 @@ impl GenServer for DistributedSupervisor {
             servers,
             transfers: Transfers::default(),
             arrived: BTreeMap::new(),
+            held_moves: BTreeMap::new(),
             tasks: Tasks::default(),
             handed_over: Vec::new(),
             taken_over: Vec::new(),
@@ -391,6 +401,7 @@ impl GenServer for DistributedSupervisor {
             .map_err(ExitReason::error)?;
         supervisor.read_shares(cx);
         supervisor.compare_at_start(cx).await?;
+        supervisor.wait_for_admission(cx.node().clone()).await?;
 
         supervisor.apply_share(cx).map_err(ExitReason::error)?;
         if has_items && supervisor.servers.store().is_some() {

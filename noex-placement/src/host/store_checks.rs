@@ -6,9 +6,8 @@ use std::time::Duration;
 
 use noex_core::log::Escaped;
 use noex_core::mailbox::Info;
-use noex_core::{Creation, ExitReason, task};
-use noex_durable::NewerFormat;
-use noex_durable::Store;
+use noex_core::{Creation, ExitReason, LocalNode, task};
+use noex_durable::{Conflicts, NewerFormat, OtherStore, Store};
 use noex_gen_server::Context;
 use tokio::task::JoinHandle;
 
@@ -35,14 +34,14 @@ impl DistributedSupervisor {
             return;
         };
         store.conflicts().note_other(cx.node(), from, id);
-        if self.hosts.has_other_store(from) {
-            drop(self.compare_stores(&store, from, cx));
+        if !store.conflicts().is_used_by(cx.node(), from) {
+            drop(self.compare_stores(store.conflicts(), from, cx.node()));
         }
     }
 
     /// Tells the host on `asker`, which has this stalled `lease`, if this node can write and read.
     pub(super) fn probe_for(&mut self, asker: Creation, lease: u64, cx: &Context<Self>) {
-        let Some(store) = self.store_of(asker).cloned() else {
+        let Some(store) = self.store_of(asker, cx).cloned() else {
             return;
         };
         let node = cx.node().clone();
@@ -119,13 +118,15 @@ impl DistributedSupervisor {
                 self.leave_groups(cx);
                 self.handle(Input::Stop, cx);
             }
-            (Role::CutOff, false) => {
+            (Role::Unproven, false) if !self.try_admission(store.conflicts(), cx.node()) => {}
+            (Role::CutOff | Role::Unproven, false) => {
                 self.role = Role::Active;
                 self.placement.handle_input(Input::Resume, now());
                 self.apply_share(cx).map_err(ExitReason::error)?;
                 self.perform(cx);
             }
-            (Role::Active, false) | (Role::CutOff, true) | (Role::Stopping, _) => {}
+            (Role::Active, false) | (Role::CutOff | Role::Unproven, true) | (Role::Stopping, _) => {
+            }
         }
         Ok(())
     }
@@ -151,7 +152,7 @@ impl DistributedSupervisor {
             let added = store
                 .conflicts()
                 .add_host(cx.node(), cx.pid(), Arc::clone(&name), states);
-            let compare = |other| self.compare_stores(store, other, cx);
+            let compare = |other| self.compare_stores(store.conflicts(), other, cx.node());
             let comparisons: Vec<_> = self.hosts.nodes().map(compare).collect();
             (added, comparisons)
         });
@@ -178,9 +179,13 @@ impl DistributedSupervisor {
         }
     }
 
-    /// Returns this node's store, unless the host on `node` has another one.
-    pub(super) fn store_of(&self, node: Creation) -> Option<&Store> {
-        if self.hosts.has_other_store(node) {
+    /// Returns this node's store, unless the host on `node` has another one, or may have a copy.
+    pub(super) fn store_of(&self, node: Creation, cx: &Context<Self>) -> Option<&Store> {
+        let may_be_copy = matches!(
+            self.servers.store()?.conflicts().store_of(cx.node(), node),
+            OtherStore::Asked | OtherStore::Unproven | OtherStore::Copy
+        );
+        if may_be_copy || self.hosts.has_other_store(node) {
             None
         } else {
             self.servers.store()
@@ -215,12 +220,17 @@ impl DistributedSupervisor {
     }
 
     /// Compares the stores of this node and of `other` in a task, which ends after a time-out.
-    fn compare_stores(&self, store: &Store, other: Creation, cx: &Context<Self>) -> JoinHandle<()> {
-        let store = store.clone();
-        let node = cx.node().clone();
+    pub(super) fn compare_stores(
+        &self,
+        conflicts: &Conflicts,
+        other: Creation,
+        node: &LocalNode,
+    ) -> JoinHandle<()> {
+        let conflicts = conflicts.clone();
+        let own = node.clone();
         let name = Arc::clone(&self.name);
-        task::spawn(cx.node(), async move {
-            store.conflicts().compare_hosts(&node, other, name).await;
+        task::spawn(node, async move {
+            conflicts.compare_hosts(&own, other, name).await;
         })
     }
 }

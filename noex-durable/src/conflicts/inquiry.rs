@@ -1,0 +1,248 @@
+//! `Inquiry`: asks another node which store it has, and runs the rounds of a [`Proof`].
+
+use std::future::pending;
+use std::time::Duration;
+
+use noex_core::{CallError, Creation, LocalNode};
+use serde::{Deserialize, Serialize};
+use tokio::time::sleep;
+
+use super::other_stores::{OtherNode, OtherStore};
+use super::proof::{LeasePair, LeaseReport, Proof, Verdict};
+use super::roster::Entry;
+use super::{Conflicts, roster};
+use crate::backend::LeaseId;
+use crate::leases::Lease;
+
+const RETRY_DELAY: Duration = Duration::from_millis(200);
+
+/// The pause between two rounds with a node that has a copy. Its address may be corrected.
+const COPY_DELAY: Duration = Duration::from_secs(5);
+
+/// How many live leases a report names. Any one of them is enough to relate two stores.
+const REPORTED_MAX: usize = 64;
+
+/// How often the row of a new lease is read. Its node writes it just after it has opened the store.
+const READ_INTERVAL: Duration = Duration::from_millis(50);
+
+/// Asks a node to look for a lease in its store.
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+pub(super) struct Search {
+    lease: LeaseId,
+    /// Whether the node must renew its own lease first.
+    renews: bool,
+}
+
+pub(super) struct Inquiry {
+    conflicts: Conflicts,
+    node: LocalNode,
+    other: Creation,
+    proof: Proof,
+}
+
+/// What follows a round.
+enum Next {
+    End,
+    Round,
+    Pause(Duration),
+}
+
+impl Inquiry {
+    pub(super) fn new(conflicts: &Conflicts, node: &LocalNode, other: Creation) -> Self {
+        Self {
+            conflicts: conflicts.clone(),
+            node: node.clone(),
+            other,
+            proof: Proof::default(),
+        }
+    }
+
+    pub(super) async fn run(mut self) {
+        loop {
+            match self.round().await {
+                Next::End => return,
+                Next::Round => {}
+                Next::Pause(delay) => sleep(delay).await,
+            }
+            if self.node.node_of(self.other).is_none() || self.conflicts.leases.is_closed() {
+                return;
+            }
+        }
+    }
+
+    async fn round(&mut self) -> Next {
+        let conflicts = &self.conflicts;
+        let renews = self.proof.needs_renewals();
+        let lease = conflicts.leases.renewed_lease();
+        let search = lease.as_ref().map(|lease| Search {
+            lease: lease.number,
+            renews,
+        });
+        let answer = match conflicts
+            .ask_for_store(&self.node, self.other, search)
+            .await
+        {
+            Ok(answer) => answer,
+            Err(CallError::NoProcess) => return self.handle_silence(),
+            Err(_) => return Next::Pause(RETRY_DELAY),
+        };
+
+        let backend = conflicts.leases.backend();
+        if answer.id != backend.id() {
+            return Next::End;
+        }
+        if !backend.is_shared() {
+            // Only one node at a time can open a file.
+            if !conflicts.leases.is_closed() {
+                self.update(|known| known.store = OtherStore::Copy);
+            }
+            return Next::End;
+        }
+        let Some(report) = answer.leases else {
+            return self
+                .look_in_roster()
+                .await
+                .unwrap_or(Next::Pause(RETRY_DELAY));
+        };
+
+        if let Some(lease) = lease
+            && let Some(other) = report.own
+            && let Some(has_found_own) = answer.has_found
+            && let Some(has_found_other) = (Search {
+                lease: other,
+                renews,
+            })
+            .run(&lease)
+            .await
+        {
+            let own = lease.number;
+            let are_both_found = has_found_own && has_found_other;
+            let verdict = self
+                .proof
+                .handle_round(LeasePair { own, other }, are_both_found);
+            return self.handle_verdict(verdict);
+        }
+        self.compare_memories(&report);
+        Next::Pause(RETRY_DELAY)
+    }
+
+    fn handle_silence(&self) -> Next {
+        self.update(|known| {
+            if known.store == OtherStore::Asked {
+                known.store = OtherStore::Silent;
+            }
+        });
+        if self.conflicts.is_silent(self.other) {
+            Next::End
+        } else {
+            Next::Pause(RETRY_DELAY)
+        }
+    }
+
+    fn handle_verdict(&self, verdict: Verdict) -> Next {
+        match verdict {
+            Verdict::Same(leases) => {
+                self.update(|known| {
+                    known.store = OtherStore::Same;
+                    known.proof = Some(leases);
+                });
+                Next::End
+            }
+            Verdict::Suspect => Next::Round,
+            Verdict::Copy => {
+                self.conflicts.note_copy(&self.node, self.other);
+                Next::Pause(COPY_DELAY)
+            }
+        }
+    }
+
+    /// Lets a node that is cut off from the store work with nodes that have started since.
+    fn compare_memories(&self, report: &LeaseReport) {
+        let is_open = self.conflicts.others.node(self.other).store == OtherStore::Unproven;
+        if is_open && self.conflicts.lease_report().overlaps(report) {
+            let renewed = &self.conflicts.leases.connection.renewed;
+            renewed.lock().remember(&report.live);
+            self.update(|known| known.store = OtherStore::Same);
+        }
+    }
+
+    /// Looks for a node of release 0.1.6 among the owners of the live leases. Returns `None` if this
+    /// node can't use its store.
+    async fn look_in_roster(&self) -> Option<Next> {
+        let lease = self.conflicts.leases.renewed_lease()?;
+        let live = lease.connection.renewed.lock().live();
+        let keys = live.iter().map(|number| roster::key_below(*number, &[]));
+        let rows = lease.read_all(keys.collect()).await.ok()?;
+
+        let mut are_owners_known = true;
+        for (other, row) in live.into_iter().zip(rows) {
+            match row.as_ref().and_then(roster::value_of::<Entry>) {
+                Some(entry) if entry.creation == self.other => {
+                    let own = lease.number;
+                    return Some(self.handle_verdict(Verdict::Same(LeasePair { own, other })));
+                }
+                Some(_) => {}
+                None => are_owners_known = false,
+            }
+        }
+        if are_owners_known {
+            self.update(|known| known.absences += 1);
+        }
+        lease.next_renewal().await?;
+        Some(Next::Round)
+    }
+
+    fn update(&self, change: impl FnOnce(&mut OtherNode)) {
+        self.conflicts.others.update(self.other, change);
+    }
+}
+
+impl Search {
+    /// Returns whether the store of the lease `own` has the wanted lease, or `None` if `own` is not
+    /// renewed in time.
+    ///
+    /// Only the answer to a new renewal can show that a lease is missing. It comes from a database
+    /// that accepts writes, and that has not gone back in time.
+    pub(super) async fn run(self, own: &Lease) -> Option<bool> {
+        let is_listed = || {
+            own.beats()
+                .is_some_and(|beats| beats.contains_key(&self.lease))
+        };
+        if !self.renews && is_listed() {
+            return Some(true);
+        }
+        tokio::select! {
+            biased;
+            renewed = own.next_renewal() => {
+                renewed?;
+                Some(own.beats()?.contains_key(&self.lease))
+            }
+            () = self.find_row(own), if !self.renews => Some(true),
+        }
+    }
+
+    /// Waits until the roster shows that the lease exists, which is usually sooner.
+    async fn find_row(self, own: &Lease) {
+        while let Ok(row) = own.read(roster::key_below(self.lease, &[])).await {
+            if row.is_some_and(|row| row.lease == Some(self.lease)) {
+                return;
+            }
+            sleep(READ_INTERVAL).await;
+        }
+        pending::<()>().await;
+    }
+}
+
+impl Conflicts {
+    pub(super) fn lease_report(&self) -> LeaseReport {
+        let own = self.leases.renewed_lease().map(|lease| lease.number);
+        let renewed = self.leases.connection.renewed.lock();
+        let mut live = renewed.live();
+        live.truncate(REPORTED_MAX);
+        LeaseReport {
+            own,
+            live,
+            earlier: renewed.earlier(),
+        }
+    }
+}

@@ -1,0 +1,185 @@
+//! How a host keeps its items away from hosts that may have a copy of its store.
+//!
+//! A new host takes no items until a running one is proven to have the same store. Running hosts can
+//! also meet later, so requests and offers between two hosts wait for their own proof.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use noex_core::{Creation, EventKind, ExitReason, LocalNode, report};
+use noex_durable::{Conflicts, OtherStore};
+use noex_gen_server::Context;
+use noex_registry::Registry;
+use tokio::time::timeout;
+
+use super::message::Content;
+use super::server::{DistributedSupervisor, Posted, Role};
+use super::shares::hosts_named;
+use crate::clock::now;
+use crate::log_target::HOST as LOG;
+use crate::plan::{Input, ItemId};
+
+/// How long the start of a host waits for the proof. After that, the host waits in the background.
+const START_DELAY_MAX: Duration = Duration::from_secs(5);
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Direction {
+    Incoming,
+    Outgoing,
+}
+
+/// The messages that wait for the proof with one host: the last request, and the last offer of each
+/// item, in each direction.
+pub(super) type HeldMoves = BTreeMap<(Direction, Option<ItemId>), Content>;
+
+impl DistributedSupervisor {
+    /// Waits a limited time until this host may take items. If it may not, it starts without them.
+    pub(super) async fn wait_for_admission(&mut self, node: LocalNode) -> Result<(), ExitReason> {
+        let Some(conflicts) = self.conflicts().cloned() else {
+            return Ok(());
+        };
+        let name = Arc::clone(&self.name);
+        let registry = Arc::clone(&self.registry);
+        let running = || running_hosts(&node, &registry, &name);
+
+        // These may have joined during the start, or be stopping.
+        for other in running() {
+            if self.hosts.pid(other).is_none() {
+                drop(self.compare_stores(&conflicts, other, &node));
+            }
+        }
+        let is_decided =
+            || conflicts.check_host(&name).is_err() || conflicts.may_join(&node, &running());
+        let waited = timeout(START_DELAY_MAX, conflicts.until(is_decided)).await;
+        conflicts.check_host(&name).map_err(ExitReason::error)?;
+
+        if waited.is_ok() {
+            conflicts.set_host_ready(name);
+            return Ok(());
+        }
+        report!(
+            target: LOG, warn, node, EventKind::ClaimTaken, host = %name,
+            "servers not started yet: the running nodes have not confirmed that they use the same \
+             database, and not a copy; check that they can reach theirs, and compare NOEX_STORE"
+        );
+        self.role = Role::Unproven;
+        self.placement.handle_input(Input::Stop, now());
+        Ok(())
+    }
+
+    /// Returns `true` if a host that has started without the proof may take items now.
+    pub(super) fn try_admission(&self, conflicts: &Conflicts, node: &LocalNode) -> bool {
+        let running = running_hosts(node, &self.registry, &self.name);
+        if !conflicts.may_join(node, &running) {
+            return false;
+        }
+        conflicts.set_host_ready(Arc::clone(&self.name));
+        true
+    }
+
+    /// Sends or handles a `Pull` or an `Offer`, as soon as the store of the `other` host is known.
+    pub(super) fn pass_move(
+        &mut self,
+        other: Creation,
+        direction: Direction,
+        content: Content,
+        cx: &Context<Self>,
+    ) {
+        match self.other_store(other, cx.node()) {
+            Some(OtherStore::Asked | OtherStore::Unproven) => {
+                self.hold_move(other, direction, content, cx);
+            }
+            Some(OtherStore::Copy) => {
+                if let Content::Offer { item, attempt, .. } = content {
+                    match direction {
+                        Direction::Incoming => {
+                            self.send(other, Content::Refused { item, attempt }, cx);
+                        }
+                        Direction::Outgoing => self.offer_refused(item, attempt, cx),
+                    }
+                }
+            }
+            Some(OtherStore::Same | OtherStore::Silent | OtherStore::Different) | None => {
+                match direction {
+                    Direction::Incoming => self.handle_content(other, content, cx),
+                    Direction::Outgoing => self.send(other, content, cx),
+                }
+            }
+        }
+    }
+
+    /// Passes on the messages that have waited for the store of `other`.
+    pub(super) fn release_moves(&mut self, other: Creation, cx: &Context<Self>) {
+        let held = self.held_moves.remove(&other).unwrap_or_default();
+        if cx.node().node_of(other).is_none() {
+            return;
+        }
+        for ((direction, _), content) in held {
+            let is_withdrawn = match &content {
+                Content::Offer { item, attempt, .. } if direction == Direction::Outgoing => {
+                    !self.placement.is_offered(item, *attempt)
+                }
+                _ => false,
+            };
+            if !is_withdrawn {
+                self.pass_move(other, direction, content, cx);
+            }
+        }
+    }
+
+    /// Returns the store of `other`, if the servers of this host keep anything in theirs.
+    fn other_store(&self, other: Creation, node: &LocalNode) -> Option<OtherStore> {
+        Some(self.conflicts()?.store_of(node, other))
+    }
+
+    fn hold_move(
+        &mut self,
+        other: Creation,
+        direction: Direction,
+        content: Content,
+        cx: &Context<Self>,
+    ) {
+        if !self.held_moves.contains_key(&other)
+            && let Some(conflicts) = self.conflicts().cloned()
+        {
+            let node = cx.node().clone();
+            let host = cx.pid();
+            self.tasks.spawn(async move {
+                let is_down = || node.node_of(other).is_none();
+                conflicts
+                    .until(|| is_down() || conflicts.store_of(&node, other).is_known())
+                    .await;
+                Posted::StoreKnown(other).post(&node, host);
+            });
+        }
+        let item = match &content {
+            Content::Offer { item, .. } => Some(Arc::clone(item)),
+            _ => None,
+        };
+        let held = self.held_moves.entry(other).or_default();
+        held.insert((direction, item), content);
+    }
+
+    /// Returns `None` unless this host runs durable servers or the queues of jobs.
+    fn conflicts(&self) -> Option<&Conflicts> {
+        if self.hosts.own_store.is_some() || self.placement.settings.are_workers() {
+            Some(self.servers.store()?.conflicts())
+        } else {
+            None
+        }
+    }
+}
+
+/// Returns the other nodes on which the host `name` accepts items, or still has some.
+fn running_hosts(node: &LocalNode, registry: &Registry, name: &str) -> Vec<Creation> {
+    let mut nodes = BTreeSet::new();
+    for host in hosts_named(registry, name) {
+        nodes.insert(host.creation());
+    }
+    for (_, holder) in registry.item_holders(&format!("{name}/")) {
+        nodes.insert(holder.node);
+    }
+    nodes.remove(&node.creation());
+    nodes.into_iter().collect()
+}
