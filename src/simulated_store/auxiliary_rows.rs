@@ -21,6 +21,7 @@ use noex_durable::backend::{BackendError, Key, Row, StoredTime};
 
 use super::table::Table;
 
+#[derive(Clone)]
 pub(super) struct AuxiliaryData {
     clock: WallClock,
     receipts: Table<(Key, RequestHash, u8), Receipt>,

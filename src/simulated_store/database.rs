@@ -85,6 +85,21 @@ impl SimulatedStore {
         }
     }
 
+    /// Returns a store with the same id, rows and leases, and without faults.
+    pub(crate) fn copy(&self, clock: WallClock) -> Self {
+        let original = self.database();
+        let store = Self::new(original.last_lease, self.rest.clone(), clock);
+        let mut copy = store.database();
+        copy.rows = original.rows.clone();
+        copy.auxiliary = original.auxiliary.clone();
+        copy.beats = original.beats.clone();
+        copy.clocks = original.clocks.clone();
+        // In PostgreSQL the numbers are random, so those of the two stores never collide.
+        copy.last_lease = original.last_lease + (1 << 32);
+        drop(copy);
+        store
+    }
+
     pub(crate) fn connect(&self, node: &str, node_clock: WallClock) -> Arc<dyn Backend> {
         Arc::new(Client {
             store: self.clone(),

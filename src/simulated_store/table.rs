@@ -9,12 +9,14 @@ use tokio::time::Instant;
 /// The maximum age of the writes that a simulated fail-over can undo.
 const LAG_MAX: Duration = Duration::from_secs(10);
 
+#[derive(Clone)]
 pub(super) struct Table<K, V> {
     rows: BTreeMap<K, V>,
     recent: VecDeque<Change<K, V>>,
 }
 
 /// When a key was changed, and its value before that.
+#[derive(Clone)]
 struct Change<K, V> {
     time: Instant,
     key: K,

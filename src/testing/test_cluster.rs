@@ -9,6 +9,7 @@ use noex_cluster::testing::Network;
 use noex_core::testing::{Rest, WallClock, run_on, set_rest};
 use noex_core::{LocalNode, NodeId, Pid};
 use noex_durable::ClusterName;
+use noex_durable::backend::Backend;
 use tokio::time::{Instant, sleep};
 
 use super::rest_guard::{OwnStore, RestGuard};
@@ -223,6 +224,13 @@ impl TestCluster {
         let store = Store::open(node.local(), backend).await?;
         node.local().extend(Arc::new(OwnStore(self.store.clone())));
         Ok(store)
+    }
+
+    /// Copies the store, as a backup does, and returns a connection to the copy.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn copy_store(&self) -> Arc<dyn Backend> {
+        self.store.copy(self.clock()).connect(NO_NODE, self.clock())
     }
 
     /// Cuts the connection between a node and the store.

@@ -38,7 +38,7 @@ pub(super) struct Run {
     pub(super) program: Program,
     pub(super) port: u16,
     pub(super) http_port: u16,
-    process: Process,
+    pub(super) process: Process,
 }
 
 pub(super) struct Cluster {
@@ -49,7 +49,7 @@ pub(super) struct Cluster {
     ports: [u16; 3],
     /// Random, so that these nodes don't join another test that reuses a port.
     secret: String,
-    database: PostgresServer,
+    pub(super) database: PostgresServer,
     group: NodeGroup,
 }
 
@@ -92,6 +92,22 @@ impl Cluster {
             .store(&store)
             .seed_ports(seeds.iter().copied());
         self.start_run(program, command, free_port())
+    }
+
+    /// Starts a further node that serves from another `store`. Returns its run.
+    pub(super) fn start_on_store(
+        &mut self,
+        name: &str,
+        program: &Program,
+        store: &str,
+        seeds: &[u16],
+    ) -> usize {
+        let command = program.node(name, "serve").store(store);
+        self.start_run(
+            program,
+            command.seed_ports(seeds.iter().copied()),
+            free_port(),
+        )
     }
 
     /// Returns the complete lines that a run has printed.

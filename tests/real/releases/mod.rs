@@ -7,6 +7,7 @@ mod readings;
 mod schema;
 mod cluster;
 mod upgrade;
+mod copies;
 mod shares;
 mod nested;
 mod refusal;

@@ -121,6 +121,10 @@ impl Bank {
         self.running.remove(node).unwrap().process.kill();
     }
 
+    pub(crate) fn port(&self, node: &str) -> u16 {
+        self.running[node].port
+    }
+
     pub(crate) fn signal(&self, node: &str, signal: Signal) {
         self.running[node].process.signal(signal);
     }

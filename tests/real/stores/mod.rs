@@ -37,6 +37,8 @@ mod versions;
 mod leases;
 mod clocks;
 mod mixed_stores;
+pub(crate) mod copies;
+mod backup_recipes;
 mod compaction;
 mod parked;
 pub(crate) mod checking;

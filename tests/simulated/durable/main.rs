@@ -9,6 +9,7 @@
 mod one_node;
 mod cluster;
 mod stores;
+mod copies;
 mod partitions;
 mod suspension;
 mod key_claims;

@@ -1,5 +1,6 @@
 //! Random faults: three nodes call twelve durable servers, while nodes crash, freeze, split and are
-//! upgraded, and the store loses answers, delays requests and fails over.
+//! upgraded, and the store loses answers, delays requests and fails over. In every other schedule, a
+//! node on a copy of the store joins too.
 //!
 //! `-- --ignored` runs some of them, and `NOEX_TEST_SEEDS=0..10000` selects others. The servers are
 //! children of a supervisor, except in each 50th schedule, where they are entities. Their 1,024
@@ -9,20 +10,25 @@ use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::panic::catch_unwind;
+use std::sync::Arc;
 
 use noex::gen_server::Start;
 use noex::prelude::*;
 use noex::store::Store;
 use noex::testing::{TestCluster, cluster_with_seed};
-use noex_core::task;
+use noex_core::{EventKind, task};
+use noex_durable::backend::Backend;
 use noex_gen_server::durable::format_of;
 use noex_testkit::{quick_or_thorough, seeds};
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
-use test_servers::lists::{millis, secs};
+use test_servers::lists::{events, millis, secs};
 use tokio::time::{Instant, sleep};
 
+use crate::copies::open_copy;
+
 const NODES: [&str; 3] = ["a", "b", "c"];
+const ON_COPY: &str = "x";
 const KEYS: u8 = 12;
 const FAULTS: usize = 5;
 
@@ -257,8 +263,16 @@ impl Schedule {
         for node in NODES {
             schedule.start_program(node).await;
         }
-        for _ in 0..FAULTS {
+        let copy_turn = schedule.rng.random_range(0..2 * FAULTS);
+        let mut copy = schedule.net.copy_store();
+        for turn in 0..FAULTS {
             sleep(millis(schedule.rng.random_range(0..5_000))).await;
+            if schedule.rng.random() {
+                copy = schedule.net.copy_store();
+            }
+            if turn == copy_turn {
+                schedule.start_on_copy(&copy).await;
+            }
             schedule.fault().await;
         }
         HISTORY.with_borrow_mut(|history| history.is_over = true);
@@ -269,6 +283,30 @@ impl Schedule {
         for key in 0..KEYS {
             schedule.check(key).await;
         }
+        let alarms = |node| events(&schedule.net, node, EventKind::WrongStore);
+        if copy_turn < FAULTS {
+            assert!(alarms(ON_COPY) > 0, "the copy was not noticed");
+        } else {
+            assert_eq!(NODES.map(alarms), [0; 3]);
+        }
+        for node in NODES {
+            let read = call(schedule.program(node), 0, Step::Read, 0);
+            schedule.net.run_on(node, read).await.unwrap();
+        }
+    }
+
+    /// Starts the host of a further node in the background, so that the next fault can meet its start.
+    async fn start_on_copy(&mut self, copy: &Arc<dyn Backend>) {
+        let node = self.net.start(ON_COPY).await;
+        open_copy(&self.net, ON_COPY, copy).await;
+        let program = self.program(ON_COPY);
+        let rng = StdRng::seed_from_u64(self.rng.random());
+        drop(task::spawn(node.local(), async move {
+            if host::<Old>(program).await.is_ok() {
+                load(program, rng).await;
+            }
+        }));
+        sleep(millis(self.rng.random_range(0..1_500))).await;
     }
 
     fn program(&self, node: &str) -> Program {

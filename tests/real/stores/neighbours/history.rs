@@ -11,7 +11,7 @@ use crate::stores::conformance::row;
 use crate::stores::joining::NODE_ROWS;
 use crate::stores::postgres_auxiliary::{Writer, view};
 
-const GUIDE: &str = include_str!("../../../../docs/guide/backups.md");
+pub(crate) const GUIDE: &str = include_str!("../../../../docs/guide/backups.md");
 
 /// Runs the line of the guide that begins with `program`.
 fn run_from_guide(server: &PostgresServer, program: &str) {
@@ -22,11 +22,11 @@ fn run_from_guide(server: &PostgresServer, program: &str) {
     run(shell.arg(postgres_program(program)).arg(server.url()));
 }
 
-fn dump(server: &PostgresServer) {
+pub(crate) fn dump(server: &PostgresServer) {
     run_from_guide(server, "pg_dump");
 }
 
-fn restore(server: &PostgresServer) {
+pub(crate) fn restore(server: &PostgresServer) {
     run_from_guide(server, "pg_restore");
 }
 

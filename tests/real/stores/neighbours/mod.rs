@@ -2,7 +2,7 @@
 
 mod alterations;
 mod errors;
-mod history;
+pub(crate) mod history;
 mod hosted;
 mod locks;
 mod maintenance;
