@@ -134,6 +134,21 @@ impl<'a> Requests<'a> {
             self.record(request);
         }
 
+        let scan = MessageScan {
+            kind: "due".into(),
+            slots: ReceiverSlot::all().collect(),
+            due_by: NOW,
+            after: None,
+            limit: 1_000,
+        };
+        let recent = self
+            .store
+            .auxiliary()
+            .sweep(&scan, NextAttempt::at(NOW))
+            .await;
+        assert_eq!(recent, Ok(vec![]));
+        self.record("sweep past overdue timers");
+
         let tables = self.store.auxiliary();
         let lanes = [LaneRead {
             key: last("long"),
