@@ -19,11 +19,10 @@ pub(super) const UNSENT: Bytes = Bytes::new();
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
 pub struct ClientId(pub(super) Pid, pub(super) u64);
 
-/// Why a client connects. It is sent in the highest bits of the client's number, which a server of
-/// 0.1.5 only passes back.
+/// Why a client connects. It is sent in the highest bits of the client's number.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Occasion {
-    /// The client is new, or its node runs 0.1.5.
+    /// The client is new.
     First,
     /// Its last connection was cut.
     Return,
@@ -63,8 +62,6 @@ pub(super) enum Push {
     All(Bytes),
     To(Vec<u64>, Bytes),
     Close(Vec<u64>),
-    /// These clients need a new snapshot. Only 0.1.5 sends this, instead of [`UNSENT`].
-    Cut(Vec<u64>),
     /// The entity is deleted, and no value follows.
     Deleted,
 }
@@ -73,7 +70,7 @@ impl Push {
     pub(super) fn size(&self) -> usize {
         match self {
             Self::All(value) | Self::To(_, value) => OVERHEAD + value.len(),
-            Self::Mark(..) | Self::Close(_) | Self::Cut(_) | Self::Deleted => OVERHEAD,
+            Self::Mark(..) | Self::Close(_) | Self::Deleted => OVERHEAD,
         }
     }
 }

@@ -118,11 +118,6 @@ impl Routes {
             Push::Mark(client, monitor) => {
                 self.handle_mark(server, client, monitor, number.wrapping_add(1));
             }
-            Push::Cut(clients) => {
-                for client in clients {
-                    self.leave(server, client, Phase::Cut);
-                }
-            }
             Push::Close(clients) => {
                 for client in clients {
                     self.leave(server, client, Phase::Closed);

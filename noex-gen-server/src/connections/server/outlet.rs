@@ -79,7 +79,7 @@ impl Outlet {
             match push {
                 Push::All(_) => sent = self.send(&mut state, Push::All(UNSENT)),
                 Push::To(clients, _) => sent = self.send(&mut state, Push::To(clients, UNSENT)),
-                Push::Mark(..) | Push::Close(_) | Push::Cut(_) | Push::Deleted => {}
+                Push::Mark(..) | Push::Close(_) | Push::Deleted => {}
             }
         }
         let Err(error) = sent else { return };
