@@ -38,8 +38,7 @@ pub(crate) struct Brief {
     pub(super) versions: Option<Versions>,
     /// `None` until the first report of the node is known.
     pub(super) standing: Option<Standing>,
-    /// The node's failures by their category. `None` if the node, or one that has forwarded the brief,
-    /// runs a release without this field.
+    /// The node's failures by their category. `None` until its first report is known.
     pub(super) tallies: Option<Vec<(Category, Tally)>>,
     /// What the node remembers of canaries that have gone down.
     pub(super) losses: Vec<Loss>,

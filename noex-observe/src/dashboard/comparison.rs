@@ -44,8 +44,6 @@ pub(super) struct Sample {
     pub(super) work: Work,
     slots: usize,
     tallies: BTreeMap<Category, Tally>,
-    /// Whether one of the nodes only reports its totals, as release 0.1.5 does.
-    pub(super) has_only_totals: bool,
 }
 
 impl Reason {
@@ -69,7 +67,6 @@ impl Sample {
         };
         self.work.add(standing.work);
         self.slots = self.slots.saturating_add(standing.slots);
-        self.has_only_totals |= brief.tallies.is_none();
         self.add_tallies(brief, |_| true);
     }
 
@@ -98,9 +95,6 @@ impl Sample {
 
 /// Returns what makes the canaries that run `program` worse than the ordinary nodes.
 pub(super) fn compare(program: &str, canary: &Sample, ordinary: &Sample) -> Vec<Finding> {
-    if canary.has_only_totals || ordinary.has_only_totals {
-        return Vec::from_iter(compare_totals(canary.work, ordinary.work));
-    }
     let mut findings = Vec::new();
     for (category, tally) in &canary.tallies {
         findings.extend(compare_category(category, *tally, canary, ordinary));
@@ -119,20 +113,6 @@ pub(super) fn compare(program: &str, canary: &Sample, ordinary: &Sample) -> Vec<
         }
     }
     findings
-}
-
-/// The alert `NoexCanaryFails` has the same rule for nodes without a verdict in their metrics.
-fn compare_totals(canary: Work, ordinary: Work) -> Option<Finding> {
-    let expected = usual(ordinary.failures, ordinary.messages) * canary.messages as f64;
-    if canary.failures as f64 <= FACTOR * expected + MARGIN {
-        return None;
-    }
-    let text = format!(
-        "It had {} failures in {} messages, and they had {} in {}.",
-        canary.failures, canary.messages, ordinary.failures, ordinary.messages
-    );
-    let reason = Reason::Failures;
-    Some(Finding { reason, text })
 }
 
 fn compare_category(

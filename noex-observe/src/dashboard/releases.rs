@@ -193,11 +193,6 @@ impl Release {
             }
         }
         self.findings.clone_from(&self.compared);
-        let messages = if canary.has_only_totals {
-            canary.work.messages
-        } else {
-            canary.work.entity_messages
-        };
-        self.is_judged = Some(messages >= MESSAGES_MIN);
+        self.is_judged = Some(canary.work.entity_messages >= MESSAGES_MIN);
     }
 }

@@ -182,17 +182,6 @@ fn a_canary_is_judged_after_a_hundred_messages_of_entities() {
 }
 
 #[test]
-fn beside_a_node_without_tallies_the_totals_are_compared() {
-    for (failures, expected) in [(3, &[][..]), (4, &[Reason::Failures])] {
-        let mut nodes = pair();
-        nodes[1].total.failures = failures;
-        settle(&mut nodes);
-        nodes[0].brief.tallies = None;
-        assert_eq!(reasons(&nodes), expected);
-    }
-}
-
-#[test]
 fn equal_nodes_add_up_and_those_without_a_standing_have_no_numbers() {
     let mut nodes = [(); 3].map(|()| Node::new("1", "off", 5));
     for node in &mut nodes[1..] {

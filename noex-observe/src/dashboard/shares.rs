@@ -34,11 +34,9 @@ pub(crate) struct ShareState {
     before: Share,
     /// `None` if a host has not answered in time.
     holdings: Option<Vec<Holding>>,
-    /// The first cluster-wide names that stay on the node. Release 0.1.5 does not send them.
-    #[serde(default)]
+    /// The first cluster-wide names that stay on the node.
     singletons: Vec<Arc<str>>,
     /// Whether the node has a share, and no ordinary node has one of its hosts.
-    #[serde(default)]
     lacks_ordinary_nodes: bool,
 }
 
