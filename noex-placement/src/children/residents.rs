@@ -1,6 +1,4 @@
 //! Whether a worker may move without its running attempts, which then stay as *residents*.
-//!
-//! A host of release 0.1.5 would begin these again. So the hosts that know residents are in a group.
 
 use std::sync::Arc;
 
@@ -20,21 +18,19 @@ pub(super) fn announce(
 ) -> Result<(), ExitReason> {
     let hosts = node.extension_or_default::<WorkerHosts>();
     hosts.0.lock().insert(Arc::clone(name), residences);
+
+    // A queue of release 0.1.6 only leaves residents if all other hosts are in this group.
+    let group = format!("noex.residents/{name}");
     let registry = Registry::of(node).expect("a host checks that first");
-    registry.join(&group(name), host).map_err(ExitReason::error)
+    registry.join(&group, host).map_err(ExitReason::error)
 }
 
-/// Returns `true` if there is another host than `host`, and all of them know residents.
+/// Returns `true` if there is another host than `host`.
 pub(super) fn can_leave(node: &LocalNode, host: Pid, name: &str) -> bool {
     let Some(registry) = Registry::of(node) else {
         return false;
     };
-    let mut others = hosts_named(&registry, name);
-    others.retain(|other| *other != host);
-    let able = registry.members(&group(name));
-    !others.is_empty() && others.iter().all(|other| able.contains(other))
-}
-
-fn group(name: &str) -> String {
-    format!("noex.residents/{name}")
+    hosts_named(&registry, name)
+        .iter()
+        .any(|other| *other != host)
 }

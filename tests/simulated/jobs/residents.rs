@@ -19,9 +19,6 @@ use crate::lab::{events, millis, run_name, secs, store_of, until};
 
 const LONG: Duration = secs(20);
 
-/// The hosts that know residents.
-const GROUP: &str = "noex.residents/noex.job:agent";
-
 /// Returns when the job has begun.
 async fn begin(net: &TestCluster, function: Function, tenant: u32, parts: Vec<Part>) -> JobId {
     let id = ask(net, function, tenant, parts).await;
@@ -333,25 +330,6 @@ async fn contract_c94_residents_take_no_place_of_the_new_node() {
     }
     assert!(asked.elapsed() < secs(2), "{:?}", asked.elapsed());
     assert_eq!(finish(&net).await.len(), LIMIT_PER_NODE + 16);
-}
-
-#[tokio::test(start_paused = true)]
-async fn contract_c94_beside_a_host_that_knows_no_residents_the_queue_waits() {
-    let net = agency(0).await;
-    let id = begin(&net, Solo, 0, vec![Step(LONG)]).await;
-    deploy(&net, "c").await;
-    let node = net.node("c");
-    let host = node.registry().local_members(GROUP)[0];
-    assert!(node.registry().leave(GROUP, host));
-    net.settle().await;
-
-    drain(&net, "b");
-    sleep(LONG / 2).await;
-    assert_eq!(remainder(&net, "b").await, (1, 0));
-
-    node.registry().join(GROUP, host).unwrap();
-    leave(&net, "b", 1).await;
-    assert_eq!(finish(&net).await[&id], Ok(1));
 }
 
 #[tokio::test(start_paused = true)]

@@ -1,5 +1,7 @@
 //! What leaves a node that gets a share, and what stays.
 
+use std::time::Duration;
+
 use noex::prelude::*;
 use noex_placement::lacks_ordinary_nodes;
 use tokio::time::sleep;
@@ -71,23 +73,24 @@ async fn a_queue_that_no_longer_has_to_leave_begins_jobs_again() {
         shop.call(account.order(secs(12))).await.unwrap();
         sleep(secs(1)).await;
 
-        // The queue only waits for its step beside a host that knows no residents.
+        // With a slow store, the queue is still leaving when the reason for that goes away.
         shop.join("b", "off", Account::host(())).await;
-        let heir = shop.net.node("b");
-        let group = "noex.residents/noex.job:account";
-        let host = heir.registry().local_members(group)[0];
-        assert!(heir.registry().leave(group, host));
+        shop.net.set_store_write_time(Duration::from_millis(500));
         shop.set("a", "0%");
-        sleep(secs(2)).await;
-        shop.call(account.order(secs(0))).await.unwrap();
+        sleep(Duration::from_millis(300)).await;
+        let node = shop.net.node("a");
+        let queue = node.registry().whereis("noex.job:account/ship/0").unwrap();
+        assert_eq!(queue.creation(), node.local().creation());
+        shop.net.set_store_write_time(Duration::ZERO);
         if loses_heir {
             shop.net.stop("b").await;
         } else {
             shop.set("a", "off");
         }
+        shop.call(account.order(secs(0))).await.unwrap();
         sleep(secs(5)).await;
         assert_eq!(shop.call(account.totals()).await, Ok([2, 2, 1]));
-        sleep(secs(20)).await;
+        sleep(secs(22)).await;
         assert_eq!(shop.call(account.totals()).await, Ok([2; 3]));
         assert_eq!(STEPS.take().nodes.len(), 4);
     }

@@ -217,7 +217,7 @@ impl Residence {
         }
     }
 
-    /// Returns `false` if an attempt is missing, because a queue of release 0.1.5 has erased it.
+    /// Returns `false` if an attempt is missing, for example because the list is damaged.
     fn handle_list(&self, list: &[Resident]) -> bool {
         let mut attempts = self.attempts.lock();
         let mut listed = 0;

@@ -18,8 +18,8 @@ const RETRY_DELAY: Duration = Duration::from_mins(1);
 pub struct Vacate {
     /// How hard it tries.
     pub urgency: Urgency,
-    /// Returns `true` if there is another host, and all of them know residents. Otherwise the queue
-    /// leaves no attempt behind, and also waits for those that earlier queues have left.
+    /// Returns `true` if there is another host. Otherwise the queue leaves no attempt behind, and
+    /// also waits for those that earlier queues have left.
     pub can_leave: Box<dyn Fn() -> bool + Send>,
     /// Where the attempts stay that it leaves behind.
     pub residences: Residences,
