@@ -16,8 +16,7 @@ pub(crate) type LeaseStarts = BTreeMap<Creation, Duration>;
 /// What a node writes to the store while a node that is down still has a lease.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Side {
-    /// The nodes with a lease that are up and [count](Counting). Release 0.1.5 reads only these, so
-    /// it ranks the side in the same way.
+    /// The nodes with a lease that are up and [count](Counting).
     nodes: BTreeSet<Creation>,
     /// The other nodes with a lease that are up.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
@@ -64,11 +63,9 @@ impl Side {
 
 #[cfg(test)]
 mod tests {
-    use noex_core::codec::{decode_value, encode_value};
-
     use super::*;
 
-    /// The nodes from 11 on don't count, and node 5 runs release 0.1.5.
+    /// The nodes from 11 on don't count, and node 5 has announced nothing.
     fn side(nodes: &[u64]) -> Side {
         let mut up = BTreeMap::new();
         for node in nodes {
@@ -130,18 +127,5 @@ mod tests {
     fn all_nodes_count_on_a_side_with_an_unaware_one() {
         assert_eq!(yields(&[1, 2], &[5, 11, 12]), [true, false]);
         assert_eq!(yields(&[1, 11, 12], &[2, 5]), [true, false]);
-    }
-
-    #[test]
-    fn release_0_1_5_reads_the_counted_nodes_and_its_rows_are_read() {
-        #[derive(Serialize, Deserialize)]
-        struct Released {
-            nodes: BTreeSet<Creation>,
-            hosts: BTreeSet<u64>,
-        }
-
-        let released: Released = decode_value(&encode_value(&side(&[1, 11])).unwrap()).unwrap();
-        let read: Side = decode_value(&encode_value(&released).unwrap()).unwrap();
-        assert_eq!(read, side(&[1]));
     }
 }

@@ -17,7 +17,7 @@ pub enum Counting {
     Counted,
     /// The node does not add to the size of its side, like a canary.
     Uncounted,
-    /// The node has announced nothing. Release 0.1.5 does not, and counts every node of its side.
+    /// The node has announced nothing, or its announcement has not arrived yet.
     #[default]
     Unaware,
 }
@@ -25,8 +25,8 @@ pub enum Counting {
 impl Counting {
     /// Returns the nodes of a side that count.
     ///
-    /// If one of them is [`Unaware`](Self::Unaware), all count. That node counts them anyway, and
-    /// the nodes of a side must agree on its size.
+    /// If one of them is [`Unaware`](Self::Unaware), all count. A node that announces nothing
+    /// counts them anyway, and the nodes of a side must agree on its size.
     pub fn counted<N>(side: impl IntoIterator<Item = (N, Self)>) -> Vec<N> {
         let mut side = Vec::from_iter(side);
         if side.iter().all(|(_, counting)| *counting != Self::Unaware) {

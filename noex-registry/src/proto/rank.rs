@@ -235,7 +235,7 @@ mod tests {
         let (mut rank, now) = rank(nodes.len() as u64 - 1);
         rank.set_own_counting(nodes[0]);
         for (index, counting) in nodes.iter().enumerate().skip(1) {
-            // A node of release 0.1.5 ignores what the others announce.
+            // Here, an unaware node also misses what the others announce.
             if nodes[0] != Counting::Unaware {
                 rank.set_counting(peer(index as u64).creation, *counting);
             }
