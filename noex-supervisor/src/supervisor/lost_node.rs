@@ -1,6 +1,6 @@
 //! Pure: how the loss of a remote child's node counts towards the restart limit.
 //!
-//! The exits of a node's children arrive one by one. The first one counts, and marks the other
+//! The exits of a node's children arrive one by one. The first one counts, and marks all
 //! children on that node. A mark lasts only as long as the child's process, so a connection that
 //! keeps breaking counts each time.
 
@@ -14,7 +14,13 @@ use super::machine::Machine;
 
 impl Machine {
     /// Decides whether the restart counts that follows this exit of a remote child.
-    pub(super) fn note_remote_exit(&mut self, id: &str, pid: Pid, reason: &ExitReason) {
+    pub(super) fn note_remote_exit(
+        &mut self,
+        id: &str,
+        pid: Pid,
+        reason: &ExitReason,
+        now: Instant,
+    ) {
         let Some(child) = self.children.find_mut(id) else {
             return;
         };
@@ -22,11 +28,13 @@ impl Machine {
             child.has_free_restart = reason.is_node_stopping();
             return;
         }
-        if child.has_free_restart {
+        // The loss counts now, because a sibling's restart can include this child. If the limit is
+        // reached, no child is marked, and the next restart finds that out.
+        if child.has_free_restart || !self.rules.intensity.admit(now) {
             return;
         }
 
-        let is_neighbour = |other: Pid| other != pid && other.creation() == pid.creation();
+        let is_neighbour = |other: Pid| other.creation() == pid.creation();
         let neighbours: Vec<ChildId> = self
             .children
             .iter()

@@ -348,7 +348,7 @@ impl Machine {
             return self.name_lost(id, now);
         }
         if is_remote {
-            self.note_remote_exit(&id, pid, reason);
+            self.note_remote_exit(&id, pid, reason, now);
         }
         if self.work == Work::Idle && self.rules.restart_delay.first.is_zero() {
             self.children.set_state(&id, ChildState::Restarting);

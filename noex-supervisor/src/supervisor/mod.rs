@@ -2,7 +2,7 @@
 
 pub(crate) mod taken_name;
 pub(crate) mod child_spec;
-mod remote_child;
+pub(crate) mod remote_child;
 mod children;
 mod machine;
 mod lost_node;

@@ -1,11 +1,14 @@
 //! A child calls a supervisor that is waiting for it.
 
+use std::time::Duration;
+
 use noex::prelude::*;
 use noex::supervisor::{SupervisorBuilder, register_server};
 use noex::testing::{TestCluster, cluster};
 use test_servers::log::Log;
+use tokio::time::sleep;
 
-use super::stage::{pass_time, prefer};
+use super::stage::prefer;
 
 #[derive(Clone, Copy, PartialEq, Serialize, Deserialize)]
 enum Asks {
@@ -67,17 +70,16 @@ fn remote(asks: Asks, node: &'static str) -> SupervisorBuilder {
     Supervisor::builder().child(ChildSpec::remote::<Asker>("asker", asks, prefer(node)))
 }
 
-/// Starts and stops a supervisor, as far as it gets.
+/// Starts a supervisor and stops its child, as far as it gets.
 async fn run(net: &TestCluster, builder: SupervisorBuilder) {
     net.settle().await;
     drop(noex_core::task::spawn(net.node("a").local(), async {
         if let Ok(root) = builder.start().name(Global("root")).await {
-            pass_time().await;
-            let _may_time_out = root.stop().await;
+            sleep(Duration::from_secs(1)).await;
+            let _may_be_unknown = root.terminate_child("asker").await;
         }
     }));
-    pass_time().await;
-    pass_time().await;
+    sleep(Duration::from_secs(8)).await;
 }
 
 #[tokio::test(start_paused = true)]
@@ -94,14 +96,16 @@ async fn contract_c96_the_log_names_a_deadlock_between_a_child_and_its_superviso
     ] {
         let (log, _guard) = Log::start();
         run(&cluster(2).await, builder).await;
-        let [line] = &log.lines("deadlock: ")[..] else {
-            panic!("{case}: {:#?}", log.lines("WARN"));
-        };
-        assert!(
-            line.contains("Asker") && line.contains("Supervisor"),
-            "{line}"
-        );
-        assert_eq!(line.matches(" -> ").count(), processes, "{line}");
+        // A start is reported again with the warning that it is slow.
+        let lines = log.lines("deadlock: ");
+        assert!(matches!(lines.len(), 1 | 2), "{case}: {lines:#?}");
+        for line in lines {
+            assert!(
+                line.contains("Asker") && line.contains("Supervisor"),
+                "{line}"
+            );
+            assert_eq!(line.matches(" -> ").count(), processes, "{line}");
+        }
     }
 }
 
@@ -119,7 +123,7 @@ async fn fail_on_deadlock_fails_the_call_and_not_the_start() {
     let net = cluster(1).await;
     net.node("a").local().fail_on_deadlock(true);
     let start = local(Asks::InInit).start().name(Global("root"));
-    net.run_on("a", start.timeout(std::time::Duration::from_secs(1)))
+    net.run_on("a", start.timeout(Duration::from_secs(1)))
         .await
         .unwrap();
 }

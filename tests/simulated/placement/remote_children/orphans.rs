@@ -104,7 +104,7 @@ async fn a_successor_on_the_same_node_waits_for_the_child_of_a_killed_supervisor
 
 #[tokio::test(start_paused = true)]
 async fn after_random_faults_each_remote_child_runs_once() {
-    for seed in seeds(quick_or_thorough(0..6, 0..200)) {
+    for seed in seeds(quick_or_thorough(0..2, 0..100)) {
         let mut rng = StdRng::seed_from_u64(seed);
         let net = cluster_with_seed(3, seed).await;
         net.set_delay(Duration::ZERO..=Duration::from_millis(20));

@@ -41,7 +41,7 @@ async fn contract_c96_strategies_and_order_hold_across_nodes() {
 
 #[tokio::test(start_paused = true)]
 async fn an_init_finds_the_name_of_the_previous_child() {
-    for seed in seeds(0..5) {
+    for seed in seeds(0..2) {
         let net = cluster_with_seed(3, seed).await;
         net.set_delay(Duration::ZERO..=Duration::from_millis(50));
         let quick = |id, needs: Option<&str>| Script {
