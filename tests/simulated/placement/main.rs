@@ -24,6 +24,7 @@ mod nested;
 mod asking;
 mod remote_start;
 mod remote_children;
+mod tree_schedules;
 mod ended_names;
 
 mod scenarios;
