@@ -11,8 +11,11 @@ use super::{Conflicts, roster};
 use crate::blame::Eviction;
 
 /// After how many renewals without its lease a node of release 0.1.6 is asked whether its store
-/// answers, and after how many more that store counts as a copy.
-const ABSENCES_MAX: u32 = 4;
+/// answers.
+const ABSENCES_TO_ASK: u32 = 4;
+
+/// After how many more that store counts as a copy. Two of its own renewals can time out meanwhile.
+const ABSENCES_TO_DECIDE: u32 = 10;
 
 impl Conflicts {
     /// Records that `other` has a copy of this store, or its original.
@@ -64,7 +67,7 @@ impl Contest {
         let known = self.conflicts.others.node(self.other);
         // A node that has started beside a proven host leaves the decision to that host.
         let has_to_decide = known.was_met_later || !self.is_ready();
-        known.absences >= ABSENCES_MAX && has_to_decide
+        known.absences >= ABSENCES_TO_ASK && has_to_decide
     }
 
     /// Decides alone, because a node of release 0.1.6 only compares ids. Returns `None` if that has
@@ -77,13 +80,15 @@ impl Contest {
 
         // Its store answers. If that were this store, the node would soon have a lease in it.
         let others = &self.conflicts.others;
-        let absences = others.node(self.other).absences + ABSENCES_MAX;
+        let absences = others.node(self.other).absences + ABSENCES_TO_DECIDE;
         let is_copy = others.wait_for(|| {
             let known = others.node(self.other);
             if known.store == OtherStore::Same || !self.is_open() {
                 Some(false)
-            } else if known.store == OtherStore::Copy || known.absences >= absences {
+            } else if known.store == OtherStore::Copy {
                 Some(true)
+            } else if known.absences >= absences {
+                Some(self.suspects_old_node())
             } else {
                 None
             }
@@ -94,8 +99,8 @@ impl Contest {
         self.conflicts.note_copy(&self.node, self.other);
 
         let own = self.copy_standing().await?;
-        let refusal = own.against_old_node(&other);
-        if refusal.is_none() && self.conflicts.leases.has_written_states() {
+        let refusal = own.against_old_node(&other, others.node(self.other).met);
+        if refusal.is_none() {
             // Only another id makes that node stop.
             let different = Standing { id: !own.id, ..own };
             self.exchange(different).await.ok()?;

@@ -73,6 +73,8 @@ pub(super) struct OtherNode {
     pub(super) absences: u32,
     /// Whether this node was ready to run durable servers before it met the other.
     pub(super) was_met_later: bool,
+    /// When they met, by the wall clock.
+    pub(super) met: Duration,
     has_inquiry: bool,
 }
 
@@ -215,6 +217,7 @@ impl Conflicts {
         nodes.retain(|other, known| known.has_inquiry || node.node_of(*other).is_some());
         let new = OtherNode {
             was_met_later,
+            met: node.wall_clock(),
             ..OtherNode::default()
         };
         nodes.insert(other, new);
