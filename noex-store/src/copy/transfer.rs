@@ -65,7 +65,7 @@ pub async fn backup(from: &str, to: &str, report: &dyn Fn(Progress)) -> Result<u
 
     let is_new = fs::symlink_metadata(&target).is_err();
     let mut outcome = Err(CopyError::NoRoom);
-    if let Some(image) = Snapshot::of_image(&source, &target) {
+    if let Some(image) = Snapshot::of_image(&source, &target).map_err(CopyError::Source)? {
         outcome = run(Source::File(image.into()), to, report).await;
     }
     // Without the image, the target may have enough room.

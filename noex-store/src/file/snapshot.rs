@@ -68,11 +68,19 @@ impl Snapshot {
 
     /// Opens an [`Image`] of a running node's file, in the directory of `target`. Returns `None` if
     /// no node uses the file, or no image can be made. The file must then be read directly.
-    pub(crate) fn of_image(path: &Path, target: &Path) -> Option<Self> {
-        guarded(path, || Self::open_image(path, target)).unwrap_or_else(|error| {
-            tracing::debug!(%error, "no image of the store was made");
-            None
-        })
+    ///
+    /// Fails if the reader has given up, because a direct read would cost the node even more space.
+    pub(crate) fn of_image(path: &Path, target: &Path) -> Result<Option<Self>, StoreError> {
+        let mut reader = None;
+        let error = match guarded(path, || Self::open_image(path, target, &mut reader)) {
+            Ok(image) => return Ok(image),
+            Err(error) => error,
+        };
+        tracing::debug!(%error, "no image of the store was made");
+        match reader {
+            Some(reader) => guarded(path, || reader.confirm(Ok(None))),
+            None => Ok(None),
+        }
     }
 
     pub(crate) fn with_view<T>(
@@ -95,7 +103,12 @@ impl Snapshot {
         Self::open_unshared(file, path).map(Some)
     }
 
-    fn open_image(path: &Path, target: &Path) -> Result<Option<Self>, Error> {
+    /// If reading the node's file fails, `reader` is left with that file.
+    fn open_image(
+        path: &Path,
+        target: &Path,
+        reader: &mut Option<SharedFile>,
+    ) -> Result<Option<Self>, Error> {
         let file = File::open(path)?;
         if !cfg!(target_os = "linux") || file.try_lock_shared().is_ok() {
             return Ok(None);
@@ -104,11 +117,12 @@ impl Snapshot {
         // A compaction may have replaced the file in the meantime.
         drop(file);
         let file = {
-            let shared = SharedFile::new(File::open(path)?)?;
-            let database = open_beside_node(&mut Database::builder(), &shared)?;
+            let shared = reader.insert(SharedFile::new(File::open(path)?)?);
+            let database = open_beside_node(&mut Database::builder(), shared)?;
             let _snapshot = database.begin_read()?;
-            image.finish(&shared)?
+            image.finish(shared)?
         };
+        *reader = None;
         Self::open_unshared(file, path).map(Some)
     }
 
