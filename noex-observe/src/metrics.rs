@@ -569,7 +569,7 @@ fn children_down(out: &mut Exposition, node: &LocalNode) {
     for child in down_children(node).iter().take(LABELS_MAX) {
         // Metrics need no token, and the reason of a crash can quote a message.
         let error = match child.failure {
-            Failure::Start => error_group(&child.error),
+            Failure::Start => public_part(&child.error),
             Failure::Crash => "it keeps crashing; the dashboard has the error".to_owned(),
         };
         series.insert((child.name(), error));
@@ -577,6 +577,26 @@ fn children_down(out: &mut Exposition, node: &LocalNode) {
     for (child, error) in &series {
         out.sample(&[("child", child), ("error", error)], 1);
     }
+}
+
+/// Returns the plain words at the start of an error, masked like the errors of jobs. What follows
+/// can quote a stored value, a URL or a setting, which only the holder of the token may see.
+fn public_part(error: &str) -> String {
+    let is_in_word = |letter: char| letter.is_alphanumeric() || "-_.'".contains(letter);
+    let mut words: Vec<&str> = Vec::new();
+    for word in error.split_whitespace() {
+        let mut bare = word.trim_end_matches([':', ',', ';']);
+        // A supervisor quotes the id of the child that did not start.
+        if words.last() == Some(&"child") {
+            bare = bare.trim_matches('`');
+        }
+        if bare.starts_with('\'') || !bare.chars().all(is_in_word) {
+            words.push("…");
+            break;
+        }
+        words.push(word);
+    }
+    error_group(&words.join(" "))
 }
 
 fn placement(
@@ -600,6 +620,26 @@ fn placement(
                 .filter(|child| place_of(child) == place)
                 .count();
             out.sample(&[("supervisor", name), ("place", place)], count);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::public_part;
+
+    #[test]
+    fn the_error_of_a_child_ends_before_the_first_value_that_it_quotes() {
+        for (error, expected) in [
+            ("can't reach host 10.0.0.7", "can't reach host #"),
+            ("invalid type: string \"Ann Lee\"", "invalid type: string …"),
+            ("unknown variant `Ann`", "unknown variant …"),
+            ("no user 'Ann'", "no user …"),
+            ("refused: https://feeds/secret", "refused: …"),
+            ("refused: password=secret", "refused: …"),
+            ("child `a` did not start", "child `a` did not start"),
+        ] {
+            assert_eq!(public_part(error), expected);
         }
     }
 }

@@ -106,7 +106,7 @@ impl Forest {
                 *count += 1;
             }
             None if is_supervisor || remote_parent(process).is_some() => {
-                self.roots.push(process.pid)
+                self.roots.push(process.pid);
             }
             None => {}
         }
