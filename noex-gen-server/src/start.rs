@@ -131,6 +131,8 @@ struct Starting {
     pid: Pid,
     parent: Option<Pid>,
     ready: ReplyFuture<Result<(), FailedStart>>,
+    /// The process that has polled the start last.
+    waiter: Option<Pid>,
     wait: Option<ProcessWait>,
 }
 
@@ -287,6 +289,7 @@ impl<S: GenServer> Start<S> {
             pid: process.pid(),
             parent: spawn.options.link,
             ready: spawn.ready,
+            waiter: None,
             wait: None,
         });
         self.process = Some(process);
@@ -450,12 +453,21 @@ impl Starting {
         }
     }
 
+    /// Shows the wait to the deadlock detector. The wait is only renewed if the future has moved to
+    /// another process, because the detector would report the same cycle again.
+    fn note_wait(&mut self) {
+        let waiter = current_pid();
+        if waiter != self.waiter {
+            self.waiter = waiter;
+            self.wait = self.node.note_wait_for(self.pid);
+        }
+    }
+
     /// Waits for the result of `init`.
     #[inline]
     fn poll_ready(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), FailedStart>> {
         let Poll::Ready(ready) = Pin::new(&mut self.ready).poll(cx) else {
-            // Each poll notes the wait again, because the future can move to another process.
-            self.wait = self.node.note_wait_for(self.pid);
+            self.note_wait();
             return Poll::Pending;
         };
         let error = match ready {

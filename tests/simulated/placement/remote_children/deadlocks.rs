@@ -96,16 +96,14 @@ async fn contract_c96_the_log_names_a_deadlock_between_a_child_and_its_superviso
     ] {
         let (log, _guard) = Log::start();
         run(&cluster(2).await, builder).await;
-        // A start is reported again with the warning that it is slow.
         let lines = log.lines("deadlock: ");
-        assert!(matches!(lines.len(), 1 | 2), "{case}: {lines:#?}");
-        for line in lines {
-            assert!(
-                line.contains("Asker") && line.contains("Supervisor"),
-                "{line}"
-            );
-            assert_eq!(line.matches(" -> ").count(), processes, "{line}");
-        }
+        assert_eq!(lines.len(), 1, "{case}: {lines:#?}");
+        let line = &lines[0];
+        assert!(
+            line.contains("Asker") && line.contains("Supervisor"),
+            "{line}"
+        );
+        assert_eq!(line.matches(" -> ").count(), processes, "{line}");
     }
 }
 
