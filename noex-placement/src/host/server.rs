@@ -231,7 +231,14 @@ impl DistributedSupervisor {
                 Output::Refuse { item, offer } => self.refuse(item, offer, cx),
                 Output::Start(item) => {
                     let state = self.arrived.remove(&item);
-                    self.servers.start(item, state);
+                    self.servers.start(Arc::clone(&item), state);
+                    // If the start has waited for an evicted server, the arrival was reported before.
+                    if let Some(holder) = self.placement.holder(&item)
+                        && holder.node == cx.node().creation()
+                        && !holder.is_arriving
+                    {
+                        self.servers.arrived(&item);
+                    }
                 }
                 Output::Finish(item) => self.finish(item),
                 Output::StopInOrder(item) => self.servers.stop(item, End::InOrder),

@@ -304,3 +304,57 @@ fn contract_c96_each_child_of_a_deep_tree_runs_once_after_random_faults() {
         "set NOEX_TEST_SEEDS to one of {failed:?}"
     );
 }
+
+/// A worker that is still in `terminate` for a while after it has lost its name.
+struct Lingering;
+
+impl GenServer for Lingering {
+    type Args = ();
+    type Call = ReplyTo<()>;
+    type Cast = ();
+
+    async fn init((): (), cx: &mut Context<Self>) -> Result<Self, ExitReason> {
+        cx.trap_exit(true);
+        Ok(Self)
+    }
+
+    async fn handle_call(&mut self, reply: ReplyTo<()>, _cx: &mut Context<Self>) -> Flow {
+        reply.send(());
+        Flow::Continue
+    }
+
+    async fn terminate(&mut self, _reason: &ExitReason, cx: &mut Context<Self>) {
+        if cx.node().id().name() == "c" {
+            sleep(secs(4)).await;
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_tree_that_returns_while_its_evicted_copy_stops_is_started() {
+    let net = cluster_with_seed(NODES.len(), 0).await;
+    let tree = || {
+        let worker = ChildSpec::new("worker", || Lingering::start(()).name(Global("worker")));
+        Supervisor::builder()
+            .keep_global_names()
+            .child(worker)
+            .start()
+    };
+    for node in ["a", "c"] {
+        let app = DistributedSupervisor::builder("app").child(ChildSpec::supervisor("tree", tree));
+        net.run_on(node, app.start()).await.unwrap();
+        sleep(secs(2)).await;
+    }
+    net.split(&["c"]);
+    sleep(secs(30)).await;
+    net.heal();
+    while net.node("a").local().peers().len() < 2 {
+        sleep(millis(10)).await;
+    }
+    sleep(millis(500)).await;
+    net.stop("a").await;
+
+    sleep(secs(10)).await;
+    let call = async { Lingering::call(Global("worker"), |reply| reply).await };
+    assert_eq!(net.run_on("b", call).await, Ok(()));
+}
