@@ -10,6 +10,7 @@ use noex_durable::Blame;
 use parking_lot::Mutex;
 
 use super::streak::{Failure, Streak};
+use crate::supervisor::has_given_up;
 
 /// Longer errors are cut. The log has the whole text.
 const ERROR_SIZE_MAX: usize = 400;
@@ -97,9 +98,13 @@ impl Outages {
         }
     }
 
-    /// Returns `true` unless the exit is orderly, or is the fault of the cluster or the store.
+    /// Returns `true` unless the exit is orderly, or is the fault of the cluster or the store. A
+    /// supervisor that gives up has failed, although its exit counts as orderly.
     #[must_use]
     pub fn is_own_fault(reason: &ExitReason) -> bool {
+        if has_given_up(reason) {
+            return true;
+        }
         !reason.is_orderly()
             && !matches!(reason, ExitReason::NameConflict(_))
             && Blame::of(reason) == Blame::Server

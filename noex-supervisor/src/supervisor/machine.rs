@@ -15,6 +15,7 @@ use noex_gen_server::StartError;
 use super::child_spec::{ChildId, ChildSpec};
 use super::children::{Child, ChildState, Children};
 use super::error::Answer;
+use super::giving_up;
 use super::nested_start::Suspended;
 use super::taken_name::TakenName;
 use crate::intensity::Intensity;
@@ -267,8 +268,7 @@ impl Machine {
                 self.name_lost(id, now);
             }
             Work::Starting => {
-                let text = format!("child `{id}` did not start: {error}");
-                self.end(ExitReason::ShutdownWith(text.into()));
+                self.end(giving_up::not_started(&id, &error));
             }
             Work::Restarting(first) => {
                 let first = Arc::clone(first);
@@ -447,8 +447,7 @@ impl Machine {
 
     fn restart(&mut self, id: &str, now: Instant) {
         if !self.admit_restart(id, now) {
-            let text = format!("children were restarted too often, most recently `{id}`");
-            return self.end(ExitReason::ShutdownWith(text.into()));
+            return self.end(giving_up::restarted_too_often(id));
         }
         let affected: Vec<&Child> = match self.rules.strategy {
             Strategy::OneForOne => self.children.find(id).into_iter().collect(),

@@ -6,6 +6,7 @@ pub(crate) mod remote_child;
 mod children;
 mod machine;
 mod lost_node;
+mod giving_up;
 mod nested_start;
 mod kept_child;
 mod notices;
@@ -33,3 +34,4 @@ pub use server::{SupervisorCall, SupervisorClient};
 pub use task_supervisor::{SpawnTask, TaskSupervisor};
 
 pub(crate) use child_spec::ChildId;
+pub(crate) use giving_up::has_given_up;

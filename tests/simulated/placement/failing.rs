@@ -225,3 +225,25 @@ async fn contract_c96_the_child_of_a_local_supervisor_is_down_until_it_is_termin
         assert_eq!(down(&net, &["a"]), [""; 0]);
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_supervisor_whose_worker_keeps_failing_is_down_and_moves() {
+    for health in [BROKEN, Health::Crashes] {
+        let net = cluster(2).await;
+        let ward = Arc::<Ward>::default();
+        ward.set(&["a"], health);
+        let workers = children(1, &ward.shared());
+        let tree = move || Supervisor::builder().children(workers.clone()).start();
+        let builder = DistributedSupervisor::builder("all")
+            .child(ChildSpec::supervisor("tree", tree))
+            .move_after(3);
+        net.run_on("a", builder.clone().start()).await.unwrap();
+        sleep(secs(10)).await;
+        assert_eq!(down(&net, &["a"]), ["all/tree"], "{health:?}");
+
+        net.run_on("b", builder.start()).await.unwrap();
+        sleep(secs(60)).await;
+        assert_eq!(ward.take_starts().last().unwrap(), "b", "{health:?}");
+        assert_eq!(down(&net, &["a", "b"]), [""; 0]);
+    }
+}
