@@ -73,6 +73,12 @@ impl Conflicts {
         self.comparisons.subjects.read().refusal(is_kind).is_some()
     }
 
+    /// Returns `true` if this node runs no durable servers or jobs, because its store is a copy.
+    #[must_use]
+    pub fn refuses_all(&self) -> bool {
+        self.comparisons.subjects.read().refuses_all()
+    }
+
     /// Checks that this node may call the `holder` of a name.
     ///
     /// # Errors

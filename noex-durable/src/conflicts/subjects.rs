@@ -166,6 +166,10 @@ impl Subjects {
         self.entry(subject).is_some_and(|entry| entry.is_ready)
     }
 
+    pub(crate) const fn refuses_all(&self) -> bool {
+        self.refuses_all
+    }
+
     pub(crate) const fn has_been_ready(&self) -> bool {
         self.has_been_ready
     }

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use noex_core::{Creation, EventKind, ExitReason, LocalNode, report};
-use noex_durable::{Conflicts, OtherStore};
+use noex_durable::{Conflicts, Eviction, OtherStore};
 use noex_gen_server::Context;
 use noex_registry::Registry;
 use tokio::time::timeout;
@@ -49,10 +49,16 @@ impl DistributedSupervisor {
                 drop(self.compare_stores(&conflicts, other, &node));
             }
         }
-        let is_decided =
-            || conflicts.check_host(&name).is_err() || conflicts.may_join(&node, &running());
+        let check = || {
+            // The queues of jobs are not a subject of their own.
+            if conflicts.refuses_all() {
+                return Err(ExitReason::from(Eviction::WrongStore));
+            }
+            conflicts.check_host(&name).map_err(ExitReason::error)
+        };
+        let is_decided = || check().is_err() || conflicts.may_join(&node, &running());
         let waited = timeout(START_DELAY_MAX, conflicts.until(is_decided)).await;
-        conflicts.check_host(&name).map_err(ExitReason::error)?;
+        check()?;
 
         if waited.is_ok() {
             conflicts.set_host_ready(name);
