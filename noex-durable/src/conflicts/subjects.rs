@@ -1,7 +1,7 @@
 //! Pure: `Subjects`, the durable servers that this node wants to run, and those that it refuses to
 //! run because another node has another store for them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
@@ -153,13 +153,20 @@ impl Subjects {
         self.entry(subject).map(|entry| Arc::clone(&entry.states))
     }
 
+    /// Returns the subjects that are ready, without the children that their hosts include.
     pub(crate) fn ready(&self) -> Vec<Subject> {
-        let hosts = self.hosts.keys().cloned().map(Subject::Host);
-        let names = self.names.keys().cloned().map(Subject::Name);
-        hosts
-            .chain(names)
-            .filter(|subject| self.is_ready(subject))
-            .collect()
+        let mut subjects = Vec::new();
+        let mut children = BTreeSet::new();
+        for (name, host) in self.hosts.iter().filter(|(_, host)| host.is_ready) {
+            subjects.push(Subject::Host(Arc::clone(name)));
+            children.extend(host.states.iter().filter_map(|states| states.name.as_ref()));
+        }
+        for (name, entry) in &self.names {
+            if entry.is_ready && !children.contains(name) {
+                subjects.push(Subject::Name(Arc::clone(name)));
+            }
+        }
+        subjects
     }
 
     pub(crate) fn is_ready(&self, subject: &Subject) -> bool {
