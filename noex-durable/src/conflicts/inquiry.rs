@@ -158,12 +158,22 @@ impl Inquiry {
 
     /// Lets a node that is cut off from the store work with nodes that have started since.
     fn compare_memories(&self, report: &LeaseReport) {
-        let is_open = self.conflicts.others.node(self.other).store == OtherStore::Unproven;
-        if is_open && self.conflicts.lease_report().overlaps(report) {
+        if self.conflicts.others.node(self.other).store != OtherStore::Unproven {
+            return;
+        }
+        let own = self.conflicts.lease_report();
+        if own.overlaps(report) {
             let renewed = &self.conflicts.leases.connection.renewed;
             renewed.lock().remember(&report.live);
             self.update(|known| known.store = OtherStore::Same);
+        } else if own.own.is_none() && self.node.is_draining() && self.has_served() {
+            // No proof can come any more, and the messages of this node would end with it.
+            self.update(|known| known.store = OtherStore::Same);
         }
+    }
+
+    fn has_served(&self) -> bool {
+        self.conflicts.comparisons.subjects.read().has_been_ready()
     }
 
     /// Looks for a node of release 0.1.6 among the owners of the live leases. Returns `None` if this
