@@ -22,6 +22,9 @@ use crate::leases::{LEAD_TIME, Leases};
 /// The pause between two rounds.
 const INTERVAL: Duration = Duration::from_secs(1);
 
+/// The store counts as slow while the pages of a pass have to be smaller than this.
+const SLOW_PAGE_SIZE: usize = 100;
+
 /// The scan of one node.
 #[derive(Debug)]
 pub struct Scanner {
@@ -129,7 +132,8 @@ impl Scanner {
         };
         let tables = self.leases.backend().auxiliary();
         loop {
-            let next_round = Instant::now() + INTERVAL;
+            let mut next_round = Instant::now() + INTERVAL;
+            let mut slowest = Duration::ZERO;
             sweeps.begin_round(StoredTime::floor(now()));
             while Instant::now() < next_round
                 && let Some(sweep) = sweeps.current()
@@ -141,10 +145,13 @@ impl Scanner {
                     slots: sought.slots(),
                     due_by: sweep.due_by(),
                     after: sweep.after.clone(),
-                    limit: pace.lock().limit(),
+                    limit: pace.lock().limit().min(self.message_pace.lock().limit()),
                 };
+                let sent = Instant::now();
+                let page = pages.read(tables.sweep(&scan, from)).await;
+                slowest = slowest.max(sent.elapsed());
                 // The next round retries the page, and the store logs its own outages.
-                let Some(mut page) = pages.read(tables.sweep(&scan, from)).await else {
+                let Some(mut page) = page else {
                     break;
                 };
 
@@ -154,6 +161,10 @@ impl Scanner {
                 if scope == Scope::Recent {
                     start_soon(asleep);
                 }
+            }
+            // Sweeps would otherwise take a slow store's time from the pass.
+            if slowest >= INTERVAL || self.message_pace.lock().limit() < SLOW_PAGE_SIZE {
+                next_round += 10 * slowest;
             }
             sleep_until(next_round).await;
         }
