@@ -221,8 +221,18 @@ async fn contract_c94_a_stop_gives_residents_four_seconds_and_counts_no_failure(
     net.stop("b").await;
     assert!((secs(4)..secs(5)).contains(&asked.elapsed()));
     until(|| nodes_of(long) == "bc" && nodes_of(failing) == "bc").await;
-    let listed = store_of(&net).messages(&all_of("plain"), None).await;
-    let errors = Vec::from_iter(listed.unwrap().into_iter().map(|job| job.error));
+    let list = async || {
+        store_of(&net)
+            .messages(&all_of("plain"), None)
+            .await
+            .unwrap()
+    };
+    // The short job has a queue of its own, which can be the last one to commit.
+    eventually_within(secs(1), "the short job has ended", async || {
+        list().await.len() < 3
+    })
+    .await;
+    let errors = Vec::from_iter(list().await.into_iter().map(|job| job.error));
     assert_eq!(errors, [None, None]);
 
     assert_eq!(finish(&net).await.len(), 3);
