@@ -29,8 +29,8 @@ pub(super) enum Direction {
     Outgoing,
 }
 
-/// The messages that wait for the proof with one host: the last request, and the last offer of each
-/// item, in each direction.
+/// The messages that wait for the proof with one host: the last request in each direction, and the
+/// open offers of this host.
 pub(super) type HeldMoves = BTreeMap<(Direction, Option<ItemId>), Content>;
 
 impl DistributedSupervisor {
@@ -92,26 +92,32 @@ impl DistributedSupervisor {
         content: Content,
         cx: &Context<Self>,
     ) {
-        match self.other_store(other, cx.node()) {
-            Some(OtherStore::Asked | OtherStore::Unproven) => {
-                self.hold_move(other, direction, content, cx);
+        let store = self.other_store(other, cx.node());
+        let is_unknown = store.is_some_and(|store| !store.is_known());
+        let is_copy = store == Some(OtherStore::Copy);
+        match (direction, content) {
+            // The sender repeats it. A late answer could be taken for that of its next offer.
+            (Direction::Incoming, Content::Offer { item, attempt, .. })
+                if is_unknown || is_copy =>
+            {
+                self.send(other, Content::Refused { item, attempt }, cx);
             }
-            Some(OtherStore::Copy) => {
-                if let Content::Offer { item, attempt, .. } = content {
-                    match direction {
-                        Direction::Incoming => {
-                            self.send(other, Content::Refused { item, attempt }, cx);
-                        }
-                        Direction::Outgoing => self.offer_refused(item, attempt, cx),
-                    }
-                }
+            (Direction::Outgoing, Content::Offer { item, attempt, .. }) if is_copy => {
+                self.offer_refused(item, attempt, cx);
             }
-            Some(OtherStore::Same | OtherStore::Silent | OtherStore::Different) | None => {
-                match direction {
-                    Direction::Incoming => self.handle_content(other, content, cx),
-                    Direction::Outgoing => self.send(other, content, cx),
-                }
-            }
+            (_, _) if is_copy => {}
+            (_, content) if is_unknown => self.hold_move(other, direction, content, cx),
+            (Direction::Incoming, content) => self.handle_content(other, content, cx),
+            (Direction::Outgoing, content) => self.send(other, content, cx),
+        }
+    }
+
+    /// Ends the offer of an item. It must not be sent later, because the next one can have the same
+    /// number, and its messages would then be delivered twice.
+    pub(super) fn end_offer(&mut self, item: &ItemId) {
+        self.transfers.end(item);
+        for held in self.held_moves.values_mut() {
+            held.remove(&(Direction::Outgoing, Some(Arc::clone(item))));
         }
     }
 
@@ -122,15 +128,7 @@ impl DistributedSupervisor {
             return;
         }
         for ((direction, _), content) in held {
-            let is_withdrawn = match &content {
-                Content::Offer { item, attempt, .. } if direction == Direction::Outgoing => {
-                    !self.placement.is_offered(item, *attempt)
-                }
-                _ => false,
-            };
-            if !is_withdrawn {
-                self.pass_move(other, direction, content, cx);
-            }
+            self.pass_move(other, direction, content, cx);
         }
     }
 

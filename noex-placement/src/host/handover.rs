@@ -50,6 +50,7 @@ impl DistributedSupervisor {
         let node = cx.node().clone();
         let host = cx.pid();
         let item = Arc::clone(&offer.item);
+        self.end_offer(&item);
         let to = self.hosts.pid_if_heard(offer.to);
         let report = move |progress| Posted::Offer(offer.clone(), progress).post(&node, host);
         let Some(to) = to else {
@@ -100,7 +101,7 @@ impl DistributedSupervisor {
         // If the claim is gone, another host has taken the item, and `ItemEvent::Lost` follows.
         if self.placement.is_offered(&item, attempt) && self.registry.claim_history(&item).is_some()
         {
-            self.transfers.end(&item);
+            self.end_offer(&item);
             self.servers.left(&item, Fate::Refused);
             self.handle(Input::OfferRefused { item, attempt }, cx);
         }

@@ -67,7 +67,7 @@ impl DistributedSupervisor {
                 winner,
                 was_handed_over,
             } => {
-                self.transfers.end(&item);
+                self.end_offer(&item);
                 if was_handed_over {
                     self.servers
                         .left(&item, Fate::HandedOver(winner.creation()));
