@@ -121,6 +121,9 @@ async fn contract_c96_nested_workers_of_real_nodes_lose_no_message_in_a_deployme
     for _ in 0..2 {
         deployment.add_host(&program, "nested-host-plain", 0);
         deployment.stop_old_host().await;
+        // The new host has no state to lose until it runs the tree.
+        deployment.command("find");
+        deployment.command("ping");
     }
     deployment.check_lost_state(2).await;
 }
