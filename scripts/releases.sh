@@ -185,7 +185,7 @@ list_items() (
             map { /id="associated\w+\.(\w+)"/g } /id="required-associated-\w+"(.*?)<h2/gs)
             if $page =~ /\btrait\./;
         for (@items) {
-            s/<div class="where">/ /g; s/<[^>]*>//g; s/ⓘ//; s/\b([a-z_]+::)+//g;
+            s/<div class="where">/ /g; s/<[^>]*>//g; s/ ?ⓘ//; s/\b([a-z_]+::)+//g;
             s/#\[doc\(hidden\)\]\s*//g;
             s/&lt;/</g; s/&gt;/>/g; s/&amp;/&/g; s/&#39;/\x27/g;
             s/\s+/ /g; s/\( /(/g; s/,? \)/)/g;
