@@ -6,6 +6,7 @@
 
 use std::collections::BTreeMap;
 use std::future::poll_fn;
+use std::panic::RefUnwindSafe;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -36,6 +37,9 @@ type Copies = BTreeMap<Pid, Pid>;
 /// The remote children that run on a node, by their type and id.
 #[derive(Debug, Default)]
 pub(super) struct HostedChildren(Mutex<BTreeMap<(String, ChildId), Copies>>);
+
+/// `Spawner` is released as unwind safe. No code of the user runs under the lock.
+impl RefUnwindSafe for HostedChildren {}
 
 pub(super) struct HostedChild {
     pub(super) node: LocalNode,
