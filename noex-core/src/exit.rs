@@ -91,7 +91,7 @@ impl ExitReason {
         Self::Error(text_with_causes(error).into())
     }
 
-    /// Returns the reason with which a stopping node stops a process whose parent is remote.
+    /// Returns the exit reason for a process with a remote parent when its own node stops.
     pub(crate) fn node_stopping() -> Self {
         Self::ShutdownWith(NODE_STOPPING.into())
     }

@@ -1,4 +1,4 @@
-//! Pure: `RenewedLeases`, the leases whose owners are known to have written to this node's store.
+//! Pure: `RenewedLeases`, the leases that were seen being created or renewed in this store.
 //!
 //! A row of a lease proves nothing by itself, because a backup copies it. But a copied lease is
 //! never renewed in the copy, and none appears there later.

@@ -306,7 +306,7 @@ impl Drop for Behind<'_> {
 }
 
 impl Sought {
-    /// Returns the slots whose messages are sought.
+    /// Returns the slots to scan for messages.
     fn slots(&self) -> Vec<ReceiverSlot> {
         match self {
             Self::Alarms => Vec::new(),

@@ -49,7 +49,7 @@ pub(super) enum Scope {
     Recent,
     /// The rows that wait for no time, such as messages without a wake-up. It is repeated.
     Untimed,
-    /// All rows whose time has passed. It is repeated.
+    /// All overdue rows. This sweep is repeated.
     Overdue,
 }
 

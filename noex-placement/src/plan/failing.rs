@@ -1,4 +1,4 @@
-//! Pure: `Failing`, where the items go whose servers keep failing on this host.
+//! Pure: `Failing`, where an item moves if its server keeps failing on this host.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};

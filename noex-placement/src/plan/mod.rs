@@ -12,7 +12,7 @@
 //! | `Batches` | which items a stopping host hands over next |
 //! | `Balance` | which items this host asks for, and which ones it can spare |
 //! | `Shares` | which items a host with a share asks for and gives back |
-//! | `Failing` | where the items go whose servers keep failing on this host |
+//! | `Failing` | where an item moves if its server keeps failing on this host |
 //!
 //! Whatever the reason for a move, `handover.rs` has its steps.
 
