@@ -133,6 +133,7 @@ impl AuxiliaryTables for Client {
 
     fn purge(&self, now: StoredTime) -> Answer<'_, bool> {
         self.store.database().auxiliary.purge(now);
+        self.store.database().purge_claims();
         Box::pin(ready(Ok(false)))
     }
 

@@ -1,6 +1,6 @@
 //! The leases and states in the simulated store, and the requests on their way to it.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fmt;
 use std::ops::RangeInclusive;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
@@ -11,7 +11,7 @@ use noex_durable::backend::auxiliary::{AuxiliaryRows, Message, Receiver};
 use noex_durable::backend::auxiliary_tables::{AuxiliaryTables, LogPosition, LogRead, MessageScan};
 use noex_durable::backend::{
     Answer, Backend, BackendError, Beat, Commit, DueRows, Insert, Key, LeaseId, NO_LEASE, Outcome,
-    Replacement, Row, Scan, StartRead, StartRows, StateInfo, StoredRow, StoredTime,
+    Replacement, Row, Scan, StartRead, StartRows, StateInfo, StoredRow, StoredTime, is_state,
 };
 use noex_durable::job_function_of;
 use tokio::sync::oneshot;
@@ -32,6 +32,9 @@ const LATE_DELAY: RangeInclusive<Duration> = Duration::ZERO..=Duration::from_sec
 
 /// The time after which a request fails if its node is cut off from the store.
 const TIMEOUT: Duration = Duration::from_millis(500);
+
+/// How long the row of an expired claim is kept, as in PostgreSQL.
+const EXPIRED_CLAIM_TIME: Duration = Duration::from_hours(24);
 
 type Request = Box<dyn FnOnce(&mut Database) + Send>;
 
@@ -54,6 +57,8 @@ pub(crate) struct Database {
     /// The stored rows, each with the lease under which it was written.
     pub(super) rows: Table<Key, (Row, LeaseId)>,
     pub(super) auxiliary: AuxiliaryData,
+    /// The rows of expired claims, oldest first, each with the time of its deletion.
+    expired_claims: VecDeque<(Instant, Row)>,
     beats: BTreeMap<LeaseId, u64>,
     /// The wall clock of the node of each lease.
     clocks: BTreeMap<LeaseId, WallClock>,
@@ -72,6 +77,7 @@ impl SimulatedStore {
             interceptor: None,
             rows: Table::default(),
             auxiliary: AuxiliaryData::new(clock),
+            expired_claims: VecDeque::new(),
             beats: BTreeMap::new(),
             clocks: BTreeMap::new(),
             last_lease: 0,
@@ -92,6 +98,7 @@ impl SimulatedStore {
         let mut copy = store.database();
         copy.rows = original.rows.clone();
         copy.auxiliary = original.auxiliary.clone();
+        copy.expired_claims = original.expired_claims.clone();
         copy.beats = original.beats.clone();
         copy.clocks = original.clocks.clone();
         // In PostgreSQL the numbers are random, so those of the two stores never collide.
@@ -137,6 +144,22 @@ impl Database {
         self.in_flight.clear();
         self.rows.undo(lag);
         self.auxiliary.undo(lag);
+    }
+
+    /// Removes the claims that expired a day ago, unless they were taken again.
+    pub(super) fn purge_claims(&mut self) {
+        while let Some((_, expired)) = self
+            .expired_claims
+            .pop_front_if(|(deleted, _)| deleted.elapsed() > EXPIRED_CLAIM_TIME)
+        {
+            if self
+                .rows
+                .get(&expired.key)
+                .is_some_and(|(row, _)| *row == expired)
+            {
+                self.rows.set(expired.key, None);
+            }
+        }
     }
 
     /// Returns `true` if requests can fail or are slow, or a late one is on its way.
@@ -220,6 +243,9 @@ impl Database {
                         NO_LEASE
                     };
                     self.put(new, auxiliary.as_deref(), lease);
+                    if new.data.is_none() && !is_state(&new.key.kind) {
+                        self.expired_claims.push_back((Instant::now(), new.clone()));
+                    }
                 }
                 Some(_) | None => refused.push(old.key.clone()),
             }

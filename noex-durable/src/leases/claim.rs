@@ -17,6 +17,7 @@ use tokio::sync::watch;
 use tokio::task::yield_now;
 use tokio::time::{Instant, sleep};
 
+use super::claim_expiry::{may_expire, watermark_key};
 use super::claim_wait::ClaimWait;
 use super::key_claim;
 use super::key_claim::{KeyClaimant, TakenKey};
@@ -38,6 +39,9 @@ pub(crate) const ROSTER: u8 = 0xff;
 /// The limits of the delay between two attempts to take a claim that another node has.
 const RETRY_DELAY_MIN: Duration = Duration::from_millis(2);
 pub(crate) const RETRY_DELAY_MAX: Duration = Duration::from_millis(100);
+
+/// The format number of a claim whose version is too low to be an epoch. See [`Attempt`].
+const RESERVED: u32 = 1;
 
 /// How many released claims a lease remembers.
 const RELEASED_MAX: usize = 32_768;
@@ -373,6 +377,11 @@ fn is_abandoned(claim: &StoredRow) -> bool {
     claim.lease.is_none() && claim.row.data.as_ref().is_some_and(|name| !name.is_empty())
 }
 
+/// Returns `true` if no server of the item has had an epoch above the version of this claim.
+const fn has_last_epoch(claim: &StoredRow) -> bool {
+    claim.row.data.is_some() && claim.row.format != RESERVED
+}
+
 /// Starts the task that claims the key of a running server, and then drops `item`.
 fn claim_key(lease: &Arc<Lease>, state: &mut State, key: &Key, item: Wanted) {
     let (pid, ended) = state.user_of(key).expect("an open key is locked");
@@ -384,6 +393,17 @@ fn claim_key(lease: &Arc<Lease>, state: &mut State, key: &Key, item: Wanted) {
         ended,
     };
     drop(task::spawn(&lease.node, claimant.run()));
+}
+
+/// How to take a claim.
+struct Attempt {
+    /// The row of the claim, if it was read.
+    stored: Option<StoredRow>,
+    /// The version that follows the stored one. The store accepts it from only one node.
+    version: Version,
+    /// Higher than `version` if the claim [may have expired](super::claim_expiry). The node then
+    /// reserves the row with `version` first, because only its last writer can skip versions.
+    epoch: Version,
 }
 
 /// The task that takes and releases one claim. It ends when no server wants the claim.
@@ -398,7 +418,11 @@ impl Claimant {
         let mut since = Instant::now();
         let mut wait = ClaimWait::default();
         while !self.remove_if_unwanted()? {
-            let (stored, epoch) = self.next_epoch().await?;
+            let Attempt {
+                stored,
+                version,
+                epoch,
+            } = self.next_attempt().await?;
             let is_abandoned = stored.as_ref().is_some_and(is_abandoned);
             let name = Bytes::from(self.lease.node.id().to_string());
             if let Some((other, owner)) = stored.and_then(|stored| self.other_owner(stored)) {
@@ -411,7 +435,7 @@ impl Claimant {
                     rivalry.report_taken(&self.lease, &self.item, &owner);
                 }
                 sleep(retry_delay(since)).await;
-            } else if self.take(epoch, name).await? {
+            } else if self.take(version, epoch, name).await? {
                 if is_abandoned {
                     self.lease.handle_crash_of_other();
                 }
@@ -424,23 +448,52 @@ impl Claimant {
         Some(())
     }
 
-    /// Returns the row of the claim if it was read, and the version with which to take the claim.
-    async fn next_epoch(&self) -> Option<(Option<StoredRow>, Version)> {
+    async fn next_attempt(&self) -> Option<Attempt> {
         // If another node has taken the claim since, the store refuses this version.
         if let Some(version) = self.lease.with(|state| state.released.remove(&self.item))? {
-            return Some((None, version.next()));
+            return Some(Attempt {
+                stored: None,
+                version: version.next(),
+                epoch: version.next(),
+            });
         }
-        let keys = vec![self.key(), Key::epoch_floor()];
+
+        let mut keys = vec![self.key(), Key::epoch_floor()];
+        if may_expire(&self.item) {
+            keys.push(watermark_key());
+        }
         let mut rows = self.lease.read_all(keys).await.ok()?.into_iter();
         let stored = rows.next().flatten();
         let floor = rows.next().flatten();
+        let watermark = rows.next().flatten();
+
         let last = stored.as_ref().or(floor.as_ref());
-        let epoch = last.map_or(Version::NONE, |last| last.row.version).next();
-        Some((stored, epoch))
+        let version = last.map_or(Version::NONE, |last| last.row.version).next();
+        let mut epoch = version;
+        if !stored.as_ref().is_some_and(has_last_epoch) {
+            for bound in floor.iter().chain(&watermark) {
+                epoch = epoch.max(bound.row.version.next());
+            }
+        }
+        Some(Attempt {
+            stored,
+            version,
+            epoch,
+        })
     }
 
     /// Returns `false` if another node has written this version first.
-    async fn take(&self, epoch: Version, name: Bytes) -> Option<bool> {
+    async fn take(&self, version: Version, epoch: Version, name: Bytes) -> Option<bool> {
+        if version < epoch {
+            let reservation = Row {
+                format: RESERVED,
+                ..Row::plain(self.key(), version, Some(name.clone()))
+            };
+            if !self.lease.write_and_wait(reservation).await? {
+                return Some(false);
+            }
+        }
+
         self.epoch.send_replace(Progress::Writing(epoch));
         let is_stored = self.write(epoch, name).await?;
         if !is_stored {

@@ -48,6 +48,8 @@ pub(crate) struct Connection {
     /// Whether this node has queued a write of any state.
     pub(super) has_written_states: AtomicBool,
     pub(crate) renewed: Mutex<RenewedLeases>,
+    /// The claims of the items with these prefixes are deleted once they are free.
+    pub(super) expiring_prefixes: Mutex<BTreeSet<String>>,
     stats: Mutex<StoreStats>,
     /// When each cause of the current outage was last logged.
     reported: Mutex<BTreeMap<String, Instant>>,
@@ -74,6 +76,7 @@ impl Connection {
             has_tables: AtomicBool::new(false),
             has_written_states: AtomicBool::new(false),
             renewed: Mutex::default(),
+            expiring_prefixes: Mutex::default(),
             stats: Mutex::default(),
             reported: Mutex::default(),
             reported_slow: Mutex::default(),

@@ -22,6 +22,7 @@ mod claim;
 mod key_claim;
 mod task_claim;
 mod claim_wait;
+mod claim_expiry;
 mod succession;
 
 pub use auxiliary_reads::LEAD_TIME;
@@ -32,6 +33,7 @@ pub use succession::Leases;
 pub(crate) use claim::{
     NOTICE, OUTBOX, OpenKey, ROSTER, Rivalry, StoredState, Taken, Until, reserved_key,
 };
+pub(crate) use claim_expiry::expire_claims;
 pub(crate) use connection::Connection;
 pub(crate) use key_claim::REFRESH_INTERVAL;
 pub(crate) use lease::{Lease, Writer};

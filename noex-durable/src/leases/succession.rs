@@ -100,6 +100,16 @@ impl Leases {
         }
     }
 
+    /// From now on, deletes the claims of the children of `supervisor` once they are free. Their
+    /// states stay, and their epochs continue to rise.
+    pub fn expire_claims(&self, supervisor: &str) {
+        // A store that is not shared has no claims.
+        if self.backend().is_shared() {
+            let mut prefixes = self.connection.expiring_prefixes.lock();
+            prefixes.insert(format!("{supervisor}/"));
+        }
+    }
+
     /// Returns the number of this node's lease if it was not renewed in time. The lease may still
     /// exist in the store.
     #[must_use]

@@ -24,7 +24,7 @@ use crate::backend::{
 };
 use crate::conflicts::{Conflicts, HOLDER_CHECK, Joiner, StoreServer};
 use crate::jobs::{JobActivity, Jobs};
-use crate::leases::{Claim, Connection, Lease, Leases, StoreStats, Until};
+use crate::leases::{Claim, Connection, Lease, Leases, StoreStats, Until, expire_claims};
 use crate::messages::Outbox;
 use crate::records::{DueWork, Records, WorkStatus};
 use crate::scans::Scanner;
@@ -369,6 +369,7 @@ impl Store {
         tokio::select! {
             biased;
             never = Box::pin(purge(&lease)) => never,
+            never = Box::pin(expire_claims(&lease)) => never,
             never = Box::pin(patrol(&lease, self.scanner())) => never,
             never = Box::pin(watch_notices(&lease, self.scanner())) => never,
             never = Box::pin(self.conflicts().keep(&lease)) => never,
