@@ -22,7 +22,7 @@ import { Store } from './views/store.js';
 import { Tree } from './views/tree.js';
 
 // The views. The `id` of a view is part of the URL, and also tells the node which lists to send:
-// see `View` in `report.rs`.
+// see `View` in `node_report.rs`.
 const VIEWS = [
   { id: 'overview', title: 'Overview', View: Overview },
   { id: 'processes', title: 'Processes', View: Processes },

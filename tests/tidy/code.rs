@@ -106,10 +106,14 @@ fn every_crate_takes_the_lints_of_the_workspace() {
 }
 
 #[test]
-fn each_log_line_of_a_crate_that_has_moved_has_a_released_target() {
+fn each_log_line_of_code_that_has_moved_has_a_released_target() {
     let files = Files::read();
-    let has_moved =
-        |path: &str| path.starts_with("noex-placement/") || path.starts_with("noex-durable/");
+    let moved = [
+        "noex-placement/",
+        "noex-durable/",
+        "noex-observe/src/dashboard/",
+    ];
+    let has_moved = |path: &str| moved.iter().any(|folder| path.starts_with(folder));
     for (path, text) in files.rust().filter(|(path, _)| has_moved(path)) {
         for name in ["report", "error", "warn", "info", "debug", "trace"] {
             for arguments in text.split(&format!("{name}!(")).skip(1) {

@@ -1,4 +1,4 @@
-//! What the modules of `noex-durable` and of entities, and the crates around them, may know.
+//! What the modules of `noex-durable`, of entities and of the dashboard, and some crates, may know.
 
 use crate::files::{Files, words};
 
@@ -108,20 +108,8 @@ fn each_file_of_entities_imports_only_the_floors_and_the_files_below_it() {
             assert!(floors[..floor].contains(&imported), "{path}: `{imported}`");
         }
 
-        if folder == "api" || file == "mod.rs" {
-            continue;
-        }
-        let siblings = modules(&files.0[&format!("{ENTITY}{folder}/mod.rs")]);
-        let own = file.trim_end_matches(".rs");
-        let place = siblings.iter().position(|it| *it == own).unwrap();
-        for rest in code.split("super::").skip(1) {
-            let imported = match rest.strip_prefix('{') {
-                Some(list) => list.split('}').next().unwrap(),
-                None => words(rest).next().unwrap(),
-            };
-            for sibling in words(imported).filter(|word| !word.is_empty()) {
-                assert!(siblings[..place].contains(&sibling), "{path}: `{sibling}`");
-            }
+        if folder != "api" && file != "mod.rs" {
+            assert_imports_only_earlier_siblings(&files, path, code);
         }
     }
     assert!(imports > 0);
@@ -151,4 +139,52 @@ fn the_two_sides_of_connections_import_nothing_from_each_other() {
         }
     }
     assert!(imports > 0);
+}
+
+const DASHBOARD: &str = "noex-observe/src/dashboard/";
+
+#[test]
+fn each_file_of_the_dashboard_imports_only_the_floors_and_the_files_below_it() {
+    let files = Files::read();
+    let floors = modules(&files.0[&format!("{DASHBOARD}mod.rs")]);
+    assert_eq!(floors[..4], ["report", "recording", "verdict", "problems"]);
+    assert_eq!(floors.last(), Some(&"api"));
+
+    let mut imports = 0;
+    for (path, text) in files.rust() {
+        let Some(inner) = path.strip_prefix(DASHBOARD) else {
+            continue;
+        };
+        if inner.ends_with("mod.rs") || inner.ends_with("tests.rs") {
+            continue;
+        }
+        let module = words(inner).next().unwrap();
+        let floor = floors.iter().position(|floor| *floor == module).unwrap();
+        let code = text.split("#[cfg(test)]").next().unwrap();
+        for rest in code.split("crate::dashboard::").skip(1) {
+            imports += 1;
+            let imported = words(rest).next().unwrap();
+            assert!(floors[..floor].contains(&imported), "{path}: `{imported}`");
+        }
+        assert_imports_only_earlier_siblings(&files, path, code);
+    }
+    assert!(imports > 0);
+}
+
+/// Checks that each `super::` in `code` names a file that its `mod.rs` declares before `path`.
+fn assert_imports_only_earlier_siblings(files: &Files, path: &str, code: &str) {
+    let (folder, file) = path.rsplit_once('/').unwrap();
+    let siblings = modules(&files.0[&format!("{folder}/mod.rs")]);
+    let own = file.trim_end_matches(".rs");
+    let place = siblings.iter().position(|it| *it == own).unwrap();
+    assert!(!code.contains("super::super"), "{path}");
+    for rest in code.split("super::").skip(1) {
+        let imported = match rest.strip_prefix('{') {
+            Some(list) => list.split('}').next().unwrap(),
+            None => words(rest).next().unwrap(),
+        };
+        for sibling in words(imported).filter(|word| !word.is_empty()) {
+            assert!(siblings[..place].contains(&sibling), "{path}: `{sibling}`");
+        }
+    }
 }

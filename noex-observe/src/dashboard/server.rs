@@ -6,19 +6,21 @@ use std::time::Duration;
 
 use noex_core::id::EncodedKey;
 use noex_core::{ExitReason, LocalNode, NodeId, Pid, ReplyTo, Share, Wire, task};
+use noex_durable::Store;
 use noex_durable::backend::Key;
+use noex_gen_server::connections::Counts;
 use noex_gen_server::{Context, Flow, GenServer};
 use serde::{Deserialize, Serialize};
 use tokio::sync::Semaphore;
 use tokio::time::timeout;
 
-use super::action::{self, Action, ActionError};
-use super::briefs::{self, Briefs};
-use super::clients;
-use super::inspection::{self, Inspection, Matches};
-use super::recording::Recording;
-use super::report::{Millis, Report, View};
-use super::shares::{self, ShareState};
+use crate::dashboard::recording::Recording;
+use crate::dashboard::report::briefs::{self, Briefs};
+use crate::dashboard::report::time::Millis;
+use crate::dashboard::report::{Report, View};
+use crate::dashboard::requests::action::{self, Action, ActionError};
+use crate::dashboard::requests::inspection::{self, Inspection, Matches};
+use crate::dashboard::requests::share_state::{self, ShareState};
 
 const NAME: &str = "noex.dashboard";
 
@@ -64,6 +66,12 @@ pub(super) async fn ask<R: Wire>(
     // add to the statistics of timed-out calls.
     let call = DashboardServer::call((NAME, peer), make).timeout(limit * 4);
     timeout(limit, task::within(node, call)).await.ok()?.ok()
+}
+
+/// Returns the connections to a durable server, or `None` if it does not run on this node.
+pub(super) fn count_clients(node: &LocalNode, key: &Key) -> Option<usize> {
+    let pid = Store::of(node).ok()?.server_of(key)?;
+    Some(Counts::of(node).of_server(pid))
 }
 
 pub(crate) struct DashboardServer {
@@ -136,11 +144,11 @@ impl GenServer for DashboardServer {
             }
             Request::Share(share, reply) => {
                 recording.has_set_share.fetch_or(share.is_some(), Relaxed);
-                self.reply_later(reply, shares::apply(recording, share));
+                self.reply_later(reply, share_state::apply(recording, share));
             }
             Request::Clients { kind, key, reply } => {
                 let key = Key::new(kind, EncodedKey(key.into()));
-                reply.send(clients::count_here(cx.node(), &key).unwrap_or(0));
+                reply.send(count_clients(cx.node(), &key).unwrap_or(0));
             }
         }
         Flow::Continue
