@@ -56,7 +56,6 @@ pub(crate) struct ServerTotals {
     pub(crate) overloaded: u64,
     /// The number of messages dropped from full mailboxes, including those of ended processes.
     pub(crate) dropped: u64,
-    pub(crate) is_entity: bool,
 }
 
 /// An open session with another node.

@@ -121,13 +121,12 @@ impl Scanner {
                 }
             }
 
-            let totals = self.totals.entry(server_type(&process)).or_default();
-            if totals.processes == 0 {
-                totals.is_entity = node.key_of(pid).is_some();
-            }
-            if totals.is_entity {
+            // One type can run both as an entity and as a plain server.
+            if node.has_key(pid) {
                 self.work.entity_messages += mailbox.handled;
             }
+
+            let totals = self.totals.entry(server_type(&process)).or_default();
             totals.processes += 1;
             totals.queued += mailbox.len as u64;
             totals.queued_max = totals.queued_max.max(mailbox.len as u64);
@@ -287,4 +286,41 @@ async fn measure_round_trips(state: &State) {
 
 fn now() -> std::time::Instant {
     Instant::now().into_std()
+}
+
+#[cfg(test)]
+mod tests {
+    use noex_core::process::SpawnOptions;
+    use tokio::sync::mpsc;
+
+    use super::*;
+
+    /// Starts a process, and waits until it has handled this many messages.
+    async fn handle_messages(node: &LocalNode, key: Option<EncodedKey>, count: usize) {
+        let (handled, mut confirmations) = mpsc::channel(1);
+        let unstarted = node.create_keyed(SpawnOptions::default(), key);
+        let process = Arc::clone(unstarted.process());
+        unstarted.start(async |mut receiver| {
+            Ok(async move {
+                loop {
+                    drop(receiver.recv().await);
+                    handled.send(()).await.unwrap();
+                }
+            })
+        });
+        for number in 0..count {
+            process.mailbox().push(number).unwrap();
+            confirmations.recv().await.unwrap();
+        }
+    }
+
+    #[tokio::test]
+    async fn entity_messages_are_counted_beside_a_plain_server_of_the_same_type() {
+        let node = LocalNode::start("a@h:1".parse().unwrap());
+        handle_messages(&node, None, 5).await;
+        handle_messages(&node, Some(EncodedKey(vec![1].into())), 3).await;
+
+        let scanner = Scanner::default().scan(&node, Duration::ZERO);
+        assert_eq!(scanner.work.entity_messages, 3);
+    }
 }

@@ -197,6 +197,14 @@ impl LocalNode {
         self.process(pid)?.key().cloned()
     }
 
+    /// Whether `pid` is a keyed process of this node.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn has_key(&self, pid: Pid) -> bool {
+        self.process(pid)
+            .is_some_and(|process| process.key().is_some())
+    }
+
     fn spawn_phases<M, I, L, B>(&self, options: SpawnOptions, body: B) -> Arc<Process<M>>
     where
         M: Send + 'static,
