@@ -15,6 +15,7 @@ mod joiner;
 mod strangers;
 mod partition;
 mod side;
+mod newcomer;
 mod comparison;
 mod other_stores;
 mod inquiry;

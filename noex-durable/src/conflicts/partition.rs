@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
 use std::future::pending;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use noex_core::log::Escaped;
@@ -17,6 +18,7 @@ use parking_lot::Mutex;
 use tokio::sync::watch;
 
 use super::joiner::Joiner;
+use super::newcomer::Newcomer;
 use super::roster::Entry;
 use super::side::{LeaseStarts, Side};
 use super::{Conflicts, roster};
@@ -43,6 +45,8 @@ struct Host {
     items: BTreeSet<Arc<str>>,
     /// The hash of `items`. A host only yields to one that can run all of them.
     hash: u64,
+    /// Whether the host is new, and has yet to be compared with nodes that have never connected.
+    is_undecided: AtomicBool,
 }
 
 impl Conflicts {
@@ -56,12 +60,29 @@ impl Conflicts {
         let hash = protocol_id(&names.join("\0"));
         let partition = Arc::clone(&self.partition);
         let ended = node.ended(pid);
-        let host = Arc::new(Host { name, items, hash });
+        let beats = self.leases.lease().and_then(|lease| lease.beats());
+        let is_undecided = roster::may_have_strangers(node, beats.as_ref()).into();
+        let host = Arc::new(Host {
+            name,
+            items,
+            hash,
+            is_undecided,
+        });
         partition.hosts.lock().insert(pid, host);
         drop(task::spawn(node, async move {
             ended.await;
             partition.hosts.lock().remove(&pid);
         }));
+    }
+
+    /// Returns `true` until each new host knows whether a node that this one can't reach runs its
+    /// items. After that, [`is_yielding`](Self::is_yielding) has the answer.
+    #[must_use]
+    pub fn may_have_to_yield(&self) -> bool {
+        let hosts = self.partition.hosts.lock();
+        hosts
+            .values()
+            .any(|host| host.is_undecided.load(Ordering::Acquire))
     }
 
     /// Returns `true` while this node leaves the items of a host to nodes that it can't reach.
@@ -98,16 +119,27 @@ impl Partition {
             nodes: [(lease.number, own.clone())].into(),
             own,
             written: None,
+            with_side: BTreeSet::new(),
             version: Version::NONE,
         };
+        let mut newcomer = Newcomer::default();
         loop {
             lease.node.sleep_or_rest(CHECK_INTERVAL).await;
-            let mut hosts = Vec::from_iter(self.hosts.lock().values().cloned());
+            // Without the other leases, a host that yields would seem to be alone.
+            let Some(beats) = lease.beats() else { continue };
+            let hosts = Vec::from_iter(self.hosts.lock().values().cloned());
             let lost = rows
                 .compare(hosts.iter().map(|host| host.hash).collect())
                 .await?;
-            hosts.retain(|host| lost.contains_key(&host.hash));
-            self.set_yielding(lease, &hosts, &lost);
+            let mut yielding = hosts.clone();
+            yielding.retain(|host| lost.contains_key(&host.hash));
+            self.set_yielding(lease, &yielding, &lost);
+
+            let is_conclusive = newcomer.handle_comparison(&rows.silent_strangers(beats));
+            let decided = if is_conclusive { hosts } else { yielding };
+            for host in decided {
+                host.is_undecided.store(false, Ordering::Release);
+            }
         }
     }
 
@@ -186,6 +218,8 @@ struct Rows<'a> {
     own: Entry,
     /// The node of each lease.
     nodes: BTreeMap<LeaseId, Entry>,
+    /// The other leases that had a side in the last comparison.
+    with_side: BTreeSet<LeaseId>,
     written: Option<Side>,
     version: Version,
 }
@@ -214,6 +248,7 @@ impl Rows<'_> {
         let members = leases.keys().copied().collect();
         self.lease.with(|state| state.members = members);
 
+        self.with_side.clear();
         let mut lost = Lost::new();
         if hosts.is_empty() || down.is_empty() {
             self.write(None).await;
@@ -227,8 +262,11 @@ impl Rows<'_> {
                 && let Some(number) = stored.lease
                 && let Some(entry) = self.nodes.get(&number)
                 && let Some(other) = roster::value_of::<Side>(&stored)
-                && !own.hosts.is_disjoint(&other.hosts)
             {
+                self.with_side.insert(number);
+                if own.hosts.is_disjoint(&other.hosts) {
+                    continue;
+                }
                 Joiner::add_rival(&self.lease.node, number);
                 if own.yields_to(&other, &leases) {
                     lost.extend(other.hosts.iter().map(|host| (*host, entry.clone())));
@@ -272,6 +310,19 @@ impl Rows<'_> {
         if self.lease.write_and_wait(row).await == Some(true) {
             self.written = side.cloned();
         }
+    }
+
+    /// Keeps the `beats` of the nodes that have never connected, and have written no side.
+    fn silent_strangers(&self, mut beats: BTreeMap<LeaseId, u64>) -> BTreeMap<LeaseId, u64> {
+        beats.retain(|number, _| {
+            let Some(entry) = self.nodes.get(number) else {
+                return false;
+            };
+            entry.cluster == self.own.cluster
+                && self.lease.node.last_id_of(entry.creation).is_none()
+                && !self.with_side.contains(number)
+        });
+        beats
     }
 }
 

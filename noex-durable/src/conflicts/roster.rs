@@ -13,8 +13,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use noex_core::codec::{decode_value, encode_value};
-use noex_core::{Creation, report};
+use noex_core::{Creation, LocalNode, report};
 use noex_registry::{Counting, Registry};
+use parking_lot::Mutex;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use tokio::time::sleep;
@@ -77,6 +78,10 @@ pub(crate) enum Relation {
 /// Tells a running node from one that has crashed, but still has a lease.
 #[derive(Debug, Default)]
 pub(crate) struct Renewals(BTreeMap<LeaseId, u64>);
+
+/// The extension of a node with the nodes of its cluster name, as of its last listing of the roster.
+#[derive(Debug, Default)]
+struct LastListing(Mutex<Option<BTreeMap<LeaseId, Creation>>>);
 
 impl Entry {
     /// Returns the entry of this node, if it needs one.
@@ -333,7 +338,40 @@ pub(super) async fn nodes(
         return Ok(Vec::new());
     }
     let stored = lease.backend().read(&keys).await?;
-    Ok(stored.into_iter().flatten().collect())
+    let nodes = Vec::from_iter(stored.into_iter().flatten());
+    remember(lease, &nodes);
+    Ok(nodes)
+}
+
+fn remember(lease: &Lease, nodes: &[StoredRow]) {
+    let Some(cluster) = lease.node.extension::<ClusterName>() else {
+        return;
+    };
+    let mut listed = BTreeMap::new();
+    for stored in nodes {
+        if let Some(number) = stored.lease
+            && let Some(entry) = value_of::<Entry>(stored)
+            && entry.cluster == cluster.0
+        {
+            listed.insert(number, entry.creation);
+        }
+    }
+    *lease.node.extension_or_default::<LastListing>().0.lock() = Some(listed);
+}
+
+/// Returns `false` if all nodes with this cluster name in the last listing have connected to `node`,
+/// or have lost their leases. `beats` has the current leases, if they are known.
+pub(super) fn may_have_strangers(node: &LocalNode, beats: Option<&BTreeMap<LeaseId, u64>>) -> bool {
+    if node.extension::<ClusterName>().is_none() {
+        return false;
+    }
+    let listed = node.extension_or_default::<LastListing>().0.lock().clone();
+    let Some(listed) = listed else {
+        return true;
+    };
+    listed.iter().any(|(number, creation)| {
+        node.last_id_of(*creation).is_none() && beats.is_none_or(|beats| beats.contains_key(number))
+    })
 }
 
 /// Writes a row of this lease. It needs no new version, because no other lease writes it.
