@@ -204,6 +204,8 @@ mod simulated_store;
 mod shutdown_request;
 mod stop_times;
 mod stopping;
+mod exit_timer;
+mod stderr;
 pub mod store;
 mod store_check;
 #[cfg(feature = "testing")]

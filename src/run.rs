@@ -3,7 +3,6 @@
 use std::convert::Infallible;
 use std::fmt::Display;
 use std::future::Future;
-use std::io::Write;
 use std::pin::{Pin, pin};
 use std::process::{ExitCode, Termination};
 use std::sync::{Arc, OnceLock};
@@ -17,11 +16,12 @@ use tokio::runtime::{Builder, Runtime};
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, timeout_at};
 
+use crate::exit_timer::{self, ExitGuard};
 #[cfg(feature = "logging")]
 use crate::logging::{init as init_logging, log_panics};
 use crate::stop_times::StopTimes;
 use crate::stopping::{self, StopSignals};
-use crate::{Node, shutdown_request, store_check};
+use crate::{Node, shutdown_request, stderr, store_check};
 
 /// Spawns a task that belongs to the current node.
 ///
@@ -80,6 +80,7 @@ fn run_with<G, E: Display, F: Future<Output: Termination>>(
     logging: impl FnOnce() -> Result<G, E>,
     body: impl FnOnce() -> F,
 ) -> ExitCode {
+    let _last_lines = ExitGuard;
     let node = Arc::new(OnceLock::new());
     if let Some(code) = store_check::run_if_requested() {
         return code;
@@ -91,10 +92,7 @@ fn run_with<G, E: Display, F: Future<Output: Termination>>(
         Ok(times) => times,
         Err(error) => return refuse(&error),
     };
-    let budget = times
-        .extend(StopBudget::AFTER_SIGNAL)
-        .after_jobs(times.jobs);
-    if let Err(error) = stopping::exit_after(budget.program_end(), Arc::clone(&root_failure)) {
+    if let Err(error) = exit_timer::start(times, Arc::clone(&root_failure)) {
         return refuse(&format!("cannot start the shutdown timer: {error}"));
     }
 
@@ -108,8 +106,15 @@ fn run_with<G, E: Display, F: Future<Output: Termination>>(
     let within_runtime = runtime.enter();
     let code = match logging() {
         Ok(_guard) => {
-            let body = Box::pin(async { body().await.report() });
-            run_on(&runtime, &node, configure, root_failure, times, body)
+            let body = Box::pin(async {
+                let running = ExitGuard;
+                let outcome = body().await;
+                drop(running);
+                stderr::muted_if_stalled(|| outcome.report())
+            });
+            let code = run_on(&runtime, &node, configure, root_failure, times, body);
+            exit_timer::handle_node_stopped(code);
+            code
         }
         Err(error) => refuse(&format!("cannot set up logging: {error}")),
     };
@@ -413,11 +418,12 @@ fn init_logging() {}
 fn log_panics() {}
 
 fn refuse(message: &str) -> ExitCode {
+    exit_timer::handle_main_ended();
     if tracing::enabled!(tracing::Level::ERROR) {
         report!(error, EventKind::ProgramFailed, "{message}");
     } else {
         // The reason for the exit must be visible, even if `RUST_LOG` hides errors.
-        let _ignored = writeln!(std::io::stderr(), "{message}");
+        let _ignored = stderr::write_line(format!("{message}\n").as_bytes());
     }
     ExitCode::FAILURE
 }

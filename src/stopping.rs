@@ -1,12 +1,8 @@
-//! Shutdown signals, and the time limit for the shutdown.
+//! Shutdown signals.
 
-use std::sync::{Arc, OnceLock};
+use std::sync::OnceLock;
 use std::time::Duration;
 
-use noex_core::report;
-use noex_core::stop_budget::SECOND_SIGNAL_TIMEOUT;
-use noex_supervisor::RootFailure;
-use tokio::runtime::Builder;
 #[cfg(unix)]
 use tokio::signal::unix::{Signal, SignalKind, signal};
 #[cfg(windows)]
@@ -14,7 +10,7 @@ use tokio::signal::windows;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-use crate::shutdown_request::{requested_of_node, requested_of_program};
+use crate::shutdown_request::requested_of_node;
 
 /// Becomes `true` when the program has to stop, if it runs under
 /// [`#[noex::main]`](macro@crate::main). Created when it is first used.
@@ -146,55 +142,4 @@ impl StopSignals {
             }
         }
     }
-}
-
-/// Starts a timer that exits with code 1 if the program is still running `limit` after the first
-/// signal, request or `root_failure`, or one second after a further signal.
-///
-/// The timer has its own thread and runtime, so that it also works if `main` or all workers of
-/// the program's runtime are blocked.
-pub(crate) fn exit_after(limit: Duration, root_failure: Arc<RootFailure>) -> std::io::Result<()> {
-    let runtime = Builder::new_current_thread().enable_all().build()?;
-    let exit = async move {
-        let Ok(mut signals) = StopSignals::listen() else {
-            // The main task gets the same error when it listens for signals, and reports it.
-            return;
-        };
-
-        tokio::select! {
-            _ = signals.next() => {}
-            () = requested_of_program() => {}
-            () = root_failure.happened() => {}
-        }
-        let limit = tokio::select! {
-            () = tokio::time::sleep(limit) => limit,
-            _ = signals.next() => {
-                tokio::time::sleep(SECOND_SIGNAL_TIMEOUT).await;
-                SECOND_SIGNAL_TIMEOUT
-            }
-        };
-
-        report!(
-            error,
-            EventKind::UncleanStop,
-            ?limit,
-            "shutdown did not finish in time: exiting now, which other nodes see as closed \
-             connections; look for code that blocks `main` or the runtime's worker threads, and \
-             run it on a thread of its own"
-        );
-        if let Some(node) = noex_core::log::node() {
-            node.flush_log();
-        }
-        exit_now();
-    };
-
-    let thread = std::thread::Builder::new().name("noex-end".into());
-    // The thread runs until the program ends.
-    drop(thread.spawn(move || runtime.block_on(exit))?);
-    Ok(())
-}
-
-#[expect(clippy::exit, reason = "`main` may be blocked and unable to return")]
-fn exit_now() -> ! {
-    std::process::exit(1)
 }

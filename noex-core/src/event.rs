@@ -228,6 +228,8 @@ kinds! {
     ProgramEnded = "program_ended",
     /// A stored state can't be loaded, and goes to a node with a share that can load it.
     StateNeedsCanary = "state_needs_canary",
+    /// Log lines were dropped, because standard error did not take them in time.
+    LogLinesDropped = "log_lines_dropped",
 }
 
 /// Something that has happened on a node.

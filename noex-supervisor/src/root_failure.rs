@@ -37,13 +37,12 @@ pub(crate) fn gave_up(node: &LocalNode, supervisor: Pid, reason: &ExitReason) {
             "supervisor gave up and stopped its children: its parent decides what to do"
         );
     } else if let Some(failure) = node.extension::<RootFailure>() {
+        // This comes first, because the log can block until the program begins to exit.
+        let _is_first = failure.0.set(());
         report!(
             error, node, EventKind::SupervisorGaveUp, %supervisor, name?, %reason,
             "root supervisor gave up: ending the program"
         );
-        // `set` fails only if another root supervisor has already given up, so the error can be
-        // ignored.
-        let _is_first = failure.0.set(());
     } else {
         report!(
             error, node, EventKind::SupervisorGaveUp, %supervisor, name?, %reason,

@@ -16,6 +16,7 @@ use tracing_subscriber::fmt::{FmtContext, FormatEvent, FormatFields};
 use tracing_subscriber::registry::LookupSpan;
 
 use super::set_up::variable;
+use super::sink::Sink;
 
 /// Returns the layer with which [`#[noex::main]`](crate::main) logs, for programs that set up
 /// `tracing` themselves.
@@ -25,6 +26,10 @@ use super::set_up::variable;
 /// those of an entity its key. Line breaks, terminal escapes and characters that change the
 /// direction of text are escaped in all messages and fields.
 ///
+/// Logging blocks while standard error is full. With `NOEX_LOG_OVERFLOW=drop`, a separate thread
+/// writes the lines, and those that don't fit into its queue are dropped and counted. See
+/// [`flush`](super::flush).
+///
 /// Each event is one line, except that the lines of a backtrace follow it, each with a `|` in its
 /// margin. The lines of a task that an entity has started don't have the entity's key.
 ///
@@ -33,8 +38,9 @@ use super::set_up::variable;
 /// own, they are in the list `spans`.
 #[must_use]
 pub fn layer<S: Subscriber + for<'a> LookupSpan<'a>>() -> impl Layer<S> {
+    let sink = Sink::from_env();
     let lines = tracing_subscriber::fmt::layer()
-        .with_writer(stderr)
+        .with_writer(move || sink)
         // Drop lines that can't be written. By default, the failure is reported on standard error,
         // which fails too and panics. A full disk or a closed pipe must not stop the node.
         .log_internal_errors(false);

@@ -4,9 +4,12 @@
 
 mod set_up;
 mod layer;
+mod sink;
+mod queue;
 mod panic_hook;
 
 pub use layer::layer;
 pub use panic_hook::log_panics;
+pub use queue::flush;
 
 pub(crate) use set_up::init;

@@ -23,6 +23,9 @@ pub fn log_panics() {
             true => log_panic(info),
             false => previous(info),
         }
+        if cfg!(panic = "abort") {
+            super::flush();
+        }
     }));
 }
 

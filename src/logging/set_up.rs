@@ -55,6 +55,19 @@ pub(crate) fn init() {
             "NOEX_LOG is neither `json` nor `text`: using `text`; RUST_LOG sets the level"
         );
     }
+
+    let overflow = variable("NOEX_LOG_OVERFLOW").map(|overflow| overflow.to_lowercase());
+    if let Some(value) = overflow
+        && value != "block"
+        && value != "drop"
+    {
+        report!(
+            warn,
+            EventKind::BadSetting,
+            value,
+            "NOEX_LOG_OVERFLOW is neither `block` nor `drop`: using `block`"
+        );
+    }
 }
 
 /// Returns the cleaned value of a variable.

@@ -11,13 +11,14 @@ use super::fields::{names, nearest};
 const PREFIX: &str = "NOEX_";
 
 /// The names of the variables that other parts of noex read.
-const OTHERS: [&str; 10] = [
+const OTHERS: [&str; 11] = [
     "store",
     "check_store",
     "http",
     "http_token",
     "job_stop_timeout",
     "log",
+    "log_overflow",
     "memory_limit",
     "program_version",
     "share",

@@ -10,11 +10,13 @@ mod clip;
 mod cause;
 mod repeats;
 mod reporting;
+mod output;
 
 pub use crate::event::KeptEvent;
 pub use clip::clip;
 pub use escaped::{Escaped, is_unsafe};
 pub use line::{Argument, Line, Plain, Site};
+pub use output::{OUTPUT, Output};
 pub use reporting::{node, report, set_main_node};
 
 pub(crate) use repeats::Repeats;

@@ -1,0 +1,14 @@
+//! Standard error, whose reader can stall. `docs/design/health.md` has the reasons.
+
+#[cfg(unix)]
+mod unix;
+#[cfg(not(unix))]
+mod portable;
+mod writing;
+
+#[cfg(not(unix))]
+use portable as system;
+#[cfg(unix)]
+use unix as system;
+
+pub(crate) use writing::{begin_exit, muted_if_stalled, write_line};
