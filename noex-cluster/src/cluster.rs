@@ -560,6 +560,13 @@ impl Cluster {
         self.command(Command::Reconnect(node.clone()));
     }
 
+    /// Returns the runtime of the cluster's own thread, for health checks.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn thread_runtime(&self) -> Option<&Handle> {
+        self.0.thread.as_ref()?.runtime()
+    }
+
     /// Dials the run `creation` of the node `id` once, to join its cluster. `id` comes from a store,
     /// and is ignored if it is not safe to dial.
     #[doc(hidden)]

@@ -27,9 +27,6 @@ use tokio::time::timeout;
 use crate::metrics;
 use crate::state::State;
 
-/// `/livez` fails if the runtime of the node has not run a new task for this long.
-const BLOCKED_TIME: Duration = Duration::from_secs(10);
-
 /// The maximum number of open HTTP connections. At this limit, a new connection closes the oldest
 /// one, so that idle clients can neither use up the node's file descriptors nor block health
 /// checks.
@@ -113,10 +110,9 @@ fn is_https(request: &Request) -> bool {
 }
 
 async fn livez(state: extract::State<Arc<State>>) -> impl IntoResponse {
-    if *state.runtime_delay.lock() < BLOCKED_TIME {
-        (StatusCode::OK, "alive\n")
-    } else {
-        (StatusCode::SERVICE_UNAVAILABLE, "runtime blocked\n")
+    match state.reason_not_alive() {
+        None => (StatusCode::OK, "alive\n".to_owned()),
+        Some(reason) => (StatusCode::SERVICE_UNAVAILABLE, format!("{reason}\n")),
     }
 }
 

@@ -21,6 +21,7 @@ mod processes;
 mod supervisors;
 mod query;
 mod state;
+mod liveness;
 mod failures;
 mod work;
 mod trouble;

@@ -95,6 +95,11 @@ fn node(out: &mut Exposition, state: &State) {
     }
 
     out.metric(
+        "noex_log_lines_dropped_total",
+        "Log lines that were not written to standard error.",
+    )
+    .value(noex_core::log::OUTPUT.dropped());
+    out.metric(
         "noex_events_total",
         "Events, by the field `event` of their log lines.",
     );

@@ -95,6 +95,10 @@ impl Observer {
             .enable_all()
             .build();
         let runtime = runtime.expect("the operating system can create a runtime");
+        state
+            .liveness
+            .observer_runtime
+            .get_or_init(|| runtime.handle().clone());
         let (stop, stopped) = oneshot::channel();
         let observer = Self {
             state: Arc::clone(&state),

@@ -14,6 +14,7 @@ use tokio::sync::{Notify, watch};
 
 use crate::dashboard::{CanaryVerdict, Census};
 use crate::last_events::LastEvents;
+use crate::liveness::{BLOCKED_TIME, Liveness};
 use crate::work::{Ended, Work};
 
 /// The observed node, and the latest measurements, which `watch.rs` writes.
@@ -34,6 +35,7 @@ pub(crate) struct State {
     /// The scheduling delay of the node's runtime: how long the latest probe task waited before it
     /// ran, or how long it has been waiting so far.
     pub(crate) runtime_delay: Mutex<Duration>,
+    pub(crate) liveness: Liveness,
     pub(crate) round_trips: Mutex<BTreeMap<NodeId, Duration>>,
     /// The durable messages in the store, or `None` unless the latest count has succeeded.
     pub(crate) backlog: Mutex<Option<Vec<Backlog>>>,
@@ -82,9 +84,21 @@ impl State {
             servers: Mutex::default(),
             census: watch::Sender::default(),
             runtime_delay: Mutex::default(),
+            liveness: Liveness::default(),
             round_trips: Mutex::default(),
             backlog: Mutex::default(),
             backlog_changed: Notify::new(),
+        }
+    }
+
+    /// Returns why the program should be restarted, or `None` if it is alive.
+    pub(crate) fn reason_not_alive(&self) -> Option<String> {
+        if let Some(reason) = self.liveness.check(&self.node, &self.cluster) {
+            Some(reason.to_owned())
+        } else if *self.runtime_delay.lock() >= BLOCKED_TIME {
+            Some("runtime blocked".to_owned())
+        } else {
+            None
         }
     }
 
@@ -93,12 +107,14 @@ impl State {
         let status = self.cluster.status();
         if status != Status::Running {
             Some(status.to_string())
-        } else if Joiner::is_starting(&self.node) {
+        } else if Joiner::is_starting(&self.node)
+            || Store::of(&self.node).is_ok_and(|store| store.conflicts().may_have_to_yield())
+        {
             Some(Status::Starting.to_string())
         } else if Store::of(&self.node).is_ok_and(|store| store.conflicts().is_yielding()) {
             Some("cut off".to_owned())
         } else {
-            None
+            self.reason_not_alive()
         }
     }
 

@@ -36,6 +36,7 @@ pub(crate) async fn run(state: Arc<State>) {
         watch_processes(&state),
         watch_calls(&state.node),
         watch_runtime(&state),
+        probe_threads(&state),
         measure_round_trips(&state),
         backlog::watch(&state),
     );
@@ -266,6 +267,14 @@ async fn watch_runtime(state: &State) {
             }
         }
         *state.runtime_delay.lock() = began.elapsed();
+        sleep(INTERVAL).await;
+    }
+}
+
+/// Keeps probing between health checks, so that the first check already finds a blocked thread.
+async fn probe_threads(state: &State) {
+    loop {
+        state.liveness.check(&state.node, &state.cluster);
         sleep(INTERVAL).await;
     }
 }

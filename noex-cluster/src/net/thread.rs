@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::net::TcpListener as StdListener;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
@@ -48,6 +48,7 @@ pub(crate) struct Thread {
     sender: CommandSender,
     ended: watch::Receiver<bool>,
     handle: Mutex<Option<JoinHandle<()>>>,
+    runtime: Arc<OnceLock<Handle>>,
 }
 
 /// The parameters of the thread.
@@ -71,10 +72,12 @@ impl Thread {
     pub(crate) fn start(parts: ThreadParts) -> Self {
         let (sender, commands) = commands();
         let (end, ended) = watch::channel(false);
+        let runtime = Arc::new(OnceLock::new());
+        let own_runtime = Arc::clone(&runtime);
         let handle = std::thread::Builder::new()
             .name("noex-cluster".to_owned())
             .spawn(move || {
-                run(parts, commands);
+                run(parts, commands, &own_runtime);
                 end.send_replace(true);
             })
             .expect("the operating system can start a thread");
@@ -82,6 +85,7 @@ impl Thread {
             sender,
             ended,
             handle: Mutex::new(Some(handle)),
+            runtime,
         }
     }
 
@@ -97,10 +101,16 @@ impl Thread {
                 sender,
                 ended,
                 handle,
+                runtime: Arc::default(),
             },
             commands,
             end,
         )
+    }
+
+    /// Returns the runtime of the thread, once it has one.
+    pub(crate) fn runtime(&self) -> Option<&Handle> {
+        self.runtime.get()
     }
 
     /// Sends a command to the thread, or ignores it if the thread has ended.
@@ -127,7 +137,7 @@ impl Thread {
 }
 
 /// The main function of the thread. All its tasks end with its runtime.
-fn run(parts: ThreadParts, commands: Commands) {
+fn run(parts: ThreadParts, commands: Commands, own_runtime: &OnceLock<Handle>) {
     // Make the node current, so that the log lines of this thread are attributed to it.
     let _inside = parts.node.enter();
     let _detach_on_drop = DetachOnDrop {
@@ -145,6 +155,7 @@ fn run(parts: ThreadParts, commands: Commands) {
         }
     };
 
+    own_runtime.get_or_init(|| runtime.handle().clone());
     runtime.block_on(async move {
         let listener = parts.listener.try_clone().and_then(TcpListener::from_std);
         match listener {
