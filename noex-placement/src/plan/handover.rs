@@ -1,6 +1,7 @@
 //! Pure: the steps with which an item moves from one host to another. They are methods of
 //! `Placement`, because each of them concerns several of its parts.
 
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use noex_core::Creation;
@@ -57,6 +58,17 @@ impl Placement {
             self.begin_handover(vec![Move { item, to }]);
         } else if let Some(asked) = self.items[&item].asked {
             self.begin_handover(vec![Move { item, to: asked.by }]);
+        } else {
+            self.items.set_vacated(&item);
+        }
+    }
+
+    /// Hands over the items that ran empty while no other host could take them.
+    pub(super) fn hand_over_vacated(&mut self, now: Instant) {
+        let vacated = self.items.iter().filter(|(_, item)| item.is_vacated);
+        let ids: Vec<ItemId> = vacated.map(|(id, _)| Arc::clone(id)).collect();
+        for id in ids {
+            self.vacated(id, now);
         }
     }
 

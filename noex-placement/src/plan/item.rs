@@ -34,6 +34,8 @@ pub(super) struct Item {
     pub(super) is_finished: bool,
     /// The last request to its present server to run empty.
     pub(super) asked: Option<Asked>,
+    /// Whether its present server has run empty, and waits for a host that can take it.
+    pub(super) is_vacated: bool,
     /// Whether a state of this own item was too new for a host, since the share was last set.
     pub(super) is_needed: bool,
     /// When this host last asked for the item because of its share.
@@ -76,6 +78,7 @@ impl Item {
             restarts: 0,
             is_finished: false,
             asked: None,
+            is_vacated: false,
             is_needed: false,
             pulled_at: None,
         }

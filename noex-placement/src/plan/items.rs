@@ -84,6 +84,7 @@ impl Items {
         let item = self.by_id.get_mut(id)?;
         let before = std::mem::replace(&mut item.server, Server::Ended);
         item.asked = None;
+        item.is_vacated = false;
         match item.state {
             // The item came back while its evicted server was ending, so the new one had to wait.
             State::Running { .. } if before == Server::Evicted => {
@@ -228,6 +229,11 @@ impl Items {
                 });
             }
         }
+    }
+
+    /// Sets [`Item::is_vacated`].
+    pub(super) fn set_vacated(&mut self, id: &ItemId) {
+        self.by_id.get_mut(id).expect("it is known").is_vacated = true;
     }
 
     /// Sets [`Item::is_needed`].

@@ -222,6 +222,7 @@ impl Placement {
     fn host_items(&mut self, node: Creation, items: BTreeSet<ItemId>, now: Instant) {
         if self.hosts.set_items(node, items) {
             self.claiming.hosts_changed(now);
+            self.hand_over_vacated(now);
         }
     }
 
@@ -239,6 +240,7 @@ impl Placement {
 
     fn heard(&mut self, node: Creation, now: Instant) {
         if self.hosts.set_answered(node) {
+            self.hand_over_vacated(now);
             self.check_handed_over(now);
         }
     }

@@ -79,6 +79,29 @@ async fn contract_c94_a_rolling_deployment_repeats_no_step_and_other_tenants_beg
 }
 
 #[tokio::test(start_paused = true)]
+async fn idle_queues_move_to_a_successor_that_starts_while_the_only_host_finishes_a_step() {
+    let net = agency(0).await;
+    let long = begin(&net, Solo, 0, vec![Step(LONG)]).await;
+    let successor = async {
+        sleep(secs(2)).await;
+        deploy(&net, "c").await;
+        for function in [Answer, Plain, Local] {
+            let asked = Instant::now();
+            let id = begin(&net, function, 1, vec![Step(millis(10))]).await;
+            assert!(asked.elapsed() < secs(2), "{:?}", asked.elapsed());
+            assert_eq!(nodes_of(id), "c");
+        }
+        assert!(!has_ended(long));
+    };
+    let node = net.node("b");
+    tokio::join!(node.finish_steps(secs(60)), successor);
+    net.stop("b").await;
+
+    assert_eq!(finish(&net).await[&long], Ok(1));
+    assert_eq!(calls_of(long), 1);
+}
+
+#[tokio::test(start_paused = true)]
 async fn contract_c94_the_limit_of_a_key_counts_its_residents_and_its_filed_jobs_keep_their_turns()
 {
     let net = agency(0).await;
