@@ -2,7 +2,7 @@
 
 use std::any::Any;
 
-use noex_core::call::{CallGuard, Inbound};
+use noex_core::call::{CallGuard, CallKind, Inbound};
 use noex_core::inspect::MessageKind;
 use noex_core::mailbox::{Incoming, Info};
 use noex_core::process::Process;
@@ -47,7 +47,12 @@ pub(crate) fn admit<S: GenServer>(
             work,
             protocol: S::protocol,
         };
-        let admission = taker.admit_local(guard, skip_reason, is_snapshot::<S>(call));
+        let admission = taker.admit_local(
+            guard,
+            skip_reason,
+            CallKind::of(call),
+            is_snapshot::<S>(call),
+        );
         if !matches!(admission, Admission::Handle) {
             return admission;
         }

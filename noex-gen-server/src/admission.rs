@@ -1,7 +1,7 @@
 //! `Admission`: whether a server runs the handler of a call. It skips a call whose caller has left,
 //! and while it is behind, it refuses one that it can't answer in time.
 
-use noex_core::call::{CallGuard, CallTime, Inbound, SkipReason};
+use noex_core::call::{CallGuard, CallKind, CallTime, Inbound, SkipReason};
 use noex_core::mailbox::Overload;
 use noex_core::process::refuse;
 use noex_core::{CallError, Encoded};
@@ -42,19 +42,20 @@ impl Taker<'_> {
         self,
         guard: CallGuard,
         skip_reason: Option<SkipReason>,
+        kind: CallKind,
         is_exempt: bool,
     ) -> Admission {
         if let Some(why) = skip_reason {
             self.skip(why);
             return Admission::Skip;
         }
-        if !is_exempt
-            && let Some(time) = guard.time(self.overload.node())
-            && self.refuses(time)
-        {
-            return Admission::Refuse;
+        if let Some(time) = guard.time(self.overload.node()) {
+            let time = time.with_kind(kind);
+            if !is_exempt && self.refuses(time) {
+                return Admission::Refuse;
+            }
+            self.overload.begin_local(time, guard);
         }
-        self.overload.begin_call();
         Admission::Handle
     }
 
@@ -67,13 +68,22 @@ impl Taker<'_> {
             return Some(CallError::Timeout);
         }
         if self.overload.is_behind()
-            && !is_exempt(call)
+            && let Some(kind) = refusable_kind(call)
             && let Some(time) = call.time(self.overload.node())
-            && self.refuses(time.with_followers(followers))
+            && self.refuses(time.with_kind(kind).with_followers(followers))
         {
             return Some(CallError::Full);
         }
         None
+    }
+
+    /// Records that the handler of an encoded call begins, while the server is behind.
+    #[cold]
+    pub(crate) fn begin_encoded(self, call: &mut Inbound) {
+        if let Some(time) = call.time(self.overload.node()) {
+            let time = time.with_kind(kind_of(call));
+            self.overload.begin_encoded(time, call);
+        }
     }
 
     /// Records that no handler runs for the current message.
@@ -91,7 +101,7 @@ impl Taker<'_> {
     fn skip(self, why: SkipReason) {
         self.overload.count_skipped(why);
         if why == SkipReason::Expired && !is_part_of_noex((self.protocol)()) {
-            self.overload.fall_behind(is_exempt);
+            self.overload.fall_behind(refusable_kind);
             self.work.get_or_create().set_pending();
         }
         self.pass();
@@ -109,9 +119,9 @@ impl Taker<'_> {
 
 /// Returns `true` if a new call of this node must fail instead of being queued.
 #[cold]
-pub(crate) fn refuses_new(overload: Overload<'_>, guard: CallGuard) -> bool {
+pub(crate) fn refuses_new(overload: Overload<'_>, guard: CallGuard, kind: CallKind) -> bool {
     let time = guard.time(overload.node());
-    time.is_some_and(|time| overload.refuses_new(time))
+    time.is_some_and(|time| overload.refuses_new(time.with_kind(kind)))
 }
 
 /// Fails a call of this node with [`CallError::Full`].
@@ -148,13 +158,31 @@ pub(crate) fn is_exempt_unsent(call: &Encoded) -> bool {
 }
 
 fn is_exempt_request(envelope: Option<Envelope>, protocol: u64, payload: &[u8]) -> bool {
-    let (protocol, payload) = match envelope {
-        Some(envelope) => (envelope.protocol, &payload[envelope.size()..]),
-        None => (protocol, payload),
-    };
+    let (protocol, payload) = unwrapped(envelope, protocol, payload);
     protocol == protocol_of::<AnyEntity>()
         || protocol == COMMIT_WAIT
         || payload.starts_with(SNAPSHOT_PREFIX)
+}
+
+fn refusable_kind(call: &Inbound) -> Option<CallKind> {
+    if is_exempt(call) {
+        None
+    } else {
+        Some(kind_of(call))
+    }
+}
+
+fn kind_of(call: &Inbound) -> CallKind {
+    let (protocol, payload) = unwrapped(Envelope::of(call), call.protocol(), call.payload());
+    CallKind::of_encoded(protocol, payload)
+}
+
+/// Returns the protocol and the payload of a request without its envelope.
+fn unwrapped(envelope: Option<Envelope>, protocol: u64, payload: &[u8]) -> (u64, &[u8]) {
+    match envelope {
+        Some(envelope) => (envelope.protocol, &payload[envelope.size()..]),
+        None => (protocol, payload),
+    }
 }
 
 /// Returns `true` for the protocol names of noex's own servers, whose callers expect no refusal.

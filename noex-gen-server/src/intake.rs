@@ -266,7 +266,7 @@ impl<'a> Intake<'a> {
 
     /// Decodes a message from another node. It stays boxed, because each move would copy it.
     #[cfg_attr(not(debug_assertions), inline(always))]
-    fn decode(&mut self, inbound: Box<Inbound>) -> Next {
+    fn decode(&mut self, mut inbound: Box<Inbound>) -> Next {
         if !self.typed.accepts(inbound.protocol()) {
             if inbound.protocol() == wrapped::PROTOCOL {
                 return self.decode_wrapped(*inbound);
@@ -283,7 +283,7 @@ impl<'a> Intake<'a> {
                 return fail(*inbound, &error);
             }
             if self.taker.overload.is_behind() {
-                self.taker.overload.begin_call();
+                self.taker.begin_encoded(&mut inbound);
             }
             *self.deadline = Deadline::new(inbound.deadline(), self.node);
             if self.is_durable {

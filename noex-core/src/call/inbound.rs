@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 use std::fmt;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -14,7 +14,7 @@ use tokio::time::Instant;
 
 use super::deadline::WAIT_MAX;
 use super::reply_to::answer_encoded;
-use super::{CallError, CallTime, ReplyAddress, SkipReason, deadline_after};
+use super::{CallError, CallTime, ReplyAddress, ReplyWatch, SkipReason, deadline_after};
 use crate::codec::{self, Payload, Wire};
 use crate::flow::{Account, MessageFlow};
 use crate::id::{Creation, Pid};
@@ -164,12 +164,9 @@ impl Inbound {
     pub fn time(&self, node: &LocalNode) -> Option<CallTime> {
         let call = self.call.as_ref()?;
         let mut repliers = call.replies.iter().flatten();
-        Some(CallTime {
-            timeout: call.timeout.min(WAIT_MAX),
-            left: call.deadline?.saturating_duration_since(Instant::now()),
-            is_remote: repliers.any(|remote| remote.address.node != node.creation()),
-            followers: 0,
-        })
+        let is_remote = repliers.any(|remote| remote.address.node != node.creation());
+        let left = call.deadline?.saturating_duration_since(Instant::now());
+        Some(CallTime::new(call.timeout.min(WAIT_MAX), left, is_remote))
     }
 
     /// Returns why the caller no longer waits at `now`, or `None` if it still waits. A cast is
@@ -288,6 +285,17 @@ impl Inbound {
         message
     }
 
+    /// Begins to observe the reply handle of a call.
+    pub(crate) fn watch_reply(&mut self) -> ReplyWatch {
+        if let Some(call) = &mut self.call
+            && let Some(Some(remote)) = call.replies.first_mut()
+        {
+            let token = remote.watch_token.get_or_insert_default();
+            return ReplyWatch::Encoded(Arc::downgrade(token));
+        }
+        ReplyWatch::Encoded(Weak::new())
+    }
+
     pub(crate) const fn is_accepted(&self) -> bool {
         self.flow.is_accepted || self.flow.account().is_some()
     }
@@ -316,6 +324,8 @@ pub(crate) struct RemoteReplier {
     address: ReplyAddress,
     /// The value of `InboundCalls::cancellations` when the call arrived.
     cancellations: u64,
+    /// Dropping it tells a [`ReplyWatch`] that the call is answered.
+    watch_token: Option<Arc<()>>,
 }
 
 impl RemoteReplier {
@@ -325,6 +335,7 @@ impl RemoteReplier {
             node: node.clone(),
             address,
             cancellations,
+            watch_token: None,
         }
     }
 

@@ -174,12 +174,8 @@ impl CallGuard {
         // Read it first, because `deadline` checks that the cell still has this call.
         let timeout = self.cell.timeout_info().wait();
         let deadline = self.deadline(node)?;
-        Some(CallTime {
-            timeout,
-            left: deadline.saturating_duration_since(Instant::now()),
-            is_remote: false,
-            followers: 0,
-        })
+        let left = deadline.saturating_duration_since(Instant::now());
+        Some(CallTime::new(timeout, left, false))
     }
 
     /// Records for deadlock detection that the call is passed on to `process`.
@@ -193,6 +189,11 @@ impl CallGuard {
             self.cell.chunk.touch();
             process.node().deadlines().wake_if_asleep();
         }
+    }
+
+    /// Returns `true` if the reply handle was used or dropped.
+    pub(super) fn is_answered(&self) -> bool {
+        self.cell.status(self.generation) == CallStatus::Ended
     }
 
     /// Returns `true` if the caller still waits, and `replier` answers it.

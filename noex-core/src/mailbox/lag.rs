@@ -3,16 +3,11 @@
 //! Calls are handled in order. Under overload, each would begin just before its deadline, and its
 //! reply would be late. `docs/design/overload.md` has the reasons for the rules.
 
-use std::collections::VecDeque;
 use std::time::Duration;
 
+use super::answer_times::{AnswerTimes, SAMPLES};
+use super::deferred_replies::DeferredReplies;
 use crate::call::CallTime;
-
-/// How many calls or messages an estimate rests on, once there were so many.
-const SAMPLES: usize = 16;
-
-/// With fewer answers, a single slow one would decide.
-const ANSWERS_MIN: usize = 3;
 
 /// The pace is also an average over at least this time, because a durable server can take a thousand
 /// messages at once, and then wait for their commit.
@@ -21,24 +16,27 @@ const PERIOD_MIN: Duration = Duration::from_millis(500);
 /// A server whose mailbox never becomes empty has caught up after this time without a failed call.
 const CALM_TIME: Duration = Duration::from_mins(1);
 
-/// The time for the round trip to a remote caller, which is not measured. The part of its time-out
-/// is too short for a call that has spent most of its time waiting for credit.
-const ROUND_TRIP: Duration = Duration::from_millis(150);
+/// After so many refusals in a row, a call runs as a probe, because a refused call is not measured.
+const REFUSALS_BEFORE_PROBE: usize = 3;
 
-/// How long stricter rules apply, at least, after a call did not fit, or has timed out.
-const OVERFLOW_TIME: Duration = Duration::from_secs(10);
+/// A probe disproves the estimates if it is so many times faster than each of the latest answers.
+const PROBE_FACTOR: u32 = 4;
 
 /// What is known of a server that is behind. Times are those of the node's uptime.
 #[derive(Debug)]
 pub(super) struct Lag {
     /// The messages of the previous period, and those of the current one.
     periods: [Period; 2],
-    /// How long the latest calls took from their start to their reply.
-    answers: VecDeque<Duration>,
-    /// A time within which three of four of them were answered. Each refusal needs it.
-    answer: Duration,
-    /// The shortest of these times.
-    answer_min: Duration,
+    /// How long the handlers of the latest calls took, with their commits.
+    answers: AnswerTimes,
+    pub(super) deferred: DeferredReplies,
+    /// Whether a call has been late or has timed out since the measurements began. Until then, the
+    /// estimates may come from a few slow calls, and refuse no call that is already queued.
+    is_confirmed: bool,
+    /// How many calls were refused at their turn since one has begun.
+    refusals_in_a_row: usize,
+    /// How many more calls must be measured before the next probe.
+    answers_until_probe: usize,
     /// When the last handler has ended.
     handled_at: Duration,
     /// When a call has last timed out, or was refused.
@@ -49,7 +47,7 @@ pub(super) struct Lag {
     overflowed_at: Option<Duration>,
     /// Whether no handler runs for the current message.
     is_passed: bool,
-    measured: Measured,
+    measured: Option<Measured>,
 }
 
 #[derive(Debug, Clone, Copy, Default)]
@@ -59,26 +57,30 @@ struct Period {
 }
 
 /// The call whose answer is being timed. There is one at a time.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Measured {
-    Nothing,
-    UntilHandled { began: Duration },
-    UntilStored { began: Duration },
+#[derive(Debug, Clone, Copy)]
+struct Measured {
+    began: Duration,
+    late_at: Duration,
+    /// Whether its reply waits for a commit.
+    is_held: bool,
+    is_probe: bool,
 }
 
 impl Lag {
     pub(super) fn new(now: Duration) -> Self {
         Self {
             periods: [Period::default(); 2],
-            answers: VecDeque::with_capacity(SAMPLES),
-            answer: Duration::ZERO,
-            answer_min: Duration::ZERO,
+            answers: AnswerTimes::default(),
+            deferred: DeferredReplies::default(),
+            is_confirmed: false,
+            refusals_in_a_row: 0,
+            answers_until_probe: 0,
             handled_at: now,
             failed_at: now,
             timed_out_at: now,
             overflowed_at: None,
             is_passed: false,
-            measured: Measured::Nothing,
+            measured: None,
         }
     }
 
@@ -86,6 +88,9 @@ impl Lag {
     pub(super) const fn handle_timed_out(&mut self, now: Duration) {
         self.timed_out_at = now;
         self.failed_at = now;
+        if self.measured_messages() > 0 {
+            self.is_confirmed = true;
+        }
     }
 
     /// Records that a call was refused.
@@ -100,22 +105,25 @@ impl Lag {
 
     /// Records that the handler of a call begins. Returns `true` if its reply `is_held` until a
     /// commit, and [`handle_stored`](Self::handle_stored) must follow.
-    pub(super) fn handle_call(&mut self, is_held: bool, now: Duration) -> bool {
-        if self.measured != Measured::Nothing {
+    pub(super) fn handle_call(&mut self, call: CallTime, is_held: bool, now: Duration) -> bool {
+        let is_probe = self.is_probe_due();
+        self.refusals_in_a_row = 0;
+        if self.measured.is_some() {
             return false;
         }
-        self.measured = if is_held {
-            Measured::UntilStored { began: now }
-        } else {
-            Measured::UntilHandled { began: now }
-        };
+        self.measured = Some(Measured {
+            began: now,
+            late_at: now + call.left_for_answer(),
+            is_held,
+            is_probe,
+        });
         is_held
     }
 
     /// Records that the commit of the measured call is stored.
     pub(super) fn handle_stored(&mut self, now: Duration) {
-        if let Measured::UntilStored { began } = self.measured {
-            self.add_answer(now.saturating_sub(began));
+        if let Some(measured) = self.measured.take_if(|measured| measured.is_held) {
+            self.add_answer(measured, now);
         }
     }
 
@@ -125,8 +133,8 @@ impl Lag {
             // Its time counts for the next message, so that refusals don't make the server seem fast.
             return;
         }
-        if let Measured::UntilHandled { began } = self.measured {
-            self.add_answer(now.saturating_sub(began));
+        if let Some(measured) = self.measured.take_if(|measured| !measured.is_held) {
+            self.add_answer(measured, now);
         }
 
         let [previous, current] = &mut self.periods;
@@ -144,12 +152,24 @@ impl Lag {
         if waiting == 0 {
             return false;
         }
-        if !self.fits(call, waiting) {
+        if !self.fits(call, waiting, now) {
             self.overflowed_at = Some(now);
             return true;
         }
-        let wait_max = call.left.saturating_sub(self.time_needed(call));
+        let needed = time_needed(call, 2 * self.answer_time(call, now));
+        let wait_max = call.left.saturating_sub(needed);
         self.has_overflowed(call, now) && self.time_for(waiting) > wait_max
+    }
+
+    /// Records that it is the turn of a call. Returns `true` if the call must be refused.
+    pub(super) fn handle_turn(&mut self, call: CallTime, waiting: usize, now: Duration) -> bool {
+        let is_confirmed = self.is_confirmed || self.deferred.are_late(call, now);
+        // Refusing the last call would help no other, and the empty mailbox would end the measurements.
+        let is_refused = is_confirmed && waiting > 0 && self.is_too_late(call, waiting, now);
+        if is_refused {
+            self.refusals_in_a_row += 1;
+        }
+        is_refused
     }
 
     /// Returns `true` if the server is no longer behind, with so many messages `waiting`.
@@ -158,59 +178,76 @@ impl Lag {
     }
 
     /// Returns `true` if a call must not begin at its turn, with so many messages `waiting` after it.
-    pub(super) fn is_too_late(&self, call: CallTime, waiting: usize, now: Duration) -> bool {
-        if waiting > 0 && self.is_hopeless(call, now) {
+    fn is_too_late(&self, call: CallTime, waiting: usize, now: Duration) -> bool {
+        if self.is_hopeless(call, now) {
             return true;
         }
         // If all calls fit, a refusal with a margin saves none of them. Without this condition,
         // callers in a loop that just fit would be refused again and again.
-        let is_overloaded = !self.fits(call, waiting) || self.has_overflowed(call, now);
-        is_overloaded && call.left < self.time_needed(call) + self.head_start(call, waiting)
+        let is_overloaded = !self.fits(call, waiting, now) || self.has_overflowed(call, now);
+        let answer = self.answer_time(call, now);
+        let margin = if self.is_probe_due() {
+            Duration::ZERO
+        } else {
+            answer
+        };
+        is_overloaded
+            && call.left < time_needed(call, answer + margin) + self.head_start(call, waiting)
     }
 
     /// Returns `true` if a call would only delay the next ones, so that they are late too. It may be
     /// of a faster kind than the measured ones, so this ends unless calls go on timing out.
     fn is_hopeless(&self, call: CallTime, now: Duration) -> bool {
-        now.saturating_sub(self.timed_out_at) < OVERFLOW_TIME
-            && call.left < self.answer_min.min(time_needed_max(call))
+        now.saturating_sub(self.timed_out_at) < CallTime::RECENT_TIME_MIN
+            && call.left < self.answers.fastest().min(time_needed_max(call))
     }
 
-    fn add_answer(&mut self, time: Duration) {
-        if self.answers.len() == SAMPLES {
-            self.answers.pop_front();
-        }
-        self.answers.push_back(time);
-        self.measured = Measured::Nothing;
-
-        if self.answers.len() >= ANSWERS_MIN {
-            let mut times = Vec::from_iter(self.answers.iter().copied());
-            times.sort_unstable();
-            self.answer = times[(times.len() - 1) * 3 / 4];
-            self.answer_min = times[0];
-        }
+    const fn is_probe_due(&self) -> bool {
+        self.refusals_in_a_row >= REFUSALS_BEFORE_PROBE
+            && self.answers_until_probe == 0
+            && self.measured.is_none()
     }
 
-    /// Returns `true` if a call could be answered after so many messages, without any margin.
-    fn fits(&self, call: CallTime, waiting: usize) -> bool {
-        self.time_for(waiting).saturating_add(self.answer) <= call.timeout
+    fn add_answer(&mut self, measured: Measured, now: Duration) {
+        let time = now.saturating_sub(measured.began);
+        self.answers_until_probe = self.answers_until_probe.saturating_sub(1);
+        if measured.is_probe {
+            self.answers_until_probe = SAMPLES;
+            if time * PROBE_FACTOR < self.answers.fastest() {
+                self.answers = AnswerTimes::default();
+                self.periods = [Period::default(); 2];
+            }
+        }
+        if now >= measured.late_at {
+            self.is_confirmed = true;
+        }
+        self.answers.add(time);
+    }
+
+    /// Returns how long a call will take from its start to its reply.
+    fn answer_time(&self, call: CallTime, now: Duration) -> Duration {
+        self.answers
+            .usual()
+            .max(self.deferred.usual_time(call, now))
+    }
+
+    /// Returns `true` if a call could be answered after so many messages.
+    fn fits(&self, call: CallTime, waiting: usize, now: Duration) -> bool {
+        // Deferred replies that arrive in time are no sign of an overload, however long they take.
+        let answer = if self.deferred.are_late(call, now) {
+            // A task that gives up at the deadline would have needed more than its measured time.
+            self.answer_time(call, now) + call.way_back()
+        } else {
+            self.answers.usual()
+        };
+        self.time_for(waiting).saturating_add(answer) <= call.timeout
     }
 
     /// Returns `true` if a new call did not fit lately. Refusals on arrival keep the mailbox short, so
     /// this ends regularly, and the mailbox then shows whether the overload lasts.
     fn has_overflowed(&self, call: CallTime, now: Duration) -> bool {
-        let time = OVERFLOW_TIME.max(2 * call.timeout);
         self.overflowed_at
-            .is_some_and(|at| now.saturating_sub(at) < time)
-    }
-
-    /// Returns how much of its time a call must have left when it begins.
-    fn time_needed(&self, call: CallTime) -> Duration {
-        let way_back = if call.is_remote {
-            ROUND_TRIP.min(call.timeout / 3).max(call.timeout / 20)
-        } else {
-            call.timeout / 50
-        };
-        (2 * self.answer + way_back).min(time_needed_max(call))
+            .is_some_and(|at| now.saturating_sub(at) < call.recent_time())
     }
 
     /// Returns how much more time a call needs, so that its followers are not too late. They have
@@ -228,10 +265,19 @@ impl Lag {
     /// Returns how long the server takes for so many messages.
     fn time_for(&self, messages: usize) -> Duration {
         let [previous, current] = self.periods;
-        let measured = previous.messages + current.messages;
-        let each = (previous.time + current.time) / measured.max(1);
+        let each = (previous.time + current.time) / self.measured_messages().max(1);
         each.saturating_mul(u32::try_from(messages).unwrap_or(u32::MAX))
     }
+
+    const fn measured_messages(&self) -> u32 {
+        let [previous, current] = self.periods;
+        previous.messages + current.messages
+    }
+}
+
+/// Returns how much of its time a call must have left when it begins, if its `answer` takes so long.
+fn time_needed(call: CallTime, answer: Duration) -> Duration {
+    (answer + call.way_back()).min(time_needed_max(call))
 }
 
 /// A call that has hardly waited always begins. It shows whether the server is fast again.
@@ -250,13 +296,8 @@ mod tests {
     }
 
     /// A local call with a time-out of 5 s.
-    const fn call(left: u64) -> CallTime {
-        CallTime {
-            timeout: ms(5_000),
-            left: ms(left),
-            is_remote: false,
-            followers: 0,
-        }
+    fn call(left: u64) -> CallTime {
+        CallTime::new(ms(5_000), ms(left), false)
     }
 
     /// Lets a server handle calls that take these times.
@@ -264,7 +305,7 @@ mod tests {
         let mut now = Duration::ZERO;
         let mut lag = Lag::new(now);
         for time in times {
-            assert!(!lag.handle_call(false, now));
+            assert!(!lag.handle_call(call(5_000), false, now));
             now += ms(time);
             lag.handle_done(now);
         }
@@ -292,10 +333,10 @@ mod tests {
         lag.handle_timed_out(NOW);
         assert!(lag.is_too_late(call(199), 10, NOW));
         assert!(!lag.is_too_late(call(200), 10, NOW));
-        assert!(!lag.is_too_late(call(199), 0, NOW));
+        assert!(!lag.handle_turn(call(199), 0, NOW));
 
-        lag.handle_refused(NOW + OVERFLOW_TIME);
-        assert!(!lag.is_too_late(call(199), 10, NOW + OVERFLOW_TIME));
+        lag.handle_refused(NOW + CallTime::RECENT_TIME_MIN);
+        assert!(!lag.is_too_late(call(199), 10, NOW + CallTime::RECENT_TIME_MIN));
     }
 
     #[test]
@@ -331,7 +372,7 @@ mod tests {
         assert!(!lag.handle_new(call(5_000), 488, NOW));
         assert!(lag.handle_new(call(5_000), 489, NOW));
         assert!(lag.is_too_late(call(20), 488, NOW));
-        assert!(!lag.handle_new(call(5_000), 499, NOW + OVERFLOW_TIME));
+        assert!(!lag.handle_new(call(5_000), 499, NOW + CallTime::RECENT_TIME_MIN));
     }
 
     #[test]
@@ -339,6 +380,34 @@ mod tests {
         for fast_calls in 0..20 {
             let lag = after_calls([1_500].into_iter().chain([1].repeat(fast_calls)));
             assert!(!lag.is_too_late(call(2_000), 300, NOW));
+        }
+    }
+
+    #[test]
+    fn a_queued_call_is_only_refused_after_a_late_reply_or_a_further_timeout() {
+        let mut lag = after_calls([900; 4]);
+        assert!(!lag.handle_turn(call(1_400), 200, NOW));
+        lag.handle_timed_out(NOW);
+        assert!(lag.handle_turn(call(1_400), 200, NOW));
+
+        let mut lag = after_calls([900, 900, 900, 5_000]);
+        assert!(lag.handle_turn(call(1_400), 200, NOW));
+    }
+
+    #[test]
+    fn a_fast_probe_ends_the_refusals_and_a_slow_one_is_not_repeated() {
+        for (time, is_refused) in [(1, false), (900, true)] {
+            let mut lag = after_calls([900; 4]);
+            let began = ms(3_600);
+            lag.handle_timed_out(began);
+            let turns = [(); 4].map(|()| lag.handle_turn(call(1_400), 200, began));
+            assert_eq!(turns, [true, true, true, false]);
+
+            let now = began + ms(time);
+            lag.handle_call(call(1_400), false, began);
+            lag.handle_done(now);
+            let turns = [(); 10].map(|()| lag.handle_turn(call(1_400), 200, now));
+            assert_eq!(turns, [is_refused; 10]);
         }
     }
 
@@ -363,19 +432,22 @@ mod tests {
     fn the_pace_follows_a_server_that_is_fast_again() {
         let lag = after_calls([1_000; 20].into_iter().chain([10; 100]));
         assert_eq!(lag.time_for(1), ms(10));
-        assert_eq!(lag.answer, ms(10));
+        assert_eq!(lag.answers.usual(), ms(10));
     }
 
     #[test]
     fn the_answer_of_a_durable_server_includes_its_commit() {
         let mut lag = Lag::new(ms(0));
         for began in [0, 400, 800].map(ms) {
-            assert!(lag.handle_call(true, began));
+            assert!(lag.handle_call(call(5_000), true, began));
             lag.handle_done(began + ms(10));
-            assert!(!lag.handle_call(true, began), "one is measured at a time");
+            assert!(
+                !lag.handle_call(call(5_000), true, began),
+                "one is measured at a time"
+            );
             lag.handle_stored(began + ms(400));
         }
-        assert_eq!(lag.answer, ms(400));
+        assert_eq!(lag.answers.usual(), ms(400));
     }
 
     #[test]

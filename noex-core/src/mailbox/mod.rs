@@ -26,6 +26,8 @@ mod congestion;
 mod control;
 mod senders;
 mod claim;
+mod answer_times;
+mod deferred_replies;
 mod lag;
 mod line;
 mod overload;
@@ -35,7 +37,7 @@ pub use claim::RoomClaim;
 pub use incoming::{Down, Exit, Incoming, Info};
 pub use line::Line;
 #[doc(hidden)]
-pub use overload::{IsExempt, Overload};
+pub use overload::{Overload, RefusableKind};
 pub use queue::Overflow;
 pub use queue::{CAPACITY_DEFAULT, Mailbox, PushError};
 

@@ -9,21 +9,23 @@ use super::AnyMailbox;
 use super::items::AnyItems;
 use super::lag::Lag;
 use super::shared::{BEHIND, Locked};
-use crate::call::{CallTime, Inbound, SkipReason};
+use crate::call::{CallGuard, CallKind, CallTime, Inbound, ReplyWatch, SkipReason};
 use crate::effects;
 use crate::id::Pid;
 use crate::node::LocalNode;
 use crate::process::ProcessHeader;
 use crate::sync::Ordering;
 
-/// Recognizes the encoded calls that are never refused.
-pub type IsExempt = fn(&Inbound) -> bool;
+/// Returns the kind of an encoded call, or `None` for the calls that are never refused.
+pub type RefusableKind = fn(&Inbound) -> Option<CallKind>;
 
 /// The state of a mailbox whose server is behind.
 #[derive(Debug)]
 pub(super) struct Behind {
     lag: Lag,
-    is_exempt: IsExempt,
+    kind_of: RefusableKind,
+    /// The calls whose replies are being timed.
+    watches: Vec<(CallKind, ReplyWatch)>,
 }
 
 /// Refuses the calls that a server can't answer in time. This is not part of the public API.
@@ -66,12 +68,15 @@ impl<'a> Overload<'a> {
 
     /// Records that a call has timed out in the mailbox. From now on, the server must call
     /// [`end_message`](Self::end_message) after each message, until that returns `false`.
-    pub fn fall_behind(&self, is_exempt: IsExempt) {
+    pub fn fall_behind(&self, kind_of: RefusableKind) {
         let now = self.node().uptime();
         let mut locked = self.mailbox.locked.lock();
         let behind = locked.state.extras().behind.get_or_insert_with(|| {
-            let lag = Lag::new(now);
-            Box::new(Behind { lag, is_exempt })
+            Box::new(Behind {
+                lag: Lag::new(now),
+                kind_of,
+                watches: Vec::new(),
+            })
         });
         behind.lag.handle_timed_out(now);
         let header = self.mailbox.header;
@@ -90,7 +95,7 @@ impl<'a> Overload<'a> {
     /// Returns `true` if the call whose turn it is must fail with `Full`, and counts it.
     #[must_use]
     pub fn refuses_next(&self, call: CallTime) -> bool {
-        self.refuses(&|lag, waiting, now| lag.is_too_late(call, waiting, now))
+        self.refuses(&|lag, waiting, now| lag.handle_turn(call, waiting, now))
     }
 
     /// Returns `true` if a call must fail with `Full` instead of being queued, and counts it.
@@ -101,18 +106,14 @@ impl<'a> Overload<'a> {
             && self.refuses(&|lag, waiting, now| lag.handle_new(call, waiting, now))
     }
 
-    /// Records that the handler of a call begins.
-    pub fn begin_call(&self) {
-        let now = self.node().uptime();
-        let awaits_commit = match behind_of(&mut self.mailbox.locked.lock()) {
-            Some(behind) => behind.lag.handle_call(effects::are_held(), now),
-            None => false,
-        };
-        if awaits_commit {
-            let node = self.node().clone();
-            let pid = self.process.pid();
-            effects::notify(Box::new(move || note_stored(&node, pid)));
-        }
+    /// Records that the handler of a typed call begins.
+    pub fn begin_local(&self, call: CallTime, guard: CallGuard) {
+        self.begin_call(call, || ReplyWatch::Local(guard));
+    }
+
+    /// Records that the handler of an encoded call begins.
+    pub fn begin_encoded(&self, call: CallTime, message: &mut Inbound) {
+        self.begin_call(call, || message.watch_reply());
     }
 
     /// Records that the server is done with a message. Returns `true` if it is still behind.
@@ -125,6 +126,10 @@ impl<'a> Overload<'a> {
             return false;
         };
         behind.lag.handle_done(now);
+        let deferred = &mut behind.lag.deferred;
+        behind
+            .watches
+            .retain(|(kind, watch)| deferred.handle_status(*kind, watch.is_answered(), now));
         if !behind.lag.is_over(waiting, now) {
             return true;
         }
@@ -141,8 +146,30 @@ impl<'a> Overload<'a> {
         let Some(call) = message.time(self.node()) else {
             return false;
         };
-        let is_exempt = behind_of(&mut self.mailbox.locked.lock()).map(|behind| behind.is_exempt);
-        is_exempt.is_some_and(|is_exempt| !is_exempt(message)) && self.refuses_new(call)
+        let kind_of = behind_of(&mut self.mailbox.locked.lock()).map(|behind| behind.kind_of);
+        match kind_of.and_then(|kind_of| kind_of(message)) {
+            Some(kind) => self.refuses_new(call.with_kind(kind)),
+            None => false,
+        }
+    }
+
+    fn begin_call(&self, call: CallTime, watch: impl FnOnce() -> ReplyWatch) {
+        let now = self.node().uptime();
+        let mut locked = self.mailbox.locked.lock();
+        let Some(behind) = behind_of(&mut locked) else {
+            return;
+        };
+        if behind.lag.deferred.handle_call(call, now) {
+            behind.watches.push((call.kind, watch()));
+        }
+        let awaits_commit = behind.lag.handle_call(call, effects::are_held(), now);
+        drop(locked);
+
+        if awaits_commit {
+            let node = self.node().clone();
+            let pid = self.process.pid();
+            effects::notify(Box::new(move || note_stored(&node, pid)));
+        }
     }
 
     fn refuses(&self, is_refused: &dyn Fn(&mut Lag, usize, Duration) -> bool) -> bool {

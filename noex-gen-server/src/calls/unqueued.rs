@@ -4,7 +4,7 @@ use std::any::Any;
 use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 
-use noex_core::call::CallGuard;
+use noex_core::call::{CallGuard, CallKind};
 use noex_core::mailbox::{PushError, RoomClaim};
 use noex_core::process::Process;
 use noex_core::{CallError, Pid, TraceContext};
@@ -125,7 +125,10 @@ pub(crate) fn push<S: GenServer>(
     guard: CallGuard,
 ) -> Option<Request<S>> {
     let overload = process.overload();
-    if overload.is_behind() && !is_snapshot::<S>(&call) && refuses_new(overload, guard) {
+    if overload.is_behind()
+        && !is_snapshot::<S>(&call)
+        && refuses_new(overload, guard, CallKind::of(&call))
+    {
         refuse_local(call);
         return None;
     }
