@@ -17,7 +17,8 @@ pub enum ApplicationError {
     /// A hook or a child failed to start.
     #[error("the program failed to start: {0}")]
     Start(#[from] StartError),
-    /// The root supervisor ended with an error, usually because it gave up restarting a child.
+    /// The root supervisor ended with an error, usually because it gave up restarting a child. Or
+    /// the node has [failed](crate::Node::failure).
     #[error("the program failed: {0}")]
     Failed(ExitReason),
 }
@@ -73,7 +74,13 @@ impl fmt::Debug for ApplicationError {
 /// }
 /// ```
 pub async fn run_application(application: impl Application) -> Result<(), ApplicationError> {
+    let node = noex_core::LocalNode::current();
     let outcome = run(application).await;
+    if let Some(node) = node
+        && let Some(failure) = node.vitals().failure()
+    {
+        return Err(ApplicationError::Failed(failure.reason.clone()));
+    }
     if let Err(error) = &outcome {
         report!(error, EventKind::ProgramFailed, "{error}");
     }

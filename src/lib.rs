@@ -192,6 +192,7 @@ mod node;
 pub mod observe;
 #[doc(hidden)]
 mod old_names;
+mod failure;
 mod init_error;
 mod private;
 #[cfg(doctest)]

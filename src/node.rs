@@ -204,6 +204,12 @@ impl Node {
         if cfg!(feature = "observe") {
             inner.local.extend(Arc::new(DurableType::catalog()));
         }
+        let weak = Arc::downgrade(&inner);
+        inner.local.vitals().on_failure(move || {
+            if let Some(inner) = weak.upgrade() {
+                crate::failure::stop_failed(Self(inner));
+            }
+        });
         Self(inner)
     }
 
@@ -355,6 +361,17 @@ impl Node {
         noex_placement::memory_limit_of(self.local())
     }
 
+    /// Returns the cause if this node has failed, because one of noex's own vital tasks has died.
+    ///
+    /// A failed node [stops](Self::stop) itself, so that other nodes take over its keys. `/livez` and
+    /// `/readyz` answer 503, and [`shutdown_signal`](crate::shutdown_signal) completes. Under
+    /// [`#[noex::main]`](macro@crate::main), the program exits with code 1. Any other program should
+    /// await `stop`, and then exit or start a new node.
+    #[must_use]
+    pub fn failure(&self) -> Option<ExitReason> {
+        Some(self.local().vitals().failure()?.reason.clone())
+    }
+
     /// Waits until the node has joined its cluster, or runs alone.
     pub(crate) async fn running(&self) {
         self.0.cluster.running().await;
@@ -419,6 +436,15 @@ impl Node {
     /// Like [`stop`](Self::stop), with a `budget` that counts from the time `asked`.
     pub(crate) async fn stop_within(&self, budget: StopBudget, asked: Instant) {
         stop(self, budget, asked).await;
+    }
+
+    /// Gives up the store, leaves the cluster and kills all processes, without a handover.
+    pub(crate) async fn abort(&self) {
+        if let Ok(store) = Store::of(self) {
+            store.abort();
+        }
+        self.0.cluster.stop().await;
+        self.local().kill_processes();
     }
 
     /// Logs before the steps, because they may end the process that has called `stop`.
@@ -559,6 +585,7 @@ fn join_by_store(node: &Node, scope: JoinScope, join_timeout: Duration) {
         return;
     }
     let weak = Arc::downgrade(&node.0);
+    // A panic only loses log lines.
     drop(task::spawn(node.local(), async move {
         sleep(join_timeout.max(STORE_SEED_DELAY)).await;
         if let Some(node) = weak.upgrade()

@@ -58,7 +58,7 @@ pub fn request_shutdown() {
     if HAS_NOEX_MAIN.load(Ordering::Acquire) && !is_simulated {
         let _is_first = OF_PROGRAM.set(());
     } else if let Some(node) = node {
-        if node.extension_or_default::<NodeRequest>().0.set(()).is_ok() {
+        if request_of_node(&node) {
             tracing::info!(node = %node.id(), "shutdown requested: `shutdown_signal` completes");
         }
     } else {
@@ -69,6 +69,11 @@ pub fn request_shutdown() {
              within `node.enter()`"
         );
     }
+}
+
+/// Completes `shutdown_signal` on `node`. Returns `true` for the first request.
+pub(crate) fn request_of_node(node: &LocalNode) -> bool {
+    node.extension_or_default::<NodeRequest>().0.set(()).is_ok()
 }
 
 /// Makes [`request_shutdown`] end the whole program from now on.

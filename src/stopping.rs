@@ -28,7 +28,8 @@ fn stopping() -> &'static watch::Sender<bool> {
 ///
 /// Under [`#[noex::main]`](macro@crate::main), the body of `main` then has 5 s to return, provided
 /// that some task has called this function at least once. `NOEX_STOP_TIMEOUT` adds to that. Without
-/// `#[noex::main]`, it only completes after `request_shutdown` on the same node.
+/// `#[noex::main]`, it only completes after `request_shutdown` on the same node. In any program, it
+/// also completes if the node has [failed](crate::Node::failure).
 ///
 /// # Cancel safety
 /// Dropping the future loses nothing: a signal that has arrived is remembered.

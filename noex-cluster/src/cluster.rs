@@ -209,7 +209,9 @@ impl BoundCluster {
             let rules = secret_rules.clone();
             let identity = Arc::downgrade(&identity);
             let watch = SecretWatch::new(path, rules, &config.keys, identity);
-            Subscription::new(spawn_on(&runtime, watch.run()))
+            let run = move || watch.clone().run();
+            let watching = node.vitals().restarting("secret file", run);
+            Subscription::new(spawn_on(&runtime, watching))
         });
 
         let thread = Thread::start(ThreadParts {

@@ -100,6 +100,7 @@ impl Subscription {
         runtime: &Handle,
         mut callback: impl FnMut(ClusterEvent) + Send + 'static,
     ) -> Self {
+        // `call` catches the panics of the callback.
         Self::new(spawn_on(runtime, async move {
             while let Some(event) = events.next().await {
                 match event {

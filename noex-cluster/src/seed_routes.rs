@@ -89,6 +89,7 @@ impl SeedRoutes {
         loop {
             let limit = last_answer.min(Instant::now() + LOOKUP_TIMEOUT);
             // The tasks end by themselves, at their time-out.
+            // A panic counts as an empty answer.
             let ask = |index| spawn_on(&runtime, timeout_at(limit, sources.query(index)));
             let mut answers = Vec::new();
             for answer in Vec::from_iter((0..sources.names().len()).map(ask)) {

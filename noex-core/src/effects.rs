@@ -391,6 +391,7 @@ impl Effects {
         }
         self.state.lock().delayed = Some([cast].into());
         let this = Arc::clone(self);
+        // `poll_cast` catches each panic.
         drop(task::spawn(self.process.node(), async move {
             while let Some(mut cast) = this.next_delayed() {
                 poll_fn(|cx| this.poll_cast(&mut cast, cx)).await;

@@ -182,7 +182,7 @@ kinds! {
     Panicked = "panicked",
     /// A step of stopping a node or a process has failed or has timed out.
     UncleanStop = "unclean_stop",
-    /// The node can't start, or its application or `main` has failed, so the program ends.
+    /// The node can't start, or its application, `main` or a vital task has failed, so it stops.
     ProgramFailed = "program_failed",
     /// The view of a stored state can't be computed, stored or read.
     ViewFailed = "view_failed",

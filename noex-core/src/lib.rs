@@ -35,6 +35,7 @@
 //! To read the code, begin with [`id`], [`exit`] and [`signal`], then go on to [`mailbox`],
 //! [`process`], [`call`] and [`node`].
 
+mod blocking_pool;
 pub mod call;
 pub mod codec;
 #[doc(hidden)]

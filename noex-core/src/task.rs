@@ -8,8 +8,14 @@ use pin_project_lite::pin_project;
 use tokio::runtime::Handle;
 use tokio::task::JoinHandle;
 
+#[doc(hidden)]
+pub use crate::blocking_pool::{lookup_host, unblock};
+use crate::event::EventKind;
+use crate::exit::ExitReason;
+use crate::id::Pid;
 use crate::node::LocalNode;
-use crate::process::Scope;
+use crate::process::{Scope, catch_future};
+use crate::report;
 use crate::testing::TestControl;
 
 /// Spawns `future` on `runtime`. The caller must stop the task with the returned handle.
@@ -56,6 +62,46 @@ where
     F: Future<Output: Send> + Send + 'static,
 {
     node.spawn_task(Box::pin(within(node, future)))
+}
+
+/// Like [`spawn`], for a task that the node can't work without. If it panics, the node fails.
+#[doc(hidden)]
+pub fn spawn_vital<F>(node: &LocalNode, task: &'static str, future: F) -> JoinHandle<()>
+where
+    F: Future + Send + 'static,
+{
+    spawn(node, node.vitals().guard(task, future))
+}
+
+/// Like [`spawn`], for a task that the process `owner` can't work without. See [`linked`].
+#[doc(hidden)]
+pub fn spawn_linked<F>(node: &LocalNode, owner: Pid, future: F) -> JoinHandle<()>
+where
+    F: Future + Send + 'static,
+{
+    spawn(node, linked(node, owner, future))
+}
+
+/// Runs `future`. If it panics, the process `owner` exits with that panic.
+#[doc(hidden)]
+pub fn linked<F: Future>(
+    node: &LocalNode,
+    owner: Pid,
+    future: F,
+) -> impl Future<Output = ()> + use<F> {
+    let node = node.downgrade();
+    let future = Box::pin(future);
+    async move {
+        if let Err(panic) = catch_future(future).await
+            && let Some(node) = node.upgrade()
+        {
+            node.end_process(owner, ExitReason::Panic(panic.clone()));
+            report!(
+                error, node, EventKind::Panicked, pid = %owner, %panic,
+                "internal task panicked: stopping the process that it works for"
+            );
+        }
+    }
 }
 
 /// Makes `node` the current node whenever `future` is polled.

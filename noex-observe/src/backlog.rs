@@ -29,6 +29,7 @@ pub(crate) async fn watch(state: &State) {
         };
         let began = Instant::now();
         // A connection that this request opens must belong to the runtime of the node.
+        // After a panic, the next round counts again.
         let counted = task::spawn(&state.node, async move { store.backlog().await }).await;
         // An old count would keep an alert firing after other nodes have seen the backlog end.
         *state.backlog.lock() = if let Ok(Ok(counted)) = counted {

@@ -146,6 +146,7 @@ pub(crate) async fn serve(mut listener: TcpListener, router: Router) {
         let connection = http1::Builder::new()
             .keep_alive(false)
             .serve_connection(TokioIo::new(stream), service);
+        // A panic only closes this connection.
         connections.push_back(task::spawn_on(&Handle::current(), async move {
             let outcome = timeout(CONNECTION_TIMEOUT, connection).await;
             tracing::trace!(%address, ?outcome, "HTTP connection ended");

@@ -29,6 +29,7 @@ mod watch;
 mod backlog;
 mod last_events;
 mod witness;
+mod own_server;
 mod exposition;
 mod metrics;
 mod http;

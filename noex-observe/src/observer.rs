@@ -5,12 +5,10 @@ use std::io;
 use std::net::SocketAddr;
 use std::ops::Range;
 use std::sync::Arc;
-use std::time::Duration;
 
 use axum::{Extension, Router};
 use noex_cluster::{Cluster, Snapshot};
-use noex_core::mailbox::Info;
-use noex_core::{CallError, Event, ExitReason, LocalNode, NodeId, Pid, task};
+use noex_core::{CallError, Event, LocalNode, NodeId, Pid, task};
 use noex_gen_server::{GenServer, StartError, call_stats};
 use noex_placement::DistributedChildInfo;
 use tokio::net::TcpListener;
@@ -18,16 +16,13 @@ use tokio::runtime::{Builder, Handle};
 use tokio::sync::oneshot;
 
 use crate::dashboard::{self, Access, DashboardServer, Recording, Token};
+use crate::own_server::OwnServer;
 use crate::query::{self, Answer, Query, QueryServer};
 use crate::state::State;
 use crate::witness::{self, Witness};
 use crate::{Page, ProcessDetail, ProcessRow, Session, SortBy, TreeRow, http, metrics, watch};
 
 const THREAD_NAME: &str = "noex-observer";
-
-/// How long an idle thread of the observer's blocking pool is kept. This is longer than the pause
-/// between two scans of the processes, so that the scans reuse the thread.
-const THREAD_KEEP_ALIVE: Duration = Duration::from_mins(5);
 
 /// Watches a node, and answers questions about it. Cheap to clone.
 ///
@@ -72,28 +67,15 @@ impl Observer {
         node.keep_events();
         call_stats::enable();
         let state = Arc::new(State::new(node.clone(), cluster));
-        let server = QueryServer::start(Arc::clone(&state))
-            .name(query::NAME)
-            .on(node)
-            .await?
-            .pid();
-        let witness = Witness::start(Arc::clone(&state))
-            .name(Witness::protocol())
-            .on(node)
-            .await?
-            .pid();
+        let server = OwnServer::<QueryServer>::start(node, query::NAME, Arc::clone(&state)).await?;
+        let witness =
+            OwnServer::<Witness>::start(node, Witness::protocol(), Arc::clone(&state)).await?;
         let recording = Arc::new(Recording::new(Arc::clone(&state)));
-        let dashboard = DashboardServer::start(Arc::clone(&recording))
-            .name(DashboardServer::protocol())
-            .on(node)
-            .await?
-            .pid();
+        let name = DashboardServer::protocol();
+        let dashboard =
+            OwnServer::<DashboardServer>::start(node, name, Arc::clone(&recording)).await?;
 
-        let runtime = Builder::new_current_thread()
-            .thread_name(THREAD_NAME)
-            .thread_keep_alive(THREAD_KEEP_ALIVE)
-            .enable_all()
-            .build();
+        let runtime = Builder::new_current_thread().enable_all().build();
         let runtime = runtime.expect("the operating system can create a runtime");
         state
             .liveness
@@ -108,20 +90,27 @@ impl Observer {
         };
         let run = move || {
             let _inside = state.node.enter();
+            let vitals = state.node.vitals();
+            let watched = Arc::clone(&state);
+            let watching = vitals.restarting("observer", move || watch::run(Arc::clone(&watched)));
+            drop(task::spawn_on(runtime.handle(), watching));
+            let record = move || dashboard::record(Arc::clone(&recording));
             drop(task::spawn_on(
                 runtime.handle(),
-                watch::run(Arc::clone(&state)),
-            ));
-            drop(task::spawn_on(
-                runtime.handle(),
-                dashboard::record(recording),
+                vitals.restarting("dashboard", record),
             ));
             // All tasks of the observer end with its runtime.
-            let _dropped = runtime.block_on(stopped);
-            for server in [dashboard, witness, server] {
-                state.node.post(server, Info::Stop(ExitReason::Shutdown));
-            }
+            runtime.block_on(async {
+                tokio::select! {
+                    biased;
+                    _dropped = stopped => {}
+                    never = dashboard.keep_running() => match never {},
+                    never = witness.keep_running() => match never {},
+                    never = server.keep_running() => match never {},
+                }
+            });
         };
+        // The runtime catches the panics of its tasks.
         let thread = std::thread::Builder::new().name(THREAD_NAME.to_owned());
         thread
             .spawn(run)
@@ -197,6 +186,7 @@ impl Observer {
         let dashboard = dashboard::router(Arc::clone(&self.recording), access);
         let router = http::router(Arc::clone(&self.state)).merge(dashboard);
         let serve = http::serve(TcpListener::from_std(listener)?, router);
+        // A panic closes the port, which fails the health checks.
         drop(task::spawn_on(&self.runtime, serve));
         Ok(address)
     }

@@ -3,7 +3,6 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::ops::Range;
-use std::panic::resume_unwind;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -11,7 +10,6 @@ use noex_core::inspect::ProcessSummary;
 use noex_core::{LocalNode, Pid, task};
 use noex_registry::Registry;
 use serde::{Deserialize, Serialize};
-use tokio::runtime::Handle;
 use tokio::time::{sleep, timeout};
 
 /// The maximum length of a page, and of each list in a [`ProcessDetail`].
@@ -197,12 +195,7 @@ pub(crate) async fn unblock<T: Send + 'static>(
         let _inside = node.enter();
         work(&node)
     };
-    match task::run_blocking_on(&Handle::current(), work).await {
-        Ok(value) => value,
-        Err(error) if error.is_panic() => resume_unwind(error.into_panic()),
-        // The runtime is shutting down and is about to drop the calling task.
-        Err(_cancelled) => std::future::pending().await,
-    }
+    task::unblock(work).await
 }
 
 impl<T: Ord> Page<T> {

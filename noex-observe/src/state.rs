@@ -93,7 +93,9 @@ impl State {
 
     /// Returns why the program should be restarted, or `None` if it is alive.
     pub(crate) fn reason_not_alive(&self) -> Option<String> {
-        if let Some(reason) = self.liveness.check(&self.node, &self.cluster) {
+        if let Some(failure) = self.node.vitals().failure() {
+            Some(format!("vital task died: {}", failure.task))
+        } else if let Some(reason) = self.liveness.check(&self.node, &self.cluster) {
             Some(reason.to_owned())
         } else if *self.runtime_delay.lock() >= BLOCKED_TIME {
             Some("runtime blocked".to_owned())

@@ -289,7 +289,7 @@ fn check_reachable(node: &LocalNode, other: Creation, round: u64) -> AbortHandle
             own.post(server, Info::Other(Box::new(input)));
         }
     };
-    task::spawn(node, check).abort_handle()
+    task::spawn_vital(node, "registry", check).abort_handle()
 }
 
 fn evict(node: &LocalNode, name: &str, pid: Pid, winner: Pid) {

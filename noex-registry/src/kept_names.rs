@@ -62,7 +62,7 @@ impl NameKeeper {
         }
         self.change(names.clone(), KeptChange::Retire);
         let keeper = self.clone();
-        drop(task::spawn(node, async move {
+        drop(task::spawn_vital(node, "registry", async move {
             sleep(RETIRED_TIME).await;
             keeper.change(names, KeptChange::Forget);
         }));

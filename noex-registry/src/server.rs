@@ -45,9 +45,12 @@ impl GenServer for RegistryServer {
         // Attach the registry to the node. This can't race with another registry process, because
         // this server already owns the unique local name.
         cx.node().extend(Arc::clone(&registry));
+        cx.node().vitals().guard_process("registry", cx.pid());
         let timer = run_timer(Arc::clone(&registry), cx.node().downgrade(), cx.pid());
+        let timer = cx.node().vitals().guard("registry", timer);
         let timer = task::spawn_on(&Handle::current(), timer).abort_handle();
         let relay = Relay::run(Arc::clone(&registry));
+        let relay = cx.node().vitals().guard("publishing", relay);
         let relay = task::spawn_on(&Handle::current(), relay).abort_handle();
         Ok(Self {
             registry,

@@ -24,6 +24,12 @@ impl RootFailure {
     pub async fn happened(&self) {
         self.0.wait().await;
     }
+
+    /// Reports another failure that must end the program.
+    #[doc(hidden)]
+    pub fn trigger(&self) {
+        let _is_first = self.0.set(());
+    }
 }
 
 /// Logs that a supervisor gave up, and reports it if it is a root supervisor.

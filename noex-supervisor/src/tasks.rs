@@ -2,7 +2,8 @@
 
 use std::future::Future;
 
-use noex_core::task::spawn_on;
+use noex_core::task::{linked, spawn_on};
+use noex_core::{LocalNode, current_pid};
 use tokio::runtime::Handle;
 use tokio::task::AbortHandle;
 
@@ -18,14 +19,27 @@ pub struct Tasks {
 }
 
 impl Tasks {
-    /// Runs `work` in a task of this set.
+    /// Runs `work` in a task of this set. If it panics, so does the calling process, which would
+    /// otherwise wait for its result forever.
     pub fn spawn(&mut self, work: impl Future<Output = ()> + Send + 'static) {
+        if let Some(owner) = current_pid()
+            && let Some(node) = LocalNode::current()
+        {
+            self.spawn_unlinked(linked(&node, owner, work));
+        } else {
+            self.spawn_unlinked(work);
+        }
+    }
+
+    /// Like [`spawn`](Self::spawn), for work whose panic must not end the calling process.
+    pub(crate) fn spawn_unlinked(&mut self, work: impl Future<Output = ()> + Send + 'static) {
         // Remove finished tasks only after the number of tasks has doubled, so that the average
         // cost of adding a task is constant.
         if self.tasks.len() >= SWEEP_MIN.max(2 * self.len_after_sweep) {
             self.tasks.retain(|task| !task.is_finished());
             self.len_after_sweep = self.tasks.len();
         }
+        // The caller has decided what follows a panic.
         let task = spawn_on(&Handle::current(), work);
         self.tasks.push(task.abort_handle());
     }

@@ -2,7 +2,7 @@
 
 use std::net::SocketAddr;
 
-use tokio::net::lookup_host;
+use noex_core::task::lookup_host;
 
 use super::{Discovery, DiscoveryError};
 
@@ -36,8 +36,7 @@ impl Dns {
 
 impl Discovery for Dns {
     async fn addresses(&self) -> Result<Vec<SocketAddr>, DiscoveryError> {
-        let found = lookup_host((self.host.as_str(), self.port)).await?;
-        Ok(found.collect())
+        Ok(lookup_host(&self.host, self.port).await?)
     }
 }
 

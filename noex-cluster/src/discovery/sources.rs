@@ -155,6 +155,7 @@ impl Source {
     /// Asks the discovery in a task on `runtime`. Dropping the future aborts this task.
     async fn answer(&self, runtime: &Handle) -> Result<Vec<SocketAddr>, DiscoveryError> {
         let discovery = Arc::clone(&self.discovery);
+        // A panic counts as a failed query.
         let mut task = AbortOnDrop(spawn_on(runtime, async move { discovery.query().await }));
         timeout(ANSWER_TIMEOUT, &mut task.0).await??
     }

@@ -300,6 +300,7 @@ pub(super) async fn listen(listener: TcpListener, acceptor: Arc<Acceptor>) {
         let permit = acceptor.handshake_limiter.admit(address.ip());
         // Dropping the handle does not stop the task. It ends by itself in bounded time, or with
         // its runtime.
+        // A panic closes this connection, and the peer dials again.
         drop(spawn_on(
             &Handle::current(),
             Arc::clone(&acceptor).accept(stream, address, permit),

@@ -4,6 +4,7 @@ use std::io;
 use std::sync::Arc;
 
 use bytes::BytesMut;
+use noex_core::process::catch_future;
 use noex_core::report;
 use noex_core::task::spawn_on;
 use tokio::runtime::Handle;
@@ -65,6 +66,7 @@ impl Control {
         Self {
             frames: Some(frames),
             ending,
+            // A panic of either task ends the session, as a broken connection does.
             _reader: AbortOnDrop(spawn_on(&Handle::current(), reading)),
             writer: AbortOnDrop(spawn_on(&Handle::current(), writing)),
         }
@@ -161,9 +163,10 @@ async fn write_all(
 }
 
 async fn read(reader: SecureReader, ticks: Interval, context: ControlContext) {
-    let error = match read_all(reader, ticks, &context).await {
-        Ok(()) => StreamError::Closed,
-        Err(error) => error,
+    let error = match catch_future(read_all(reader, ticks, &context)).await {
+        Ok(Ok(())) => StreamError::Closed,
+        Ok(Err(error)) => error,
+        Err(panic) => StreamError::Io(io::Error::other(panic.to_string())),
     };
     tracing::debug!(peer = %context.ends.remote, %error, "control connection closed");
     // This fails only if the driver has ended. Then the event no longer matters.

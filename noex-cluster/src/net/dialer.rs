@@ -5,9 +5,11 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use noex_core::process::catch_future;
+use noex_core::task::lookup_host;
 use noex_core::{EventKind, NodeId, report};
 use parking_lot::Mutex;
-use tokio::net::{TcpStream, lookup_host};
+use tokio::net::TcpStream;
 use tokio::sync::{Notify, mpsc};
 use tokio::time::timeout;
 
@@ -60,7 +62,8 @@ impl Dialer {
     /// Dials `to`. Reports the peer's identity to the driver as soon as it is known, and then the
     /// outcome of the dial.
     pub(super) async fn dial(self: Arc<Self>, dial: DialId, to: Endpoint, proceed: Arc<Notify>) {
-        match self.try_dial(dial, &to, &proceed).await {
+        let dialled = catch_future(self.try_dial(dial, &to, &proceed)).await;
+        match dialled.unwrap_or(Err(DialFailure::NoAnswer)) {
             Ok(event) => self.report(event).await,
             Err(how) => {
                 tracing::debug!(%to, ?how, "dial failed");
@@ -167,8 +170,8 @@ impl Dialer {
     }
 
     async fn addresses(&self, host: &str, port: u16) -> Vec<SocketAddr> {
-        match timeout(HANDSHAKE_TIMEOUT, lookup_host((host, port))).await {
-            Ok(Ok(addresses)) => addresses.collect(),
+        match timeout(HANDSHAKE_TIMEOUT, lookup_host(host, port)).await {
+            Ok(Ok(addresses)) => addresses,
             Ok(Err(error)) => {
                 tracing::debug!(host, %error, "host can't be resolved");
                 Vec::new()

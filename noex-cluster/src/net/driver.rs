@@ -349,12 +349,14 @@ impl Driver {
         };
         // Dropping the handle does not stop the task. It ends by itself in bounded time, or with
         // its runtime.
+        let task = self.node.vitals().guard("cluster", task);
         drop(spawn_on(&Handle::current(), task));
     }
 
     fn dial(&mut self, dial: DialId, to: Endpoint) {
         let proceed = Arc::new(Notify::new());
         let dialling = Arc::clone(&self.dialer).dial(dial, to, Arc::clone(&proceed));
+        // A panic counts as a failed dial.
         let _task = AbortOnDrop(spawn_on(&Handle::current(), dialling));
         self.dials.insert(dial, DialTask { proceed, _task });
     }
@@ -395,6 +397,7 @@ impl Driver {
             Ok(()) => {
                 let events = self.dialer.events.clone();
                 let mut streams = self.new_session(greeting);
+                // This only sleeps and sends, so it can't panic.
                 streams.task = Some(AbortOnDrop(spawn_on(&Handle::current(), async move {
                     tokio::time::sleep(HANDSHAKE_TIMEOUT).await;
                     // This fails only if the driver has ended. Then the event no longer matters.
@@ -521,6 +524,7 @@ impl Driver {
         let node = self.node.clone();
         let events = self.dialer.events.clone();
         // Dropping the handle does not stop the task. It ends by itself, or with its runtime.
+        // After a panic, the sessions stay open.
         drop(spawn_on(&self.runtime, async move {
             let bound = node.dependent_peers();
             for (session, _) in idle.into_iter().filter(|(_, peer)| !bound.contains(peer)) {
@@ -548,6 +552,7 @@ impl Driver {
         let node = self.node.clone();
         let router = Arc::clone(&self.view.router);
         // Dropping the handle does not stop the task. It ends by itself, or with its runtime.
+        // After a panic, the next signal opens the session.
         drop(spawn_on(&self.runtime, async move {
             if node.dependent_peers().contains(&peer)
                 && let Err(error) = router.connect(peer)

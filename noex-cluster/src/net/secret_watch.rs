@@ -4,9 +4,9 @@ use std::path::{Path, PathBuf};
 use std::sync::Weak;
 use std::time::Duration;
 
+use noex_core::process::catch;
 use noex_core::report;
-use noex_core::task::run_blocking_on;
-use tokio::runtime::Handle;
+use noex_core::task::unblock;
 use tokio::time::sleep;
 
 use super::identity::Identity;
@@ -17,7 +17,7 @@ use crate::secret::{KeyMark, Keyring, SecretFile};
 const INTERVAL: Duration = Duration::from_secs(2);
 
 /// Reads the secret file regularly, and applies its changes.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(crate) struct SecretWatch {
     path: PathBuf,
     rules: SecretRules,
@@ -53,7 +53,7 @@ impl SecretWatch {
             let path = self.path.clone();
             let rules = self.rules.clone();
             // Reading a file can block, so do it on a blocking thread.
-            let read = run_blocking_on(&Handle::current(), move || read(&path, &rules)).await;
+            let read = unblock(move || catch(|| read(&path, &rules))).await;
             let Some(identity) = self.identity.upgrade() else {
                 return;
             };

@@ -59,6 +59,7 @@ impl Session {
         };
         let queue = self.lane.as_ref().map(|(_, queue)| Arc::clone(queue));
         self.is_leaving = true;
+        // After a panic, the peer sees a closed connection instead.
         self.task = Some(AbortOnDrop(spawn_on(&Handle::current(), async move {
             if let Some(queue) = queue {
                 queue.end();
@@ -98,6 +99,7 @@ impl Session {
         }
         // Dropping the handle does not stop the task. It ends by itself in bounded time, or with
         // its runtime.
+        // A panic also closes the streams.
         drop(spawn_on(&Handle::current(), async move {
             drop(timeout(GOODBYE_TIMEOUT, control.written()).await);
             drop(self);

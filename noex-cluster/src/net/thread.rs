@@ -7,7 +7,7 @@ use std::thread::JoinHandle;
 use std::time::Duration;
 
 use noex_core::task::spawn_on;
-use noex_core::{LocalNode, report};
+use noex_core::{ExitReason, LocalNode, report};
 use parking_lot::Mutex;
 use tokio::net::TcpListener;
 use tokio::runtime::{Builder, Handle};
@@ -74,6 +74,7 @@ impl Thread {
         let (end, ended) = watch::channel(false);
         let runtime = Arc::new(OnceLock::new());
         let own_runtime = Arc::clone(&runtime);
+        // `run` fails the node after a panic.
         let handle = std::thread::Builder::new()
             .name("noex-cluster".to_owned())
             .spawn(move || {
@@ -145,9 +146,11 @@ fn run(parts: ThreadParts, commands: Commands, own_runtime: &OnceLock<Handle>) {
         view: Arc::clone(&parts.view),
     };
 
+    let vitals = parts.node.vitals().clone();
     let runtime = match Builder::new_current_thread().enable_all().build() {
         Ok(runtime) => runtime,
         Err(error) => {
+            vitals.fail("cluster", ExitReason::error(&error));
             return report!(
                 error, EventKind::NetworkFailed,
                 %error, "can't join: the cluster thread has no runtime"
@@ -159,10 +162,18 @@ fn run(parts: ThreadParts, commands: Commands, own_runtime: &OnceLock<Handle>) {
     runtime.block_on(async move {
         let listener = parts.listener.try_clone().and_then(TcpListener::from_std);
         match listener {
-            Ok(listener) => drive(parts, commands, listener).await,
-            Err(error) => report!(
-                error, EventKind::NetworkFailed, %error, "can't join: listening on the port failed"
-            ),
+            Ok(listener) => {
+                vitals
+                    .guard("cluster", drive(parts, commands, listener))
+                    .await;
+            }
+            Err(error) => {
+                vitals.fail("cluster", ExitReason::error(&error));
+                report!(
+                    error, EventKind::NetworkFailed,
+                    %error, "can't join: listening on the port failed"
+                );
+            }
         }
     });
     runtime.shutdown_background();
@@ -229,7 +240,8 @@ async fn drive(parts: ThreadParts, commands: Commands, listener: TcpListener) {
     let machine = Machine::new(own, rules, sources.names(), rand::random(), now);
 
     // The listener runs as long as the runtime.
-    drop(spawn_on(&Handle::current(), listen(listener, acceptor)));
+    let listening = node.vitals().guard("listener", listen(listener, acceptor));
+    drop(spawn_on(&Handle::current(), listening));
 
     let driver = Driver {
         machine,

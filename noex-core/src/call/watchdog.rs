@@ -13,6 +13,7 @@ use tokio::runtime::{Handle, RuntimeFlavor};
 
 use super::Deadlines;
 use crate::node::{LocalNode, WeakNode};
+use crate::process::catch;
 use crate::task::is_clock_paused;
 use crate::{EventKind, report};
 
@@ -21,8 +22,8 @@ const PAUSE: Duration = Duration::from_millis(20);
 
 static WATCHED: Mutex<Vec<Weak<Watched>>> = Mutex::new(Vec::new());
 
-/// `None` if the system could not start a thread. Calls then only have their sweep.
-static THREAD: OnceLock<Option<JoinHandle<()>>> = OnceLock::new();
+/// Empty while the system refuses to start the thread. Calls then only have their sweep.
+static THREAD: OnceLock<JoinHandle<()>> = OnceLock::new();
 
 /// A part of the task of a sweep, so that a runtime drops it when it shuts down.
 pub(crate) struct SweepGuard(Arc<Watched>);
@@ -69,15 +70,22 @@ impl Drop for SweepGuard {
 
 /// Lets the watchdog check all nodes soon, if it runs.
 pub(super) fn alert() {
-    if let Some(Some(watchdog)) = THREAD.get() {
+    if let Some(watchdog) = THREAD.get() {
         watchdog.thread().unpark();
     }
 }
 
 fn watch(watched: &Arc<Watched>) {
-    WATCHED.lock().push(Arc::downgrade(watched));
+    let mut all = WATCHED.lock();
+    all.push(Arc::downgrade(watched));
+    // The thread catches each panic. If it can't be started, the next node tries again.
     let builder = thread::Builder::new().name("noex-watchdog".into());
-    THREAD.get_or_init(|| builder.spawn(run).ok());
+    if THREAD.get().is_none()
+        && let Ok(started) = builder.spawn(run)
+    {
+        THREAD.get_or_init(|| started);
+    }
+    drop(all);
     alert();
 }
 
@@ -90,7 +98,8 @@ fn run() {
         let all = WATCHED.lock().clone();
         let mut next = Duration::from_hours(24);
         for watched in all.iter().filter_map(Weak::upgrade) {
-            next = next.min(watched.check());
+            // A waker or a subscriber that panics must not end the checks of all nodes.
+            next = next.min(catch(|| watched.check()).unwrap_or(PAUSE));
         }
         thread::park_timeout(next);
     }

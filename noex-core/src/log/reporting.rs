@@ -66,6 +66,7 @@ pub fn report(
         // It ends by itself.
         let logging = Box::pin(log_when_due(node.downgrade()));
         let control = TestControl::default();
+        // A panic only loses log lines.
         drop(task::spawn_controlled(node.runtime(), control, logging));
     }
 }

@@ -228,6 +228,7 @@ impl LocalNode {
             if *error == CallError::Full && self.inner().dropped_casts.lock().count(to, from) {
                 // The task ends by itself when no more casts are dropped, or when the node is gone.
                 let reports = report_dropped_casts(self.downgrade());
+                // A panic only loses log lines.
                 drop(self.spawn_task(Box::pin(reports)));
             }
         }

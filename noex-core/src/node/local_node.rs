@@ -26,6 +26,7 @@ use super::routers::Routers;
 use super::runtimes;
 use super::serial_hasher::BySerial;
 use super::skipped_time::ClockWatch;
+use super::vitals::Vitals;
 use crate::call::{
     Deadlines, DeadlockReports, ForwardedHandles, InboundCalls, PendingCalls, SkipCounters,
     SweepGuard,
@@ -117,6 +118,7 @@ pub(super) struct Inner {
     routers: Routers,
     timers: Arc<Timers>,
     timers_task: tokio::task::AbortHandle,
+    vitals: Vitals,
 }
 
 impl Drop for Inner {
@@ -158,10 +160,14 @@ impl LocalNode {
         install_hook();
         let runtime = Handle::current();
 
+        let vitals = Vitals::default();
         let deadlines = Arc::new(Deadlines::new());
         let timers = Arc::new(Timers::new());
         let ticking = Arc::clone(&timers);
-        let ticking = async move { ticking.run().await };
+        let ticking = vitals.restarting("timers", move || {
+            let timers = Arc::clone(&ticking);
+            async move { timers.run().await }
+        });
         let timers_task = task::spawn_controlled(&runtime, test_control.clone(), Box::pin(ticking));
 
         let node = Self(Arc::new(Inner {
@@ -201,14 +207,17 @@ impl LocalNode {
             routers: Routers::new(),
             timers,
             timers_task: timers_task.abort_handle(),
+            vitals: vitals.clone(),
         }));
+        vitals.attach(&node);
 
         let sweep = Arc::clone(&node.0.deadlines);
         let weak = node.downgrade();
         let guard = SweepGuard::new(&node, &sweep);
         // The task ends by itself, after the node is dropped and its last call is over.
         drop(node.spawn_task(Box::pin(async move {
-            sweep.run(weak).await;
+            let run = || sweep.run(weak.clone());
+            vitals.restarting("call timeouts", run).await;
             drop(guard);
         })));
         runtimes::add(&node);
@@ -465,6 +474,13 @@ impl LocalNode {
         &self.0.runtime
     }
 
+    /// Returns the supervision of noex's own tasks on this node.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn vitals(&self) -> &Vitals {
+        &self.0.vitals
+    }
+
     /// Spawns a task of this node.
     pub(crate) fn spawn_task<T: Send + 'static>(
         &self,
@@ -572,6 +588,9 @@ impl LocalNode {
         if let Some(explorer) = crate::explorer::current() {
             let is_crash = self.test_control().is_killed();
             explorer.process_ends(pid, if is_crash { None } else { Some(reason) });
+        }
+        if let ExitReason::Panic(_) = reason {
+            self.0.vitals.process_panicked(pid, reason);
         }
         self.0.processes.remove(&pid.serial());
         self.0.timers.forget(pid);

@@ -22,6 +22,7 @@ mod shutdown;
 mod stop_order;
 mod skipped_time;
 mod timers;
+mod vitals;
 
 pub use deliver::Delivery;
 #[doc(hidden)]
@@ -37,5 +38,7 @@ pub use observe::Ended;
 pub use peers::{NodeDownReason, Peer, PeerEvent};
 #[doc(hidden)]
 pub use skipped_time::SkippedTime;
+#[doc(hidden)]
+pub use vitals::{NodeFailure, Vitals};
 
 pub(crate) use runtimes::node_of_runtime;

@@ -67,6 +67,7 @@ impl Lingering {
     fn begin(self) {
         if self.reason != ExitReason::Killed {
             let node = self.process.node().clone();
+            // A panic drops `self`, which reports the exit.
             drop(node.spawn_task(Box::pin(self.wait())));
         }
     }

@@ -44,6 +44,7 @@ impl TimerMessage {
         {
             // Post the message once it is released. The task ends by itself, at the latest
             // when the server has ended.
+            // A panic affects no other timer.
             return drop(task::spawn(&process.node().clone(), async move {
                 error == TryRecvError::Empty && released.await.is_ok() && process.post(info())
             }));

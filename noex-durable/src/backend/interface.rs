@@ -15,6 +15,7 @@ use std::time::{Duration, SystemTime};
 
 use bytes::Bytes;
 use noex_core::CallError;
+use noex_core::Panic;
 use noex_core::codec::decode_value;
 use noex_core::id::EncodedKey;
 use noex_gen_server::StoreError;
@@ -53,6 +54,11 @@ pub trait Backend: Debug + Send + Sync + 'static {
     /// `begin_lease` and `renew` are called on it, and must not depend on any other runtime.
     fn lease_runtime(&self) -> Option<&Handle> {
         None
+    }
+
+    /// Completes if a panic has ended a thread that the backend can't work without.
+    fn died(&self) -> Pin<Box<dyn Future<Output = Panic> + Send + '_>> {
+        Box::pin(std::future::pending())
     }
 
     /// Returns the time since 1970 by the store's own clock, without a request. It is `None` if the

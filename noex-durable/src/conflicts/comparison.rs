@@ -121,6 +121,7 @@ impl Conflicts {
         let comparisons = Arc::clone(&self.comparisons);
         let states = [states].into();
         comparisons.subjects.write().add(&subject, &states);
+        // This only removes an entry, so it can't panic.
         drop(task::spawn(node, async move {
             // The process that has won a conflict may have another store.
             if !matches!(ended.await, ExitReason::NameConflict(_)) {

@@ -52,7 +52,7 @@ impl Contest {
     pub(super) fn start(self) -> JoinHandle<()> {
         let node = self.node.clone();
         self.conflicts.forget_silence(self.other);
-        task::spawn(&node, async move {
+        task::spawn_vital(&node, "store conflicts", async move {
             while self.ask().await.is_none() && self.is_open() {
                 sleep(RETRY_DELAY).await;
             }

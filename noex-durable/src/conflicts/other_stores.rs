@@ -232,7 +232,7 @@ impl Conflicts {
         let inquiry = Inquiry::new(self, node, other);
         let conflicts = self.clone();
         // The task ends when the other node is down or the store is closed, at the latest.
-        drop(task::spawn(node, async move {
+        drop(task::spawn_vital(node, "store conflicts", async move {
             inquiry.run().await;
             conflicts
                 .others

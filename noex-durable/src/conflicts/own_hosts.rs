@@ -66,7 +66,7 @@ impl Conflicts {
         let conflicts = self.clone();
         let ended = node.ended(pid);
         let (checking, checked) = oneshot::channel::<Infallible>();
-        drop(task::spawn(node, async move {
+        drop(task::spawn_vital(node, "store conflicts", async move {
             let check = async {
                 let rival = conflicts.join_roster(&name, &states).await;
                 if let Some(host) = conflicts.hosts.0.lock().get_mut(&name)

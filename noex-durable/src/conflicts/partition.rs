@@ -69,6 +69,7 @@ impl Conflicts {
             is_undecided,
         });
         partition.hosts.lock().insert(pid, host);
+        // This only removes an entry, so it can't panic.
         drop(task::spawn(node, async move {
             ended.await;
             partition.hosts.lock().remove(&pid);

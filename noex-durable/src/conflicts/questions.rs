@@ -95,6 +95,7 @@ impl Conflicts {
         if let Some((subject, other)) = call.contest
             && let Some(contest) = Contest::new(self, node, call.from, subject)
         {
+            // A panic fails the call, and the other node asks again.
             drop(task::spawn(node, async move {
                 answer.standing = contest.answer(&other).await;
                 match answer.standing {
@@ -106,6 +107,7 @@ impl Conflicts {
             && let Some(search) = call.search
             && let Some(lease) = lease
         {
+            // A panic fails the call, and the other node asks again.
             drop(task::spawn(node, async move {
                 answer.has_found = search.run(&lease).await;
                 call.reply.send(answer);

@@ -20,7 +20,10 @@ pub(crate) struct StoreServer {
 impl StoreServer {
     pub(crate) async fn start_on(self, node: &LocalNode) -> Result<(), StoreError> {
         match Self::start(self).on(node).name(STORE_SERVER).await {
-            Ok(_server) => Ok(()),
+            Ok(server) => {
+                node.vitals().guard_process("store server", server.pid());
+                Ok(())
+            }
             Err(error) => Err(StoreError::Invalid(format!(
                 "`{STORE_SERVER}` did not start: {error}"
             ))),

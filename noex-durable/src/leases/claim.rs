@@ -151,7 +151,11 @@ impl Claim {
                     item: Arc::clone(item),
                     epoch: epoch.clone(),
                 };
-                drop(task::spawn(&lease.node, claimant.run(R::default())));
+                drop(task::spawn_vital(
+                    &lease.node,
+                    "claims",
+                    claimant.run(R::default()),
+                ));
                 ItemClaim {
                     outcome: epoch,
                     servers: BTreeMap::new(),
@@ -198,6 +202,7 @@ impl Claim {
         let ended = node.ended(pid);
         self.fence(pid);
         let fenced = Fenced { claim: self, pid };
+        // A panic also drops the claim.
         drop(task::spawn(&node, async move {
             ended.await;
             drop(fenced);
@@ -392,7 +397,7 @@ fn claim_key(lease: &Arc<Lease>, state: &mut State, key: &Key, item: Wanted) {
         item: Some(item),
         ended,
     };
-    drop(task::spawn(&lease.node, claimant.run()));
+    drop(task::spawn_vital(&lease.node, "claims", claimant.run()));
 }
 
 /// How to take a claim.

@@ -1,10 +1,12 @@
 //! `Connection`: retries the requests to a backend, and logs its outages.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::panic::resume_unwind;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
+use noex_core::process::catch_future;
 use noex_core::{EventKind, LocalNode, report, task};
 use parking_lot::Mutex;
 use tokio::task::AbortHandle;
@@ -95,9 +97,13 @@ impl Connection {
         let Some(runtime) = self.backend.lease_runtime() else {
             return work.await;
         };
-        let running = task::spawn_on(runtime, task::within(node, work));
+        // A panic continues in the caller.
+        let running = task::spawn_on(runtime, task::within(node, catch_future(work)));
         let _abort = AbortOnDrop(running.abort_handle());
-        running.await.expect("the backend keeps its runtime")
+        match running.await.expect("the backend keeps its runtime") {
+            Ok(done) => done,
+            Err(panic) => resume_unwind(Box::new(panic)),
+        }
     }
 
     /// Repeats a request until its outcome is known.

@@ -241,6 +241,18 @@ impl Leases {
         }
     }
 
+    /// Closes the store if [`run`](Self::run) has panicked, so that no server waits for a commit. A
+    /// file is unlocked. A shared lease must expire, because its servers may still be running.
+    pub(crate) async fn abandon(&self, first: LeaseId) {
+        if self.is_closed() {
+            return;
+        }
+        self.abort();
+        if !self.backend().is_shared() {
+            let _already_closed = self.backend().close(first).await;
+        }
+    }
+
     /// Waits until this node has the claim on `item`, under this lease or a later one.
     pub(crate) async fn claim<R: Rivalry>(
         &self,

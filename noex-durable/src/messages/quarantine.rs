@@ -151,6 +151,7 @@ impl Drop for Permit {
         if let Some(next) = next {
             // The caller may hold the lock of a record.
             let node = lease.node.clone();
+            // After a panic, a scan finds the stored message.
             drop(task::spawn(&node, async move { lease.wake(&next) }));
         }
     }

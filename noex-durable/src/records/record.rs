@@ -693,6 +693,7 @@ impl Writer for Record {
         PostShell(&self).wake();
         // The caller may hold a lock, under which the destructors of messages must not run.
         if let Some(last) = Arc::into_inner(self) {
+            // The rest of the record is also dropped if one of them panics.
             drop(task::spawn(&last.node().clone(), async { drop(last) }));
         }
     }

@@ -54,7 +54,11 @@ impl Waiters {
 
         state.replies.push(reply);
         if !mem::replace(&mut state.is_swept, true) {
-            drop(task::spawn(node, sweep(Arc::downgrade(self), node.clone())));
+            drop(task::spawn_linked(
+                node,
+                self.pid,
+                sweep(Arc::downgrade(self), node.clone()),
+            ));
         }
     }
 

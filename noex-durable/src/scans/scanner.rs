@@ -184,7 +184,7 @@ impl Scanner {
         let scanner = Arc::clone(self);
         let own_node = node.clone();
         let kind = Arc::clone(kind);
-        drop(task::spawn(node, async move {
+        drop(task::spawn_vital(node, "scans", async move {
             loop {
                 tokio::select! {
                     biased;

@@ -2,6 +2,7 @@
 
 use std::any::type_name;
 use std::convert::Infallible;
+use std::panic::resume_unwind;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -189,8 +190,14 @@ impl Store {
         node.extend(Arc::new(HOLDER_CHECK));
         node.extend(Arc::new(store.clone()));
         store.records.install(node);
+        let first = lease.number;
         // The task ends when the store is closed.
-        drop(task::spawn(node, store.clone().run(lease)));
+        let running = node.vitals().guard("store", store.clone().run(lease));
+        let leases = store.leases.clone();
+        drop(task::spawn(node, async move {
+            running.await;
+            leases.abandon(first).await;
+        }));
         Joiner::join_all(node, store.conflicts()).await;
         Ok(store)
     }
@@ -357,6 +364,7 @@ impl Store {
                 never = Box::pin(self.records.followers.run(leases, &node)) => match never {},
                 () = Box::pin(self.outbox.run(leases)) => {}
                 never = Box::pin(self.scanner().run(&node)) => match never {},
+                panic = self.backend().died() => resume_unwind(Box::new(panic)),
             }
         };
         leases

@@ -57,6 +57,7 @@ pub(super) fn start<B: BlockingServer>(
     let node = cx.node().clone();
     let pid = cx.pid();
     let (progress, watched) = Progress::new();
+    // A panic on this thread ends the server.
     let thread = thread::Builder::new().name(format!("noex {pid}"));
     // The thread is not joined: it can still be in a callback after its process was killed.
     match thread.spawn(move || work(&jobs, cx, progress)) {

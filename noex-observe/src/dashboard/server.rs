@@ -89,6 +89,7 @@ impl DashboardServer {
     ) {
         if let Ok(permit) = Arc::clone(&self.tasks).try_acquire_owned() {
             // The task can be detached: each of its steps has a time-out, so it always ends.
+            // A panic only fails this call.
             drop(task::spawn(self.recording.node(), async move {
                 reply.send(answer.await);
                 drop(permit);

@@ -36,6 +36,7 @@ impl Kept {
         self.parcels.lock().insert(child.clone(), parcel);
         courier_of(node).visit_soon(node, child.clone());
         let own = node.clone();
+        // After a panic, the parcel stays until its child takes it.
         drop(task::spawn(node, async move {
             tokio::select! {
                 () = drop_if_outdated(&own, child) => {}

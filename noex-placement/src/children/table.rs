@@ -208,7 +208,7 @@ impl Seats for Names {
             let awaited = Arc::clone(&self.awaited);
             let item = item.clone();
             // The task ends with the node, at the latest.
-            drop(task::spawn(node, async move {
+            drop(task::spawn_vital(node, "courier", async move {
                 tokio::select! {
                     () = registry.holder_change(&name, None) => {}
                     () = courier.abandoned() => {}

@@ -20,6 +20,7 @@ pub(crate) async fn ask(
             let courier = courier.to_arc();
             let own = node.clone();
             let slots = slots.to_vec();
+            // A panic counts as no answer.
             (peer, task::spawn(node, ask_peer(courier, own, peer, slots)))
         };
         let asked: Vec<_> = node.peers().iter().map(|peer| ask(peer.creation)).collect();

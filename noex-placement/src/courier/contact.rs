@@ -34,7 +34,7 @@ impl Courier {
         let this = self.to_arc();
         let own = node.clone();
         // The task ends with the answer or with the session.
-        drop(task::spawn(node, async move {
+        drop(task::spawn_vital(node, "courier", async move {
             if this.contact(&own, peer).await != Contact::Unknown {
                 this.retry_now(&own);
             }

@@ -69,6 +69,7 @@ impl Problems {
             let at = allowed_at.unwrap_or(soon).max(soon);
             let this = Arc::clone(self);
             let own = node.clone();
+            // A panic only loses log lines.
             drop(task::spawn(node, async move {
                 sleep_until(at).await;
                 this.report(&own, problem);

@@ -85,7 +85,11 @@ impl Courier {
         let was_running = mem::replace(&mut work.is_running, true);
         drop(work);
         if !was_running {
-            drop(task::spawn(node, self.to_arc().run(node.clone())));
+            drop(task::spawn_vital(
+                node,
+                "courier",
+                self.to_arc().run(node.clone()),
+            ));
         } else if !was_woken {
             self.has_work.notify_one();
         }

@@ -200,7 +200,7 @@ impl DistributedSupervisor {
             // task. The task ends with the session, at the latest.
             Err(CastError::Full(message)) => {
                 let sent = Self::cast_wait(host, message).timeout(Duration::MAX);
-                drop(task::spawn(cx.node(), sent));
+                drop(task::spawn_linked(cx.node(), cx.pid(), sent));
             }
             Err(error) => {
                 tracing::debug!(

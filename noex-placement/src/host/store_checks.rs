@@ -229,7 +229,7 @@ impl DistributedSupervisor {
         let conflicts = conflicts.clone();
         let own = node.clone();
         let name = Arc::clone(&self.name);
-        task::spawn(node, async move {
+        task::spawn_vital(node, "store conflicts", async move {
             conflicts.compare_hosts(&own, other, name).await;
         })
     }

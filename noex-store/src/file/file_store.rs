@@ -3,8 +3,10 @@
 use std::collections::BTreeSet;
 use std::fmt;
 use std::path::{Path, PathBuf};
+use std::pin::Pin;
 use std::sync::Arc;
 
+use noex_core::Panic;
 use noex_durable::backend::auxiliary_tables::{AuxiliaryTables, MessageScan};
 use noex_durable::backend::{
     Answer, Backend, Beat, Commit, DueRows, Key, LeaseId, Replacement, Row, Scan, StateInfo,
@@ -101,6 +103,10 @@ impl Backend for FileStore {
 
     fn is_shared(&self) -> bool {
         false
+    }
+
+    fn died(&self) -> Pin<Box<dyn Future<Output = Panic> + Send + '_>> {
+        Box::pin(self.owner.died())
     }
 
     fn begin_lease(&self) -> Answer<'_, LeaseId> {

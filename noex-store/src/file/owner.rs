@@ -1,13 +1,16 @@
 //! `Owner`: passes requests to the thread that owns the database file.
 
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::thread;
 use std::time::Duration;
 
+use noex_core::Panic;
+use noex_core::process::catch;
 use noex_durable::backend::{Answer, BackendError, LeaseId, Row, StoreError};
 use redb::Error;
 use tokio::runtime::{Builder, Runtime};
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::{SetOnce, mpsc, oneshot};
 use tokio::time::{Instant, timeout, timeout_at};
 
 /// How many messages are indexed in one transaction while the file is closed.
@@ -26,7 +29,11 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The thread ends when this is closed, or when all its clones are dropped.
 #[derive(Clone)]
-pub(crate) struct Owner(mpsc::Sender<Request>);
+pub(crate) struct Owner {
+    requests: mpsc::Sender<Request>,
+    /// The panic that has ended the thread.
+    panic: Arc<SetOnce<Panic>>,
+}
 
 type Work = Box<dyn FnOnce(&mut LockedFile, &mut Compactor) + Send>;
 
@@ -44,6 +51,8 @@ impl Owner {
     ) -> Result<(Self, u64), OpenError> {
         let (requests, mut rx) = mpsc::channel(QUEUE_CAPACITY);
         let (opened, id) = oneshot::channel();
+        let panic = Arc::new(SetOnce::new());
+        let died = Arc::clone(&panic);
 
         // `close` waits until `rx` is dropped. `file` is dropped before `rx`, so the file is
         // unlocked when `close` returns.
@@ -57,23 +66,31 @@ impl Owner {
             {
                 Ok((timers, (file, id))) => {
                     let _caller_has_ended = opened.send(Ok(id));
-                    serve(file, &mut rx, &timers, &gate);
+                    if let Err(panic) = catch(|| serve(file, &mut rx, &timers, &gate)) {
+                        let _is_first = died.set(panic);
+                    }
                 }
                 Err(error) => drop(opened.send(Err(error))),
             }
         };
 
+        // A panic fails the node, through `died`.
         thread::Builder::new()
             .name("noex-store".into())
             .spawn(run)
             .map_err(|error| StoreError::Unavailable(error.to_string()))?;
         let id = id.await.expect("the thread answers")?;
-        Ok((Self(requests), id))
+        Ok((Self { requests, panic }, id))
+    }
+
+    /// Completes if a panic has ended the thread.
+    pub(super) async fn died(&self) -> Panic {
+        self.panic.wait().await.clone()
     }
 
     pub(super) async fn close(&self) {
-        let _already_closed = self.0.send(Request::Close).await;
-        self.0.closed().await;
+        let _already_closed = self.requests.send(Request::Close).await;
+        self.requests.closed().await;
     }
 
     pub(super) fn request<T: Send + 'static>(
@@ -119,7 +136,7 @@ impl Owner {
             }
         }));
         let answer = async {
-            self.0.send(request).await.ok()?;
+            self.requests.send(request).await.ok()?;
             rx.await.ok()
         };
         Box::pin(async {

@@ -62,6 +62,7 @@ impl SharedFile {
         });
         if let Some(space) = space {
             let shared = Arc::downgrade(&shared);
+            // This only compares sizes, so it can't panic.
             thread::Builder::new()
                 .name("noex-disk".into())
                 .spawn(move || watch(&shared, space))?;

@@ -8,8 +8,6 @@ use std::time::Duration;
 use noex_core::id::Creation;
 use noex_core::setting::is_malformed_ipv4;
 use noex_core::task;
-use tokio::net::lookup_host;
-use tokio::runtime::Handle;
 use tokio_postgres::config::{ChannelBinding, TargetSessionAttrs};
 use tokio_postgres::{Client, Config};
 
@@ -167,13 +165,13 @@ impl Address {
         let database = self.database().into();
         let user = self.user().into();
         let mut login = [name, port, database, user];
-        let found = task::run_blocking_on(&Handle::current(), move || {
+        let found = task::unblock(move || {
             if login[0] == default_socket_folder() {
                 login[0] = "localhost".into();
             }
             file.find(&login)
         });
-        Some(found.await.unwrap_or_else(|error| Err(error.to_string())))
+        Some(found.await)
     }
 
     async fn log_in_at(
@@ -235,10 +233,10 @@ impl Host {
         if let Some(addr) = self.addr {
             return Ok(vec![addr]);
         }
-        let found = lookup_host((&*self.name, self.port))
+        let found = task::lookup_host(&self.name, self.port)
             .await
             .map_err(|error| LoginError::new(Cause::Unreachable, error))?;
-        let mut addrs = Vec::from_iter(found.map(|addr| addr.ip()));
+        let mut addrs = Vec::from_iter(found.iter().map(|addr| addr.ip()));
         let first = Creation::random().bits() as usize % addrs.len().max(1);
         addrs.rotate_left(first);
         Ok(addrs)

@@ -78,6 +78,7 @@ struct Driver(JoinHandle<()>);
 impl Connection {
     pub(super) async fn open(address: &Address, host: usize) -> Result<Self, LoginError> {
         let (client, mut socket) = Box::pin(address.log_in(host, CONNECT_TIMEOUT)).await?;
+        // A panic closes the connection, and the next request opens a new one.
         let driver = Driver(task::spawn_on(&Handle::current(), async move {
             while let Some(Ok(message)) = poll_fn(|cx| socket.poll_message(cx)).await {
                 // If the server's wait for its standby is cancelled, the commit succeeds with only

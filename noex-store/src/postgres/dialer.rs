@@ -6,6 +6,7 @@ use std::fmt;
 use std::pin::Pin;
 use std::time::Duration;
 
+use noex_core::process::catch_future;
 use noex_durable::backend::BackendError;
 use tokio::sync::Mutex;
 use tokio::time::{Instant, timeout};
@@ -76,10 +77,12 @@ impl Dialer {
 
     async fn race(&self, login: impl Future<Output = Outcome> + Send + 'static) -> Outcome {
         let mut oldest = self.oldest.lock().await;
+        // A login changes no shared state, so a panic is retried like any other error.
         let mut login: Login = Box::pin(async {
-            timeout(LOGIN_TIME_MAX, login)
+            timeout(LOGIN_TIME_MAX, catch_future(login))
                 .await
                 .map_err(|_elapsed| no_answer(LOGIN_TIME_MAX))?
+                .map_err(|panic| LoginError::new(Cause::Other, format!("the login {panic}")))?
         });
         let connected = match &mut *oldest {
             None => None,

@@ -2,7 +2,7 @@
 
 use std::net::IpAddr;
 
-use tokio::net::lookup_host;
+use noex_core::task::lookup_host;
 
 use super::libpq::Keywords;
 
@@ -20,8 +20,8 @@ pub(crate) async fn host_addrs(url: &str) -> Vec<IpAddr> {
     let mut addrs = Vec::new();
     for host in hosts {
         let is_unix_socket = host.is_empty() || host.starts_with(['/', '@']);
-        if !is_unix_socket && let Ok(found) = lookup_host((host, 0)).await {
-            addrs.extend(found.map(|addr| addr.ip()));
+        if !is_unix_socket && let Ok(found) = lookup_host(host, 0).await {
+            addrs.extend(found.iter().map(|addr| addr.ip()));
         }
     }
     addrs

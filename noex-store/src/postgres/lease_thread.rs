@@ -25,6 +25,7 @@ impl LeaseThread {
             }
             Err(error) => drop(started.send(Err(error))),
         };
+        // The runtime catches the panics of its tasks.
         thread::Builder::new()
             .name("noex-lease".into())
             .spawn(run)?;

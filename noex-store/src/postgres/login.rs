@@ -9,7 +9,6 @@ use std::{fmt, io};
 
 use noex_core::task;
 use noex_durable::backend::BackendError;
-use tokio::runtime::Handle;
 use tokio_postgres::error::SqlState;
 use tokio_postgres::tls::{MakeTlsConnect, TlsConnect};
 use tokio_postgres::{Client, Config, Connection, Socket};
@@ -171,8 +170,8 @@ impl TlsConnect<Socket> for Handshake {
         Box::pin(async move {
             let tls = self.tls;
             let attempt = self.attempt;
-            let config = task::run_blocking_on(&Handle::current(), move || tls.load(attempt));
-            let mut rustls = MakeRustlsConnect::new(config.await?.map_err(io::Error::other)?);
+            let config = task::unblock(move || tls.load(attempt));
+            let mut rustls = MakeRustlsConnect::new(config.await.map_err(io::Error::other)?);
             let connector = MakeTlsConnect::<Socket>::make_tls_connect(&mut rustls, &self.host);
             connector.map_err(io::Error::other)?.connect(socket).await
         })

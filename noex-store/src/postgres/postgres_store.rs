@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use noex_core::id::Creation;
+use noex_core::node::Vitals;
 use noex_core::{report, task};
 use noex_durable::backend::auxiliary::Receiver;
 use noex_durable::backend::auxiliary_tables::AuxiliaryTables;
@@ -93,6 +94,7 @@ impl PostgresStore {
             .await
             .map_err(|error| BackendError::Unavailable(error.to_string()))?;
         // A connection is driven by the runtime on which it was opened.
+        // A panic continues in the caller.
         let leases = task::spawn_on(&lease_thread.runtime, open_primary(address.clone()))
             .await
             .expect("the thread runs")?;
@@ -134,9 +136,18 @@ impl PostgresStore {
             migrations::warn_of(&obstacle, &database.tables, schema);
         }
 
-        let migrate = migrations::keep_trying(Arc::clone(&database), schema);
-        let history = Arc::default();
-        let maintenance = maintain(Arc::clone(&writes), Arc::clone(&history), migrate);
+        let history: Arc<Mutex<History>> = Arc::default();
+        let start = {
+            let database = Arc::clone(&database);
+            let writes = Arc::clone(&writes);
+            let history = Arc::clone(&history);
+            move || {
+                let migrate = migrations::keep_trying(Arc::clone(&database), schema);
+                maintain(Arc::clone(&writes), Arc::clone(&history), migrate)
+            }
+        };
+        let maintenance = Vitals::default().restarting("store maintenance", start);
+        let maintenance = task::spawn_on(&Handle::current(), maintenance);
         Ok(Ok(Self {
             id,
             is_migrated: !schema.needs_migration(),
@@ -147,7 +158,7 @@ impl PostgresStore {
             outside_insert: OutsideInsert::new(&database.tables),
             history,
             patches: Patches::default(),
-            maintenance: task::spawn_on(&Handle::current(), maintenance),
+            maintenance,
             writes,
             lease_thread,
             clock: Mutex::default(),

@@ -178,6 +178,7 @@ impl GenServer for Spawner {
     type Cast = ();
 
     async fn init(_args: (), cx: &mut Context<Self>) -> Result<Self, ExitReason> {
+        cx.node().vitals().guard_process("spawner", cx.pid());
         let mut server_types = BTreeMap::new();
         for server_type in inventory::iter::<ServerType> {
             let protocol = (server_type.protocol)();
@@ -215,7 +216,7 @@ impl GenServer for Spawner {
             } => match self.find_type(&protocol) {
                 // The arguments are decoded in the new task, because decoding runs user code, which
                 // can panic.
-                Ok(server_type) => self.starts.spawn(async move {
+                Ok(server_type) => self.starts.spawn_unlinked(async move {
                     reply.send((server_type.start)(&node, &args).await);
                 }),
                 Err(error) => reply.send(Err(error)),
@@ -230,7 +231,8 @@ impl GenServer for Spawner {
                         boundary: Boundary::new(cx.node()),
                         all,
                     };
-                    self.starts.spawn(task::within(cx.node(), child.run(reply)));
+                    self.starts
+                        .spawn_unlinked(task::within(cx.node(), child.run(reply)));
                 }
                 Err(error) => reply.send(ChildReply::Failed(error)),
             },

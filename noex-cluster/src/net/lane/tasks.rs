@@ -61,6 +61,7 @@ impl LaneTasks {
         context: LaneContext,
     ) -> Self {
         let gate = Arc::new(Gate::default());
+        // A panic closes the socket, so the peer ends the session.
         let task = spawn_on(runtime, run(stream, queue, Arc::clone(&gate), context));
         Self { gate, task }
     }
@@ -82,6 +83,7 @@ impl Drop for LaneTasks {
 async fn run(stream: SecureStream, queue: Arc<LaneQueue>, gate: Arc<Gate>, context: LaneContext) {
     let session = context.session;
     let reports = report_shortages(context.node.clone(), Arc::clone(&queue));
+    // A panic only loses log lines.
     let _reports = AbortOnDrop(spawn_on(&Handle::current(), reports));
 
     let ended = match stream.move_to_current_runtime() {
@@ -93,6 +95,7 @@ async fn run(stream: SecureStream, queue: Arc<LaneQueue>, gate: Arc<Gate>, conte
             let mut inflow = Inflow::open(Arc::clone(&queue));
             let keep_alive = Arc::clone(&context.keep_alive);
             let writing = write_and_keep_alive(writer, write_ticks, Arc::clone(&queue), keep_alive);
+            // `both` turns a panic into an error.
             let writing = AbortOnDrop(spawn_on(&Handle::current(), writing));
             let reading = read_to_end(reader, read_ticks, &mut inflow, &gate, &queue, &context);
             tokio::select! {

@@ -36,6 +36,7 @@ pub(super) fn watched<T>(attempt: &Attempt, poll: impl FnOnce() -> T) -> T {
     polls.is_used = true;
     if !polls.has_thread {
         // After an error, the next poll tries again.
+        // A panic only loses log lines.
         let thread = Builder::new().name("noex-jobs".into());
         polls.has_thread = thread.spawn(watch).is_ok();
     }

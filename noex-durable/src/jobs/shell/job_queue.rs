@@ -158,7 +158,7 @@ impl JobQueue {
                 .map_err(ExitReason::error)
         };
 
-        let task = task::spawn(node, async move {
+        let task = task::spawn_linked(node, pid, async move {
             if let Err(reason) = Box::pin(run).await {
                 own_node.end_process(pid, reason);
             }
@@ -443,7 +443,7 @@ impl Shell {
         // It ends when `interrupt` is dropped, at the latest.
         let place = self.places.next();
         let run = attempt.clone().run(self.function, interrupted, place);
-        drop(task::spawn(attempt.node(), run));
+        drop(task::spawn_linked(attempt.node(), self.pid, run));
 
         let task = AttemptTask {
             attempt,

@@ -87,7 +87,11 @@ impl Residence {
         let (listed, is_listed) = oneshot::channel();
         self.residences.add(self.attempts.lock().len());
         let node = self.lease.node.clone();
-        drop(task::spawn(&node, self.run(claim, events, is_listed)));
+        drop(task::spawn_vital(
+            &node,
+            "job queues",
+            self.run(claim, events, is_listed),
+        ));
         listed
     }
 

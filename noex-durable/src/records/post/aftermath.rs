@@ -55,6 +55,7 @@ impl Aftermath {
                 counted,
             };
             // The task ends when its write has an outcome, or with the lease.
+            // A panic releases the key, and a scan finds the stored messages.
             drop(task::spawn(&node, async move {
                 aftermath.run(failed, is_woken).await;
                 drop(unconfirmed);

@@ -130,7 +130,7 @@ impl PostShell<'_> {
         if is_unwatched {
             let limit = record.message_timeout.unwrap_or(Duration::MAX);
             let handler_watch = watch(Weak::clone(&record.this), lease.node.clone(), limit);
-            drop(task::spawn(&lease.node, handler_watch));
+            drop(task::spawn_linked(&lease.node, record.pid(), handler_watch));
         }
 
         let next = match (next_run(&row, now), decode(&row.data)) {
@@ -205,7 +205,7 @@ impl PostShell<'_> {
                 to,
                 RowLane::of_sender(record.key()),
             );
-            drop(task::spawn(record.node(), check));
+            drop(task::spawn_linked(record.node(), record.pid(), check));
         }
     }
 
@@ -359,14 +359,18 @@ impl PostShell<'_> {
         let page = self.ask_for_page(after);
         let record = Weak::clone(&self.0.this);
         // The task ends with the answer, or with the lease.
-        drop(task::spawn(self.0.node(), async move {
-            if let Ok(page) = page.await
-                && let Some(record) = record.upgrade()
-            {
-                let now = record.now();
-                PostShell(&record).step(|post| post.intake.handle_page(page, now));
-            }
-        }));
+        drop(task::spawn_linked(
+            self.0.node(),
+            self.0.pid(),
+            async move {
+                if let Ok(page) = page.await
+                    && let Some(record) = record.upgrade()
+                {
+                    let now = record.now();
+                    PostShell(&record).step(|post| post.intake.handle_page(page, now));
+                }
+            },
+        ));
     }
 
     fn ask_for_page(

@@ -247,6 +247,7 @@ impl<T: Wire + Clone> Connection<T> {
             Duration::ZERO
         };
         let again = self.opening.clone().again(self.pause, replaced);
+        // The connection awaits the task, so it notices a panic.
         self.state = State::Reconnecting(task::spawn(&self.opening.node, again));
     }
 }

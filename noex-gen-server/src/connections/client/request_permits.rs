@@ -138,6 +138,7 @@ impl RequestPermits {
                 _until_dropped: until_dropped,
             }));
             let watch = Arc::clone(self).watch(node.clone(), attention, dropped);
+            // This only waits and counts, so it can't panic.
             drop(task::spawn(node, watch));
         }
     }

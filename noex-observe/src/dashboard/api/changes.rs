@@ -54,6 +54,7 @@ impl Changes {
         let (tx, rx) = watch::channel(None);
         let state = Arc::clone(&self.state);
         // The task ends by itself, or with the node.
+        // A panic only fails this change.
         drop(task::spawn(&self.state.node, async move {
             let count = change.await;
             state.backlog_changed.notify_one();

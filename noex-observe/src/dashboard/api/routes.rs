@@ -297,6 +297,7 @@ async fn settle(
 ) -> Response {
     let state = Arc::clone(&port.recording.state);
     // All messages of a kind can take longer than the connection lasts.
+    // A panic only fails this request.
     let settling = task::spawn(port.recording.node(), async move {
         let count = messages::settle(&state.node, choice, decision).await;
         state.backlog_changed.notify_one();

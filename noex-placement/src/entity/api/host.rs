@@ -202,7 +202,10 @@ impl AnyHost {
             // report that as `AlreadyStarted`, which hides the cause.
             let node = LocalNode::current().ok_or(StartError::NoNode)?;
             table(self.kind, &node).map_err(StartError::Init)?;
-            self.start().await
+            let host = self.start().await?;
+            // No supervisor restarts a host that is started in this way.
+            node.vitals().guard_process("host", host.pid());
+            Ok(host)
         })
     }
 

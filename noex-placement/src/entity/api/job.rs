@@ -113,6 +113,7 @@ impl<E: Entity> Job<E> {
         let owner = self.owner();
         let (text, unsent) = watch::channel(String::new());
         let sending = draft::send(first, unsent, move |piece| write(owner.clone(), piece));
+        // A panic of `write` only ends this draft.
         task::spawn(self.attempt.node(), sending);
         move |new: &str| text.send_modify(|text| text.push_str(new))
     }

@@ -19,6 +19,7 @@ const PAUSES: [u64; 6] = [0, 1, 2, 4, 8, 16];
 pub(super) fn warn_if_renamed(node: &LocalNode, path: &'static str) {
     let weak = node.downgrade();
     // The task ends by itself.
+    // A panic only loses log lines.
     drop(task::spawn_on(node.runtime(), async move {
         for seconds in PAUSES {
             sleep(Duration::from_secs(seconds)).await;

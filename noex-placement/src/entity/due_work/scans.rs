@@ -32,7 +32,7 @@ pub(crate) fn start_scans(
     [Purpose::Alarms, Purpose::Messages].map(|purpose| {
         let unfinished = Arc::clone(&unfinished);
         let scan = start_due(table.clone(), store.clone(), purpose, limit, unfinished);
-        task::spawn(&table.node, async move {
+        task::spawn_vital(&table.node, "scans", async move {
             if purpose == Purpose::Alarms || has_casts {
                 scan.await;
             }

@@ -28,6 +28,7 @@ pub(crate) fn wake(kind: &'static Kind, node: &LocalNode, slot: u16, key: &Encod
         && common.unhosted.fetch_add(1, Ordering::Relaxed) == 0
     {
         // The task ends by itself.
+        // A panic only loses log lines.
         drop(task::spawn(&node.clone(), async move {
             let Entities { node, common, .. } = table.entities();
             unhosted::report_unless_hosted_soon(node, common, common.name).await;

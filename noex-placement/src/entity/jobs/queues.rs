@@ -83,7 +83,7 @@ pub(crate) fn start_queues(
         });
         let supervise = supervise(node.clone(), host, owner, builder.rebalance());
         // The task ends with the host.
-        drop(task::spawn(node, supervise));
+        drop(task::spawn_vital(node, "job queues", supervise));
     }
 }
 

@@ -113,7 +113,7 @@ impl Slots {
             asking.is_running = true;
             let rounds = ask_and_open(self.table.clone(), Arc::clone(&self.asking));
             // The task ends when each member has answered or is down.
-            drop(task::spawn(&self.table.node, rounds));
+            drop(task::spawn_vital(&self.table.node, "slots", rounds));
         }
     }
 }

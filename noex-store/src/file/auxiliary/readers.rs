@@ -85,6 +85,7 @@ impl Readers {
                 job(&gate);
             }
         };
+        // A read that panics is left to the owner too.
         let _the_owner_reads_instead = thread::Builder::new().name("noex-reader".into()).spawn(run);
         tx
     }
