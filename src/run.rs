@@ -6,6 +6,7 @@ use std::future::Future;
 use std::pin::{Pin, pin};
 use std::process::{ExitCode, Termination};
 use std::sync::{Arc, OnceLock};
+use std::time::Duration;
 
 #[cfg(feature = "cluster")]
 use noex_cluster::{BindError, ClusterConfig};
@@ -14,7 +15,7 @@ use noex_core::{EventKind, LocalNode, Share, report, setting, task};
 use noex_supervisor::RootFailure;
 use tokio::runtime::{Builder, Runtime};
 use tokio::task::JoinHandle;
-use tokio::time::{Instant, timeout_at};
+use tokio::time::{Instant, timeout, timeout_at};
 
 use crate::exit_timer::{self, ExitGuard};
 #[cfg(feature = "logging")]
@@ -22,6 +23,10 @@ use crate::logging::{init as init_logging, log_panics};
 use crate::stop_times::StopTimes;
 use crate::stopping::{self, StopSignals};
 use crate::{Node, shutdown_request, stderr, store_check};
+
+/// How long the store may continue to open after a signal. A healthy store opens in this time, and
+/// is then closed cleanly, so it leaves neither a lease nor a file that needs a repair.
+const INTERRUPTED_START_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Spawns a task that belongs to the current node.
 ///
@@ -40,6 +45,7 @@ where
         "no current node: this code runs outside of a node's tokio runtime, or the runtime has \
          several nodes; spawn the task within node.enter()",
     );
+    // The task is the program's, which gets its panic from the handle.
     task::spawn(&node, future)
 }
 
@@ -183,7 +189,13 @@ async fn run_node(
     times: StopTimes,
     body: Body<'_>,
 ) -> ExitCode {
-    let node = match start_node(config).await {
+    let started = tokio::select! {
+        biased;
+        started = start_node(config) => started,
+        // The node is still looking up its address, so there is nothing to stop.
+        () = interruption(&mut signals) => return ExitCode::SUCCESS,
+    };
+    let node = match started {
         Ok(node) => node,
         Err(error) => return refuse(&format!("cannot start the node: {error}")),
     };
@@ -192,13 +204,15 @@ async fn run_node(
     }
     noex_core::log::set_main_node(node.local());
 
-    if let Err(error) = start_services(&node).await {
-        let code = refuse(&error);
+    if let Some(code) = start_or_give_up(&node, &mut signals).await {
         node.stop().await;
         return code;
     }
 
     node.local().extend(Arc::clone(&root_failure));
+    if node.failure().is_some() {
+        root_failure.trigger();
+    }
     let mut body = pin!(async {
         node.running().await;
         body.await
@@ -292,7 +306,7 @@ async fn run_node(
                 report_killed(node.local(), killed);
                 return ExitCode::FAILURE;
             }
-            code
+            if node.failure().is_some() { ExitCode::FAILURE } else { code }
         }
         signal = signals.next() => {
             report!(
@@ -300,6 +314,34 @@ async fn run_node(
                 signal, "second signal received: exiting without waiting"
             );
             ExitCode::FAILURE
+        }
+    }
+}
+
+/// Starts the services of `node`. Returns an exit code if that fails or is interrupted.
+async fn start_or_give_up(node: &Node, signals: &mut StopSignals) -> Option<ExitCode> {
+    let mut starting = pin!(start_services(node));
+    tokio::select! {
+        biased;
+        started = &mut starting => return started.err().map(|error| refuse(&error)),
+        () = interruption(signals) => {}
+    }
+    node.prepare_stop();
+    match timeout(INTERRUPTED_START_TIMEOUT, starting).await {
+        Ok(Ok(())) => {}
+        Ok(Err(error)) => return Some(refuse(&error)),
+        Err(_elapsed) => tracing::info!("the store is still being opened: not waiting for it"),
+    }
+    Some(ExitCode::SUCCESS)
+}
+
+/// Waits for a signal or a shutdown request, before `main` runs.
+async fn interruption(signals: &mut StopSignals) {
+    tokio::select! {
+        biased;
+        signal = signals.next() => tracing::info!(signal, "signal received: shutting down"),
+        () = shutdown_request::requested_of_program() => {
+            tracing::info!("shutdown requested: shutting down");
         }
     }
 }
