@@ -52,6 +52,8 @@ pub mod key;
 #[doc(hidden)]
 pub mod log;
 pub mod mailbox;
+#[doc(hidden)]
+pub mod memory;
 pub mod node;
 mod old_names;
 pub mod process;

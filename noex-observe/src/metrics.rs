@@ -81,6 +81,11 @@ fn node(out: &mut Exposition, state: &State) {
         )
         .value(bytes);
     }
+    out.metric(
+        "noex_memory_limit_bytes",
+        "The memory limit that the node enforces, or 0 if it has none.",
+    )
+    .value(noex_placement::enforced_memory_limit(node).unwrap_or(0));
 
     out.metric("noex_entities", "Entities that run on this node.");
     for table in node.entity_tables() {
@@ -302,10 +307,7 @@ fn job_activity(out: &mut Exposition, state: &State) {
 
 /// Returns the resident memory of the program in bytes, or `None` on systems other than Linux.
 pub(crate) fn resident_memory() -> Option<u64> {
-    let status = std::fs::read_to_string("/proc/self/status").ok()?;
-    let (_, rest) = status.split_once("VmRSS:")?;
-    let kibibytes = rest.split_whitespace().next()?;
-    Some(kibibytes.parse::<u64>().ok()? * 1024)
+    Some(noex_core::memory::usage()?.resident as u64)
 }
 
 fn membership(out: &mut Exposition, state: &State) {

@@ -39,6 +39,6 @@ pub use host::{
 #[doc(hidden)]
 pub use key_slot::slot_holder;
 #[doc(hidden)]
-pub use memory::{MemoryGauge, set_memory_gauge, stop_watching_memory};
+pub use memory::{MemoryGauge, enforced_memory_limit, set_memory_gauge, stop_watching_memory};
 pub use memory::{MemoryLimit, MemoryLimitError, memory_limit_of, set_memory_limit};
 pub use plan::Holding;

@@ -86,6 +86,10 @@ impl MemoryLimit {
         }
     }
 
+    pub(super) const fn is_percentage(self) -> bool {
+        matches!(self.0, Amount::Percent(_))
+    }
+
     fn try_percent(percent: f64) -> Result<Self, MemoryLimitError> {
         if percent > 0.0 && percent <= 100.0 {
             Ok(Self(Amount::Percent(percent)))

@@ -27,4 +27,5 @@ pub(crate) use gate::{EntityType, Gate, LineEntry};
 pub use gauge::MemoryGauge;
 pub use limit::{MemoryLimit, MemoryLimitError};
 pub(crate) use line::{Need, WaitingCall};
-pub use watch::{memory_limit_of, set_memory_gauge, set_memory_limit, stop_watching_memory};
+pub use watch::{enforced_memory_limit, memory_limit_of};
+pub use watch::{set_memory_gauge, set_memory_limit, stop_watching_memory};

@@ -17,6 +17,8 @@ pub(super) enum Shortage {
     /// The node has no limit, and is near the memory of its container or machine.
     NoLimit,
     AboveLimit,
+    /// The gauge has failed.
+    Unmeasured,
     /// This many calls have found no room within their time-outs.
     Refused(usize),
 }
@@ -66,6 +68,15 @@ impl Shortages {
             0 => Some(Shortage::AboveLimit),
             calls => Some(Shortage::Refused(calls)),
         }
+    }
+
+    /// Returns what a node with a limit must report now, after its gauge has failed.
+    pub(super) fn unmeasured(&mut self, now: Instant) -> Option<Shortage> {
+        if !self.may_warn(now) {
+            return None;
+        }
+        self.warned_at = Some(now);
+        Some(Shortage::Unmeasured)
     }
 
     fn may_warn(&self, now: Instant) -> bool {

@@ -106,6 +106,14 @@ pub fn memory_limit_of(node: &LocalNode) -> MemoryLimit {
     }
 }
 
+/// Returns the memory limit of `node` in bytes, or `None` if it enforces none.
+#[must_use]
+pub fn enforced_memory_limit(node: &LocalNode) -> Option<usize> {
+    let gauge = node.extension::<Settings>()?.0.lock().gauge.clone()?;
+    let total = gauge.total();
+    Some(memory_limit_of(node).in_bytes(total)?.min(total))
+}
+
 /// Lets `node` use `gauge`. A test calls this before it sets a limit.
 pub fn set_memory_gauge(node: &LocalNode, gauge: Arc<dyn MemoryGauge>) {
     node.extension_or_default::<Settings>().0.lock().gauge = Some(gauge);
@@ -165,7 +173,7 @@ impl Watch {
         loop {
             let total = self.gauge.total();
             let pause = match memory_limit_of(&self.node).in_bytes(total) {
-                Some(limit) => self.enforce(limit.min(total)),
+                Some(limit) => self.enforce(limit.min(total), total),
                 None => self.only_warn(total),
             };
             sleep(PAUSE_MIN).await;
@@ -195,11 +203,14 @@ impl Watch {
     }
 
     /// One round with a limit. Returns the pause before the next one.
-    fn enforce(&mut self, limit: usize) -> Duration {
+    fn enforce(&mut self, limit: usize, total: usize) -> Duration {
         let now = now();
         let mut capacity = match self.capacity.take() {
             Some(capacity) if capacity.limit() == limit => capacity,
-            Some(_) | None => Capacity::new(limit, now),
+            Some(_) | None => {
+                self.report_limit(limit, total);
+                Capacity::new(limit, now)
+            }
         };
         let mut census = self.take_census(now);
         self.measure();
@@ -250,8 +261,13 @@ impl Watch {
     }
 
     fn measure(&mut self) {
-        // A process can be out of file descriptors for a while.
-        self.used = self.gauge.used().unwrap_or(self.used);
+        if let Some(used) = self.gauge.used() {
+            self.used = used;
+        } else if self.gate.is_limited()
+            && let Some(shortage) = self.shortages.unmeasured(now())
+        {
+            self.report(shortage, 0);
+        }
     }
 
     /// Counts the durable entities, and forgets the starts and the ends that are complete.
@@ -376,6 +392,21 @@ impl Watch {
             && types().any(|entity| entity.stop_ticker(node))
     }
 
+    fn report_limit(&self, bytes: usize, total: usize) {
+        let limit = memory_limit_of(&self.node);
+        let limit_mib = bytes >> 20;
+        let total_mib = total >> 20;
+        if limit.is_percentage() && self.gauge.is_whole_machine() {
+            tracing::info!(
+                target: LOG, %limit, limit_mib, total_mib,
+                "memory limit set from the whole machine: no container limit is visible; if there \
+                 is one, set NOEX_MEMORY_LIMIT to a size such as 400MiB"
+            );
+        } else {
+            tracing::info!(target: LOG, %limit, limit_mib, total_mib, "memory limit set");
+        }
+    }
+
     /// `available` is the limit, or the total of a node without one.
     fn report(&self, shortage: Shortage, available: usize) {
         let used_mib = self.used >> 20;
@@ -390,6 +421,11 @@ impl Watch {
                 target: LOG, warn, self.node, EventKind::MemoryLow, used_mib, limit_mib,
                 "memory stays above NOEX_MEMORY_LIMIT: stopping idle durable entities has not \
                  lowered it; look for other memory that grows, or add memory"
+            ),
+            Shortage::Unmeasured => report!(
+                target: LOG, warn, self.node, EventKind::MemoryLow, used_mib,
+                "memory can't be measured: NOEX_MEMORY_LIMIT uses the last known size, and may be \
+                 exceeded; check that /proc/self/status is readable"
             ),
             Shortage::Refused(count) => report!(
                 target: LOG, warn, self.node, EventKind::MemoryLow, count, used_mib, limit_mib,
