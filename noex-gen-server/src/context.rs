@@ -129,6 +129,11 @@ impl<S: GenServer> Context<S> {
         self.pending_work.get_or_create()
     }
 
+    /// Returns the pending work, to add a timer or a task to it.
+    pub(crate) fn active_work(&self) -> &PendingWork {
+        self.pending_work.activate(self.node(), self.pid())
+    }
+
     /// Returns `true` if the server has ever had a timer, a task, a seat or other such work.
     pub(crate) fn has_created_work(&self) -> bool {
         self.pending_work.get().is_some()

@@ -147,7 +147,7 @@ impl<'a> Intake<'a> {
     }
 
     fn take_timer_of_clients(&self, on_timer: &OnTimer) -> Next {
-        // An entity whose last message is a timer would count as one that ticks.
+        // The program has not set this timer, so it is not shown as one.
         self.typed.note_kind(MessageKind::Other);
         match on_timer {
             OnTimer::RunPresence => {

@@ -16,7 +16,7 @@ use tokio::time::Instant;
 
 use crate::GenServer;
 use crate::connections::AnyClients;
-use crate::durable::Keeper;
+use crate::durable::{ActiveServers, Keeper, OwnWork};
 use crate::ending::{Activity, Cause, Seat};
 use crate::task::{OwnTasks, StreamItem};
 use crate::traced::Traced;
@@ -31,6 +31,8 @@ use crate::traced::Traced;
 pub(crate) struct PendingWork {
     /// Whether there is work to do between two messages.
     pending: AtomicBool,
+    /// Whether the server was added to the [`ActiveServers`].
+    is_listed: AtomicBool,
     state: Mutex<State>,
     /// Only set for durable servers.
     pub(crate) keeper: OnceLock<Arc<dyn Keeper>>,
@@ -53,6 +55,8 @@ struct State {
     streamed: Option<Box<StreamItem>>,
     /// What the running handler adds to the [`Activity`]. Only valid for a durable server.
     handler: Activity,
+    /// Whether the server has taken a message of a timer, a task or a stream.
+    has_ticked: bool,
     /// The activity of a durable server when it began to end.
     last_activity: Option<Activity>,
 }
@@ -99,6 +103,15 @@ impl LazyWork {
     #[inline]
     pub(crate) fn get_or_create(&self) -> &PendingWork {
         self.0.get_or_init(Box::default)
+    }
+
+    /// Like [`get_or_create`](Self::get_or_create), for a server that starts a timer or a task.
+    pub(crate) fn activate(&self, node: &LocalNode, owner: Pid) -> &PendingWork {
+        let work = self.0.get_or_init(Box::default);
+        if work.keeper.get().is_some() && !work.is_listed.swap(true, Ordering::Relaxed) {
+            ActiveServers::of(node).insert(owner, work);
+        }
+        work
     }
 
     #[inline]
@@ -258,7 +271,7 @@ impl PendingWork {
     }
 
     /// Records the activity of a durable server before its tasks are ended, unless that is done.
-    pub(crate) fn note_activity(&self, node: &LocalNode, cause: Cause) {
+    fn note_activity(&self, node: &LocalNode, cause: Cause) {
         let mut state = self.state.lock();
         if state.last_activity.is_some() {
             return;
@@ -271,19 +284,46 @@ impl PendingWork {
             Some(clients) if !clients.is_complete() => Activity::Starting,
             Some(_) | None => Activity::Idle,
         };
-        let activity = if state.timers.is_empty() {
-            let of_tasks = self.tasks.activity(node, cause);
-            state.handler.max(of_tasks).max(of_clients)
+        state.last_activity = Some(self.own_activity(&state, node, cause).max(of_clients));
+    }
+
+    /// Records the end of a durable server.
+    pub(crate) fn note_end(&self, node: &LocalNode, owner: Pid, cause: Cause) {
+        self.note_activity(node, cause);
+        if self.is_listed.load(Ordering::Relaxed) {
+            ActiveServers::of(node).remove(owner);
+        }
+    }
+
+    /// Returns the work of a running durable server, for another thread.
+    pub(crate) fn own_work(&self, node: &LocalNode) -> OwnWork {
+        // An interval timer runs code of the user under this lock.
+        let Some(state) = self.state.try_lock() else {
+            return OwnWork::Ticking;
+        };
+        match self.own_activity(&state, node, Cause::Asked) {
+            Activity::Idle | Activity::HadTasks | Activity::Starting => OwnWork::None,
+            Activity::Active if state.has_ticked => OwnWork::Ticking,
+            Activity::Active => OwnWork::Pending,
+        }
+    }
+
+    /// Returns the activity apart from clients, if the server ended now for this `cause`. Restarts
+    /// and the search for room both depend on it.
+    fn own_activity(&self, state: &State, node: &LocalNode, cause: Cause) -> Activity {
+        if state.timers.is_empty() {
+            state.handler.max(self.tasks.activity(node, cause))
         } else {
             Activity::Active
-        };
-        state.last_activity = Some(activity);
+        }
     }
 
     /// Records that the next handler is `#[presence]`, or takes the result of a task. If it fails, its
     /// work is not done, and no message would start it again.
     pub(crate) fn note_own_message(&self) {
-        self.state.lock().handler = Activity::Active;
+        let mut state = self.state.lock();
+        state.handler = Activity::Active;
+        state.has_ticked = true;
         self.set_pending();
     }
 
@@ -295,7 +335,9 @@ impl PendingWork {
     }
 
     pub(crate) fn keep_streamed(&self, streamed: Box<StreamItem>) {
-        self.state.lock().streamed = Some(streamed);
+        let mut state = self.state.lock();
+        state.streamed = Some(streamed);
+        state.has_ticked = true;
         self.pending.store(true, Ordering::Relaxed);
     }
 
@@ -366,6 +408,7 @@ impl PendingWork {
         if self.keeper.get().is_some() && matches!(due, Some(Expired::Message(..))) {
             // The handler may fail before it has started the next timer.
             state.handler = Activity::Active;
+            state.has_ticked = true;
             self.set_pending();
         }
         due

@@ -146,7 +146,9 @@ impl<S: GenServer, O: ExitHook> ServerLoop<S, O> {
             && let Some(keeper) = self.cx.pending_work().keeper.get()
         {
             keeper.refuse_kept_call();
-            self.cx.pending_work().note_activity(self.cx.node(), cause);
+            self.cx
+                .pending_work()
+                .note_end(self.cx.node(), self.cx.pid(), cause);
         }
         self.cx.end_tasks();
         let mut server = Stateless {

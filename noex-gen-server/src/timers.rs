@@ -60,7 +60,7 @@ impl<S: GenServer> Context<S> {
     pub fn cast_after(&self, delay: Duration, message: S::Cast) -> TimerRef {
         explorer::sets_timer(delay);
         let message = Message::cast::<S>(message);
-        self.pending_work()
+        self.active_work()
             .start_once(self.node(), self.pid(), delay, message)
     }
 
@@ -70,7 +70,7 @@ impl<S: GenServer> Context<S> {
     pub fn send_after(&self, delay: Duration, message: impl Any + Send) -> TimerRef {
         explorer::sets_timer(delay);
         let message = Message::Info(Box::new(message));
-        self.pending_work()
+        self.active_work()
             .start_once(self.node(), self.pid(), delay, message)
     }
 
@@ -159,7 +159,7 @@ impl<S: GenServer> Context<S> {
         explorer::sets_timer(period);
         explorer::sees(Seen::SetsUp("plain timer"));
         let period = period.clamp(PERIOD_MIN, PERIOD_MAX);
-        self.pending_work()
+        self.active_work()
             .start_every(self.node(), self.pid(), period, make)
     }
 }

@@ -14,8 +14,8 @@ use noex_core::effects::{self, Effects};
 use noex_core::{EventKind, ExitReason, LocalNode, Pid, ReplyTo, TimerRef, explorer, report, task};
 use noex_gen_server::Flow;
 use noex_gen_server::durable::{
-    BoxFuture, CastDigest, Change, CommitMark, Destination, Home, JobId, JobOptions, Keeper,
-    LogSource, NOT_READ_ONLY, Prompted, RequestId,
+    ActiveServers, BoxFuture, CastDigest, Change, CommitMark, Destination, Home, JobId, JobOptions,
+    Keeper, LogSource, NOT_READ_ONLY, OwnWork, Prompted, RequestId,
 };
 use noex_gen_server::moving::cause_of;
 use noex_gen_server::versions::{EncodedState, Loaded, Storable, check_size};
@@ -279,12 +279,20 @@ impl Record {
     }
 
     /// Handles a [`MakeRoom`].
-    fn dismiss_waiters(&self) {
+    fn make_room(&self) {
+        let Key { kind, key } = self.key();
+        if ActiveServers::of(self.node()).own_work(self.node(), self.pid()) != OwnWork::None {
+            report!(
+                target: LOG, warn, self.node(), EventKind::LimitReached, %kind, ?key,
+                "active entity stopped to make room: its timers, tasks and streams stay stopped \
+                 until a message starts it; raise the limit of the host or NOEX_MEMORY_LIMIT, or \
+                 add nodes"
+            );
+        }
         if let Some(waiters) = self.waiters.get()
             && waiters.has_callers()
         {
             waiters.dismiss();
-            let Key { kind, key } = self.key();
             report!(
                 target: LOG, warn, self.node(), EventKind::LimitReached, %kind, ?key,
                 "entity stopped to make room while a caller waits with `until`: the caller starts \
@@ -445,7 +453,7 @@ impl Keeper for Record {
         let prompted = if posted.is::<AlarmTimer>() {
             self.ring()
         } else if posted.is::<MakeRoom>() {
-            self.dismiss_waiters();
+            self.make_room();
             Prompted::Nothing
         } else {
             PostShell(self).take_row(*posted.downcast_ref::<Prompt>()?, decode)

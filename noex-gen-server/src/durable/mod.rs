@@ -29,10 +29,12 @@ mod cast_digest;
 mod stored_cast;
 mod stored_series;
 mod wake_up;
+mod active_servers;
 mod log;
 mod view;
 mod store_error;
 
+pub use active_servers::{ActiveServers, OwnWork};
 pub use cast_digest::CastDigest;
 pub use context::Alarm;
 pub use delivery::{Delivery, Due, Durable, Recipient, encode_message};

@@ -87,7 +87,7 @@ impl<S: GenServer> Context<S> {
             }
         });
         node.unlink(task.pid(), server);
-        self.pending_work().tasks.add(node, task.pid());
+        self.active_work().tasks.add(node, task.pid());
 
         let begin = move || {
             // This only fails if the task has been ended.

@@ -8,8 +8,12 @@
 //! | is far from the limit | is a forecast, which only paces the starts |
 //! | is near it, and does not grow | stays, and rises in steps while places are short |
 //! | grows beyond seven eighths of it | falls, and falls steeply beyond the limit |
+//!
+//! The growth may be that of other memory. So a minimum of places is kept beside the active entities.
 
 use std::time::{Duration, Instant};
+
+use super::pressure::{Level, Pressure};
 
 /// A running entity has one place, and a starting one has this many: it can also have its row, an
 /// encoding to compare, and a commit.
@@ -27,13 +31,35 @@ const LOADS_MIN: usize = 2;
 /// How long the memory must not have grown before each step upwards.
 const STEP_INTERVAL: Duration = Duration::from_millis(250);
 
-/// How long the number first stays below one at which the memory has grown.
+/// How long the number stays below one at which the memory has grown.
 const CEILING_TIME_MIN: Duration = Duration::from_secs(10);
+const CEILING_TIME_MAX: Duration = Duration::from_mins(10);
+
+/// The numbers of the active durable entities of a node.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct Active {
+    /// They have clients, and are never stopped.
+    pub(crate) connected: usize,
+    /// They have no clients, but plain timers, tasks or streams.
+    pub(crate) working: usize,
+}
+
+/// Whether more places would have been used.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Demand {
+    Met,
+    /// They would have kept idle entities loaded.
+    Short,
+    /// Keys wait for them, and no entity has made room.
+    Starved,
+}
 
 /// The durable entities of a node, by what they do.
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct Census {
     pub(super) running: usize,
+    /// A part of those that run. This count can be older than the others.
+    pub(super) active: Active,
     /// They wait for their rows.
     pub(super) loading: usize,
     /// They wait in `init`.
@@ -45,6 +71,11 @@ pub(super) struct Census {
 }
 
 impl Census {
+    fn all_active(&self) -> usize {
+        self.running
+            .min(self.active.connected + self.active.working)
+    }
+
     const fn places(&self) -> usize {
         self.running
             + START_PLACES * (self.loading + self.initializing)
@@ -66,10 +97,12 @@ pub(super) struct Capacity {
     /// Whether `places` has risen since it last fell.
     has_risen: bool,
     ceiling: Option<Ceiling>,
+    pressure: Pressure,
+    level: Level,
 }
 
 /// A number of places slightly below one at which the memory has grown. Each attempt to pass it can
-/// enlarge the process permanently, so these attempts become rare.
+/// enlarge the process permanently, so these attempts back off.
 #[derive(Debug, Clone, Copy)]
 struct Ceiling {
     places: usize,
@@ -88,7 +121,7 @@ impl Ceiling {
 }
 
 impl Capacity {
-    pub(super) const fn new(limit: usize, now: Instant) -> Self {
+    pub(super) fn new(limit: usize, now: Instant) -> Self {
         Self {
             limit,
             used: 0,
@@ -98,17 +131,28 @@ impl Capacity {
             changed_at: now,
             has_risen: true,
             ceiling: None,
+            pressure: Pressure::default(),
+            level: Level::Low,
         }
     }
 
-    /// Takes a measurement, which must not be older than the `census`. `is_short` says that more
-    /// places would have been used.
-    pub(super) fn measured(&mut self, used: usize, census: &Census, is_short: bool, now: Instant) {
+    /// Takes a measurement, which must not be older than the `census`. `total` is the memory of the
+    /// container or machine.
+    pub(super) fn measured(
+        &mut self,
+        used: usize,
+        total: usize,
+        census: &Census,
+        demand: Demand,
+        now: Instant,
+    ) {
         if self.used == 0 {
             // A limit can be set while entities run.
-            self.places = census.places().max(PLACES_MIN);
+            self.places = census.places() + PLACES_MIN;
         }
         self.used = used.max(1);
+        self.level = self.pressure.measured(used, self.limit, total, now);
+        let minimum = self.minimum(census);
         self.running_max = self.running_max.max(census.running);
         self.mark = self.mark.min(used + self.slack()).max(self.target());
 
@@ -117,11 +161,22 @@ impl Capacity {
             self.changed_at = now;
             self.has_risen = true;
             self.ceiling = None;
-        } else if used > self.mark + self.limit / 256 {
+        } else if self.is_growth(used) {
             self.lower(census, now);
-        } else if is_short && now >= self.changed_at + STEP_INTERVAL {
-            self.raise(now);
+        } else if demand != Demand::Met && now >= self.changed_at + STEP_INTERVAL {
+            self.raise(census, demand, now);
         }
+        self.places = self.places.max(minimum);
+    }
+
+    /// Records that an active entity was asked to stop.
+    pub(super) const fn stopped_active(&mut self, now: Instant) {
+        self.pressure.stopped_active(now);
+    }
+
+    /// Returns `true` if this measurement would lower the number of places.
+    pub(super) const fn is_growth(&self, used: usize) -> bool {
+        used > self.mark + self.limit / 256
     }
 
     pub(super) const fn limit(&self) -> usize {
@@ -153,6 +208,18 @@ impl Capacity {
         (census.places() - census.leaving + START_PLACES * starts).saturating_sub(self.places)
     }
 
+    /// Returns how many of the [`stops`](Self::stops) may be those of active entities. These only
+    /// stop if they themselves leave no room, and not because other entities are busy.
+    pub(super) fn active_stops(&self, census: &Census, waiting: usize, now: Instant) -> usize {
+        let starts = match self.level {
+            Level::Low => return 0,
+            Level::Raised if waiting == 0 => return 0,
+            Level::High | Level::Critical if self.pressure.is_stopping(now) => self.loads_max(),
+            Level::Raised | Level::High | Level::Critical => 1,
+        };
+        (census.all_active() + START_PLACES * starts).saturating_sub(self.places)
+    }
+
     /// Returns how many entities may load at a time. The memory of a load is not measured until it
     /// is too late, so all of them must fit below the limit, or into a sixteenth of it.
     pub(super) fn loads_max(&self) -> usize {
@@ -173,9 +240,28 @@ impl Capacity {
 
     /// Returns the places that would fill the memory, if new entities are like those that run.
     fn forecast(&self, census: &Census) -> usize {
-        let room = self.target() - self.used;
+        census.running + census.blocked + self.places_up_to(self.target(), census).max(PLACES_MIN)
+    }
+
+    /// Returns how many further entities would take the process to this `size`.
+    fn places_up_to(&self, size: usize, census: &Census) -> usize {
         let each = (self.used / census.running.max(1)).clamp(1, START_BYTES / START_PLACES);
-        census.running + census.blocked + (room / each).max(PLACES_MIN)
+        size.saturating_sub(self.used) / each
+    }
+
+    /// Returns the number below which the places don't fall.
+    fn minimum(&self, census: &Census) -> usize {
+        let kept = match self.level {
+            Level::Low | Level::Raised => census.all_active(),
+            Level::High => census.active.connected.min(census.running),
+            Level::Critical => 0,
+        };
+        if self.used > self.limit {
+            // Each new active entity would otherwise add a place for the next one.
+            self.places.min(kept + PLACES_MIN)
+        } else {
+            kept + PLACES_MIN
+        }
     }
 
     fn lower(&mut self, census: &Census, now: Instant) {
@@ -189,7 +275,7 @@ impl Capacity {
         let below = self.used.min(self.limit).saturating_sub(self.mark);
         let above = self.used - self.mark - below;
         let halvings = (below as f64 / 16.0 + above as f64) * 100.0 / self.limit as f64;
-        self.places = ((places as f64 / halvings.exp2()) as usize).max(PLACES_MIN);
+        self.places = (places as f64 / halvings.exp2()) as usize;
         self.mark = self.used;
         self.changed_at = now;
         self.has_risen = false;
@@ -198,7 +284,7 @@ impl Capacity {
     fn set_ceiling(&mut self, places: usize, now: Instant) {
         let time = match self.ceiling {
             Some(last) if last.is_close_to(places) && last.applies(now) => last.time,
-            Some(last) if last.is_close_to(places) => last.time.saturating_mul(4),
+            Some(last) if last.is_close_to(places) => CEILING_TIME_MAX.min(4 * last.time),
             Some(_) | None => CEILING_TIME_MIN,
         };
         self.ceiling = Some(Ceiling {
@@ -208,11 +294,23 @@ impl Capacity {
         });
     }
 
-    fn raise(&mut self, now: Instant) {
+    fn raise(&mut self, census: &Census, demand: Demand, now: Instant) {
         let places = self.places;
+        let room = self.places_up_to(self.limit - self.slack(), census);
+        // Each failed attempt takes some of the margin, so the attempts end before that does.
+        let is_spent = self.used + 2 * self.slack() > self.limit;
         self.places = match self.ceiling {
+            // No backoff keeps a key waiting while there is memory for it.
+            _ if demand == Demand::Starved && room > 0 && self.level < Level::Critical => {
+                places.max(census.running) + room
+            }
             Some(ceiling) if places < ceiling.places => ceiling.places.min(places + places / 8),
             Some(ceiling) if ceiling.applies(now) => return,
+            Some(ceiling)
+                if ceiling.time == CEILING_TIME_MAX && is_spent && ceiling.is_close_to(places) =>
+            {
+                return;
+            }
             Some(ceiling) if ceiling.is_close_to(places) => places + places.div_ceil(256),
             Some(_) | None => places + places.div_ceil(32),
         };
@@ -250,7 +348,7 @@ mod tests {
         loading: usize,
         heap: usize,
         resident: usize,
-        was_short: bool,
+        demand: Demand,
     }
 
     impl Model {
@@ -262,7 +360,7 @@ mod tests {
                 loading: 0,
                 heap: 20 * MIB,
                 resident: 0,
-                was_short: false,
+                demand: Demand::Met,
             }
         }
 
@@ -281,11 +379,15 @@ mod tests {
                     ..Census::default()
                 };
                 self.capacity
-                    .measured(self.resident, &census, self.was_short, self.now);
+                    .measured(self.resident, CONTAINER, &census, self.demand, self.now);
                 self.loading = self.capacity.starts(&census);
                 census.loading = self.loading;
                 let stops = self.capacity.stops(&census, usize::MAX);
-                self.was_short = stops > 0;
+                self.demand = if stops > 0 {
+                    Demand::Short
+                } else {
+                    Demand::Met
+                };
                 for _ in 0..stops {
                     self.heap -= self.running.pop_front().unwrap_or(0);
                 }
@@ -365,7 +467,7 @@ mod tests {
             running: 10_000,
             ..Census::default()
         };
-        capacity.measured(200 * MIB, &census, false, now());
+        capacity.measured(200 * MIB, CONTAINER, &census, Demand::Met, now());
         assert_eq!(capacity.starts(&census), 50);
         census.loading = 50;
         assert_eq!(capacity.starts(&census), 0);

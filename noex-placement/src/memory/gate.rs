@@ -8,10 +8,12 @@ use std::time::Instant;
 use noex_core::id::EncodedKey;
 use noex_core::{LocalNode, Pid, task};
 use noex_durable::{Claim, Store};
+use noex_gen_server::durable::OwnWork;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::task::JoinHandle;
 
+use super::capacity::Active;
 use super::line::{Line, Need, Ticket, WaitingCall};
 use crate::clock::now;
 
@@ -31,14 +33,14 @@ pub(crate) trait EntityType: Sync {
     /// entry has the claim of the slot, which the new entity needs.
     fn start(&'static self, node: &LocalNode, slot: u16, key: &EncodedKey) -> Option<LineEntry>;
 
-    /// Asks an idle entity that does not tick to stop. Returns `false` if there is none.
-    fn stop_unused(&'static self, node: &LocalNode) -> bool;
+    /// Adds its active entities to `active`. This visits each entity.
+    fn count_active(&'static self, node: &LocalNode, active: &mut Active);
 
-    /// Returns `true` if no entity that does not tick is expected to become idle.
-    fn has_only_tickers(&'static self, node: &LocalNode) -> bool;
+    /// Asks an idle entity with at most this work to stop. Returns `false` if there is none.
+    fn stop_idle(&'static self, node: &LocalNode, scope: OwnWork) -> bool;
 
-    /// Asks an idle entity to stop, even if it ticks. Returns `false` if there is none.
-    fn stop_ticker(&'static self, node: &LocalNode) -> bool;
+    /// Returns `true` if no entity with this work is expected to become idle.
+    fn is_exhausted(&'static self, node: &LocalNode, scope: OwnWork) -> bool;
 }
 
 /// Admits the durable entities of one node. Without a limit, its methods do nothing.
@@ -154,6 +156,7 @@ impl Gate {
 
         let gate = Arc::clone(self);
         let store = Store::of(node);
+        // A panic would only delay this key, until its calls expire or its slot moves.
         let claim = task::spawn(node, async move {
             // After an error, the entity starts, and reports it to its callers.
             let claim = match store {

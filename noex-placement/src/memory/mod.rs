@@ -17,12 +17,14 @@
 
 mod limit;
 mod gauge;
+mod pressure;
 mod capacity;
 mod line;
 mod shortage;
 mod gate;
 mod watch;
 
+pub(crate) use capacity::Active;
 pub(crate) use gate::{EntityType, Gate, LineEntry};
 pub use gauge::MemoryGauge;
 pub use limit::{MemoryLimit, MemoryLimitError};

@@ -11,11 +11,12 @@ use std::time::{Duration, Instant};
 use noex_core::{EventKind, LocalNode, Pid, report, task};
 use noex_durable::backend::{Key, StoredTime};
 use noex_durable::{DueWork, Store, WorkStatus};
+use noex_gen_server::durable::OwnWork;
 use parking_lot::Mutex;
 use tokio::task::JoinHandle;
 use tokio::time::sleep;
 
-use super::capacity::{Capacity, Census};
+use super::capacity::{Active, Capacity, Census, Demand};
 use super::gate::{EntityType, Gate, LineEntry, Start, Waiter};
 use super::gauge::{MemoryGauge, SystemGauge};
 use super::limit::MemoryLimit;
@@ -46,6 +47,9 @@ const HANDOVER_TIME: Duration = Duration::from_millis(50);
 
 /// How many entities are stopped at most between two measurements.
 const STOPS_MAX: usize = 512;
+
+/// The least time between two counts of the active entities, for each entity that they visit.
+const COUNT_PAUSE: Duration = Duration::from_micros(5);
 
 /// The memory limit of a node, and what enforces it.
 #[derive(Default)]
@@ -84,7 +88,7 @@ pub fn set_memory_limit(node: &LocalNode, limit: MemoryLimit) {
     let total = gauge.total();
     if setting.task.is_none() {
         let watch = Watch::new(node.clone(), gate, gauge);
-        setting.task = Some(task::spawn(node, watch.run()));
+        setting.task = Some(task::spawn_vital(node, "memory limit", watch.run()));
     }
     drop(setting);
 
@@ -137,8 +141,13 @@ struct Watch {
     capacity: Option<Capacity>,
     shortages: Shortages,
     used: usize,
-    /// Whether the last round has had too few places.
-    was_short: bool,
+    /// The demand of the last round.
+    demand: Demand,
+    /// Whether the last round has found too few entities that are idle and not active.
+    has_lacked_idle: bool,
+    active: Active,
+    /// When the active entities may be counted again.
+    next_count: Instant,
     /// The starts that are in flight, each with the time since which it waits in `init`.
     starts: BTreeMap<Pid, (Start, Option<Instant>)>,
     /// The entries of the latest starts, with the times of these.
@@ -159,7 +168,10 @@ impl Watch {
             capacity: None,
             shortages: Shortages::default(),
             used: 0,
-            was_short: false,
+            demand: Demand::Met,
+            has_lacked_idle: false,
+            active: Active::default(),
+            next_count: now(),
             starts: BTreeMap::new(),
             entries: VecDeque::new(),
             scans_until: now(),
@@ -214,7 +226,11 @@ impl Watch {
         };
         let mut census = self.take_census(now);
         self.measure();
-        capacity.measured(self.used, &census, self.was_short, now);
+        if capacity.is_growth(self.used) || self.has_lacked_idle {
+            self.count_active(census.running, now);
+        }
+        census.active = self.active;
+        capacity.measured(self.used, total, &census, self.demand, now);
         self.gate.places.store(capacity.places(), Ordering::Relaxed);
 
         // Entities have gone on starting during the census.
@@ -239,9 +255,7 @@ impl Watch {
         let refused = mem::take(&mut state.refused);
         drop(state);
 
-        let stops = capacity.stops(&census, waiting).min(STOPS_MAX);
-        let stopped = self.stop_idle(stops);
-        self.was_short = stops > 0;
+        let stopped = self.make_room(&mut capacity, &census, waiting, now);
 
         // Far from the limit, calls only expire in the line if the store is slow.
         let refused = if capacity.is_near() { refused } else { 0 };
@@ -304,6 +318,19 @@ impl Watch {
         census
     }
 
+    /// Counts the active entities, unless that would take too much of the time.
+    fn count_active(&mut self, running: usize, now: Instant) {
+        if now < self.next_count {
+            return;
+        }
+        self.next_count = now + COUNT_PAUSE.mul_f64(running as f64) + PAUSE_MIN;
+        self.active = Active::default();
+        let types = self.gate.state.lock().types.clone();
+        for entity in types {
+            entity.count_active(&self.node, &mut self.active);
+        }
+    }
+
     fn count_starts(&mut self, now: Instant) -> Census {
         let mut census = Census::default();
         let Ok(store) = Store::of(&self.node) else {
@@ -358,15 +385,49 @@ impl Watch {
         started
     }
 
-    /// Asks up to `count` idle entities to stop. Returns their number.
-    fn stop_idle(&mut self, count: usize) -> usize {
+    /// Asks idle entities to stop, while this many keys are `waiting`. Returns their number.
+    fn make_room(
+        &mut self,
+        capacity: &mut Capacity,
+        census: &Census,
+        waiting: usize,
+        now: Instant,
+    ) -> usize {
         let types = self.gate.state.lock().types.clone();
         self.debts.resize(types.len(), 0);
-        (0..count).take_while(|_| self.stop_one(&types)).count()
+
+        let stops = capacity.stops(census, waiting).min(STOPS_MAX);
+        let active_max = capacity.active_stops(census, waiting, now);
+        let mut stopped = 0;
+        let mut active = 0;
+        while stopped < stops
+            && let Some(scope) = self.stop_one(&types, active < active_max)
+        {
+            stopped += 1;
+            if scope != OwnWork::None {
+                active += 1;
+                capacity.stopped_active(now);
+            }
+        }
+
+        self.has_lacked_idle = stopped - active < stops;
+        self.demand = if stops == 0 {
+            Demand::Met
+        } else if waiting > 0 && stopped < stops {
+            Demand::Starved
+        } else {
+            Demand::Short
+        };
+        stopped
     }
 
-    /// Takes the entities from each type in proportion to its number, and tickers last.
-    fn stop_one(&mut self, types: &[&'static dyn EntityType]) -> bool {
+    /// Takes the entities from each type in proportion to its number, and active ones last. Returns
+    /// the scope in which it has found one.
+    fn stop_one(
+        &mut self,
+        types: &[&'static dyn EntityType],
+        may_be_active: bool,
+    ) -> Option<OwnWork> {
         let node = &self.node;
         let mut order = Vec::new();
         let mut total = 0;
@@ -385,11 +446,15 @@ impl Watch {
         }
 
         let types = || order.iter().map(|index| types[*index]);
-        if types().any(|entity| entity.stop_unused(node)) {
-            return true;
+        for scope in OwnWork::ALL {
+            if types().any(|entity| entity.stop_idle(node, scope)) {
+                return Some(scope);
+            }
+            if !may_be_active || !types().all(|entity| entity.is_exhausted(node, scope)) {
+                break;
+            }
         }
-        types().all(|entity| entity.has_only_tickers(node))
-            && types().any(|entity| entity.stop_ticker(node))
+        None
     }
 
     fn report_limit(&self, bytes: usize, total: usize) {

@@ -2,13 +2,13 @@
 
 use noex_core::LocalNode;
 use noex_core::id::EncodedKey;
+use noex_gen_server::durable::OwnWork;
 
 use super::entities::Entities;
 use super::kind::Kind;
 use super::lookup::Table;
-use super::search::Scope;
 use super::{room, starting};
-use crate::memory::{EntityType, LineEntry};
+use crate::memory::{Active, EntityType, LineEntry};
 
 impl EntityType for Kind {
     fn name(&self) -> &'static str {
@@ -26,16 +26,16 @@ impl EntityType for Kind {
         })
     }
 
-    fn stop_unused(&'static self, node: &LocalNode) -> bool {
-        room::stop_idle(entities(self, node), None, Scope::WithoutTickers)
+    fn count_active(&'static self, node: &LocalNode, active: &mut Active) {
+        room::count_active(entities(self, node), active);
     }
 
-    fn has_only_tickers(&'static self, node: &LocalNode) -> bool {
-        room::has_only_tickers(entities(self, node))
+    fn stop_idle(&'static self, node: &LocalNode, scope: OwnWork) -> bool {
+        room::stop_idle(entities(self, node), None, scope)
     }
 
-    fn stop_ticker(&'static self, node: &LocalNode) -> bool {
-        room::stop_idle(entities(self, node), None, Scope::WithTickers)
+    fn is_exhausted(&'static self, node: &LocalNode, scope: OwnWork) -> bool {
+        room::is_exhausted(entities(self, node), scope)
     }
 }
 

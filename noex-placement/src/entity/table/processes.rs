@@ -196,7 +196,6 @@ impl Tag {
     const LEN: u8 = 0x0f;
     const ONE_USE: u8 = 0x10;
     const USES: u8 = Self::USES_MAX * Self::ONE_USE;
-    const TICKS: u8 = 0x40;
 
     /// Forgets one use. Returns `false` if there was none.
     pub(crate) fn take_use(&self) -> bool {
@@ -208,21 +207,12 @@ impl Tag {
         true
     }
 
-    /// Records that the process ticks. That is forgotten when it is used.
-    pub(crate) fn set_ticks(&self) {
-        self.0.set(self.0.get() | Self::TICKS);
-    }
-
-    pub(crate) const fn ticks(&self) -> bool {
-        self.0.get() & Self::TICKS != 0
-    }
-
     /// A process that is used all the time costs no write.
     #[inline]
     fn note_use(&self) {
         let bits = self.0.get();
         if bits & Self::USES != Self::USES {
-            self.0.set((bits & !Self::TICKS) + Self::ONE_USE);
+            self.0.set(bits + Self::ONE_USE);
         }
     }
 }
@@ -261,9 +251,7 @@ mod tests {
         slot.insert((key.clone(), ""));
         let (_, _, tag) = slot.starting_at(0).next().unwrap();
         for (messages, uses) in [(0, 0), (1, 1), (100, 3)] {
-            tag.set_ticks();
             assert!((0..messages).all(|_| slot.find_for_message(&key).is_some()));
-            assert_eq!(tag.ticks(), messages == 0);
             assert_eq!((0..).take_while(|_| tag.take_use()).count(), uses);
         }
     }

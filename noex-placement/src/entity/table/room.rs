@@ -1,22 +1,23 @@
 //! The limits of a host and of its node's memory, and how an idle durable entity makes room.
 
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use noex_core::id::EncodedKey;
-use noex_core::inspect::MessageKind;
 use noex_core::mailbox::Info;
 use noex_core::{ExitReason, Pid};
 use noex_durable::MakeRoom;
 use noex_gen_server::connections::Counts;
+use noex_gen_server::durable::{ActiveServers, OwnWork};
 
 use super::entities::Entities;
-use super::processes::{EntityProcess, Keyed, Tag};
-use super::search::{Hand, Scope};
+use super::processes::{EntityProcess, Tag};
+use super::search::Hand;
 use super::slot::Slot;
 use crate::clock::now;
 use crate::courier::{Held, SLOTS};
 use crate::entity::address::slot_name;
-use crate::memory::{Need, WaitingCall};
+use crate::memory::{Active, Need, WaitingCall};
 
 /// The maximum number of entities in one slot. In practice, it is only reached if keys are
 /// deliberately chosen to hash to the same slot.
@@ -40,8 +41,15 @@ pub(crate) fn make_room(entities: Entities<'_>, slot: u16) -> bool {
 
 /// Asks an idle durable entity to stop. Returns `false` if there is none.
 pub(crate) fn free_room(entities: Entities<'_>, locked: &Slot) -> bool {
-    stop_idle(entities, Some(locked), Scope::WithoutTickers)
-        || (has_only_tickers(entities) && stop_idle(entities, Some(locked), Scope::WithTickers))
+    for scope in OwnWork::ALL {
+        if stop_idle(entities, Some(locked), scope) {
+            return true;
+        }
+        if !is_exhausted(entities, scope) {
+            break;
+        }
+    }
+    false
 }
 
 /// Entities that arrive can take a host far over its limit. A new key then does not wait until the
@@ -91,14 +99,14 @@ pub(crate) fn waiting_call(entities: Entities<'_>, held: &Held) -> Option<Waitin
 
 /// Asks the idle entity to stop that has been used least lately. Returns `false` if there is none.
 /// `locked` is the slot that this thread has locked.
-pub(crate) fn stop_idle(entities: Entities<'_>, locked: Option<&Slot>, scope: Scope) -> bool {
+pub(crate) fn stop_idle(entities: Entities<'_>, locked: Option<&Slot>, scope: OwnWork) -> bool {
     let mut search = entities.common.next_search.lock();
-    if search.is_paused(scope, now()) {
+    if search.is_paused(scope, entities.common.running(), now()) {
         return false;
     }
     let mut sweep = Sweep {
         entities,
-        connections: &Counts::of(entities.node),
+        activities: Activities::of(entities),
         scope,
         has_used: false,
         has_busy: false,
@@ -116,19 +124,57 @@ pub(crate) fn stop_idle(entities: Entities<'_>, locked: Option<&Slot>, scope: Sc
     entities.node.post(pid, Info::Stop(ExitReason::Normal))
 }
 
-/// Returns `true` if an entity that ticks may make room, because no other one will.
-pub(crate) fn has_only_tickers(entities: Entities<'_>) -> bool {
-    entities.common.next_search.lock().has_only_tickers()
+/// Returns `true` if a wider scope may make room, because no entity in this one will.
+pub(crate) fn is_exhausted(entities: Entities<'_>, scope: OwnWork) -> bool {
+    entities.common.next_search.lock().is_exhausted(scope)
+}
+
+/// Adds the active entities of a table to `active`. The caller must have locked no slot.
+pub(crate) fn count_active(entities: Entities<'_>, active: &mut Active) {
+    let activities = Activities::of(entities);
+    for number in 0..SLOTS {
+        let slot = entities.table.slot(number).lock();
+        for (_, process, _) in slot.processes.starting_at(0) {
+            if activities.has_clients(process) {
+                active.connected += 1;
+            } else if activities.own_work(process) != OwnWork::None {
+                active.working += 1;
+            }
+        }
+    }
+}
+
+/// Shows the two things that make a running entity active: clients, and work of its own.
+struct Activities {
+    connections: Arc<Counts>,
+    servers: Arc<ActiveServers>,
+}
+
+impl Activities {
+    fn of(entities: Entities<'_>) -> Self {
+        Self {
+            connections: Counts::of(entities.node),
+            servers: ActiveServers::of(entities.node),
+        }
+    }
+
+    fn has_clients(&self, process: &EntityProcess) -> bool {
+        self.connections.is_in_use(process.pid())
+    }
+
+    fn own_work(&self, process: &EntityProcess) -> OwnWork {
+        self.servers.own_work(process.node(), process.pid())
+    }
 }
 
 /// One search for an idle entity, with what it has seen.
 struct Sweep<'a> {
     entities: Entities<'a>,
-    connections: &'a Counts,
-    scope: Scope,
+    activities: Activities,
+    scope: OwnWork,
     /// Whether an entity was only spared because of its uses, in the current circle.
     has_used: bool,
-    /// Whether one was spared because it is busy.
+    /// Whether one that is in no narrower scope was spared because it is busy.
     has_busy: bool,
 }
 
@@ -164,41 +210,24 @@ impl Sweep<'_> {
 
     fn find_in(&mut self, slot: &Slot, next: &mut usize) -> Option<Pid> {
         for (number, process, tag) in slot.processes.starting_at(*next) {
+            // A handler can change the activity, so the entity must be idle before and after this.
+            let was_idle = process.is_idle();
+            let work = self.activities.own_work(process);
+            if work > self.scope || self.activities.has_clients(process) {
+                continue;
+            }
+
             let was_used = tag.take_use();
-            let is_idle = process.is_idle();
-            if was_used {
-                self.has_used |= is_idle;
-                self.has_busy |= !is_idle;
-            } else if !self.is_spared(slot, process, tag) {
-                if is_idle {
-                    *next = number + 1;
-                    return Some(process.pid());
-                }
-                self.has_busy = true;
+            if !was_idle || !process.is_idle() {
+                self.has_busy |= work == self.scope;
+            } else if was_used {
+                self.has_used = true;
+            } else {
+                *next = number + 1;
+                return Some(process.pid());
             }
         }
         None
-    }
-
-    /// Returns `true` for an entity that has clients, or that ticks and is out of the scope.
-    fn is_spared(&self, slot: &Slot, process: &EntityProcess, tag: &Tag) -> bool {
-        if self.scope == Scope::WithoutTickers {
-            if !tag.ticks() && self.ticks(slot, process) {
-                tag.set_ticks();
-            }
-            if tag.ticks() {
-                return true;
-            }
-        }
-        self.connections.is_in_use(process.pid())
-    }
-
-    /// Returns `true` if the last message of an entity was that of a plain timer, or if the entity
-    /// was started again because it was active.
-    fn ticks(&self, slot: &Slot, process: &EntityProcess) -> bool {
-        let summary = self.entities.node.process_summary(process.pid());
-        summary.is_some_and(|summary| summary.last_message == Some(MessageKind::Timer))
-            || slot.restarts.contains(Keyed::key(process))
     }
 }
 

@@ -4,13 +4,20 @@
 //! message raises the counter of its entity, and the hand lowers it. The first idle entity whose
 //! counter is zero stops. The message that starts an entity does not count, so keys that are used
 //! once displace each other, and not the popular ones.
+//!
+//! The *scope* of a search is the most [`OwnWork`] that it may end. A wider scope is only tried when
+//! the narrower ones are exhausted.
 
 use std::time::{Duration, Instant};
 
-/// The pause after a search that has found nothing.
-const PAUSE: Duration = Duration::from_millis(10);
+use noex_gen_server::durable::OwnWork;
 
-/// How long entities that tick are spared while the others are busy.
+/// The pause after a search that has found nothing. Such a search has visited each entity.
+const PAUSE_PER_ENTITY: Duration = Duration::from_micros(2);
+const PAUSE_MIN: Duration = Duration::from_millis(10);
+const PAUSE_MAX: Duration = Duration::from_millis(250);
+
+/// How long the entities of a wider scope are spared while the others are busy.
 const PATIENCE: Duration = Duration::from_millis(500);
 
 /// The position of the hand: a slot, and the number of a process in it.
@@ -20,21 +27,12 @@ pub(crate) struct Hand {
     pub(crate) number: usize,
 }
 
-/// Which entities a search may stop.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Scope {
-    WithoutTickers,
-    WithTickers,
-}
-
 #[derive(Debug, Default)]
 pub(crate) struct Search {
     pub(crate) hand: Hand,
-    /// The latest run of searches without tickers that have found nothing. Successes in between don't
-    /// end it: a few entities that are idle now and then would keep the tickers from making room.
-    failures: Option<Failures>,
-    /// When a search with tickers has last found nothing.
-    tickers_failed_at: Option<Instant>,
+    /// For each scope, the latest run of searches that have found nothing. Successes in between don't
+    /// end it: a few entities that are idle now and then would keep the others from making room.
+    failures: [Option<Failures>; OwnWork::ALL.len()],
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -46,33 +44,27 @@ struct Failures {
 }
 
 impl Search {
-    pub(crate) fn failed(&mut self, scope: Scope, has_busy: bool, now: Instant) {
-        if scope == Scope::WithTickers {
-            self.tickers_failed_at = Some(now);
-            return;
-        }
-        let first = match self.failures {
+    pub(crate) fn failed(&mut self, scope: OwnWork, has_busy: bool, now: Instant) {
+        let first = match self.failures[scope as usize] {
             Some(failures) if now < failures.last + PATIENCE => failures.first,
             Some(_) | None => now,
         };
-        self.failures = Some(Failures {
+        self.failures[scope as usize] = Some(Failures {
             first,
             last: now,
             has_busy,
         });
     }
 
-    pub(crate) fn is_paused(&self, scope: Scope, now: Instant) -> bool {
-        let failed_at = match scope {
-            Scope::WithoutTickers => self.failures.map(|failures| failures.last),
-            Scope::WithTickers => self.tickers_failed_at,
-        };
-        failed_at.is_some_and(|at| now < at + PAUSE)
+    pub(crate) fn is_paused(&self, scope: OwnWork, entities: usize, now: Instant) -> bool {
+        let pause = PAUSE_PER_ENTITY.mul_f64(entities as f64);
+        let pause = pause.clamp(PAUSE_MIN, PAUSE_MAX);
+        self.failures[scope as usize].is_some_and(|failures| now < failures.last + pause)
     }
 
-    /// Returns `true` if no other entity is expected to become idle.
-    pub(crate) fn has_only_tickers(&self) -> bool {
-        self.failures.is_some_and(|failures| {
+    /// Returns `true` if no entity in this scope is expected to become idle.
+    pub(crate) fn is_exhausted(&self, scope: OwnWork) -> bool {
+        self.failures[scope as usize].is_some_and(|failures| {
             !failures.has_busy || failures.last >= failures.first + PATIENCE
         })
     }
@@ -89,8 +81,8 @@ mod tests {
         let mut search = Search::default();
         let mut fail = |millis, has_busy| {
             let now = began + Duration::from_millis(millis);
-            search.failed(Scope::WithoutTickers, has_busy, now);
-            search.has_only_tickers()
+            search.failed(OwnWork::None, has_busy, now);
+            search.is_exhausted(OwnWork::None)
         };
         let verdicts = [0, 300, 600, 5_000].map(|millis| fail(millis, true));
         assert_eq!(verdicts, [false, false, true, false]);

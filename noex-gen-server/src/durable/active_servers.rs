@@ -1,0 +1,61 @@
+//! `ActiveServers`: shows the timers, tasks and streams of running durable servers to their node.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Weak};
+
+use noex_core::{LocalNode, Pid};
+use parking_lot::Mutex;
+
+use crate::pending_work::PendingWork;
+
+/// The plain timers, tasks and streams of a running durable server. A server that has any is
+/// [active](crate::ending::Activity::Active).
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[expect(
+    clippy::exhaustive_enums,
+    reason = "noex-placement handles each variant"
+)]
+pub enum OwnWork {
+    /// It has none.
+    None,
+    /// It has some, but has handled no timer, task result or stream item yet.
+    Pending,
+    /// It has some, and has handled such a message before.
+    Ticking,
+}
+
+impl OwnWork {
+    /// All variants, in the order in which entities are stopped to make room.
+    pub const ALL: [Self; 3] = [Self::None, Self::Pending, Self::Ticking];
+}
+
+/// The running durable servers of a node that have ever started a plain timer or a task.
+#[derive(Debug, Default)]
+pub struct ActiveServers(Mutex<BTreeMap<Pid, Weak<PendingWork>>>);
+
+impl ActiveServers {
+    /// Returns those of `node`.
+    #[must_use]
+    pub fn of(node: &LocalNode) -> Arc<Self> {
+        node.extension_or_default()
+    }
+
+    /// Returns the work that `server` has now. This neither runs nor waits for code of the user.
+    #[must_use]
+    pub fn own_work(&self, node: &LocalNode, server: Pid) -> OwnWork {
+        // A server removes itself before it drops its work, so no last reference is dropped here.
+        let servers = self.0.lock();
+        let Some(work) = servers.get(&server).and_then(Weak::upgrade) else {
+            return OwnWork::None;
+        };
+        work.own_work(node)
+    }
+
+    pub(crate) fn insert(&self, server: Pid, work: &Arc<PendingWork>) {
+        self.0.lock().insert(server, Arc::downgrade(work));
+    }
+
+    pub(crate) fn remove(&self, server: Pid) {
+        self.0.lock().remove(&server);
+    }
+}
