@@ -40,6 +40,7 @@ pub(crate) fn ended(kind: &'static Kind, entry: Entry, ending: &mut Ending<'_>) 
     };
 
     let mut slot = table.seats.slot(entry.slot).lock();
+    let is_woken = slot.processes.tag(entry.number).is_woken();
     let (process, was_current) = slot.processes.remove(entry.number);
     let key = Keyed::key(&process);
     if let Some(memory) = &entities.common.memory {
@@ -47,16 +48,17 @@ pub(crate) fn ended(kind: &'static Kind, entry: Entry, ending: &mut Ending<'_>) 
     }
     let mut dropped = Vec::new();
     let mut is_given_up = false;
-    let mut continues_elsewhere = false;
-    if !was_current {
-        // Another node has taken the slot without a handover, and does not know of this entity.
-        continues_elsewhere = end_of(entities, &slot, &process, ending) != End::Final;
-        if slot.processes.pid(key).is_none() && !slot.waiting.contains_key(key) {
+    if table.erased().is_abandoned() {
+        // Nothing starts on this node any more, and nothing leaves it.
+    } else if !was_current {
+        if end_of(entities, &slot, &process, is_woken, ending) != End::Final {
+            continue_evicted(entities, &mut slot, key);
+        } else if slot.processes.pid(key).is_none() && !slot.waiting.contains_key(key) {
             slot.restarts.remove(key);
         }
-    } else if !table.erased().is_abandoned() {
+    } else {
         let count = ending.take();
-        let end = match end_of(entities, &slot, &process, ending) {
+        let end = match end_of(entities, &slot, &process, is_woken, ending) {
             // A canary never gives up, so that the entity continues when its slot goes back.
             End::Failed | End::Unclear if entities.is_canary() => End::Interrupted,
             end => end,
@@ -103,9 +105,21 @@ pub(crate) fn ended(kind: &'static Kind, entry: Entry, ending: &mut Ending<'_>) 
     if is_given_up {
         report_given_up(entities, key);
     }
-    if continues_elsewhere {
-        (kind.send_wake_up)(node, entry.slot, key);
+}
+
+/// Restarts an active entity whose slot another node has taken without a handover. Its key follows
+/// the slot like any resident, so this node remembers it until a holder has answered.
+fn continue_evicted(entities: Entities<'_>, slot: &mut Slot, key: &EncodedKey) {
+    slot.restarts.remove(key);
+    slot.restarts.arrived(key, now());
+    if slot.processes.pid(key).is_some() {
+        slot.restarts.started(key, now);
+    } else if !slot.is_open() {
+        slot.waiting
+            .entry(key.clone())
+            .or_insert_with(|| WaitingKey::empty(Step::Ready(now())));
     }
+    entities.visit_soon(slot.number);
 }
 
 /// Returns what the end of a process means for its restart without a message.
@@ -113,6 +127,7 @@ fn end_of(
     entities: Entities<'_>,
     slot: &Slot,
     process: &EntityProcess,
+    is_woken: bool,
     ending: &Ending<'_>,
 ) -> End {
     if !entities.common.is_durable() {
@@ -127,17 +142,28 @@ fn end_of(
         Activity::Starting => slot.restarts.contains(Keyed::key(process)),
         Activity::Active => true,
     };
-    if !is_active {
-        return End::Final;
+    if is_active {
+        return end_of_active(entities, slot, process.pid(), ending);
     }
 
+    // A wake-up may be all that is left of the activity, so it outlasts an interrupted start.
+    if is_woken
+        && ending.activity() == Activity::Starting
+        && end_of_active(entities, slot, process.pid(), ending) == End::Interrupted
+    {
+        return End::Interrupted;
+    }
+    End::Final
+}
+
+fn end_of_active(entities: Entities<'_>, slot: &Slot, pid: Pid, ending: &Ending<'_>) -> End {
     match ending.reason {
         Some(ExitReason::Moved) => End::Interrupted,
         Some(ExitReason::Shutdown) if entities.common.must_go() => End::Interrupted,
         Some(reason) if reason.is_orderly() => End::Final,
         Some(reason) => match Blame::of(reason) {
             Blame::Eviction | Blame::Outage => End::Interrupted,
-            Blame::Server | Blame::Message => end_of_failure(process.pid(), ending),
+            Blame::Server | Blame::Message => end_of_failure(pid, ending),
         },
         // A kill has no reason here. It can also come from a link, or from the store, which refuses
         // the commit of a message or of a tick.

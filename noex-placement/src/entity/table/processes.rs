@@ -82,6 +82,15 @@ impl<P: Keyed> Processes<P> {
         Some(&entry.process)
     }
 
+    /// Returns the tag of the current process for a key.
+    pub(crate) fn tag_of(&self, key: &EncodedKey) -> Option<&Tag> {
+        Some(self.tag(self.number_of(&key.0)?))
+    }
+
+    pub(crate) fn tag(&self, number: u32) -> &Tag {
+        &self.entries[number as usize].tag
+    }
+
     /// Returns the processes from the number `first` on, with their numbers and their tags.
     pub(crate) fn starting_at(&self, first: usize) -> impl Iterator<Item = (usize, &P, &Tag)> {
         (first..self.entries.capacity()).filter_map(|number| {
@@ -196,6 +205,7 @@ impl Tag {
     const LEN: u8 = 0x0f;
     const ONE_USE: u8 = 0x10;
     const USES: u8 = Self::USES_MAX * Self::ONE_USE;
+    const WOKEN: u8 = 0x40;
 
     /// Forgets one use. Returns `false` if there was none.
     pub(crate) fn take_use(&self) -> bool {
@@ -205,6 +215,15 @@ impl Tag {
         }
         self.0.set(bits - Self::ONE_USE);
         true
+    }
+
+    /// Records that the process has got a wake-up.
+    pub(crate) fn set_woken(&self) {
+        self.0.set(self.0.get() | Self::WOKEN);
+    }
+
+    pub(crate) const fn is_woken(&self) -> bool {
+        self.0.get() & Self::WOKEN != 0
     }
 
     /// A process that is used all the time costs no write.

@@ -231,6 +231,7 @@ pub(crate) fn start_waiting<'a>(
         return false;
     };
     while let Some(held) = waiting.queue.pop() {
+        note_if_woken(slot, &held);
         if let Err(refused) = deliver(entities, pid, held) {
             later.failed.push(refused.into_failure());
         }
@@ -283,6 +284,7 @@ pub(crate) fn accept(
 ) -> Result<(), Box<Refused>> {
     let key = &held.to.key;
     if let Some(process) = slot.processes.find_for_message(key) {
+        note_if_woken(slot, &held);
         // A wake-up goes straight to the record of a running entity. A new process gets it as a
         // message, because the record could still be that of its predecessor.
         if held.mail.is_wake_up()
@@ -300,7 +302,10 @@ pub(crate) fn accept(
     }
 
     match start_new(entities, slot, key) {
-        Ok(pid) => deliver(entities, pid, held),
+        Ok(pid) => {
+            note_if_woken(slot, &held);
+            deliver(entities, pid, held)
+        }
         Err(CallError::TooManyEntities) => queue_for_waiting(entities, slot, Step::NoRoom, held),
         Err(error) => Err(Box::new(Refused::Failed(held, error))),
     }
@@ -352,6 +357,15 @@ fn may_wait_for_an_end(entities: Entities<'_>, held: &Held) -> bool {
     !held.mail.is_call()
         && held.mail.is_accepted()
         && entities.common.limited_bytes.load(Ordering::Relaxed) < LIMITED_BYTES_MAX
+}
+
+/// Marks the process that gets a wake-up, which can mean that its key was active on another node.
+fn note_if_woken(slot: &Slot, held: &Held) {
+    if held.mail.is_wake_up()
+        && let Some(tag) = slot.processes.tag_of(&held.to.key)
+    {
+        tag.set_woken();
+    }
 }
 
 fn deliver(entities: Entities<'_>, pid: Pid, held: Held) -> Result<(), Box<Refused>> {
