@@ -8,7 +8,7 @@ use noex_gen_server::Name;
 
 use crate::global::registry_of;
 use crate::proto::{HandedOver, Input, Interest};
-use crate::{ClaimHistory, ItemHolder, ItemRouter, Registry};
+use crate::{ClaimHistory, ItemHolder, ItemRouter, Probation, Registry};
 
 /// The methods for hosts, which are the processes of a distributed supervisor.
 ///
@@ -125,6 +125,12 @@ impl Registry {
     #[doc(hidden)]
     pub fn finish_item(&self, item: Arc<str>) {
         self.handle_now(Input::FinishItem { item });
+    }
+
+    /// Sets the probation of those of `items` that this node owns.
+    #[doc(hidden)]
+    pub fn set_probation(&self, items: Vec<Arc<str>>, probation: Probation) {
+        self.handle_now(Input::SetProbation { items, probation });
     }
 
     /// Returns `true` if `name` belongs to an item, and its server has ended and is not restarted.

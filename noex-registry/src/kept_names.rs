@@ -57,10 +57,32 @@ impl NameKeeper {
 
     /// Releases names that no worker will use, and makes their waiting messages fail.
     pub fn retire(&self, node: &LocalNode, names: Vec<Arc<str>>) {
+        self.change(names.clone(), KeptChange::Retire);
+        self.forget_later(node, names);
+    }
+
+    /// Retires the item itself and the other names of its server, unless another node owns it.
+    pub fn retire_item(&self, node: &LocalNode, host: Pid) {
+        let names = self
+            .registry
+            .retire_item(node, Arc::clone(&self.item), host);
+        self.forget_later(node, names);
+    }
+
+    /// Frees the name of the item if this node has retired it. Returns `true` in that case.
+    #[must_use]
+    pub fn reuse_item(&self) -> bool {
+        let is_retired = self.registry.has_retired(&self.item);
+        if is_retired {
+            self.change(vec![Arc::clone(&self.item)], KeptChange::Forget);
+        }
+        is_retired
+    }
+
+    fn forget_later(&self, node: &LocalNode, names: Vec<Arc<str>>) {
         if names.is_empty() {
             return;
         }
-        self.change(names.clone(), KeptChange::Retire);
         let keeper = self.clone();
         drop(task::spawn_vital(node, "registry", async move {
             sleep(RETIRED_TIME).await;

@@ -56,6 +56,8 @@ pub use items::Item;
 #[doc(hidden)]
 pub use kept_names::NameKeeper;
 pub use presence::{Presence, PresenceError, PresenceWatcher};
+#[doc(hidden)]
+pub use proto::Probation;
 pub use proto::{ClaimHistory, GroupEvent, ItemEvent, ItemHolder};
 #[doc(hidden)]
 pub use proto::{Counting, HostName};

@@ -512,6 +512,24 @@ impl Registry {
         self.driver.lock().machine().item_holders(prefix)
     }
 
+    /// Returns the holder of an item.
+    #[doc(hidden)]
+    pub fn item_holder(&self, item: &str) -> Option<ItemHolder> {
+        self.driver.lock().machine().item_holder(item)
+    }
+
+    /// Retires an item, and returns the names that this has retired.
+    pub(crate) fn retire_item(&self, node: &LocalNode, item: Arc<str>, host: Pid) -> Vec<Arc<str>> {
+        let mut driver = self.driver.lock();
+        let names = driver.machine().names_to_retire(&item);
+        self.handle_locked(&mut driver, node, Input::RetireItem { item, host });
+        names
+    }
+
+    pub(crate) fn has_retired(&self, name: &str) -> bool {
+        self.driver.lock().machine().has_retired(name)
+    }
+
     pub(crate) fn local_claim(&self, name: &str) -> Option<ClaimHistory> {
         self.driver.lock().machine().local_claim(name)
     }

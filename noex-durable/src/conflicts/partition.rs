@@ -42,22 +42,52 @@ pub(crate) struct Partition {
 #[derive(Debug)]
 struct Host {
     name: Arc<str>,
-    items: BTreeSet<Arc<str>>,
+    items: Items,
     /// The hash of `items`. A host only yields to one that can run all of them.
     hash: u64,
     /// Whether the host is new, and has yet to be compared with nodes that have never connected.
     is_undecided: AtomicBool,
 }
 
+#[derive(Debug)]
+enum Items {
+    Fixed(BTreeSet<Arc<str>>),
+    /// All names with this prefix.
+    Dynamic(String),
+}
+
 impl Conflicts {
     /// Records that the process `pid` is the host `name`, which runs these `items` unless a better
     /// side of a network partition does.
     pub fn add_items(&self, node: &LocalNode, pid: Pid, name: Arc<str>, items: BTreeSet<Arc<str>>) {
-        if items.is_empty() || !self.leases.backend().is_shared() {
+        if items.is_empty() {
             return;
         }
         let names = Vec::from_iter(items.iter().map(|item| &**item));
         let hash = protocol_id(&names.join("\0"));
+        let items = Items::Fixed(items);
+        self.add_partition_host(node, pid, name, items, hash);
+    }
+
+    /// Like [`add_items`](Self::add_items), for a host that can run any item below its name.
+    pub fn add_dynamic_items(&self, node: &LocalNode, pid: Pid, name: Arc<str>) {
+        let prefix = format!("{name}/");
+        let hash = protocol_id(&prefix);
+        let items = Items::Dynamic(prefix);
+        self.add_partition_host(node, pid, name, items, hash);
+    }
+
+    fn add_partition_host(
+        &self,
+        node: &LocalNode,
+        pid: Pid,
+        name: Arc<str>,
+        items: Items,
+        hash: u64,
+    ) {
+        if !self.leases.backend().is_shared() {
+            return;
+        }
         let partition = Arc::clone(&self.partition);
         let ended = node.ended(pid);
         let beats = self.leases.lease().and_then(|lease| lease.beats());
@@ -188,7 +218,10 @@ fn report_yielding(node: &LocalNode, host: &str, winner: &Entry) {
 }
 
 fn has_item(hosts: &[Arc<Host>], item: &str) -> bool {
-    hosts.iter().any(|host| host.items.contains(item))
+    hosts.iter().any(|host| match &host.items {
+        Items::Fixed(items) => items.contains(item),
+        Items::Dynamic(prefix) => item.starts_with(prefix),
+    })
 }
 
 /// Ends processes, and those that they have started with a link, without `terminate`. The claim of

@@ -19,6 +19,7 @@ mod blockers;
 mod unsettled;
 mod auxiliary_reads;
 mod claim;
+mod claimed_rows;
 mod key_claim;
 mod task_claim;
 mod claim_wait;

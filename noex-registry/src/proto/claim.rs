@@ -11,6 +11,7 @@ use noex_core::{Creation, Pid};
 use serde::{Deserialize, Serialize};
 
 use super::node_pid::node_pid;
+use super::probation::Probation;
 
 /// The maximum length of a name, in bytes.
 const NAME_SIZE_MAX: usize = 255;
@@ -133,6 +134,8 @@ pub(crate) struct Claim {
     /// Whether the claim is not in use yet, because its node is still asking the other members.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     is_tentative: bool,
+    #[serde(default, skip_serializing_if = "Probation::is_new")]
+    pub(crate) probation: Probation,
 }
 
 impl Claim {
@@ -144,6 +147,7 @@ impl Claim {
             host: None,
             is_finished: false,
             is_tentative: false,
+            probation: Probation::New,
         }
     }
 
@@ -164,6 +168,7 @@ impl Claim {
             host: Some(host),
             is_finished: false,
             is_tentative: false,
+            probation: Probation::New,
         }
     }
 
@@ -199,6 +204,10 @@ impl Claim {
             is_finished: true,
             ..self
         }
+    }
+
+    pub(crate) const fn with_probation(self, probation: Probation) -> Self {
+        Self { probation, ..self }
     }
 
     pub(crate) const fn tentative(self, is_tentative: bool) -> Self {

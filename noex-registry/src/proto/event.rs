@@ -12,6 +12,7 @@ use super::group_event::GroupEvent;
 use super::item_table::{HandedOver, Interest, ItemEvent};
 use super::kept_names::KeptChange;
 use super::message::Message;
+use super::probation::Probation;
 
 /// The current time on the monotonic clock and on the wall clock.
 #[derive(Debug, Clone, Copy)]
@@ -88,6 +89,13 @@ pub(crate) enum Input {
     RunItem { item: Arc<str>, pid: Pid },
     /// The server of an item that this node owns has ended and will not be restarted.
     FinishItem { item: Arc<str> },
+    /// Set the probation of those of the items that this node owns.
+    SetProbation {
+        items: Vec<Arc<str>>,
+        probation: Probation,
+    },
+    /// An item no longer exists. Make the messages to its names fail, unless another node owns it.
+    RetireItem { item: Arc<str>, host: Pid },
     /// Change the names that an item of this node keeps for its workers.
     KeptNames {
         item: Arc<str>,

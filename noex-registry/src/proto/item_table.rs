@@ -8,6 +8,7 @@ use std::sync::Arc;
 use noex_core::{Creation, Pid};
 
 use super::claim::ClaimHistory;
+use super::probation::Probation;
 
 /// The node that owns an item (a name that a distributed supervisor owns for a server).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -22,6 +23,9 @@ pub struct ItemHolder {
     pub is_arriving: bool,
     /// Whether the item's server has ended and will not be restarted.
     pub is_finished: bool,
+    /// Whether a dynamic child is suspected if the node crashes.
+    #[doc(hidden)]
+    pub probation: Probation,
 }
 
 impl ItemHolder {
@@ -33,6 +37,7 @@ impl ItemHolder {
             is_draining,
             is_arriving: false,
             is_finished: false,
+            probation: Probation::New,
         }
     }
 }

@@ -17,6 +17,7 @@ use super::item_name::SlotName;
 use super::item_table::{HandedOver, Interest, ItemEvent, ItemHolder};
 use super::machine::Machine;
 use super::node_pid::node_pid;
+use super::probation::Probation;
 use super::table::Standing;
 
 impl Machine {
@@ -133,6 +134,40 @@ impl Machine {
         }
     }
 
+    pub(super) fn set_probation(&mut self, items: Vec<Arc<str>>, probation: Probation) {
+        for item in items {
+            if self.items.is_local(&item) {
+                self.change_item_claim(item, |claim| claim.with_probation(probation));
+            }
+        }
+    }
+
+    /// Returns the names that [`Self::retire_item`] would retire.
+    pub(crate) fn names_to_retire(&self, item: &Arc<str>) -> Vec<Arc<str>> {
+        if self.items.is_local(item) || self.table.winner(item).is_none() {
+            self.items.names_of(item)
+        } else {
+            Vec::new()
+        }
+    }
+
+    /// Retires the names of an item that this node or no node owns.
+    pub(super) fn retire_item(&mut self, item: &Arc<str>, host: Pid, now: Now) {
+        let names = self.names_to_retire(item);
+        self.forget_item(item);
+        for name in names {
+            let history = ClaimHistory::new(self.clock.tick(now.wall), self.me);
+            let claim = Claim::retired(host, history);
+            self.add_local(Entry::Claim { name, claim });
+        }
+    }
+
+    pub(crate) fn has_retired(&self, name: &str) -> bool {
+        self.table
+            .claim(name, self.me)
+            .is_some_and(Claim::is_retired)
+    }
+
     /// Marks items as being handed over, so that callers wait for the next holder. Requests a
     /// confirmation from the nodes in `asked`.
     pub(super) fn announce_handover(
@@ -227,6 +262,7 @@ impl Machine {
             is_draining: claim.is_draining(),
             is_arriving: standing.has_predecessor,
             is_finished: claim.is_finished,
+            probation: claim.probation,
         });
         self.items.set_holder(name, holder).is_some()
     }

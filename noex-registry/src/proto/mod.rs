@@ -13,6 +13,7 @@
 mod cluster_time;
 mod node_pid;
 mod item_name;
+mod probation;
 mod claim;
 mod counting;
 mod rank;
@@ -58,6 +59,7 @@ pub use counting::Counting;
 pub use group_event::GroupEvent;
 pub use item_name::HostName;
 pub use item_table::{ItemEvent, ItemHolder};
+pub use probation::Probation;
 
 pub(crate) use claim::is_valid_name;
 pub(crate) use cluster_time::Clocks;

@@ -1527,12 +1527,7 @@ fn item_events(outputs: &[Output]) -> Vec<ItemEvent> {
 }
 
 fn changed(item: &str, holder: Option<(u64, bool)>) -> ItemEvent {
-    let holder = holder.map(|(node, is_draining)| ItemHolder {
-        is_arriving: false,
-        is_finished: false,
-        node: creation(node),
-        is_draining,
-    });
+    let holder = holder.map(|(node, is_draining)| ItemHolder::new(creation(node), is_draining));
     let item = item.into();
     ItemEvent::Changed { item, holder }
 }

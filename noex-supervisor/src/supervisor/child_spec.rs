@@ -377,6 +377,21 @@ impl PlacedSpec {
         Self(spec)
     }
 
+    /// Wraps `spec`, and replaces its id.
+    #[must_use]
+    pub fn with_id(spec: ChildSpec, id: Arc<str>) -> Self {
+        Self(ChildSpec { id, ..spec })
+    }
+
+    /// Describes a permanent child whose starts all fail with `reason`.
+    #[must_use]
+    pub fn failing(id: Arc<str>, reason: ExitReason) -> Self {
+        Self(ChildSpec::with_start(id, move |_, _| -> StartFuture {
+            let error = StartError::Init(reason.clone());
+            Box::pin(ready(Err(FailedStart::Other(error))))
+        }))
+    }
+
     /// Returns the name of the child within its supervisor.
     #[must_use]
     pub fn id(&self) -> &str {

@@ -1,0 +1,25 @@
+//! Pure: `Probation`, whether a dynamic child is suspected if its node crashes.
+
+use serde::{Deserialize, Serialize};
+
+/// How far a dynamic child has come with its start. It is part of the claim, so that the other
+/// hosts know it after a crash. The numbers count the consecutive crashes before this start.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[expect(clippy::exhaustive_enums, reason = "`noex` does not export it")]
+pub enum Probation {
+    /// The claim is new. Other items than dynamic children stay in this state.
+    #[default]
+    New,
+    /// The host waits before it starts the child.
+    Delayed(u8),
+    /// The delay is over.
+    Retried(u8),
+    /// The node has survived the start.
+    Passed,
+}
+
+impl Probation {
+    pub(super) const fn is_new(&self) -> bool {
+        matches!(self, Self::New)
+    }
+}
