@@ -31,6 +31,9 @@ pub(crate) enum Kind {
     /// An attempt of a job has failed.
     Job,
     Undecodable,
+    /// A server has refused calls, or they have expired in its mailbox. It counts once for each
+    /// scan, so that one hot key does not outweigh all others.
+    MissedCalls,
     /// A kind of a later release.
     #[serde(other)]
     Unknown,
@@ -56,7 +59,7 @@ pub(crate) struct Tally {
     pub(crate) settled: Extent,
     /// The highest numbers that any window has had.
     pub(crate) peak: Extent,
-    /// For jobs, all attempts of the function.
+    /// For jobs, all attempts of the function. For missed calls, the number of calls.
     pub(crate) attempts: u64,
 }
 
@@ -76,7 +79,7 @@ pub(crate) struct FailureLog {
     /// The uptime at the last call of [`advance`](Self::advance).
     now: Duration,
     /// Set on a canary while the store is in trouble, because handlers wait for it.
-    pub(crate) ignores_hangs: bool,
+    pub(crate) ignores_delays: bool,
     /// Set on a drained node. It runs no jobs, and its last ones are what a canary is compared with.
     pub(crate) keeps_jobs: bool,
 }
@@ -141,13 +144,25 @@ impl Extent {
 impl FailureLog {
     /// Adds one failure, of the entity with this key if there is one.
     pub(crate) fn add_one(&mut self, category: Category, key: Option<&[u8]>) {
-        if category.kind == Kind::Hang && self.ignores_hangs {
+        if category.kind == Kind::Hang && self.ignores_delays {
             return;
         }
         if let Some(key) = key {
             self.add_key(category.clone(), key);
         }
         self.add(category, 1, 0);
+    }
+
+    /// Adds the calls that one server has missed since the previous scan.
+    pub(crate) fn add_missed_calls(&mut self, server: &str, key: Option<&[u8]>, calls: u64) {
+        if self.ignores_delays {
+            return;
+        }
+        let category = Category::new(Kind::MissedCalls, server);
+        if let Some(key) = key {
+            self.add_key(category.clone(), key);
+        }
+        self.add(category, 1, calls);
     }
 
     pub(crate) fn add(&mut self, category: Category, failures: u64, attempts: u64) {

@@ -49,6 +49,8 @@ pub(crate) struct Reading {
     pub(crate) dropped: u64,
     /// The calls that the process has refused since its start.
     pub(crate) refused: u64,
+    /// The calls that have expired in its mailbox since its start.
+    pub(crate) expired: u64,
     /// Whether the process is still handling the same message as in the previous scan.
     pub(crate) is_same_handler: bool,
 }
@@ -65,6 +67,7 @@ pub(crate) struct History {
     /// The current handler has been running for at least this long.
     pub(crate) busy_for: Duration,
     refused: u64,
+    expired: u64,
     /// `None` unless the process is overloaded.
     pub(crate) refusals: Option<Refusals>,
 }
@@ -86,6 +89,7 @@ impl History {
             capacity,
             dropped,
             refused,
+            expired,
             is_same_handler,
         } = reading;
         let long_len = if len >= GROWING_LEN { len } else { 0 };
@@ -104,6 +108,7 @@ impl History {
                 Duration::ZERO
             },
             refused,
+            expired,
             refusals: self.refusals_after(refused.saturating_sub(self.refused), elapsed),
         }
     }
@@ -120,6 +125,11 @@ impl History {
     pub(crate) const fn hangs_again(self, before: Self) -> bool {
         let period = HUNG_HANDLER.as_millis();
         self.busy_for.as_millis() / period > before.busy_for.as_millis() / period
+    }
+
+    /// Returns how many calls were refused or have expired since the scan `before`.
+    pub(crate) const fn missed_calls_since(self, before: Self) -> u64 {
+        (self.refused + self.expired).saturating_sub(before.refused + before.expired)
     }
 
     pub(crate) const fn is_full(self) -> bool {

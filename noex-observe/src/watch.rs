@@ -57,6 +57,10 @@ async fn watch_processes(state: &State) {
             let category = Category::new(Kind::Hang, &server);
             state.ended.log.lock().add_one(category, key);
         }
+        for (server, key, calls) in scanner.missed_calls.drain(..) {
+            let key = key.as_ref().map(|key| &*key.0);
+            state.ended.log.lock().add_missed_calls(&server, key, calls);
+        }
         state.servers.lock().clone_from(&scanner.totals);
         state.census.send_replace(Arc::clone(&scanner.census));
         pause = INTERVAL.max(pause_after(state.node.process_count()));
@@ -80,6 +84,8 @@ struct Scanner {
     hangs: u64,
     /// The servers whose handlers have hung for another 5 s in this scan.
     hanging: Vec<(ServerType, Option<EncodedKey>)>,
+    /// The servers with newly refused or expired calls in this scan, and the number of these calls.
+    missed_calls: Vec<(ServerType, Option<EncodedKey>, u64)>,
 }
 
 impl Scanner {
@@ -108,6 +114,7 @@ impl Scanner {
                 capacity: mailbox.capacity,
                 dropped: mailbox.dropped,
                 refused: mailbox.skipped_calls.refused,
+                expired: mailbox.skipped_calls.expired,
                 is_same_handler: is_handling && !is_waiting && node.mark_handler(pid),
             };
 
@@ -116,10 +123,7 @@ impl Scanner {
             census.add(&process, history);
             if is_of_program(process.server.as_deref()) {
                 self.work.messages += mailbox.handled;
-                self.hangs += u64::from(history.begins_to_hang(before));
-                if history.hangs_again(before) {
-                    self.hanging.push((server_type(&process), node.key_of(pid)));
-                }
+                self.count_delays(node, &process, before, history);
             }
 
             // One type can run both as an entity and as a plain server.
@@ -146,6 +150,25 @@ impl Scanner {
         self.work.failures += self.hangs;
         self.census = Arc::new(census.finish());
         self
+    }
+
+    /// Notes the hangs and the missed calls of a server of the program, for the verdict on canaries.
+    fn count_delays(
+        &mut self,
+        node: &LocalNode,
+        process: &ProcessSummary,
+        before: History,
+        history: History,
+    ) {
+        let key = || node.key_of(process.pid);
+        self.hangs += u64::from(history.begins_to_hang(before));
+        if history.hangs_again(before) {
+            self.hanging.push((server_type(process), key()));
+        }
+        let calls = history.missed_calls_since(before);
+        if calls > 0 {
+            self.missed_calls.push((server_type(process), key(), calls));
+        }
     }
 
     fn report(&mut self, node: &LocalNode, process: &ProcessSummary, history: History) {

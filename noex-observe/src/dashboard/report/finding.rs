@@ -12,6 +12,7 @@ pub(crate) enum Reason {
     Hangs,
     Undecodable,
     Jobs,
+    Slow,
     /// Also stands for the reasons of later releases.
     #[serde(other)]
     Failures,
@@ -33,6 +34,7 @@ impl Reason {
             Self::Hangs => "hangs",
             Self::Undecodable => "undecodable",
             Self::Jobs => "jobs",
+            Self::Slow => "slow",
             Self::Failures => "failures",
         }
     }

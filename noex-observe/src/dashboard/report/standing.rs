@@ -19,6 +19,8 @@ pub(crate) struct Standing {
     pub(crate) work: Work,
     /// Since when each window has had a failure.
     pub(crate) failing_since: Option<Millis>,
+    /// `false` if the node, or one that has forwarded its brief, runs a release before 0.1.7.
+    pub(crate) counts_missed_calls: bool,
 }
 
 /// What still counts against a release after one of its nodes has gone down.

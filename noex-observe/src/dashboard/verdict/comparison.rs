@@ -15,12 +15,17 @@ const FACTOR: f64 = 2.0;
 const MARGIN: f64 = 3.0;
 const DEVIATIONS: f64 = 3.0;
 
+/// Any node may miss this part of its calls. One short stall hits many keys at the same time.
+const MISSED_PART: f64 = 0.000_5;
+
 /// The sums of the nodes on one side of a comparison.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Sample {
     pub(crate) work: Work,
     slots: usize,
     tallies: BTreeMap<Category, Tally>,
+    /// Whether one of the nodes does not report the calls that it misses.
+    lacks_missed_calls: bool,
 }
 
 impl Sample {
@@ -33,14 +38,18 @@ impl Sample {
         self.add_tallies(brief, |_| true);
     }
 
-    /// Adds a drained node. It knows how the jobs did before they moved, and still has clients.
+    /// Adds a drained node. It knows how its work did before it moved, and still has clients.
     pub(crate) fn add_drained(&mut self, brief: &Brief) {
         self.add_tallies(brief, |category| {
-            matches!(category.kind, Kind::Job | Kind::Undecodable)
+            matches!(
+                category.kind,
+                Kind::Job | Kind::Undecodable | Kind::MissedCalls
+            )
         });
     }
 
     fn add_tallies(&mut self, brief: &Brief, is_wanted: impl Fn(&Category) -> bool) {
+        self.lacks_missed_calls |= !brief.standing.unwrap_or_default().counts_missed_calls;
         for (category, tally) in brief.tallies.iter().flatten() {
             if is_wanted(category) {
                 self.tallies
@@ -78,6 +87,19 @@ pub(crate) fn compare(program: &str, canary: &Sample, ordinary: &Sample) -> Vec<
     findings
 }
 
+/// Whether the canaries will be worse once their latest missed calls count, unless the next reports
+/// of the ordinary nodes excuse them.
+pub(crate) fn may_be_slow(canary: &Sample, ordinary: &Sample) -> bool {
+    canary.tallies.iter().any(|(category, tally)| {
+        let own = Tally {
+            settled: tally.all,
+            ..*tally
+        };
+        category.kind == Kind::MissedCalls
+            && is_slower(own, ordinary.tally(category), canary, ordinary)
+    })
+}
+
 fn compare_category(
     category: &Category,
     own: Tally,
@@ -106,6 +128,14 @@ fn compare_category(
             Reason::Hangs,
             format!("Handlers of {subject} have been stuck for 5 s {numbers}."),
         ),
+        Kind::MissedCalls if is_slower(own, theirs, canary, ordinary) => (
+            Reason::Slow,
+            format!(
+                "Calls to {subject} were refused or have expired {} times in {} messages, against \
+                 {} in {}.",
+                own.attempts, canary.work.messages, theirs.attempts, ordinary.work.messages
+            ),
+        ),
         Kind::Job if exceeds(own.settled.count, expected_of_jobs) => (
             Reason::Jobs,
             format!(
@@ -121,7 +151,13 @@ fn compare_category(
                 format!("It can't decode {subject} that the ordinary nodes have sent."),
             )
         }
-        Kind::End | Kind::Message | Kind::Hang | Kind::Job | Kind::Undecodable | Kind::Unknown => {
+        Kind::End
+        | Kind::Message
+        | Kind::Hang
+        | Kind::Job
+        | Kind::MissedCalls
+        | Kind::Undecodable
+        | Kind::Unknown => {
             return None;
         }
     };
@@ -152,6 +188,42 @@ fn is_more_frequent(own: Tally, theirs: Tally, canary: &Sample, ordinary: &Sampl
     let is_more_than_ever = is_faster && exceeds(own.settled.count, theirs.peak.count as f64);
 
     exceeds(own.settled.count, by_messages.max(by_slots)) && (has_more_keys || is_more_than_ever)
+}
+
+/// Compares the missed calls of one server type. Unlike other failures, they also follow from the
+/// load of a key, so a few keys never make a canary worse, however many calls they miss.
+fn is_slower(own: Tally, theirs: Tally, canary: &Sample, ordinary: &Sample) -> bool {
+    // Nodes without keys don't show what is slow now in both versions.
+    let tolerated = if ordinary.slots == 0 {
+        usual(0, 0)
+    } else {
+        MISSED_PART
+    };
+    if ordinary.lacks_missed_calls
+        || !exceeds(own.attempts, tolerated * canary.work.messages as f64)
+    {
+        return false;
+    }
+    if own.all.keys == 0 {
+        return is_more_frequent(own, theirs, canary, ordinary);
+    }
+
+    // With most of the slots, the canary may have taken over all hot keys of the ordinary nodes.
+    let has_new_keys = exceeds(own.settled.keys, theirs.peak.keys as f64);
+    if ordinary.slots == 0 {
+        return has_new_keys;
+    }
+    if canary.slots > ordinary.slots && !has_new_keys {
+        return false;
+    }
+
+    let by_slots = canary.slots as f64 / ordinary.slots as f64;
+    // After its share was lowered, the window still has the keys that the canary has given back.
+    let by_messages =
+        canary.work.entity_messages as f64 / ordinary.work.entity_messages.max(1) as f64;
+    let part = by_slots.max(by_messages);
+    exceeds(own.settled.keys, theirs.all.keys as f64 * part)
+        && exceeds(own.settled.count, theirs.all.count as f64 * part)
 }
 
 /// Returns the failures for each attempt. Few attempts say little: without any, one in ten may fail.

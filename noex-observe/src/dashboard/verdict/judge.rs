@@ -129,7 +129,7 @@ impl Judge {
         let mut log = recording.state.ended.log.lock();
         let has_store_trouble = lacks_store || node.uptime() < self.store_trouble_until;
         let slots = share_of(node).slots();
-        log.ignores_hangs = has_store_trouble && slots > Some(0);
+        log.ignores_delays = has_store_trouble && slots > Some(0);
         log.keeps_jobs = slots == Some(0);
         report.brief.tallies = Some(log.advance(node.uptime()));
         drop(log);
@@ -215,6 +215,7 @@ impl Judge {
             share,
             has_start_share: !self.has_had_keys && !recording.has_set_share.load(Relaxed),
             work: self.work.advance(total, node.uptime()),
+            counts_missed_calls: true,
             ..Standing::default()
         };
         for holding in report.holdings.iter() {

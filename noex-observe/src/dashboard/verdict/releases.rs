@@ -181,6 +181,7 @@ impl Release {
             }
         }
         self.findings.clone_from(&self.compared);
-        self.is_judged = Some(canary.work.entity_messages >= MESSAGES_MIN);
+        let has_sample = canary.work.entity_messages >= MESSAGES_MIN;
+        self.is_judged = Some(has_sample && !comparison::may_be_slow(&canary, &ordinary));
     }
 }

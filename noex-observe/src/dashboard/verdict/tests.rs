@@ -39,6 +39,7 @@ impl Node {
             standing: Standing {
                 share: share.parse().unwrap(),
                 slots,
+                counts_missed_calls: true,
                 ..Standing::default()
             },
             total: Work::default(),
@@ -57,6 +58,14 @@ impl Node {
         let key = key.map(u64::to_le_bytes);
         let key = key.as_ref().map(<[u8; 8]>::as_slice);
         self.log.add_one(Category::new(kind, subject), key);
+    }
+
+    /// Lets each of these keys miss so many calls in one scan.
+    fn miss(&mut self, keys: impl IntoIterator<Item = u64>, calls: u64) {
+        for key in keys {
+            self.log
+                .add_missed_calls("Cart", Some(&key.to_le_bytes()), calls);
+        }
     }
 
     fn report(&mut self, now: Duration) {
@@ -124,10 +133,89 @@ fn contract_c92_other_failures_of_the_old_version_do_not_hide_a_stuck_handler() 
 #[test]
 fn handlers_that_wait_for_the_store_do_not_count() {
     let mut nodes = pair();
-    nodes[1].log.ignores_hangs = true;
+    nodes[1].log.ignores_delays = true;
+    nodes[1].miss(0..10, 12);
     for key in 0..10 {
         nodes[1].fail(Kind::Hang, "Cart", Some(key));
     }
+    assert_eq!(settle(&mut nodes), []);
+}
+
+#[test]
+fn contract_c92_a_canary_whose_keys_miss_calls_is_slow_even_beside_a_hot_key_elsewhere() {
+    let mut nodes = pair();
+    for _scan in 0..300 {
+        nodes[0].miss([500], 1_000);
+    }
+    for _scan in 0..4 {
+        nodes[1].miss(0..10, 3);
+    }
+    for node in &mut nodes {
+        node.report(secs(1));
+    }
+    assert_eq!(releases(&nodes)[1].is_judged, Some(false));
+    assert_eq!(settle(&mut nodes), [Reason::Slow]);
+}
+
+#[test]
+fn contract_c92_hot_keys_that_only_the_canary_has_ever_had_do_not_condemn_it() {
+    for (share, slots) in [("1%", 10), ("50%", 512), ("100%", 1_024)] {
+        let mut nodes = [
+            Node::new("1", "off", 1_024 - slots),
+            Node::new("2", share, slots),
+        ];
+        nodes[0].handle(20_000);
+        for _scan in 0..300 {
+            nodes[1].handle(4_000);
+            nodes[1].miss(0..3, 1_000);
+        }
+        assert_eq!(settle(&mut nodes), [], "{share}");
+        assert_eq!(releases(&nodes)[1].is_judged, Some(true));
+    }
+}
+
+#[test]
+fn with_all_slots_a_canary_may_have_as_many_hot_keys_as_the_other_nodes_had() {
+    for share in ["off", "0%"] {
+        for (keys, expected) in [(10, &[][..]), (100, &[Reason::Slow])] {
+            let mut nodes = [Node::new("1", share, 0), Node::new("2", "100%", 1_024)];
+            nodes[0].miss(0..10, 100);
+            nodes[0].report(secs(1));
+            nodes[0].report(secs(1_000));
+            nodes[1].handle(200 * keys);
+            nodes[1].miss(0..keys, 100);
+            nodes[1].report(secs(10));
+            assert_eq!(reasons(&nodes), expected, "{share}");
+        }
+    }
+}
+
+#[test]
+fn one_short_stall_of_a_busy_canary_is_tolerated() {
+    let mut nodes = pair();
+    nodes[1].handle(100_000);
+    nodes[1].miss(0..50, 1);
+    assert_eq!(settle(&mut nodes), []);
+}
+
+#[test]
+fn a_plain_server_is_slow_unless_it_misses_calls_on_the_ordinary_nodes_too() {
+    for (first, expected) in [(1, &[Reason::Slow][..]), (0, &[])] {
+        let mut nodes = pair();
+        for node in &mut nodes[first..] {
+            for _scan in 0..20 {
+                node.log.add_missed_calls("Search", None, 5);
+            }
+        }
+        assert_eq!(settle(&mut nodes), expected);
+    }
+}
+
+#[test]
+fn missed_calls_are_not_compared_with_a_release_that_does_not_count_them() {
+    let mut nodes = pair();
+    nodes[0].standing = from_value(json!({ "share": "off", "slots": 1_014 })).unwrap();
+    nodes[1].miss(0..10, 12);
     assert_eq!(settle(&mut nodes), []);
 }
 
@@ -342,14 +430,14 @@ impl Schedule {
         }
     }
 
-    /// Returns the first second with a finding. If `is_bad`, half of the canary's messages fail in a
-    /// way of their own.
-    fn run(mut self, is_bad: bool) -> Option<(u64, Vec<Finding>)> {
+    /// Returns the first second with a finding. With a `mistake`, half of the canary's messages fail
+    /// in this way of their own.
+    fn run(mut self, mistake: Option<Kind>) -> Option<(u64, Vec<Finding>)> {
         for now in 0..Self::SHARES.len() as u64 * Self::STEP_SECONDS {
             let share: Share = Self::SHARES[(now / Self::STEP_SECONDS) as usize]
                 .parse()
                 .unwrap();
-            self.run_second(now, share, is_bad);
+            self.run_second(now, share, mistake);
             let canary = releases(&self.nodes).pop().unwrap();
             if canary.is_worse {
                 return Some((now, canary.findings));
@@ -358,7 +446,7 @@ impl Schedule {
         None
     }
 
-    fn run_second(&mut self, now: u64, share: Share, is_bad: bool) {
+    fn run_second(&mut self, now: u64, share: Share, mistake: Option<Kind>) {
         let covered = u64::from(share.slots().unwrap());
         let holder = |slot: u64| {
             if slot < covered {
@@ -380,14 +468,24 @@ impl Schedule {
             node.handle(1);
             if self.rng.random_bool(flakiness) {
                 node.fail(Kind::End, "Cart", Some(key));
-            } else if is_bad && holder == Self::CANARY && self.rng.random() {
-                node.fail(Kind::Hang, "Cart", Some(key));
+                node.miss([key], 1);
+            } else if let Some(kind) = mistake
+                && holder == Self::CANARY
+                && self.rng.random()
+            {
+                if kind == Kind::MissedCalls {
+                    node.log
+                        .add_missed_calls("Order", Some(&key.to_le_bytes()), 1);
+                } else {
+                    node.fail(kind, "Cart", Some(key));
+                }
             }
         }
         for slot in self.poisoned.iter().chain(&self.poisoned) {
             let node = &mut self.nodes[holder(*slot)];
             node.handle(1);
             node.fail(Kind::End, "Cart", Some(*slot));
+            node.miss([*slot], 100);
         }
 
         for (index, node) in self.nodes.iter_mut().enumerate() {
@@ -416,15 +514,20 @@ impl Schedule {
 fn contract_c92_no_schedule_makes_a_good_release_worse() {
     // In seed 11, an outage hits more keys than a node lists. In 20, it is just before 100 %.
     for seed in seeds(quick_or_thorough(0..4, 0..200)).chain([11, 20]) {
-        assert_eq!(Schedule::new(seed).run(false), None, "seed {seed}");
+        assert_eq!(Schedule::new(seed).run(None), None, "seed {seed}");
     }
 }
 
 #[test]
 fn contract_c92_each_schedule_finds_a_bad_release_at_one_percent() {
     for seed in seeds(quick_or_thorough(0..4, 0..200)) {
-        let (second, findings) = Schedule::new(seed).run(true).unwrap();
-        assert!(second < 2 * Schedule::STEP_SECONDS, "seed {seed}: {second}");
-        assert_eq!(findings[0].reason, Reason::Hangs, "seed {seed}");
+        for (kind, reason) in [
+            (Kind::Hang, Reason::Hangs),
+            (Kind::MissedCalls, Reason::Slow),
+        ] {
+            let (second, findings) = Schedule::new(seed).run(Some(kind)).unwrap();
+            assert!(second < 2 * Schedule::STEP_SECONDS, "seed {seed}: {second}");
+            assert_eq!(findings[0].reason, reason, "seed {seed}");
+        }
     }
 }
