@@ -53,6 +53,8 @@ pub(crate) struct Reading {
     pub(crate) expired: u64,
     /// Whether the process is still handling the same message as in the previous scan.
     pub(crate) is_same_handler: bool,
+    /// Whether the store does not answer, and the process may depend on it.
+    pub(crate) lacks_store: bool,
 }
 
 /// The signs of overload that successive scans have found in one process. Most processes have none,
@@ -66,6 +68,8 @@ pub(crate) struct History {
     pub(crate) dropped: u64,
     /// The current handler has been running for at least this long.
     pub(crate) busy_for: Duration,
+    /// The part of `busy_for` in which the process has lacked its store.
+    stalled_for: Duration,
     refused: u64,
     expired: u64,
     /// `None` unless the process is overloaded.
@@ -91,6 +95,7 @@ impl History {
             refused,
             expired,
             is_same_handler,
+            lacks_store,
         } = reading;
         let long_len = if len >= GROWING_LEN { len } else { 0 };
         let is_full =
@@ -98,7 +103,7 @@ impl History {
         let in_a_row = |scans: u32, holds| if holds { scans.saturating_add(1) } else { 0 };
         Self {
             long_len,
-            growing_scans: in_a_row(self.growing_scans, long_len > self.long_len),
+            growing_scans: in_a_row(self.growing_scans, long_len > self.long_len && !lacks_store),
             // A mailbox that drops its oldest messages is full by design, so it is not reported.
             full_scans: in_a_row(self.full_scans, is_full && dropped == 0),
             dropped,
@@ -107,6 +112,11 @@ impl History {
             } else {
                 Duration::ZERO
             },
+            stalled_for: match (is_same_handler, lacks_store) {
+                (true, true) => self.stalled_for + elapsed,
+                (true, false) => self.stalled_for,
+                (false, _) => Duration::ZERO,
+            },
             refused,
             expired,
             refusals: self.refusals_after(refused.saturating_sub(self.refused), elapsed),
@@ -114,7 +124,12 @@ impl History {
     }
 
     pub(crate) fn is_slow(self) -> bool {
-        self.busy_for >= SLOW_HANDLER
+        self.busy_for >= SLOW_HANDLER + self.stalled_for
+    }
+
+    /// Whether the handler would count as slow if the store had answered.
+    pub(crate) fn waits_for_store(self) -> bool {
+        self.busy_for >= SLOW_HANDLER && !self.is_slow()
     }
 
     pub(crate) fn begins_to_hang(self, before: Self) -> bool {

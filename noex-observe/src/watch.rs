@@ -8,8 +8,10 @@ use futures_util::future::join_all;
 use noex_core::id::EncodedKey;
 use noex_core::inspect::{ProcessSummary, Status};
 use noex_core::{CallError, EventKind, LocalNode, Pid, report, task};
+use noex_durable::Store;
 use noex_gen_server::call_stats;
 use noex_gen_server::ending::is_internal;
+use noex_gen_server::versions::{Catalog, CatalogEntry};
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::backlog;
@@ -28,6 +30,10 @@ const PAUSE_PER_PROCESS: Duration = Duration::from_micros(20);
 
 /// The runtime is overloaded if a new task has not run after this time.
 pub(crate) const OVERLOAD_DELAY: Duration = Duration::from_millis(500);
+
+/// The store is stalled if it has not answered for this long. That shows before a handler that waits
+/// for it counts as slow, and long before a silent store counts as unavailable.
+const STORE_DELAY: Duration = Duration::from_secs(1);
 
 const ROUND_TRIP_INTERVAL: Duration = Duration::from_secs(5);
 
@@ -48,6 +54,7 @@ async fn watch_processes(state: &State) {
     loop {
         let counted = scanner.work.messages;
         scanner.work = Work::finished(state);
+        scanner.is_store_stalled = is_store_stalled(state);
         scanner = unblock(&state.node, move |node| scanner.scan(node, pause)).await;
         // A process that ends during a scan is missing until the next one.
         scanner.work.messages = scanner.work.messages.max(counted);
@@ -68,6 +75,12 @@ async fn watch_processes(state: &State) {
     }
 }
 
+fn is_store_stalled(state: &State) -> bool {
+    // A handler that blocks the runtime also holds up the store's answers, and is the real cause.
+    let is_running = *state.runtime_delay.lock() < OVERLOAD_DELAY;
+    is_running && Store::of(&state.node).is_ok_and(|store| store.is_stalled(STORE_DELAY))
+}
+
 /// Returns how long to pause after reading `items` processes or names, to limit the CPU load.
 pub(crate) fn pause_after(items: usize) -> Duration {
     PAUSE_PER_PROCESS.mul_f64(items as f64)
@@ -80,6 +93,7 @@ struct Scanner {
     limiter: ReportLimiter<ServerType>,
     census: Arc<Census>,
     work: Work,
+    is_store_stalled: bool,
     /// The handlers of the program that have hung so far.
     hangs: u64,
     /// The servers whose handlers have hung for another 5 s in this scan.
@@ -101,6 +115,7 @@ impl Scanner {
         let histories = std::mem::take(&mut self.histories);
         let previous = Arc::clone(&self.census);
         let mut census = previous.next(node.uptime());
+        let catalog = Catalog::entries(node);
         for process in processes::all(node) {
             let ProcessSummary { pid, mailbox, .. } = process;
             // Only servers are checked for slow handlers. Other processes, such as tasks, may run
@@ -116,6 +131,7 @@ impl Scanner {
                 refused: mailbox.skipped_calls.refused,
                 expired: mailbox.skipped_calls.expired,
                 is_same_handler: is_handling && !is_waiting && node.mark_handler(pid),
+                lacks_store: self.is_store_stalled && may_need_store(node, &process, &catalog),
             };
 
             let before = histories.get(&pid).copied().unwrap_or_default();
@@ -234,6 +250,13 @@ impl Scanner {
             );
         }
     }
+}
+
+/// Whether `process` is an entity, a part of noex, or a server whose state can be stored.
+fn may_need_store(node: &LocalNode, process: &ProcessSummary, catalog: &[CatalogEntry]) -> bool {
+    let server = server_type(process);
+    let is_storable = |entry: &CatalogEntry| entry.server == server && entry.format.is_some();
+    node.has_key(process.pid) || is_internal(&server) || catalog.iter().any(is_storable)
 }
 
 fn server_type(process: &ProcessSummary) -> ServerType {

@@ -12,6 +12,7 @@ use parking_lot::Mutex;
 use tokio::task::AbortHandle;
 use tokio::time::{Instant, sleep};
 
+use super::open_requests::OpenRequests;
 use super::renewed_leases::RenewedLeases;
 use super::stored_time::stored_time;
 use crate::backend::{Answer, Answered, Backend, BackendError, Pace};
@@ -61,6 +62,7 @@ pub(crate) struct Connection {
     warned_kinds: Mutex<BTreeSet<&'static str>>,
     /// Counts the requests that are being retried: each of them has a clone of this `Arc`.
     retrying: Arc<()>,
+    requests: OpenRequests,
 }
 
 struct AbortOnDrop(AbortHandle);
@@ -84,6 +86,7 @@ impl Connection {
             reported_slow: Mutex::default(),
             warned_kinds: Mutex::default(),
             retrying: Arc::default(),
+            requests: OpenRequests::default(),
         }
     }
 
@@ -115,6 +118,7 @@ impl Connection {
     where
         F: Future<Output = Result<T, BackendError>>,
     {
+        let _open = self.requests.open();
         let mut retrying = None;
         let outcome = loop {
             match request().await {
@@ -192,6 +196,11 @@ impl Connection {
             is_available: self.is_available(),
             ..*self.stats.lock()
         }
+    }
+
+    /// Returns the age of the oldest request that has no outcome yet.
+    pub(crate) fn longest_wait(&self) -> Duration {
+        self.requests.longest_wait()
     }
 
     fn is_available(&self) -> bool {

@@ -4,6 +4,7 @@
 //! gets the outcomes of its commits, and as a [`Rivalry`], which can refuse a claim but never grants one.
 
 mod connection;
+mod open_requests;
 mod stored_time;
 mod lease;
 mod lease_watch;

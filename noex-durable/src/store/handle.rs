@@ -221,6 +221,12 @@ impl Store {
         self.leases.lease()?.server_of(key)
     }
 
+    /// Whether the store is unavailable, or has left a request unanswered for this long.
+    #[must_use]
+    pub fn is_stalled(&self, limit: Duration) -> bool {
+        !self.stats().is_available || self.leases.connection.longest_wait() >= limit
+    }
+
     /// Stops using the store at once.
     pub fn abort(&self) {
         self.leases.abort();

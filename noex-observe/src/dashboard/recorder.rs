@@ -211,6 +211,7 @@ impl Recorder {
             ..Report::default()
         };
         report.brief.figures = self.figures(recording, &report.calls);
+        report.waiting_for_store = state.census.borrow().waiting_for_store;
         report.brief.versions = Some(Versions::of(node));
         report.brief.has_clients = Counts::of(node).total() > 0;
 

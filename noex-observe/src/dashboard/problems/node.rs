@@ -68,8 +68,7 @@ pub(crate) fn of_node(
     if lacks_store {
         found.push(of_store(recent));
     } else {
-        let title = format!("The store is slow for {}", id.name());
-        found.extend(of_shortage(EventKind::StoreSlow, title, recent));
+        found.extend(of_slow_store(id, report.waiting_for_store, recent));
     }
     let title = format!("{} is low on memory", id.name());
     found.extend(of_shortage(EventKind::MemoryLow, title, recent));
@@ -316,6 +315,19 @@ fn of_store(recent: &[EventRow]) -> Problem {
         "The store is unavailable".into(),
         text,
     )
+}
+
+/// Returns the problem of a store that is available, but slow or locked.
+fn of_slow_store(id: &NodeId, waiting: usize, recent: &[EventRow]) -> Option<Problem> {
+    let kind = EventKind::StoreSlow;
+    let title = format!("The store is slow for {}", id.name());
+    let servers = match waiting {
+        0 => return of_shortage(kind, title, recent),
+        1 => "A server waits".to_owned(),
+        count => format!("{count} servers wait"),
+    };
+    let text = format!("{servers} for it. Check the load of the database, and its locks.");
+    Some(Problem::warning(Subject::Events(kind), title, text))
 }
 
 /// Returns one problem for all parked messages. Unlike their events, it lasts until they are gone.

@@ -31,6 +31,8 @@ pub(crate) struct Census {
     pub(crate) troubled: BTreeMap<Pid, Trouble>,
     /// The number of processes in trouble that `troubled` has no room for.
     pub(crate) more_troubled: usize,
+    /// The number of servers that the store holds up. They are not in `troubled` for that.
+    pub(crate) waiting_for_store: usize,
     pub(crate) overload: Option<Overload>,
     pub(crate) forest: Forest,
     pub(crate) message_rate: f32,
@@ -166,6 +168,7 @@ impl CensusBuilder<'_> {
 
         let census = &mut self.census;
         census.message_rate += rate;
+        census.waiting_for_store += usize::from(history.waits_for_store());
         census.longest_mailbox = census.longest_mailbox.max(process.mailbox.len);
         census.top.add(process, rate);
         census.forest.add(process);

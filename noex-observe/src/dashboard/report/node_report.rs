@@ -43,6 +43,9 @@ pub(crate) struct Report {
     /// Only its problem is kept and sent.
     #[serde(skip)]
     pub(crate) overload: Option<Overload>,
+    /// The number of servers that the store holds up. Only its problem is kept and sent.
+    #[serde(skip)]
+    pub(crate) waiting_for_store: usize,
     /// Only their problems are kept and sent.
     #[serde(skip)]
     pub(crate) down_children: Vec<DownChild>,
