@@ -111,7 +111,7 @@ groups:
         expr: noex:recent_events{event="clock_skew"} > 0
         labels: { severity: warning }
         annotations:
-          summary: 'The clock of {{ $labels.instance }} differs from that of another node'
+          summary: 'The clock of {{ $labels.instance }} differs from that of another node, or the clock of its store was set back'
           runbook: docs/guide/troubleshooting.md#the-clocks-differ
 
       - alert: NoexNodePaused

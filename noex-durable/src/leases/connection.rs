@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::panic::resume_unwind;
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
+use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::time::Duration;
 
 use noex_core::process::catch_future;
@@ -50,6 +50,8 @@ pub(crate) struct Connection {
     pub(crate) has_tables: AtomicBool,
     /// Whether this node has queued a write of any state.
     pub(super) has_written_states: AtomicBool,
+    /// The latest time that any lease of this node has read, in seconds since 1970.
+    pub(super) latest_time: AtomicU64,
     pub(crate) renewed: Mutex<RenewedLeases>,
     /// The claims of the items with these prefixes are deleted once they are free.
     pub(super) expiring_prefixes: Mutex<BTreeSet<String>>,
@@ -79,6 +81,7 @@ impl Connection {
             backend,
             has_tables: AtomicBool::new(false),
             has_written_states: AtomicBool::new(false),
+            latest_time: AtomicU64::new(0),
             renewed: Mutex::default(),
             expiring_prefixes: Mutex::default(),
             stats: Mutex::default(),

@@ -231,7 +231,19 @@ impl Lease {
 
     /// See [`Connection::now`].
     pub(crate) fn now(&self) -> Duration {
-        self.connection.now(&self.node)
+        let now = self.connection.now(&self.node);
+        let latest = &self.connection.latest_time;
+        // All servers come here, so only one of them in each second writes.
+        if latest.load(Ordering::Relaxed) < now.as_secs() {
+            latest.fetch_max(now.as_secs(), Ordering::Relaxed);
+        }
+        now
+    }
+
+    /// Returns how far [`now`](Self::now) is behind its latest value, in whole seconds.
+    pub(crate) fn clock_setback(&self) -> Duration {
+        let latest = self.connection.latest_time.load(Ordering::Relaxed);
+        Duration::from_secs(latest.saturating_sub(self.now().as_secs()))
     }
 
     /// Returns when this node has last taken over from one that may have crashed, in milliseconds since

@@ -1,5 +1,6 @@
 //! Reports the messages that nothing takes, and large backlogs. No server can do that: the receiver may
-//! not exist, not start, or hang. Each round also corrects the retries from a clock that was ahead.
+//! not exist, not start, or hang. Each round also reports a clock that was ahead, and
+//! corrects its retries.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
@@ -38,6 +39,10 @@ const RECEIVERS_MAX: usize = 32;
 /// [`Crowd`]. It is reported again whenever it has doubled.
 const BACKLOG_MAX: u64 = 10_000;
 
+/// A clock that was set back is reported at this interval, until it is less than `SETBACK_MIN` behind.
+const SETBACK_INTERVAL: Duration = Duration::from_mins(1);
+const SETBACK_MIN: Duration = Duration::from_secs(10);
+
 /// An attempt that is due: the receiver, the row, its `since` and its failures.
 type Attempt = (Receiver, MessageId, StoredTime, u32);
 
@@ -52,6 +57,7 @@ struct Patrol<'a> {
     backlogs: BTreeMap<Arc<str>, u64>,
     /// The length of each backlog in the last round.
     lengths: BTreeMap<Arc<str>, u64>,
+    setback_reported: Option<Instant>,
 }
 
 /// Why many receivers of a kind wait, although nothing is wrong with them.
@@ -71,8 +77,10 @@ pub(crate) async fn patrol(lease: &Lease, scanner: &Scanner) -> Infallible {
         positions: BTreeMap::new(),
         backlogs: BTreeMap::new(),
         lengths: BTreeMap::new(),
+        setback_reported: None,
     };
     loop {
+        patrol.check_clock();
         let _repeated_in_the_next_round = lease
             .auxiliary()
             .rewind(rewind_at(StoredTime::ceil(lease.now())))
@@ -231,6 +239,26 @@ impl Patrol<'_> {
             .await?;
         let rows = pages.into_iter().flatten();
         Ok(rows.min_by_key(|row| (row.since, row.id.number)))
+    }
+
+    /// Timers are not moved up, because a recurring one would repeat the runs that it made early.
+    fn check_clock(&mut self) {
+        let setback = self.lease.clock_setback();
+        let is_recent = |at: Instant| at.elapsed() < SETBACK_INTERVAL;
+        if setback < SETBACK_MIN || self.setback_reported.is_some_and(is_recent) {
+            return;
+        }
+        self.setback_reported = Some(Instant::now());
+        let clock = match self.lease.backend().clock() {
+            Some(_) => "database",
+            None => "node",
+        };
+        report!(
+            target: LOG, warn, self.lease.node, EventKind::ClockSkew, clock, ?setback,
+            "the clock of the store was set back: timers that were set or have fired before that \
+             are silent until it catches up; set them again with `repeat` or `schedule`, and \
+             check NTP"
+        );
     }
 
     fn check_length(&mut self, backlog: &Backlog, reported: Option<u64>) {

@@ -426,6 +426,7 @@ fn of_event(event: &EventRow, recent: &[EventRow]) -> Option<Problem> {
         EventKind::StateLost => "A state was lost",
         EventKind::LeaseLost => "A node lost its lease in the store",
         EventKind::StoreWentBack => "The store went back in time",
+        EventKind::ClockSkew if event.fields.contains_key("setback") => "Timers may be late",
         EventKind::WrongStore => "Two nodes have different stores",
         EventKind::StateNotStored => "A commit was not stored",
         EventKind::NameConflict => "Two processes had the same name",
@@ -438,6 +439,9 @@ fn of_event(event: &EventRow, recent: &[EventRow]) -> Option<Problem> {
     };
 
     let mut text = event.fields.get("chain").unwrap_or(&event.message).clone();
+    if event.kind == EventKind::ClockSkew {
+        text = format!("By up to {}, because {text}", event.field("setback"));
+    }
     if event.kind == EventKind::StateNeedsCanary {
         text = format!("{text}: {}", event.field("reason"));
     }
