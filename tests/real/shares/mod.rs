@@ -9,3 +9,4 @@ mod draining;
 mod input;
 mod store_front;
 mod promoting;
+mod slow_release;

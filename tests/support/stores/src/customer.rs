@@ -64,6 +64,12 @@ impl Customer {
         }
     }
 
+    #[call]
+    pub async fn quote(&self) {
+        let millis = if mistake() == "is slow" { 2_000 } else { 50 };
+        tokio::time::sleep(Duration::from_millis(millis)).await;
+    }
+
     #[job(timeout = Duration::from_secs(30))]
     async fn ship(job: Job<Self>) -> Result<(), Failure> {
         assert_ne!(mistake(), "breaks jobs", "the mistake of this release");
