@@ -704,7 +704,7 @@ pub mod supervisor {
     pub use crate::old_names::in_supervisor::*;
     pub use noex_placement::{
         DistributedChildInfo, DistributedSupervisor, DistributedSupervisorBuilder,
-        DistributedSupervisorClient,
+        DistributedSupervisorClient, DynamicChildInfo, DynamicChildState, DynamicChildren,
     };
     pub use noex_supervisor::supervisor::{
         ChildCounts, ChildInfo, ChildKind, ChildSpec, ChildState, DeleteChildError,
@@ -738,8 +738,8 @@ pub mod prelude {
     pub use crate::store::Alarm;
     pub use crate::supervisor::{
         Application, ApplicationError, ChildSpec, DistributedSupervisor,
-        DistributedSupervisorClient, DynamicSupervisor, DynamicSupervisorClient, Restart, Shutdown,
-        Strategy, Supervisor, SupervisorClient, TaskSupervisor, run_application,
+        DistributedSupervisorClient, DynamicChildren, DynamicSupervisor, DynamicSupervisorClient,
+        Restart, Shutdown, Strategy, Supervisor, SupervisorClient, TaskSupervisor, run_application,
     };
     pub use crate::task::Task;
     pub use crate::{

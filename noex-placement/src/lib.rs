@@ -9,6 +9,7 @@
 //!   plan/       pure: which items this host claims, hands over and asks for
 //!
 //!   courier/    brings the messages to children and entities, also while they move
+//!   dynamic/    the replicated list of the children that are started at run time
 //!   memory/     the memory limit: how many durable entities a node runs
 //! ```
 //!
@@ -25,11 +26,15 @@ mod host;
 mod courier;
 mod key_slot;
 mod memory;
+mod dynamic;
 mod children;
 #[cfg(feature = "entities")]
 pub mod entity;
 
 pub use children::{DistributedSupervisorBuilder, route_children};
+pub use dynamic::{
+    DynamicChildInfo, DynamicChildState, DynamicChildren, delayed_children, dynamic_supervisors,
+};
 pub use host::{
     DistributedChildInfo, DistributedSupervisor, DistributedSupervisorArgs,
     DistributedSupervisorCall, DistributedSupervisorClient, HostMessage, StateChunk, finish_steps,

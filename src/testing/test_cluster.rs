@@ -123,6 +123,14 @@ impl TestCluster {
         node.unwrap_or_else(|| panic!("no node with the name `{name}` is running"))
     }
 
+    /// Returns `true` if a dynamic child waits for its start, because its last node was lost.
+    pub(super) fn has_delayed_children(&self) -> bool {
+        let nodes = Vec::from_iter(self.nodes().values().cloned());
+        nodes
+            .iter()
+            .any(|node| !noex_placement::delayed_children(node.as_ref()).is_empty())
+    }
+
     /// Starts another node, and waits until it knows the names and groups of its cluster.
     ///
     /// # Panics

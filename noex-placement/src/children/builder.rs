@@ -2,12 +2,13 @@
 
 use std::sync::Arc;
 
-use noex_core::{LocalNode, Pid};
+use noex_core::{LocalNode, Pid, Wire};
 use noex_gen_server::Start;
 use noex_supervisor::ChildSpec;
 use noex_supervisor::parts::PlacedSpec;
 
 use super::child_servers::Children;
+use super::factory::Factory;
 use crate::host::{DistributedSupervisor, start_host};
 use crate::plan::{MoveNotice, Settings};
 
@@ -22,6 +23,9 @@ pub struct DistributedSupervisorBuilder {
     pub(super) move_after: Option<u32>,
     pub(crate) workers: Option<Workers>,
     pub(super) children: Vec<PlacedSpec>,
+    pub(super) factory: Option<Factory>,
+    /// The dynamic supervisor whose list this one follows, or whose coordinator it runs.
+    pub(super) list_name: Option<Arc<str>>,
 }
 
 /// Declares that the children are *workers*: servers of noex itself, which run empty when they are
@@ -43,7 +47,60 @@ impl DistributedSupervisor {
             move_after: None,
             workers: None,
             children: Vec::new(),
+            factory: None,
+            list_name: None,
         }
+    }
+
+    /// Returns a builder for a supervisor whose children are started and terminated at run time,
+    /// from any node, with [`DynamicChildren`](crate::DynamicChildren).
+    ///
+    /// `describe` gets the id and the arguments of a child. It runs on the child's node before each
+    /// start, and must not block. If it panics, or the arguments can't be decoded, that start fails.
+    ///
+    /// The children restart and move like fixed ones, with two differences:
+    ///
+    /// - A child that ends and is not restarted is removed.
+    /// - If a node is lost within 10 s of starting a child, the child may be the cause. Its next
+    ///   start is delayed by 15 to 30 s. The delay doubles each time, up to an hour.
+    ///
+    /// If the node has a store, the list of children is kept there, and all nodes that run the
+    /// supervisor need the same store.
+    ///
+    /// # Examples
+    /// ```
+    /// use noex::prelude::*;
+    /// # struct Feed(String);
+    /// # #[noex::server]
+    /// # impl Feed {
+    /// #     fn init(url: String) -> Self { Self(url) }
+    /// #     #[call] fn url(&self) -> String { self.0.clone() }
+    /// # }
+    ///
+    /// # #[tokio::main(flavor = "current_thread")]
+    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    /// let _node = Node::start_local().await;
+    /// let _supervisor = DistributedSupervisor::dynamic("feeds", |id, url: String| {
+    ///     ChildSpec::new(id, move || Feed::start(url.clone()))
+    /// })
+    /// .start()
+    /// .await?;
+    ///
+    /// let feeds = DynamicChildren::<String>::of("feeds");
+    /// feeds.start_child("acme", "https://acme.example".into()).await?;
+    /// assert_eq!(Global("feeds/acme").url().await?, "https://acme.example");
+    /// feeds.terminate_child("acme").await?;
+    /// # Ok(())
+    /// # }
+    /// ```
+    pub fn dynamic<A: Wire>(
+        name: impl Into<Arc<str>>,
+        describe: impl Fn(&str, A) -> ChildSpec + Send + Sync + 'static,
+    ) -> DistributedSupervisorBuilder {
+        let mut builder = Self::builder(name);
+        builder.factory = Some(Factory::new(describe));
+        builder.list_name = Some(Arc::clone(&builder.name));
+        builder
     }
 }
 
@@ -106,13 +163,13 @@ impl DistributedSupervisorBuilder {
     /// # Errors
     /// [`StartError::AlreadyStarted`](noex_gen_server::StartError::AlreadyStarted) if the node
     /// has a supervisor with this name.
-    /// [`StartError::Init`](noex_gen_server::StartError::Init) if two children have the same id, or
-    /// if the node has no registry.
+    /// [`StartError::Init`](noex_gen_server::StartError::Init) if two children have the same id, if
+    /// a dynamic supervisor was given fixed children, or if the node has no registry.
     pub fn start(self) -> Start<DistributedSupervisor> {
         let has_movable = self.children.iter().any(|child| child.movable().is_some());
         let settings = Settings {
             min_hosts: self.min_hosts,
-            rebalances: self.moves_all || has_movable,
+            rebalances: self.moves_all || has_movable || self.factory.is_some(),
             batch_size: usize::MAX,
             notice: self.workers.map(|workers| workers.notice),
             // With more hosts than workers, one host would otherwise keep all of them.

@@ -1,5 +1,6 @@
 //! `Children`: starts and stops the children that a distributed supervisor owns.
 
+use std::any::Any;
 use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
 use std::fmt::Display;
@@ -13,7 +14,7 @@ use noex_durable::{Blame, Claim, Residences, States, Store, Urgency, Vacate};
 use noex_gen_server::StartError;
 use noex_gen_server::mail::Mail;
 use noex_gen_server::task::Task;
-use noex_registry::NameKeeper;
+use noex_registry::{ItemHolder, NameKeeper, Registry};
 use noex_supervisor::parts::{
     FailedStart, Failure, Outages, PlacedSpec, Root, Subtree, TakenName, Tasks, stop_child_with,
     stop_children,
@@ -22,15 +23,20 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinSet;
 
 use super::builder::{DistributedSupervisorBuilder, Workers};
+use super::early_exits::EarlyExits;
 use super::kept::report_dropped;
+use super::listed::{HelpersStarted, Listed};
 use super::local_child::{Arrival, LocalChild};
+use super::probation::Due;
 use super::residents::{announce, can_leave};
 use super::route_children;
 use super::starting::{StartOutcome, Starting};
 use super::stopping::{BACKLOG_NESTED, BACKLOG_NESTED_ON_LAST_HOST, Next, Stopping};
 use super::table::courier_of;
+use crate::dynamic::{LocalState, Update, states_of};
 use crate::host::{
-    AnyState, Cause, Change, Decoded, Done, End, Fate, ItemEnded, Leaving, Packed, Posted, Servers,
+    AnyState, Cause, Change, Decoded, Done, End, Fate, ItemEnded, Leaving, Packed, Posted,
+    Prepared, Servers,
 };
 use crate::log_target::CHILDREN as LOG;
 use crate::plan::{Input, ItemId};
@@ -41,40 +47,42 @@ const LOGGED_IDS_MAX: usize = 20;
 /// The children of a distributed supervisor.
 #[derive(Debug)]
 pub(super) struct Children {
-    node: LocalNode,
-    host: Pid,
-    supervisor: Arc<str>,
+    pub(super) node: LocalNode,
+    pub(super) host: Pid,
+    pub(super) supervisor: Arc<str>,
     /// Whether rebalancing also moves children that lose their state in a move.
     moves_all: bool,
     /// See [`DistributedSupervisorBuilder::move_after`].
-    move_after: Option<u32>,
-    outages: Outages,
+    pub(super) move_after: Option<u32>,
+    pub(super) outages: Outages,
     workers: Option<Workers>,
     /// The attempts that workers have left on this node.
     residences: Residences,
-    specs: BTreeMap<ItemId, PlacedSpec>,
-    servers: BTreeMap<ItemId, Server>,
-    locals: BTreeMap<ItemId, LocalChild>,
+    pub(super) specs: BTreeMap<ItemId, PlacedSpec>,
+    pub(super) servers: BTreeMap<ItemId, Server>,
+    pub(super) locals: BTreeMap<ItemId, LocalChild>,
     items_by_pid: BTreeMap<Pid, ItemId>,
     /// The children that were asked to stop for a move.
-    moving: BTreeSet<ItemId>,
+    pub(super) moving: BTreeSet<ItemId>,
     is_stopping: bool,
     /// Set once all children must run empty, because the node stops.
     leaving: Option<mpsc::WeakSender<Infallible>>,
-    /// The exit reasons of recently ended processes that are not in `items_by_pid`. They are kept
-    /// because the exit of a server can be reported before its start.
-    ended_early: BTreeMap<Pid, ExitReason>,
-    tasks: Tasks,
-    /// The node's store. `None` unless the store is shared between nodes or a child is durable.
+    ended_early: EarlyExits,
+    pub(super) tasks: Tasks,
+    /// The node's store. `None` unless the store is shared, or has a state of this supervisor.
     store: Option<Store>,
     /// The items that are waiting for a name, or for their claim in the store. Removing an entry
     /// cancels the wait.
     claiming: BTreeMap<ItemId, oneshot::Sender<()>>,
+    pub(super) registry: Arc<Registry>,
+    pub(super) listed: Listed,
+    /// See [`DistributedSupervisorBuilder::list_name`].
+    list_name: Option<Arc<str>>,
 }
 
 /// The server of an item that this node owns.
 #[derive(Debug)]
-enum Server {
+pub(super) enum Server {
     /// The server starts once the previous holder has released the item. Before that, both nodes
     /// could handle the messages that have arrived.
     Arriving(Arrival),
@@ -82,6 +90,8 @@ enum Server {
     /// the server once it has started.
     Starting(Option<End>),
     Running(Pid),
+    /// A dynamic child waits, because it may have made its last node crash.
+    Delayed,
     /// The server has ended, but workers below it still have their mailboxes.
     Ending,
 }
@@ -112,6 +122,11 @@ impl Children {
         host: Pid,
         builder: DistributedSupervisorBuilder,
     ) -> Result<Self, ExitReason> {
+        if builder.factory.is_some() && !builder.children.is_empty() {
+            let text = "a dynamic supervisor can't have fixed children: use two supervisors";
+            return Err(ExitReason::error(text));
+        }
+
         let mut specs = BTreeMap::new();
         for child in builder.children {
             let item: ItemId = format!("{}/{}", builder.name, child.id()).into();
@@ -128,9 +143,16 @@ impl Children {
         let has_durable = specs.values().any(is_durable);
         let store = match Store::of(node) {
             Ok(store) if has_durable || store.backend().is_shared() => Some(store),
+            Ok(store) if builder.list_name.is_some() => Some(store),
             Err(error) if has_durable => return Err(ExitReason::error(error)),
             Ok(_) | Err(_) => None,
         };
+
+        if builder.factory.is_some()
+            && let Some(store) = &store
+        {
+            store.leases().expire_claims(&builder.name);
+        }
 
         let residences = Residences::default();
         if builder.workers.is_some() {
@@ -154,10 +176,13 @@ impl Children {
             moving: BTreeSet::new(),
             is_stopping: false,
             leaving: None,
-            ended_early: BTreeMap::new(),
+            ended_early: EarlyExits::default(),
             tasks: Tasks::default(),
             store,
             claiming: BTreeMap::new(),
+            registry: Registry::of(node).expect("a host checks that first"),
+            listed: Listed::new(builder.factory),
+            list_name: builder.list_name,
         })
     }
 
@@ -169,6 +194,7 @@ impl Children {
         mut taken: Option<TakenName>,
     ) -> impl Future<Output = Result<Claims, ExitReason>> + use<> {
         let store = self.store.clone();
+        let permission = self.listed.permission(item);
         let item = Arc::clone(item);
         let (tx, stopped) = oneshot::channel();
         self.claiming.insert(Arc::clone(&item), tx);
@@ -180,6 +206,10 @@ impl Children {
                 Some(store) => Some(store.claim(&item).await.map_err(ExitReason::error)?),
                 None => None,
             };
+            // This comes last, because the child may have been terminated during the other waits.
+            if let Some(permission) = permission {
+                permission.await;
+            }
             Ok(Claims {
                 in_store,
                 name: taken,
@@ -198,18 +228,22 @@ impl Children {
         self.claiming.remove(&item);
         let end = match self.servers.remove(&item) {
             Some(Server::Starting(end)) => end,
-            Some(Server::Arriving(_) | Server::Running(_) | Server::Ending) | None => None,
+            Some(Server::Arriving(_) | Server::Running(_) | Server::Delayed | Server::Ending)
+            | None => None,
         };
+        self.begin_probation(&item);
 
         match outcome {
             StartOutcome::TimedOut => {
                 self.locals.entry(Arc::clone(&item)).or_default().slow_inits += 1;
                 let error = "init took too long";
+                self.report_start(&item, Err(StartError::Timeout));
                 self.failed(&item, Failure::Start, &error);
                 let cause = Cause::NotStarted(error.to_owned());
                 self.ended(item, None, Some(cause));
             }
             StartOutcome::Running(pid) => {
+                self.report_start(&item, Ok(pid));
                 self.outages.started(self.specs[&item].id());
                 let local = self.locals.entry(Arc::clone(&item)).or_default();
                 local.failed_starts = 0;
@@ -217,8 +251,10 @@ impl Children {
                 local.subtree.started(&self.node, &keeper, pid);
                 self.items_by_pid.insert(pid, Arc::clone(&item));
                 self.servers.insert(Arc::clone(&item), Server::Running(pid));
-                if let Some(reason) = self.ended_early.remove(&pid) {
+                if let Some(reason) = self.ended_early.remove(pid) {
                     self.exited(pid, reason);
+                } else if self.listed.is_removed(&item) {
+                    self.shut_down(&item, pid);
                 } else if let Some(end) = end {
                     self.stop(item, end);
                 } else if let Some(leaving) = &self.leaving {
@@ -254,6 +290,11 @@ impl Children {
                 if is_logged && Outages::is_own_fault(&reason) {
                     self.failed(&item, Failure::Start, &reason);
                 }
+                let is_evicted = Blame::of(&reason) == Blame::Eviction
+                    || matches!(reason, ExitReason::NameConflict(_));
+                if is_logged && !is_evicted {
+                    self.report_start(&item, Err(StartError::Init(reason.clone())));
+                }
                 let finished = if is_ignored { Some(reason) } else { None };
                 self.ended(item, finished, cause);
             }
@@ -263,15 +304,21 @@ impl Children {
     /// Handles the end of a process that is linked to this supervisor.
     fn exited(&mut self, pid: Pid, reason: ExitReason) {
         let Some(item) = self.items_by_pid.remove(&pid) else {
-            self.ended_early.insert(pid, reason);
-            // Keep at most two early exits per item: one for its server, and one for the task that
-            // starts the server.
-            if self.ended_early.len() > 2 * self.specs.len() {
-                self.ended_early.pop_first();
+            if self.listed.helpers.contains(&pid) {
+                self.node.post(self.host, Info::Stop(reason));
+            } else {
+                self.ended_early.insert(pid, reason, self.specs.len());
             }
             return;
         };
         self.servers.remove(&item);
+        // A dynamic child that finishes is removed everywhere, so the exit must be its own.
+        let is_displaced =
+            matches!(reason, ExitReason::NameConflict(_)) || self.node.is_stopping_processes();
+        if self.listed.is_restarting(&item) || (self.is_dynamic() && is_displaced) {
+            return self.ended(item, None, None);
+        }
+
         let is_restarted =
             self.specs[&item].is_restarted(&reason) || Blame::of(&reason) == Blame::Eviction;
         let is_moving = self.moving.contains(&item);
@@ -339,6 +386,10 @@ impl Children {
     }
 
     fn tree_ended(&mut self, item: ItemId, finished: Option<ExitReason>, cause: Option<Cause>) {
+        if self.listed.is_removed(&item) {
+            return self.complete_removal(&item);
+        }
+
         let is_restarted = finished.is_none();
         let local = self.locals.entry(Arc::clone(&item)).or_default();
         self.moving.remove(&item);
@@ -357,18 +408,44 @@ impl Children {
             local.fail(&self.node, &CallError::Exited(reason), |_| true);
             let keeper = NameKeeper::new(&self.node, &item);
             local.subtree.finish(&self.node, &keeper);
+            self.report_finished(&item);
         }
         let ended = ItemEnded {
-            item,
+            item: Arc::clone(&item),
             is_restarted,
             has_progressed,
             cause,
         };
         Posted::Ended(ended).post(&self.node, self.host);
+        if self.listed.is_restarting(&item) {
+            Posted::Input(Input::RestartNow { item }).post(&self.node, self.host);
+        }
     }
 
     /// Starts a child. `arrival` is `None` if the child had no holder, or is restarted.
-    fn spawn(&mut self, item: ItemId, arrival: Option<Arrival>) {
+    pub(super) fn spawn(&mut self, item: ItemId, arrival: Option<Arrival>) {
+        if self.delay_if_suspected(&item) {
+            if let Some(arrival) = arrival {
+                let local = self.locals.entry(item).or_default();
+                arrival.take_seat(&self.node, &local.seat, &local.subtree);
+            }
+            return;
+        }
+
+        if let Some(spec) = self.listed.make_spec(&item) {
+            self.listed.inputs.push_back(Input::Pinned {
+                item: Arc::clone(&item),
+                is_pinned: !self.moves_all && spec.movable().is_none(),
+            });
+            self.specs.insert(Arc::clone(&item), spec);
+        }
+        if let Some(child) = self.listed.children.get_mut(&item)
+            && child.is_new
+        {
+            // No caretaker has anything of this child, so its start need not ask.
+            child.is_new = false;
+            self.locals.entry(Arc::clone(&item)).or_default();
+        }
         self.outages.starting(self.specs[&item].id());
         self.spawn_after(None, item, arrival);
     }
@@ -427,6 +504,26 @@ impl Children {
             let Starting { node, item, .. } = child;
             node.post(host, Info::Other(Box::new(Started { item, outcome })));
         }));
+    }
+
+    /// Handles a value that was posted to the host. Returns it as the error if its type is unknown.
+    fn handle_posted(&mut self, posted: Box<dyn Any + Send>) -> Result<(), Box<dyn Any + Send>> {
+        if posted.is::<Started>() {
+            self.started(*posted.downcast()?);
+        } else if posted.is::<Vec<Update>>() {
+            for update in *posted.downcast::<Vec<Update>>()? {
+                self.handle_update(update);
+            }
+        } else if posted.is::<Due>() {
+            self.handle_due(*posted.downcast()?);
+        } else if posted.is::<HelpersStarted>() {
+            self.listed.helpers = posted.downcast::<HelpersStarted>()?.0;
+        } else {
+            let ended = posted.downcast::<WorkersEnded>()?;
+            self.servers.remove(&ended.item);
+            self.tree_ended(ended.item, ended.finished, ended.cause);
+        }
+        Ok(())
     }
 
     fn stop_servers(&self) -> Done {
@@ -505,6 +602,35 @@ impl Servers for Children {
         self.specs.keys().cloned().collect()
     }
 
+    fn is_dynamic(&self) -> bool {
+        self.listed.factory.is_some()
+    }
+
+    fn prepare(&mut self) -> Prepared {
+        if self.is_dynamic() {
+            self.start_helpers()
+        } else {
+            Box::pin(ready(Ok(())))
+        }
+    }
+
+    fn poll_input(&mut self) -> Option<Input> {
+        self.listed.inputs.pop_front()
+    }
+
+    fn tag(&self, item: &str) -> Option<[u64; 2]> {
+        Some(self.listed.children.get(item)?.entry.tag.to_array())
+    }
+
+    fn holder_changed(
+        &mut self,
+        item: &str,
+        before: Option<ItemHolder>,
+        holder: Option<ItemHolder>,
+    ) {
+        self.follow_holder(item, before, holder);
+    }
+
     fn expect_mail(&self) {
         courier_of(&self.node).expect_mail();
     }
@@ -535,6 +661,13 @@ impl Servers for Children {
                 if matches!(end, End::InOrder) {
                     let local = self.locals.entry(Arc::clone(&item)).or_default();
                     std::mem::take(arrival).take_seat(&self.node, &local.seat, &local.subtree);
+                }
+                self.servers.remove(&item);
+                self.ended(item, None, None);
+            }
+            (Some(Server::Delayed), _) => {
+                if let Some(child) = self.listed.children.get_mut(&item) {
+                    child.task.abort();
                 }
                 self.servers.remove(&item);
                 self.ended(item, None, None);
@@ -596,6 +729,9 @@ impl Servers for Children {
     }
 
     fn left(&mut self, item: &ItemId, fate: Fate) {
+        if let Some(child) = self.listed.children.get_mut(item) {
+            child.end_restart(LocalState::Absent);
+        }
         let Some(local) = self.locals.get_mut(item) else {
             return;
         };
@@ -661,6 +797,7 @@ impl Servers for Children {
                 Server::Arriving(_)
                 | Server::Starting(None)
                 | Server::Running(_)
+                | Server::Delayed
                 | Server::Ending => None,
             };
             if let Some(pid) = pid {
@@ -685,21 +822,31 @@ impl Servers for Children {
     fn stop_all(&mut self) -> Done {
         let residences = self.residences.stop();
         let servers = self.stop_servers();
+        let helpers = self.stop_helpers();
         Box::pin(async {
             servers.await;
             residences.await;
+            helpers.await;
         })
     }
 
     fn decode(&self, item: &str, state: &[u8]) -> Decoded {
-        let movable = self.specs[item].movable();
+        let movable = match self.listed.make_spec(item) {
+            Some(spec) => spec.movable(),
+            None => self.specs[item].movable(),
+        };
         let (arrival, errors) = Arrival::decode(&self.node, movable, state);
         let state = Box::new(arrival);
         Decoded { state, errors }
     }
 
     fn finish_handover(&mut self) -> Done {
-        Box::pin(self.residences.stop())
+        let residences = self.residences.stop();
+        let removals = self.listed.await_removals();
+        Box::pin(async {
+            residences.await;
+            removals.await;
+        })
     }
 
     fn residents(&self) -> usize {
@@ -714,9 +861,19 @@ impl Servers for Children {
     fn log(&self, change: Change, items: &[ItemId]) {
         let ids: Vec<&str> = items
             .iter()
+            // The first start of a dynamic child is no news.
+            .filter(|item| {
+                self.listed
+                    .children
+                    .get(*item)
+                    .is_none_or(|child| !child.is_new)
+            })
             .filter_map(|item| self.specs.get(item))
             .map(PlacedSpec::id)
             .collect();
+        if ids.is_empty() {
+            return;
+        }
         let supervisor = &self.supervisor;
         let count = ids.len();
         let children = first_ids(&ids);
@@ -755,10 +912,17 @@ impl Servers for Children {
     }
 
     fn format(&self, item: &str) -> Option<u32> {
+        if self.list_name.is_some() && !self.is_dynamic() {
+            // The coordinator stores the list.
+            return Some(0);
+        }
         self.specs.get(item)?.movable()?.format
     }
 
     fn states(&self) -> Vec<States> {
+        if let Some(name) = &self.list_name {
+            return states_of(name);
+        }
         let mut states = Vec::new();
         for (item, spec) in &self.specs {
             if let Some(movable) = spec.movable()
@@ -774,6 +938,10 @@ impl Servers for Children {
     }
 
     fn can_finish(&self, item: &str) -> bool {
+        // A finished claim may be that of an earlier dynamic child with the same id.
+        if self.is_dynamic() {
+            return false;
+        }
         self.specs
             .get(item)
             .is_some_and(|spec| !spec.is_restarted(&ExitReason::Normal))
@@ -783,15 +951,7 @@ impl Servers for Children {
         if let Info::Exit(exit) = info {
             self.exited(exit.from, exit.reason);
         } else if let Info::Other(posted) = info {
-            match posted.downcast() {
-                Ok(started) => self.started(*started),
-                Err(other) => {
-                    if let Ok(ended) = other.downcast::<WorkersEnded>() {
-                        self.servers.remove(&ended.item);
-                        self.tree_ended(ended.item, ended.finished, ended.cause);
-                    }
-                }
-            }
+            let _unknown = self.handle_posted(posted);
         }
     }
 }

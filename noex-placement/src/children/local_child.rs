@@ -237,6 +237,17 @@ impl LocalChild {
         }
     }
 
+    /// Fails the messages of a child that was removed.
+    pub(super) fn discard(&self, node: &LocalNode) {
+        // The host to which the child was offered may have handled them.
+        let error = if self.is_packed {
+            CallError::Exited(ExitReason::Shutdown)
+        } else {
+            CallError::NoProcess
+        };
+        self.fail(node, &error, |_| true);
+    }
+
     /// Fails the calls. The casts wait, unless the child has failed to start too often.
     pub(super) fn start_failed(&mut self, node: &LocalNode, reason: &ExitReason) {
         self.failed_starts = self.failed_starts.saturating_add(1);

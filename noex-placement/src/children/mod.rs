@@ -3,6 +3,10 @@
 mod builder;
 mod residents;
 mod child_servers;
+mod early_exits;
+mod factory;
+mod listed;
+mod probation;
 mod starting;
 mod stopping;
 mod local_child;

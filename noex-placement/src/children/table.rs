@@ -10,7 +10,7 @@ use noex_core::id::{EncodedKey, KeyedId};
 use noex_core::{CallError, Creation, LocalNode, Pid, Target, task};
 use noex_durable::Store;
 use noex_gen_server::mail::Mail;
-use noex_registry::{Detour, ItemRouter, Registry};
+use noex_registry::{Detour, ItemHolder, ItemObserver, ItemRouter, Registry};
 use parking_lot::Mutex;
 
 use super::kept::Kept;
@@ -49,6 +49,8 @@ fn table_of(node: &LocalNode) -> &Courier<Names> {
         let courier = Courier::new(KeyedId::UNLISTED_PROTOCOL, "distributed children", names);
         if let Some(registry) = registry {
             registry.route_items(Arc::clone(&courier) as _);
+            let cleaner = RouteCleaner(Arc::downgrade(&courier));
+            registry.observe_items(String::new(), Arc::new(cleaner));
         }
         courier
     });
@@ -114,6 +116,22 @@ impl ItemRouter for Courier<Names> {
                 let may_stay = holder.is_none_or(|holder| holder.creation() == me);
                 Some(Detour::Held(courier.unplaced(node, &id, may_stay)))
             }
+        }
+    }
+}
+
+/// Lets the courier drop the route to a name without a claim, which may never be used again.
+#[derive(Debug)]
+struct RouteCleaner(Weak<Courier<Names>>);
+
+impl ItemObserver for RouteCleaner {
+    fn holder_changed(&self, node: &LocalNode, name: &str, holder: Option<(ItemHolder, Pid)>) {
+        if holder.is_none()
+            && let Some(courier) = self.0.upgrade()
+            && let Some(id) = id_of(name)
+            && courier.erased().route_state(&id) == RouteState::InUse
+        {
+            courier.erased().visit_soon(node, Key::of(&id));
         }
     }
 }

@@ -66,6 +66,7 @@ impl DistributedSupervisor {
             stalled_lease,
             all_slots,
             keeps_names,
+            is_dynamic,
             content,
         } = message;
 
@@ -85,6 +86,13 @@ impl DistributedSupervisor {
                 self.store_announced(from, store, cx);
             }
             self.hosts.set_all_items(from);
+            self.update_host(from, cx);
+        } else if self.servers.is_dynamic() && matches!(content, Content::Items(_)) {
+            if is_dynamic {
+                self.hosts.set_all_items(from);
+            } else {
+                self.hosts.set_items(from, Vec::new());
+            }
             self.update_host(from, cx);
         } else if matches!(content, Content::Pull(_) | Content::Offer { .. }) {
             self.pass_move(from, Direction::Incoming, content, cx);
@@ -131,6 +139,7 @@ impl DistributedSupervisor {
                 state_size,
                 is_forced,
                 is_needed,
+                tag,
             } => {
                 let offer = Offer {
                     from,
@@ -140,6 +149,9 @@ impl DistributedSupervisor {
                     is_forced,
                     is_needed,
                 };
+                if tag != self.servers.tag(&item) {
+                    return self.refuse(item, offer, cx);
+                }
                 Input::Offered { item, offer }
             }
             Content::Refused { item, attempt } => return self.offer_refused(item, attempt, cx),
@@ -191,6 +203,7 @@ impl DistributedSupervisor {
             },
             all_slots,
             keeps_names: !self.placement.settings.has_slots,
+            is_dynamic: self.servers.is_dynamic(),
             content,
         };
 
@@ -221,6 +234,11 @@ impl DistributedSupervisor {
         if let Some(store) = &self.hosts.own_store {
             self.send(node, Content::Store(store.clone()), cx);
         }
-        self.send(node, Content::Items(self.servers.items()), cx);
+        let items = if self.servers.is_dynamic() {
+            Vec::new()
+        } else {
+            self.servers.items()
+        };
+        self.send(node, Content::Items(items), cx);
     }
 }

@@ -78,6 +78,7 @@ impl DistributedSupervisor {
         match (step, self.registry.claim_history(&item)) {
             (Progress::Sent(state_size), Some(history)) => {
                 let content = Content::Offer {
+                    tag: self.servers.tag(&item),
                     item,
                     attempt,
                     history: history.handed_over(attempt),

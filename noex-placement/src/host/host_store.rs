@@ -33,6 +33,16 @@ impl HostStore {
         })
     }
 
+    /// Returns the store of a host with a dynamic list, whose formats are not known in advance.
+    pub(super) const fn without_formats(id: u64) -> Self {
+        Self {
+            id,
+            formats: BTreeMap::new(),
+            format_of_all: None,
+            tries_states: false,
+        }
+    }
+
     /// Returns the same store for a host of entities, whose items all have the same format.
     pub(super) fn without_list(&self) -> Self {
         Self {

@@ -28,7 +28,11 @@ impl DistributedSupervisor {
         }
     }
 
-    fn granted(&mut self, items: Vec<ItemId>, cx: &Context<Self>) {
+    fn granted(&mut self, mut items: Vec<ItemId>, cx: &Context<Self>) {
+        if self.servers.is_dynamic() {
+            // An item may have been removed since.
+            items.retain(|item| self.registry.claim_history(item).is_some());
+        }
         if self.role != Role::Active {
             for item in items {
                 self.registry.release_item(item);
@@ -42,6 +46,22 @@ impl DistributedSupervisor {
                 .handle_input(Input::Claimed { item, is_claimed }, now());
         }
         self.perform(cx);
+    }
+
+    /// Passes the changes of a dynamic list to the placement. Returns `true` if there were any.
+    pub(super) fn follow_list(&mut self) -> bool {
+        let mut has_changed = false;
+        while let Some(input) = self.servers.poll_input() {
+            if let Input::Removed { item } = &input {
+                self.end_offer(item);
+                self.arrived.remove(item);
+                self.hosts.unloadable.remove(item);
+                drop(self.transfers.take_received(item));
+            }
+            self.placement.handle_input(input, now());
+            has_changed = true;
+        }
+        has_changed
     }
 
     pub(super) fn item_event(&mut self, event: ItemEvent, cx: &Context<Self>) {
@@ -127,6 +147,9 @@ impl DistributedSupervisor {
         if let Some(holder) = &mut holder {
             holder.is_finished &= self.servers.can_finish(&item);
         }
+
+        self.servers
+            .holder_changed(&item, self.placement.holder(&item), holder);
 
         let mut was_lost = false;
         if holder.is_none()

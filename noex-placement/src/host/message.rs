@@ -26,6 +26,10 @@ pub struct HostMessage {
     /// Whether the sender takes the names of workers in a parcel. Only hosts of children do.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(super) keeps_names: bool,
+    /// Whether the sender has a dynamic list. Its `Items` are then empty, so that a host with a fixed
+    /// list offers it nothing.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(super) is_dynamic: bool,
     pub(super) content: Content,
 }
 
@@ -54,6 +58,9 @@ pub(super) enum Content {
         /// Whether the receiver should take the item even if its share does not cover it.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         is_needed: bool,
+        /// The tag of a dynamic child. The receiver refuses the offer if its list has another one.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        tag: Option<[u64; 2]>,
     },
     /// The sender refuses an item that the receiver has offered to it.
     Refused { item: ItemId, attempt: u32 },

@@ -37,11 +37,10 @@ pub use shares::{holdings, lacks_ordinary_nodes, last_share_of, set_share, share
 pub use stopping::{finish_steps, hand_over_by, hand_over_children};
 pub use transfers::StateChunk;
 
-#[cfg(feature = "entities")]
-pub(crate) use server::local_name;
-pub(crate) use server::{Posted, start_host};
+pub(crate) use server::{Posted, local_name, start_host};
 pub(crate) use servers::{
-    AnyState, Cause, Change, Decoded, Done, End, Fate, ItemEnded, Leaving, Packed, Servers,
+    AnyState, Cause, Change, Decoded, Done, End, Fate, ItemEnded, Leaving, Packed, Prepared,
+    Servers,
 };
 pub(crate) use shares::hosts_named;
 pub(crate) use stopping::WorkerHosts;

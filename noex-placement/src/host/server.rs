@@ -63,6 +63,8 @@ const LOCAL_NAMES: &str = "noex.distributed/";
 /// gets half of its [`Shutdown`](noex_supervisor::Shutdown) time, 5 s at most, and is killed if it
 /// still runs when the whole time is over.
 ///
+/// To add and remove children at run time, use [`dynamic`](Self::dynamic).
+///
 /// Each child has the cluster-wide name `supervisor/child`, in addition to any names that it is
 /// started with. If another process has one of these `Global` names, the child waits until the name
 /// is free.
@@ -276,6 +278,10 @@ impl DistributedSupervisor {
             return self.perform(cx);
         }
 
+        if self.follow_list() {
+            return self.perform(cx);
+        }
+
         let timeout = self.placement.poll_timeout();
         if self.placement.next_work().is_some() {
             self.timer.set(timeout);
@@ -373,7 +379,7 @@ impl GenServer for DistributedSupervisor {
         let seed = Seed::of_node(cx.node().id());
         let items = servers.items();
         let store_id = servers.store().map(|store| store.backend().id());
-        let has_items = !items.is_empty();
+        let has_items = !items.is_empty() || servers.is_dynamic();
         let mut supervisor = Self {
             placement: Placement::new(me, seed, items, settings, now()),
             hosts: Hosts::new(store_id, store_of_servers(&*servers)),
@@ -409,6 +415,7 @@ impl GenServer for DistributedSupervisor {
         supervisor.read_shares(cx);
         supervisor.compare_at_start(cx).await?;
         supervisor.wait_for_admission(cx.node().clone()).await?;
+        supervisor.servers.prepare().await?;
 
         supervisor.apply_share(cx).map_err(ExitReason::error)?;
         if has_items && supervisor.servers.store().is_some() {
@@ -468,6 +475,9 @@ impl GenServer for DistributedSupervisor {
         };
         if let Some(info) = unknown {
             self.servers.handle_info(info);
+            if self.follow_list() {
+                self.perform(cx);
+            }
         }
         Flow::Continue
     }

@@ -12,13 +12,17 @@ use noex_core::mailbox::Info;
 use noex_core::{CallError, Creation, ExitReason, Pid};
 use noex_durable::{States, Store, Urgency};
 use noex_gen_server::durable::LoadState;
+use noex_registry::ItemHolder;
 use tokio::sync::mpsc;
 
-use crate::plan::ItemId;
+use crate::plan::{Input, ItemId};
 
 /// A boxed future that completes when an operation of `Servers` is done. It does not borrow the
 /// `Servers`.
 pub(crate) type Done = Pin<Box<dyn Future<Output = ()> + Send>>;
+
+/// The result of [`Servers::prepare`].
+pub(crate) type Prepared = Pin<Box<dyn Future<Output = Result<(), ExitReason>> + Send>>;
 
 /// The encoded state of an item for its next holder, or `None` if the item can't move there.
 pub(crate) type Packed = Pin<Box<dyn Future<Output = Option<Bytes>> + Send>>;
@@ -35,6 +39,35 @@ pub(crate) type Leaving = mpsc::Sender<Infallible>;
 pub(crate) trait Servers: Debug + Send {
     /// Returns the items that this host can run.
     fn items(&self) -> Vec<ItemId>;
+
+    /// Returns `true` if items are added and removed at run time.
+    fn is_dynamic(&self) -> bool {
+        false
+    }
+
+    /// Called once, before the host accepts items.
+    fn prepare(&mut self) -> Prepared {
+        Box::pin(ready(Ok(())))
+    }
+
+    /// Returns the next change of a dynamic list.
+    fn poll_input(&mut self) -> Option<Input> {
+        None
+    }
+
+    /// Returns what distinguishes a dynamic item from earlier ones with the same name.
+    fn tag(&self, _item: &str) -> Option<[u64; 2]> {
+        None
+    }
+
+    /// Called after each change of an item's claim.
+    fn holder_changed(
+        &mut self,
+        _item: &str,
+        _before: Option<ItemHolder>,
+        _holder: Option<ItemHolder>,
+    ) {
+    }
 
     /// Called before this host claims an item. Other nodes can send messages for it from then on.
     fn expect_mail(&self);

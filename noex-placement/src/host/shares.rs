@@ -114,7 +114,7 @@ impl DistributedSupervisor {
     /// Applies the share that the node has now.
     pub(super) fn apply_share(&mut self, cx: &Context<Self>) -> Result<(), NameError> {
         // A host without items joins no group, because the items are distributed among the members.
-        if self.placement.holders().next().is_none() {
+        if self.placement.holders().next().is_none() && !self.servers.is_dynamic() {
             return Ok(());
         }
         let share = share_of(cx.node()).slots();

@@ -146,6 +146,7 @@ impl DistributedSupervisor {
         let pid = cx.pid();
         let store = self.servers.store().cloned();
         let items = self.servers.items();
+        let is_dynamic = self.servers.is_dynamic();
 
         let checks = self.durable_store().map(|store| {
             let states = self.servers.states().into();
@@ -172,6 +173,11 @@ impl DistributedSupervisor {
             store
                 .conflicts()
                 .add_items(&node, pid, Arc::clone(&name), items.into_iter().collect());
+            if is_dynamic {
+                store
+                    .conflicts()
+                    .add_dynamic_items(&node, pid, Arc::clone(&name));
+            }
             store
                 .conflicts()
                 .check_host(&name)
@@ -238,6 +244,9 @@ impl DistributedSupervisor {
 /// Describes the store of `servers`. Returns `None` unless some of them are durable.
 pub(super) fn store_of_servers(servers: &dyn Servers) -> Option<HostStore> {
     let backend = servers.store()?.backend();
+    if servers.is_dynamic() {
+        return Some(HostStore::without_formats(backend.id()));
+    }
     let mut formats = BTreeMap::new();
     for item in servers.items() {
         if let Some(format) = servers.format(&item) {

@@ -89,6 +89,33 @@ impl Claiming {
         self.hosts_changed(now);
     }
 
+    /// Adds a free item. If it has a `first_host`, the usual order only applies after a delay.
+    pub(super) fn add(
+        &mut self,
+        item: ItemId,
+        first_host: Option<Creation>,
+        hosts: &Hosts,
+        now: Instant,
+        outputs: &mut Outputs,
+    ) {
+        let has_enough_hosts = self.has_begun || hosts.len() >= self.min_hosts;
+        let mut free_at = now;
+        if let Some(first) = first_host
+            && has_enough_hosts
+        {
+            free_at += RECHECK_INTERVAL;
+            if first == hosts.me() && !self.is_stopped && hosts.is_in_first_tier(&item) {
+                outputs.push_back(Output::Claim(Arc::clone(&item)));
+            }
+        }
+        self.free.insert(item, free_at);
+        self.look_for_free_items(free_at);
+    }
+
+    pub(super) fn remove(&mut self, item: &ItemId) {
+        self.free.remove(item);
+    }
+
     /// Records that an item has a holder, which may be any host.
     pub(super) fn set_held(&mut self, item: &ItemId, now: Instant) {
         if self.free.remove(item).is_some() {

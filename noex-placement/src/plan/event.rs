@@ -82,6 +82,18 @@ pub(crate) struct OwnOffer {
 
 #[derive(Debug)]
 pub(crate) enum Input {
+    /// A dynamic list has a new item. If it has no holder, `first_host` should claim it.
+    Added {
+        item: ItemId,
+        holder: Option<ItemHolder>,
+        first_host: Option<Creation>,
+    },
+    /// An item is no longer placed. Its server and its claim are left to the caller.
+    Removed { item: ItemId },
+    /// It is now known whether an added item would lose state in a move.
+    Pinned { item: ItemId, is_pinned: bool },
+    /// Skip the backoff of an item.
+    RestartNow { item: ItemId },
     /// Another host is up.
     HostUp { node: Creation, seed: Seed },
     /// Another host has reported which items it can run.

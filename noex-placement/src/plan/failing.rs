@@ -73,6 +73,12 @@ impl Failing {
         }
     }
 
+    pub(super) fn remove(&mut self, id: &ItemId) {
+        self.leaving.remove(id);
+        self.offered_to.remove(id);
+        self.given_up.remove(id);
+    }
+
     pub(super) fn lost_item(&mut self, id: &ItemId) {
         self.offered_to.remove(id);
     }

@@ -101,6 +101,12 @@ impl Hosts {
         }
     }
 
+    pub(super) fn forget_refusals(&mut self, id: &ItemId) {
+        for host in self.by_node.values_mut() {
+            host.refused.remove(id);
+        }
+    }
+
     /// Finds out which hosts answer now.
     pub(super) fn probe_all(&mut self, outputs: &mut Outputs) {
         for (node, host) in &mut self.by_node {

@@ -40,6 +40,27 @@ impl Items {
         }
     }
 
+    pub(super) fn add(&mut self, id: ItemId) {
+        let item = Item::new(&id, false);
+        self.by_id.entry(id).or_insert(item);
+    }
+
+    pub(super) fn remove(&mut self, id: &ItemId) {
+        self.schedule.remove(id);
+        if let Some(item) = self.by_id.remove(id) {
+            self.count_holder(item.holder, None);
+        }
+    }
+
+    /// Starts a server that waits for its restart, and resets its backoff.
+    pub(super) fn restart_now(&mut self, id: ItemId, now: Instant, outputs: &mut Outputs) {
+        if self.restart_at(&id).is_some() {
+            self.schedule.remove(&id);
+            self.progressed(&id);
+            self.start(id, now, outputs);
+        }
+    }
+
     pub(super) fn set_holder(&mut self, id: &ItemId, holder: Option<ItemHolder>, me: Creation) {
         let Some(item) = self.by_id.get_mut(id) else {
             return;

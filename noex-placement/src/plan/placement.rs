@@ -64,6 +64,15 @@ impl Placement {
 
     pub(crate) fn handle_input(&mut self, input: Input, now: Instant) {
         match input {
+            Input::Added {
+                item,
+                holder,
+                first_host,
+            } => self.added(item, holder, first_host, now),
+            Input::Removed { item } => self.removed(&item, now),
+            Input::Pinned { item, is_pinned } => self.shares.pin(item, is_pinned),
+            Input::RestartNow { item } => self.items.restart_now(item, now, &mut self.outputs),
+            Input::KeepsFailing { item } if self.items.get(&item).is_none() => {}
             Input::HostUp { node, seed } => self.host_up(node, seed, now),
             Input::HostShare { node, share } => self.host_share(node, share, now),
             Input::OwnShare { share, pinned } => self.set_share(share, pinned, now),
@@ -212,6 +221,36 @@ impl Placement {
     /// Counts the items of this host. The name and the residents are left to the caller.
     pub(crate) fn holding(&self) -> Holding {
         self.shares.holding(&self.hosts, &self.items)
+    }
+
+    fn added(
+        &mut self,
+        item: ItemId,
+        holder: Option<ItemHolder>,
+        first_host: Option<Creation>,
+        now: Instant,
+    ) {
+        self.items.add(Arc::clone(&item));
+        if let Some(mut holder) = holder {
+            // The claim may be that of an earlier child with the same id.
+            holder.is_finished = false;
+            self.holder_changed(item, Some(holder), false, now);
+        } else {
+            self.claiming
+                .add(item, first_host, &self.hosts, now, &mut self.outputs);
+        }
+    }
+
+    fn removed(&mut self, item: &ItemId, now: Instant) {
+        self.items.remove(item);
+        self.claiming.remove(item);
+        self.failing.remove(item);
+        self.hosts.forget_refusals(item);
+        self.shares.pin(Arc::clone(item), false);
+        self.outputs.retain(
+            |output| !matches!(output, Output::Claim(id) | Output::Start(id) if id == item),
+        );
+        self.check_handed_over(now);
     }
 
     fn host_up(&mut self, node: Creation, seed: Seed, now: Instant) {

@@ -69,6 +69,14 @@ impl Shares {
         self.pinned = pinned;
     }
 
+    pub(super) fn pin(&mut self, id: ItemId, is_pinned: bool) {
+        if is_pinned {
+            self.pinned.insert(id);
+        } else {
+            self.pinned.remove(&id);
+        }
+    }
+
     /// Plans the first check. The caller has just probed the other hosts.
     pub(super) fn start_giving_back(&mut self, now: Instant) {
         self.give_back_at = Some(now + ANSWER_DELAY);

@@ -14,6 +14,7 @@ use super::activity::{SILENCE, STUCK_TIME};
 use super::blind::Used;
 use super::director::Director;
 use super::durable_work::RunningHandler;
+use super::outages::RECOVERY_TIME;
 use super::plan::TIME_MAX;
 use super::report::{Cost, End};
 use super::servers::disturb_hosts;
@@ -124,8 +125,12 @@ impl<'a> Watch<'a> {
         loop {
             // The store calls the director under its own lock, so that one is taken first.
             let work = self.net.store.work();
+            let has_delayed_children = self.net.has_delayed_children();
             let (idle, is_quiet) = {
                 let state = &mut *self.director.state();
+                if has_delayed_children {
+                    state.recover_after(RECOVERY_TIME);
+                }
                 if let Some(text) = self.check_waiting(state, &work) {
                     return text;
                 }

@@ -26,6 +26,7 @@ mod remote_start;
 mod remote_children;
 mod tree_schedules;
 mod ended_names;
+mod dynamic_basics;
 
 mod scenarios;
 mod check;

@@ -1,0 +1,166 @@
+//! How a host delays a dynamic child that may have made its last node crash.
+
+use std::hash::BuildHasher;
+use std::sync::Arc;
+use std::time::Duration;
+
+use foldhash::quality::FixedState;
+use noex_core::mailbox::Info;
+use noex_core::{EventKind, report};
+use noex_registry::{ClaimHistory, ItemHolder, Probation};
+use tokio::time::{Instant, sleep, sleep_until, timeout};
+
+use super::child_servers::{Children, Server};
+use crate::dynamic::{PROBATION_TIME, Suspicion};
+use crate::log_target::CHILDREN as LOG;
+use crate::plan::ItemId;
+
+/// A probation ends up to this much earlier, so that one update of the registry ends many.
+const BATCH_TIME: Duration = Duration::from_millis(250);
+
+/// How long a delayed start waits until the other nodes know that it begins.
+const ANNOUNCE_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// A child that has recently started under this claim.
+#[derive(Debug)]
+pub(super) struct OnProbation {
+    item: ItemId,
+    claim: ClaimHistory,
+    until: Instant,
+}
+
+/// Posted to the host.
+pub(super) enum Due {
+    DelayedStart(ItemId),
+    EndOfProbation,
+}
+
+impl Children {
+    pub(super) fn follow_holder(
+        &mut self,
+        item: &str,
+        before: Option<ItemHolder>,
+        holder: Option<ItemHolder>,
+    ) {
+        let Some(child) = self.listed.children.get_mut(item) else {
+            return;
+        };
+        if let Some(before) = before
+            && holder.is_none_or(|holder| holder.node != before.node)
+            && self.node.node_of(before.node).is_none()
+            && self.node.has_crashed(before.node)
+        {
+            child.suspicion.holder_crashed(before.probation);
+        }
+        if let Some(holder) = holder
+            && holder.node != self.node.creation()
+        {
+            child.is_new = false;
+            child.suspicion.observe(holder.probation);
+        }
+    }
+
+    /// Delays the start of a child if it is suspected. Returns `false` if it may start now.
+    pub(super) fn delay_if_suspected(&mut self, item: &ItemId) -> bool {
+        let Some(child) = self.listed.children.get(item) else {
+            return false;
+        };
+        let crashes = child.suspicion.crashes;
+        let random = FixedState::default().hash_one((item, self.host, crashes));
+        let Some(delay) = child.suspicion.delay(random) else {
+            return false;
+        };
+
+        let supervisor = &self.supervisor;
+        let child = self.specs[item].id();
+        report!(
+            target: LOG, warn, self.node, EventKind::ChildBacksOff, %supervisor, child, %crashes, ?delay,
+            "child's node was lost shortly after its start: delaying the next start; if this \
+             repeats, the child may be the cause, so terminate it"
+        );
+        self.registry
+            .set_probation(vec![Arc::clone(item)], Probation::Delayed(crashes));
+        self.servers.insert(Arc::clone(item), Server::Delayed);
+        self.start_after(delay, item);
+        true
+    }
+
+    /// Sets the time at which a delayed child starts.
+    pub(super) fn start_after(&mut self, delay: Duration, item: &ItemId) {
+        let Some(child) = self.listed.children.get_mut(item) else {
+            return;
+        };
+        let node = self.node.clone();
+        let host = self.host;
+        let registry = Arc::clone(&self.registry);
+        let item = Arc::clone(item);
+        let probation = Probation::Retried(child.suspicion.crashes);
+        child.task.abort();
+        child.task.spawn(async move {
+            sleep(delay).await;
+            registry.set_probation(vec![Arc::clone(&item)], probation);
+            let _unconfirmed = timeout(ANNOUNCE_TIMEOUT, registry.announce_entries()).await;
+            node.post(host, Info::Other(Box::new(Due::DelayedStart(item))));
+        });
+    }
+
+    /// Must be called when the `init` of a child has ended.
+    pub(super) fn begin_probation(&mut self, item: &ItemId) {
+        if !self.listed.children.contains_key(item) {
+            return;
+        }
+        let Some(claim) = self.registry.claim_history(item) else {
+            return;
+        };
+        self.listed.on_probation.push_back(OnProbation {
+            item: Arc::clone(item),
+            claim,
+            until: Instant::now() + PROBATION_TIME - BATCH_TIME,
+        });
+        if self.listed.on_probation.len() == 1 {
+            self.plan_end_of_probation();
+        }
+    }
+
+    pub(super) fn handle_due(&mut self, due: Due) {
+        match due {
+            Due::DelayedStart(item) => {
+                if let Some(Server::Delayed) = self.servers.get(&item)
+                    && let Some(child) = self.listed.children.get_mut(&item)
+                {
+                    child.suspicion = Suspicion::default();
+                    self.spawn(item, None);
+                }
+            }
+            Due::EndOfProbation => self.end_probations(),
+        }
+    }
+
+    fn end_probations(&mut self) {
+        let limit = Instant::now() + BATCH_TIME;
+        let queue = &mut self.listed.on_probation;
+        let count = queue.partition_point(|child| child.until <= limit);
+        let mut passed = Vec::new();
+        for child in queue.drain(..count) {
+            if self.registry.claim_history(&child.item) == Some(child.claim) {
+                passed.push(child.item);
+            }
+        }
+        queue.shrink_to(2 * queue.len());
+        self.registry.set_probation(passed, Probation::Passed);
+        self.plan_end_of_probation();
+    }
+
+    fn plan_end_of_probation(&mut self) {
+        let Some(first) = self.listed.on_probation.front() else {
+            return;
+        };
+        let node = self.node.clone();
+        let host = self.host;
+        let until = first.until;
+        self.tasks.spawn(async move {
+            sleep_until(until).await;
+            node.post(host, Info::Other(Box::new(Due::EndOfProbation)));
+        });
+    }
+}

@@ -1,0 +1,123 @@
+//! `DynamicChildren`: starts, terminates, restarts and lists the children of a dynamic supervisor.
+
+use std::fmt;
+use std::marker::PhantomData;
+use std::sync::Arc;
+use std::time::Duration;
+
+use noex_core::codec::encode_value;
+use noex_core::{CallError, Pid, Wire};
+use noex_supervisor::supervisor::{RestartChildError, StartChildError, TerminateChildError};
+
+use super::info::DynamicChildInfo;
+use super::operation::Operation;
+
+/// Longer than the time limit of an `init`, so that its failure is reported as such.
+const DEFAULT_TIMEOUT: Duration = Duration::from_mins(1);
+
+/// The children of a [dynamic](crate::DistributedSupervisor::dynamic) distributed supervisor, whose
+/// arguments have the type `A`. This handle works on any node, whether or not it runs the supervisor.
+///
+/// A successful start or termination holds for as long as one node with the supervisor survives.
+/// With a store, it also outlasts a restart of all nodes. Without one, each side of a network
+/// partition has its own list of children, and the lists are merged when the network heals.
+///
+/// All methods fail with [`CallError::NoProcess`] if no node runs the supervisor. After any other
+/// [`CallError`], or if the future is dropped, the request may still take effect. Retrying is safe.
+pub struct DynamicChildren<A> {
+    supervisor: Arc<str>,
+    timeout: Duration,
+    args: PhantomData<fn(A)>,
+}
+
+impl<A: Wire> DynamicChildren<A> {
+    /// Returns the handle for the supervisor with this name.
+    #[must_use]
+    pub fn of(supervisor: impl Into<Arc<str>>) -> Self {
+        Self {
+            supervisor: supervisor.into(),
+            timeout: DEFAULT_TIMEOUT,
+            args: PhantomData,
+        }
+    }
+
+    /// Sets the timeout of each request. The default is one minute.
+    #[must_use]
+    pub const fn timeout(mut self, timeout: Duration) -> Self {
+        self.timeout = timeout;
+        self
+    }
+
+    /// Starts a child on one of the nodes, and waits for its `init`. Call the child by the `Global`
+    /// name `supervisor/id`, because its pid changes with each restart or move.
+    ///
+    /// # Errors
+    /// - [`AlreadyStarted`](StartChildError::AlreadyStarted) or
+    ///   [`AlreadyPresent`](StartChildError::AlreadyPresent) if the id is in use. That child keeps
+    ///   its arguments.
+    /// - [`Start`](StartChildError::Start) or [`Ignored`](StartChildError::Ignored) if the child
+    ///   did not start. It is not added. With
+    ///   [`move_after`](crate::DistributedSupervisorBuilder::move_after), it first tries all nodes.
+    /// - [`InvalidName`](noex_gen_server::StartError::InvalidName) if the id is empty, or the
+    ///   child's name is longer than 255 bytes.
+    /// - [`CallError::TooLarge`] if the encoded arguments are larger than 16 KiB.
+    /// - [`MaxChildren`](StartChildError::MaxChildren) if the list would exceed 4 MiB. Each child
+    ///   takes the size of its id and its arguments, plus 48 bytes.
+    pub async fn start_child(&self, id: impl AsRef<str>, args: A) -> Result<Pid, StartChildError> {
+        let args = encode_value(&args)?;
+        let id = id.as_ref().into();
+        Box::pin(self.operation()?.start(id, args)).await
+    }
+
+    /// Removes a child, and waits until it has exited according to its
+    /// [`Shutdown`](noex_supervisor::Shutdown). Its id is then free, and messages to it fail with
+    /// [`CallError::NoProcess`]. The stored state of a durable child is kept.
+    ///
+    /// # Errors
+    /// [`TerminateChildError::NotFound`] if there is no such child.
+    pub async fn terminate_child(&self, id: impl AsRef<str>) -> Result<(), TerminateChildError> {
+        let id = id.as_ref().into();
+        Box::pin(self.operation()?.terminate(id)).await
+    }
+
+    /// Stops a child if it is running, starts it again without a backoff, and waits for its `init`.
+    /// The child keeps its node, its arguments and its mailbox.
+    ///
+    /// # Errors
+    /// [`RestartChildError::NotFound`] if there is no such child, and
+    /// [`RestartChildError::Restarting`] if it is already starting. After
+    /// [`RestartChildError::Start`], the supervisor keeps trying.
+    pub async fn restart_child(&self, id: impl AsRef<str>) -> Result<Pid, RestartChildError> {
+        let id = id.as_ref().into();
+        Box::pin(self.operation()?.restart(id)).await
+    }
+
+    /// Returns the children on all nodes, sorted by id.
+    ///
+    /// # Errors
+    /// [`CallError`] if the supervisor did not reply.
+    pub async fn which_children(&self) -> Result<Vec<DynamicChildInfo>, CallError> {
+        Box::pin(self.operation()?.list()).await
+    }
+
+    fn operation(&self) -> Result<Operation, CallError> {
+        Operation::new(Arc::clone(&self.supervisor), self.timeout)
+    }
+}
+
+impl<A> Clone for DynamicChildren<A> {
+    fn clone(&self) -> Self {
+        Self {
+            supervisor: Arc::clone(&self.supervisor),
+            ..*self
+        }
+    }
+}
+
+impl<A> fmt::Debug for DynamicChildren<A> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("DynamicChildren")
+            .field(&self.supervisor)
+            .finish()
+    }
+}

@@ -1,0 +1,440 @@
+//! `Coordinator`: the distributed child that edits the list.
+//!
+//! It works in rounds. A round merges the replicas that are new, applies all waiting requests,
+//! commits, sends the changes to the replicas, and replies. It never waits for a child.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::hash::BuildHasher;
+use std::mem::take;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use foldhash::quality::FixedState;
+use noex_core::mailbox::Info;
+use noex_core::{Creation, EventKind, ExitReason, LocalNode, Pid, ReplyTo, report};
+use noex_durable::Store;
+use noex_gen_server::{Context, Flow, GenServer, StartError};
+use noex_registry::{GroupEvent, Registry};
+use noex_supervisor::ChildSpec;
+use noex_supervisor::parts::{MachineTimer, Tick};
+use noex_supervisor::supervisor::StartChildError;
+use tokio::time::Instant;
+
+use super::followers::Followers;
+use super::info::DynamicChildInfo;
+use super::list::{Change, List};
+use super::message::{Answer, CoordinatorCall, Failed, Listing, Note, Request, Subject, part_size};
+use super::names::{COORDINATOR_ID, helper_name};
+use super::page::{ChildId, Entry, Tag};
+use super::replica::RETRY_DELAY;
+use super::stored_list::StoredList;
+use crate::clock::now;
+use crate::host::local_name;
+use crate::log_target::CHILDREN as LOG;
+
+/// How long a replica can be out of reach before that is logged.
+const STALL_LOG_DELAY: Duration = Duration::from_secs(10);
+
+pub(crate) struct Coordinator {
+    node: LocalNode,
+    registry: Arc<Registry>,
+    supervisor: Arc<str>,
+    list: List,
+    stored: Option<StoredList>,
+    followers: Followers,
+    last_tag: Tag,
+    /// The requests for the next round.
+    requests: Vec<Queued>,
+    /// The entries that the next round removes.
+    ended: BTreeSet<(ChildId, Tag)>,
+    /// The changes of the round in progress.
+    changes: Vec<Change>,
+    /// The answers that wait until all replicas are current.
+    answers: Vec<(ReplyTo<Answer>, Answer)>,
+    first_starts: BTreeMap<ChildId, FirstStart>,
+    is_round_planned: bool,
+    retry: MachineTimer,
+    /// When to log that some replicas are still not current.
+    log_stall_at: Option<Instant>,
+}
+
+struct Queued {
+    id: ChildId,
+    request: Request,
+    reply: ReplyTo<Answer>,
+    deadline: Option<Instant>,
+}
+
+/// A `start_child` that waits for the child's `init`.
+struct FirstStart {
+    tag: Tag,
+    reply: ReplyTo<Answer>,
+    failures: usize,
+}
+
+/// Posted by the coordinator to itself, so that the calls in its mailbox share one round.
+struct BeginRound;
+
+impl Coordinator {
+    pub(crate) fn spec(supervisor: Arc<str>) -> ChildSpec {
+        ChildSpec::new(COORDINATOR_ID, move || Self::start(Arc::clone(&supervisor)))
+    }
+
+    fn plan_round(&mut self, cx: &Context<Self>) {
+        if !self.is_round_planned {
+            self.is_round_planned = true;
+            self.node.post(cx.pid(), Info::Other(Box::new(BeginRound)));
+        }
+    }
+
+    async fn run_round(&mut self) -> Result<(), ExitReason> {
+        self.merge_outdated().await?;
+
+        for (id, tag) in take(&mut self.ended) {
+            self.remove(&id, Some(tag));
+        }
+        let are_current = self.followers.are_current();
+        for queued in take(&mut self.requests) {
+            // A caller that has given up may have sent the opposite request since.
+            let is_late = queued.deadline.is_some_and(|at| at <= Instant::now());
+            if are_current && !is_late {
+                self.handle_request(queued);
+            } else {
+                queued.reply.send(Answer::Later);
+            }
+        }
+
+        let changes = take(&mut self.changes);
+        self.commit(changes.iter().map(Change::page).collect())
+            .await?;
+        self.followers.send(None, &changes).await;
+
+        if self.followers.are_current() {
+            self.log_stall_at = None;
+            for (reply, answer) in take(&mut self.answers) {
+                reply.send(answer);
+            }
+        } else {
+            self.retry_later();
+            self.log_stall();
+        }
+        Ok(())
+    }
+
+    /// Exchanges whole lists with the replicas that are new, or may have missed a change.
+    async fn merge_outdated(&mut self) -> Result<(), ExitReason> {
+        let copies = self.followers.read_outdated().await;
+        let mut changed = BTreeSet::new();
+        for copy in copies.values() {
+            changed.extend(self.list.merge(&copy.pages, self.node.wall_clock()));
+        }
+        if !changed.is_empty() || copies.values().any(|copy| copy.has_switched) {
+            // Another coordinator may have received the outcomes.
+            self.release_first_starts();
+        }
+
+        self.commit(changed.clone()).await?;
+        for replica in self.followers.current() {
+            let changes = match copies.get(&replica) {
+                Some(copy) => self.list.missing_in(&copy.pages),
+                None => changed
+                    .iter()
+                    .map(|page| self.list.whole_page(*page))
+                    .collect(),
+            };
+            self.followers.send(Some(replica), &changes).await;
+        }
+        Ok(())
+    }
+
+    async fn commit(&mut self, pages: BTreeSet<usize>) -> Result<(), ExitReason> {
+        match &mut self.stored {
+            Some(stored) if !pages.is_empty() => stored.write(&self.list, pages).await,
+            Some(_) | None => Ok(()),
+        }
+    }
+
+    fn handle_request(&mut self, queued: Queued) {
+        let Queued {
+            id, request, reply, ..
+        } = queued;
+        let found = self.list.entries(&id).first().map(|entry| entry.tag);
+        match request {
+            Request::Start(args) if found.is_none() => return self.add(id, args, reply),
+            // The answer depends on whether the first start succeeds.
+            Request::Start(_) if self.first_starts.contains_key(&id) => {
+                return reply.send(Answer::Later);
+            }
+            Request::Remove(tag) => self.remove(&id, tag),
+            Request::Start(_) | Request::Find => {}
+        }
+        let answer = Answer::Found(found, self.followers.all());
+        self.answers.push((reply, answer));
+    }
+
+    fn add(&mut self, id: ChildId, args: Bytes, reply: ReplyTo<Answer>) {
+        self.last_tag.count += 1;
+        let tag = self.last_tag;
+        let entry = Entry { tag, args };
+        if !self.list.has_room(&id, &entry, part_size(&self.node)) {
+            let error = StartChildError::MaxChildren(self.list.len());
+            return reply.send(Answer::Started(Err(error)));
+        }
+
+        let start = FirstStart {
+            tag,
+            reply,
+            failures: 0,
+        };
+        self.first_starts.insert(Arc::clone(&id), start);
+        let host = self.next_host();
+        self.change(Change::Add { id, entry, host });
+    }
+
+    /// Removes all entries of an id, or `only` the one with this tag.
+    fn remove(&mut self, id: &ChildId, only: Option<Tag>) {
+        let mut tags = Vec::from_iter(self.list.entries(id).iter().map(|entry| entry.tag));
+        tags.retain(|tag| only.is_none_or(|only| only == *tag));
+        // The running entry goes last, so that no other one starts in between.
+        for tag in tags.into_iter().rev() {
+            self.fail_first_start(id, tag, StartError::Init(ExitReason::Shutdown).into());
+            let id = Arc::clone(id);
+            let at = self.node.wall_clock();
+            self.change(Change::Remove { id, tag, at });
+        }
+    }
+
+    fn change(&mut self, change: Change) {
+        self.list.apply(&change, self.node.wall_clock());
+        self.changes.push(change);
+    }
+
+    fn handle_note(&mut self, Note { id, tag, subject }: Note) {
+        match subject {
+            Subject::Ready => {}
+            Subject::Started(pid) => {
+                let Some(reply) = self.take_first_start(&id, tag) else {
+                    return;
+                };
+                let answer = Answer::Started(Ok(pid));
+                if self.followers.are_current() {
+                    reply.send(answer);
+                } else {
+                    self.answers.push((reply, answer));
+                }
+            }
+            Subject::Failed(failed) => self.start_failed(id, tag, failed),
+            Subject::Finished => {
+                self.fail_first_start(&id, tag, StartChildError::Ignored);
+                self.ended.insert((id, tag));
+            }
+        }
+    }
+
+    /// Removes a child that has never run, unless it has yet to try other hosts.
+    fn start_failed(&mut self, id: ChildId, tag: Tag, failed: Failed) {
+        let start = match self.first_starts.get_mut(&id) {
+            Some(start) if start.tag == tag => start,
+            Some(_) | None => return,
+        };
+        start.failures += 1;
+        let per_host = failed.move_after.map_or(0, |limit| limit.max(1) as usize);
+        let other_hosts = self.followers.all().len().saturating_sub(1);
+        if start.failures > per_host.saturating_mul(other_hosts) {
+            self.fail_first_start(&id, tag, failed.error.into());
+            self.ended.insert((id, tag));
+        }
+    }
+
+    fn fail_first_start(&mut self, id: &str, tag: Tag, error: StartChildError) {
+        if let Some(reply) = self.take_first_start(id, tag) {
+            self.answers.push((reply, Answer::Started(Err(error))));
+        }
+    }
+
+    fn take_first_start(&mut self, id: &str, tag: Tag) -> Option<ReplyTo<Answer>> {
+        if self.first_starts.get(id)?.tag != tag {
+            return None;
+        }
+        self.first_starts.remove(id).map(|start| start.reply)
+    }
+
+    /// Lets the callers ask the hosts for the outcomes of their starts.
+    fn release_first_starts(&mut self) {
+        for start in take(&mut self.first_starts).into_values() {
+            self.answers.push((start.reply, Answer::Added(start.tag)));
+        }
+    }
+
+    fn retry_later(&mut self) {
+        self.retry.set(Some(now() + RETRY_DELAY));
+    }
+
+    fn log_stall(&mut self) {
+        let now = Instant::now();
+        if now < *self.log_stall_at.get_or_insert(now + STALL_LOG_DELAY) {
+            return;
+        }
+        self.log_stall_at = Some(now + 6 * STALL_LOG_DELAY);
+        let supervisor = &self.supervisor;
+        for replica in self.followers.outdated() {
+            let host = self.node.node_of(replica.creation());
+            report!(
+                target: LOG, warn, self.node, EventKind::ChildFailed, %supervisor, host?,
+                "a host does not confirm the list of children: starts and terminations wait; \
+                 repair the connection to that node, or stop it"
+            );
+        }
+    }
+
+    /// Returns the ordinary hosts in turn. If the hosts chose by their loads, they would often
+    /// disagree while children are being added, and wait for each other.
+    fn next_host(&self) -> Option<Creation> {
+        let mut hosts = self.registry.members(&local_name(&self.supervisor));
+        hosts.retain(|host| self.followers.is_current(host.creation()));
+        hosts.sort();
+        let turn = (self.last_tag.count as usize).checked_rem(hosts.len())?;
+        Some(hosts[turn].creation())
+    }
+
+    /// Lists the children of some pages. Lists none while the list may be incomplete.
+    fn listing(&self, first: usize) -> Listing {
+        let mut listing = Listing {
+            children: Vec::new(),
+            next: first,
+        };
+        if !self.followers.are_merged() {
+            return listing;
+        }
+        for page in self.list.pages_from(first, part_size(&self.node) / 4) {
+            for id in page.ids() {
+                let info = DynamicChildInfo::new(&self.node, &self.registry, &self.supervisor, id);
+                listing.children.push(info);
+            }
+            listing.next += 1;
+        }
+        listing
+    }
+}
+
+impl GenServer for Coordinator {
+    type Args = Arc<str>;
+    type Call = CoordinatorCall;
+    /// A replica that no longer follows this coordinator.
+    type Cast = Pid;
+
+    async fn init(supervisor: Arc<str>, cx: &mut Context<Self>) -> Result<Self, ExitReason> {
+        let node = cx.node().clone();
+        let pid = cx.pid();
+        let registry = Registry::of(&node).expect("its host has checked that");
+        let group = helper_name(&supervisor);
+        registry
+            .monitor_group(&group, pid)
+            .map_err(ExitReason::error)?;
+
+        let mut list = List::new();
+        let mut stored = None;
+        if let Ok(store) = Store::of(&node) {
+            let (rows, pages) = StoredList::load(&node, &store, &supervisor).await?;
+            list.merge(&pages, node.wall_clock());
+            stored = Some(rows);
+        }
+
+        let run = FixedState::default().hash_one((pid, node.wall_clock()));
+        let mut coordinator = Self {
+            followers: Followers::new(node.clone(), Arc::clone(&registry), group, pid),
+            retry: MachineTimer::new(&node, pid),
+            node,
+            registry,
+            supervisor,
+            list,
+            stored,
+            last_tag: Tag { run, count: 0 },
+            requests: Vec::new(),
+            ended: BTreeSet::new(),
+            changes: Vec::new(),
+            answers: Vec::new(),
+            first_starts: BTreeMap::new(),
+            is_round_planned: false,
+            log_stall_at: None,
+        };
+        coordinator.run_round().await?;
+        Ok(coordinator)
+    }
+
+    async fn handle_call(&mut self, call: CoordinatorCall, cx: &mut Context<Self>) -> Flow {
+        match call {
+            CoordinatorCall::Request(id, request, reply) => self.requests.push(Queued {
+                id,
+                request,
+                reply,
+                deadline: cx.deadline(),
+            }),
+            CoordinatorCall::List(first, reply) => reply.send(self.listing(first)),
+            CoordinatorCall::Notes(host, notes, reply) => {
+                let is_certain = self.followers.are_merged() && self.followers.is_current(host);
+                let mut verdicts = Vec::new();
+                for note in notes {
+                    let has_ended = self.ended.contains(&(Arc::clone(&note.id), note.tag));
+                    verdicts
+                        .push(is_certain && !has_ended && self.list.should_run(&note.id, note.tag));
+                    self.handle_note(note);
+                }
+                reply.send(verdicts);
+            }
+        }
+        if !self.requests.is_empty() || !self.ended.is_empty() {
+            self.plan_round(cx);
+        }
+        Flow::Continue
+    }
+
+    async fn handle_cast(&mut self, replica: Pid, _cx: &mut Context<Self>) -> Flow {
+        self.followers.forget(replica);
+        // Without a delay, two coordinators would compete for it in a busy loop.
+        self.retry_later();
+        Flow::Continue
+    }
+
+    async fn handle_info(&mut self, info: Info, cx: &mut Context<Self>) -> Flow {
+        match info {
+            Info::Down(down) => {
+                self.followers.disconnected(down.pid);
+                self.retry_later();
+            }
+            Info::Other(posted) if posted.is::<BeginRound>() => {
+                self.is_round_planned = false;
+                if let Err(reason) = self.run_round().await {
+                    return Flow::Stop(reason);
+                }
+            }
+            Info::Other(posted) => {
+                if posted.is::<Tick>() {
+                    self.retry.fired();
+                } else if let Some(GroupEvent::Left { pid, .. }) = posted.downcast_ref() {
+                    self.followers.forget(*pid);
+                }
+                self.plan_round(cx);
+            }
+            _ => {}
+        }
+        Flow::Continue
+    }
+
+    async fn terminate(&mut self, reason: &ExitReason, _cx: &mut Context<Self>) {
+        for queued in take(&mut self.requests) {
+            queued.reply.send(Answer::Later);
+        }
+        if *reason == ExitReason::Shutdown {
+            self.release_first_starts();
+            if !self.answers.is_empty() || !self.ended.is_empty() {
+                let _callers_see_the_exit = self.run_round().await;
+            }
+        }
+    }
+
+    fn protocol() -> &'static str {
+        "noex.dynamic_coordinator"
+    }
+}

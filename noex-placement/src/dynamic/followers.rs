@@ -1,0 +1,140 @@
+//! `Followers`: how the coordinator keeps the replicas up to date.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use noex_core::{Creation, LocalNode, Pid, task};
+use noex_gen_server::GenServer;
+use noex_registry::Registry;
+use tokio::task::JoinSet;
+
+use super::list::{Change, count_for};
+use super::message::{Pages, ReplicaCall, part_size};
+use super::replica::Replica;
+
+/// What a coordinator knows about the replicas.
+pub(super) struct Followers {
+    node: LocalNode,
+    registry: Arc<Registry>,
+    group: String,
+    coordinator: Pid,
+    /// The replicas that can have nothing that the coordinator lacks.
+    merged: BTreeSet<Pid>,
+    /// Those of them that have missed no change.
+    current: BTreeSet<Pid>,
+    monitored: BTreeSet<Pid>,
+}
+
+impl Followers {
+    pub(super) const fn new(
+        node: LocalNode,
+        registry: Arc<Registry>,
+        group: String,
+        coordinator: Pid,
+    ) -> Self {
+        Self {
+            node,
+            registry,
+            group,
+            coordinator,
+            merged: BTreeSet::new(),
+            current: BTreeSet::new(),
+            monitored: BTreeSet::new(),
+        }
+    }
+
+    /// Handles a replica that has left the group, or this coordinator.
+    pub(super) fn forget(&mut self, replica: Pid) {
+        self.merged.remove(&replica);
+        self.current.remove(&replica);
+    }
+
+    /// Handles the end of a replica, or of the session with its node.
+    pub(super) fn disconnected(&mut self, replica: Pid) {
+        self.monitored.remove(&replica);
+        self.current.remove(&replica);
+    }
+
+    /// Reads the replicas that are not current. The caller must merge their pages, and send them
+    /// what they lack.
+    pub(super) async fn read_outdated(&mut self) -> BTreeMap<Pid, Pages> {
+        let coordinator = self.coordinator;
+        let mut reads = JoinSet::new();
+        for replica in self.outdated() {
+            let read = async move { (replica, Replica::read(replica, Some(coordinator)).await) };
+            reads.spawn(task::within(&self.node, read));
+            if self.monitored.insert(replica) {
+                self.node.monitor(coordinator, replica);
+            }
+        }
+
+        let mut copies = BTreeMap::new();
+        for (replica, read) in reads.join_all().await {
+            // The others stay outdated, and are read again.
+            if let Ok(copy) = read {
+                self.merged.insert(replica);
+                self.current.insert(replica);
+                copies.insert(replica, copy);
+            }
+        }
+        copies
+    }
+
+    /// Sends changes to all current replicas, or `only` to one, and waits for their confirmations.
+    pub(super) async fn send(&mut self, only: Option<Pid>, mut changes: &[Change]) {
+        let coordinator = Some(self.coordinator);
+        while !changes.is_empty() {
+            let count = count_for(part_size(&self.node), changes.iter().map(Change::size));
+            let (part, rest) = changes.split_at(count);
+            changes = rest;
+
+            let mut replicas = self.current();
+            replicas.retain(|replica| only.is_none_or(|only| only == *replica));
+            let part = part.to_vec();
+            let make = move |reply| ReplicaCall::Apply(coordinator, part, reply);
+            let outcome = Replica::call_many(replicas, make)
+                .timeout(Duration::MAX)
+                .await;
+            for (replica, _) in outcome.failures {
+                self.current.remove(&replica);
+            }
+            for (replica, is_followed) in outcome.replies {
+                if !is_followed {
+                    self.forget(replica);
+                }
+            }
+        }
+    }
+
+    /// Returns the replicas on all nodes that are up.
+    pub(super) fn all(&self) -> Vec<Pid> {
+        self.registry.members(&self.group)
+    }
+
+    pub(super) fn current(&self) -> Vec<Pid> {
+        self.current.iter().copied().collect()
+    }
+
+    pub(super) fn outdated(&self) -> Vec<Pid> {
+        let mut replicas = self.all();
+        replicas.retain(|replica| !self.current.contains(replica));
+        replicas
+    }
+
+    pub(super) fn are_merged(&self) -> bool {
+        self.all()
+            .iter()
+            .all(|replica| self.merged.contains(replica))
+    }
+
+    pub(super) fn are_current(&self) -> bool {
+        !self.current.is_empty() && self.outdated().is_empty()
+    }
+
+    pub(super) fn is_current(&self, node: Creation) -> bool {
+        self.current
+            .iter()
+            .any(|replica| replica.creation() == node)
+    }
+}

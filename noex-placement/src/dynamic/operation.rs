@@ -1,0 +1,248 @@
+//! `Operation`: the calls with which a client carries out one request.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use noex_core::{CallError, ExitReason, LocalNode, Pid, ReplyTo, Wire};
+use noex_gen_server::{GenServer, StartError};
+use noex_registry::{Global, Registry};
+use noex_supervisor::supervisor::{RestartChildError, StartChildError, TerminateChildError};
+use tokio::time::{Instant, sleep};
+
+use super::coordinator::Coordinator;
+use super::info::DynamicChildInfo;
+use super::list::PAGES;
+use super::message::{Answer, CoordinatorCall, LocalState, Question, ReplicaCall, Request};
+use super::names::{coordinator_name, helper_name};
+use super::page::{ChildId, Tag};
+use super::replica::{RETRY_DELAY, Replica};
+
+const ARGS_SIZE_MAX: usize = 16 << 10;
+
+/// The limit of the registry.
+const NAME_SIZE_MAX: usize = 255;
+
+const RETRY_DELAY_MIN: Duration = Duration::from_millis(1);
+
+pub(super) struct Operation {
+    registry: Arc<Registry>,
+    supervisor: Arc<str>,
+    began: Instant,
+    timeout: Duration,
+}
+
+impl Operation {
+    pub(super) fn new(supervisor: Arc<str>, timeout: Duration) -> Result<Self, CallError> {
+        let node = LocalNode::current().ok_or(CallError::NoNode)?;
+        Ok(Self {
+            registry: Registry::of(&node).ok_or(CallError::NoNode)?,
+            supervisor,
+            began: Instant::now(),
+            timeout,
+        })
+    }
+
+    pub(super) async fn start(self, id: ChildId, args: Bytes) -> Result<Pid, StartChildError> {
+        if !self.is_valid(&id) {
+            return Err(StartError::InvalidName.into());
+        }
+        if args.len() > ARGS_SIZE_MAX {
+            let size = args.len();
+            let limit = ARGS_SIZE_MAX;
+            return Err(CallError::TooLarge { size, limit }.into());
+        }
+
+        loop {
+            match self.request(&id, Request::Start(args.clone())).await? {
+                Answer::Started(result) => return result,
+                Answer::Added(tag) => return self.await_start(&id, tag).await,
+                Answer::Later => {}
+                Answer::Found(_, replicas) => {
+                    match self.ask(replicas, &id, Question::State).await {
+                        LocalState::Running(pid) => {
+                            return Err(StartChildError::AlreadyStarted(pid));
+                        }
+                        LocalState::Starting | LocalState::Failed(_) => {
+                            return Err(StartChildError::AlreadyPresent);
+                        }
+                        // It may have finished, and is then about to be removed.
+                        LocalState::Absent => {}
+                    }
+                }
+            }
+            self.pause().await?;
+        }
+    }
+
+    pub(super) async fn terminate(self, id: ChildId) -> Result<(), TerminateChildError> {
+        let (tag, mut replicas) = self.find(&id, Request::Remove(None)).await?;
+
+        // An earlier attempt may have removed the child, so this also waits if it was not found.
+        while !replicas.is_empty() {
+            let id = Arc::clone(&id);
+            let make = move |reply| ReplicaCall::Ask(id, Question::AwaitExit, reply);
+            let outcome = Replica::call_many(replicas, make)
+                .timeout(self.time_left())
+                .await;
+            replicas = Vec::new();
+            for (replica, error) in outcome.failures {
+                if matches!(error, CallError::Timeout | CallError::DeadlineInherited) {
+                    return Err(error.into());
+                }
+                if self.replicas().contains(&replica) {
+                    replicas.push(replica);
+                }
+            }
+            if !replicas.is_empty() {
+                self.pause().await?;
+            }
+        }
+
+        match tag {
+            Some(_) => Ok(()),
+            None => Err(TerminateChildError::NotFound),
+        }
+    }
+
+    pub(super) async fn restart(self, id: ChildId) -> Result<Pid, RestartChildError> {
+        loop {
+            let (Some(_), replicas) = self.find(&id, Request::Find).await? else {
+                return Err(RestartChildError::NotFound);
+            };
+            match self.ask(replicas, &id, Question::Restart).await {
+                LocalState::Running(pid) => return Ok(pid),
+                LocalState::Starting => return Err(RestartChildError::Restarting),
+                LocalState::Failed(failed) => return Err(failed.error.into()),
+                LocalState::Absent => self.pause().await?,
+            }
+        }
+    }
+
+    pub(super) async fn list(self) -> Result<Vec<DynamicChildInfo>, CallError> {
+        let mut children = Vec::new();
+        let mut next = 0;
+        while next < PAGES {
+            match self
+                .call(move |reply| CoordinatorCall::List(next, reply))
+                .await?
+            {
+                Some(listing) if listing.next > next => {
+                    children.extend(listing.children);
+                    next = listing.next;
+                }
+                Some(_) | None => self.pause().await?,
+            }
+        }
+        children.sort_by(|one, other| one.id.cmp(&other.id));
+        Ok(children)
+    }
+
+    /// Asks the hosts for the outcome of a start, because the coordinator has changed.
+    async fn await_start(&self, id: &ChildId, tag: Tag) -> Result<Pid, StartChildError> {
+        loop {
+            let (found, replicas) = self.find(id, Request::Find).await?;
+            match found {
+                // It has finished or was terminated, so it may have run.
+                None => return Err(CallError::Exited(ExitReason::Shutdown).into()),
+                Some(other) if other != tag => return Err(StartChildError::AlreadyPresent),
+                Some(_) => {}
+            }
+            match self.ask(replicas, id, Question::State).await {
+                LocalState::Running(pid) => return Ok(pid),
+                LocalState::Failed(failed) if failed.move_after.is_none() => {
+                    self.find(id, Request::Remove(Some(tag))).await?;
+                    return Err(failed.error.into());
+                }
+                LocalState::Failed(_) | LocalState::Starting | LocalState::Absent => {}
+            }
+            self.pause().await?;
+        }
+    }
+
+    /// Returns the tag that the id had before the request, and the replicas.
+    async fn find(
+        &self,
+        id: &ChildId,
+        request: Request,
+    ) -> Result<(Option<Tag>, Vec<Pid>), CallError> {
+        if !self.is_valid(id) {
+            return Ok((None, Vec::new()));
+        }
+        loop {
+            if let Answer::Found(tag, replicas) = self.request(id, request.clone()).await? {
+                return Ok((tag, replicas));
+            }
+            self.pause().await?;
+        }
+    }
+
+    async fn request(&self, id: &ChildId, request: Request) -> Result<Answer, CallError> {
+        let id = Arc::clone(id);
+        let answer = self
+            .call(move |reply| CoordinatorCall::Request(id, request, reply))
+            .await?;
+        Ok(answer.unwrap_or(Answer::Later))
+    }
+
+    /// Calls the coordinator. Returns `None` if the call had no effect, and should be repeated.
+    async fn call<R: Wire>(
+        &self,
+        make: impl FnOnce(ReplyTo<R>) -> CoordinatorCall + Send,
+    ) -> Result<Option<R>, CallError> {
+        if self.replicas().is_empty() {
+            return Err(CallError::NoProcess);
+        }
+        let coordinator = Global(coordinator_name(&self.supervisor));
+        match Coordinator::call(coordinator, make)
+            .timeout(self.time_left())
+            .await
+        {
+            Ok(reply) => Ok(Some(reply)),
+            Err(
+                CallError::NoProcess
+                | CallError::Draining
+                | CallError::Full
+                | CallError::NoConnection { sent: false },
+            ) => Ok(None),
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Returns the answer of the host that has the child. A host that fails counts as not having it.
+    async fn ask(&self, replicas: Vec<Pid>, id: &ChildId, question: Question) -> LocalState {
+        let id = Arc::clone(id);
+        let make = move |reply| ReplicaCall::Ask(id, question, reply);
+        let outcome = Replica::call_many(replicas, make)
+            .timeout(self.time_left())
+            .await;
+        for (_, state) in outcome.replies {
+            if !matches!(state, LocalState::Absent) {
+                return state;
+            }
+        }
+        LocalState::Absent
+    }
+
+    /// Waits before the next attempt.
+    async fn pause(&self) -> Result<(), CallError> {
+        let delay = (self.began.elapsed() / 4).clamp(RETRY_DELAY_MIN, RETRY_DELAY);
+        sleep(delay.min(self.time_left())).await;
+        if self.time_left().is_zero() {
+            return Err(CallError::Timeout);
+        }
+        Ok(())
+    }
+
+    fn time_left(&self) -> Duration {
+        self.timeout.saturating_sub(self.began.elapsed())
+    }
+
+    fn replicas(&self) -> Vec<Pid> {
+        self.registry.members(&helper_name(&self.supervisor))
+    }
+
+    fn is_valid(&self, id: &str) -> bool {
+        !id.is_empty() && self.supervisor.len() + "/".len() + id.len() <= NAME_SIZE_MAX
+    }
+}

@@ -1,0 +1,174 @@
+//! `Replica`: the copy of the list on one host. It is a process of its own, so that it also answers
+//! while its host is starting or busy.
+
+use std::time::Duration;
+
+use noex_core::mailbox::Info;
+use noex_core::{CallError, Creation, ExitReason, LocalNode, Pid, ReplyTo, task};
+use noex_gen_server::{Context, Flow, GenServer};
+use noex_registry::Registry;
+use tokio::time::{sleep, timeout};
+
+use super::coordinator::Coordinator;
+use super::list::{Change, List, PAGES};
+use super::message::{LocalState, Pages, Question, ReplicaCall, part_size};
+use super::names::helper_name;
+use super::page::{ChildId, Entry};
+
+/// The delay before a failed call to a replica or the coordinator is repeated.
+pub(super) const RETRY_DELAY: Duration = Duration::from_millis(100);
+
+/// How long a new replica waits until the other nodes know of it.
+const ANNOUNCE_TIMEOUT: Duration = Duration::from_millis(500);
+
+pub(crate) struct Replica {
+    host: Pid,
+    list: List,
+    /// The coordinator that has last read this copy. Only its changes follow without a gap.
+    coordinator: Option<Pid>,
+}
+
+/// What a replica posts to its host, as a `Vec`.
+pub(crate) enum Update {
+    /// The entry that should run now. If it is new, also the host that should claim it.
+    Entry(ChildId, Option<Entry>, Option<Creation>),
+    Question(ChildId, Question, ReplyTo<LocalState>),
+}
+
+impl Replica {
+    /// Starts the replica of `host`, and waits until it has the list of the running hosts.
+    pub(crate) async fn start_for(
+        node: &LocalNode,
+        registry: &Registry,
+        host: Pid,
+        supervisor: &str,
+    ) -> Result<Pid, ExitReason> {
+        let own = Self::start(host).link_with(host).await?.pid();
+        let group = helper_name(supervisor);
+        registry.join(&group, own).map_err(ExitReason::error)?;
+        let _unconfirmed = timeout(ANNOUNCE_TIMEOUT, registry.announce_entries()).await;
+
+        loop {
+            let mut others = registry.members(&group);
+            others.retain(|other| other.creation() != node.creation());
+            let mut has_failed = false;
+            let mut list = List::new();
+            for other in others {
+                match Self::read(other, None).await {
+                    Ok(copy) => drop(list.merge(&copy.pages, node.wall_clock())),
+                    Err(_) => has_failed = true,
+                }
+            }
+
+            // The replicas that have answered may be as new as this one.
+            if has_failed && list == List::new() {
+                sleep(RETRY_DELAY).await;
+                continue;
+            }
+            let changes = list.missing_in(&[]);
+            Self::call(own, |reply| ReplicaCall::Apply(None, changes, reply))
+                .timeout(Duration::MAX)
+                .await
+                .map_err(ExitReason::error)?;
+            return Ok(own);
+        }
+    }
+
+    /// Reads all pages of a replica. Waits for as long as there is a session with its node.
+    pub(super) async fn read(replica: Pid, coordinator: Option<Pid>) -> Result<Pages, CallError> {
+        let mut all = Pages::default();
+        while all.pages.len() < PAGES {
+            let first = all.pages.len();
+            let make = |reply| ReplicaCall::Read(first, coordinator, reply);
+            let part = Self::call(replica, make).timeout(Duration::MAX).await?;
+            all.pages.extend(part.pages);
+            all.has_switched |= part.has_switched;
+        }
+        Ok(all)
+    }
+
+    /// Applies changes, and tells the host. Returns `true` if they have affected any child.
+    fn apply(&mut self, changes: &[Change], node: &LocalNode) -> bool {
+        let wall = node.wall_clock();
+        let mut updates = Vec::new();
+        for change in changes {
+            let first_host = match change {
+                Change::Add { host, .. } => *host,
+                Change::Remove { .. } | Change::Merge { .. } => None,
+            };
+            for id in self.list.apply(change, wall) {
+                let entry = self.list.entries(&id).first().cloned();
+                updates.push(Update::Entry(id, entry, first_host));
+            }
+        }
+        if updates.is_empty() {
+            return false;
+        }
+        node.post(self.host, Info::Other(Box::new(updates)));
+        true
+    }
+
+    /// Tells the coordinator that it must read this copy again. If the session is lost first, it
+    /// does so anyway.
+    fn leave_coordinator(&mut self, cx: &Context<Self>) {
+        if let Some(coordinator) = self.coordinator.take() {
+            let sent = Coordinator::cast_wait(coordinator, cx.pid()).timeout(Duration::MAX);
+            // The cast runs no code of the program, so it does not panic.
+            drop(task::spawn(cx.node(), sent));
+        }
+    }
+}
+
+impl GenServer for Replica {
+    type Args = Pid;
+    type Call = ReplicaCall;
+    type Cast = ();
+
+    async fn init(host: Pid, _cx: &mut Context<Self>) -> Result<Self, ExitReason> {
+        Ok(Self {
+            host,
+            list: List::new(),
+            coordinator: None,
+        })
+    }
+
+    async fn handle_call(&mut self, call: ReplicaCall, cx: &mut Context<Self>) -> Flow {
+        match call {
+            ReplicaCall::Read(first, coordinator, reply) => {
+                let mut has_switched = false;
+                if coordinator.is_some() && coordinator != self.coordinator {
+                    has_switched = self.coordinator.is_some();
+                    self.leave_coordinator(cx);
+                    self.coordinator = coordinator;
+                }
+                let pages = self.list.pages_from(first, part_size(cx.node())).to_vec();
+                reply.send(Pages {
+                    pages,
+                    has_switched,
+                });
+            }
+            ReplicaCall::Apply(None, changes, reply) => {
+                if self.apply(&changes, cx.node()) {
+                    self.leave_coordinator(cx);
+                }
+                reply.send(true);
+            }
+            ReplicaCall::Apply(coordinator, changes, reply) => {
+                let is_followed = coordinator == self.coordinator;
+                if is_followed {
+                    self.apply(&changes, cx.node());
+                }
+                reply.send(is_followed);
+            }
+            ReplicaCall::Ask(id, question, reply) => {
+                let updates = vec![Update::Question(id, question, reply)];
+                cx.node().post(self.host, Info::Other(Box::new(updates)));
+            }
+        }
+        Flow::Continue
+    }
+
+    fn protocol() -> &'static str {
+        "noex.dynamic_replica"
+    }
+}

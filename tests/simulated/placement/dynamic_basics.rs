@@ -1,0 +1,194 @@
+//! The requests of `DynamicChildren`, with and without a store.
+
+use std::future::pending;
+
+use noex::prelude::*;
+use noex::supervisor::{DynamicChildState, StartChildError, TerminateChildError};
+use noex::testing::{TestCluster, cluster};
+use noex::{CallError, Pid, StartError};
+use test_servers::lists::{millis, secs};
+use tokio::time::{Instant, sleep};
+
+/// The node `d` only sends.
+const HOSTS: [&str; 3] = ["a", "b", "c"];
+
+struct Echo(String);
+
+#[noex::server]
+impl Echo {
+    async fn init(text: String) -> Self {
+        match &*text {
+            "hang" => pending().await,
+            "nest" => assert!(start("inner", "inner").await.is_ok()),
+            _ => {}
+        }
+        Self(text)
+    }
+
+    #[call]
+    fn text(&self) -> String {
+        self.0.clone()
+    }
+}
+
+fn echoes() -> DynamicChildren<String> {
+    DynamicChildren::of("echoes")
+}
+
+async fn start(id: &str, text: &str) -> Result<Pid, StartChildError> {
+    echoes().start_child(id, text.to_owned()).await
+}
+
+async fn text_of(id: &str) -> Result<String, CallError> {
+    Global(format!("echoes/{id}")).text().await
+}
+
+async fn run_host(net: &TestCluster, node: &str, has_store: bool) {
+    if has_store {
+        net.open_store(node).await.unwrap();
+    }
+    let builder = DistributedSupervisor::dynamic("echoes", |id, text: String| {
+        assert_ne!(text, "panic");
+        ChildSpec::new(id, move || Echo::start(text.clone()))
+    });
+    net.run_on(node, builder.start()).await.unwrap();
+}
+
+/// Runs a scenario on `d`, first without a store and then with one.
+async fn check(scenario: impl AsyncFn(&TestCluster, bool)) {
+    for has_store in [false, true] {
+        let net = cluster(4).await;
+        for node in HOSTS {
+            run_host(&net, node, has_store).await;
+        }
+        net.run_on("d", scenario(&net, has_store)).await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_id_is_started_restarted_terminated_and_reused_without_waiting() {
+    check(async |_, _| {
+        assert_eq!(echoes().which_children().await, Ok(Vec::new()));
+        for round in 0..10 {
+            let began = Instant::now();
+            let pid = start("x", &round.to_string()).await.unwrap();
+            assert_eq!(
+                start("x", "other").await,
+                Err(StartChildError::AlreadyStarted(pid))
+            );
+            assert_ne!(echoes().restart_child("x").await.unwrap(), pid);
+            assert_eq!(text_of("x").await, Ok(round.to_string()));
+
+            echoes().terminate_child("x").await.unwrap();
+            assert_eq!(text_of("x").await, Err(CallError::NoProcess));
+            assert_eq!(
+                echoes().terminate_child("x").await,
+                Err(TerminateChildError::NotFound)
+            );
+            assert!(began.elapsed() < millis(200), "{:?}", began.elapsed());
+        }
+    })
+    .await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_bad_start_names_its_cause_and_adds_nothing() {
+    check(async |_, _| {
+        for id in [String::new(), "x".repeat(249)] {
+            assert_eq!(start(&id, "").await, Err(StartError::InvalidName.into()));
+        }
+        let numbers = DynamicChildren::<u32>::of("echoes");
+        for (result, cause) in [
+            (
+                start("x", &"x".repeat(20_000)).await,
+                "over the limit of 16384",
+            ),
+            (
+                start("x", "panic").await,
+                "the closure that describes the child",
+            ),
+            (start("x", "hang").await, "init timed out"),
+            (
+                numbers.start_child("x", 1).await,
+                "arguments can't be decoded",
+            ),
+        ] {
+            let error = result.unwrap_err().to_string();
+            assert!(error.contains(cause), "{error}");
+        }
+        assert_eq!(echoes().which_children().await, Ok(Vec::new()));
+    })
+    .await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_hanging_init_holds_up_nothing_and_can_be_terminated() {
+    check(async |_, _| {
+        let began = Instant::now();
+        let others = async {
+            start("outer", "nest").await.unwrap();
+            assert_eq!(text_of("inner").await.unwrap(), "inner");
+            while echoes().terminate_child("slow").await.is_err() {}
+        };
+        let (slow, ()) = tokio::join!(start("slow", "hang"), others);
+        assert!(matches!(slow, Err(StartChildError::Start(_))), "{slow:?}");
+        assert!(began.elapsed() < secs(2));
+    })
+    .await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn children_outlive_all_their_hosts() {
+    check(async |net, has_store| {
+        for id in 0..9 {
+            start(&id.to_string(), "kept").await.unwrap();
+        }
+        for node in HOSTS {
+            net.restart(node).await;
+            run_host(net, node, has_store).await;
+        }
+        if has_store {
+            for node in HOSTS {
+                net.kill(node);
+            }
+            net.start("a").await;
+            run_host(net, "a", has_store).await;
+        }
+        sleep(secs(10)).await;
+        for id in 0..9 {
+            assert_eq!(text_of(&id.to_string()).await.unwrap(), "kept");
+        }
+    })
+    .await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_crash_only_delays_the_children_that_have_just_started() {
+    for victim in HOSTS {
+        check(async |net, _| {
+            for id in ["old-1", "old-2", "old-3"] {
+                start(id, "").await.unwrap();
+            }
+            sleep(secs(10)).await;
+            for id in ["new-1", "new-2", "new-3"] {
+                start(id, "").await.unwrap();
+            }
+            net.kill(victim);
+            sleep(secs(8)).await;
+
+            let mut down = echoes().which_children().await.unwrap();
+            down.retain(|child| child.state != DynamicChildState::Running);
+            let [child] = &down[..] else {
+                panic!("{down:?}")
+            };
+            assert!(child.id.starts_with("new"));
+            assert_eq!(child.state, DynamicChildState::Delayed { crashes: 1 });
+            echoes()
+                .timeout(secs(1))
+                .restart_child(&child.id)
+                .await
+                .unwrap();
+        })
+        .await;
+    }
+}
