@@ -12,7 +12,7 @@ use noex_gen_server::call_stats::{self, DURATION_BOUNDS};
 use noex_gen_server::connections::Counts;
 use noex_placement::{DistributedChildInfo, share_of};
 use noex_registry::Registry;
-use noex_supervisor::parts::{Failure, down_children};
+use noex_supervisor::parts::{DownChild, Failure, down_children};
 
 use crate::dashboard::{DashboardServer, program_version};
 use crate::exposition::Exposition;
@@ -566,6 +566,19 @@ async fn registry(out: &mut Exposition, node: &LocalNode) {
     .value(publishing.gaps);
 }
 
+/// Returns the children that are down. Their supervisors take turns, so that one with thousands
+/// of failing children does not use up all labels.
+fn down_in_turn(node: &LocalNode) -> Vec<DownChild> {
+    let mut turns = BTreeMap::new();
+    let mut ordered = BTreeMap::new();
+    for child in down_children(node) {
+        let turn = turns.entry(child.supervisor).or_insert(0_usize);
+        *turn += 1;
+        ordered.insert((*turn, child.supervisor), child);
+    }
+    ordered.into_values().collect()
+}
+
 fn children_down(out: &mut Exposition, node: &LocalNode) {
     out.metric(
         "noex_child_down",
@@ -573,7 +586,7 @@ fn children_down(out: &mut Exposition, node: &LocalNode) {
     );
     // The children of two local supervisors can have the same labels.
     let mut series = BTreeSet::new();
-    for child in down_children(node).iter().take(LABELS_MAX) {
+    for child in down_in_turn(node).iter().take(LABELS_MAX) {
         // Metrics need no token, and the reason of a crash can quote a message.
         let error = match child.failure {
             Failure::Start => public_part(&child.error),

@@ -10,6 +10,7 @@ import { Cluster, itemsByNode } from '../parts/cluster.js';
 import { Choice, Coverage, Empty, Link, NodeLink } from '../parts/common.js';
 
 const HOLDERS_MAX = 50;
+const NAMES_MAX = 100;
 
 export function Placement() {
   const { moment, route } = usePage();
@@ -25,7 +26,8 @@ export function Placement() {
         Entities and the children of a <code>DistributedSupervisor</code> appear here.
       <//>`;
   }
-  const { supervisor, name, is_entity } = placement;
+  const { supervisor, name, is_entity, holders, unlisted } = placement;
+  const total = holders.length + unlisted;
   const unit = is_entity ? 'Slots' : 'Children';
   const label = (it) =>
     it.supervisor === moment.troubled_placement
@@ -36,6 +38,7 @@ export function Placement() {
       <${Choice} label="Supervisor" value=${supervisor} onChange=${(of) => go({ of })}
         options=${all.map((it) => [it.supervisor, label(it)])} />
       <p>
+        ${unlisted > 0 && `The first ${count(holders.length)} of ${count(total)} children`}
         ${
           is_entity &&
           html`
@@ -58,7 +61,7 @@ function Holders({ placement, unit }) {
   const { is_entity, holders, sizes, ids } = placement;
   const rows = [...itemsByNode(placement)].sort(([, a], [, b]) => b.length - a.length);
   const contents = (id, items) => {
-    if (!is_entity) return items.map((item) => ids[item]).join(', ');
+    if (!is_entity) return listOf(items.map((item) => ids[item]));
     const isKnown = nodes.some((node) => node.id === id && node.lists);
     return isKnown ? count(sum(items.map((item) => sizes[item]))) : '–';
   };
@@ -86,6 +89,12 @@ function Holders({ placement, unit }) {
       html`
       <p class="legend">The ${HOLDERS_MAX} largest of ${count(rows.length)} holders</p>`
     }`;
+}
+
+function listOf(names) {
+  const listed = names.slice(0, NAMES_MAX).join(', ');
+  const more = names.length - NAMES_MAX;
+  return more > 0 ? `${listed} and ${count(more)} more` : listed;
 }
 
 const Moves = ({ moves, unit }) => html`

@@ -16,6 +16,7 @@ import {
   OwnChoice,
 } from '../parts/common.js';
 import { isOfJobs } from '../parts/jobs.js';
+import { Terminate } from '../parts/terminate.js';
 
 // The number of nodes whose trees are initially expanded.
 const OPEN_NODES = 3;
@@ -24,6 +25,9 @@ const ROWS_MAX = 1000;
 export function Tree() {
   const page = usePage();
   const [opened, setOpened] = useState({});
+  // The dialog belongs to the view, because the row of a failing child comes and goes.
+  const [chosen, setChosen] = useState(null);
+  const terminate = page.access.right === 'act' ? setChosen : () => page.signIn();
   const nodes = listedNodes(page).sort((a, b) => Boolean(b.level) - Boolean(a.level));
   const rows = nodes.map(nest).flatMap((root) => flatten(root, opened, page.route));
   const toggle = ({ key, isOpen }) => setOpened({ ...opened, [key]: !isOpen });
@@ -43,12 +47,14 @@ export function Tree() {
         <tbody>
           ${rows.slice(0, ROWS_MAX).map(
             (row) => html`
-            <${Row} ...${row} onToggle=${() => toggle(row)} />`,
+            <${Row} ...${row} onToggle=${() => toggle(row)}
+              onTerminate=${row.dynamic && !page.route.at && (() => terminate(row.dynamic))} />`,
           )}
         </tbody>
       </table>
       ${rows.length === 0 && html`<${Empty} title="No child found" />`}
-    </div>`;
+    </div>
+    ${chosen && html`<${Terminate} child=${chosen} onClose=${() => setChosen(null)} />`}`;
 }
 
 // Turns the rows of a node into a tree, with the node as its root.
@@ -80,9 +86,12 @@ function nest({ id, name, lists }, index) {
 // Whether a row is a supervisor of noex that has neither a server of the program nor trouble.
 function isOwn({ name, depth, size, process, below, child_restarts }) {
   const isEmptyType = name.startsWith('entity:') && size === 0;
+  const isCoordinator = name.startsWith('noex.dynamic/');
   const hasTrouble =
-    child_restarts?.count > 0 || [{ process }, ...below].some((it) => it.process?.trouble);
-  return depth === 1 && (isOfJobs(name) || isEmptyType) && !hasTrouble;
+    child_restarts?.count > 0 ||
+    [{ process }, ...below].some((it) => it.process?.trouble) ||
+    below.some(({ down }) => down);
+  return depth === 1 && (isOfJobs(name) || isEmptyType || isCoordinator) && !hasTrouble;
 }
 
 // The visible rows. With a filter, these are the matches and the paths to them.
@@ -99,7 +108,7 @@ function flatten(item, opened, route) {
   return isShown ? [{ ...item, isOpen, isPartial }, ...below] : [];
 }
 
-function Row(row) {
+function Row({ onTerminate, ...row }) {
   const { name, to, depth, below, size, process, state, isOpen, isPartial, onToggle } = row;
   // A supervisor's row shows the total restarts of its children if some of them have no visible
   // count, unless the supervisor itself has been restarted.
@@ -127,6 +136,7 @@ function Row(row) {
         ${process?.trouble && html`<span class="pill">${process.trouble}</span>`}
         ${state && html`<span class="pill">${row.down ? 'down' : state.toLowerCase()}</span>`}
         ${state === 'Stopped' && html`<${Start} supervisor=${row.parent.process.pid} id=${name} />`}
+        ${onTerminate && html`<button class="link" onClick=${onTerminate}>Terminate</button>`}
       </div></td>
       <td class="number medium toned">${process && size == null && count(process.mailbox)}</td>
       <td class="number wide soft">${process && size == null && rate(process.rate)}</td>

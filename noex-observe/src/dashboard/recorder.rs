@@ -10,7 +10,7 @@ use noex_core::EventKind;
 use noex_durable::{JobActivity, Store};
 use noex_gen_server::call_stats;
 use noex_gen_server::connections::Counts;
-use noex_placement::holdings;
+use noex_placement::{dynamic_supervisors, holdings};
 use noex_registry::Registry;
 use noex_supervisor::parts::down_children;
 use serde_json::json;
@@ -210,6 +210,9 @@ impl Recorder {
             down_children: down_children(node),
             ..Report::default()
         };
+        if !report.down_children.is_empty() {
+            report.dynamic_supervisors = dynamic_supervisors(node);
+        }
         report.brief.figures = self.figures(recording, &report.calls);
         report.waiting_for_store = state.census.borrow().waiting_for_store;
         report.brief.versions = Some(Versions::of(node));

@@ -8,6 +8,7 @@ use foldhash::quality::FixedState;
 use noex_core::mailbox::Info;
 use noex_core::{EventKind, report};
 use noex_registry::{ClaimHistory, ItemHolder, Probation};
+use noex_supervisor::parts::Failure;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use super::child_servers::{Children, Server};
@@ -78,6 +79,13 @@ impl Children {
             "child's node was lost shortly after its start: delaying the next start; if this \
              repeats, the child may be the cause, so terminate it"
         );
+        let error = format!(
+            "its last node was lost shortly after starting it ({crashes} in a row), so the next \
+             start is delayed by {delay:.0?}; if the child is the cause, remove it with `noex children`"
+        );
+        self.outages
+            .failed(&self.node, child, Failure::Start, &error);
+
         self.registry
             .set_probation(vec![Arc::clone(item)], Probation::Delayed(crashes));
         self.servers.insert(Arc::clone(item), Server::Delayed);

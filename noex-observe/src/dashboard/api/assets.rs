@@ -47,6 +47,7 @@ const FILES: &[(&str, &str)] = files![
     "parts/sign-in.js",
     "parts/squares.js",
     "parts/story.js",
+    "parts/terminate.js",
     "parts/timebar.js",
     "parts/timers.js",
     "parts/waiting.js",

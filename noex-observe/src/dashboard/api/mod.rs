@@ -5,6 +5,7 @@ mod stored;
 mod waiting;
 mod entity;
 mod clients;
+mod children;
 mod changes;
 mod share_order;
 mod shares;

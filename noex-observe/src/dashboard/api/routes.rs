@@ -25,6 +25,7 @@ use tokio::time::sleep;
 
 use super::access::{Access, Right, TOKEN_HEADER};
 use super::changes::{Changes, Outcome};
+use super::children::{self, Child, Parent};
 use super::gather::{self, Selection};
 use super::messages::{self, Choice, Decision};
 use super::share_order::ShareOrder;
@@ -56,7 +57,7 @@ const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; i
 
 /// The routes that show nothing of the store but counts. All others always require the token,
 /// because a key, a state, a log, a view or a message can contain secrets.
-const READ_ROUTES: [&str; 7] = [
+const READ_ROUTES: [&str; 8] = [
     "/api/live",
     "/api/moment",
     "/api/timeline",
@@ -64,6 +65,7 @@ const READ_ROUTES: [&str; 7] = [
     "/api/process",
     "/api/backlog",
     "/api/job-plots",
+    "/api/children",
 ];
 
 struct Port {
@@ -111,6 +113,8 @@ pub(crate) fn router(recording: Arc<Recording>, access: Access) -> Router {
         .route("/api/entity/delete", post(delete_entity))
         .route("/api/share", get(read_share).post(set_share))
         .route("/api/shares", get(survey_shares))
+        .route("/api/children", get(list_children))
+        .route("/api/children/terminate", post(terminate_child))
         .route("/api/act", post(act))
         .route_layer(from_fn_with_state(Arc::clone(&port), authorize))
         // The routes after this line are public.
@@ -263,7 +267,17 @@ async fn survey_shares(port: State<Arc<Port>>, survey: Query<Survey>) -> impl In
     Json(survey.run(&port.recording).await)
 }
 
-/// `noex share` prints the text of this status, which proxies don't use.
+async fn list_children(port: State<Arc<Port>>, parent: Query<Parent>) -> impl IntoResponse {
+    let rows = children::list(port.recording.node(), &parent).await;
+    rows.map(Json).map_err(refusal)
+}
+
+async fn terminate_child(port: State<Arc<Port>>, Query(child): Query<Child>) -> impl IntoResponse {
+    let termination = children::terminate(port.recording.node(), child).await;
+    termination.map(Json).map_err(refusal)
+}
+
+/// The program `noex` prints the text of this status, which proxies don't use.
 fn refusal(cause: String) -> (StatusCode, String) {
     (StatusCode::UNPROCESSABLE_ENTITY, cause + "\n")
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use noex_core::id::EncodedKey;
-use noex_durable::backend::{Key, StoredTime};
+use noex_durable::backend::{DYNAMIC_CHILDREN, Key, StoredTime};
 use noex_durable::{Details, KeyPattern, Listed, Shown, all_controls, job_function_of};
 use noex_durable::{StateInfo, Store};
 use noex_gen_server::StoreError;
@@ -58,7 +58,9 @@ impl Lookup {
 
 pub(super) async fn list(store: Store, listing: Listing) -> Result<Value, StoreError> {
     let kinds = store.kinds().await?;
-    let first = kinds.iter().find(|kind| job_function_of(kind).is_none());
+    let first = kinds
+        .iter()
+        .find(|kind| job_function_of(kind).is_none() && *kind != DYNAMIC_CHILDREN);
     let kind = listing.kind.or_else(|| first.cloned()).unwrap_or_default();
     let after = listing.after.map(|id| StateInfo {
         key: key_of(&id),

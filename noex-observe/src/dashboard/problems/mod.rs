@@ -1,6 +1,7 @@
 //! Finds the faults that an operator should know about, and words them.
 
 mod ranking;
+mod children;
 mod node;
 pub(super) mod cluster;
 #[cfg(test)]

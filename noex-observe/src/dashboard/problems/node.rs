@@ -8,14 +8,14 @@ use noex_durable::{Backlog, Failing, JobActivity, job_function_of};
 use noex_gen_server::durable::NOT_DECODED;
 use noex_placement::Holding;
 use noex_registry::HostName;
-use noex_supervisor::parts::{DownChild, Failure};
+use noex_supervisor::parts::DownChild;
 
+use super::children::of_down_children;
 use super::ranking::rank;
 use crate::dashboard::report::Report;
 use crate::dashboard::report::calls::CallRow;
 use crate::dashboard::report::census::{Process, Trouble};
 use crate::dashboard::report::events::EventRow;
-use crate::dashboard::report::names::cut;
 use crate::dashboard::report::overload::Overload;
 use crate::dashboard::report::placement::Placement;
 use crate::dashboard::report::problem::{Level, Problem, Subject};
@@ -83,12 +83,7 @@ pub(crate) fn of_node(
             .iter()
             .filter_map(|(kind, activity)| of_function(kind, activity, backlog)),
     );
-    found.extend(
-        report
-            .down_children
-            .iter()
-            .map(|child| of_down_child(id, child)),
-    );
+    found.extend(of_down_children(id, report));
     found.extend(processes.into_iter().filter_map(of_process));
     // Only the first problem of a type stays. Prefer one that no overload can hide.
     let mut calls = Vec::from_iter(
@@ -208,17 +203,6 @@ fn of_process(process: &Process) -> Option<Problem> {
     };
     let title = format!("{name} {state}");
     Some(Problem::new(level, Subject::Process(pid.clone()), title, text).about(Some(name)))
-}
-
-fn of_down_child(id: &NodeId, child: &DownChild) -> Problem {
-    let name = cut(&child.name());
-    let what = match child.failure {
-        Failure::Start => "fails to start",
-        Failure::Crash => "keeps crashing",
-    };
-    let title = format!("{name} is down");
-    let text = format!("It {what} on {}: {}", id.name(), child.error);
-    Problem::failure(Subject::Child(name), title, text).about(child.supervisor_name.as_deref())
 }
 
 fn of_calls(calls: &CallRow, all: &[CallRow]) -> Option<Problem> {

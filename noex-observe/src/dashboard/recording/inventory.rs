@@ -6,13 +6,13 @@ use std::sync::Arc;
 use noex_core::inspect::ProcessSummary;
 use noex_core::{LocalNode, Pid};
 use noex_gen_server::versions::Catalog;
-use noex_placement::DistributedSupervisor;
+use noex_placement::{DistributedSupervisor, dynamic_supervisors};
 use noex_supervisor::parts::{DownChild, down_children};
 use noex_supervisor::{ChildInfo, ChildState, Supervisor};
 
 use super::node_recording::{Inventory, Recording};
 use crate::TreeRow;
-use crate::dashboard::report::branch::{Branch, Down};
+use crate::dashboard::report::branch::{Branch, Down, DynamicChild};
 use crate::dashboard::report::census::{Census, Process};
 use crate::dashboard::report::events::{EventLog, Restarts};
 use crate::dashboard::report::names::{Names, cut};
@@ -91,6 +91,7 @@ impl Inventory {
                     .into_iter()
                     .map(|(name, host)| (host.pid(), name))
                     .collect(),
+                dynamic_supervisors: dynamic_supervisors(node),
                 events: &recording.events.lock(),
             };
             Self {
@@ -139,6 +140,7 @@ struct Tree<'a> {
     children: &'a BTreeMap<Pid, Vec<ChildInfo>>,
     /// The names of the distributed supervisors.
     hosts: BTreeMap<Pid, String>,
+    dynamic_supervisors: Vec<String>,
     events: &'a EventLog,
 }
 
@@ -171,6 +173,7 @@ impl Tree<'_> {
             node: None,
             remote_pid: None,
             remote_parent: remote_parent(&row.process).map(|parent| parent.to_string()),
+            dynamic: parent.and_then(|parent| self.dynamic_child(parent, id?)),
         };
 
         let absent = self
@@ -191,6 +194,7 @@ impl Tree<'_> {
                 node: state.pid().and_then(|pid| self.node_name(pid)),
                 remote_pid: state.pid().map(|pid| pid.to_string()),
                 remote_parent: None,
+                dynamic: self.dynamic_child(pid, id),
             });
         [running].into_iter().chain(absent)
     }
@@ -223,6 +227,17 @@ impl Tree<'_> {
             }
         }
         absent
+    }
+
+    fn dynamic_child(&self, supervisor: Pid, id: &str) -> Option<DynamicChild> {
+        let name = self.hosts.get(&supervisor)?;
+        if !self.dynamic_supervisors.contains(name) {
+            return None;
+        }
+        Some(DynamicChild {
+            supervisor: name.clone(),
+            id: id.to_owned(),
+        })
     }
 
     fn node_name(&self, pid: Pid) -> Option<String> {

@@ -31,12 +31,22 @@ pub(crate) struct Branch {
     /// The pid of the supervisor, if it is on another node.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) remote_parent: Option<String>,
+    /// Set for a dynamic child of a distributed supervisor, which an operator can terminate.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) dynamic: Option<DynamicChild>,
 }
 
 impl Branch {
     pub(crate) fn pid(&self) -> Option<&str> {
         Some(&self.process.as_ref()?.pid)
     }
+}
+
+/// Identifies a dynamic child. Unlike the names that are shown, these are never truncated.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(crate) struct DynamicChild {
+    pub(crate) supervisor: String,
+    pub(crate) id: String,
 }
 
 /// Why a child is down.

@@ -49,6 +49,9 @@ pub(crate) struct Report {
     /// Only their problems are kept and sent.
     #[serde(skip)]
     pub(crate) down_children: Vec<DownChild>,
+    /// The names of the supervisors with dynamic children. It is empty unless a child is down.
+    #[serde(skip)]
+    pub(crate) dynamic_supervisors: Vec<String>,
     /// All nodes of the cluster, as this node sees them. Not sent to other nodes.
     pub(crate) members: Arc<[Member]>,
     /// The latest summaries received from other nodes. Not sent to other nodes.

@@ -37,6 +37,9 @@ pub(crate) struct Placement {
     /// The number of items that had no holder in two updates in a row. Having none in a single
     /// update is normal during a start or a move.
     pub(crate) unplaced: usize,
+    /// The number of items beyond [`ITEMS_MAX`], which the other fields leave out.
+    #[serde(default)]
+    unlisted: usize,
     /// For each child, its id. Empty for slots, which are numbered.
     ids: Vec<String>,
     /// The number of entities in each slot. Empty if the items are children rather than slots.
@@ -55,6 +58,8 @@ struct LastHolder {
     node: Option<NodeId>,
     /// When the item moved to `node` from another node.
     moved_at: Option<Millis>,
+    /// Whether the item had no holder in the last update.
+    is_unplaced: bool,
 }
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -90,6 +95,7 @@ pub(crate) fn update<'a>(
 
         let mut placement = before.unwrap_or_default();
         placement.supervisor.clone_from(supervisor);
+        placement.unlisted = children.len() - items.len();
         if let HostName::Entities { protocol } = HostName::parse(supervisor) {
             placement.name = short_type(protocol);
             placement.is_entity = true;
@@ -136,11 +142,16 @@ impl Placement {
             .any(|rest| rest.is_empty() || rest.starts_with('/'))
     }
 
+    /// Keeps the history of each child that remains, because dynamic children come and go.
     fn set_ids(&mut self, ids: Vec<String>) {
-        if ids != self.ids {
-            self.ids = ids;
-            self.last = Vec::new();
+        if ids == self.ids {
+            return;
         }
+        let mut known: BTreeMap<_, _> = self.ids.drain(..).zip(self.last.drain(..)).collect();
+        for id in &ids {
+            self.last.push(known.remove(id).unwrap_or_default());
+        }
+        self.ids = ids;
     }
 
     fn set_holders(&mut self, holders: &[Option<&NodeId>], now: Millis) {
@@ -148,13 +159,17 @@ impl Placement {
         nodes.extend(holders.iter().flatten().copied());
         self.nodes = nodes.into_iter().cloned().collect();
         let index = |holder: &Option<&NodeId>| self.nodes.binary_search((*holder)?).ok();
-        let twice = self.holders.iter().zip(holders);
-        self.unplaced = twice.filter(|pair| matches!(pair, (None, None))).count();
         self.holders = holders.iter().map(index).collect();
 
         let mut counts = BTreeMap::new();
         self.last.resize(holders.len(), LastHolder::default());
+        self.unplaced = 0;
         for (last, holder) in self.last.iter_mut().zip(holders) {
+            if last.is_unplaced && holder.is_none() {
+                self.unplaced += 1;
+            }
+            last.is_unplaced = holder.is_none();
+
             if let Some(to) = *holder
                 && let Some(from) = last.node.replace(to.clone())
                 && from != *to
@@ -201,6 +216,18 @@ mod tests {
             assert_eq!(find(name), "List", "{name}");
         }
         assert_eq!(find("Lists"), "cart");
+    }
+
+    #[test]
+    fn children_keep_their_history_while_others_come_and_go() {
+        let [a, b]: [NodeId; 2] = ["a@h:1", "b@h:1"].map(|id| id.parse().unwrap());
+        let mut placement = Placement::default();
+        placement.set_ids(["gone", "moved", "stuck"].map(String::from).into());
+        placement.set_holders(&[None, Some(&a), None], 1);
+        placement.set_ids(["new", "stuck", "moved", "newer"].map(String::from).into());
+        placement.set_holders(&[None, None, Some(&b), None], 2);
+        assert_eq!(placement.unplaced, 1);
+        assert_eq!(placement.moved, [2]);
     }
 
     #[test]

@@ -1,0 +1,105 @@
+//! Lists and terminates the dynamic children of a distributed supervisor.
+
+use std::cmp::Reverse;
+use std::sync::Arc;
+use std::time::Duration;
+
+use noex_core::{EventKind, LocalNode, NodeId, report, task};
+use noex_placement::{DynamicChildInfo, DynamicChildState, DynamicChildren, dynamic_supervisors};
+use noex_supervisor::supervisor::TerminateChildError;
+use serde::{Deserialize, Serialize};
+use tokio::time::timeout;
+
+/// Shorter than the timeout of `noex children`, so that it can print the reason.
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(4);
+
+/// The maximum number of supervisors that an error names.
+const NAMED_MAX: usize = 20;
+
+#[derive(Deserialize)]
+pub(super) struct Parent {
+    supervisor: String,
+}
+
+#[derive(Deserialize)]
+pub(super) struct Child {
+    supervisor: String,
+    id: String,
+}
+
+#[derive(Serialize)]
+pub(super) struct ChildRow {
+    id: Arc<str>,
+    state: &'static str,
+    /// How many nodes in a row were lost right after they had started the child.
+    crashes: u32,
+    node: Option<NodeId>,
+    pid: Option<String>,
+}
+
+/// The result of a termination.
+#[derive(Serialize)]
+#[serde(rename_all = "snake_case")]
+pub(super) enum Termination {
+    Terminated,
+    NotFound,
+    /// The request continues, but is not confirmed yet.
+    Pending,
+}
+
+/// Returns all children: first those that may have crashed nodes, and last those that run.
+pub(super) async fn list(node: &LocalNode, parent: &Parent) -> Result<Vec<ChildRow>, String> {
+    let children = children_of(node, &parent.supervisor)?.timeout(ANSWER_TIMEOUT);
+    let listed = task::within(node, children.which_children())
+        .await
+        .map_err(|error| format!("the supervisor did not answer: {error}"))?;
+    let mut rows = Vec::from_iter(listed.into_iter().map(row_of));
+    rows.sort_by_key(|row| (Reverse(row.crashes), row.pid.is_some()));
+    Ok(rows)
+}
+
+pub(super) async fn terminate(node: &LocalNode, child: Child) -> Result<Termination, String> {
+    let Child { supervisor, id } = child;
+    let children = children_of(node, &supervisor)?;
+    report!(
+        target: "noex_observe::dashboard::children",
+        info, node, EventKind::OperatorAction, #[unfolded] %supervisor, child = id.as_str(),
+        "termination of a dynamic child requested through the dashboard"
+    );
+
+    // A child can take longer to stop than the connection lasts. A panic fails only this request.
+    let terminating = task::spawn(node, async move { children.terminate_child(id).await });
+    match timeout(ANSWER_TIMEOUT, terminating).await {
+        Ok(Ok(Ok(()))) => Ok(Termination::Terminated),
+        Ok(Ok(Err(TerminateChildError::NotFound))) => Ok(Termination::NotFound),
+        Ok(Ok(Err(error))) => Err(format!("the termination is not confirmed: {error}")),
+        Ok(Err(_cancelled)) => Err("the termination is not confirmed: the node has stopped".into()),
+        Err(_elapsed) => Ok(Termination::Pending),
+    }
+}
+
+fn children_of(node: &LocalNode, supervisor: &str) -> Result<DynamicChildren<()>, String> {
+    let mut known = dynamic_supervisors(node);
+    if known.iter().any(|name| name == supervisor) {
+        return Ok(DynamicChildren::of(supervisor));
+    }
+    known.truncate(NAMED_MAX);
+    Err(format!(
+        "no running supervisor with dynamic children has this name; the cluster has {known:?}"
+    ))
+}
+
+fn row_of(child: DynamicChildInfo) -> ChildRow {
+    let (state, crashes) = match child.state {
+        DynamicChildState::Running => ("running", 0),
+        DynamicChildState::Delayed { crashes } => ("delayed", crashes),
+        _ => ("restarting", 0),
+    };
+    ChildRow {
+        id: child.id,
+        state,
+        crashes,
+        node: child.node,
+        pid: child.pid.map(|pid| pid.to_string()),
+    }
+}

@@ -1,0 +1,68 @@
+//! Pure: the problems of children that are down.
+
+use std::collections::BTreeMap;
+
+use noex_core::NodeId;
+use noex_supervisor::parts::{DownChild, Failure};
+
+use crate::dashboard::report::Report;
+use crate::dashboard::report::names::cut;
+use crate::dashboard::report::problem::{Problem, Subject};
+
+/// If more dynamic children of one supervisor are down on a node, they are a single problem.
+const NAMED_MAX: usize = 3;
+
+pub(super) fn of_down_children(node: &NodeId, report: &Report) -> Vec<Problem> {
+    let mut problems = Vec::new();
+    let mut dynamic = BTreeMap::<&str, Vec<&DownChild>>::new();
+    for child in &report.down_children {
+        match child.supervisor_name.as_deref() {
+            Some(name) if report.dynamic_supervisors.iter().any(|known| known == name) => {
+                dynamic.entry(name).or_default().push(child);
+            }
+            Some(_) | None => problems.push(of_child(node, child)),
+        }
+    }
+
+    for (supervisor, children) in dynamic {
+        if children.len() > NAMED_MAX {
+            problems.push(of_many(node, supervisor, &children));
+        } else {
+            problems.extend(children.iter().map(|child| of_child(node, child)));
+        }
+    }
+    problems
+}
+
+fn of_child(node: &NodeId, child: &DownChild) -> Problem {
+    let name = cut(&child.name());
+    let title = format!("{name} is down");
+    let text = format!("It {} on {}: {}", symptom(child), node.name(), child.error);
+    Problem::failure(Subject::Child(name), title, text).about(child.supervisor_name.as_deref())
+}
+
+fn of_many(node: &NodeId, supervisor: &str, children: &[&DownChild]) -> Problem {
+    let count = children.len();
+    let title = format!(
+        "{count} children of {} are down on {}",
+        cut(supervisor),
+        node.name()
+    );
+    let first = children[0];
+    let text = format!(
+        "`noex children` lists those of all nodes. For example, {} {}: {}",
+        cut(&first.name()),
+        symptom(first),
+        first.error
+    );
+    // The page filters the tree by this prefix of their names.
+    let subject = Subject::Child(cut(&format!("{supervisor}/")));
+    Problem::failure(subject, title, text).about(Some(supervisor))
+}
+
+const fn symptom(child: &DownChild) -> &'static str {
+    match child.failure {
+        Failure::Start => "fails to start",
+        Failure::Crash => "keeps crashing",
+    }
+}
