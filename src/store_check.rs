@@ -8,9 +8,10 @@ use std::sync::Mutex;
 use std::time::Duration;
 
 use noex_core::setting::{clean, variable};
+use noex_durable::backend::DYNAMIC_CHILDREN;
 use noex_durable::backend::auxiliary_tables::Backlog;
 use noex_durable::backend::pages::Rows;
-use noex_durable::{JobFunction, StateType, job_function_of, job_kind};
+use noex_durable::{JobFunction, StateType, StoredChildren, job_function_of, job_kind};
 use noex_gen_server::GenServer;
 use noex_gen_server::versions::{Catalog, CatalogEntry};
 use tokio::runtime::Builder;
@@ -196,7 +197,9 @@ async fn check_all(rows: &dyn Rows) -> Result<CheckVerdict, StoreError> {
     for kind in rows.kinds_with_states().await? {
         // The state of a queue of jobs has no value of the program.
         let is_queue = job_function_of(&kind).is_some();
-        if !is_queue && types.iter().all(|state_type| state_type.kind() != kind) {
+        if kind == DYNAMIC_CHILDREN {
+            verdict = verdict.max(check_children(rows).await?);
+        } else if !is_queue && types.iter().all(|state_type| state_type.kind() != kind) {
             let line = format!(
                 "{}: not checked: no durable type of this program has this protocol name; a \
                  hand-written server needs `noex::store::register_durable!`",
@@ -208,6 +211,24 @@ async fn check_all(rows: &dyn Rows) -> Result<CheckVerdict, StoreError> {
     }
 
     Ok(verdict.max(check_jobs(rows).await?))
+}
+
+/// The type of the arguments is only known once `main` starts the supervisor.
+async fn check_children(rows: &dyn Rows) -> Result<CheckVerdict, StoreError> {
+    let mut verdict = CheckVerdict::Passed;
+    let mut count = 0;
+    for row in StoredChildren::read(rows, None).await? {
+        match row.ids() {
+            Ok(ids) => count += ids.len(),
+            Err(error) => {
+                print(&mut stdout(), &format!("{DYNAMIC_CHILDREN}: {error}"));
+                verdict = CheckVerdict::Failed;
+            }
+        }
+    }
+    let line = format!("{DYNAMIC_CHILDREN}: {count} listed; their arguments are not checked");
+    print(&mut stdout(), &line);
+    Ok(verdict)
 }
 
 async fn check_jobs(rows: &dyn Rows) -> Result<CheckVerdict, StoreError> {

@@ -34,6 +34,13 @@ pub(crate) enum Task {
         address: Option<String>,
         order: share::Order,
     },
+    Children {
+        address: Option<String>,
+        store: Option<String>,
+        supervisor: String,
+        /// The id of the child to terminate. Without it, the children are listed.
+        terminated: Option<String>,
+    },
     List {
         store: String,
         kind: Option<String>,
@@ -244,6 +251,12 @@ fn task(matches: &ArgMatches) -> Result<Task, String> {
         ("share", given) => Ok(Task::Share {
             address: text(given, "ADDRESS"),
             order: share::parse(given)?,
+        }),
+        ("children", given) => Ok(Task::Children {
+            address: text(given, "ADDRESS"),
+            store: text(given, "store"),
+            supervisor: text(given, "SUPERVISOR").expect("it is required"),
+            terminated: text(given, "terminate"),
         }),
         (_store, store) => {
             let (name, given) = store.subcommand().expect("a command is required");

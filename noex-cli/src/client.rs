@@ -23,7 +23,7 @@ pub(crate) struct Client {
 }
 
 /// Why a request failed. The messages never quote the request, which contains secrets, or the
-/// response, which could repeat them. The exception is a node's reason to refuse a share.
+/// response, which could repeat them. The exception is a node's reason to refuse an action.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum FetchError {
     #[error("the request is not valid: {0}; check the address and NOEX_HTTP_TOKEN")]
@@ -73,6 +73,21 @@ impl Client {
         method: &Method,
         route: &str,
     ) -> Result<T, FetchError> {
+        let body = self.body_of(method, route)?;
+        parse(&body).ok_or_else(|| self.unexpected())
+    }
+
+    /// Like [`fetch`](Self::fetch), but the caller must escape the strings that it prints.
+    pub(crate) fn fetch_verbatim<T: DeserializeOwned>(&self, route: &str) -> Result<T, FetchError> {
+        let body = self.body_of(&Method::GET, route)?;
+        serde_json::from_slice(&body).map_err(|_quotes_the_response| self.unexpected())
+    }
+
+    fn unexpected(&self) -> FetchError {
+        FetchError::Unexpected(self.address.to_string())
+    }
+
+    fn body_of(&self, method: &Method, route: &str) -> Result<Vec<u8>, FetchError> {
         let token = self.token.as_deref();
         match self.send_with(method, route, token) {
             // Quotes around the token are a part of it on some nodes, and not on others.
@@ -83,12 +98,12 @@ impl Client {
         }
     }
 
-    fn send_with<T: DeserializeOwned>(
+    fn send_with(
         &self,
         method: &Method,
         route: &str,
         token: Option<&str>,
-    ) -> Result<T, FetchError> {
+    ) -> Result<Vec<u8>, FetchError> {
         let shown = self.address.to_string();
         let mut request = self.request(route, token).map_err(FetchError::Request)?;
         if method != Method::GET {
@@ -106,10 +121,10 @@ impl Client {
         };
         let challenge = challenge(&response);
         match response.status().as_u16() {
-            200 => parse(response.body()).ok_or(FetchError::Unexpected(shown)),
+            200 => Ok(response.into_body()),
             401 | 403 if challenge == b"bearer" => Err(FetchError::Denied),
             401 if challenge.starts_with(b"basic") => Err(FetchError::DeniedByProxy(shown)),
-            422 if route.starts_with("share?") => {
+            422 if route.starts_with("share?") || route.starts_with("children") => {
                 let cause = String::from_utf8_lossy(response.body());
                 Err(FetchError::Refused(harmless(cause.trim())))
             }

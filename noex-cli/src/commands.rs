@@ -2,7 +2,7 @@
 
 use clap::{Arg, ArgAction, Command};
 
-use crate::{job_settings, message_filter, share};
+use crate::{children, job_settings, message_filter, share};
 
 const ADDRESS: &str =
     "The HTTP port of any node, as PORT, HOST:PORT or a URL. The default is NOEX_HTTP, or 9464";
@@ -82,6 +82,7 @@ pub(crate) fn command() -> Command {
         .arg(&address)
         .after_help(TOKEN);
     let share = share::command(&address);
+    let children = children::command(&address);
     let status = Command::new("status")
         .about("Prints nodes and problems, once")
         .args([address, json.clone().help("Prints JSON")])
@@ -98,7 +99,7 @@ pub(crate) fn command() -> Command {
         .subcommand(crate::project::command())
         // The flag of `status` can also come before the command.
         .arg(json.hide(true))
-        .subcommands([top, status, share, store_command()])
+        .subcommands([top, status, share, children, store_command()])
 }
 
 fn store_command() -> Command {

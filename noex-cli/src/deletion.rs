@@ -4,7 +4,7 @@ use std::io::{Write, stderr};
 use std::process::ExitCode;
 
 use noex_durable::backend::pages::BackendRows;
-use noex_durable::backend::{Key, is_state};
+use noex_durable::backend::{DYNAMIC_CHILDREN, Key, is_state};
 use noex_durable::{Dossier, job_function_of};
 use tokio::runtime::Builder;
 
@@ -17,13 +17,11 @@ use crate::text::harmless;
 const STORED_AGAIN: &str = "noex: a call or a message has created it again; end what sends these, \
                             or add `.if_exists()` to it, and run this command again";
 
-pub(crate) const NO_SERVER: &str = "this kind belongs to noex itself, so nothing was changed; `noex store \
-                         discard` removes jobs";
+const NO_SERVER: &str = "this kind belongs to noex itself, so nothing was changed; `noex store \
+                         discard` removes jobs, and `noex children` terminates dynamic children";
 
 pub(crate) fn run(store: &str, kind: &str, key: &str, is_confirmed: bool) -> Outcome<ExitCode> {
-    if !is_state(kind) || job_function_of(kind).is_some() {
-        return Err(NO_SERVER.into());
-    }
+    check_kind(kind)?;
     let runtime = Builder::new_current_thread().enable_all().build()?;
     let before = runtime.block_on(Box::pin(async {
         dossier::find(&*noex_store::open_to_read(store).await?, kind, key, true).await
@@ -50,6 +48,13 @@ pub(crate) fn run(store: &str, kind: &str, key: &str, is_confirmed: bool) -> Out
     print_list("stored since then:", &after.removable())?;
     writeln!(stderr(), "{STORED_AGAIN}")?;
     Ok(ExitCode::FAILURE)
+}
+
+pub(crate) fn check_kind(kind: &str) -> Outcome<()> {
+    if !is_state(kind) || job_function_of(kind).is_some() || kind == DYNAMIC_CHILDREN {
+        return Err(NO_SERVER.into());
+    }
+    Ok(())
 }
 
 /// Returns what is stored afterwards.

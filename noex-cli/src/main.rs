@@ -1,7 +1,7 @@
 //! The program `noex`: shows the state of a running cluster in the terminal, and works on stores.
 //!
-//! `top`, `status` and `share` use the HTTP API of one node, as the dashboard does. They don't join
-//! the cluster, so they don't need the cluster secret. `store` opens the stores themselves.
+//! `top`, `status`, `share` and `children` use the HTTP API of one node, as the dashboard does.
+//! They don't join the cluster, so they don't need its secret. `store` opens the stores themselves.
 //!
 //! This crate may know the HTTP API of a node, the commands of `noex-store`, and the rows and tools
 //! of `noex-durable`. It does not know the protocol between nodes, or the types of a user.
@@ -27,6 +27,7 @@ mod status;
 mod remainder;
 mod share_survey;
 mod share;
+mod children;
 #[cfg(unix)]
 mod screen;
 #[cfg(unix)]
@@ -40,6 +41,7 @@ mod dossier;
 mod change;
 mod deletion;
 mod retirement;
+mod stored_children;
 mod job_settings;
 mod json;
 mod project;
@@ -85,6 +87,19 @@ fn run() -> Result<ExitCode, Box<dyn Error>> {
             return status::run(&client(address)?, render, fails_on_jobs);
         }
         Task::Share { address, order } => return share::run(&client(address)?, &order),
+        Task::Children {
+            address,
+            store,
+            supervisor,
+            terminated,
+        } => {
+            return match (store, terminated) {
+                (None, None) => children::list(&client(address)?, &supervisor),
+                (None, Some(id)) => children::terminate(&client(address)?, &supervisor, &id),
+                (Some(store), None) => stored_children::list(&store, &supervisor),
+                (Some(store), Some(id)) => stored_children::terminate(&store, &supervisor, &id),
+            };
+        }
         Task::List { store, kind } => return states::list(&store, kind),
         Task::Show { store, kind, key } => {
             return match key {

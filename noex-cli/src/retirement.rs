@@ -5,14 +5,13 @@ use std::process::ExitCode;
 use std::sync::Mutex;
 use std::time::Duration;
 
-use noex_durable::backend::is_state;
-use noex_durable::{Operator, job_function_of};
+use noex_durable::Operator;
 use noex_store::{Amounts, Retirement, RetirementError};
 use tokio::runtime::{Builder, Runtime};
 use tokio::time::Instant;
 
 use crate::change::{announce, confirm, operator};
-use crate::deletion::{NO_SERVER, print_list};
+use crate::deletion::{check_kind, print_list};
 use crate::output::print_line;
 use crate::states::Outcome;
 use crate::text::harmless;
@@ -29,9 +28,7 @@ const LASTING: [&str; 3] = [
 ];
 
 pub(crate) fn run(store: &str, kind: &str, is_confirmed: bool) -> Outcome<ExitCode> {
-    if !is_state(kind) || job_function_of(kind).is_some() {
-        return Err(NO_SERVER.into());
-    }
+    check_kind(kind)?;
     let runtime = Builder::new_current_thread().enable_all().build()?;
     let retirement = runtime
         .block_on(Box::pin(Retirement::open(store, kind)))

@@ -32,6 +32,9 @@ use super::{LeaseId, StoredTime, Version};
 /// The `Key::kind` of the rows that store claims.
 pub(crate) const CLAIMS: &str = "noex.claim";
 
+/// The `Key::kind` of the rows that store the lists of dynamic children.
+pub const DYNAMIC_CHILDREN: &str = "noex.dynamic_children";
+
 /// The answer of a backend. If the future is dropped, the request may still take effect.
 pub type Answer<'a, T> = Pin<Box<dyn Future<Output = Result<T, BackendError>> + Send + 'a>>;
 

@@ -35,8 +35,8 @@ mod written_key;
 mod message_ref;
 
 pub use interface::{
-    Answer, Backend, BackendError, Beat, Blocker, Commit, DueRows, Insert, Key, NO_LEASE, Outcome,
-    Replacement, Row, Scan, StateInfo, StoredRow, encode_key, is_state,
+    Answer, Backend, BackendError, Beat, Blocker, Commit, DYNAMIC_CHILDREN, DueRows, Insert, Key,
+    NO_LEASE, Outcome, Replacement, Row, Scan, StateInfo, StoredRow, encode_key, is_state,
 };
 pub use job_lane::Stage;
 pub use json::json_of;

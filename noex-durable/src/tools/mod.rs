@@ -25,6 +25,7 @@ mod job_groups;
 mod timers;
 mod dossier;
 mod operator;
+mod stored_children;
 #[cfg(test)]
 mod key_tests;
 
@@ -48,5 +49,6 @@ pub use repair::Repair;
 pub use selection::{SelectedPages, Selection, Tally};
 pub use shown::Shown;
 pub use state_type::StateType;
+pub use stored_children::StoredChildren;
 pub use timers::Timers;
 pub use waiting::{MessageStatus, WaitingMessage};

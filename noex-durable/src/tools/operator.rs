@@ -15,8 +15,8 @@ use super::selection::Selection;
 use crate::backend::auxiliary::AuxiliaryRows;
 use crate::backend::auxiliary_tables::{LogRead, PARK_DELAY};
 use crate::backend::{
-    Backend, BackendError, Key, LeaseId, NO_LEASE, Replacement, Row, StoreError, StoredTime,
-    is_state, read_row,
+    Backend, BackendError, DYNAMIC_CHILDREN, Key, LeaseId, NO_LEASE, Replacement, Row, StoreError,
+    StoredTime, is_state, read_row,
 };
 use crate::jobs::{job_function_of, remove_tickets};
 use crate::leases::Lease;
@@ -144,7 +144,8 @@ impl<'a> Operator<'a> {
     /// Those of the store; [`StoreError::Refused`] for a kind of noex itself. A part may be
     /// removed, and it is safe to call this again.
     pub async fn delete(&mut self, key: &Key) -> Result<bool, StoreError> {
-        if !is_state(&key.kind) || job_function_of(&key.kind).is_some() {
+        let kind = &*key.kind;
+        if !is_state(kind) || job_function_of(kind).is_some() || kind == DYNAMIC_CHILDREN {
             return Err(StoreError::Refused(
                 "this kind belongs to noex itself".into(),
             ));

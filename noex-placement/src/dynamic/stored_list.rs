@@ -5,15 +5,13 @@ use std::sync::Arc;
 
 use noex_core::codec::{decode_value, encode_value};
 use noex_core::{ExitReason, LocalNode, task};
-use noex_durable::backend::{Key, Row, Version};
+use noex_durable::backend::{DYNAMIC_CHILDREN as KIND, Key, Row, Version};
 use noex_durable::{Claim, States, Store, encode_key};
 use tokio::sync::RwLock;
 
 use super::list::{List, PAGES};
 use super::names::coordinator_name;
 use super::page::Page;
-
-const KIND: &str = "noex.dynamic_children";
 
 /// Returns the stored states of a dynamic supervisor.
 pub(crate) fn states_of(supervisor: &str) -> Vec<States> {
