@@ -21,6 +21,7 @@ mod observed_overload;
 mod next_service;
 mod web_server;
 mod logging;
+mod health;
 mod own_subscriber;
 
 fn main() -> std::process::ExitCode {
@@ -44,6 +45,8 @@ fn main() -> std::process::ExitCode {
         "default_logging" => logging::with_default(),
         "own_subscriber" => own_subscriber::run(),
         "own_logging" => logging::with_own(),
+        "health" => health::with_default_log(),
+        "health_with_foreign_log" => health::with_foreign_log(),
         other => panic!("tests/programs has no program `{other}`"),
     }
 }

@@ -11,6 +11,7 @@ mod overload;
 mod publishing;
 mod connections;
 mod logging;
+mod health;
 mod full_disk;
 mod alerts;
 pub(crate) mod prometheus;

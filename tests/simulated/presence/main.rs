@@ -4,3 +4,4 @@
 
 mod members;
 mod schedule;
+mod old_copies;
