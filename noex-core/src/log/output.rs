@@ -5,53 +5,43 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 
-/// The state of standard error, which all nodes of a program share.
+/// The state of the log, which all nodes of a program share.
 pub static OUTPUT: Output = Output {
-    writers: Mutex::new(Writers {
-        count: 0,
-        since: None,
-    }),
+    writes: Mutex::new(Vec::new()),
     dropped: AtomicU64::new(0),
 };
 
 /// The threads that wait for the log, and the lines that it has lost.
 #[derive(Debug)]
 pub struct Output {
-    writers: Mutex<Writers>,
+    /// When each unfinished write began.
+    writes: Mutex<Vec<Instant>>,
     dropped: AtomicU64,
 }
 
-#[derive(Debug)]
-struct Writers {
-    count: usize,
-    /// Since when no writer has finished its line. `None` if there are no writers.
-    since: Option<Instant>,
+/// Ends a write when it is dropped, because a subscriber can panic.
+struct WriteGuard<'a> {
+    output: &'a Output,
+    began: Instant,
 }
 
 impl Output {
     /// Runs `write`, which blocks the current thread until a line is written.
     #[expect(clippy::disallowed_methods, reason = "a thread blocks in real time")]
     pub fn track<T>(&self, write: impl FnOnce() -> T) -> T {
-        let mut writers = self.writers.lock();
-        writers.count += 1;
-        writers.since.get_or_insert_with(Instant::now);
-        drop(writers);
-
-        let outcome = write();
-
-        let mut writers = self.writers.lock();
-        writers.count -= 1;
-        writers.since = match writers.count {
-            0 => None,
-            _ => Some(Instant::now()),
+        let began = Instant::now();
+        self.writes.lock().push(began);
+        let _guard = WriteGuard {
+            output: self,
+            began,
         };
-        outcome
+        write()
     }
 
-    /// Returns how long threads have been waiting without any line being written.
+    /// Returns how long the oldest unfinished write has taken so far.
     pub fn blocked_for(&self) -> Duration {
-        let since = self.writers.lock().since;
-        since.map_or(Duration::ZERO, |since| since.elapsed())
+        let writes = self.writes.lock();
+        writes.iter().min().map_or(Duration::ZERO, Instant::elapsed)
     }
 
     /// Counts a line that was not written.
@@ -62,5 +52,14 @@ impl Output {
     /// Returns how many lines were not written.
     pub fn dropped(&self) -> u64 {
         self.dropped.load(Ordering::Relaxed)
+    }
+}
+
+impl Drop for WriteGuard<'_> {
+    fn drop(&mut self) {
+        let mut writes = self.output.writes.lock();
+        if let Some(index) = writes.iter().position(|began| *began == self.began) {
+            writes.swap_remove(index);
+        }
     }
 }

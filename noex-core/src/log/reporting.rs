@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use super::cause::Cause;
 use super::line::{Argument, Line, Site};
+use super::output::OUTPUT;
 use crate::event::EventKind;
 use crate::node::{LocalNode, WeakNode};
 use crate::testing::TestControl;
@@ -39,7 +40,7 @@ pub fn report(
 ) {
     let line = Line::new(site, kind, message, arguments);
     let Some(node) = node else {
-        return line.write();
+        return write(&line);
     };
     // A test drops the futures of a node that it kills. In a real crash, no destructor runs.
     if node.test_control().is_killed() {
@@ -49,7 +50,7 @@ pub fn report(
     node.record_event(&line);
     explorer::with(|explorer| explorer.logs(node, &line));
     let Some(cause) = Cause::of(&line) else {
-        return line.write();
+        return write(&line);
     };
 
     let mut repeats = node.event_log().repeats.lock();
@@ -59,7 +60,7 @@ pub fn report(
     drop(repeats);
 
     if let Some(line) = first {
-        line.write();
+        write(&line);
     }
     if needs_task {
         // Tests don't control this task, so that it uses none of the random numbers of their seed.
@@ -69,6 +70,11 @@ pub fn report(
         // A panic only loses log lines.
         drop(task::spawn_controlled(node.runtime(), control, logging));
     }
+}
+
+/// Any subscriber can block, and the health checks must notice that on any thread.
+fn write(line: &Line) {
+    OUTPUT.track(|| line.write());
 }
 
 async fn log_when_due(node: WeakNode) {
@@ -98,7 +104,7 @@ impl LocalNode {
     fn write_lines(&self, lines: &[Line]) {
         if !lines.is_empty() && !self.test_control().is_killed() {
             let _current = self.enter();
-            lines.iter().for_each(Line::write);
+            lines.iter().for_each(write);
         }
     }
 }
