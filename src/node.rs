@@ -484,6 +484,7 @@ impl Node {
         );
         cluster.prepare_stop();
         Spawner::withdraw(local);
+        noex_placement::interrupt_starts(local);
         let earlier_kills = local.overdue_kills();
         let is_handed_over = hand_over_by(local, asked + budget.handover_end()).await;
         let limits = budget.after_handover(asked.elapsed());

@@ -24,6 +24,7 @@ mod hosts;
 mod handover;
 mod transfers;
 mod stopping;
+mod late_starts;
 mod shares;
 mod store_checks;
 mod admission;
@@ -31,6 +32,7 @@ mod unloadable;
 mod host_store;
 
 pub use client::{DistributedChildInfo, DistributedSupervisorCall, DistributedSupervisorClient};
+pub use late_starts::interrupt_starts;
 pub use message::HostMessage;
 pub use server::{DistributedSupervisor, DistributedSupervisorArgs};
 pub use shares::{holdings, lacks_ordinary_nodes, last_share_of, set_share, share_of};

@@ -20,6 +20,7 @@ use super::admission::{Direction, HeldMoves};
 use super::client::DistributedSupervisorCall;
 use super::handover::ANNOUNCE_TIMEOUT;
 use super::hosts::Hosts;
+use super::late_starts::unless_stopping;
 use super::message::{Content, HostMessage};
 use super::servers::{AnyState, Change, End, ItemEnded, Leaving, Servers};
 use super::shares::share_group;
@@ -364,14 +365,13 @@ impl GenServer for DistributedSupervisor {
             Registry::of(cx.node()).ok_or_else(|| ExitReason::error("the node has no registry"))?;
         cx.trap_exit(true);
 
+        let node = cx.node().clone();
         let servers = servers(cx.node(), cx.pid())?;
         if servers.has_history()
             && let Some(store) = servers.store().cloned()
         {
-            store
-                .leases()
-                .check_tables()
-                .await
+            unless_stopping(&node, store.leases().check_tables())
+                .await?
                 .map_err(ExitReason::error)?;
         }
 
@@ -413,9 +413,10 @@ impl GenServer for DistributedSupervisor {
             .monitor_group(&share_group(&supervisor.name), cx.pid())
             .map_err(ExitReason::error)?;
         supervisor.read_shares(cx);
-        supervisor.compare_at_start(cx).await?;
-        supervisor.wait_for_admission(cx.node().clone()).await?;
-        supervisor.servers.prepare().await?;
+        let compared = supervisor.compare_at_start(cx);
+        unless_stopping(&node, compared).await??;
+        unless_stopping(&node, supervisor.wait_for_admission(node.clone())).await??;
+        unless_stopping(&node, supervisor.servers.prepare()).await??;
 
         supervisor.apply_share(cx).map_err(ExitReason::error)?;
         if has_items && supervisor.servers.store().is_some() {
