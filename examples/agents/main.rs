@@ -42,7 +42,7 @@ use axum::extract::{DefaultBodyLimit, Path, Query, State};
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::sse::{Event, KeepAlive, Sse};
 use axum::response::{Html, IntoResponse};
-use axum::routing::{get, post};
+use axum::routing::{delete, get, post};
 use axum::{BoxError, Json, Router};
 use futures_util::{StreamExt, TryStreamExt, stream};
 use noex::HttpStatus;
@@ -79,6 +79,7 @@ async fn main() -> Result<(), BoxError> {
 
     let routes = Router::new()
         .route("/", get(Html(include_str!("page.html"))))
+        .route("/sessions/{id}", delete(delete_session))
         .route("/sessions/{id}/prompts", post(ask))
         .route("/sessions/{id}/cancel", post(cancel))
         .route("/sessions/{id}/requests/{number}", post(decide))
@@ -128,6 +129,13 @@ async fn cancel(Path(id): Path<u64>) -> Result<(), Failure> {
     }
 }
 
+async fn delete_session(Path(id): Path<u64>) -> Result<(), Failure> {
+    match Session::of(id).delete().once().if_exists().await {
+        Ok(_) => Ok(()),
+        Err(error) => Err(failure(error)),
+    }
+}
+
 async fn decide(
     Path((id, number)): Path<(u64, u64)>,
     Json(is_approved): Json<bool>,
@@ -155,14 +163,26 @@ async fn history(
 
 /// Sends the entries after a number, and the pieces of the draft. The id of an event is the number
 /// of its entry, which a browser sends back as `Last-Event-ID` when it connects again.
+///
+/// A deletion ends the stream, so a page only sees a new session with this key after a new request.
+/// That stream begins with the event `deleted`.
 async fn events(
     State(store): State<Store>,
     Path(id): Path<u64>,
     Query(position): Query<Position>,
     headers: HeaderMap,
-) -> impl IntoResponse {
-    let after = last_event_id(&headers).or(position.after).unwrap_or(0);
-    let entries = store.log::<Session>(id).follow(after).map(|entry| {
+) -> Result<impl IntoResponse, Failure> {
+    let log = store.log::<Session>(id);
+    let mut after = last_event_id(&headers).or(position.after).unwrap_or(0);
+    let mut deleted = None;
+    let last_deleted = log.numbers().await.map_err(failure)?.start - 1;
+    if after < last_deleted {
+        after = last_deleted;
+        let event = Event::default().event("deleted").id(after.to_string());
+        deleted = Some(event.json_data(()));
+    }
+
+    let entries = log.follow(after).map(|entry| {
         let (number, entry) = entry.map_err(axum::Error::new)?;
         Event::default()
             .id(number.to_string())
@@ -173,11 +193,12 @@ async fn events(
         let piece = piece.map_err(axum::Error::new)?;
         Event::default().event("draft").json_data(piece)
     });
+    let events = stream::iter(deleted).chain(stream::select(entries, pieces));
     // An open stream would delay the shutdown.
-    let events = stream::select(entries, pieces).take_until(shutdown_signal());
+    let events = events.take_until(shutdown_signal());
     let response = Sse::new(events).keep_alive(KeepAlive::new());
     // Without this header, nginx holds the events back.
-    ([("x-accel-buffering", "no")], response)
+    Ok(([("x-accel-buffering", "no")], response))
 }
 
 fn last_event_id(headers: &HeaderMap) -> Option<u64> {

@@ -1,7 +1,7 @@
 //! `Session`: the durable entity that keeps one conversation in its log. Jobs wait for the model
 //! and for tools, so the session handles other messages meanwhile.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -31,6 +31,9 @@ pub(crate) struct Session {
     uses: u32,
     /// The job that the turn waits for.
     job: Option<JobId>,
+    /// The tools whose output has not arrived, including those of cancelled turns. It is `None` in
+    /// a state from an earlier version of this program, which could not delete a session.
+    tools: Option<BTreeSet<JobId>>,
     /// The tool that waits for the user, and the number of its entry.
     request: Option<(u64, Tool)>,
     #[serde(skip)]
@@ -42,14 +45,17 @@ pub(crate) struct Session {
 pub(crate) enum Reply {
     Text(String),
     Tool(String, Tool),
-    /// Only stored jobs have this result. Their text is already in the log.
+    /// There is no text to add: the session was deleted, or an earlier version has logged the text.
     Done,
 }
 
 #[noex::server(entity, durable, protocol = "session", log = Entry)]
 impl Session {
     fn init(_id: u64, _model: Arc<dyn Model>) -> Self {
-        Self::default()
+        Self {
+            tools: Some(BTreeSet::new()),
+            ..Self::default()
+        }
     }
 
     /// Starts a turn. This cancels the previous one if it has not ended.
@@ -79,6 +85,15 @@ impl Session {
             cx.unschedule("approval");
             cx.append(Entry::End(End::Cancelled));
         }
+    }
+
+    /// Removes the state, the transcript and the timer. A tool that has begun still finishes.
+    #[call]
+    fn delete(&mut self, cx: &mut Context<Self>) {
+        if let Some(id) = self.job.take() {
+            cx.cancel_job(id);
+        }
+        cx.delete_state();
     }
 
     /// Returns `false` if the entry `number` is not the request that waits, as after a second click.
@@ -122,6 +137,10 @@ impl Session {
     ) -> Result<Reply, Failure> {
         let log = Store::current()?.log::<Self>(job.key());
         let entries = log.after(first - 1, usize::MAX).await?;
+        if entries.first().is_none_or(|(number, _)| *number != first) {
+            // The session was deleted, so any entries belong to a new one with the same key.
+            return Ok(Reply::Done);
+        }
         let history = entries.into_iter().map(|(_, entry)| entry).collect();
 
         tracing::info!(session = job.key(), tenant, "answering");
@@ -182,6 +201,12 @@ impl Session {
 
     #[cast]
     fn used(&mut self, id: JobId, result: Result<String, JobError>, cx: &mut Context<Self>) {
+        if let Some(tools) = &mut self.tools
+            && !tools.remove(&id)
+        {
+            // A deleted session with the same key has started this tool.
+            return;
+        }
         let output = match result {
             Ok(output) => output,
             // It has not begun.
@@ -221,6 +246,10 @@ impl Session {
 
     fn start(&mut self, tool: Tool, cx: &Context<Self>) {
         cx.append(Entry::Use(tool.clone()));
-        self.job = Some(cx.job().use_tool(tool));
+        let id = cx.job().use_tool(tool);
+        self.job = Some(id);
+        if let Some(tools) = &mut self.tools {
+            tools.insert(id);
+        }
     }
 }

@@ -1,7 +1,12 @@
 //! The tools that the model can use. Replace them with requests to your own services.
 
+use std::time::Duration;
+
 use noex::job::{Failure, StepId};
 use noex::prelude::*;
+
+/// Long enough to cancel the turn, or delete the session, while a search runs.
+pub(crate) const SEARCH_TIME: Duration = Duration::from_secs(1);
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
@@ -16,12 +21,14 @@ impl Tool {
     }
 
     /// `id` is the same in each attempt. Send it as the idempotency key of a request.
-    #[expect(clippy::unused_async, reason = "a real tool waits for its service")]
     pub(crate) async fn run(&self, id: StepId) -> Result<String, Failure> {
         tracing::info!(tool = ?self, %id, "using a tool");
         Ok(match self {
-            // An output can have up to 2 MiB.
-            Self::Search(words) => format!("A page about {words:.20}.\n").repeat(15_000),
+            Self::Search(words) => {
+                tokio::time::sleep(SEARCH_TIME).await;
+                // An output can have up to 2 MiB.
+                format!("A page about {words:.20}.\n").repeat(15_000)
+            }
             Self::Refund(order) => format!("Order {order} is refunded."),
         })
     }

@@ -272,6 +272,32 @@ fn a_session_survives_a_panic_of_the_model_and_a_long_prompt() {
     assert!(client.answer.contains("“hello”, and began with “panic”"));
 }
 
+#[test]
+#[ignore = "needs Chromium"]
+fn an_open_page_forgets_a_deleted_session_and_follows_the_next_one() {
+    let browser = Browser::start();
+    let folder = tempfile::tempdir().unwrap();
+    let node = Example::serve(&mut on_file("a", folder.path()));
+    open(&browser, node.addr.as_ref().unwrap());
+    type_prompt(&browser, "refund 7");
+    browser.sees(".note", "May I use");
+
+    browser.run("(window.confirm = () => true)()");
+    browser.click("#delete", "Delete");
+    browser.until("pick('#turns', '').textContent == '' && pick('#request', '').hidden");
+    assert_eq!(node.ask("GET /sessions/7/history", ""), (200, "[]".into()));
+    assert_eq!(node.ask("DELETE /sessions/8", "").0, 200);
+
+    type_prompt(&browser, "count to 2000");
+    browser.sees("#draft", "1 2 3 ");
+    assert_eq!(
+        browser.run("pick('#turns', '').textContent"),
+        "count to 2000"
+    );
+    assert_eq!(browser.run("pick('#earlier', '').hidden"), true);
+    assert_only_network_errors(&browser);
+}
+
 /// Returns the command for a node that uses its default file in `folder`.
 fn on_file(name: &str, folder: &Path) -> Command {
     let mut command = node_command("agents", name, &[]);

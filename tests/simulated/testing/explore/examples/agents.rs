@@ -161,6 +161,41 @@ async fn a_denied_tool_does_not_run_and_a_cancelled_one_does_not_disturb_the_nex
 }
 
 #[tokio::test(start_paused = true)]
+async fn the_output_of_a_running_tool_reaches_a_cancelled_session_but_not_the_one_after_a_deletion()
+{
+    let net = caller().await;
+    deploy(&net, "b").await;
+    let scenario = async {
+        let session = Session::of(1);
+        let begin_tool = async || {
+            ask("search cats").await;
+            until(|entry| matches!(entry, Entry::Use(_))).await;
+            sleep(tools::SEARCH_TIME / 2).await;
+        };
+        begin_tool().await;
+        session.cancel().await.unwrap();
+        until(|entry| matches!(entry, Entry::Late(_))).await;
+
+        // An open page connects again.
+        begin_tool().await;
+        session.delete().await.unwrap();
+        let _page = session.watch().await.unwrap();
+        delivered().await;
+        assert_eq!(transcript().await.len(), 0);
+
+        // Another conversation uses the key.
+        begin_tool().await;
+        session.delete().await.unwrap();
+        ask("count to 3").await;
+        delivered().await;
+        assert_eq!(said().await, "1 2 3 ");
+        // The prompt, the job, the text and the end.
+        assert_eq!(transcript().await.len(), 4);
+    };
+    net.run_on("a", scenario).await;
+}
+
+#[tokio::test(start_paused = true)]
 async fn contract_c94_a_draft_only_grows_while_its_owner_ends_again_and_again() {
     let net = caller().await;
     deploy(&net, "b").await;
