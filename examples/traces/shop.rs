@@ -18,8 +18,11 @@ impl Stock {
 
     /// Returns `true` if the order was placed.
     #[call]
-    pub(crate) async fn sell(&self, number: u64) -> bool {
-        Order::of(number).place(self.item.clone()).await.is_ok()
+    pub(crate) async fn sell(&self, number: u64, cx: &mut Context<Self>) -> bool {
+        // With the deadline, a busy order skips this call once the customer has stopped waiting.
+        let order = Order::of(number);
+        let place = order.place(self.item.clone()).deadline(cx.deadline());
+        place.await.is_ok()
     }
 
     #[cast]

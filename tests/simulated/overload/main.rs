@@ -6,6 +6,7 @@ mod tills;
 mod traffic;
 mod hot_key;
 mod spared;
+mod estimates;
 mod full_mailbox;
 mod schedules;
 

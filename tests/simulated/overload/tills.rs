@@ -53,7 +53,7 @@ pub(crate) fn has_begun(number: u64) -> bool {
     BEGUN.with_borrow(|begun| begun.contains(&number))
 }
 
-async fn work(number: u64) {
+pub(crate) async fn work(number: u64) {
     BEGUN.with_borrow_mut(|begun| begun.insert(number));
     sleep(HANDLER_TIME.get()).await;
 }
