@@ -1,7 +1,11 @@
 //! Encodes and decodes large values without blocking other tasks, which move to another thread in
 //! the meantime.
 
+use std::panic::resume_unwind;
+
 use tokio::runtime::{Handle, RuntimeFlavor, worker_index};
+
+use crate::process::catch;
 
 /// The size above which a value counts as large. Encoding or decoding it would delay other tasks by
 /// a millisecond or more.
@@ -17,7 +21,19 @@ pub(super) fn is_worker() -> bool {
 /// Runs `work` on this thread while another thread takes over its tasks. Not generic, so that it is
 /// only compiled once.
 pub(super) fn run_large(work: &mut dyn FnMut()) {
-    tokio::task::block_in_place(work);
+    let mut has_started = false;
+    let outcome = catch(|| {
+        tokio::task::block_in_place(|| {
+            has_started = true;
+            work();
+        });
+    });
+    match outcome {
+        Ok(()) => {}
+        Err(panic) if has_started => resume_unwind(Box::new(panic)),
+        // tokio panics if the system refuses the other thread. That must not look like a bad value.
+        Err(_no_thread) => work(),
+    }
 }
 
 /// Runs `work`, with [`run_large`] if it `is_large` and another thread can take over.
