@@ -73,6 +73,7 @@ pub(crate) fn start(times: StopTimes, root_failure: Arc<RootFailure>) -> std::io
         force_exit(limit, code);
     };
 
+    // The thread only waits and exits, so it can't panic.
     let thread = thread::Builder::new().name("noex-end".into());
     // The thread runs until the program ends.
     drop(thread.spawn(move || runtime.block_on(exit))?);
@@ -105,6 +106,7 @@ impl Drop for ExitGuard {
 fn force_exit(limit: Duration, code: i32) -> ! {
     // The subscriber may be what blocks the program, so this thread never calls it.
     let (logging, logged) = mpsc::sync_channel::<()>(0);
+    // A panic only loses the line.
     let _exits_silently_otherwise = thread::Builder::new().spawn(move || {
         report_overdue(limit);
         drop(logging);

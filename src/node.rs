@@ -443,7 +443,7 @@ impl Node {
         if let Ok(store) = Store::of(self) {
             store.abort();
         }
-        self.0.cluster.stop().await;
+        Cluster::stop(&self.0.cluster).await;
         self.local().kill_processes();
     }
 

@@ -5,6 +5,7 @@ use std::time::Duration;
 use std::{mem, thread};
 
 use noex_core::log::OUTPUT;
+use noex_core::process::catch;
 use noex_core::report;
 
 use crate::stderr;
@@ -52,6 +53,7 @@ impl Queue {
     /// Returns the program's queue, or `None` if the system can't start its thread.
     pub(super) fn start() -> Option<&'static Self> {
         static HAS_THREAD: OnceLock<bool> = OnceLock::new();
+        // The thread catches the panics of the program's other log layers.
         let builder = thread::Builder::new().name("noex-log".into());
         let spawn = || builder.spawn(|| QUEUE.write_forever()).is_ok();
         if *HAS_THREAD.get_or_init(spawn) {
@@ -84,14 +86,7 @@ impl Queue {
             let dropped = OUTPUT.dropped() - reported;
             if dropped > 0 && is_working {
                 reported += dropped;
-                report!(
-                    warn,
-                    EventKind::LogLinesDropped,
-                    #[unfolded]
-                    dropped,
-                    "log lines dropped: standard error did not take them in time; check the \
-                     program that reads it, or log less"
-                );
+                drop(catch(|| report_dropped(dropped)));
             }
 
             for line in lines {
@@ -121,4 +116,15 @@ impl Queue {
     fn lock(&self) -> MutexGuard<'_, State> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
+}
+
+fn report_dropped(dropped: u64) {
+    report!(
+        warn,
+        EventKind::LogLinesDropped,
+        #[unfolded]
+        dropped,
+        "log lines dropped: standard error did not take them in time; check the \
+         program that reads it, or log less"
+    );
 }

@@ -7,6 +7,7 @@ mod node;
 mod program;
 mod configured;
 mod quitter;
+mod own_tasks;
 mod batch;
 mod shop;
 mod joiner;
@@ -31,6 +32,7 @@ fn main() -> std::process::ExitCode {
         "own_discovery" => configured::with_discovery(),
         "fixed_name" => configured::with_fixed_name(),
         "quitter" => quitter::main(),
+        "own_tasks" => own_tasks::main(),
         "batch" => batch::main(),
         "shop" => shop::main(),
         "joiner" => joiner::main(),

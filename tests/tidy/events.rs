@@ -17,7 +17,7 @@ const HARMLESS: &[&str] = &[
 ];
 
 /// Returns the files of the library, without their comments and their tests.
-fn library(files: &Files) -> impl Iterator<Item = (&str, String)> {
+pub(crate) fn library(files: &Files) -> impl Iterator<Item = (&str, String)> {
     let sources = files.rust().filter(|(path, _)| {
         let is_crate = path.starts_with("noex-") && path.split('/').nth(1) == Some("src");
         (is_crate || path.starts_with("src/")) && !path.contains("tests")

@@ -9,3 +9,4 @@ mod homes;
 mod features;
 mod docs;
 mod events;
+mod spawns;

@@ -193,3 +193,21 @@ fn finish_lanes(file: &mut LockedFile) {
     let step = |tables: &Tables| tables.edit_auxiliary(|editor| editor.reindex_some(CLOSING_STEP));
     while let Ok(Ok((true, _))) = file.write(step) {}
 }
+
+#[cfg(test)]
+mod tests {
+    use super::super::file_store::FileStore;
+    use super::*;
+
+    #[tokio::test]
+    async fn a_panic_of_the_thread_is_reported() {
+        let folder = tempfile::tempdir().unwrap();
+        let store = FileStore::open(folder.path().join("data.redb"))
+            .await
+            .unwrap();
+        let answer: Answer<'_, ()> = store.owner.request_with(|_, _| panic!("bug"));
+        assert!(answer.await.is_err());
+        let died = noex_durable::backend::Backend::died(&store);
+        assert_eq!(&*in_time(died).await.unwrap().message, "bug");
+    }
+}

@@ -107,3 +107,21 @@ impl fmt::Debug for Dialer {
         f.write_str("Dialer")
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_login_that_panics_is_an_outage_and_the_next_one_runs() {
+        let dialer = Dialer::default();
+        let first = dialer.attempt(async { panic!("no thread") }).await;
+        assert!(
+            matches!(first, Err(BackendError::Unavailable(text)) if text.contains("no thread"))
+        );
+
+        let next = async { Err(LoginError::new(Cause::Other, "next")) };
+        let next = dialer.attempt(next).await;
+        assert!(matches!(next, Err(BackendError::Unavailable(text)) if text == "next"));
+    }
+}

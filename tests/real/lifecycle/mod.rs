@@ -4,5 +4,6 @@ mod main_function;
 mod main_config;
 mod application;
 mod shutdown;
+mod own_tasks;
 mod stop_timeout;
 mod share_variable;

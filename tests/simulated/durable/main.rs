@@ -14,6 +14,7 @@ mod partitions;
 mod suspension;
 mod key_claims;
 mod stopping;
+mod own_tasks;
 mod simulation;
 
 mod commits;
