@@ -1,6 +1,7 @@
 //! Nodes with a memory limit stay within their memory, whatever asks for their entities of 1 MB.
 //!
-//! Nothing enforces the cap here. The tests compare it with the peak resident size of each process.
+//! Nothing enforces the cap here. The tests compare it with the peak resident size of each process,
+//! without the pages of its program file, which the kernel would reclaim at a real cap.
 
 use std::fs;
 use std::ops::Range;
@@ -11,6 +12,7 @@ use noex::prelude::*;
 use noex_testkit::{
     NodeCommand, PostgresServer, Process, SECRET, eventually_within, example, quick_or_thorough,
 };
+use tempfile::TempDir;
 use test_stores::heavy::{Heavy, HeavyClient};
 use test_stores::wait::TIMEOUT;
 
@@ -59,9 +61,15 @@ fn assert_within_cap(what: &str, hosts: &[Process]) {
     for host in hosts {
         assert!(!host.has_ended());
         let status = fs::read_to_string(format!("/proc/{}/status", host.pid())).unwrap();
-        let (_, rest) = status.split_once("VmHWM:").unwrap();
-        let peak = rest.split_whitespace().next().unwrap();
-        let peak = peak.parse::<u32>().unwrap() / 1_024;
+        let kibibytes = |field: &str| {
+            let (_, rest) = status.split_once(field).unwrap();
+            rest.split_whitespace()
+                .next()
+                .unwrap()
+                .parse::<u32>()
+                .unwrap()
+        };
+        let peak = (kibibytes("VmHWM:") - kibibytes("RssFile:")) / 1_024;
         println!("measured: {what}: a peak of {peak} of {} MiB", cap());
         assert!((cap() / 2..cap()).contains(&peak), "{peak} MiB");
     }
@@ -123,6 +131,56 @@ async fn contract_c93_a_backlog_of_messages_does_not_fill_the_memory() {
     );
     for key in [0, count / 2, count - 1] {
         assert_eq!(Heavy::of(key).visits().timeout(TIMEOUT).await, Ok(1));
+    }
+}
+
+#[cfg(target_os = "linux")]
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn the_limit_holds_without_a_free_file_descriptor() {
+    use rustix::process::{Pid, Resource, Rlimit, prlimit};
+
+    let directory = TempDir::new().unwrap();
+    let node = start_caller().await;
+    let file = directory.path().join("store.db");
+    let hosts = start_hosts(&["a"], &node, &format!("file:{}", file.display()));
+    crawl("with descriptors", 0..20, 4, TIMEOUT).await;
+
+    let none = Rlimit {
+        current: Some(0),
+        maximum: Some(0),
+    };
+    let pid = Pid::from_raw(hosts[0].pid().cast_signed()).unwrap();
+    prlimit(Some(pid), Resource::Nofile, none).unwrap();
+    crawl("without descriptors", 20..2 * cap(), 16, TIMEOUT).await;
+    assert_within_cap("without descriptors", &hosts);
+}
+
+#[tokio::test]
+#[ignore = "needs mount namespaces"]
+async fn a_percentage_follows_the_limit_of_a_hidden_parent_cgroup() {
+    let directory = TempDir::new().unwrap();
+    let root = directory.path().to_str().unwrap();
+    fs::create_dir(format!("{root}/memory")).unwrap();
+    let script = r#"mount --bind "$0" /sys/fs/cgroup && exec "$@""#;
+    let prefix = ["unshare", "--mount", "sh", "-c", script, root].map(str::to_owned);
+    let host = command("a", "80%")
+        .prefix(prefix.into())
+        .store(&format!("file:{root}/store.db"))
+        .variable("TEST_HOSTS", 1)
+        .log("info")
+        .spawn();
+    let logs = async |text| {
+        eventually_within(TIMEOUT, text, async || host.log().text().contains(text)).await;
+    };
+
+    logs("no container limit is visible").await;
+    for (total, line) in [
+        (250, "limit_mib=200 total_mib=250"),
+        (500, "limit_mib=400 total_mib=500"),
+    ] {
+        let stat = format!("hierarchical_memory_limit {}\n", total << 20);
+        fs::write(format!("{root}/memory/memory.stat"), stat).unwrap();
+        logs(line).await;
     }
 }
 

@@ -324,6 +324,61 @@ async fn active_entities_continue_if_their_node_was_paused_and_has_lost_its_slot
 }
 
 #[tokio::test(start_paused = true)]
+async fn active_entities_continue_if_their_paused_node_wakes_just_before_a_partition_heals() {
+    for seed in seeds(quick_or_thorough(0..1, 0..24)) {
+        let keys = keys(&[Work::Interval], 60);
+        let net = cluster_with_seed(5, seed).await;
+        let rooms = Rooms::default();
+        for name in ["a", "b", "c", "d", "e"] {
+            net.open_store(name).await.unwrap();
+            let host = Room::host(rooms.clone()).min_hosts(5);
+            net.run_on(name, host).await.unwrap();
+        }
+        net.settle().await;
+        open(&net, "a", &keys).await;
+        net.set_store_round_trip(millis(40));
+
+        net.split(&["a", "b"]);
+        sleep(secs(seed % 3 * 4)).await;
+        net.freeze("c", secs(10));
+        sleep(secs(10) + millis(20 << (seed % 8))).await;
+        net.heal();
+        sleep(secs(20)).await;
+        assert_eq!(rooms.silent(&net, "a", &keys).await, [], "seed {seed}");
+    }
+}
+
+/// Calls 100 new rooms with this `work` on a host that has room for eight beside the `active` ones.
+/// Returns those of the latter that have stopped.
+async fn displaced_by_crawler(active: &[Key], work: Work) -> Vec<Key> {
+    let net = cluster(1).await;
+    let rooms = Rooms::default();
+    net.open_store("a").await.unwrap();
+    let host = Room::host(rooms.clone()).limit(active.len() + 8);
+    net.run_on("a", host).await.unwrap();
+    open(&net, "a", active).await;
+    assert_eq!(rooms.silent(&net, "a", active).await, []);
+    // A call does not hide that a room is active.
+    open(&net, "a", active).await;
+    for key in keys(&[work], 100) {
+        open(&net, "a", &[key]).await;
+    }
+    rooms.silent(&net, "a", active).await
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_crawler_displaces_no_kind_of_active_entity() {
+    let active = keys(&ENDLESS, 2);
+    assert_eq!(displaced_by_crawler(&active, Work::Nothing).await, []);
+}
+
+#[tokio::test(start_paused = true)]
+async fn entities_whose_work_is_silent_make_room_before_those_that_tick() {
+    let ticking = keys(&[Work::TimerChain, Work::ResultChain, Work::Stream], 2);
+    assert_eq!(displaced_by_crawler(&ticking, Work::Silence).await, []);
+}
+
+#[tokio::test(start_paused = true)]
 async fn contract_c89_an_entity_that_always_panics_backs_off_and_is_given_up() {
     let (log, _guard) = Log::start();
     let (_net, rooms) = running(&[TICKER]).await;

@@ -15,3 +15,4 @@ mod web_server;
 mod slow_store;
 
 mod memory;
+mod other_memory;

@@ -323,6 +323,18 @@ async fn entities_that_tick_wait_for_room_when_they_move() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_crawler_whose_entities_all_tick_does_not_fill_the_memory() {
+    let net = limited(&["a"]).await;
+    let tick = async |key| {
+        sleep(millis(20 * key)).await;
+        Page::of(key).begin_to_tick().await
+    };
+    for_keys(&net, "a", quick_or_thorough(400, 3_000), tick).await;
+    assert!(resident(&net, "a") < TOTAL * 9 / 10);
+    assert!(running(&net, "a") > 40, "{}", running(&net, "a"));
+}
+
+#[tokio::test(start_paused = true)]
 async fn loads_do_not_pile_up_while_the_store_is_away() {
     let net = limited(&["a"]).await;
     crawl(&net, 0..50, millis(1)).await;
