@@ -119,6 +119,9 @@ impl Coordinator {
             self.retry_later();
             self.log_stall();
         }
+        if self.followers.has_unproven() {
+            self.retry_later();
+        }
         Ok(())
     }
 
@@ -343,7 +346,12 @@ impl GenServer for Coordinator {
 
         let run = FixedState::default().hash_one((pid, node.wall_clock()));
         let mut coordinator = Self {
-            followers: Followers::new(node.clone(), Arc::clone(&registry), group, pid),
+            followers: Followers::new(
+                node.clone(),
+                Arc::clone(&registry),
+                Arc::clone(&supervisor),
+                pid,
+            ),
             retry: MachineTimer::new(&node, pid),
             node,
             registry,

@@ -11,13 +11,16 @@ use tokio::task::JoinSet;
 
 use super::list::{Change, count_for};
 use super::message::{Pages, ReplicaCall, part_size};
+use super::names::helper_name;
 use super::replica::Replica;
+use super::trust::Trust;
+use crate::host::hosts_named;
 
 /// What a coordinator knows about the replicas.
 pub(super) struct Followers {
     node: LocalNode,
     registry: Arc<Registry>,
-    group: String,
+    supervisor: Arc<str>,
     coordinator: Pid,
     /// The replicas that can have nothing that the coordinator lacks.
     merged: BTreeSet<Pid>,
@@ -30,13 +33,13 @@ impl Followers {
     pub(super) const fn new(
         node: LocalNode,
         registry: Arc<Registry>,
-        group: String,
+        supervisor: Arc<str>,
         coordinator: Pid,
     ) -> Self {
         Self {
             node,
             registry,
-            group,
+            supervisor,
             coordinator,
             merged: BTreeSet::new(),
             current: BTreeSet::new(),
@@ -62,6 +65,9 @@ impl Followers {
         let coordinator = self.coordinator;
         let mut reads = JoinSet::new();
         for replica in self.outdated() {
+            if self.trust(replica) != Trust::Trusted {
+                continue;
+            }
             let read = async move { (replica, Replica::read(replica, Some(coordinator)).await) };
             reads.spawn(task::within(&self.node, read));
             if self.monitored.insert(replica) {
@@ -107,9 +113,24 @@ impl Followers {
         }
     }
 
-    /// Returns the replicas on all nodes that are up.
+    /// Returns the replicas that have to confirm a change.
     pub(super) fn all(&self) -> Vec<Pid> {
-        self.registry.members(&self.group)
+        let mut replicas = self.members();
+        replicas.retain(|replica| match self.trust(*replica) {
+            Trust::Trusted => true,
+            // A host that can't reach the store takes no children, and must not hold up the others.
+            Trust::Unproven => hosts_named(&self.registry, &self.supervisor)
+                .iter()
+                .any(|host| host.creation() == replica.creation()),
+            Trust::Foreign => false,
+        });
+        replicas
+    }
+
+    pub(super) fn has_unproven(&self) -> bool {
+        self.members()
+            .iter()
+            .any(|replica| self.trust(*replica) == Trust::Unproven)
     }
 
     pub(super) fn current(&self) -> Vec<Pid> {
@@ -136,5 +157,17 @@ impl Followers {
         self.current
             .iter()
             .any(|replica| replica.creation() == node)
+    }
+
+    fn members(&self) -> Vec<Pid> {
+        self.registry.members(&helper_name(&self.supervisor))
+    }
+
+    fn trust(&self, replica: Pid) -> Trust {
+        if self.current.contains(&replica) {
+            Trust::Trusted
+        } else {
+            Trust::of(&self.node, replica)
+        }
     }
 }

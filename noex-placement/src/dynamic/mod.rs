@@ -15,6 +15,7 @@ mod suspicion;
 mod message;
 mod info;
 mod stored_list;
+mod trust;
 mod replica;
 mod followers;
 mod coordinator;

@@ -14,6 +14,7 @@ use super::list::{Change, List, PAGES};
 use super::message::{LocalState, Pages, Question, ReplicaCall, part_size};
 use super::names::helper_name;
 use super::page::{ChildId, Entry};
+use super::trust::Trust;
 
 /// The delay before a failed call to a replica or the coordinator is repeated.
 pub(super) const RETRY_DELAY: Duration = Duration::from_millis(100);
@@ -51,6 +52,7 @@ impl Replica {
         loop {
             let mut others = registry.members(&group);
             others.retain(|other| other.creation() != node.creation());
+            others.retain(|other| Trust::of(node, *other) == Trust::Trusted);
             let mut has_failed = false;
             let mut list = List::new();
             for other in others {

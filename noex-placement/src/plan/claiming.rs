@@ -99,17 +99,17 @@ impl Claiming {
         outputs: &mut Outputs,
     ) {
         let has_enough_hosts = self.has_begun || hosts.len() >= self.min_hosts;
-        let mut free_at = now;
+        let mut due = now;
         if let Some(first) = first_host
             && has_enough_hosts
         {
-            free_at += RECHECK_INTERVAL;
+            due += RECHECK_INTERVAL;
             if first == hosts.me() && !self.is_stopped && hosts.is_in_first_tier(&item) {
                 outputs.push_back(Output::Claim(Arc::clone(&item)));
             }
         }
-        self.free.insert(item, free_at);
-        self.look_for_free_items(free_at);
+        self.free.insert(item, due);
+        self.look_for_free_items(due);
     }
 
     pub(super) fn remove(&mut self, item: &ItemId) {

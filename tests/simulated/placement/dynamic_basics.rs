@@ -1,11 +1,13 @@
 //! The requests of `DynamicChildren`, with and without a store.
 
 use std::future::pending;
+use std::sync::Arc;
 
 use noex::prelude::*;
 use noex::supervisor::{DynamicChildState, StartChildError, TerminateChildError};
 use noex::testing::{TestCluster, cluster};
 use noex::{CallError, Pid, StartError};
+use noex_durable::{ClusterName, Store};
 use test_servers::lists::{millis, secs};
 use tokio::time::{Instant, sleep};
 
@@ -191,4 +193,33 @@ async fn a_crash_only_delays_the_children_that_have_just_started() {
         })
         .await;
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_node_on_a_copy_of_the_store_does_not_change_the_list() {
+    let net = cluster(4).await;
+    net.split(&["d"]);
+    sleep(secs(30)).await;
+    for node in HOSTS {
+        run_host(&net, node, true).await;
+    }
+    net.run_on("a", start("real", "")).await.unwrap();
+
+    let staging = net.node("d");
+    staging.local().extend(Arc::new(ClusterName("noex".into())));
+    Store::open(staging.local(), net.copy_store())
+        .await
+        .unwrap();
+    run_host(&net, "d", false).await;
+    net.run_on("d", start("trial", "")).await.unwrap();
+    net.run_on("d", echoes().terminate_child("real"))
+        .await
+        .unwrap();
+
+    net.heal();
+    sleep(secs(30)).await;
+    net.run_on("a", start("second", "")).await.unwrap();
+    let children = net.run_on("a", echoes().which_children()).await.unwrap();
+    let ids = Vec::from_iter(children.iter().map(|child| &*child.id));
+    assert_eq!(ids, ["real", "second"]);
 }
