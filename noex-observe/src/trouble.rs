@@ -258,6 +258,25 @@ mod tests {
     }
 
     #[test]
+    fn only_the_time_in_which_the_store_answers_makes_a_handler_slow() {
+        let busy = |lacks_store| Reading {
+            is_same_handler: true,
+            lacks_store,
+            ..Reading::default()
+        };
+        for (stalls, is_slow) in [
+            ([false, true, true, true], false),
+            ([true, true, true, false], false),
+            ([false, false, true, true], true),
+            ([true, true, false, false], true),
+        ] {
+            let history = after(stalls.map(busy));
+            assert_eq!(history.is_slow(), is_slow, "{stalls:?}");
+            assert_eq!(history.waits_for_store(), !is_slow, "{stalls:?}");
+        }
+    }
+
+    #[test]
     fn a_burst_is_no_trouble_but_steady_growth_is() {
         let burst = after([1_000, 500, 200].map(mailbox));
         assert!(!burst.is_growing() && !burst.is_full());

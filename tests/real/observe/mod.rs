@@ -8,6 +8,7 @@ mod dashboard_proxy;
 mod dashboard_text;
 mod dashboard_versions;
 mod overload;
+mod store_trouble;
 mod publishing;
 mod connections;
 mod logging;

@@ -3,14 +3,17 @@
 use std::time::Duration;
 
 use noex::prelude::*;
-use noex_testkit::Browser;
+use noex_testkit::{Browser, NodeCommand, SECRET, free_port, repository};
+use rustix::process::Signal;
 use test_stores::customer::{Customer, CustomerClient};
-use test_stores::wait::eventually;
+use test_stores::wait::{TIMEOUT, eventually};
 use tokio::task::JoinSet;
 use tokio::time::{MissedTickBehavior, interval};
 
 use super::bank::KEYS;
+use super::operator::Operator;
 use super::store_front::StoreFront;
+use crate::deploy::http_load::request;
 use crate::observe::prometheus::Prometheus;
 
 /// Calls each of the `keys` once in a `period`, until the result is dropped.
@@ -72,4 +75,44 @@ async fn contract_c92_the_script_promotes_a_good_release_with_a_hot_key() {
 
     let (code, text) = shop.promote("--watch 20 1.5.0 1% 100%").await;
     assert_eq!(code, 0, "{text}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+#[ignore = "takes long, and needs PostgreSQL and the latest release: `scripts/releases.sh node`"]
+async fn a_node_of_the_latest_release_reads_the_evidence_on_a_slow_canary() {
+    let program = repository().join("target/releases/32da1143/node");
+    assert!(program.exists(), "run `scripts/releases.sh node` first");
+    let shop = StoreFront::start("is slow").await;
+    shop.operator
+        .check("share 1% --version 1.5.0 --wait", 0, "");
+    let _load = ask_for_quotes(&KEYS, Duration::from_secs(1));
+    // With this hot key, the brief of an ordinary node has missed calls too.
+    let _hot = ask_for_quotes(&KEYS[14..], Duration::from_millis(20));
+    // The metrics have the verdict that a node remembers after the canary has gone.
+    eventually("the canary is slow", async || {
+        let metrics = request(
+            ([127, 0, 0, 1], shop.operator.port).into(),
+            "GET /metrics",
+            TIMEOUT,
+        );
+        metrics.is_ok_and(|text| text.contains(r#"reason="slow""#))
+    })
+    .await;
+    shop.canary.process().signal(Signal::KILL);
+
+    let port = free_port();
+    let old = NodeCommand::new(program, "old")
+        .clear_variables()
+        .listen("127.0.0.1")
+        .secret(Some(SECRET))
+        .seed(Node::current().unwrap().id())
+        .variable("RELEASE_TASK", "stay")
+        .variable("NOEX_HTTP", port)
+        .spawn();
+    eventually("the old node has the briefs", async || {
+        let (_, text) = Operator { port, token: "" }.run("status");
+        text.contains("were refused or have expired") && text.contains("customer/554 is overloaded")
+    })
+    .await;
+    assert_eq!(old.log().lines_with(&["bad_message"]), [""; 0]);
 }

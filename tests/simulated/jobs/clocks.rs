@@ -224,3 +224,27 @@ async fn delivered_waits_for_a_job_that_the_result_of_another_one_starts() {
         }
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_clock_that_was_set_back_is_reported_until_it_has_caught_up() {
+    let net = cluster(1).await;
+    net.open_store("a").await.unwrap();
+    net.run_on("a", Relay::host(())).await.unwrap();
+    let warnings = || {
+        net.node("a")
+            .local()
+            .event_count(noex_core::EventKind::ClockSkew)
+    };
+
+    net.set_clock_offset("a", secs(200));
+    net.run_on("a", Relay::of(0).set_timer()).await.unwrap();
+    sleep(secs(20)).await;
+    assert_eq!(warnings(), 0);
+
+    net.set_clock_offset("a", Duration::ZERO);
+    sleep(secs(200)).await;
+    let count = warnings();
+    assert!((1..=4).contains(&count), "{count}");
+    sleep(secs(600)).await;
+    assert_eq!(warnings(), count);
+}
