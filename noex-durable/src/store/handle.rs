@@ -221,10 +221,16 @@ impl Store {
         self.leases.lease()?.server_of(key)
     }
 
-    /// Whether the store is unavailable, or has left a request unanswered for this long.
+    /// Whether the store is unavailable, has left a request unanswered for this long, or holds up a
+    /// commit with the lock of another client.
     #[must_use]
     pub fn is_stalled(&self, limit: Duration) -> bool {
-        !self.stats().is_available || self.leases.connection.longest_wait() >= limit
+        let lease = self.leases.lease();
+        let is_locked =
+            lease.and_then(|lease| lease.with(|state| !state.writes.keys_aside().is_empty()));
+        is_locked == Some(true)
+            || !self.stats().is_available
+            || self.leases.connection.longest_wait() >= limit
     }
 
     /// Stops using the store at once.
