@@ -1,7 +1,6 @@
 //! Nodes with a memory limit stay within their memory, whatever asks for their entities of 1 MB.
 //!
-//! Nothing enforces the cap here. The tests compare it with the peak resident size of each process,
-//! without the pages of its program file, which the kernel would reclaim at a real cap.
+//! Nothing enforces the cap here. The tests compare it with the peak resident size of each process.
 
 use std::fs;
 use std::ops::Range;
@@ -61,15 +60,9 @@ fn assert_within_cap(what: &str, hosts: &[Process]) {
     for host in hosts {
         assert!(!host.has_ended());
         let status = fs::read_to_string(format!("/proc/{}/status", host.pid())).unwrap();
-        let kibibytes = |field: &str| {
-            let (_, rest) = status.split_once(field).unwrap();
-            rest.split_whitespace()
-                .next()
-                .unwrap()
-                .parse::<u32>()
-                .unwrap()
-        };
-        let peak = (kibibytes("VmHWM:") - kibibytes("RssFile:")) / 1_024;
+        let (_, rest) = status.split_once("VmHWM:").unwrap();
+        let peak = rest.split_whitespace().next().unwrap();
+        let peak = peak.parse::<u32>().unwrap() / 1_024;
         println!("measured: {what}: a peak of {peak} of {} MiB", cap());
         assert!((cap() / 2..cap()).contains(&peak), "{peak} MiB");
     }
