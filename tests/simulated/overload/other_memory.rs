@@ -202,7 +202,7 @@ fn creep(sizes: Range<usize>, step: Duration) -> Vec<(usize, Duration)> {
 
 #[tokio::test(start_paused = true)]
 async fn contract_c93_a_peak_of_other_memory_stops_no_active_entity() {
-    for time in [secs(2), secs(20)] {
+    for time in [secs(2), secs(5), secs(20)] {
         let schedule = Schedule {
             tickers: 50,
             sizes: vec![(212, time), (30, secs(1))],
