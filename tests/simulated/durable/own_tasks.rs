@@ -93,6 +93,13 @@ async fn start() -> (TestCluster, Pid) {
     let host = host(&net, "b").await;
     net.settle().await;
     assert_eq!(add_to_all(&net, "a").await, vec![Ok(1); KEYS.into()]);
+    let tables = Vec::from_iter(
+        net.node("b")
+            .local()
+            .all_tables()
+            .map(|table| table.running()),
+    );
+    assert!(tables.iter().any(|running| *running > 0), "`b` has keys");
     (net, host)
 }
 
