@@ -208,6 +208,7 @@ impl Children {
             Err(error) => {
                 let failed = Failed {
                     error: shortened(error),
+                    node: self.node.creation(),
                     move_after: self.move_after,
                 };
                 child.failed = Some(Box::new(failed.clone()));

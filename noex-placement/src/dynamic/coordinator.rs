@@ -17,7 +17,7 @@ use noex_durable::Store;
 use noex_gen_server::{Context, Flow, GenServer, StartError};
 use noex_registry::{GroupEvent, Registry};
 use noex_supervisor::ChildSpec;
-use noex_supervisor::parts::{MachineTimer, Tick};
+use noex_supervisor::parts::{MachineTimer, Tasks, Tick};
 use noex_supervisor::supervisor::StartChildError;
 use tokio::time::Instant;
 
@@ -35,6 +35,9 @@ use crate::log_target::CHILDREN as LOG;
 
 /// How long a replica can be out of reach before that is logged.
 const STALL_LOG_DELAY: Duration = Duration::from_secs(10);
+
+/// How often the stored list is read again. A page that no request touches could stay stale forever.
+const VERIFY_INTERVAL: Duration = Duration::from_secs(30);
 
 pub(crate) struct Coordinator {
     node: LocalNode,
@@ -55,6 +58,7 @@ pub(crate) struct Coordinator {
     first_starts: BTreeMap<ChildId, FirstStart>,
     is_round_planned: bool,
     retry: MachineTimer,
+    tasks: Tasks,
     /// When to log that some replicas are still not current.
     log_stall_at: Option<Instant>,
 }
@@ -76,6 +80,9 @@ struct FirstStart {
 /// Posted by the coordinator to itself, so that the calls in its mailbox share one round.
 struct BeginRound;
 
+/// Posted when it is time to verify the stored list.
+struct Verify;
+
 impl Coordinator {
     pub(crate) fn spec(supervisor: Arc<str>) -> ChildSpec {
         ChildSpec::new(COORDINATOR_ID, move || Self::start(Arc::clone(&supervisor)))
@@ -86,6 +93,14 @@ impl Coordinator {
             self.is_round_planned = true;
             self.node.post(cx.pid(), Info::Other(Box::new(BeginRound)));
         }
+    }
+
+    fn verify_later(&mut self, pid: Pid) {
+        let node = self.node.clone();
+        self.tasks.spawn(async move {
+            node.sleep_or_rest(VERIFY_INTERVAL).await;
+            node.post(pid, Info::Other(Box::new(Verify)));
+        });
     }
 
     async fn run_round(&mut self) -> Result<(), ExitReason> {
@@ -366,8 +381,12 @@ impl GenServer for Coordinator {
             first_starts: BTreeMap::new(),
             is_round_planned: false,
             log_stall_at: None,
+            tasks: Tasks::default(),
         };
         coordinator.run_round().await?;
+        if coordinator.stored.is_some() {
+            coordinator.verify_later(pid);
+        }
         Ok(coordinator)
     }
 
@@ -416,6 +435,14 @@ impl GenServer for Coordinator {
                 if let Err(reason) = self.run_round().await {
                     return Flow::Stop(reason);
                 }
+            }
+            Info::Other(posted) if posted.is::<Verify>() => {
+                if let Some(stored) = &self.stored
+                    && let Err(reason) = stored.verify().await
+                {
+                    return Flow::Stop(reason);
+                }
+                self.verify_later(cx.pid());
             }
             Info::Other(posted) => {
                 if posted.is::<Tick>() {

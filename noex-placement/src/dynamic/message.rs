@@ -76,6 +76,7 @@ pub(crate) enum Subject {
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct Failed {
     pub(crate) error: StartError,
+    pub(crate) node: Creation,
     /// The setting of the host.
     pub(crate) move_after: Option<u32>,
 }

@@ -32,6 +32,13 @@ pub(super) struct Operation {
     timeout: Duration,
 }
 
+/// What a call does with the list. An edit with an unknown outcome is not repeated.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Effect {
+    Reads,
+    Edits,
+}
+
 impl Operation {
     pub(super) fn new(supervisor: Arc<str>, timeout: Duration) -> Result<Self, CallError> {
         let node = LocalNode::current().ok_or(CallError::NoNode)?;
@@ -124,7 +131,9 @@ impl Operation {
         let mut next = 0;
         while next < PAGES {
             match self
-                .call(move |reply| CoordinatorCall::List(next, reply))
+                .call(Effect::Reads, move |reply| {
+                    CoordinatorCall::List(next, reply)
+                })
                 .await?
             {
                 Some(listing) if listing.next > next => {
@@ -140,6 +149,7 @@ impl Operation {
 
     /// Asks the hosts for the outcome of a start, because the coordinator has changed.
     async fn await_start(&self, id: &ChildId, tag: Tag) -> Result<Pid, StartChildError> {
+        let mut failed_on = Vec::new();
         loop {
             let (found, replicas) = self.find(id, Request::Find).await?;
             match found {
@@ -150,11 +160,15 @@ impl Operation {
             }
             match self.ask(replicas, id, Question::State).await {
                 LocalState::Running(pid) => return Ok(pid),
-                LocalState::Failed(failed) if failed.move_after.is_none() => {
-                    self.find(id, Request::Remove(Some(tag))).await?;
-                    return Err(failed.error.into());
+                LocalState::Failed(failed) => {
+                    failed_on.push(failed.node);
+                    failed_on.dedup();
+                    if failed.move_after.is_none() || failed_on.len() >= self.replicas().len() {
+                        self.find(id, Request::Remove(Some(tag))).await?;
+                        return Err(failed.error.into());
+                    }
                 }
-                LocalState::Failed(_) | LocalState::Starting | LocalState::Absent => {}
+                LocalState::Starting | LocalState::Absent => {}
             }
             self.pause().await?;
         }
@@ -179,8 +193,14 @@ impl Operation {
 
     async fn request(&self, id: &ChildId, request: Request) -> Result<Answer, CallError> {
         let id = Arc::clone(id);
+        let effect = match request {
+            Request::Find => Effect::Reads,
+            Request::Start(_) | Request::Remove(_) => Effect::Edits,
+        };
         let answer = self
-            .call(move |reply| CoordinatorCall::Request(id, request, reply))
+            .call(effect, move |reply| {
+                CoordinatorCall::Request(id, request, reply)
+            })
             .await?;
         Ok(answer.unwrap_or(Answer::Later))
     }
@@ -188,6 +208,7 @@ impl Operation {
     /// Calls the coordinator. Returns `None` if the call had no effect, and should be repeated.
     async fn call<R: Wire>(
         &self,
+        effect: Effect,
         make: impl FnOnce(ReplyTo<R>) -> CoordinatorCall + Send,
     ) -> Result<Option<R>, CallError> {
         if self.replicas().is_empty() {
@@ -205,6 +226,11 @@ impl Operation {
                 | CallError::Full
                 | CallError::NoConnection { sent: false },
             ) => Ok(None),
+            Err(CallError::NoConnection { .. } | CallError::Exited(_))
+                if effect == Effect::Reads =>
+            {
+                Ok(None)
+            }
             Err(error) => Err(error),
         }
     }

@@ -73,6 +73,20 @@ impl StoredList {
         Ok((stored, pages))
     }
 
+    /// Fails if a row is not the one that was last read or written, as after a failover of the
+    /// database. The next coordinator then repairs it from the replicas.
+    pub(super) async fn verify(&self) -> Result<(), ExitReason> {
+        let rows = self.claim.read_rows(self.keys.clone()).await;
+        for (row, version) in rows.map_err(ExitReason::error)?.iter().zip(&self.versions) {
+            if row.as_ref().map_or(Version::NONE, |row| row.version) != *version {
+                return Err(ExitReason::error(
+                    "the stored list of children has changed: merging it with the lists of the hosts",
+                ));
+            }
+        }
+        Ok(())
+    }
+
     /// Writes the pages with these `numbers`. After an error, the list must be loaded again.
     pub(super) async fn write(
         &mut self,
