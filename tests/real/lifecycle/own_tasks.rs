@@ -114,7 +114,7 @@ fn a_program_whose_vital_task_dies_names_it_and_exits_with_code_1() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_embedded_node_whose_vital_task_dies_fails_its_checks_and_gives_up_its_keys() {
+async fn contract_c86_a_node_whose_vital_task_dies_fails_its_checks_and_gives_up_its_keys() {
     let mut tasks = vec!["cluster", "listener"];
     if cfg!(target_os = "linux") {
         tasks.push("memory limit");

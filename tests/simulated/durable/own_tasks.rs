@@ -134,7 +134,7 @@ async fn check_failover(net: &TestCluster, task: &str) {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_keys_are_served_again_after_each_vital_task_of_a_running_host_panics() {
+async fn contract_c86_keys_are_served_after_each_vital_task_of_a_running_host_panics() {
     for task in ["store", "scans", "registry", "publishing", "courier"] {
         let (net, _host) = start().await;
         net.node("b").local().vitals().inject_panic(task);
@@ -148,7 +148,7 @@ async fn the_keys_are_served_again_after_each_vital_task_of_a_running_host_panic
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_keys_are_served_again_after_each_vital_task_of_a_new_host_panics() {
+async fn contract_c86_keys_are_served_after_each_vital_task_of_a_new_host_panics() {
     for task in ["claims", "store conflicts", "job queues"] {
         let net = cluster(2).await;
         host(&net, "a").await;
@@ -161,7 +161,7 @@ async fn the_keys_are_served_again_after_each_vital_task_of_a_new_host_panics() 
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_keys_are_served_again_after_the_task_that_opens_slots_panics() {
+async fn contract_c86_keys_are_served_after_the_task_that_opens_slots_panics() {
     let (net, _host) = start().await;
     net.node("b").local().vitals().inject_panic("slots");
     net.run_on("b", Room::host(())).await.unwrap();
@@ -169,7 +169,7 @@ async fn the_keys_are_served_again_after_the_task_that_opens_slots_panics() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_keys_are_served_again_after_each_vital_process_panics() {
+async fn contract_c86_keys_are_served_after_each_vital_process_panics() {
     for (task, name) in [
         ("registry", Some("noex.registry")),
         ("spawner", Some("noex.spawner")),
