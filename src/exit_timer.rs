@@ -6,11 +6,12 @@ use std::sync::{Arc, OnceLock, mpsc};
 use std::thread;
 use std::time::Duration;
 
+use noex_core::log::OUTPUT;
 use noex_core::report;
 use noex_core::stop_budget::{SECOND_SIGNAL_TIMEOUT, StopBudget};
 use noex_supervisor::RootFailure;
 use tokio::runtime::Builder;
-use tokio::sync::SetOnce;
+use tokio::sync::{SetOnce, oneshot};
 use tokio::time::sleep;
 
 use crate::shutdown_request::requested_of_program;
@@ -24,17 +25,26 @@ const LOG: &str = "noex::stopping";
 /// How long a forced exit waits for its own log line.
 const LAST_LINE_TIMEOUT: Duration = Duration::from_millis(500);
 
+/// How long a log line may take once the program is overdue, and how often that is checked.
+const OVERDUE_LINE_TIMEOUT: Duration = Duration::from_secs(1);
+
 static MAIN_ENDED: SetOnce<()> = SetOnce::const_new();
 
 /// The exit code, once the node has stopped.
 static CODE: OnceLock<i32> = OnceLock::new();
 
 /// Starts a timer that ends the program if it outlasts its shutdown. A shutdown begins with a
-/// signal, a request, a `root_failure` or the end of `main`. A further signal leaves one second.
+/// signal, a request or a `root_failure`. A further signal leaves one second.
+///
+/// If `main` ends by itself, the program may take any time, for example to export its traces. The
+/// timer then only ends it if its log has stalled, and only until the returned guard is dropped.
 ///
 /// The timer has its own thread and runtime, so that it also works if `main` or all workers of
 /// the program's runtime are blocked.
-pub(crate) fn start(times: StopTimes, root_failure: Arc<RootFailure>) -> std::io::Result<()> {
+pub(crate) fn start(
+    times: StopTimes,
+    root_failure: Arc<RootFailure>,
+) -> std::io::Result<oneshot::Receiver<()>> {
     let budget = times.extend(StopBudget::AFTER_SIGNAL);
     let runtime = Builder::new_current_thread().enable_all().build()?;
 
@@ -58,11 +68,18 @@ pub(crate) fn start(times: StopTimes, root_failure: Arc<RootFailure>) -> std::io
             }
         }
     };
+    let (running, guard) = oneshot::channel();
     let after_main = async move {
         MAIN_ENDED.wait().await;
         let limit = times.jobs + budget.program_end();
         sleep(limit).await;
-        limit
+        while !running.is_closed() {
+            if OUTPUT.blocked_for() >= OVERDUE_LINE_TIMEOUT || stderr::is_stalled() {
+                return limit;
+            }
+            sleep(OVERDUE_LINE_TIMEOUT).await;
+        }
+        pending().await
     };
     let exit = async move {
         let (limit, code) = tokio::select! {
@@ -77,7 +94,7 @@ pub(crate) fn start(times: StopTimes, root_failure: Arc<RootFailure>) -> std::io
     let thread = thread::Builder::new().name("noex-end".into());
     // The thread runs until the program ends.
     drop(thread.spawn(move || runtime.block_on(exit))?);
-    Ok(())
+    Ok(guard)
 }
 
 /// Records that `main` has returned, has panicked or can't start. Call this before logging why.

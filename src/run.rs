@@ -98,9 +98,10 @@ fn run_with<G, E: Display, F: Future<Output: Termination>>(
         Ok(times) => times,
         Err(error) => return refuse(&error),
     };
-    if let Err(error) = exit_timer::start(times, Arc::clone(&root_failure)) {
-        return refuse(&format!("cannot start the shutdown timer: {error}"));
-    }
+    let _timer = match exit_timer::start(times, Arc::clone(&root_failure)) {
+        Ok(guard) => guard,
+        Err(error) => return refuse(&format!("cannot start the shutdown timer: {error}")),
+    };
 
     let runtime = match runtime(worker_threads, &node) {
         Ok(runtime) => runtime,

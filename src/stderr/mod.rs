@@ -11,4 +11,4 @@ use portable as system;
 #[cfg(unix)]
 use unix as system;
 
-pub(crate) use writing::{begin_exit, muted_if_stalled, write_line};
+pub(crate) use writing::{begin_exit, is_stalled, muted_if_stalled, write_line};

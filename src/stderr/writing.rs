@@ -45,6 +45,11 @@ pub(crate) fn write_line(line: &[u8]) -> io::Result<()> {
     Ok(())
 }
 
+/// Returns `true` if the program exits, and the reader makes no room within [`STALL_TIME`].
+pub(crate) fn is_stalled() -> bool {
+    is_exiting() && wait_for_room().is_err()
+}
+
 /// Runs `print`, which uses standard error directly, in a program that exits.
 pub(crate) fn muted_if_stalled<T>(print: impl FnOnce() -> T) -> T {
     match wait_for_room() {

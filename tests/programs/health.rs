@@ -4,6 +4,7 @@
 use std::error::Error;
 use std::io::{stderr, stdin};
 use std::thread;
+use std::time::Duration;
 
 use noex::prelude::*;
 use noex::store::Store;
@@ -68,6 +69,27 @@ fn foreign_log() -> Outcome {
 
 #[noex::main(worker_threads = 2, logging = foreign_log)]
 pub(crate) async fn with_foreign_log() -> Outcome {
+    run().await
+}
+
+/// A logging guard that flushes for longer than a shutdown after a signal may take.
+struct SlowExporter;
+
+impl Drop for SlowExporter {
+    #[expect(clippy::disallowed_methods, reason = "it blocks on purpose")]
+    fn drop(&mut self) {
+        thread::sleep(Duration::from_secs(26));
+        println!("exported");
+    }
+}
+
+fn slow_exporter() -> Result<SlowExporter, Box<dyn Error>> {
+    foreign_log()?;
+    Ok(SlowExporter)
+}
+
+#[noex::main(worker_threads = 2, logging = slow_exporter)]
+pub(crate) async fn with_slow_exporter() -> Outcome {
     run().await
 }
 

@@ -48,6 +48,7 @@ fn main() -> std::process::ExitCode {
         "own_subscriber" => own_subscriber::run(),
         "own_logging" => logging::with_own(),
         "health" => health::with_default_log(),
+        "health_with_slow_exporter" => health::with_slow_exporter(),
         "health_with_foreign_log" => health::with_foreign_log(),
         other => panic!("tests/programs has no program `{other}`"),
     }

@@ -201,6 +201,18 @@ fn a_program_whose_own_subscriber_blocks_exits_after_one_signal_or_the_end_of_ma
 }
 
 #[test]
+#[ignore = "takes long: outlasts the forced exit"]
+fn a_slow_logging_guard_finishes_after_the_end_of_main() {
+    let mut node = Patient::start(&node("a").variable("TEST_PROGRAM", "health_with_slow_exporter"));
+    node.send("return");
+    for expected in ["terminated", "exported"] {
+        let line = node.process.read_line(LONG_TIMEOUT);
+        assert_eq!(line.as_deref(), Some(expected));
+    }
+    assert!(node.process.wait_within(TIMEOUT).success());
+}
+
+#[test]
 fn by_default_a_slow_reader_gets_every_line() {
     let (node, mut pipe) = Patient::with_stalled_log(node("a"));
     node.send("flood");
