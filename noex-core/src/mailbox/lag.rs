@@ -33,6 +33,8 @@ pub(super) struct Lag {
     /// Whether a call has been late or has timed out since the measurements began. Until then, the
     /// estimates may come from a few slow calls, and refuse no call that is already queued.
     is_confirmed: bool,
+    /// Whether a measured answer has been late.
+    was_late: bool,
     /// How many calls were refused at their turn since one has begun.
     refusals_in_a_row: usize,
     /// How many more calls must be measured before the next probe.
@@ -73,6 +75,7 @@ impl Lag {
             answers: AnswerTimes::default(),
             deferred: DeferredReplies::default(),
             is_confirmed: false,
+            was_late: false,
             refusals_in_a_row: 0,
             answers_until_probe: 0,
             handled_at: now,
@@ -179,6 +182,11 @@ impl Lag {
 
     /// Returns `true` if a call must not begin at its turn, with so many messages `waiting` after it.
     fn is_too_late(&self, call: CallTime, waiting: usize, now: Duration) -> bool {
+        // Until a reply is late, the estimates must not refuse the probe that would check them. If
+        // they are right, that probe is late, so this costs one call.
+        if self.is_probe_due() && !self.was_late && !self.deferred.are_late(call, now) {
+            return false;
+        }
         if self.is_hopeless(call, now) {
             return true;
         }
@@ -219,6 +227,7 @@ impl Lag {
             }
         }
         if now >= measured.late_at {
+            self.was_late = true;
             self.is_confirmed = true;
         }
         self.answers.add(time);
@@ -408,6 +417,16 @@ mod tests {
             lag.handle_done(now);
             let turns = [(); 10].map(|()| lag.handle_turn(call(1_400), 200, now));
             assert_eq!(turns, [is_refused; 10]);
+        }
+    }
+
+    #[test]
+    fn a_hopeless_call_is_a_probe_only_until_a_reply_is_late() {
+        for (last_time, is_refused) in [(900, false), (5_000, true)] {
+            let mut lag = after_calls([900, 900, 900, 900, last_time]);
+            lag.handle_timed_out(NOW);
+            let turns = [(); 4].map(|()| lag.handle_turn(call(400), 200, NOW));
+            assert_eq!(turns, [true, true, true, is_refused]);
         }
     }
 

@@ -104,12 +104,25 @@ async fn assert_storm_ends<F>(market: &Market, from: &str, request: impl Fn(u64)
 where
     F: Future<Output = Result<(), CallError>> + Send + 'static,
 {
-    let load = market.on(from, offer(0.8 * capacity(), secs(65), request));
+    assert_storm_ends_with(usual_time(), market, from, request).await;
+}
+
+async fn assert_storm_ends_with<F>(
+    handler_time: Duration,
+    market: &Market,
+    from: &str,
+    request: impl Fn(u64) -> F,
+) where
+    F: Future<Output = Result<(), CallError>> + Send + 'static,
+{
+    set_handler_time(handler_time);
+    let rate = 0.8 / handler_time.as_secs_f64();
+    let load = market.on(from, offer(rate, secs(65), request));
     let slowdown = async {
         sleep(secs(5)).await;
-        set_handler_time(10 * usual_time());
+        set_handler_time(10 * handler_time);
         sleep(secs(10)).await;
-        set_handler_time(usual_time());
+        set_handler_time(handler_time);
     };
     let (outcomes, ()) = tokio::join!(load, slowdown);
 
@@ -125,13 +138,15 @@ where
 
 #[tokio::test(start_paused = true)]
 async fn contract_c93_a_storm_ends_if_tasks_send_the_replies() {
-    for (from, delay, fails_on_overload) in [
-        (HOST, ms(300), false),
-        (CALLER, secs(1), false),
-        (CALLER, ms(300), true),
+    for (from, handler_time, delay, fails_on_overload) in [
+        (HOST, ms(25), ms(300), false),
+        (CALLER, ms(25), ms(300), false),
+        (HOST, usual_time(), ms(300), false),
+        (CALLER, usual_time(), secs(1), false),
+        (CALLER, usual_time(), ms(300), true),
     ] {
         let request = |number| with_retries(move || quote(number, delay));
-        assert_storm_ends(&open(fails_on_overload).await, from, request).await;
+        assert_storm_ends_with(handler_time, &open(fails_on_overload).await, from, request).await;
     }
 }
 
@@ -286,11 +301,14 @@ async fn contract_c93_a_few_slow_calls_refuse_no_backlog_that_fits() {
 
 #[tokio::test(start_paused = true)]
 async fn a_probe_corrects_an_estimate_that_a_further_timeout_has_confirmed() {
-    let times = [
-        vec![Some(100), None],
-        vec![Some(900); 4],
-        vec![None],
-        vec![Some(1); 200],
-    ];
-    assert_eq!(refused_in_burst(HOST, times.concat()).await, 3);
+    for (count, time) in [(4, 900), (5, 900), (15, 310)] {
+        let times = [
+            vec![Some(100), None],
+            vec![Some(time); count],
+            vec![None],
+            vec![Some(1); 200],
+        ];
+        let refused = refused_in_burst(HOST, times.concat()).await;
+        assert_eq!(refused, 3, "after {count} calls of {time} ms");
+    }
 }
