@@ -46,6 +46,10 @@ const RESERVED: u32 = 1;
 /// How many released claims a lease remembers.
 const RELEASED_MAX: usize = 32_768;
 
+/// How long a remembered version is used if the claim may expire. Once its row is purged, the store
+/// accepts any version.
+const RELEASED_TIME: Duration = Duration::from_hours(1);
+
 /// Returns the delay before the next attempt to take a claim that is wanted `since` this time.
 pub(crate) fn retry_delay(since: Instant) -> Duration {
     (since.elapsed() / 4).clamp(RETRY_DELAY_MIN, RETRY_DELAY_MAX)
@@ -455,7 +459,10 @@ impl Claimant {
 
     async fn next_attempt(&self) -> Option<Attempt> {
         // If another node has taken the claim since, the store refuses this version.
-        if let Some(version) = self.lease.with(|state| state.released.remove(&self.item))? {
+        let released = self.lease.with(|state| state.released.remove(&self.item))?;
+        if let Some((version, time)) = released
+            && (time.elapsed() < RELEASED_TIME || !may_expire(&self.item))
+        {
             return Some(Attempt {
                 stored: None,
                 version: version.next(),
@@ -512,7 +519,9 @@ impl Claimant {
         let is_stored = self.write(version, Bytes::new()).await?;
         self.lease.with(|state| {
             if is_stored && state.released.len() < RELEASED_MAX {
-                state.released.insert(Arc::clone(&self.item), version);
+                state
+                    .released
+                    .insert(Arc::clone(&self.item), (version, Instant::now()));
             }
         })
     }

@@ -121,8 +121,8 @@ pub(crate) struct Lease {
 pub(crate) struct State {
     /// The claim on each item that a server needs.
     pub(crate) claims: BTreeMap<Arc<str>, ItemClaim>,
-    /// The versions with which this lease has released claims.
-    pub(crate) released: BTreeMap<Arc<str>, Version>,
+    /// The versions with which this lease has released claims, and when.
+    pub(crate) released: BTreeMap<Arc<str>, (Version, Instant)>,
     /// The processes that are bound to the claims of items.
     pub(crate) fenced: BTreeSet<(Pid, Arc<str>)>,
     locked: BTreeMap<Key, KeyUse>,
