@@ -16,6 +16,7 @@ mod remote_tree;
 mod workers;
 mod ledgers;
 mod handover;
+mod troubled_feeds;
 mod observed;
 mod observed_shop;
 mod observed_overload;
@@ -41,6 +42,7 @@ fn main() -> std::process::ExitCode {
         "workers" => workers::main(),
         "ledgers" => ledgers::main(),
         "handover" => handover::main(),
+        "troubled_feeds" => troubled_feeds::main(),
         "observed" => observed::main(),
         "next_service" => next_service::main(),
         "web_server" => web_server::run(),

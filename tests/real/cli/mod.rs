@@ -9,5 +9,6 @@ mod bad_message_tools;
 mod job_tools;
 mod job_settings;
 mod keys;
+mod children;
 mod on_call;
 pub(crate) mod terminal;

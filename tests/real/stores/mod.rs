@@ -35,6 +35,7 @@ mod aborting;
 pub(crate) mod crashed_jobs;
 mod versions;
 mod leases;
+mod expiring_claims;
 mod clocks;
 mod mixed_stores;
 pub(crate) mod copies;

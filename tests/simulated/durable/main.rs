@@ -13,6 +13,7 @@ mod copies;
 mod partitions;
 mod suspension;
 mod key_claims;
+mod expiring_claims;
 mod stopping;
 mod own_tasks;
 mod simulation;
