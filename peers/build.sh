@@ -29,7 +29,7 @@ advice_to_install() {
         echo "install Erlang/OTP 25 or later, and openssl (Debian: erlang-ssl openssl)"
     elif [[ $1 = service:* || $1 = restate-peer ]] && ! hash wrk curl ss 2>/dev/null; then
         echo "install wrk, curl and ss (Debian: wrk curl iproute2)"
-    elif [[ $1 = service:postgres || $1 = service:sql ]] && ! postgres_programs >/dev/null; then
+    elif [[ $1 = *:postgres || $1 = service:sql ]] && ! postgres_programs >/dev/null; then
         echo "install PostgreSQL (Debian: postgresql)"
     elif [ "$1" = restate-peer ] && ! has_restate; then
         echo "put Node 22 or later in PATH, and run npm install --ignore-scripts in peers/$1"
@@ -40,7 +40,7 @@ advice_to_install() {
     fi
 }
 
-# Takes a package, and the suffix of its program.
+# Takes a package, the suffix of its program, and the list of all selected peers.
 build_peer() {
     if [ "$1" = restate-peer ]; then
         return
@@ -50,6 +50,8 @@ build_peer() {
         build_rust "$1" "$1$2" remote
     elif [ "$2" = -simulated ]; then
         build_rust "$1" "$1$2" simulated
+    elif [[ $1 = children && $3 = *children:postgres* ]]; then
+        build_rust "$1" "$1" postgres
     else
         build_rust "$1" "$1$2"
     fi

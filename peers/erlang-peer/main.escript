@@ -4,18 +4,31 @@
 %% the certificate of the other. Takes `--only` and `--scale`, and prints the same lines as the Rust
 %% harness.
 %%
-%% This script controls both nodes through their stdin, so they end when it ends. They need no epmd.
+%% This script controls all nodes through their stdin, so they end when it ends. They need no epmd.
 
 main(Arguments) ->
     Figure = option("--only", Arguments, undefined),
     Scale = number(option("--scale", Arguments, "1")),
-    {Name, Transport} = transport(option("--variant", Arguments, undefined)),
+    Variant = option("--variant", Arguments, undefined),
+    {Name, Transport} = transport(Variant),
     Flags = Transport ++ tuning(Figure) ++ flags(),
-    Server = start_node(server, Flags),
-    Client = start_node(client, ["-dist_listen", "false" | Flags]),
-    Results = measure(Figure, Server, Client, Scale),
+    Results = run(Figure, Variant, Flags, Scale),
     [io:format("~s\tS2\t~s~s\t~.3f\t~s~n", [Name, Figure, Suffix, float(Value), Unit])
      || {Suffix, Value, Unit} <- Results].
+
+%% Three nodes listen on one port, each at its own loopback address. With `--variant one`, only the
+%% first has a supervisor, so that the nodes don't compete for the lock of `global`.
+run("C" ++ _ = Figure, Variant, Flags, Scale) ->
+    [First, Caller, _] = Peers = [start_node(host, {127, 0, 0, N}, Flags) || N <- [1, 2, 3]],
+    Nodes = [peer:call(Peer, erlang, node, []) || Peer <- Peers],
+    [pong = peer:call(Peer, net_adm, ping, [Node]) || Peer <- Peers, Node <- Nodes],
+    Hosts = case Variant of "one" -> [First]; _ -> Peers end,
+    Supervisors = [peer:call(Peer, children, start_supervisor, [], infinity) || Peer <- Hosts],
+    peer:call(Caller, children, measure, [Figure, Supervisors, Scale], infinity);
+run(Figure, _Variant, Flags, Scale) ->
+    Server = start_node(server, {127, 0, 0, 1}, Flags),
+    Client = start_node(client, {127, 0, 0, 1}, ["-dist_listen", "false" | Flags]),
+    measure(Figure, Server, Client, Scale).
 
 measure("F" ++ _ = Figure, Server, Client, Scale) ->
     [{ok, _} = peer:call(Peer, relay, start, []) || Peer <- [Server, Client]],
@@ -25,9 +38,10 @@ measure(Figure, Server, Client, Scale) ->
     {ok, Counter} = peer:call(Server, counter, start, []),
     peer:call(Client, workloads, measure, [Figure, Counter, Scale], infinity).
 
-start_node(Name, Flags) ->
-    {ok, Peer, _Node} = peer:start(#{name => Name, host => "127.0.0.1", longnames => true,
-                                     connection => standard_io, args => Flags}),
+start_node(Name, Ip, Flags) ->
+    Interface = ["-kernel", "inet_dist_use_interface", lists:flatten(io_lib:write(Ip))],
+    {ok, Peer, _Node} = peer:start(#{name => Name, host => inet:ntoa(Ip), longnames => true,
+                                     connection => standard_io, args => Flags ++ Interface}),
     Peer.
 
 transport("tls") ->
@@ -37,6 +51,8 @@ transport("tls") ->
     File = beside_script("tls/options.conf"),
     ok = file:write_file(File, unicode:characters_to_binary(io_lib:format("~tp.~n", [Both]))),
     {"erlang:tls", ["-proto_dist", "inet_tls", "-ssl_dist_optfile", File]};
+transport("one") ->
+    {"erlang:one", []};
 transport(_) ->
     {"erlang", []}.
 
@@ -53,8 +69,7 @@ flags() ->
      "-pa", beside_script("ebin"),
      "-setcookie", integer_to_list(rand:uniform(1 bsl 128), 36),
      "-start_epmd", "false",
-     "-erl_epmd_port", integer_to_list(free_port()),
-     "-kernel", "inet_dist_use_interface", "{127,0,0,1}"].
+     "-erl_epmd_port", integer_to_list(free_port())].
 
 free_port() ->
     {ok, Listener} = gen_tcp:listen(0, [{ip, loopback}]),
