@@ -8,7 +8,7 @@ use noex_core::EventKind;
 use noex_testkit::PostgresServer;
 use rustix::process::Signal;
 use test_stores::wait::{TIMEOUT, eventually};
-use tokio::task::spawn_blocking;
+use tokio::task::{block_in_place, spawn_blocking};
 use tokio::time::sleep;
 
 use crate::shares::operator::Operator;
@@ -96,7 +96,7 @@ impl Lamp {
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 #[ignore = "takes long, and needs PostgreSQL"]
 async fn entities_that_wait_for_a_locked_or_frozen_store_are_not_stuck() {
     let mut database = PostgresServer::new().await;
@@ -131,7 +131,8 @@ async fn entities_that_wait_for_a_locked_or_frozen_store_are_not_stuck() {
     assert!(text.contains("meter/0 is stuck"), "{text}");
     assert_eq!(text.matches("is stuck").count(), 2, "{text}");
 
-    database.stop(Signal::QUIT);
+    // PostgreSQL waits for the logins that the node has begun, so the node must keep running.
+    block_in_place(|| database.stop(Signal::QUIT));
     database.start(&[]).await;
     assert_eq!(ticks(2).await, 1);
 }
