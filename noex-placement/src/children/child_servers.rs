@@ -25,7 +25,7 @@ use tokio::task::JoinSet;
 use super::builder::{DistributedSupervisorBuilder, Workers};
 use super::early_exits::EarlyExits;
 use super::kept::report_dropped;
-use super::listed::{HelpersStarted, Listed};
+use super::listed::{HelpersStarted, Listed, check_name};
 use super::local_child::{Arrival, LocalChild};
 use super::probation::Due;
 use super::residents::{announce, can_leave};
@@ -126,6 +126,8 @@ impl Children {
             let text = "a dynamic supervisor can't have fixed children: use two supervisors";
             return Err(ExitReason::error(text));
         }
+
+        check_name(node, &builder.name, builder.factory.is_some())?;
 
         let mut specs = BTreeMap::new();
         for child in builder.children {
@@ -231,7 +233,9 @@ impl Children {
             Some(Server::Arriving(_) | Server::Running(_) | Server::Delayed | Server::Ending)
             | None => None,
         };
-        self.begin_probation(&item);
+        if !matches!(outcome, StartOutcome::Failed(FailedStart::NameTaken(_))) {
+            self.begin_probation(&item);
+        }
 
         match outcome {
             StartOutcome::TimedOut => {
@@ -269,10 +273,14 @@ impl Children {
                 self.stand_by(item, taken);
             }
             StartOutcome::Failed(error) => {
-                let is_ignored = matches!(
+                let has_declined = matches!(
                     error,
                     FailedStart::Other(StartError::Init(ExitReason::Normal))
                 );
+                // One host must not remove a permanent dynamic child for all others.
+                let must_run =
+                    self.is_dynamic() && self.specs[&item].is_restarted(&ExitReason::Normal);
+                let is_ignored = has_declined && !must_run;
                 let is_logged = !is_ignored && end.is_none();
                 let cause = if is_logged {
                     Some(Cause::NotStarted(error.to_string()))
@@ -287,7 +295,7 @@ impl Children {
                 if is_logged && let Some(local) = self.locals.get_mut(&item) {
                     local.start_failed(&self.node, &reason);
                 }
-                if is_logged && Outages::is_own_fault(&reason) {
+                if is_logged && (has_declined || Outages::is_own_fault(&reason)) {
                     self.failed(&item, Failure::Start, &reason);
                 }
                 let is_evicted = Blame::of(&reason) == Blame::Eviction
@@ -437,6 +445,9 @@ impl Children {
                 item: Arc::clone(&item),
                 is_pinned: !self.moves_all && spec.movable().is_none(),
             });
+            if let Some(local) = self.locals.get_mut(&item) {
+                local.decode_late(&self.node, &item, spec.movable());
+            }
             self.specs.insert(Arc::clone(&item), spec);
         }
         if let Some(child) = self.listed.children.get_mut(&item)
@@ -639,7 +650,10 @@ impl Servers for Children {
         let Some(state) = state else {
             return self.spawn(item, None);
         };
-        let arrival = *state.downcast::<Arrival>().unwrap_or_default();
+        let mut arrival = *state.downcast::<Arrival>().unwrap_or_default();
+        if let Some(state) = arrival.undecoded.take() {
+            self.locals.entry(Arc::clone(&item)).or_default().undecoded = Some(state);
+        }
         if arrival.needs_release() {
             NameKeeper::new(&self.node, &item).claim(arrival.names());
             self.servers.insert(item, Server::Arriving(arrival));
@@ -737,7 +751,10 @@ impl Servers for Children {
         };
         match fate {
             Fate::Refused => local.unpack(),
-            Fate::Unconfirmed => local.leave(&self.node, item, fate),
+            Fate::Unconfirmed => {
+                local.leave(&self.node, item, fate);
+                self.suspect_offered(item);
+            }
             _ if self.servers.contains_key(item) => local.is_lost = true,
             Fate::Released => {
                 self.outages.left(self.specs[item].id());
@@ -831,11 +848,15 @@ impl Servers for Children {
     }
 
     fn decode(&self, item: &str, state: &[u8]) -> Decoded {
-        let movable = match self.listed.make_spec(item) {
-            Some(spec) => spec.movable(),
-            None => self.specs[item].movable(),
+        let (arrival, errors) = if self.is_suspected(item) {
+            Arrival::unpack(&self.node, state)
+        } else {
+            let movable = match self.listed.make_spec(item) {
+                Some(spec) => spec.movable(),
+                None => self.specs[item].movable(),
+            };
+            Arrival::decode(&self.node, movable, state)
         };
-        let (arrival, errors) = Arrival::decode(&self.node, movable, state);
         let state = Box::new(arrival);
         Decoded { state, errors }
     }

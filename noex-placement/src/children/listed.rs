@@ -20,7 +20,7 @@ use super::probation::OnProbation;
 use crate::DistributedSupervisor;
 use crate::dynamic::{
     ChildId, Coordinator, Entry, Failed, LocalState, Note, Notes, Question, Replica, Subject,
-    Suspicion, Update, helper_name, item_of,
+    Suspicion, Update, dynamic_supervisors, helper_name, item_of,
 };
 use crate::host::{Done, End, Prepared, Servers, local_name};
 use crate::plan::{Input, ItemId};
@@ -208,7 +208,6 @@ impl Children {
             Err(error) => {
                 let failed = Failed {
                     error: shortened(error),
-                    node: self.node.creation(),
                     move_after: self.move_after,
                 };
                 child.failed = Some(Box::new(failed.clone()));
@@ -383,6 +382,26 @@ impl Children {
             (_, None) => LocalState::Starting,
         }
     }
+}
+
+/// Fails if the children of two supervisors could get the same name, because one is dynamic.
+pub(super) fn check_name(node: &LocalNode, name: &str, is_dynamic: bool) -> Result<(), ExitReason> {
+    let check = |dynamic: &str, other: &str| {
+        if other.starts_with(&*item_of(dynamic, "")) {
+            let text = format!("`{other}` is below the dynamic supervisor `{dynamic}`: rename one");
+            return Err(ExitReason::error(text));
+        }
+        Ok(())
+    };
+    for dynamic in dynamic_supervisors(node) {
+        check(&dynamic, name)?;
+    }
+    if is_dynamic {
+        for other in DistributedSupervisor::all(node).keys() {
+            check(name, other)?;
+        }
+    }
+    Ok(())
 }
 
 async fn start_helpers(

@@ -35,6 +35,8 @@ pub(super) struct LocalChild {
     /// How often its `init` has exceeded the time limit.
     pub(super) slow_inits: u32,
     pub(super) failed_starts: u32,
+    /// See [`Arrival::undecoded`].
+    pub(super) undecoded: Option<Bytes>,
 }
 
 /// What moves with a child.
@@ -53,6 +55,8 @@ struct Parcel {
 pub(super) struct Arrival {
     from: Option<Creation>,
     state: Option<State>,
+    /// The state of a suspected child. No code of the program sees it until the child's delay is over.
+    pub(super) undecoded: Option<Bytes>,
     mail: Vec<Mail>,
     workers: BTreeMap<Arc<str>, Vec<Mail>>,
 }
@@ -63,6 +67,18 @@ impl Arrival {
         movable: Option<&Movable>,
         bytes: &[u8],
     ) -> (Self, Vec<CallError>) {
+        let (mut arrival, mut errors) = Self::unpack(node, bytes);
+        if let Some(state) = arrival.undecoded.take() {
+            match decode_state(movable, &state) {
+                Ok(state) => arrival.state = Some(state),
+                Err(error) => errors.push(error),
+            }
+        }
+        (arrival, errors)
+    }
+
+    /// Like [`Self::decode`], but leaves the state [undecoded](Self::undecoded).
+    pub(super) fn unpack(node: &LocalNode, bytes: &[u8]) -> (Self, Vec<CallError>) {
         let parcel = match decode_value::<Parcel>(bytes) {
             Ok(parcel) => parcel,
             Err(error) => return (Self::default(), vec![error]),
@@ -70,19 +86,9 @@ impl Arrival {
 
         let mut arrival = Self {
             from: Some(parcel.from),
+            undecoded: parcel.state,
             ..Self::default()
         };
-        let mut errors = Vec::new();
-        if let Some(state) = &parcel.state {
-            let decoded = match movable {
-                Some(movable) => State::arrive(&"child", state, movable.decode),
-                None => Err(CallError::Codec("the server is not movable".into())),
-            };
-            match decoded {
-                Ok(state) => arrival.state = Some(state),
-                Err(error) => errors.push(error),
-            }
-        }
 
         let unpack = |mail: Vec<Carried>| -> Vec<Mail> {
             let messages = mail
@@ -96,7 +102,7 @@ impl Arrival {
         for (name, mail) in parcel.workers {
             arrival.workers.insert(name, unpack(mail));
         }
-        (arrival, errors)
+        (arrival, Vec::new())
     }
 
     /// Returns `true` if it has messages or names, which the previous holder must give up first.
@@ -116,6 +122,7 @@ impl Arrival {
             state,
             mail,
             workers,
+            undecoded: _,
         } = self;
         if let Some(from) = from {
             let all = mail.iter().chain(workers.values().flatten());
@@ -139,12 +146,26 @@ impl Arrival {
 }
 
 impl LocalChild {
+    /// Puts a state that has arrived undecoded into the seat.
+    pub(super) fn decode_late(&mut self, node: &LocalNode, item: &str, movable: Option<&Movable>) {
+        let Some(state) = self.undecoded.take() else {
+            return;
+        };
+        match decode_state(movable, &state) {
+            Ok(state) => self.seat.lock().state = Some(state),
+            Err(error) => report!(
+                target: LOG, error, node, EventKind::StateLost, item, %error,
+                "state can't be decoded: the child starts again without it"
+            ),
+        }
+    }
+
     /// Encodes the state, and keeps it.
     pub(super) fn encode_state(&self) -> Result<Option<Bytes>, CallError> {
         let state = self.seat.lock().state.take();
         let bytes = match &state {
             Some(state) => state.encode().map(Some),
-            None => Ok(None),
+            None => Ok(self.undecoded.clone()),
         };
         self.seat.lock().state = state;
         bytes
@@ -285,6 +306,13 @@ impl LocalChild {
         let mut seats = vec![self.seat.clone()];
         seats.extend(self.subtree.seats().into_iter().map(|(_, seat)| seat));
         seats
+    }
+}
+
+fn decode_state(movable: Option<&Movable>, state: &Bytes) -> Result<State, CallError> {
+    match movable {
+        Some(movable) => State::arrive(&"child", state, movable.decode),
+        None => Err(CallError::Codec("the server is not movable".into())),
     }
 }
 

@@ -61,6 +61,22 @@ impl Children {
         }
     }
 
+    /// Suspects a child because the host to which it was offered is lost. That host has run the
+    /// program's closure, perhaps before any other node has seen its claim.
+    pub(super) fn suspect_offered(&mut self, item: &ItemId) {
+        if let Some(child) = self.listed.children.get_mut(item) {
+            child.suspicion.holder_crashed(Probation::New);
+            let probation = Probation::Delayed(child.suspicion.crashes);
+            self.registry
+                .set_probation(vec![Arc::clone(item)], probation);
+        }
+    }
+
+    pub(super) fn is_suspected(&self, item: &str) -> bool {
+        let child = self.listed.children.get(item);
+        child.is_some_and(|child| child.suspicion.crashes > 0)
+    }
+
     /// Delays the start of a child if it is suspected. Returns `false` if it may start now.
     pub(super) fn delay_if_suspected(&mut self, item: &ItemId) -> bool {
         let Some(child) = self.listed.children.get(item) else {
@@ -155,6 +171,7 @@ impl Children {
             }
         }
         queue.shrink_to(2 * queue.len());
+        passed.retain(|item| !self.is_suspected(item));
         self.registry.set_probation(passed, Probation::Passed);
         self.plan_end_of_probation();
     }

@@ -75,6 +75,7 @@ struct FirstStart {
     tag: Tag,
     reply: ReplyTo<Answer>,
     failures: usize,
+    deadline: Option<Instant>,
 }
 
 /// Posted by the coordinator to itself, so that the calls in its mailbox share one round.
@@ -175,23 +176,33 @@ impl Coordinator {
 
     fn handle_request(&mut self, queued: Queued) {
         let Queued {
-            id, request, reply, ..
+            id,
+            request,
+            reply,
+            deadline,
         } = queued;
+        if let Some(start) = self.first_starts.get(&id)
+            && start.deadline.is_some_and(|at| at <= Instant::now())
+        {
+            // Its caller has given up. This one learns that the child exists, so the child stays.
+            self.first_starts.remove(&id);
+        }
+
         let found = self.list.entries(&id).first().map(|entry| entry.tag);
         match request {
-            Request::Start(args) if found.is_none() => return self.add(id, args, reply),
+            Request::Start(args) if found.is_none() => return self.add(id, args, reply, deadline),
             // The answer depends on whether the first start succeeds.
             Request::Start(_) if self.first_starts.contains_key(&id) => {
                 return reply.send(Answer::Later);
             }
-            Request::Remove(tag) => self.remove(&id, tag),
+            Request::Remove => self.remove(&id, None),
             Request::Start(_) | Request::Find => {}
         }
         let answer = Answer::Found(found, self.followers.all());
         self.answers.push((reply, answer));
     }
 
-    fn add(&mut self, id: ChildId, args: Bytes, reply: ReplyTo<Answer>) {
+    fn add(&mut self, id: ChildId, args: Bytes, reply: ReplyTo<Answer>, deadline: Option<Instant>) {
         self.last_tag.count += 1;
         let tag = self.last_tag;
         let entry = Entry { tag, args };
@@ -204,6 +215,7 @@ impl Coordinator {
             tag,
             reply,
             failures: 0,
+            deadline,
         };
         self.first_starts.insert(Arc::clone(&id), start);
         let host = self.next_host();
@@ -260,7 +272,11 @@ impl Coordinator {
         let per_host = failed.move_after.map_or(0, |limit| limit.max(1) as usize);
         let other_hosts = self.followers.all().len().saturating_sub(1);
         if start.failures > per_host.saturating_mul(other_hosts) {
-            self.fail_first_start(&id, tag, failed.error.into());
+            let error = match failed.error {
+                StartError::Init(ExitReason::Normal) => StartChildError::Ignored,
+                error => error.into(),
+            };
+            self.fail_first_start(&id, tag, error);
             self.ended.insert((id, tag));
         }
     }

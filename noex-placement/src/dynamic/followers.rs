@@ -4,10 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use noex_core::{Creation, LocalNode, Pid, task};
+use noex_core::{CallError, Creation, LocalNode, Pid, task};
 use noex_gen_server::GenServer;
 use noex_registry::Registry;
-use tokio::task::JoinSet;
+use noex_supervisor::parts::Tasks;
+use tokio::sync::oneshot;
+use tokio::time::{Instant, timeout_at};
 
 use super::list::{Change, count_for};
 use super::message::{Pages, ReplicaCall, part_size};
@@ -15,6 +17,10 @@ use super::names::helper_name;
 use super::replica::Replica;
 use super::trust::Trust;
 use crate::host::hosts_named;
+
+/// How long a round waits for a replica. A slower one is brought up to date by later rounds, so
+/// that the coordinator can let other hosts restart their children in the meantime.
+const PATIENCE: Duration = Duration::from_millis(500);
 
 /// What a coordinator knows about the replicas.
 pub(super) struct Followers {
@@ -27,6 +33,16 @@ pub(super) struct Followers {
     /// Those of them that have missed no change.
     current: BTreeSet<Pid>,
     monitored: BTreeSet<Pid>,
+    reads: BTreeMap<Pid, Read>,
+    /// Doubles while changes time out, so that they also reach a replica that is always slow.
+    send_timeout: Duration,
+}
+
+/// A read of a replica, which can outlast its round.
+struct Read {
+    pages: oneshot::Receiver<Pages>,
+    awaited_until: Instant,
+    _task: Tasks,
 }
 
 impl Followers {
@@ -44,44 +60,47 @@ impl Followers {
             merged: BTreeSet::new(),
             current: BTreeSet::new(),
             monitored: BTreeSet::new(),
+            reads: BTreeMap::new(),
+            send_timeout: PATIENCE,
         }
     }
 
     /// Handles a replica that has left the group, or this coordinator.
     pub(super) fn forget(&mut self, replica: Pid) {
         self.merged.remove(&replica);
+        self.reads.remove(&replica);
         self.current.remove(&replica);
     }
 
     /// Handles the end of a replica, or of the session with its node.
     pub(super) fn disconnected(&mut self, replica: Pid) {
         self.monitored.remove(&replica);
+        self.reads.remove(&replica);
         self.current.remove(&replica);
     }
 
     /// Reads the replicas that are not current. The caller must merge their pages, and send them
     /// what they lack.
     pub(super) async fn read_outdated(&mut self) -> BTreeMap<Pid, Pages> {
-        let coordinator = self.coordinator;
-        let mut reads = JoinSet::new();
         for replica in self.outdated() {
-            if self.trust(replica) != Trust::Trusted {
-                continue;
-            }
-            let read = async move { (replica, Replica::read(replica, Some(coordinator)).await) };
-            reads.spawn(task::within(&self.node, read));
-            if self.monitored.insert(replica) {
-                self.node.monitor(coordinator, replica);
+            if self.trust(replica) == Trust::Trusted && !self.reads.contains_key(&replica) {
+                self.begin_read(replica);
             }
         }
 
         let mut copies = BTreeMap::new();
-        for (replica, read) in reads.join_all().await {
-            // The others stay outdated, and are read again.
-            if let Ok(copy) = read {
-                self.merged.insert(replica);
-                self.current.insert(replica);
-                copies.insert(replica, copy);
+        for (replica, mut read) in std::mem::take(&mut self.reads) {
+            match timeout_at(read.awaited_until, &mut read.pages).await {
+                Ok(Ok(copy)) => {
+                    self.merged.insert(replica);
+                    self.current.insert(replica);
+                    copies.insert(replica, copy);
+                }
+                // The replica stays outdated, and is read again.
+                Ok(Err(_failed)) => {}
+                Err(_elapsed) => {
+                    self.reads.insert(replica, read);
+                }
             }
         }
         copies
@@ -99,9 +118,19 @@ impl Followers {
             replicas.retain(|replica| only.is_none_or(|only| only == *replica));
             let part = part.to_vec();
             let make = move |reply| ReplicaCall::Apply(coordinator, part, reply);
+            let began = Instant::now();
             let outcome = Replica::call_many(replicas, make)
-                .timeout(Duration::MAX)
+                .timeout(self.send_timeout)
                 .await;
+            if outcome
+                .failures
+                .iter()
+                .any(|(_, error)| *error == CallError::Timeout)
+            {
+                self.send_timeout = self.send_timeout.saturating_mul(2);
+            } else if only.is_none() && outcome.failures.is_empty() && self.reads.is_empty() {
+                self.send_timeout = PATIENCE.max(2 * began.elapsed());
+            }
             for (replica, _) in outcome.failures {
                 self.current.remove(&replica);
             }
@@ -157,6 +186,27 @@ impl Followers {
         self.current
             .iter()
             .any(|replica| replica.creation() == node)
+    }
+
+    fn begin_read(&mut self, replica: Pid) {
+        let coordinator = self.coordinator;
+        if self.monitored.insert(replica) {
+            self.node.monitor(coordinator, replica);
+        }
+
+        let (tx, pages) = oneshot::channel();
+        let mut reader = Tasks::default();
+        reader.spawn(task::within(&self.node, async move {
+            if let Ok(copy) = Replica::read(replica, Some(coordinator)).await {
+                let _is_forgotten = tx.send(copy);
+            }
+        }));
+        let read = Read {
+            pages,
+            awaited_until: Instant::now() + PATIENCE,
+            _task: reader,
+        };
+        self.reads.insert(replica, read);
     }
 
     fn members(&self) -> Vec<Pid> {

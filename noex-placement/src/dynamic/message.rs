@@ -31,8 +31,7 @@ pub(crate) enum CoordinatorCall {
 pub(crate) enum Request {
     /// Adds a child with these arguments.
     Start(Bytes),
-    /// Removes the entry with this tag, or all entries of the id.
-    Remove(Option<Tag>),
+    Remove,
     Find,
 }
 
@@ -76,7 +75,6 @@ pub(crate) enum Subject {
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct Failed {
     pub(crate) error: StartError,
-    pub(crate) node: Creation,
     /// The setting of the host.
     pub(crate) move_after: Option<u32>,
 }

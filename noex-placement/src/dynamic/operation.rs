@@ -83,7 +83,7 @@ impl Operation {
     }
 
     pub(super) async fn terminate(self, id: ChildId) -> Result<(), TerminateChildError> {
-        let (tag, mut replicas) = self.find(&id, Request::Remove(None)).await?;
+        let (tag, mut replicas) = self.find(&id, Request::Remove).await?;
 
         // An earlier attempt may have removed the child, so this also waits if it was not found.
         while !replicas.is_empty() {
@@ -149,7 +149,6 @@ impl Operation {
 
     /// Asks the hosts for the outcome of a start, because the coordinator has changed.
     async fn await_start(&self, id: &ChildId, tag: Tag) -> Result<Pid, StartChildError> {
-        let mut failed_on = Vec::new();
         loop {
             let (found, replicas) = self.find(id, Request::Find).await?;
             match found {
@@ -160,15 +159,11 @@ impl Operation {
             }
             match self.ask(replicas, id, Question::State).await {
                 LocalState::Running(pid) => return Ok(pid),
-                LocalState::Failed(failed) => {
-                    failed_on.push(failed.node);
-                    failed_on.dedup();
-                    if failed.move_after.is_none() || failed_on.len() >= self.replicas().len() {
-                        self.find(id, Request::Remove(Some(tag))).await?;
-                        return Err(failed.error.into());
-                    }
+                // The child stays, because it may have run, and other callers may rely on it by now.
+                LocalState::Failed(failed) if failed.move_after.is_none() => {
+                    return Err(CallError::Exited(failed.error.into()).into());
                 }
-                LocalState::Starting | LocalState::Absent => {}
+                LocalState::Failed(_) | LocalState::Starting | LocalState::Absent => {}
             }
             self.pause().await?;
         }
@@ -195,7 +190,7 @@ impl Operation {
         let id = Arc::clone(id);
         let effect = match request {
             Request::Find => Effect::Reads,
-            Request::Start(_) | Request::Remove(_) => Effect::Edits,
+            Request::Start(_) | Request::Remove => Effect::Edits,
         };
         let answer = self
             .call(effect, move |reply| {

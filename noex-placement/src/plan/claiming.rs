@@ -1,7 +1,7 @@
 //! Pure: `Claiming`, which free items this host claims, and when.
 
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -50,6 +50,8 @@ pub(super) struct Claiming {
     /// The items without a holder, each with the earliest time at which its first-choice host may
     /// claim it.
     free: BTreeMap<ItemId, Instant>,
+    /// Those of them that are new, and assigned to a host. Their claims don't postpone any turn.
+    assigned: BTreeSet<ItemId>,
     /// The time of the next check for free items that this host can claim.
     check_at: Option<Instant>,
     view: View,
@@ -68,6 +70,7 @@ impl Claiming {
         Self {
             min_hosts,
             free: items.ids().map(|id| (Arc::clone(id), now)).collect(),
+            assigned: BTreeSet::new(),
             check_at: Some(now),
             view: View::New,
             has_begun: false,
@@ -104,6 +107,7 @@ impl Claiming {
             && has_enough_hosts
         {
             due += RECHECK_INTERVAL;
+            self.assigned.insert(Arc::clone(&item));
             if first == hosts.me() && !self.is_stopped && hosts.is_in_first_tier(&item) {
                 outputs.push_back(Output::Claim(Arc::clone(&item)));
             }
@@ -113,12 +117,14 @@ impl Claiming {
     }
 
     pub(super) fn remove(&mut self, item: &ItemId) {
+        self.assigned.remove(item);
         self.free.remove(item);
     }
 
     /// Records that an item has a holder, which may be any host.
     pub(super) fn set_held(&mut self, item: &ItemId, now: Instant) {
-        if self.free.remove(item).is_some() {
+        let was_assigned = self.assigned.remove(item);
+        if self.free.remove(item).is_some() && !was_assigned {
             self.last_claimed = now;
         }
         if !self.has_begun {

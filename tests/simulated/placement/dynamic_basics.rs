@@ -6,7 +6,7 @@ use std::sync::Arc;
 use noex::prelude::*;
 use noex::supervisor::{DynamicChildState, StartChildError, TerminateChildError};
 use noex::testing::{TestCluster, cluster};
-use noex::{CallError, Pid, StartError};
+use noex::{CallError, ExitReason, LocalNode, Pid, StartError};
 use noex_durable::{ClusterName, Store};
 use test_servers::lists::{millis, secs};
 use tokio::time::{Instant, sleep};
@@ -222,4 +222,133 @@ async fn a_node_on_a_copy_of_the_store_does_not_change_the_list() {
     let children = net.run_on("a", echoes().which_children()).await.unwrap();
     let ids = Vec::from_iter(children.iter().map(|child| &*child.id));
     assert_eq!(ids, ["real", "second"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_frozen_host_does_not_keep_the_children_of_others_down() {
+    check(async |net, _| {
+        net.set_detection_time(secs(60));
+        for id in HOSTS {
+            start(id, "").await.unwrap();
+        }
+        let coordinator = Global("noex.dynamic/echoes/coordinator")
+            .wait_for_holder()
+            .await
+            .unwrap();
+        let mut children = echoes().which_children().await.unwrap();
+        children.retain(|child| child.pid.unwrap().creation() != coordinator.creation());
+        let [frozen, healthy] = &children[..] else {
+            panic!("{children:?}")
+        };
+
+        net.freeze(frozen.node.as_ref().unwrap().name(), secs(20));
+        let impatient = echoes().timeout(millis(100));
+        impatient
+            .start_child("late", String::new())
+            .await
+            .unwrap_err();
+        Echo::stop(healthy.pid.unwrap()).await.unwrap();
+        assert_eq!(text_of(&healthy.id).await, Ok(String::new()));
+    })
+    .await;
+}
+
+/// Has nothing to do on the node `b`.
+#[derive(serde::Serialize, serde::Deserialize)]
+struct Picky(u32);
+
+#[noex::server(movable)]
+impl Picky {
+    fn init() -> Result<Self, ExitReason> {
+        if LocalNode::current().unwrap().id().name() == "b" {
+            return Err(ExitReason::Normal);
+        }
+        Ok(Self(0))
+    }
+
+    #[call]
+    fn bump(&mut self) -> u32 {
+        self.0 += 1;
+        self.0
+    }
+}
+
+/// Starts a host whose closure calls `hook`.
+async fn run_picky(net: &TestCluster, node: &str, hook: impl Fn() + Send + Sync + 'static) {
+    let builder = DistributedSupervisor::dynamic("picky", move |id, (): ()| {
+        hook();
+        ChildSpec::new(id, || Picky::start(()))
+    });
+    net.run_on(node, builder.start()).await.unwrap();
+}
+
+async fn cluster_with_picky_on_a() -> TestCluster {
+    let net = cluster(4).await;
+    run_picky(&net, "a", || {}).await;
+    net.run_on("d", DynamicChildren::of("picky").start_child("x", ()))
+        .await
+        .unwrap();
+    assert_eq!(bump(&net).await, Ok(1));
+    sleep(secs(10)).await;
+    net
+}
+
+async fn bump(net: &TestCluster) -> Result<u32, CallError> {
+    net.run_on("d", async {
+        Global("picky/x").bump().timeout(secs(60)).await
+    })
+    .await
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_host_that_ignores_a_permanent_child_does_not_remove_it() {
+    let net = cluster_with_picky_on_a().await;
+    run_picky(&net, "b", || {}).await;
+    net.kill("a");
+    sleep(secs(10)).await;
+    run_picky(&net, "c", || {}).await;
+    net.stop("b").await;
+    assert_eq!(bump(&net).await, Ok(1));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_child_whose_offer_kills_a_node_is_delayed_and_keeps_its_state() {
+    let net = Arc::new(cluster_with_picky_on_a().await);
+    let runs = Arc::new(parking_lot::Mutex::new(Vec::new()));
+    let has_run = Arc::new(tokio::sync::Notify::new());
+    for node in ["b", "c"] {
+        let weak = Arc::downgrade(&net);
+        let runs = Arc::clone(&runs);
+        let has_run = Arc::clone(&has_run);
+        let hook = move || {
+            let mut runs = runs.lock();
+            if runs.is_empty() {
+                // Like an abort, this lets no further message out.
+                weak.upgrade().unwrap().split(&[node]);
+                has_run.notify_one();
+            }
+            runs.push((node, Instant::now()));
+        };
+        run_picky(&net, node, hook).await;
+    }
+
+    let abort = async {
+        has_run.notified().await;
+        let (victim, at) = runs.lock()[0];
+        net.kill(victim);
+        (victim, at)
+    };
+    let ((), (victim, aborted_at)) = tokio::join!(net.stop("a"), abort);
+    assert_eq!(bump(&net).await, Ok(2));
+    for (node, at) in &*runs.lock() {
+        assert!(*node == victim || *at >= aborted_at + secs(15));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn no_supervisor_starts_below_a_dynamic_one() {
+    let net = cluster_with_picky_on_a().await;
+    let nested = DistributedSupervisor::builder("picky/more").start();
+    let error = net.run_on("a", nested).await.unwrap_err().to_string();
+    assert!(error.contains("below the dynamic supervisor"), "{error}");
 }
