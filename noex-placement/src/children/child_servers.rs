@@ -204,14 +204,11 @@ impl Children {
             if let Some(name) = &mut taken {
                 name.reserve().await;
             }
-            let in_store = match store {
-                Some(store) => Some(store.claim(&item).await.map_err(ExitReason::error)?),
-                None => None,
+            let in_store = match (permission, store) {
+                (Some(permission), store) => permission.claim(store, &item).await?,
+                (None, Some(store)) => Some(store.claim(&item).await.map_err(ExitReason::error)?),
+                (None, None) => None,
             };
-            // This comes last, because the child may have been terminated during the other waits.
-            if let Some(permission) = permission {
-                permission.await;
-            }
             Ok(Claims {
                 in_store,
                 name: taken,

@@ -19,10 +19,10 @@ use super::factory::Factory;
 use super::probation::OnProbation;
 use crate::DistributedSupervisor;
 use crate::dynamic::{
-    ChildId, Coordinator, Entry, Failed, LocalState, Note, Notes, Question, Replica, Subject,
-    Suspicion, Update, dynamic_supervisors, helper_name, item_of,
+    ChildId, Coordinator, Entry, Failed, LocalState, Note, Notes, Permission, Question, Replica,
+    Subject, Suspicion, Update, dynamic_supervisors, helper_name, item_of,
 };
-use crate::host::{Done, End, Prepared, Servers, local_name};
+use crate::host::{End, Prepared, Servers, local_name};
 use crate::plan::{Input, ItemId};
 
 /// How long a stopping host waits until its finished children are removed from the list.
@@ -116,10 +116,10 @@ impl Listed {
         Some(self.factory.as_ref()?.spec(&child.id, &child.entry.args))
     }
 
-    /// Returns a future that waits until the coordinator confirms that the child is still listed.
-    pub(super) fn permission(&self, item: &str) -> Option<Done> {
+    pub(super) fn permission(&self, item: &str) -> Option<Permission> {
         let note = self.children.get(item)?.note(Subject::Ready);
-        Some(Box::pin(Arc::clone(&self.notes).wait_for_permission(note)))
+        let notes = Arc::clone(&self.notes);
+        Some(Permission { notes, note })
     }
 
     /// Returns a future that waits until the finished children can't be started elsewhere.

@@ -12,7 +12,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use foldhash::quality::FixedState;
 use noex_core::mailbox::Info;
-use noex_core::{Creation, EventKind, ExitReason, LocalNode, Pid, ReplyTo, report};
+use noex_core::{Creation, EventKind, ExitReason, LocalNode, Pid, ReplyTo, report, task};
 use noex_durable::Store;
 use noex_gen_server::{Context, Flow, GenServer, StartError};
 use noex_registry::{GroupEvent, Registry};
@@ -25,10 +25,10 @@ use super::followers::Followers;
 use super::info::DynamicChildInfo;
 use super::list::{Change, List};
 use super::message::{Answer, CoordinatorCall, Failed, Listing, Note, Request, Subject, part_size};
-use super::names::{COORDINATOR_ID, helper_name};
+use super::names::{COORDINATOR_ID, helper_name, item_of};
 use super::page::{ChildId, Entry, Tag};
 use super::replica::RETRY_DELAY;
-use super::stored_list::StoredList;
+use super::stored_list::{StoredList, is_unclaimed};
 use crate::clock::now;
 use crate::host::local_name;
 use crate::log_target::CHILDREN as LOG;
@@ -301,6 +301,20 @@ impl Coordinator {
         }
     }
 
+    fn check_release(&mut self, id: &str, reply: ReplyTo<bool>) {
+        let item = item_of(&self.supervisor, id);
+        // A new child with this id only runs after it has got the claim.
+        let has_successor =
+            !self.list.entries(id).is_empty() && self.registry.whereis(&item).is_some();
+        match Store::of(&self.node) {
+            Ok(store) if store.backend().is_shared() && !has_successor => {
+                let check = async move { reply.send(is_unclaimed(&store, &item).await) };
+                self.tasks.spawn(task::within(&self.node, check));
+            }
+            Ok(_) | Err(_) => reply.send(true),
+        }
+    }
+
     fn retry_later(&mut self) {
         self.retry.set(Some(now() + RETRY_DELAY));
     }
@@ -415,6 +429,7 @@ impl GenServer for Coordinator {
                 deadline: cx.deadline(),
             }),
             CoordinatorCall::List(first, reply) => reply.send(self.listing(first)),
+            CoordinatorCall::IsReleased(id, reply) => self.check_release(&id, reply),
             CoordinatorCall::Notes(host, notes, reply) => {
                 let is_certain = self.followers.are_merged() && self.followers.is_current(host);
                 let mut verdicts = Vec::new();

@@ -23,6 +23,8 @@ pub(crate) enum CoordinatorCall {
     Request(ChildId, Request, ReplyTo<Answer>),
     /// Lists the children from this page on.
     List(usize, ReplyTo<Listing>),
+    /// Asks whether a removed child has lost its claim in the store, and so runs nowhere.
+    IsReleased(ChildId, ReplyTo<bool>),
     /// Notes of the host on this node. The reply says for each whether its child may run.
     Notes(Creation, Vec<Note>, ReplyTo<Vec<bool>>),
 }

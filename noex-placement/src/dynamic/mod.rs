@@ -20,6 +20,7 @@ mod replica;
 mod followers;
 mod coordinator;
 mod notes;
+mod permission;
 mod operation;
 mod client;
 
@@ -34,6 +35,7 @@ pub(crate) use message::{Failed, LocalState, Note, Question, Subject};
 pub(crate) use names::{helper_name, item_of};
 pub(crate) use notes::Notes;
 pub(crate) use page::{ChildId, Entry};
+pub(crate) use permission::Permission;
 pub(crate) use replica::{Replica, Update};
 pub(crate) use stored_list::states_of;
 pub(crate) use suspicion::{PROBATION_TIME, Suspicion};

@@ -35,13 +35,6 @@ impl Notes {
         rx
     }
 
-    /// Repeats a note until the child may run. If it was removed, the host drops this future.
-    pub(crate) async fn wait_for_permission(self: Arc<Self>, note: Note) {
-        while self.send(note.clone()).await != Ok(true) {
-            sleep(RETRY_DELAY).await;
-        }
-    }
-
     /// Repeats a note until the host drops this future.
     pub(crate) async fn repeat(self: Arc<Self>, note: Note) {
         loop {

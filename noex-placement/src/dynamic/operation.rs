@@ -106,6 +106,11 @@ impl Operation {
             }
         }
 
+        // A host that is cut off runs the child for as long as it has the claim in the store.
+        while self.is_valid(&id) && !self.is_released(&id).await? {
+            self.pause().await?;
+        }
+
         match tag {
             Some(_) => Ok(()),
             None => Err(TerminateChildError::NotFound),
@@ -186,6 +191,17 @@ impl Operation {
         }
     }
 
+    async fn is_released(&self, id: &ChildId) -> Result<bool, CallError> {
+        let id = Arc::clone(id);
+        let make = move |reply| CoordinatorCall::IsReleased(id, reply);
+        match self.call(Effect::Reads, make).await {
+            Ok(is_released) => Ok(is_released == Some(true)),
+            // `NoProcess` would tell the caller that nothing has changed.
+            Err(CallError::NoProcess) => Ok(false),
+            Err(error) => Err(error),
+        }
+    }
+
     async fn request(&self, id: &ChildId, request: Request) -> Result<Answer, CallError> {
         let id = Arc::clone(id);
         let effect = match request {
@@ -221,11 +237,9 @@ impl Operation {
                 | CallError::Full
                 | CallError::NoConnection { sent: false },
             ) => Ok(None),
-            Err(CallError::NoConnection { .. } | CallError::Exited(_))
-                if effect == Effect::Reads =>
-            {
-                Ok(None)
-            }
+            Err(
+                CallError::NoConnection { .. } | CallError::Exited(_) | CallError::ReplyDropped,
+            ) if effect == Effect::Reads => Ok(None),
             Err(error) => Err(error),
         }
     }
