@@ -147,6 +147,12 @@ impl History {
         (self.refused + self.expired).saturating_sub(before.refused + before.expired)
     }
 
+    /// Whether the store has held up a handler since the scan `before`. The calls behind that handler
+    /// only count as expired once it has returned.
+    pub(crate) const fn was_stalled_since(self, before: Self) -> bool {
+        !self.stalled_for.is_zero() || !before.stalled_for.is_zero()
+    }
+
     pub(crate) const fn is_full(self) -> bool {
         self.full_scans >= FULL_SCANS
     }
@@ -274,6 +280,25 @@ mod tests {
             assert_eq!(history.is_slow(), is_slow, "{stalls:?}");
             assert_eq!(history.waits_for_store(), !is_slow, "{stalls:?}");
         }
+    }
+
+    #[test]
+    fn a_stall_of_the_store_covers_the_scan_after_its_handler_and_no_later_one() {
+        let reading = |is_same_handler, lacks_store| Reading {
+            is_same_handler,
+            lacks_store,
+            ..Reading::default()
+        };
+        let readings = [
+            reading(false, true),
+            reading(true, false),
+            reading(true, true),
+            reading(false, false),
+            reading(true, false),
+        ];
+        let history = |scans: usize| after(readings.into_iter().take(scans));
+        let was_stalled = |scans: &usize| history(*scans).was_stalled_since(history(scans - 1));
+        assert_eq!(Vec::from_iter((1..=5).filter(was_stalled)), [3, 4]);
     }
 
     #[test]

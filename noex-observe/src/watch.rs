@@ -12,6 +12,7 @@ use noex_durable::Store;
 use noex_gen_server::call_stats;
 use noex_gen_server::ending::is_internal;
 use noex_gen_server::versions::{Catalog, CatalogEntry};
+use noex_placement::share_of;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::backlog;
@@ -182,7 +183,10 @@ impl Scanner {
             self.hanging.push((server_type(process), key()));
         }
         let calls = history.missed_calls_since(before);
-        if calls > 0 {
+        // A short stall of the store causes no warning. Ordinary nodes still count these calls,
+        // which excuses a canary whose scans have missed the same stall.
+        let is_excused = || history.was_stalled_since(before) && share_of(node).slots() > Some(0);
+        if calls > 0 && !is_excused() {
             self.missed_calls.push((server_type(process), key(), calls));
         }
     }
