@@ -63,7 +63,8 @@ impl DistributedSupervisor {
     /// - A child that ends and is not restarted is removed. A permanent one that has run is kept,
     ///   even if a later `init` returns `ExitReason::Normal`.
     /// - If a node is lost within 10 s of starting a child, the child may be the cause. Its next
-    ///   start is delayed by 15 to 30 s. The delay doubles each time, up to an hour.
+    ///   start is delayed by 15 to 30 s. The delay doubles each time, up to an hour. Meanwhile, calls
+    ///   wait until their timeout, and then fail with `CallError::Draining`.
     ///
     /// If the node has a store, the list of children is kept there, and all nodes that run the
     /// supervisor need the same store. No other supervisor's name may start with `name/`.

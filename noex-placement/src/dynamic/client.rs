@@ -54,7 +54,7 @@ impl<A: Wire> DynamicChildren<A> {
     /// # Errors
     /// - [`AlreadyStarted`](StartChildError::AlreadyStarted) or
     ///   [`AlreadyPresent`](StartChildError::AlreadyPresent) if the id is in use. That child keeps
-    ///   its arguments.
+    ///   its arguments. While another `start_child` waits for its `init`, this one waits too.
     /// - [`Start`](StartChildError::Start) or [`Ignored`](StartChildError::Ignored) if the child
     ///   did not start. It is not added. With
     ///   [`move_after`](crate::DistributedSupervisorBuilder::move_after), it first tries all nodes.

@@ -417,6 +417,7 @@ impl GenServer for Coordinator {
         if coordinator.stored.is_some() {
             coordinator.verify_later(pid);
         }
+        cx.trap_exit(true);
         Ok(coordinator)
     }
 
