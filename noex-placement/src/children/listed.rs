@@ -40,6 +40,8 @@ pub(super) struct Listed {
     /// What the placement has yet to learn.
     pub(super) inputs: VecDeque<Input>,
     pub(super) on_probation: VecDeque<OnProbation>,
+    /// The suspects that have got through their `init` since the last one was started.
+    pub(super) survivors: Vec<ItemId>,
     /// The supervisor of the coordinator, and the replica.
     pub(super) helpers: Vec<Pid>,
     notes: Arc<Notes>,

@@ -32,6 +32,7 @@ pub(super) struct OnProbation {
 
 /// Posted to the host.
 pub(super) enum Due {
+    EndOfDelay(ItemId),
     DelayedStart(ItemId),
     EndOfProbation,
 }
@@ -116,13 +117,34 @@ impl Children {
         };
         let node = self.node.clone();
         let host = self.host;
-        let registry = Arc::clone(&self.registry);
         let item = Arc::clone(item);
-        let probation = Probation::Retried(child.suspicion.crashes);
         child.task.abort();
         child.task.spawn(async move {
             sleep(delay).await;
-            registry.set_probation(vec![Arc::clone(&item)], probation);
+            node.post(host, Info::Other(Box::new(Due::EndOfDelay(item))));
+        });
+    }
+
+    /// Tells the other nodes that a suspect is about to start.
+    fn announce_retry(&mut self, item: ItemId) {
+        // If the node is lost now, this child is the likely cause. The earlier suspects stay on
+        // probation, but their counts start over.
+        let mut survivors = std::mem::take(&mut self.listed.survivors);
+        survivors.retain(|survivor| self.is_retried(survivor));
+        self.registry
+            .set_probation(survivors, Probation::Retried(0));
+
+        let Some(child) = self.listed.children.get_mut(&item) else {
+            return;
+        };
+        let node = self.node.clone();
+        let host = self.host;
+        let registry = Arc::clone(&self.registry);
+        registry.set_probation(
+            vec![Arc::clone(&item)],
+            Probation::Retried(child.suspicion.crashes),
+        );
+        child.task.spawn(async move {
             let _unconfirmed = timeout(ANNOUNCE_TIMEOUT, registry.announce_entries()).await;
             node.post(host, Info::Other(Box::new(Due::DelayedStart(item))));
         });
@@ -136,6 +158,9 @@ impl Children {
         let Some(claim) = self.registry.claim_history(item) else {
             return;
         };
+        if self.is_retried(item) {
+            self.listed.survivors.push(Arc::clone(item));
+        }
         self.listed.on_probation.push_back(OnProbation {
             item: Arc::clone(item),
             claim,
@@ -148,6 +173,11 @@ impl Children {
 
     pub(super) fn handle_due(&mut self, due: Due) {
         match due {
+            Due::EndOfDelay(item) => {
+                if let Some(Server::Delayed) = self.servers.get(&item) {
+                    self.announce_retry(item);
+                }
+            }
             Due::DelayedStart(item) => {
                 if let Some(Server::Delayed) = self.servers.get(&item)
                     && let Some(child) = self.listed.children.get_mut(&item)
@@ -158,6 +188,11 @@ impl Children {
             }
             Due::EndOfProbation => self.end_probations(),
         }
+    }
+
+    fn is_retried(&self, item: &str) -> bool {
+        let holder = self.registry.item_holder(item);
+        holder.is_some_and(|holder| matches!(holder.probation, Probation::Retried(_)))
     }
 
     fn end_probations(&mut self) {

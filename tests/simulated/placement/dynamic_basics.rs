@@ -352,3 +352,30 @@ async fn no_supervisor_starts_below_a_dynamic_one() {
     let error = net.run_on("a", nested).await.unwrap_err().to_string();
     assert!(error.contains("below the dynamic supervisor"), "{error}");
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_second_crash_only_counts_for_the_suspect_that_has_started_last() {
+    let net = cluster(4).await;
+    run_host(&net, "a", false).await;
+    let count = async |state| {
+        let children = echoes().which_children().await.unwrap();
+        children.iter().filter(|child| child.state == state).count()
+    };
+    net.run_on("d", async {
+        for id in 0..8 {
+            start(&id.to_string(), "").await.unwrap();
+        }
+        run_host(&net, "b", false).await;
+        net.kill("a");
+        sleep(secs(5)).await;
+        run_host(&net, "c", false).await;
+        for id in 0..8 {
+            echoes().restart_child(id.to_string()).await.unwrap();
+        }
+        net.kill("b");
+        sleep(secs(5)).await;
+        assert_eq!(count(DynamicChildState::Delayed { crashes: 1 }).await, 7);
+        assert_eq!(count(DynamicChildState::Delayed { crashes: 2 }).await, 1);
+    })
+    .await;
+}
