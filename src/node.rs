@@ -663,6 +663,11 @@ fn stop(node: &Node, budget: StopBudget, asked: Instant) -> Compiled<'_, ()> {
 async fn log_running_entities(node: &LocalNode) {
     loop {
         sleep(PROGRESS_INTERVAL).await;
+        let advice = if Store::of(node).is_ok_and(|store| store.is_stalled(PROGRESS_INTERVAL / 2)) {
+            "the store is slow or unavailable, and durable entities wait for it"
+        } else {
+            "if this lasts, look at their `init` and their handlers"
+        };
         for table in node.all_tables() {
             let mut first_key = None;
             table.for_each(&mut |_, key, _| {
@@ -672,8 +677,7 @@ async fn log_running_entities(node: &LocalNode) {
                 let key = format!("{key:?}");
                 tracing::info!(
                     entity = table.name(), count = table.running(), key = %Escaped(&key),
-                    "still stopping: entities have not ended yet; if this lasts, look at their \
-                     `init` and their handlers"
+                    "still stopping: entities have not ended yet; {advice}"
                 );
             }
         }

@@ -5,6 +5,7 @@ use noex::prelude::*;
 use noex::testing::cluster;
 use noex_core::EventKind;
 use test_servers::lists::{events, for_keys, secs, stop_cleanly};
+use test_servers::log::Log;
 use tokio::time::sleep;
 
 use crate::one_node::{Purse, PurseClient, host};
@@ -17,6 +18,27 @@ async fn a_host_without_entities_does_not_wait_for_an_unreachable_store() {
     net.cut_store("a");
     let time = stop_cleanly(&net, "a").await;
     assert!(time < secs(2), "{time:?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_stop_that_waits_for_the_store_names_it() {
+    let (log, _guard) = Log::start();
+    let net = cluster(1).await;
+    host(&net, "a").await;
+    net.settle().await;
+    net.cut_store("a");
+    let add = async { Purse::of(0).add(1).timeout(secs(1)).await };
+    net.run_on("a", add).await.unwrap_err();
+    let heal = async {
+        sleep(secs(4)).await;
+        net.heal();
+    };
+    tokio::join!(stop_cleanly(&net, "a"), heal);
+    let lines = log.lines("still stopping");
+    assert!(
+        lines[0].contains("the store is slow or unavailable"),
+        "{lines:#?}"
+    );
 }
 
 #[tokio::test(start_paused = true)]
