@@ -17,6 +17,15 @@ const NO_MESSAGE: &str = "unknown";
 /// bound above zero.
 const DURATION_MIN: Duration = Duration::from_micros(1);
 
+/// The modules of the servers that only noex calls. These calls often fail while a node starts or
+/// stops, and are retried.
+const HIDDEN_MODULES: [&str; 4] = [
+    "noex_observe::",
+    "noex_durable::",
+    "noex_gen_server::store::",
+    "noex_placement::dynamic::",
+];
+
 type Totals = BTreeMap<(&'static str, &'static str), CallStats>;
 
 /// Statistics of the calls with one message type to one server type.
@@ -41,11 +50,11 @@ pub(crate) struct CallWindow {
 impl CallWindow {
     /// Adds a reading, and returns the calls that have begun or ended within the window.
     pub(crate) fn advance(&mut self, mut totals: Totals, now: Duration) -> Vec<CallRow> {
-        // The calls of the observer itself are not shown.
         totals.retain(|(server, message), _| {
-            // A node without a store fails the comparison of stores.
-            let own = ["noex_observe::", "noex_gen_server::store::"];
-            !own.iter().any(|prefix| server.starts_with(prefix)) && *message != "WhichChildren"
+            !HIDDEN_MODULES
+                .iter()
+                .any(|prefix| server.starts_with(prefix))
+                && *message != "WhichChildren"
         });
 
         while self
@@ -155,6 +164,27 @@ impl CallRow {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn internal_calls_that_are_retried_are_not_shown() {
+        let mut stats = CallStats::default();
+        stats.calls += 10;
+        stats.errors.insert("draining", 10);
+        let servers = [
+            "noex_durable::conflicts::store_server::StoreServer",
+            "noex_placement::dynamic::coordinator::Coordinator",
+            "noex_placement::dynamic::replica::Replica",
+            "shop::Coordinator",
+        ];
+        let totals = servers.map(|server| ((server, "run"), stats.clone()));
+        let mut window = CallWindow::default();
+        window.advance(Totals::new(), Duration::ZERO);
+        let rows = window.advance(totals.into(), Duration::from_secs(1));
+        assert_eq!(
+            Vec::from_iter(rows.iter().map(|row| &row.server)),
+            ["Coordinator"]
+        );
+    }
 
     #[test]
     fn rates_and_quantiles_cover_only_the_window() {
