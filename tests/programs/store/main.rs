@@ -14,6 +14,7 @@ mod billing;
 mod checkout;
 mod customer_host;
 mod counter_host;
+mod feed_host;
 mod hall_host;
 mod heavy_host;
 mod metered;
@@ -32,6 +33,7 @@ fn main() -> std::process::ExitCode {
         None if std::env::var_os("TEST_BANK").is_some() => bank::main(),
         None if std::env::var_os("TEST_INIT_TIME").is_some() => counter_host::main(),
         None if std::env::var_os("TEST_TICKERS").is_some() => ticker_host::main(),
+        None if std::env::var_os("TEST_FEEDS").is_some() => feed_host::main(),
         None if std::env::var_os("TEST_HALLS").is_some() => hall_host::main(),
         None if std::env::var_os("TEST_HEAVY").is_some() => heavy_host::main(),
         None if std::env::var_os("TEST_ARCHIVE").is_some() => archive_host::main(),

@@ -6,6 +6,7 @@ mod standby;
 mod failing;
 mod supervisors;
 pub(crate) mod nested;
+mod dynamic_children;
 mod entities;
 mod credit;
 mod handover;

@@ -25,6 +25,7 @@ mod asking;
 mod remote_start;
 mod remote_children;
 mod tree_schedules;
+mod dynamic;
 mod ended_names;
 mod dynamic_basics;
 
