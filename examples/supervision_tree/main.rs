@@ -1,7 +1,8 @@
 //! A supervision tree across three nodes, with hand-written `GenServer`s and no store.
 //!
 //! Run `cargo run --example supervision_tree`. It starts three processes, crashes a worker, kills a
-//! node and runs a rolling deployment. After each step, it prints the tree with each child's node.
+//! node, adds a child at run time, runs a rolling deployment, and removes that child. After each
+//! step, it prints the tree with each child's node.
 //!
 //! The application is a radio station. Read `station.rs` for the tree, and then `playlist.rs` and
 //! `encoder.rs` for its servers. `launcher/` only runs the demonstration.

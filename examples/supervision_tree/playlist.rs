@@ -25,12 +25,12 @@ impl Playlist {
 }
 
 impl GenServer for Playlist {
-    type Args = ();
+    type Args = u64;
     type Call = PlaylistCall;
     type Cast = PlaylistCast;
 
-    async fn init((): (), _cx: &mut Context<Self>) -> Result<Self, ExitReason> {
-        Ok(Self { track: 0 })
+    async fn init(first_track: u64, _cx: &mut Context<Self>) -> Result<Self, ExitReason> {
+        Ok(Self { track: first_track })
     }
 
     async fn handle_call(&mut self, call: PlaylistCall, _cx: &mut Context<Self>) -> Flow {

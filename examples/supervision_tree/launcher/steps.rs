@@ -15,7 +15,9 @@ use super::studio::{SECRET, Studio};
 use super::tree::Tree;
 use super::wait::{INTERVAL, wait_for};
 use crate::playlist::{Playlist, PlaylistCall, PlaylistCast};
-use crate::station::CHANNELS;
+use crate::station::{CHANNELS, live_events};
+
+const EVENT: &str = "concert";
 
 #[noex::main(config = config, logging = log_only_errors)]
 pub(crate) async fn main() -> Result<()> {
@@ -65,7 +67,7 @@ async fn run_steps(log: &File) -> Result<()> {
     .await?;
     crashed.print(&started);
 
-    let name = crashed.rows[0].node.name();
+    let name = crashed.channels[0].node.name();
     println!("3. Kill {name} with SIGKILL. The other nodes take over its children.");
     let index = studios
         .iter()
@@ -76,7 +78,12 @@ async fn run_steps(log: &File) -> Result<()> {
     let killed = Tree::when_working(&studios).await?;
     killed.print(&crashed);
 
-    println!("4. Bring {name} back, and replace each node in turn while calling the playlists.");
+    println!("4. Start a channel for a live event, which no node has in its code.");
+    live_events().start_child(EVENT, 100).await?;
+    let extended = Tree::when_working(&studios).await?;
+    extended.print(&killed);
+
+    println!("5. Bring {name} back, and replace each node in turn while calling the playlists.");
     victim.start_again().await?;
     studios.insert(index, victim);
     let is_deploying = Cell::new(true);
@@ -86,8 +93,13 @@ async fn run_steps(log: &File) -> Result<()> {
         Ok(())
     };
     let ((), calls) = tokio::try_join!(deployment, call_playlists(&is_deploying))?;
-    Tree::when_working(&studios).await?.print(&killed);
-    println!("All {calls} calls during the deployment were answered.");
+    let deployed = Tree::when_working(&studios).await?;
+    deployed.print(&extended);
+    println!("All {calls} calls during the deployment were answered.\n");
+
+    println!("6. Terminate the event's channel.");
+    live_events().terminate_child(EVENT).await?;
+    Tree::when_working(&studios).await?.print(&deployed);
     Ok(())
 }
 
@@ -104,7 +116,7 @@ async fn deploy(studios: &mut [Studio]) -> Result<()> {
 async fn call_playlists(is_deploying: &Cell<bool>) -> Result<u64> {
     let mut calls = 0;
     while is_deploying.get() {
-        for channel in CHANNELS {
+        for channel in CHANNELS.into_iter().chain([EVENT]) {
             Playlist::call(Playlist::name(channel), |reply| PlaylistCall::Current {
                 reply,
             })

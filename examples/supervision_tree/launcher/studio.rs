@@ -63,7 +63,7 @@ impl Studio {
         wait_for(async || self.process.try_wait()?.context("a node does not exit")).await
     }
 
-    /// Asks the node's root supervisor for its only child, the distributed supervisor.
+    /// Asks the node's root supervisor for its first child, the supervisor of the channels.
     pub(super) async fn channels(&self) -> Result<Pid> {
         let root = Supervisor::at(Global(format!("root/{}", self.name)));
         let children = root.which_children().await.context(self.name)?;
