@@ -66,6 +66,9 @@ mod across_nodes {}
 #[doc = include_str!("../docs/guide/distributed-supervision.md")]
 mod distributed_supervision {}
 
+#[doc = include_str!("../docs/guide/children-at-run-time.md")]
+mod children_at_run_time {}
+
 #[doc = include_str!("../docs/guide/nested-workers.md")]
 mod nested_workers {}
 

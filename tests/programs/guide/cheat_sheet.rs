@@ -61,6 +61,13 @@ async fn download(_tenant: String) -> std::io::Result<u64> {
     Ok(1)
 }
 
+struct Feed;
+
+#[noex::server]
+impl Feed {
+    fn init(_url: String) -> Self { Self }
+}
+
 #[tokio::main(flavor = "current_thread", start_paused = true)]
 async fn main() -> anyhow::Result<()> {
     let _node = noex::testing::node().await;
@@ -77,5 +84,11 @@ async fn main() -> anyhow::Result<()> {
     let count = counts.recv().await?;
     let news = Group("news").listen::<String>().await?; // a topic that no server owns
     Group("news").publish(&String::from("hello"));
+
+    let feed = |id: &str, url: String| ChildSpec::new(id, move || Feed::start(url.clone()));
+    DistributedSupervisor::dynamic("feeds", feed).start().await?; // this node may run feeds
+    let feeds = DynamicChildren::<String>::of("feeds");
+    feeds.start_child("acme", "acme.example".into()).await?;      // runs as Global("feeds/acme")
+    feeds.terminate_child("acme").await?;
     Ok(())
 }
