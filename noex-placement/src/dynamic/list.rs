@@ -108,7 +108,11 @@ impl List {
                 continue;
             }
             let before = own.clone();
-            own.merge(other, wall);
+            if before == Page::default() {
+                *own = other.copy(wall);
+            } else {
+                own.merge(other, wall);
+            }
             if *own != before {
                 self.sizes[number] = own.size();
                 changed.push(number);

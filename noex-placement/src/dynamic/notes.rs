@@ -19,6 +19,9 @@ use super::replica::RETRY_DELAY;
 /// The size that is assumed for a note. With the longest id and error, it is four times as large.
 const NOTE_SIZE: usize = 512;
 
+/// The first delay after a failed delivery. It is short, because all restarts wait for the notes.
+const RETRY_DELAY_MIN: Duration = Duration::from_millis(5);
+
 /// The queue of a host. It has a few notes per child at most, because each start waits for one.
 #[derive(Debug, Default)]
 pub(crate) struct Notes {
@@ -46,6 +49,7 @@ impl Notes {
     /// Delivers the notes until the host drops this future.
     pub(crate) async fn deliver(self: Arc<Self>, node: LocalNode, supervisor: Arc<str>) {
         let coordinator = Global(coordinator_name(&supervisor));
+        let mut delay = RETRY_DELAY_MIN;
         loop {
             let limit = part_size(&node) / NOTE_SIZE;
             let notes = self.first(limit.max(1));
@@ -60,8 +64,14 @@ impl Notes {
                 .timeout(Duration::MAX)
                 .await
             {
-                Ok(verdicts) => self.confirm(verdicts),
-                Err(_) => sleep(RETRY_DELAY).await,
+                Ok(verdicts) => {
+                    delay = RETRY_DELAY_MIN;
+                    self.confirm(verdicts);
+                }
+                Err(_) => {
+                    sleep(delay).await;
+                    delay = RETRY_DELAY.min(2 * delay);
+                }
             }
         }
     }

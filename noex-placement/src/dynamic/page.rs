@@ -115,6 +115,17 @@ impl Page {
         changed
     }
 
+    /// Returns the same page as a merge into an empty one, without a lookup for each entry.
+    pub(super) fn copy(&self, wall: Duration) -> Self {
+        let mut page = self.clone();
+        for entry in page.children.values_mut().flatten() {
+            // A slice would keep the whole message in memory.
+            entry.args = Bytes::copy_from_slice(&entry.args);
+        }
+        page.forget_old_runs(wall);
+        page
+    }
+
     pub(super) fn entries(&self, id: &str) -> &[Entry] {
         self.children.get(id).map_or(&[], Vec::as_slice)
     }
@@ -137,7 +148,13 @@ impl Page {
 
     /// Returns the size of all entries.
     pub(super) fn size(&self) -> usize {
-        self.ids().map(|id| self.size_of(id)).sum()
+        let mut size = 0;
+        for (id, entries) in &self.children {
+            for entry in entries {
+                size += entry.size(id);
+            }
+        }
+        size
     }
 
     /// Returns the size of the entries and the runs.

@@ -16,7 +16,7 @@ use super::event::{Input, ItemId, Output, Outputs, Settings};
 use super::failing::Failing;
 use super::host_order::Seed;
 use super::hosts::{Host, Hosts, Tier};
-use super::item::{Move, State};
+use super::item::{Item, Move, State};
 use super::items::Items;
 use super::shares::{Holding, Shares, choose_covered, pull_covered};
 
@@ -242,6 +242,7 @@ impl Placement {
     }
 
     fn removed(&mut self, item: &ItemId, now: Instant) {
+        let was_moving = self.items.get(item).is_some_and(Item::is_moving);
         self.items.remove(item);
         self.claiming.remove(item);
         self.failing.remove(item);
@@ -250,7 +251,10 @@ impl Placement {
         self.outputs.retain(
             |output| !matches!(output, Output::Claim(id) | Output::Start(id) if id == item),
         );
-        self.check_handed_over(now);
+        // The check scans all items, and a stop only waits for those that are moving.
+        if was_moving {
+            self.check_handed_over(now);
+        }
     }
 
     fn host_up(&mut self, node: Creation, seed: Seed, now: Instant) {
