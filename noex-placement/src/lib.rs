@@ -33,7 +33,8 @@ pub mod entity;
 
 pub use children::{DistributedSupervisorBuilder, route_children};
 pub use dynamic::{
-    DynamicChildInfo, DynamicChildState, DynamicChildren, delayed_children, dynamic_supervisors,
+    DELAY_CAUSE, DynamicChildInfo, DynamicChildState, DynamicChildren, delayed_children,
+    dynamic_supervisors,
 };
 pub use host::{
     DistributedChildInfo, DistributedSupervisor, DistributedSupervisorArgs,

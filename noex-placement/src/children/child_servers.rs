@@ -492,6 +492,7 @@ impl Children {
             seat,
             subtree,
             root,
+            is_dynamic: self.is_dynamic(),
         };
 
         // Run the child's start closure in a process, because the closure may use the current node.

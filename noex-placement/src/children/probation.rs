@@ -12,7 +12,7 @@ use noex_supervisor::parts::Failure;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use super::child_servers::{Children, Server};
-use crate::dynamic::{PROBATION_TIME, Suspicion};
+use crate::dynamic::{DELAY_CAUSE, PROBATION_TIME, Suspicion};
 use crate::log_target::CHILDREN as LOG;
 use crate::plan::ItemId;
 
@@ -97,8 +97,8 @@ impl Children {
              repeats, the child may be the cause, so terminate it"
         );
         let error = format!(
-            "its last node was lost shortly after starting it ({crashes} in a row), so the next \
-             start is delayed by {delay:.0?}; if the child is the cause, remove it with `noex children`"
+            "{DELAY_CAUSE} ({crashes} in a row), so the next start is delayed by {delay:.0?}; \
+             if the child is the cause, remove it with `noex children`"
         );
         self.outages
             .failed(&self.node, child, Failure::Start, &error);

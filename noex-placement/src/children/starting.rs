@@ -2,6 +2,7 @@
 
 use std::pin::pin;
 use std::sync::Arc;
+use std::time::Duration;
 
 use noex_core::{EventKind, ExitReason, LocalNode, Pid, report};
 use noex_durable::Claim;
@@ -19,6 +20,9 @@ use crate::log_target::CHILDREN as LOG;
 use crate::plan::ItemId;
 use crate::start_limits::init_timeout;
 
+/// A dynamic child is logged if its `init` takes this long.
+const SLOW_INIT: Duration = Duration::from_secs(5);
+
 /// A child that is about to start.
 pub(super) struct Starting {
     pub(super) node: LocalNode,
@@ -28,6 +32,7 @@ pub(super) struct Starting {
     pub(super) seat: Seat,
     pub(super) subtree: Subtree,
     pub(super) root: Root,
+    pub(super) is_dynamic: bool,
 }
 
 /// How the start of a child has ended.
@@ -71,7 +76,8 @@ impl Starting {
         let root = self.root.clone();
         let mut start = pin!(self.spec.start(self.host, name, seat.clone(), claim, root));
         let new_process = || seat.lock().pid.filter(|pid| Some(*pid) != previous);
-        let outcome = match timeout(init_timeout(slow_inits), &mut start).await {
+        let watched = self.log_if_slow(&mut start);
+        let outcome = match timeout(init_timeout(slow_inits), watched).await {
             Ok(result) => StartOutcome::from(result),
             Err(_elapsed) => match new_process() {
                 Some(pid) => {
@@ -96,6 +102,22 @@ impl Starting {
             }
         }
         outcome
+    }
+
+    /// Waits for `start`, and names a dynamic child that keeps its caller waiting.
+    async fn log_if_slow<F: Future + Unpin>(&self, mut start: F) -> F::Output {
+        if self.is_dynamic {
+            if let Ok(result) = timeout(SLOW_INIT, &mut start).await {
+                return result;
+            }
+            let child = &*self.item;
+            report!(
+                target: LOG, warn, self.node, EventKind::SlowHandler, child, waited = ?SLOW_INIT,
+                "child is slow to start: it is killed if its `init` times out; move slow work from \
+                 `init` to a #[continue_] method"
+            );
+        }
+        start.await
     }
 }
 

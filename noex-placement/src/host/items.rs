@@ -195,7 +195,10 @@ impl DistributedSupervisor {
         let is_worker = self.placement.settings.are_workers();
         match (cause, restart_in) {
             (Cause::NotStarted(error), _) => {
-                let restart_in = restart_in.map(|time| format!("{time:?}"));
+                // The coordinator may remove a dynamic child instead.
+                let restart_in = restart_in
+                    .filter(|_| !self.servers.is_dynamic())
+                    .map(|time| format!("{time:?}"));
                 report!(
                     target: LOG, warn, cx.node(), EventKind::ChildFailed,
                     %supervisor, child, error, restart_in?,

@@ -9,6 +9,7 @@ use noex::testing::{TestCluster, cluster};
 use noex::{CallError, ExitReason, LocalNode, Pid, StartError};
 use noex_durable::{ClusterName, Store};
 use test_servers::lists::{millis, secs};
+use test_servers::log::Log;
 use tokio::time::{Instant, sleep};
 
 /// The node `d` only sends.
@@ -135,6 +136,21 @@ async fn a_hanging_init_holds_up_nothing_and_can_be_terminated() {
         let (slow, ()) = tokio::join!(start("slow", "hang"), others);
         assert!(matches!(slow, Err(StartChildError::Start(_))), "{slow:?}");
         assert!(began.elapsed() < secs(2));
+    })
+    .await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_hanging_first_init_is_logged_and_promises_no_restart() {
+    check(async |_, _| {
+        let (log, _guard) = Log::start();
+        start("stuck", "hang").await.unwrap_err();
+        for message in ["child is slow to start", "init took too long"] {
+            let lines = log.lines(message);
+            assert_eq!(lines.len(), 1, "{message}: {lines:#?}");
+            assert!(lines[0].contains("stuck"), "{lines:#?}");
+            assert!(!lines[0].contains("restart_in"), "{lines:#?}");
+        }
     })
     .await;
 }

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use noex_core::NodeId;
+use noex_placement::DELAY_CAUSE;
 use noex_supervisor::parts::{DownChild, Failure};
 
 use crate::dashboard::report::Report;
@@ -60,8 +61,9 @@ fn of_many(node: &NodeId, supervisor: &str, children: &[&DownChild]) -> Problem 
     Problem::failure(subject, title, text).about(Some(supervisor))
 }
 
-const fn symptom(child: &DownChild) -> &'static str {
+fn symptom(child: &DownChild) -> &'static str {
     match child.failure {
+        Failure::Start if child.error.starts_with(DELAY_CAUSE) => "is waiting to start",
         Failure::Start => "fails to start",
         Failure::Crash => "keeps crashing",
     }

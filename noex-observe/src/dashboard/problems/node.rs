@@ -291,7 +291,7 @@ fn of_store(recent: &[EventRow]) -> Problem {
         .find(|event| event.kind == kind)
         .and_then(|event| event.fields.get("error"));
     let text = format!(
-        "Durable servers wait for it: {}",
+        "Durable servers and distributed children wait for it: {}",
         cause.map_or("no answer", String::as_str)
     );
     Problem::failure(
