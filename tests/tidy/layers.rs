@@ -1,4 +1,4 @@
-//! What the modules of `noex-durable`, of entities and of the dashboard, and some crates, may know.
+//! What the modules of `noex-durable`, entities, the dashboard and the stores, and some crates, may know.
 
 use crate::files::{Files, words};
 
@@ -104,7 +104,7 @@ fn each_file_of_entities_imports_only_the_floors_and_the_files_below_it() {
         assert!(!code.contains("super::super"), "{path}");
         for rest in code.split("crate::entity::").skip(1) {
             imports += 1;
-            let imported = words(rest).next().unwrap();
+            let imported = words(rest).next().expect("an import names something");
             assert!(floors[..floor].contains(&imported), "{path}: `{imported}`");
         }
 
@@ -163,7 +163,7 @@ fn each_file_of_the_dashboard_imports_only_the_floors_and_the_files_below_it() {
         let code = text.split("#[cfg(test)]").next().unwrap();
         for rest in code.split("crate::dashboard::").skip(1) {
             imports += 1;
-            let imported = words(rest).next().unwrap();
+            let imported = words(rest).next().expect("an import names something");
             assert!(floors[..floor].contains(&imported), "{path}: `{imported}`");
         }
         assert_imports_only_earlier_siblings(&files, path, code);
@@ -171,17 +171,56 @@ fn each_file_of_the_dashboard_imports_only_the_floors_and_the_files_below_it() {
     assert!(imports > 0);
 }
 
+const POSTGRES: &str = "noex-store/src/postgres/";
+
+#[test]
+fn each_file_of_the_postgres_store_imports_only_the_floors_and_the_files_below_it() {
+    let files = Files::read();
+    let floors = modules(&files.0[&format!("{POSTGRES}mod.rs")]);
+    assert_eq!(floors[..2], ["formats", "statements"]);
+    assert!(floors.ends_with(&["store", "tools"]));
+
+    let mut imports = 0;
+    for (path, text) in files.rust() {
+        let Some(inner) = path
+            .strip_prefix(POSTGRES)
+            .filter(|it| !it.ends_with("mod.rs"))
+        else {
+            continue;
+        };
+        let (folder, _file) = inner.split_once('/').expect("each file is on a floor");
+        let floor = floors.iter().position(|floor| *floor == folder).unwrap();
+        let lines = text.split("#[cfg(test)]").next().unwrap().lines();
+        let code = Vec::from_iter(lines.filter(|line| !line.trim_start().starts_with("//")));
+        // A macro names the macros of its own file by their full path.
+        let own = inner.trim_end_matches(".rs").replace('/', "::");
+        let code = code
+            .join("\n")
+            .replace(&format!("$crate::postgres::{own}::"), "");
+        for rest in code.split("crate::postgres::").skip(1) {
+            imports += 1;
+            let imported = words(rest).next().expect("an import names something");
+            assert!(floors[..floor].contains(&imported), "{path}: `{imported}`");
+        }
+        assert_imports_only_earlier_siblings(&files, path, &code);
+    }
+    assert!(imports > 0);
+}
+
 /// Checks that each `super::` in `code` names a file that its `mod.rs` declares before `path`.
 fn assert_imports_only_earlier_siblings(files: &Files, path: &str, code: &str) {
-    let (folder, file) = path.rsplit_once('/').unwrap();
+    let (folder, file) = path.rsplit_once('/').expect("a module is in a folder");
     let siblings = modules(&files.0[&format!("{folder}/mod.rs")]);
     let own = file.trim_end_matches(".rs");
-    let place = siblings.iter().position(|it| *it == own).unwrap();
+    let place = siblings
+        .iter()
+        .position(|it| *it == own)
+        .expect("its folder lists it");
     assert!(!code.contains("super::super"), "{path}");
     for rest in code.split("super::").skip(1) {
         let imported = match rest.strip_prefix('{') {
-            Some(list) => list.split('}').next().unwrap(),
-            None => words(rest).next().unwrap(),
+            Some(list) => list.split('}').next().expect("a split has a first part"),
+            None => words(rest).next().expect("an import names something"),
         };
         for sibling in words(imported).filter(|word| !word.is_empty()) {
             assert!(siblings[..place].contains(&sibling), "{path}: `{sibling}`");

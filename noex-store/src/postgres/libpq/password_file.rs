@@ -2,7 +2,8 @@
 
 use std::path::PathBuf;
 
-use super::{Keywords, files};
+use super::files;
+use super::keywords::Keywords;
 
 #[derive(Clone)]
 pub(crate) struct PasswordFile(PathBuf);

@@ -3,7 +3,7 @@
 use std::env;
 use std::path::PathBuf;
 
-use super::{files, keywords};
+use super::{files, names};
 
 /// Where Debian, Red Hat and PostgreSQL's own build have the file for all users.
 const SYSTEM_FOLDERS: [&str; 3] = ["/etc/postgresql-common", "/etc", "/usr/local/pgsql/etc"];
@@ -50,7 +50,7 @@ fn section(text: &str, service: &str) -> Result<Option<Options>, String> {
             continue;
         }
         let option = line.split_once('=');
-        match option.and_then(|(name, value)| Some((keywords::find(name)?, value))) {
+        match option.and_then(|(name, value)| Some((names::find(name)?, value))) {
             Some(("service", _)) => return Err(format!("line {number}: services can't be nested")),
             Some((keyword, value)) => options.push((keyword, value.into())),
             None if line.starts_with("ldap") => {

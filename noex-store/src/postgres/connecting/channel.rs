@@ -1,0 +1,370 @@
+//! `Channel`: a connection to the primary that reconnects after a failure.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::time::Duration;
+
+use noex_durable::backend::{BackendError, Pace};
+use parking_lot::Mutex;
+use tokio::sync::{Semaphore, watch};
+use tokio::time::{Instant, timeout};
+use tokio_postgres::Row;
+
+use super::connection::{Connection, Server, Tables, within};
+use super::dialer::Dialer;
+use super::hosts;
+use super::lock_queues::LockQueues;
+use super::timeouts::{ATTEMPT_TIMEOUT, LOGIN_TIME_MAX};
+use crate::postgres::endpoint::address::Address;
+use crate::postgres::endpoint::login::{Cause, LoginError};
+use crate::postgres::statements::session::{Parameters, Session};
+use crate::postgres::statements::settings;
+use crate::postgres::statements::sql::{self, Statement};
+
+/// How long a new connection for states waits until its server has renewed the lease.
+const PRIMARY_TIMEOUT: Duration = Duration::from_secs(2);
+
+#[derive(Debug)]
+pub(crate) struct Channel {
+    database: Arc<Database>,
+    role: Role,
+    request_timeout: Duration,
+    current: Mutex<Option<Arc<Connection>>>,
+    /// Ensures that only one request reconnects at a time. `close` closes this semaphore to prevent
+    /// further reconnects.
+    connecting: Semaphore,
+    /// One for each host.
+    dialers: Vec<Dialer>,
+    /// Lets one request at a time use a pooler. After an answer, a pooler may give the session to
+    /// another client, although it has already forwarded a part of the next request.
+    pooler: Semaphore,
+    lock_queues: LockQueues,
+    lock_timeouts: AtomicU64,
+    reconnects: AtomicU64,
+    /// Whether the last large commit has timed out.
+    needs_more_time: AtomicBool,
+}
+
+/// What the channels of a store share.
+#[derive(Debug)]
+pub(crate) struct Database {
+    pub(crate) address: Address,
+    pub(crate) tables: Tables,
+    /// The last server that has committed a change of this node's lease.
+    pub(crate) primary: watch::Sender<Server>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Role {
+    /// The channel finds the primary. Its statements return rows only if they have changed a lease.
+    Leases,
+    /// The channel only uses the primary that was found.
+    States,
+}
+
+/// A request in progress. Dropping it closes its connection, if it has one.
+struct Request<'a> {
+    channel: &'a Channel,
+    connection: Option<&'a Arc<Connection>>,
+}
+
+impl Channel {
+    /// Without a `first` connection, the first statement opens one.
+    pub(crate) fn new(
+        first: Option<Connection>,
+        role: Role,
+        database: &Arc<Database>,
+        request_timeout: Duration,
+    ) -> Self {
+        Self {
+            database: Arc::clone(database),
+            role,
+            request_timeout,
+            current: Mutex::new(first.map(Arc::new)),
+            connecting: Semaphore::new(1),
+            dialers: Vec::from_iter((0..database.address.hosts()).map(|_| Dialer::default())),
+            pooler: Semaphore::new(1),
+            lock_queues: LockQueues::default(),
+            lock_timeouts: AtomicU64::new(0),
+            reconnects: AtomicU64::new(0),
+            needs_more_time: AtomicBool::new(false),
+        }
+    }
+
+    /// Runs a statement once. On a direct connection, concurrent statements are pipelined.
+    pub(crate) async fn try_execute(
+        &self,
+        statement: &Statement<'_>,
+        parameters: Parameters<'_>,
+    ) -> Result<Vec<Row>, BackendError> {
+        let mut connection = self.connection().await?;
+        let mut permit = None;
+        if connection.is_pooled {
+            let next = async { Ok(self.pooler.acquire().await) };
+            permit = Some(within(self.request_timeout, next).await?);
+            // The request before this one may have dropped the connection.
+            connection = self.connection().await?;
+        }
+
+        // If the caller gives up, the next request to a pooler must not follow an unanswered one.
+        let mut request = Request {
+            channel: self,
+            connection: if permit.is_some() {
+                Some(&connection)
+            } else {
+                None
+            },
+        };
+        let rows = match self.role {
+            Role::Leases => self.change_lease(&connection, statement, parameters).await,
+            Role::States => self.on_primary(&connection, statement, parameters).await,
+        };
+
+        // Drop the connection even if the server answered, because it may no longer be the primary.
+        let has_failed = matches!(rows, Err(BackendError::Unavailable(_)));
+        request.connection = if has_failed { Some(&connection) } else { None };
+        drop(request);
+        if matches!(rows, Err(BackendError::Locked)) {
+            self.lock_timeouts.fetch_add(1, Ordering::Relaxed);
+        }
+        rows
+    }
+
+    /// Like [`Session::run`], but converts every error to [`BackendError::Unavailable`].
+    pub(crate) async fn query(
+        &self,
+        statement: &Statement<'_>,
+        parameters: Parameters<'_>,
+    ) -> Result<Vec<Row>, BackendError> {
+        self.run(statement, parameters)
+            .await
+            .map_err(|error| BackendError::Unavailable(error.to_string()))
+    }
+
+    /// Runs the `write` of one large commit. If the last one has timed out, the server gives this one
+    /// more time.
+    ///
+    /// The request keeps its own time-out, so an outage is noticed as early as ever. The server then
+    /// finishes the statement by itself, and a later attempt finds that the commit is stored.
+    pub(crate) async fn write_large<T>(
+        &self,
+        write: impl Future<Output = Result<T, BackendError>>,
+    ) -> Result<T, BackendError> {
+        let mut extended = None;
+        if self.needs_more_time.load(Ordering::Relaxed) {
+            let connection = self.connection().await?;
+            self.set(&connection, settings::LONG_TIMEOUT).await?;
+            extended = Some(connection);
+        }
+
+        let sent = Instant::now();
+        let outcome = write.await;
+        if outcome.is_ok() {
+            self.needs_more_time.store(false, Ordering::Relaxed);
+        } else if Pace::is_timeout(sent.elapsed()) {
+            self.handle_large_timeout();
+        }
+
+        if let Some(connection) = extended {
+            let _disconnected_otherwise = self.set(&connection, settings::USUAL_TIMEOUT).await;
+        }
+        outcome
+    }
+
+    /// Records that a request with a large commit has timed out.
+    pub(crate) fn handle_large_timeout(&self) {
+        self.needs_more_time.store(true, Ordering::Relaxed);
+    }
+
+    /// Counts the attempts that have failed with [`BackendError::Locked`].
+    pub(crate) fn lock_timeouts(&self) -> u64 {
+        self.lock_timeouts.load(Ordering::Relaxed)
+    }
+
+    /// Aborts the connection, which fails the running statements. The next statement reconnects.
+    pub(crate) fn disconnect(&self) {
+        if let Some(connection) = self.current.lock().take() {
+            connection.abort();
+        }
+    }
+
+    pub(crate) async fn close(&self) {
+        self.connecting.close();
+        for dialer in &self.dialers {
+            dialer.cancel();
+        }
+        let connection = self.current.lock().take();
+        if let Some(connection) = connection.and_then(Arc::into_inner) {
+            connection.close().await;
+        }
+    }
+
+    /// Changes a setting of `connection`, or else closes it.
+    async fn set(&self, connection: &Arc<Connection>, sql: &str) -> Result<(), BackendError> {
+        let mut request = Request {
+            channel: self,
+            connection: Some(connection),
+        };
+        within(self.request_timeout, connection.set(sql)).await?;
+        request.connection = None;
+        Ok(())
+    }
+
+    async fn change_lease(
+        &self,
+        connection: &Connection,
+        statement: &Statement<'_>,
+        parameters: Parameters<'_>,
+    ) -> Result<Vec<Row>, BackendError> {
+        let tables = &self.database.tables;
+        let server = connection.server;
+        let limit = self.request_timeout;
+        let rows = connection
+            .query(tables, statement, parameters, limit)
+            .await?;
+        if rows.is_empty() {
+            // Nothing was committed, so this may be a former primary that never had the lease.
+            connection.query(tables, &sql::CONFIRM, &[], limit).await?;
+        } else {
+            let replace = |primary: &mut Server| std::mem::replace(primary, server).id != server.id;
+            self.database.primary.send_if_modified(replace);
+        }
+        Ok(rows)
+    }
+
+    /// Runs a statement, but gives up as soon as another server is the primary.
+    async fn on_primary(
+        &self,
+        connection: &Connection,
+        statement: &Statement<'_>,
+        parameters: Parameters<'_>,
+    ) -> Result<Vec<Row>, BackendError> {
+        let tables = &self.database.tables;
+        let limit = self.request_timeout;
+        tokio::select! {
+            biased;
+            () = self.database.primary_is(|id| id != connection.server.id) => {
+                Err(BackendError::Unavailable("another server is now the primary".into()))
+            }
+            rows = connection.query(tables, statement, parameters, limit) => rows,
+        }
+    }
+
+    async fn connection(&self) -> Result<Arc<Connection>, BackendError> {
+        match self.connected() {
+            Some(connection) => Ok(connection),
+            None => Box::pin(self.reconnect()).await,
+        }
+    }
+
+    fn connected(&self) -> Option<Arc<Connection>> {
+        let connection = match &*self.current.lock() {
+            Some(connection) if !connection.is_closed() => Arc::clone(connection),
+            Some(_) | None => return None,
+        };
+        let is_primary = connection.server.id == self.database.primary.borrow().id;
+        if is_primary || self.role == Role::Leases {
+            Some(connection)
+        } else {
+            None
+        }
+    }
+
+    async fn reconnect(&self) -> Result<Arc<Connection>, BackendError> {
+        let permit = within(ATTEMPT_TIMEOUT, async {
+            Ok(self.connecting.acquire().await)
+        });
+        let Ok(_permit) = permit.await? else {
+            return Err(BackendError::Unavailable("the store is closed".into()));
+        };
+        if let Some(connection) = self.connected() {
+            return Ok(connection);
+        }
+        let last = self.database.primary.borrow().host;
+        let attempt = |host: usize| {
+            let login = Box::pin(Arc::clone(&self.database).connect(host, self.role));
+            within(ATTEMPT_TIMEOUT, self.dialers[host].attempt(login))
+        };
+        let connection = Arc::new(hosts::first_of(self.dialers.len(), last, attempt).await?);
+        for dialer in &self.dialers {
+            dialer.cancel();
+        }
+        self.reconnects.fetch_add(1, Ordering::Relaxed);
+        *self.current.lock() = Some(Arc::clone(&connection));
+        Ok(connection)
+    }
+}
+
+impl Session for Channel {
+    /// Runs a statement, and repeats it for some seconds while it meets a lock.
+    async fn run(
+        &self,
+        statement: &Statement<'_>,
+        parameters: Parameters<'_>,
+    ) -> Result<Vec<Row>, BackendError> {
+        let attempt = || self.try_execute(statement, parameters);
+        self.lock_queues.run(statement.text, attempt).await
+    }
+
+    fn reconnects(&self) -> u64 {
+        self.reconnects.load(Ordering::Relaxed)
+    }
+}
+
+impl Database {
+    async fn primary_is(&self, is_wanted: impl Fn(i64) -> bool) {
+        let mut primary = self.primary.subscribe();
+        let found = primary.wait_for(|server| is_wanted(server.id)).await;
+        drop(found.expect("`self` has the sender"));
+    }
+
+    /// Connects to one host, if it has this store and is the primary.
+    async fn connect(self: Arc<Self>, host: usize, role: Role) -> Result<Connection, LoginError> {
+        let address = &self.address;
+        let tables = &self.tables;
+        let connection = Connection::open(address, host).await?;
+        connection.check_visible(&tables.namespace).await?;
+        let (found, schema) = connection.store(&tables.namespace).await?;
+        schema
+            .check()
+            .map_err(|newer| LoginError::new(Cause::Refused, newer))?;
+        if found.id != tables.id {
+            return Err(LoginError::new(
+                Cause::Refused,
+                "the database now has another store; restart this node if that is intended",
+            ));
+        }
+
+        match role {
+            Role::Leases if address.hosts() == 1 => {}
+            // A former primary still accepts logins, but can't commit without its standby.
+            Role::Leases => {
+                connection
+                    .query(tables, &sql::CONFIRM, &[], LOGIN_TIME_MAX)
+                    .await?;
+            }
+            Role::States => {
+                let renewed = self.primary_is(|id| id == connection.server.id);
+                timeout(PRIMARY_TIMEOUT, renewed)
+                    .await
+                    .map_err(|_elapsed| {
+                        BackendError::Unavailable(
+                            "this server has not renewed the lease yet".into(),
+                        )
+                    })?;
+                return Ok(connection.with_short_waits().await?);
+            }
+        }
+        Ok(connection)
+    }
+}
+
+impl Drop for Request<'_> {
+    fn drop(&mut self) {
+        if let Some(connection) = self.connection {
+            let mut current = self.channel.current.lock();
+            current.take_if(|current| Arc::ptr_eq(current, connection));
+            connection.abort();
+        }
+    }
+}

@@ -1,0 +1,444 @@
+//! `Connection`: one connection to a server, direct or through a pooler.
+
+use std::collections::BTreeMap;
+use std::future::poll_fn;
+use std::sync::atomic::AtomicBool;
+use std::sync::atomic::Ordering::Relaxed;
+use std::time::Duration;
+
+use noex_core::task;
+use noex_durable::backend::BackendError;
+use parking_lot::Mutex;
+use tokio::runtime::Handle;
+use tokio::task::JoinHandle;
+use tokio::time::timeout;
+use tokio_postgres::error::SqlState;
+use tokio_postgres::types::{FromSql, ToSql, Type};
+use tokio_postgres::{AsyncMessage, Client, Error, Row};
+
+use super::pooler;
+use super::timeouts::CONNECT_TIMEOUT;
+use crate::postgres::endpoint::address::Address;
+use crate::postgres::endpoint::login::{Cause, LoginError};
+use crate::postgres::statements::errors::{self, unavailable};
+use crate::postgres::statements::session::{Parameters, READER, WRITER};
+use crate::postgres::statements::sql::{self, Statement};
+use crate::postgres::statements::standby_wait::{MAY_EMIT, StandbyWait};
+use crate::postgres::statements::{numbers, partitions, progress, row_security, settings};
+use crate::schema::Schema;
+
+const CLOSE_TIMEOUT: Duration = Duration::from_millis(100);
+
+/// The error of [`Connection::store`] for tables without their data.
+pub(crate) const NO_ROW: &str = "`noex_store` has no row, as after a schema-only dump";
+
+#[derive(Debug)]
+pub(crate) struct Connection {
+    client: Client,
+    prepared: Mutex<BTreeMap<Box<str>, tokio_postgres::Statement>>,
+    driver: Driver,
+    pub(crate) server: Server,
+    /// If this is set, each statement can run in another session, which other clients use too.
+    pub(crate) is_pooled: bool,
+    /// Whether this user was subject to row security at the login.
+    has_row_security: bool,
+    /// Whether [`numbers::CATCH_UP`] has run. The next connection may lead to another database.
+    has_caught_up: AtomicBool,
+    /// The rights that its statements need.
+    rights: &'static [&'static str],
+    standby_wait: StandbyWait,
+    /// See [`Self::with_short_waits`].
+    has_short_waits: bool,
+}
+
+/// A running database server.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Server {
+    /// The index of the host through which it was reached.
+    pub(crate) host: usize,
+    /// See [`sql::SERVER`].
+    pub(crate) id: i64,
+}
+
+/// The tables of a store.
+#[derive(Debug)]
+pub(crate) struct Tables {
+    /// The id of the store.
+    pub(crate) id: i64,
+    /// The quoted name of the database schema.
+    pub(crate) namespace: String,
+}
+
+/// The task that drives the socket of the connection. If it ends, all requests on the connection
+/// fail.
+#[derive(Debug)]
+struct Driver(JoinHandle<()>);
+
+impl Connection {
+    pub(crate) async fn open(address: &Address, host: usize) -> Result<Self, LoginError> {
+        let (client, mut socket) = Box::pin(address.log_in(host, CONNECT_TIMEOUT)).await?;
+        // A panic closes the connection, and the next request opens a new one.
+        let driver = Driver(task::spawn_on(&Handle::current(), async move {
+            while let Some(Ok(message)) = poll_fn(|cx| socket.poll_message(cx)).await {
+                // If the server's wait for its standby is cancelled, the commit succeeds with only
+                // a warning, but may not be replicated. Close the connection to fail the request.
+                if let AsyncMessage::Notice(notice) = &message
+                    && notice.file() == Some("syncrep.c")
+                {
+                    return;
+                }
+            }
+        }));
+        Ok(Self::set_up(client, driver, host).await?)
+    }
+
+    async fn set_up(client: Client, driver: Driver, host: usize) -> Result<Self, BackendError> {
+        let identify = format!(
+            "SELECT {}, pg_backend_pid(), current_setting('synchronous_standby_names') <> '', {}, \
+             {MAY_EMIT}",
+            sql::SERVER,
+            row_security::IS_ACTIVE
+        );
+        let row = client
+            .query_typed_one(&identify, &[])
+            .await
+            .map_err(|error| unavailable(&error))?;
+        let id = field(&row, 0)?;
+        let pid = field(&row, 1)?;
+        let has_standby: bool = field(&row, 2)?;
+
+        // A wait for the standby goes on after its client has left. If each retry added one, they
+        // would use up the server's connections. A user that may not see the waits goes on.
+        if has_standby && let Ok(Some(_)) = client.query_typed_opt(sql::STALLED, &[]).await {
+            return Err(BackendError::Unavailable(
+                "commits are waiting for the synchronous standby".into(),
+            ));
+        }
+
+        let is_pooled = pooler::is_pooled(&client, pid).await;
+        if !is_pooled {
+            client
+                .batch_execute(&settings::for_session())
+                .await
+                .map_err(|error| unavailable(&error))?;
+        }
+
+        let standby_wait = if field(&row, 4)? {
+            StandbyWait::Message
+        } else {
+            StandbyWait::RowLock
+        };
+        Ok(Self {
+            client,
+            prepared: Mutex::default(),
+            driver,
+            server: Server { host, id },
+            is_pooled,
+            has_row_security: field(&row, 3)?,
+            has_caught_up: AtomicBool::new(false),
+            rights: WRITER,
+            standby_wait,
+            has_short_waits: false,
+        })
+    }
+
+    /// Lets reads [write nothing](StandbyWait::Never).
+    pub(crate) fn read_only(self) -> Self {
+        Self {
+            rights: READER,
+            standby_wait: StandbyWait::Never,
+            ..self
+        }
+    }
+
+    /// Makes statements fail with [`BackendError::Locked`] after [`settings::LOCK_TIMEOUT`].
+    pub(crate) async fn with_short_waits(mut self) -> Result<Self, BackendError> {
+        if !self.is_pooled {
+            let set = format!("SET lock_timeout = '{}'", settings::LOCK_TIMEOUT);
+            self.client
+                .batch_execute(&set)
+                .await
+                .map_err(|error| unavailable(&error))?;
+        }
+        self.has_short_waits = true;
+        Ok(self)
+    }
+
+    /// Closes the connection gracefully, so that the server does not log a lost connection.
+    pub(crate) async fn close(mut self) {
+        drop(self.client);
+        let _closed_anyway = timeout(CLOSE_TIMEOUT, &mut self.driver.0).await;
+    }
+
+    /// Runs a statement. `limit` applies to each round trip: the first run of a statement has two.
+    pub(crate) async fn query(
+        &self,
+        tables: &Tables,
+        statement: &Statement<'_>,
+        parameters: Parameters<'_>,
+        limit: Duration,
+    ) -> Result<Vec<Row>, BackendError> {
+        if !self.has_caught_up.load(Relaxed) && numbers::are_drawn_by(statement) {
+            self.run(tables, &numbers::CATCH_UP, &[], limit).await?;
+            self.has_caught_up.store(true, Relaxed);
+        }
+        let rows = self.run(tables, statement, parameters, limit).await?;
+        progress::add_rows(rows.len());
+        Ok(rows)
+    }
+
+    /// Changes a setting of the session. Behind a pooler, this does nothing.
+    pub(crate) async fn set(&self, sql: &str) -> Result<(), BackendError> {
+        if self.is_pooled {
+            return Ok(());
+        }
+        let set = self.client.batch_execute(sql).await;
+        set.map_err(|error| unavailable(&error))
+    }
+
+    /// Runs several statements in one transaction.
+    pub(crate) async fn run_script(&self, sql: &str) -> Result<(), BackendError> {
+        self.script(sql).await.map_err(|error| unavailable(&error))
+    }
+
+    /// Runs a script that alters the tables in the database schema `namespace`. If it can't lock
+    /// them, the error names the transactions that have used them for the whole time.
+    pub(crate) async fn alter_tables(
+        &self,
+        namespace: &str,
+        sql: &str,
+    ) -> Result<(), BackendError> {
+        let before = self.list(sql::TRANSACTIONS, namespace).await?;
+        let Err(error) = self.script(sql).await else {
+            return Ok(());
+        };
+
+        let mut clients: Vec<String> = Vec::new();
+        if error.code() == Some(&SqlState::LOCK_NOT_AVAILABLE) {
+            for row in self.catalog_rows(sql::TRANSACTIONS, namespace).await? {
+                if before.contains(&field(&row, 0)?) {
+                    clients.push(field(&row, 1)?);
+                }
+            }
+        }
+        if clients.is_empty() {
+            return Err(unavailable(&error));
+        }
+        Err(BackendError::Unavailable(format!(
+            "{}: open transactions use the tables, as a backup or a prepared message does, and \
+             must end first: {}",
+            errors::describe(&error),
+            clients.join(", ")
+        )))
+    }
+
+    /// Returns the name of the database, and its database schema with the tables, if there is one.
+    pub(crate) async fn location(&self) -> Result<(String, Option<String>), BackendError> {
+        let row = self.client.query_typed_one(sql::LOCATION, &[]).await;
+        row.and_then(|row| Ok((row.try_get(0)?, row.try_get(1)?)))
+            .map_err(|error| unavailable(&error))
+    }
+
+    /// Fails with the remedy if this user may not see all states and leases in the database schema
+    /// `namespace`.
+    pub(crate) async fn check_visible(&self, namespace: &str) -> Result<(), LoginError> {
+        if !self.has_row_security {
+            return Ok(());
+        }
+        let parameters: [(&(dyn ToSql + Sync), Type); 2] =
+            [(&namespace, Type::TEXT), (&self.rights, Type::TEXT_ARRAY)];
+        let row = self
+            .client
+            .query_typed_one(row_security::HIDDEN, &parameters)
+            .await
+            .map_err(|error| unavailable(&error))?;
+        let Some(tables) = field::<Option<Vec<String>>>(&row, 0)? else {
+            return Ok(());
+        };
+        let remedy = row_security::remedy(&tables, field(&row, 1)?, self.rights);
+        Err(LoginError::new(Cause::Refused, remedy))
+    }
+
+    /// Returns the tables and the schema of the store in the database schema `namespace`.
+    pub(crate) async fn store(&self, namespace: &str) -> Result<(Tables, Schema), BackendError> {
+        let text = sql::STORE.text(namespace, "true", StandbyWait::Never);
+        let row = match self.client.query_typed_opt(&text, &[]).await {
+            Ok(Some(row)) => row,
+            Ok(None) => return Err(BackendError::Unavailable(NO_ROW.into())),
+            Err(error) => return Err(unavailable(&error)),
+        };
+        let number = |stored: Option<i64>| Some(u32::try_from(stored?).unwrap_or(u32::MAX));
+        let schema = Schema {
+            version: number(field(&row, 1)?).unwrap_or(Schema::FIRST.version),
+            revision: number(field(&row, 2)?).unwrap_or(Schema::FIRST.revision),
+        };
+        let id = field(&row, 0)?;
+        let namespace = namespace.into();
+        Ok((Tables { id, namespace }, schema))
+    }
+
+    /// Runs a query of the catalogs, with `text` as its parameter.
+    pub(crate) async fn catalog_rows(
+        &self,
+        query: &str,
+        text: &str,
+    ) -> Result<Vec<Row>, BackendError> {
+        let parameters: [(&(dyn ToSql + Sync), Type); 1] = [(&text, Type::TEXT)];
+        self.client
+            .query_typed(query, &parameters)
+            .await
+            .map_err(|error| unavailable(&error))
+    }
+
+    /// Returns the first column of [`catalog_rows`](Self::catalog_rows).
+    pub(crate) async fn list(&self, query: &str, text: &str) -> Result<Vec<String>, BackendError> {
+        let rows = self.catalog_rows(query, text).await?;
+        rows.iter().map(|row| field(row, 0)).collect()
+    }
+
+    pub(crate) fn abort(&self) {
+        self.driver.0.abort();
+    }
+
+    pub(crate) fn is_closed(&self) -> bool {
+        self.client.is_closed()
+    }
+
+    async fn script(&self, sql: &str) -> Result<(), Error> {
+        let script = format!("{} {sql}", settings::for_script());
+        self.client.batch_execute(&script).await
+    }
+
+    async fn run(
+        &self,
+        tables: &Tables,
+        statement: &Statement<'_>,
+        parameters: Parameters<'_>,
+        limit: Duration,
+    ) -> Result<Vec<Row>, BackendError> {
+        let rows = if self.is_pooled {
+            timeout(limit, self.query_pooled(tables, statement, parameters)).await
+        } else {
+            let prepared = self.prepare(tables, statement, limit).await?;
+            timeout(limit, self.client.query(&prepared, parameters)).await
+        };
+        let rows = rows.map_err(|_elapsed| no_answer(limit))?;
+        rows.map_err(|error| {
+            if self.is_lock_timeout(&error) {
+                BackendError::Locked
+            } else {
+                errors::classify(&error, statement)
+            }
+        })
+    }
+
+    /// Sends the text of the statement together with its parameters, and leaves nothing in the
+    /// session. The statement itself checks that the pooler has not changed the server or the store.
+    async fn query_pooled(
+        &self,
+        tables: &Tables,
+        statement: &Statement<'_>,
+        parameters: Parameters<'_>,
+    ) -> Result<Vec<Row>, Error> {
+        let required = format!(
+            "{} = {} AND (SELECT id FROM {{schema}}.noex_store) = {}",
+            sql::SERVER,
+            self.server.id,
+            tables.id
+        );
+        let lock_timeout = if self.has_short_waits {
+            settings::LOCK_TIMEOUT
+        } else {
+            "5s"
+        };
+        let guard = settings::for_statement(&required, lock_timeout);
+        let text = self.text(tables, statement, &guard);
+        let types = statement.types.iter().cloned();
+        let parameters = Vec::from_iter(parameters.iter().copied().zip(types));
+
+        if self.has_short_waits || self.rights == READER {
+            let begin = settings::for_transaction(lock_timeout);
+            // All three are sent at once. After an error, the `COMMIT` rolls back.
+            let (begun, rows, committed) = tokio::join!(
+                biased;
+                self.client.batch_execute(&begin),
+                self.client.query_typed(&text, &parameters),
+                self.client.batch_execute("COMMIT"),
+            );
+            begun?;
+            let rows = rows?;
+            committed?;
+            return Ok(rows);
+        }
+
+        // Here the isolation level is the default of the server, which may be a stricter one.
+        loop {
+            match self.client.query_typed(&text, &parameters).await {
+                Err(error) if error.code() == Some(&SqlState::T_R_SERIALIZATION_FAILURE) => {}
+                rows => return rows,
+            }
+        }
+    }
+
+    fn is_lock_timeout(&self, error: &Error) -> bool {
+        self.has_short_waits && error.code() == Some(&SqlState::LOCK_NOT_AVAILABLE)
+    }
+
+    async fn prepare(
+        &self,
+        tables: &Tables,
+        statement: &Statement<'_>,
+        limit: Duration,
+    ) -> Result<tokio_postgres::Statement, BackendError> {
+        if let Some(prepared) = self.prepared.lock().get(statement.text) {
+            return Ok(prepared.clone());
+        }
+
+        let text = self.text(tables, statement, "true");
+        let prepared = timeout(limit, self.client.prepare_typed(&text, statement.types))
+            .await
+            .map_err(|_elapsed| no_answer(limit))?
+            .map_err(|error| {
+                if self.is_lock_timeout(&error) {
+                    BackendError::Locked
+                } else {
+                    unavailable(&error)
+                }
+            })?;
+
+        self.prepared
+            .lock()
+            .insert(statement.text.into(), prepared.clone());
+        Ok(prepared)
+    }
+
+    fn text(&self, tables: &Tables, statement: &Statement<'_>, guard: &str) -> String {
+        let namespace = &tables.namespace;
+        let guard = partitions::extend_guard(guard, statement);
+        let text = statement.text(namespace, &guard, self.standby_wait);
+        row_security::guarded(statement, text, namespace, self.has_row_security)
+    }
+}
+
+impl Drop for Driver {
+    fn drop(&mut self) {
+        self.0.abort();
+    }
+}
+
+pub(crate) async fn within<T>(
+    limit: Duration,
+    request: impl Future<Output = Result<T, BackendError>>,
+) -> Result<T, BackendError> {
+    timeout(limit, request)
+        .await
+        .map_err(|_elapsed| no_answer(limit))?
+}
+
+fn field<'a, T: FromSql<'a>>(row: &'a Row, index: usize) -> Result<T, BackendError> {
+    row.try_get(index).map_err(|error| unavailable(&error))
+}
+
+pub(crate) fn no_answer(limit: Duration) -> BackendError {
+    BackendError::Unavailable(format!("no answer from the database within {limit:?}"))
+}

@@ -1,0 +1,13 @@
+//! Finding the primary, and staying connected to it.
+
+pub(super) mod timeouts;
+mod pooler;
+pub(super) mod hosts;
+mod login_backoff;
+pub(super) mod connection;
+mod dialer;
+mod lock_queues;
+pub(super) mod channel;
+pub(super) mod primary;
+mod probe;
+pub(super) mod locate;

@@ -1,0 +1,9 @@
+//! Where a server is, and how to log in there, with or without TLS.
+
+mod certificate;
+mod verifier;
+pub(super) mod tls;
+pub(super) mod login;
+pub(super) mod address;
+pub(super) mod first_release;
+pub(super) mod host_addrs;

@@ -1,0 +1,6 @@
+//! The backend of a node, which implements the traits of `noex-durable`.
+
+mod lease_thread;
+mod server_clock;
+mod auxiliary_tables;
+pub(super) mod postgres_store;
