@@ -115,10 +115,10 @@ pub(crate) async fn main() -> Result<(), Box<dyn Error>> {
         .router()
         .route("/{node}/{action}", get(act));
     let listener = TcpListener::bind("127.0.0.1:0").await?;
+    // A program that has polled this gets time after a signal, so tests can see it stopping.
+    futures_util::FutureExt::now_or_never(shutdown_signal());
     println!("ready {}\n{}", node.id(), listener.local_addr()?.port());
     noex::spawn(axum::serve(listener, routes.layer(from_fn(trace_request))).into_future());
-    // After a signal, the program takes its time, so that tests can see it stopping.
-    noex::spawn(shutdown_signal());
     copy(&mut stdin(), &mut sink()).await?;
     Ok(())
 }
