@@ -9,12 +9,14 @@ use std::time::{Duration, Instant};
 use futures_util::{StreamExt, stream};
 use noex::prelude::*;
 use noex_testkit::{
-    NodeCommand, PostgresServer, Process, SECRET, eventually_within, example, quick_or_thorough,
+    NodeCommand, PostgresServer, Process, SECRET, eventually_within, example, free_port,
+    quick_or_thorough,
 };
 use tempfile::TempDir;
 use test_stores::heavy::{Heavy, HeavyClient};
 use test_stores::wait::TIMEOUT;
 
+use crate::deploy::http_load::request;
 use crate::stores::host::start_caller;
 
 /// Returns the memory of a node, in MiB.
@@ -156,8 +158,10 @@ async fn a_percentage_follows_the_limit_of_a_hidden_parent_cgroup() {
     fs::create_dir(format!("{root}/memory")).unwrap();
     let script = r#"mount --bind "$0" /sys/fs/cgroup && exec "$@""#;
     let prefix = ["unshare", "--mount", "sh", "-c", script, root].map(str::to_owned);
+    let port = free_port();
     let host = command("a", "80%")
         .prefix(prefix.into())
+        .variable("NOEX_HTTP", port)
         .store(&format!("file:{root}/store.db"))
         .variable("TEST_HOSTS", 1)
         .log("info")
@@ -168,12 +172,20 @@ async fn a_percentage_follows_the_limit_of_a_hidden_parent_cgroup() {
 
     logs("no container limit is visible").await;
     for (total, line) in [
-        (250, "limit_mib=200 total_mib=250"),
+        (250_u64, "limit_mib=200 total_mib=250"),
         (500, "limit_mib=400 total_mib=500"),
     ] {
         let stat = format!("hierarchical_memory_limit {}\n", total << 20);
         fs::write(format!("{root}/memory/memory.stat"), stat).unwrap();
         logs(line).await;
+
+        eventually_within(TIMEOUT, "the metric has the new limit", async || {
+            let metrics = request(([127, 0, 0, 1], port).into(), "GET /metrics", TIMEOUT).unwrap();
+            let (_, rest) = metrics.split_once("\nnoex_memory_limit_bytes ").unwrap();
+            let bytes: u64 = rest.lines().next().unwrap().parse().unwrap();
+            bytes >> 20 == total * 80 / 100
+        })
+        .await;
     }
 }
 
