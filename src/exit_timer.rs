@@ -1,4 +1,4 @@
-//! The timer that ends a program whose shutdown is blocked.
+//! The timer that ends the program if its shutdown is blocked.
 
 use std::future::pending;
 use std::process::ExitCode;

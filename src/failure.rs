@@ -1,4 +1,4 @@
-//! Stops a node whose vital task has died.
+//! Stops the node when a vital task dies.
 
 use noex_core::process::catch_future;
 use noex_core::stop_budget::StopBudget;

@@ -31,7 +31,7 @@ pub(crate) struct Session {
     uses: u32,
     /// The job that the turn waits for.
     job: Option<JobId>,
-    /// The tools whose output has not arrived, including those of cancelled turns. It is `None` in
+    /// The tools that have not returned yet, including those of cancelled turns. It is `None` in
     /// a state from an earlier version of this program, which could not delete a session.
     tools: Option<BTreeSet<JobId>>,
     /// The tool that waits for the user, and the number of its entry.

@@ -88,7 +88,7 @@ fn total_from(read: impl Fn(&Path) -> io::Result<String>) -> Option<Total> {
             // A missing file sets no limit, nor does one that says `max`.
             let limit = field(&read(&root.join(group).join(file))?, name);
             limits.extend(limit);
-            // This value covers the ancestors, whose statistics are slow to read.
+            // This value covers the ancestors, so skip their statistics, which are slow to read.
             if file == "memory.stat" && limit.is_some() {
                 break;
             }

@@ -184,7 +184,7 @@ impl Scanner {
         }
         let calls = history.missed_calls_since(before);
         // A short stall of the store causes no warning. Ordinary nodes still count these calls,
-        // which excuses a canary whose scans have missed the same stall.
+        // so a canary is not blamed if its own scans missed the same stall.
         let is_excused = || history.was_stalled_since(before) && share_of(node).slots() > Some(0);
         if calls > 0 && !is_excused() {
             self.missed_calls.push((server_type(process), key(), calls));
@@ -256,7 +256,7 @@ impl Scanner {
     }
 }
 
-/// Whether `process` is an entity, a part of noex, or a server whose state can be stored.
+/// Whether `process` is an entity, a part of noex, or a server that can store its state.
 fn may_need_store(node: &LocalNode, process: &ProcessSummary, catalog: &[CatalogEntry]) -> bool {
     let server = server_type(process);
     let is_storable = |entry: &CatalogEntry| entry.server == server && entry.format.is_some();

@@ -31,7 +31,7 @@ impl Tasks {
         }
     }
 
-    /// Like [`spawn`](Self::spawn), for work whose panic must not end the calling process.
+    /// Like [`spawn`](Self::spawn), but a panic in `work` does not end the calling process.
     pub(crate) fn spawn_unlinked(&mut self, work: impl Future<Output = ()> + Send + 'static) {
         // Remove finished tasks only after the number of tasks has doubled, so that the average
         // cost of adding a task is constant.

@@ -1,4 +1,4 @@
-//! Standard error, whose reader can stall. `docs/design/health.md` has the reasons.
+//! Copes with a stalled reader of standard error. `docs/design/health.md` has the reasons.
 
 #[cfg(unix)]
 mod unix;

@@ -18,7 +18,7 @@ impl CallKind {
         Self(hasher.finish())
     }
 
-    /// Returns the kind of an encoded call. A variant is a map with one entry, whose key is its name.
+    /// Returns the kind of an encoded call. A variant is a one-entry map, keyed by its name.
     /// All other calls of a protocol have the same kind.
     #[must_use]
     pub fn of_encoded(protocol: u64, payload: &[u8]) -> Self {

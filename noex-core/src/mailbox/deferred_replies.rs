@@ -130,7 +130,7 @@ mod tests {
         CallTime::new(ms(5_000), ms(left), false)
     }
 
-    /// Times three calls with so much time `left`, whose replies take `time`.
+    /// Times three calls. Each has `left` until its deadline, and its reply takes `time`.
     fn after_replies(left: u64, time: u64) -> DeferredReplies {
         let call = call(left);
         let mut replies = DeferredReplies::default();

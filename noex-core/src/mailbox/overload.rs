@@ -24,7 +24,7 @@ pub type RefusableKind = fn(&Inbound) -> Option<CallKind>;
 pub(super) struct Behind {
     lag: Lag,
     kind_of: RefusableKind,
-    /// The calls whose replies are being timed.
+    /// The pending replies that are being timed.
     watches: Vec<(CallKind, ReplyWatch)>,
 }
 

@@ -40,7 +40,7 @@ pub(crate) const ROSTER: u8 = 0xff;
 const RETRY_DELAY_MIN: Duration = Duration::from_millis(2);
 pub(crate) const RETRY_DELAY_MAX: Duration = Duration::from_millis(100);
 
-/// The format number of a claim whose version is too low to be an epoch. See [`Attempt`].
+/// The format number that marks a claim's version as too low for an epoch. See [`Attempt`].
 const RESERVED: u32 = 1;
 
 /// How many released claims a lease remembers.

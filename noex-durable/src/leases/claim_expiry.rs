@@ -1,4 +1,4 @@
-//! Deletes the free claims of dynamic children, whose ids may never be used again.
+//! Deletes the free claims of dynamic children, because their ids may never be used again.
 //!
 //! The store purges a deleted row after a day, and its version with it. So one row, the *watermark*,
 //! is raised to that version first, and the next claim of the same child continues above it.
@@ -29,7 +29,7 @@ const PAGE_SIZE: usize = 256;
 /// How often a node tries to raise the watermark, before it leaves its claims to the next scan.
 const RAISES_MAX: u32 = 10;
 
-/// Returns the key of the row whose version is at least the epoch of every deleted claim.
+/// Returns the key of the watermark row. Its version is at least the epoch of every deleted claim.
 pub(super) fn watermark_key() -> Key {
     Key::claim(b"\xfdexpired")
 }

@@ -24,7 +24,7 @@ pub struct DistributedSupervisorBuilder {
     pub(crate) workers: Option<Workers>,
     pub(super) children: Vec<PlacedSpec>,
     pub(super) factory: Option<Factory>,
-    /// The dynamic supervisor whose list this one follows, or whose coordinator it runs.
+    /// The dynamic supervisor's name. It is set for its hosts and for its coordinator's supervisor.
     pub(super) list_name: Option<Arc<str>>,
 }
 
@@ -52,7 +52,7 @@ impl DistributedSupervisor {
         }
     }
 
-    /// Returns a builder for a supervisor whose children are started and terminated at run time,
+    /// Returns a builder for a dynamic supervisor. Start and terminate its children at run time,
     /// from any node, with [`DynamicChildren`](crate::DynamicChildren).
     ///
     /// `describe` gets the id and the arguments of a child. It runs on the child's node before each

@@ -24,7 +24,7 @@ impl Factory {
         Self(Arc::new(move |id, args| Ok(make(id, decode_value(args)?))))
     }
 
-    /// Returns the specification. If there is none, returns one whose start fails with the cause.
+    /// Builds the child spec. If that fails, the returned spec reports the error at each start.
     pub(super) fn spec(&self, id: &ChildId, args: &[u8]) -> PlacedSpec {
         let cause = match catch(|| (self.0)(id, args)) {
             Ok(Ok(spec)) => return PlacedSpec::with_id(spec, Arc::clone(id)),

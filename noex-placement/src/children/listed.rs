@@ -239,7 +239,7 @@ impl Children {
         self.listed.inputs.push_back(Input::Removed { item });
     }
 
-    /// Forgets a removed child whose processes have ended.
+    /// Forgets a removed child after its processes have exited.
     pub(super) fn complete_removal(&mut self, item: &ItemId) {
         let Some(child) = self.listed.children.remove(item) else {
             return;

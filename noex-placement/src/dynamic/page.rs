@@ -85,7 +85,7 @@ impl Page {
     }
 
     /// Merges another copy. An entry is dropped if either copy has seen it, but no longer has it.
-    /// Returns the ids whose entries have changed.
+    /// Returns the ids of the changed entries.
     pub(super) fn merge(&mut self, other: &Self, wall: Duration) -> BTreeSet<ChildId> {
         let mut changed = BTreeSet::new();
         for (id, entries) in &mut self.children {

@@ -27,7 +27,7 @@ impl Suspicion {
         }
     }
 
-    /// Handles the crash of the holder, whose claim had this state.
+    /// Handles the crash of the holder. `probation` is the last state of its claim.
     pub(crate) const fn holder_crashed(&mut self, probation: Probation) {
         match probation {
             Probation::New => self.crashes = self.crashes.saturating_add(1),

@@ -33,7 +33,7 @@ impl HostStore {
         })
     }
 
-    /// Returns the store of a host with a dynamic list, whose formats are not known in advance.
+    /// Returns the store of a host with a dynamic list. Its formats are not known in advance.
     pub(super) const fn without_formats(id: u64) -> Self {
         Self {
             id,

@@ -31,7 +31,7 @@ pub(super) struct SystemGauge {
 }
 
 impl SystemGauge {
-    /// Returns `None` on a system whose memory can't be measured.
+    /// Returns `None` if memory can't be measured on this system.
     pub(super) fn new() -> Option<Self> {
         memory::usage()?;
         let total = Mutex::new((memory::total()?, now() + TOTAL_INTERVAL));

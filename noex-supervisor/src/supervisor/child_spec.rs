@@ -383,7 +383,7 @@ impl PlacedSpec {
         Self(ChildSpec { id, ..spec })
     }
 
-    /// Describes a permanent child whose starts all fail with `reason`.
+    /// Describes a permanent child that always fails to start, with `reason`.
     #[must_use]
     pub fn failing(id: Arc<str>, reason: ExitReason) -> Self {
         Self(ChildSpec::with_start(id, move |_, _| -> StartFuture {

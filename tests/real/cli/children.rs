@@ -198,7 +198,7 @@ impl Site {
         children.start_child(id, self.fault(fault)).await.unwrap()
     }
 
-    /// Kills children, whose next starts then end with `outcome`.
+    /// Kills children, and makes their next starts end with `outcome`.
     fn break_children(&self, pids: &[Pid], fault: &str, outcome: &str) {
         fs::write(self.fault(fault), outcome).unwrap();
         let node = self.node.local();

@@ -117,7 +117,7 @@ struct Schedule {
     tickers: u64,
     /// The sizes of the process in MiB, each with how long it lasts.
     sizes: Vec<(usize, Duration)>,
-    /// Meanwhile, new keys get calls at this interval, whose handlers take this time.
+    /// Meanwhile, new keys get calls at this interval, and each handler takes this time.
     call_interval: Duration,
     handler_time: Duration,
 }

@@ -90,7 +90,7 @@ fn reporting(kinds: &[EventKind]) -> Report {
     }
 }
 
-/// Returns what a client gets from a cluster whose nodes have these reports.
+/// Returns what a client gets if the nodes send these reports.
 fn moment(reports: &[Report]) -> Value {
     let briefs = reports.iter().enumerate().map(|(node, report)| {
         let brief = Brief {

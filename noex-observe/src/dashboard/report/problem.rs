@@ -35,7 +35,7 @@ pub(crate) struct Problem {
     /// If the problem is an overload, the types of the servers that refuse calls.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub(crate) overloaded: BTreeSet<String>,
-    /// A type of servers whose overload would explain this problem.
+    /// If this server type is overloaded, that explains the problem.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) symptom_of: Option<String>,
 }

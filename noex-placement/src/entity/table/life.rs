@@ -107,7 +107,7 @@ pub(crate) fn ended(kind: &'static Kind, entry: Entry, ending: &mut Ending<'_>) 
     }
 }
 
-/// Restarts an active entity whose slot another node has taken without a handover. Its key follows
+/// Restarts an active entity after another node took its slot without a handover. Its key follows
 /// the slot like any resident, so this node remembers it until a holder has answered.
 fn continue_evicted(entities: Entities<'_>, slot: &mut Slot, key: &EncodedKey) {
     slot.restarts.remove(key);

@@ -48,7 +48,7 @@ macro_rules! remnant_layout {
 }
 pub(crate) use remnant_layout;
 
-/// The data of a timer: a MessagePack map, whose first field can be the time of the last run.
+/// The data of a timer: a MessagePack map. Its first field can be the time of the last run.
 macro_rules! timer_layout {
     (hex_with_run) => {
         "83a472616e67cf"
