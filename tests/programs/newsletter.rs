@@ -29,7 +29,7 @@ impl Newsletter {
 
     #[cast]
     async fn send_batch(&self, cursor: u64, text: String, cx: &mut Context<Self>) {
-        // After a panic, the message is tried again.
+        // After a panic, the message is retried.
         let batch = cx.log().after(cursor, BATCH).await.expect("the log is readable");
         for (_, reader) in &batch {
             cx.deliver(Reader::of(*reader)).receive(text.clone());

@@ -105,7 +105,7 @@ impl Price {
 
     #[call]
     fn pair_with(&self, partner: Pid, cx: &mut Context<Self>) {
-        cx.trap_exit(true); // without this, a failure of the partner ends this server too
+        cx.trap_exit(true); // without this, this server exits when its partner fails
         cx.link(partner);
     }
 

@@ -30,7 +30,7 @@ impl Connection {
         if bytes.is_empty() {
             return Ok(Flow::Stop(ExitReason::Normal)); // the client has left
         }
-        // An error ends the server, which closes the socket.
+        // An error stops the server, which closes the socket.
         timeout(Duration::from_secs(10), self.0.write_all(&bytes)).await??;
         Ok(Flow::Continue)
     }
