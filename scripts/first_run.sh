@@ -98,6 +98,9 @@ status=0
 "${as_user[@]}" scripts/short_test.sh || status=$?
 echo "== processor time: ${first}s for the first command, $(($(processor_time) - first))s for the short tests"
 
+# The other checks only build this example with the feature `postgres`.
+"${as_user[@]}" cargo build --quiet --example orders
+
 if [[ -n $keep ]]; then
     [[ ! -e $keep/CACHEDIR.TAG ]] || rm -r "$keep"
     mv --no-target-directory "$work/noex/target" "$keep"

@@ -49,6 +49,7 @@ mod mail;
 mod order;
 mod product;
 mod sales;
+#[cfg_attr(not(feature = "postgres"), path = "no_users.rs")]
 mod users;
 
 use std::env::var;

@@ -35,15 +35,27 @@ fn the_tests_build_no_dependency_of_the_examples_again() {
     );
 }
 
-#[test]
-fn the_short_tests_build_nothing_of_the_examples_again() {
+fn crates_of_the_short_tests() -> BTreeSet<String> {
     let program = fs::read_to_string(repository().join("tests/support/short/src/main.rs")).unwrap();
     let (_, rest) = program.split_once("SELECTION: &str = \"").unwrap();
     let (selection, _) = rest.split_once('"').unwrap();
     let selection = selection.replace('\\', "");
+    crates(&Vec::from_iter(selection.split_whitespace()))
+}
 
+#[test]
+fn the_commands_of_the_readme_build_no_postgres_client() {
+    let has_client =
+        |crates: BTreeSet<String>| crates.iter().any(|it| it.starts_with("tokio-postgres v"));
+    assert!(has_client(crates(&["--workspace"])));
+    assert!(!has_client(crates(&[])));
+    assert!(!has_client(crates_of_the_short_tests()));
+}
+
+#[test]
+fn the_short_tests_build_nothing_of_the_examples_again() {
     let of_examples = crates(&[]);
-    let of_tests = crates(&Vec::from_iter(selection.split_whitespace()));
+    let of_tests = crates_of_the_short_tests();
     let built_again = Vec::from_iter(of_examples.difference(&of_tests));
     assert!(
         built_again.is_empty(),
