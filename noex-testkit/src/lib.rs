@@ -39,6 +39,7 @@
 mod wait;
 mod stall;
 mod seeds;
+mod sizes;
 mod machine;
 mod program;
 mod output;
@@ -61,7 +62,7 @@ pub mod memory;
 
 #[cfg(unix)]
 pub use self::browser::Browser;
-pub use self::machine::{free_port, is_long_run, quick_or_thorough, raise_open_files_limit};
+pub use self::machine::{free_port, raise_open_files_limit};
 #[cfg(unix)]
 pub use self::namespace::Namespace;
 #[cfg(unix)]
@@ -79,6 +80,7 @@ pub use self::process::Process;
 pub use self::program::{cli, example, repository, run};
 pub use self::proxy::{Cut, Proxy};
 pub use self::seeds::{SEEDS, extra_connections, parallel_seeds, seeds};
+pub use self::sizes::{is_long_run, quick_or_thorough};
 pub use self::stall::{retry_after_stall, retry_after_stall_of, retry_after_stall_on};
 pub use self::tampering_proxy::{Fault, Side, TamperingProxy};
 pub use self::wait::{TIMEOUT, block_until, eventually, eventually_within, poll};

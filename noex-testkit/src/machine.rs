@@ -1,4 +1,4 @@
-//! What all tests of a process share: ports, the limit of open files, and the length of the run.
+//! What all tests of a process share: ports, and the limit of open files.
 
 use std::net::{SocketAddr, TcpStream};
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -42,21 +42,6 @@ pub fn raise_open_files_limit() {
 /// Does nothing, because Windows has no low limit.
 #[cfg(not(unix))]
 pub const fn raise_open_files_limit() {}
-
-/// Chooses how much a test does, such as its seeds or its number of keys. It is `quick`, unless
-/// `NOEX_THOROUGH_TESTS` is set, as in `.ci/run --all`.
-pub fn quick_or_thorough<T>(quick: T, thorough: T) -> T {
-    if std::env::var_os("NOEX_THOROUGH_TESTS").is_some() {
-        thorough
-    } else {
-        quick
-    }
-}
-
-/// Whether `NOEX_LONG_TESTS` asks for the long form of the tests, in which some take ten minutes.
-pub fn is_long_run() -> bool {
-    std::env::var_os("NOEX_LONG_TESTS").is_some()
-}
 
 pub(crate) fn is_listening(port: u16) -> bool {
     // Windows takes 2 s to report that a connection is refused.
