@@ -35,7 +35,7 @@ impl fmt::Debug for ApplicationError {
 /// Runs `application` as the main program.
 ///
 /// Starts the application's root supervisor on the current node, and waits until the supervisor
-/// exits or the program is asked to stop. Any program can ask with
+/// exits or the program is asked to stop. In any program, you can request a stop with
 /// [`request_shutdown`](crate::request_shutdown). Under [`#[noex::main]`](macro@crate::main),
 /// SIGTERM and SIGINT have the same effect.
 ///

@@ -5,13 +5,13 @@ use noex_gen_server::{At, Dest, GenServer, ServerRef, StopOnDrop};
 #[cfg(feature = "entities")]
 use noex_placement::entity::{Entity, EntityRef};
 
-/// Sends a cast that waits while the mailbox of `to` is full. The result has a method for each
-/// `#[cast]` of the receiver.
+/// Sends a cast, waiting for room if the mailbox of `to` is full. The returned value has a method
+/// for each of the receiver's `#[cast]` handlers.
 ///
 /// `to` is a [`ServerRef`], an entity such as `Room::of(7)`, a named server such as
-/// `Counter::at("counter")`, or the reference of a protocol. The methods return the same future as
-/// `to.cast_wait(message)`, which waits for 5 s, or its `.timeout(…)`. [`GenServer::cast_wait`]
-/// describes the delivery and the errors.
+/// `Counter::at("counter")`, or a protocol reference. The methods return the same future as
+/// `to.cast_wait(message)`, which waits for up to 5 s unless you set a `.timeout(…)`. See
+/// [`GenServer::cast_wait`] for delivery guarantees and errors.
 ///
 /// # Examples
 /// ```
@@ -43,7 +43,7 @@ pub fn cast_wait<D: CastWaitDest>(to: &D) -> D::Casts<'_> {
     D::waiting_casts(to)
 }
 
-/// A reference that [`cast_wait`] accepts, because its type says which casts the receiver has.
+/// A reference that can be passed to [`cast_wait`]. Its type determines which casts are available.
 #[diagnostic::on_unimplemented(
     message = "the type `{Self}` does not say which casts its receiver has",
     note = "use a `ServerRef`, an entity, or the reference of a protocol; for a name \

@@ -39,7 +39,7 @@ where
         Self(self.0.deadline(deadline))
     }
 
-    /// Fails with a [`CallFailure`]; see [`Call::detailed`].
+    /// Makes the call return a [`CallFailure`] as its error; see [`Call::detailed`].
     pub fn detailed(self) -> Detailed<Self>
     where
         Self: Explain,
@@ -125,7 +125,7 @@ where
         Self(self.0.deadline(deadline))
     }
 
-    /// Fails with a [`CallFailure`]; see [`ProtocolCall::detailed`].
+    /// Makes the call return a [`CallFailure`] as its error; see [`ProtocolCall::detailed`].
     pub fn detailed(self) -> Detailed<Self>
     where
         Self: Explain,

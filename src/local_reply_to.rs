@@ -16,8 +16,8 @@ use crate::private::{refuse_decode, refuse_encode};
 /// with [`CallError::LocalOnly`].
 ///
 /// # Examples
-/// A function that provides a `ReplyTo`, such as [`GenServer::call_many`], works too. Convert the
-/// handle with `into`, and the reply arrives in a [`NodeLocal`].
+/// You can also use a function that provides a `ReplyTo`, such as [`GenServer::call_many`]. Convert
+/// the handle with `into`. The reply then arrives wrapped in a [`NodeLocal`].
 /// ```
 /// use std::time::Instant;
 ///
@@ -90,11 +90,12 @@ impl<R: Send + 'static> fmt::Debug for LocalReplyTo<R> {
     }
 }
 
-/// Adds [`call_local`](Self::call_local) to the addresses of a server.
+/// Adds [`call_local`](Self::call_local) to every kind of server address.
 ///
-/// A name or a pid needs the type of its server, as in `Engine::at("engine").call_local(…)`.
+/// To call a name or a pid, specify the server type, as in `Engine::at("engine").call_local(…)`.
 ///
-/// The prelude leaves this trait out, because a server can have a call with the name `call_local`.
+/// This trait is not in the prelude, because it could conflict with a server's own call named
+/// `call_local`.
 pub trait CallLocal<S: GenServer>: Dest<S> {
     /// Like [`GenServer::call`], for a message with a [`LocalReplyTo`]. For an example, see
     /// [`LocalMessage`](crate::gen_server::LocalMessage).

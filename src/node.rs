@@ -81,8 +81,14 @@ const PROGRESS_INTERVAL: Duration = Duration::from_secs(3);
 /// # #[tokio::main(flavor = "current_thread")]
 /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
 /// let node = Node::start_local().await;
+/// assert_eq!(node.id().name(), "local");
+///
 /// let greeter = Greeter::start(()).await?;
 /// assert_eq!(greeter.greet("Ann".into()).await?, "Hello Ann");
+/// assert_eq!(node.failure(), None);
+///
+/// // Only needed if the program has jobs with long steps. Returns immediately here.
+/// node.finish_steps(std::time::Duration::from_secs(60)).await;
 /// node.stop().await;
 /// # Ok(())
 /// # }
@@ -307,8 +313,8 @@ impl Node {
         self.0.local.enter()
     }
 
-    /// Runs `future` with this node as the current one. Unlike the guard of [`enter`](Self::enter),
-    /// this does not affect other tasks while the future waits.
+    /// Runs `future` with this node as the current node. Unlike holding the guard from
+    /// [`enter`](Self::enter), this does not affect other tasks while the future is pending.
     ///
     /// A task from `tokio::spawn` does not inherit the node. Use [`spawn`](crate::spawn).
     ///
@@ -328,6 +334,9 @@ impl Node {
     }
 
     /// Returns the identity of this node.
+    ///
+    /// # Examples
+    /// See [`Node`].
     #[must_use]
     pub fn id(&self) -> &NodeId {
         self.0.local.id()
@@ -401,6 +410,9 @@ impl Node {
     ///   does not accept the connection. This method does not retry. It only waits if
     ///   [two servers could be the primary](crate::guide::operating_postgresql).
     /// - [`StoreError::Damaged`] if a page of the file that is read at startup is corrupt.
+    ///
+    /// # Examples
+    /// See [the `store` module](crate::store).
     #[cfg(feature = "store")]
     pub async fn open_store(&self, url: &str) -> Result<Store, StoreError> {
         if Store::of(self).is_ok() {
@@ -409,21 +421,27 @@ impl Node {
         open_store(self.local(), url).await
     }
 
-    /// Limits this node to a [`Share`] of the keys, to try a release on it or to drain it.
-    /// [`Share::OFF`] removes the limit.
+    /// Limits this node to a [`Share`] of the entity keys, so that you can use it as a canary for a
+    /// release, or drain it. [`Share::OFF`] removes the limit.
     ///
     /// This method returns immediately, and entities then move with their states and mailboxes.
     /// Entities that are not movable stay until they stop.
     ///
-    /// A node with any share also hands over its job queues, and the distributed children that
-    /// rebalancing may move. It still runs any work that none of the nodes without a share can run.
+    /// A node with a share of any size also hands over its job queues, and the distributed children
+    /// that rebalancing may move. It still runs any work that no node without a share can run.
     ///
     /// The share is not persisted: a cluster node starts with the share in `NOEX_SHARE`.
+    ///
+    /// # Examples
+    /// See [`set_memory_limit`](Self::set_memory_limit).
     pub fn set_share(&self, share: Share) {
         noex_placement::set_share(self.local(), share);
     }
 
     /// Returns the [share](Self::set_share) of this node.
+    ///
+    /// # Examples
+    /// See [`set_memory_limit`](Self::set_memory_limit).
     #[must_use]
     pub fn share(&self) -> Share {
         noex_placement::share_of(self.local())
@@ -444,9 +462,17 @@ impl Node {
     ///
     /// # Examples
     /// ```
+    /// use noex::{MemoryLimit, Node, Share};
+    ///
     /// # #[tokio::main(flavor = "current_thread")] async fn main() {
-    /// let node = noex::Node::start_local().await;
-    /// node.set_memory_limit(noex::MemoryLimit::percent(80.0));
+    /// let node = Node::start_local().await;
+    /// node.set_memory_limit(MemoryLimit::percent(80.0));
+    /// assert_eq!(node.memory_limit(), MemoryLimit::percent(80.0));
+    ///
+    /// // You can also limit the node to a share of the entity keys.
+    /// assert_eq!(node.share(), Share::OFF);
+    /// node.set_share(Share::percent(5.0));
+    /// assert_eq!(node.share(), Share::percent(5.0));
     /// # }
     /// ```
     pub fn set_memory_limit(&self, limit: MemoryLimit) {
@@ -454,17 +480,24 @@ impl Node {
     }
 
     /// Returns the [memory limit](Self::set_memory_limit) of this node.
+    ///
+    /// # Examples
+    /// See [`set_memory_limit`](Self::set_memory_limit).
     #[must_use]
     pub fn memory_limit(&self) -> MemoryLimit {
         noex_placement::memory_limit_of(self.local())
     }
 
-    /// Returns the cause if this node has failed, because one of noex's own vital tasks has died.
+    /// Returns the cause of the failure if this node has failed, or `None` otherwise. A node fails
+    /// when one of noex's own vital tasks dies.
     ///
     /// A failed node [stops](Self::stop) itself, so that other nodes take over its keys. `/livez`
     /// and `/readyz` return 503, and [`shutdown_signal`](crate::shutdown_signal) completes. Under
     /// [`#[noex::main]`](macro@crate::main), the program exits with code 1. Any other program
     /// should await `stop`, and then exit or start a new node.
+    ///
+    /// # Examples
+    /// See [`Node`].
     #[must_use]
     pub fn failure(&self) -> Option<ExitReason> {
         Some(self.local().vitals().failure()?.reason.clone())
@@ -480,14 +513,17 @@ impl Node {
         self.0.cluster.prepare_stop();
     }
 
-    /// Lets running jobs finish their current step before a [stop](Self::stop), which would only
-    /// give them a few seconds.
+    /// Lets running jobs finish their current step before you [stop](Self::stop) the node. On its
+    /// own, `stop` only gives them a few seconds.
     ///
     /// This node starts no more jobs, so new jobs start on other nodes. Each running job continues
     /// until it has stored its next step, and then resumes on another node.
     ///
     /// Returns when no job attempt is running on this node, or after `limit`. Stop the node
     /// afterwards. Under [`#[noex::main]`](macro@crate::main), set `NOEX_JOB_STOP_TIMEOUT` instead.
+    ///
+    /// # Examples
+    /// See [`Node`].
     pub async fn finish_steps(&self, limit: Duration) {
         noex_core::info!(node = %self.id(), ?limit, "waiting for the running steps of jobs");
         if timeout(limit, finish_steps(self.local())).await.is_err() {

@@ -1,8 +1,8 @@
 //! Health checks, metrics, and a view into running nodes.
 //! <span class="stab portability">Requires the `observe` feature</span>
 //!
-//! Under [`#[noex::main]`](crate::main), the variable `NOEX_HTTP=9464` is enough to serve `/livez`,
-//! `/readyz`, `/metrics` and the dashboard. In code, start with
+//! Under [`#[noex::main]`](crate::main), set `NOEX_HTTP=9464` to serve `/livez`, `/readyz`,
+//! `/metrics` and the dashboard. To do this from code, start with
 //! [`Node::observer`](crate::Node::observer).
 //!
 //! # Examples

@@ -34,13 +34,13 @@ const DEFAULT_WORKERS_MIN: usize = 2;
 
 /// Spawns a task that belongs to the current node.
 ///
-/// Use it instead of `tokio::spawn` if the tokio runtime has several nodes. If it has only one, all
-/// its tasks belong to this node.
+/// Use this function instead of `tokio::spawn` if the tokio runtime has several nodes. If the
+/// runtime has only one node, all of its tasks already belong to that node.
 ///
 /// Like `tokio::spawn`, this does not pass on the current trace.
 ///
 /// # Panics
-/// If there is no current node.
+/// Panics if there is no current node.
 pub fn spawn<F>(future: F) -> JoinHandle<F::Output>
 where
     F: Future<Output: Send> + Send + 'static,

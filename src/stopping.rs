@@ -23,8 +23,8 @@ fn stopping() -> &'static watch::Sender<bool> {
 /// Waits until the program has to stop: after SIGTERM, SIGINT or
 /// [`request_shutdown`](crate::request_shutdown), or because a supervisor without a parent gave up.
 ///
-/// On Windows, the signals are Ctrl+C, Ctrl+Break, closing the console, and system shutdown. After
-/// the last two, Windows itself terminates the program within about 5 s.
+/// On Windows, the signals are Ctrl+C, Ctrl+Break, closing the console, and system shutdown. In the
+/// last two cases, Windows itself terminates the program within about 5 s.
 ///
 /// Under [`#[noex::main]`](macro@crate::main), the body of `main` has 5 s to return once the
 /// program has to stop, provided that some task has called this function at least once.

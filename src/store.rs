@@ -41,6 +41,13 @@
 //!         cx.delete_state();
 //!     }
 //! }
+//!
+//! // Without `#[noex::main]`, open the store before you start any durable server.
+//! async fn start_node() -> Result<Node, Box<dyn std::error::Error>> {
+//!     let node = Node::start_local().await;
+//!     node.open_store("file:data.redb").await?;
+//!     Ok(node)
+//! }
 //! ```
 
 pub use noex_durable::{

@@ -55,9 +55,9 @@ macro_rules! kinds {
 }
 
 kinds! {
-    /// Another node has joined the cluster, or is back.
+    /// Another node joined or rejoined the cluster.
     NodeUp = "node_up",
-    /// Another node has left the cluster gracefully.
+    /// Another node left the cluster gracefully.
     NodeLeft = "node_left",
     /// Another node is down, because its connections were closed.
     NodeCrashed = "node_crashed",
@@ -71,7 +71,7 @@ kinds! {
     ClockSkew = "clock_skew",
     /// This node did not run for a while, for example because its OS process was paused.
     NodePaused = "node_paused",
-    /// Tasks of this node wait for a long time before they run.
+    /// Tasks on this node are waiting a long time to be scheduled.
     RuntimeOverloaded = "runtime_overloaded",
     /// The runtime of this node is blocked: it runs no tasks, and the node has stopped sending
     /// heartbeats.
@@ -86,81 +86,84 @@ kinds! {
     DuplicateNode = "duplicate_node",
     /// A server has been busy with one message for a long time.
     SlowHandler = "slow_handler",
-    /// A process gets more messages than it handles.
+    /// A process is receiving messages faster than it handles them.
     MailboxGrowing = "mailbox_growing",
-    /// A mailbox refuses messages.
+    /// A mailbox is full and is rejecting messages.
     MailboxFull = "mailbox_full",
-    /// Messages to another node wait or are refused, because too many bytes that were sent to it
-    /// have not been handled yet.
+    /// Messages to another node are delayed or rejected, because that node has too many unhandled
+    /// bytes from this node.
     WindowFull = "window_full",
-    /// Many calls with the same message time out.
+    /// Many calls with the same message are timing out.
     CallsTimeOut = "calls_time_out",
-    /// Processes wait for each other's replies.
+    /// Processes are waiting for each other's replies.
     Deadlock = "deadlock",
-    /// A child has ended, and is restarted at once.
+    /// A child exited and is restarted immediately.
     ChildRestarted = "child_restarted",
-    /// A child has ended, and is restarted after a delay.
+    /// A child exited and will be restarted after a delay.
     ChildBacksOff = "child_backs_off",
-    /// A child has failed to start, has failed and is not restarted, or did not stop in time.
+    /// A child failed to start, failed and will not be restarted, or did not stop in time.
     ChildFailed = "child_failed",
-    /// This node has taken over a child that another node has handed over.
+    /// This node took over a child in a handover from another node.
     ChildMoved = "child_moved",
-    /// This node starts children that no other node runs, for example because their node is down.
+    /// This node is starting children that no other node runs, for example because their node is
+    /// down.
     ChildrenClaimed = "children_claimed",
-    /// An entity has failed to start, or has ended with an error.
+    /// An entity failed to start, or exited with an error.
     EntityFailed = "entity_failed",
     /// Messages to entities were refused or dropped.
     EntityUnavailable = "entity_unavailable",
-    /// A state stays on its node, because it can't be encoded, or the next node can't decode it.
+    /// A server's state stays on its node, because the state can't be encoded or the destination
+    /// node can't decode it.
     StateRefused = "state_refused",
-    /// A server has lost its state in a handover.
+    /// A server lost its state in a handover.
     StateLost = "state_lost",
-    /// The store does not answer, or can't write.
+    /// The store is not responding, or can't write.
     StoreUnavailable = "store_unavailable",
-    /// This node has lost its lease in the store, and has ended the servers that depended on it.
+    /// This node lost its lease in the store, and terminated the servers that depended on the
+    /// lease.
     LeaseLost = "lease_lost",
     /// A server can't start, because the store shows that another node still holds the claim to run
     /// it.
     ClaimTaken = "claim_taken",
     /// Two nodes run the same durable servers with different stores.
     WrongStore = "wrong_store",
-    /// A durable server has ended, because its state could not be stored.
+    /// A durable server exited because its state could not be stored.
     StateNotStored = "state_not_stored",
-    /// A cast of a durable server could not be sent after the state was stored, or no other node
-    /// took the casts that were waiting on a node that stops, or the changes of casts were lost with
-    /// a lease.
+    /// Casts were lost. A durable server's cast could not be sent after the state was stored, no
+    /// other node took over the casts queued on a stopping node, or the changes made by casts were
+    /// lost along with a lease.
     CastDropped = "cast_dropped",
-    /// A durable message or a timer has failed, and is retried after a delay.
+    /// A durable message or a timer failed, and will be retried after a delay.
     MessageFailed = "message_failed",
-    /// A durable message or a timer has failed too often, and waits for an operator.
+    /// A durable message or a timer failed too often, and is parked until an operator intervenes.
     MessageParked = "message_parked",
-    /// A durable message or a timer is due, and nothing has handled it for a long time.
+    /// A durable message or a timer has been due for a long time without being handled.
     MessageWaits = "message_waits",
-    /// Many durable messages wait for the servers of one type.
+    /// Many durable messages are waiting for servers of one type.
     MessageBacklog = "message_backlog",
-    /// An attempt of a job has failed. The job is tried again, or gives up.
+    /// A job attempt failed. The job either is retried or gives up.
     JobFailed = "job_failed",
-    /// A job is not tried again until an operator says so.
+    /// A job is parked, and will not be retried until an operator intervenes.
     JobParked = "job_parked",
-    /// A job has ended after its owner was deleted.
+    /// A job finished after its owner was deleted.
     JobResultDropped = "job_result_dropped",
-    /// A supervisor has reached its restart limit.
+    /// A supervisor reached its restart limit.
     SupervisorGaveUp = "supervisor_gave_up",
-    /// A process of this node has lost its cluster-wide name to another process.
+    /// A process on this node lost its cluster-wide name to another process.
     NameConflict = "name_conflict",
-    /// An operator has acted on a process through the dashboard.
+    /// An operator acted on a process through the dashboard.
     OperatorAction = "operator_action",
-    /// This node has taken over slots of an entity type that another node has handed over.
+    /// This node took over slots of an entity type in a handover from another node.
     SlotsMoved = "slots_moved",
-    /// The runtime of this node runs tasks again after it was blocked.
+    /// This node's runtime is running tasks again after being blocked.
     RuntimeUnblocked = "runtime_unblocked",
-    /// A setting is probably not what was meant. The node runs anyway.
+    /// A setting is probably a mistake. The node runs anyway.
     BadSetting = "bad_setting",
     /// A setting leaves the cluster or the stored states unprotected.
     UnsafeSetting = "unsafe_setting",
-    /// The file with the secrets has changed and can't be used, so the previous secrets stay.
+    /// The secrets file changed but can't be used, so the node keeps the previous secrets.
     SecretNotLoaded = "secret_not_loaded",
-    /// This node has begun to run although it has not finished joining the cluster.
+    /// This node started running before it finished joining the cluster.
     JoinTimedOut = "join_timed_out",
     /// The other end of a connection is not a node of this cluster, or its traffic was modified.
     SuspiciousConnection = "suspicious_connection",
@@ -168,81 +171,88 @@ kinds! {
     IncompatibleNode = "incompatible_node",
     /// This node can't accept connections, a connection is silent, or other networking has failed.
     NetworkFailed = "network_failed",
-    /// A message, a node, a monitor or a session was refused or closed at a limit.
+    /// A message, a node, a monitor or a session was rejected or closed because a limit was
+    /// reached.
     LimitReached = "limit_reached",
     /// A message can't be decoded, or a reply can't be encoded.
     BadMessage = "bad_message",
-    /// A handler runs without an argument of its message, because it has no such parameter.
+    /// An argument in a message was dropped, because the handler has no matching parameter.
     ArgumentDropped = "argument_dropped",
-    /// A subscriber to cluster events or deadlocks is too slow, and has missed some.
+    /// A subscriber to cluster events or deadlocks fell behind and missed some of them.
     SlowSubscriber = "slow_subscriber",
     /// The program uses noex in a way that can't work, such as a cast without a handler.
     ProgrammingError = "programming_error",
-    /// A process, a task, a callback or a destructor has panicked.
+    /// A process, a task, a callback or a destructor panicked.
     Panicked = "panicked",
-    /// A step of stopping a node or a process has failed or has timed out.
+    /// A step in the shutdown of a node or a process failed or timed out.
     UncleanStop = "unclean_stop",
-    /// The node can't start, or its application, `main` or a vital task has failed, so it stops.
+    /// The node can't start, or is stopping because its application, `main` or a vital task failed.
     ProgramFailed = "program_failed",
     /// The view of a stored state can't be computed, stored or read.
     ViewFailed = "view_failed",
     /// A state can't be converted to its older format, and is written in the newer one.
     DowngradeFailed = "downgrade_failed",
-    /// Tables of the store are missing, so the features that need them don't work.
+    /// The store is missing tables, so the features that need them don't work.
     StoreNotMigrated = "store_not_migrated",
     /// The store still contains the bytes of deleted states.
     StoreNotPurged = "store_not_purged",
     /// A node outside of this cluster uses the same store.
     StoreShared = "store_shared",
-    /// Requests to the store wait for a lock of another client of the database.
+    /// Store requests are waiting for a lock that another database client holds.
     StoreLocked = "store_locked",
-    /// The store lacks commits that it has confirmed, so this node loads all its states again.
+    /// The store lost commits that it had acknowledged, so this node reloads all of its states.
     StoreWentBack = "store_went_back",
-    /// A durable server has sent a plain cast to another one, which a crash can lose.
+    /// A durable server sent a plain cast to another durable server. The cast can be lost in a
+    /// crash.
     PlainCast = "plain_cast",
-    /// An attempt of a job has blocked its thread for a second.
+    /// A job attempt blocked its thread for a second.
     JobBlocks = "job_blocks",
-    /// An owner has cancelled a job that has begun and is not `abortable`, so the job goes on.
+    /// A job's owner cancelled it, but the job keeps running because it had already started and is
+    /// not `abortable`.
     JobNotCancelled = "job_not_cancelled",
-    /// A server has ended with casts in its mailbox, which are dropped.
+    /// A server exited with casts still in its mailbox. The casts are dropped.
     CastsUnhandled = "casts_unhandled",
-    /// The end of a server waits for its thread or one of its tasks, or has stopped waiting.
+    /// An exiting server is waiting for its thread or one of its tasks, or gave up waiting.
     SlowEnd = "slow_end",
-    /// An active durable entity has failed too often in a row, and only a message starts it again.
+    /// An active durable entity failed too many times in a row, and will only be restarted by a
+    /// message.
     EntityNotRestarted = "entity_not_restarted",
-    /// Calls have timed out while the tokio runtime of their node was dropped, idle or blocked.
+    /// Calls timed out while their node's tokio runtime was dropped, idle or blocked.
     RuntimeStopped = "runtime_stopped",
     /// A message that seems to be meant for a private node is sent on another node.
     WrongNode = "wrong_node",
-    /// `publish` has dropped a value, because there is no current node or the topic is invalid.
+    /// `publish` dropped a value, because there is no current node or the topic is invalid.
     ValueNotPublished = "value_not_published",
-    /// A server gets more calls than it can answer in time, and refuses some.
+    /// A server is receiving more calls than it can answer in time, and is rejecting some of them.
     ServerOverloaded = "server_overloaded",
-    /// The store answers, but so slowly that this node sends it less work at a time.
+    /// The store is responding so slowly that this node sends it less work at a time.
     StoreSlow = "store_slow",
-    /// The process is near its memory limit, or near the memory of its container or machine.
+    /// The OS process is close to its memory limit, or to using all the memory of its container or
+    /// machine.
     MemoryLow = "memory_low",
     /// A state was loaded without one of its fields, because its type has no such field.
     FieldDropped = "field_dropped",
-    /// The program of a node with a share ends without a signal.
+    /// The program is exiting without having received a signal, while its node has a share.
     ProgramEnded = "program_ended",
-    /// A stored state can't be loaded, and goes to a node with a share that can load it.
+    /// A stored state can't be loaded, so it is passed to a canary (a node with a share) that can
+    /// load it.
     StateNeedsCanary = "state_needs_canary",
-    /// Log lines were dropped, because standard error did not take them in time.
+    /// Log lines were dropped, because standard error did not accept them in time.
     LogLinesDropped = "log_lines_dropped",
     /// A hand-written server has stopped without its `terminate`, because it doesn't trap exits.
     TerminateSkipped = "terminate_skipped",
-    /// A server has no handler for the failure of a linked process, or for the message of its timer.
+    /// A server has no handler for a linked process's failure, or for a message from one of its own
+    /// timers.
     InfoUnhandled = "info_unhandled",
 }
 
-/// Something that has happened on a node.
+/// An event that occurred on a node.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Event {
-    /// When it happened, by the wall clock of the node.
+    /// When the event occurred, according to the node's wall clock.
     pub time: SystemTime,
-    /// What has happened.
+    /// The kind of event.
     pub kind: EventKind,
     /// The message and the fields of the log line.
     pub text: String,
@@ -258,7 +268,7 @@ pub struct KeptEvent {
 }
 
 impl KeptEvent {
-    /// Returns the message, and the fields by their names.
+    /// Returns the message, and a map of the fields by name.
     #[must_use]
     pub fn split(&self) -> (String, BTreeMap<String, String>) {
         let mut rest = &*self.event.text;

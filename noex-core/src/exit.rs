@@ -56,7 +56,7 @@ pub enum ExitReason {
     /// The process lost its cluster-wide name to the process with this pid. A server can use its
     /// `terminate` callback to send any important state to the new holder.
     NameConflict(Pid),
-    /// The server continues with its state in a new process, usually on another node.
+    /// The server moved, with its state, to a new process, usually on another node.
     Moved,
 }
 

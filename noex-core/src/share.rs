@@ -12,9 +12,9 @@ const SLOTS: f64 = 1_024.0;
 
 /// The fraction of the entity keys that a node runs, as a canary or while it is being drained.
 ///
-/// A share covers the first slots of every entity type, so it covers the same keys for all types,
-/// and increasing a share only adds keys. Nodes with the same share divide it among themselves. A
-/// node without a share is *ordinary*.
+/// Entity keys are grouped into slots. A share covers the first slots of every entity type, so it
+/// covers the same keys for all types, and increasing a share only adds keys. Nodes with the same
+/// share divide it among themselves. A node without a share is called *ordinary*.
 ///
 /// # Examples
 /// ```
@@ -35,10 +35,11 @@ impl Eq for Share {}
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum ShareError {
-    /// A bare number, such as `1`, can mean a percentage or a fraction.
+    /// The percent sign is missing. A bare number, such as `1`, could be a percentage or a
+    /// fraction.
     #[error("the percent sign is missing: write a share such as 1%")]
     NoPercentSign,
-    /// The number has a comma.
+    /// The number contains a comma.
     #[error("write a decimal point instead of the comma, as in 1.5%")]
     Comma,
     /// The number is not between 0 and 100.

@@ -18,25 +18,26 @@ use tracing_subscriber::registry::LookupSpan;
 use super::set_up::variable;
 use super::sink::Sink;
 
-/// Returns the layer with which [`#[noex::main]`](crate::main) logs, for programs that set up
+/// Returns the logging layer that [`#[noex::main]`](crate::main) uses, for programs that set up
 /// `tracing` themselves.
 ///
-/// It writes to standard error: JSON if `NOEX_LOG=json` is set, and text otherwise. Each line
-/// includes the current node. Lines logged by a process also include its pid and server type, and
-/// those of an entity its key. Line breaks, terminal escapes and characters that change the
-/// direction of text are escaped in all messages and fields.
+/// The layer writes to standard error: JSON if `NOEX_LOG=json` is set, and text otherwise. Each
+/// line includes the current node. Lines logged by a process also include its pid and server type,
+/// and lines logged by an entity include its key. Line breaks, terminal escapes and characters that
+/// change the direction of text are escaped in all messages and fields.
 ///
 /// Logging blocks while standard error is full. If standard error is in non-blocking mode, the line
 /// is dropped and counted instead, unless `NOEX_LOG_OVERFLOW=block` is set. With
 /// `NOEX_LOG_OVERFLOW=drop`, a separate thread writes the lines, and those that don't fit into its
 /// queue are dropped and counted. See [`flush`](super::flush).
 ///
-/// Each event is one line, except that the lines of a backtrace follow it, each with a `|` in its
-/// margin. The lines of a task that an entity has started don't have the entity's key.
+/// Each event takes one line. The exception is a backtrace, which follows the event on separate
+/// lines, each prefixed with `|`. Lines logged by a task that an entity started don't include the
+/// entity's key.
 ///
-/// A line of text has the time, the node, the pid, the server type and the key before its level.
-/// In JSON, the fields of a trace are `span.trace_id` and `span.baggage`. Within a span of your
-/// own, they are in the list `spans`.
+/// In text output, the time, node, pid, server type and key come before the level. In JSON output,
+/// the trace fields are `span.trace_id` and `span.baggage`. Inside one of your own spans, the trace
+/// fields are in the `spans` list instead.
 #[must_use]
 pub fn layer<S: Subscriber + for<'a> LookupSpan<'a>>() -> impl Layer<S> {
     let sink = Sink::from_env();

@@ -14,9 +14,10 @@ pub(super) const TARGET: &str = "noex::panic";
 
 /// Replaces the panic hook with one that logs each panic as an error with the target `noex::panic`.
 ///
-/// [`#[noex::main]`](crate::main) calls this. If no subscriber takes the error, the previous hook
-/// runs instead, so that no panic is hidden. It also runs for all panics once the subscriber itself
-/// has panicked on a line or a span of noex, because a panic within a hook aborts the program.
+/// [`#[noex::main]`](crate::main) calls this function. If no subscriber accepts the error, the
+/// previous hook runs instead, so that no panic is hidden. Once the subscriber itself has panicked
+/// on one of noex's events or spans, the previous hook handles all later panics, because a panic
+/// inside a hook aborts the program.
 pub fn log_panics() {
     let previous = take_hook();
     set_hook(Box::new(move |info| {

@@ -24,8 +24,8 @@ static QUEUE: Queue = Queue {
     changed: Condvar::new(),
 };
 
-/// Waits until the lines that `NOEX_LOG_OVERFLOW=drop` has queued are written, for one second at
-/// most. Without that setting, it returns immediately.
+/// Waits up to one second for queued log lines to be written. Lines are only queued with
+/// `NOEX_LOG_OVERFLOW=drop`. Without that setting, this function returns immediately.
 ///
 /// [`#[noex::main]`](crate::main) calls this when the program exits. Call it yourself if you use
 /// [`layer`](super::layer()) without the macro, and before [`std::process::exit`].

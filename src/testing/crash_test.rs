@@ -30,28 +30,29 @@ const EXTRA_TIME: Duration = Duration::from_mins(10);
 /// How many commits a failure lists at most, and how many keys of each.
 const LISTED_MAX: usize = 12;
 
-/// Runs `scenario` many times, and crashes the node with the durable servers at a different commit
-/// each time: once before this commit is stored, and once after it is stored but before any of its
-/// replies and casts are sent.
+/// Runs `scenario` many times, crashing the node that hosts the durable servers at a different
+/// point in each run. Each commit is tested twice: with a crash before the commit is stored, and
+/// with a crash after it is stored but before any of its replies and casts are sent.
 ///
-/// Each step of a job has a commit, so the node also crashes between the effect of a step and its
-/// commit. This finds requests whose receiver is not idempotent.
+/// Each job step has a commit, so the node also crashes between a step's side effect and its
+/// commit. This finds requests to receivers that are not idempotent.
 ///
-/// Each run has a new [cluster](super::cluster) of two nodes, and an empty store. `host_all` runs on
-/// the first node, and hosts the servers. It runs again when this node restarts after its crash.
-/// `scenario` runs on the second node, which has the store too, and never crashes. It makes calls,
-/// and checks the results with assertions. The first run has no crash.
+/// Each run gets a new two-node [cluster](super::cluster) and an empty store. `host_all` runs on
+/// the first node and hosts the servers. It runs again when that node restarts after the crash.
+/// `scenario` runs on the second node, which uses the same store and never crashes. The scenario
+/// makes calls and asserts on the results. The first run has no crash.
 ///
 /// Use the paused clock, because each crash takes a few seconds. The crash can interrupt any call,
 /// even one that only reads, because the first call to an entity stores its initial state. Give
 /// each call an ID, or retry it as your program would.
 ///
-/// `NOEX_CRASH_AT=7-after` or `7-before` selects one run, for example to read its log.
+/// Set `NOEX_CRASH_AT=7-after` or `7-before` to select a single run, for example to read its log.
 ///
 /// # Panics
-/// Panics at the first run in which `scenario` or `host_all` panics, or which takes ten minutes more
-/// than twice the first run. The message names the commit, the side of the crash, and the servers
-/// that the commits wrote. Also panics if the scenario commits nothing.
+/// Panics at the first run in which `scenario` or `host_all` panics, or which times out. The time
+/// limit is twice the duration of the first run, plus ten minutes. The panic message names the
+/// commit, whether the crash came before or after it, and the servers that the commits wrote. Also
+/// panics if the scenario commits nothing.
 ///
 /// # Examples
 /// ```

@@ -32,14 +32,14 @@ Hours of retries take processor time, so give such a job a short `give_up_after`
 ///
 /// In new code, prefer [`quiet`](super::quiet), which does the same, and also works in `explore`.
 ///
-/// It waits for a message that has failed and is being retried, but not for a parked one, nor for a
-/// timer that is not due yet. It asks the store of the current node, so call it in the scenario of
+/// This function waits for a failed message that is being retried, but not for a parked message or
+/// a timer that is not due yet. It queries the current node's store, so call it in the scenario of
 /// [`crash_at_each_commit`](super::crash_at_each_commit), or with
 /// [`run_on`](super::TestCluster::run_on) on a node that has a store.
 ///
 /// # Panics
-/// Panics if the current node has no store, or if messages are left after five minutes. The panic
-/// lists their receivers and their errors, and says how to test an outage that lasts longer.
+/// Panics if the current node has no store, or if messages are still pending after five minutes.
+/// The panic message lists their receivers and errors, and explains how to test a longer outage.
 pub async fn delivered() {
     let node = LocalNode::current()
         .expect("`delivered` runs on a node: use `net.run_on(name, delivered())`");

@@ -7,10 +7,10 @@
 //! connections, and freeze or kill nodes. With tokio's [paused clock], a test that simulates
 //! minutes takes milliseconds.
 //!
-//! [`node`] is all the setup that a test of one server needs.
+//! To test a single server, [`node`] is all the setup you need.
 //!
-//! [`explore`] searches for the crashes, delays and failures under which a program goes wrong.
-//! [`crash_at_each_commit`] only crashes, but at every commit.
+//! [`explore`] searches for crashes, delays and failures that break your program.
+//! [`crash_at_each_commit`] only injects crashes, but does so at every commit.
 //!
 //! Enable the `testing` feature in the `[dev-dependencies]`:
 //!
@@ -75,20 +75,22 @@
 //!   consider each other down only if they can't reach each other through other nodes either.
 //! - Nodes connect again half a second after a fault has ended.
 //!
-//! All delays depend on the seed only, so a test always runs in the same way, unless the code under
-//! test is random itself. [`cluster_with_seed`] tries a different order of events.
+//! All delays depend only on the seed, so a test is deterministic unless the code under test uses
+//! randomness. Use [`cluster_with_seed`] to try a different order of events.
 //!
 //! # Long waits
 //!
-//! If nothing has happened for a minute, the nodes stop their periodic work, such as renewing
-//! leases and scanning the store, and their leases stay valid. They resume it before a stored
-//! alarm, timer or message is due, and as soon as the test acts or a server commits. An idle day
-//! therefore takes no longer than an idle minute. They don't stop while a fault lasts, their clocks
-//! differ or a row is overdue, nor if a node has a store other than the one from
+//! If nothing has happened for a minute, the nodes pause their periodic work, such as renewing
+//! leases and scanning the store. Their leases stay valid. The work resumes before a stored alarm,
+//! timer or message is due, and as soon as the test acts or a server commits. Simulating an idle
+//! day therefore takes no longer than simulating an idle minute.
+//!
+//! The nodes don't pause while a fault is active, their clocks differ, or a row in the store is
+//! overdue. They also don't pause if a node has a store other than the one from
 //! [`open_store`](TestCluster::open_store).
 //!
-//! Plain timers, followers of logs and the observer keep running meanwhile. If a server commits
-//! every minute, the periodic work never stops, and a simulated hour takes seconds in a debug
+//! Plain timers, log followers and the observer keep running during a pause. If a server commits
+//! every minute, the periodic work never pauses, and a simulated hour takes seconds in a debug
 //! build.
 //!
 //! # Limits

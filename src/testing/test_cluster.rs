@@ -219,7 +219,7 @@ impl TestCluster {
         self.network().cut(self.node(from).id(), self.node(to).id());
     }
 
-    /// Cuts all connections between these nodes and the others.
+    /// Creates a network partition: cuts all connections between the nodes in `part` and the rest.
     pub fn split(&self, part: &[&str]) {
         let names: Vec<String> = self.nodes().keys().cloned().collect();
         for other in names.iter().filter(|name| !part.contains(&name.as_str())) {
@@ -362,9 +362,9 @@ impl TestCluster {
     /// Sets how many neighbours each node chooses, like
     /// [`ClusterConfig::observers`](crate::cluster::ClusterConfig::observers). Default: 8.
     ///
-    /// A node is always connected to about twice as many nodes, and connects to the others when it
-    /// first sends to them. With a low number, a few nodes behave like a large cluster. Open
-    /// connections stay open, so start with `cluster(0)`, call this, and then start the nodes.
+    /// A node is always connected to about twice that many nodes, and connects to any other node on
+    /// first use. With a low `count`, a few nodes behave like a large cluster. Existing connections
+    /// stay open, so start with `cluster(0)`, call this method, and then start the nodes.
     ///
     /// # Panics
     /// Panics if `count` is 0.
@@ -380,9 +380,9 @@ impl TestCluster {
     /// and durable timers of this node are due, and when it purges receipts. Unlike PostgreSQL, the
     /// store does not correct it. Plain timers and timeouts do not depend on it.
     ///
-    /// After a jump ahead, the entities of the node wait for about half a second, as on a real
-    /// node. Once no clock is ahead any more, the retries that were set meanwhile are corrected
-    /// within 15 s.
+    /// After the clock jumps forward, the node's entities wait for about half a second, as on a
+    /// real node. Once no clock is ahead any more, retries that were scheduled in the meantime are
+    /// corrected within 15 s.
     pub fn set_clock_offset(&self, name: &str, ahead: Duration) {
         self.network().set_clock_offset(name, ahead);
     }

@@ -48,7 +48,8 @@ pub enum CallError {
     /// calls can be answered. Returned if `fail_on_deadlock` is set for the call or its
     /// [node](crate::LocalNode::fail_on_deadlock), and in two cases without that setting:
     ///
-    /// - The server is exiting, and waits for an owned child that is the caller or waits for it.
+    /// - The server is exiting and waits for an owned child, which either is the caller or is
+    ///   waiting for the caller.
     /// - A durable handler awaits a call that it has enqueued, which is only sent after the commit.
     #[error("deadlock: the server waits for its caller")]
     Deadlock,
@@ -94,8 +95,8 @@ pub enum CallError {
          to another node or stored"
     )]
     LocalOnly,
-    /// The message or the reply can't be encoded, or can't be decoded as its type.
-    /// [`is_not_understood`](Self::is_not_understood) tells whether the receiver has rejected the
+    /// The message or the reply can't be encoded, or can't be decoded as the expected type. Use
+    /// [`is_not_understood`](Self::is_not_understood) to check whether the receiver rejected the
     /// call.
     #[error("message can't be encoded or decoded: {0}")]
     Codec(Arc<str>),

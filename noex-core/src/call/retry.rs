@@ -39,7 +39,7 @@ impl CallError {
     /// - `NoNode` is permanent if the code runs outside of a node's runtime.
     ///
     /// # Examples
-    /// Retry a call a few times, as long as that can't run its handler twice:
+    /// Retry a call a few times, but only if a retry can't run the handler twice:
     /// ```
     /// use std::time::Duration;
     ///

@@ -30,7 +30,7 @@ pub enum MessageKind {
     Stop,
     /// The state of another node changed.
     Node,
-    /// A flood: a message for the processes that have the same local name on all nodes.
+    /// A gossip message, sent to the process with a given local name on every node.
     Flood,
     /// A timer is due.
     Timer,

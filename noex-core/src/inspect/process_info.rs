@@ -17,8 +17,9 @@ use crate::mailbox::Info;
 use crate::node::LocalNode;
 use crate::process::{AnyProcess, SpawnOptions, current_pid};
 
-/// A snapshot of a process (OTP's `process_info`). The process is not involved, so it can be busy
-/// or blocked. If the process is running, the values may be from slightly different moments.
+/// A snapshot of a process, like `process_info` in OTP. Taking a snapshot does not involve the
+/// process, so it works even if the process is busy or blocked. If the process is running, the
+/// values may be from slightly different moments.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct ProcessInfo {
@@ -43,15 +44,15 @@ pub struct ProcessInfo {
     pub monitored_by: Vec<Pid>,
     /// Whether the process receives exit signals as messages.
     pub trap_exit: bool,
-    /// The process that this one was linked with at start. If it was started without a link, this
-    /// is the process that started it, provided that both are on the same node.
+    /// The process that this process was linked to at startup. If there was no link, the parent is
+    /// the process that started this process, provided that both are on the same node.
     pub parent: Option<Pid>,
-    /// Whether the process was started with a link. If not, the node itself stops the process when
-    /// it shuts down.
+    /// Whether the process was started with a link. A process that was started without a link is
+    /// stopped directly by the node during shutdown.
     pub started_linked: bool,
-    /// Whether the messages that the process takes are [traced](LocalNode::trace).
+    /// Whether the messages that the process receives are [traced](LocalNode::trace).
     pub traced: bool,
-    /// The last 20 messages that the process took while it was traced, the newest first.
+    /// The last 20 messages that the process received while it was traced, newest first.
     pub traced_messages: Vec<TracedMessage>,
     /// How long the process has been running.
     pub uptime: Duration,
@@ -66,9 +67,9 @@ pub enum Status {
     /// The process is handling a message, is about to take the next one, or is busy with something
     /// else.
     Handling,
-    /// The process is [suspended](LocalNode::suspend) and takes no further message.
+    /// The process is [suspended](LocalNode::suspend) and is not receiving messages.
     Suspended,
-    /// The process is about to end.
+    /// The process is about to exit.
     Exiting,
 }
 
@@ -81,16 +82,16 @@ pub struct MailboxInfo {
     /// The size of the waiting messages in bytes. For messages from this node, this excludes heap
     /// memory that they own, such as the contents of a `String`.
     pub bytes: usize,
-    /// The largest number of messages that have waited at the same time.
+    /// The largest number of messages that have been queued at one time.
     pub high_water: usize,
-    /// The maximum number of messages that may wait, or `None` if there is no limit.
+    /// The maximum number of queued messages, or `None` if there is no limit.
     pub capacity: Option<usize>,
     /// The number of messages that were dropped because the mailbox was full.
     pub dropped: u64,
     /// The number of messages that the process has taken out of its mailbox.
     pub handled: u64,
     /// The number of calls that the process took out of its mailbox, but skipped because the caller
-    /// no longer waited. These are included in `handled`.
+    /// was no longer waiting. These calls are included in `handled`.
     pub skipped_calls: SkippedCalls,
 }
 
@@ -181,13 +182,13 @@ impl dyn AnyProcess {
 /// How long a [`ProcessState`] waits for the answer by default.
 const TIMEOUT_DEFAULT: Duration = Duration::from_secs(5);
 
-/// Asks a process for its state. Created by [`LocalNode::process_state`]. The output is `None` if
-/// the process does not show its state.
+/// A future that asks a process for its state. Created by [`LocalNode::process_state`]. The output
+/// is `None` if the process does not expose its state.
 ///
 /// # Errors
-/// [`CallError::NoProcess`] if the process is not running, [`CallError::Exited`] if it ended before
-/// it answered, [`CallError::CallingSelf`] if the process asks itself, and [`CallError::Timeout`]
-/// if it was busy with one message for the whole time.
+/// Fails with [`CallError::NoProcess`] if the process is not running, [`CallError::Exited`] if it
+/// exited before answering, [`CallError::CallingSelf`] if the process asks itself, and
+/// [`CallError::Timeout`] if it was busy with one message until the timeout.
 ///
 /// # Cancel safety
 /// Dropping the future discards the answer.
@@ -237,7 +238,7 @@ impl LocalNode {
 }
 
 impl ProcessState {
-    /// Waits for at most `timeout` instead of 5 s.
+    /// Sets how long to wait for the answer. The default is 5 s.
     pub const fn timeout(mut self, timeout: Duration) -> Self {
         self.timeout = timeout;
         self

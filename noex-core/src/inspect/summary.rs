@@ -9,7 +9,7 @@ use super::{MailboxInfo, MessageKind, Status};
 use crate::id::Pid;
 use crate::node::LocalNode;
 
-/// The part of a [`ProcessInfo`](super::ProcessInfo) that has a fixed size.
+/// The fixed-size part of a [`ProcessInfo`](super::ProcessInfo).
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct ProcessSummary {
@@ -26,7 +26,7 @@ pub struct ProcessSummary {
     /// A lower bound on the process's memory usage, in bytes: the size of its state's type and of
     /// its mailbox. Memory that the state owns, such as the contents of a `Vec`, is not included.
     pub memory: usize,
-    /// The process with which this one was linked when it was started, such as its supervisor.
+    /// The process that this process was linked to at startup, such as its supervisor.
     pub parent: Option<Pid>,
     /// How long the process has been running.
     pub uptime: Duration,

@@ -103,7 +103,7 @@ pub enum Info {
     Down(Down),
     /// A linked process exited, and this process traps exits.
     Exit(Exit),
-    /// The process is asked to stop, after all earlier messages.
+    /// A request to stop, which the process receives after all earlier messages.
     Stop(ExitReason),
     /// The state of another node changed. Sent only to processes that subscribed with
     /// [`LocalNode::monitor_nodes`](crate::LocalNode::monitor_nodes).
@@ -161,7 +161,7 @@ impl fmt::Debug for Info {
 pub struct Down {
     /// The process that exited.
     pub pid: Pid,
-    /// The monitor.
+    /// The monitor that sent this notification.
     pub monitor: MonitorRef,
     /// Why the process exited. The reason is [`ExitReason::NoProcess`] if the process had exited
     /// before the monitor was set, and [`ExitReason::NoConnection`] if the connection to its node

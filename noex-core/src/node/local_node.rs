@@ -267,7 +267,7 @@ impl LocalNode {
         with_current_node(look)
     }
 
-    /// Makes this the current node of the thread until the guard is dropped. This is needed on
+    /// Makes this node the thread's current node until the guard is dropped. You need `enter` on
     /// threads outside of the node's tokio runtime, and if the runtime has several nodes.
     #[must_use = "the node is current while the guard lives"]
     pub fn enter(&self) -> EnterGuard {
@@ -446,7 +446,7 @@ impl LocalNode {
         self.0.routers.current().route_message(to, message)
     }
 
-    /// Returns the process `pid` of this node.
+    /// Looks up a process on this node by its pid.
     ///
     /// # Errors
     /// Returns [`FindError::NoProcess`] if the process is not running, [`FindError::OtherMessages`]

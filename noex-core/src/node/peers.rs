@@ -10,7 +10,7 @@ use crate::exit::ExitReason;
 use crate::id::{Creation, NodeId, Pid};
 use crate::mailbox::{Down, Info};
 
-/// One run of another node.
+/// Another node, identified by its ID and its creation. A node that restarts is a new peer.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Peer {
@@ -63,7 +63,7 @@ pub enum PeerEvent {
     /// The session with a node was lost and replaced, while the node stayed up. Signals on the old
     /// session may be lost. The first session with a node is not reported.
     Reconnected(Peer),
-    /// The nodes to which floods are sent have changed.
+    /// The set of nodes that this node sends gossip messages to has changed.
     NeighboursChanged,
     /// A node is down. There is exactly one such event for each [`Up`](Self::Up).
     Down {
@@ -224,8 +224,8 @@ impl LocalNode {
         });
     }
 
-    /// Sends events about other nodes to `watcher`, a process on this node, from now on. Returns
-    /// the nodes that are up now.
+    /// Subscribes `watcher`, a process on this node, to events about other nodes. Returns the nodes
+    /// that are currently up.
     pub fn monitor_nodes(&self, watcher: Pid) -> Vec<Peer> {
         self.inner().peers.lock().watch(watcher)
     }
@@ -236,7 +236,8 @@ impl LocalNode {
         self.inner().peers.lock().peers()
     }
 
-    /// Returns the ID of the node with this creation, if it is this node or one that is up.
+    /// Returns the ID of the node with the given creation, if that node is either the local node or
+    /// a peer that is up.
     #[must_use]
     pub fn node_of(&self, creation: Creation) -> Option<NodeId> {
         if creation == self.creation() {

@@ -21,7 +21,7 @@ pub(super) struct BrokenLink {
 }
 
 impl LocalNode {
-    /// Monitors `target` for `watcher`, a process on this node. The watcher receives exactly one
+    /// Makes `watcher`, a process on this node, monitor `target`. The watcher receives exactly one
     /// [`Down`] when the target exits, or immediately if the target is not running or its node
     /// can't be reached.
     pub fn monitor(&self, watcher: Pid, target: Pid) -> MonitorRef {

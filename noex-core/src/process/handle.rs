@@ -18,7 +18,7 @@ use crate::inspect::{MessageKind, Origin};
 use crate::mailbox::{AnyMailbox, Info, Mailbox, Overload};
 use crate::node::{Ended, LocalNode};
 
-/// A process that takes messages of type `M`: its pid, its mailbox and its relations.
+/// A process that receives messages of type `M`. Holds its pid, mailbox, links and monitors.
 ///
 /// References stay valid after the process has exited. Its mailbox is then closed and empty.
 ///
@@ -93,7 +93,7 @@ impl<M: Send + 'static> Process<M> {
         &self.header.node
     }
 
-    /// Returns the process that this one was linked with when it was started, if any.
+    /// Returns the process that this process was linked to at startup, if any.
     #[must_use]
     pub fn parent(&self) -> Option<Pid> {
         self.as_any().parent()
@@ -105,8 +105,8 @@ impl<M: Send + 'static> Process<M> {
         Ended::of_process(self)
     }
 
-    /// Asks the process to stop after it has handled all earlier messages. The future waits for the
-    /// exit reason, and returns [`ExitReason::NoProcess`] if the process has already ended.
+    /// Asks the process to stop after it has handled all earlier messages. The future resolves to
+    /// the exit reason, or to [`ExitReason::NoProcess`] if the process has already exited.
     pub fn stop(
         &self,
         reason: ExitReason,

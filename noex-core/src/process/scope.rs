@@ -333,7 +333,7 @@ pub(crate) fn bind_thread(cell: Arc<OnceLock<LocalNode>>) {
     BOUND.with_borrow_mut(|bound| *bound = Some(cell));
 }
 
-/// Makes a node the current one of this thread until the guard is dropped. Created by
+/// A guard that keeps a node as the thread's current node until it is dropped. Created by
 /// [`LocalNode::enter`].
 pub struct EnterGuard {
     before: Scope,

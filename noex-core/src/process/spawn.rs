@@ -43,7 +43,7 @@ pub struct SpawnOptions {
     pub capacity: NonZeroUsize,
     /// What happens to a message if the mailbox is full.
     pub overflow: Overflow,
-    /// The process that the new one is linked with from the beginning.
+    /// The process to link the new process to when it starts.
     pub link: Option<Pid>,
     /// Describes the process for inspection. [`ProcessType::PLAIN`] by default.
     #[doc(hidden)]
@@ -88,9 +88,9 @@ impl SpawnOptions {
 }
 
 impl LocalNode {
-    /// Starts a process that takes messages of type `M`. It runs the future that `body` returns.
-    /// The output of the future is the exit reason. If `body` itself panics, the process ends at
-    /// once.
+    /// Starts a process that receives messages of type `M`. The process runs the future that `body`
+    /// returns, and the future's output becomes the exit reason. If `body` itself panics, the
+    /// process exits immediately.
     ///
     /// # Examples
     /// ```
@@ -311,7 +311,7 @@ pub enum FindError {
     /// The process does not exist, or has exited.
     #[error("no such process")]
     NoProcess,
-    /// The process takes messages of another type.
+    /// The process has a different message type.
     #[error("the process takes messages of another type")]
     OtherMessages,
 }

@@ -11,9 +11,9 @@ const UNCOUNTED_SIZE_MAX: usize = 128;
 /// The trace context that is propagated with a request's messages: the W3C headers `traceparent`,
 /// `tracestate` and `baggage`. It is cheap to clone.
 ///
-/// Calls, casts, timers, durable messages and tasks that start within its [`scope`](Self::scope)
-/// carry it, on this node and to other nodes. All log lines of the request thus have the same
-/// fields `trace_id` and `baggage`.
+/// Calls, casts, timers, durable messages and tasks that start within [`scope`](Self::scope) carry
+/// the context with them, even to other nodes. All of a request's log lines therefore have the same
+/// `trace_id` and `baggage` fields.
 ///
 /// # Examples
 /// ```
@@ -72,8 +72,8 @@ impl TraceContext {
     /// is exactly one `traceparent` and it is valid, the result starts a new trace.
     ///
     /// Members of `baggage` are dropped if they are invalid, or exceed the limits of 64 members and
-    /// 8,192 bytes. An invalid `tracestate` is dropped entirely, and one that is longer than 512
-    /// bytes loses members.
+    /// 8,192 bytes. An invalid `tracestate` is dropped entirely. If `tracestate` is longer than 512
+    /// bytes, some of its members are dropped.
     #[must_use]
     pub fn from_headers(
         headers: impl IntoIterator<Item = (impl AsRef<str>, impl AsRef<[u8]>)>,
@@ -106,8 +106,8 @@ impl TraceContext {
         }))
     }
 
-    /// Sets a member of the baggage, for the code in the [`scope`](Self::scope) of the result. If
-    /// the baggage is full, other members are dropped.
+    /// Returns a context with this baggage member set. The member is visible to code that runs in
+    /// the new context's [`scope`](Self::scope). If the baggage is full, other members are dropped.
     ///
     /// `value` can be any string that fits into 8,192 bytes. `key` can contain ASCII letters,
     /// digits and punctuation such as `.`, `_` and `-`. With any other key, nothing is set.

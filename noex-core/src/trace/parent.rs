@@ -14,9 +14,9 @@ use crate::id::Creation;
 
 /// The value of a [`traceparent`](https://www.w3.org/TR/trace-context/) header.
 ///
-/// Messages that are sent within its [`scope`](Self::scope) carry it, on this node and to other
-/// nodes. All log lines of a request thus have the same `trace_id`. A [`TraceContext`] also carries
-/// baggage.
+/// Messages that are sent within [`scope`](Self::scope) carry the value with them, even to other
+/// nodes. All of a request's log lines therefore have the same `trace_id`. To propagate baggage as
+/// well, use a [`TraceContext`].
 ///
 /// Without a [propagator](super::set_trace_propagator), noex passes the value on unchanged.
 ///

@@ -18,12 +18,12 @@ static PROPAGATOR: OnceLock<Propagator> = OnceLock::new();
 ///   nothing if the library does not know the span.
 /// - `extract` makes the headers the parent of a new span, which has not been entered.
 ///
-/// If either function panics, the span counts as unknown, and the trace is passed on unchanged.
+/// If either function panics, the span is treated as unknown, and the trace is passed on unchanged.
 ///
 /// Call this function once, before the first request. It applies to all nodes of the program.
 /// Returns `false`, and changes nothing, if it was called before.
 ///
-/// `noex::guide::traces` has the two functions for OpenTelemetry.
+/// See `noex::guide::traces` for implementations of both functions for OpenTelemetry.
 pub fn set_trace_propagator(
     inject: impl Fn(&Span, &mut HashMap<String, String>) + Send + Sync + 'static,
     extract: impl Fn(&Span, &HashMap<String, String>) + Send + Sync + 'static,

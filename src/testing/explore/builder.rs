@@ -40,9 +40,9 @@ const DELAY_MAX_DEFAULT: Duration = Duration::from_hours(12);
 /// `.once()` for a durable server, and retry for a plain server. Run the code of an HTTP handler
 /// with [`on_host`](super::on_host).
 ///
-/// The first run has no fault, and each later one has up to three. Choose their kinds with
-/// [`faults`](Explore::faults). Without that, a scenario with a durable server or a mock's request
-/// only gets these:
+/// The first run has no faults, and each later run has up to three. Use [`faults`](Explore::faults)
+/// to choose the kinds of faults. By default, a scenario that uses a durable server or makes a mock
+/// request only gets the following:
 ///
 /// | what | can |
 /// |---|---|
@@ -53,9 +53,9 @@ const DELAY_MAX_DEFAULT: Duration = Duration::from_hours(12);
 /// | a mock's [`request`](super::request) or [`Transaction`](super::Transaction) | fail like a step, be slow, or take effect after it has failed |
 /// | a call of the scenario with an ID or `if_exists` | be overtaken by its other calls |
 ///
-/// The runs are the same each time, unless the program is random itself. They use a paused clock on
-/// a separate thread, and block the test's thread. The chapter [Testing](crate::guide::testing) has
-/// an example with a job and a mock.
+/// The runs are deterministic, unless the program itself uses randomness. They use a paused clock
+/// on a separate thread, and block the test's thread. The chapter [Testing](crate::guide::testing)
+/// has an example with a job and a mock.
 ///
 /// | variable | effect |
 /// |---|---|
@@ -157,22 +157,23 @@ pub struct Explore<'a> {
 }
 
 impl<'a> Explore<'a> {
-    /// Runs the previous version of the program beside the new one, as a deployment or a rollback does.
-    /// `host` starts its servers. It comes from your library at a git tag, or from a module whose
-    /// servers have the same `protocol`.
+    /// Runs the previous version of the program alongside the new version, as happens during a
+    /// deployment or a rollback. `host` starts the previous version's servers. Take that function
+    /// from your library at a git tag, or from a module whose servers have the same `protocol`.
     ///
-    /// One host runs each version, and half of the runs swap them. The [faults](Self::faults)
-    /// always include [`Fault::Deploy`], and are [`Fault::COMMON`] by default. A run fails
-    /// immediately if a host can't decode a state, a cast, a timer or a job. A state with a higher
-    /// `format` therefore fails the run too, unless it is downgraded. The error of a call is left
-    /// to the scenario.
+    /// Each version runs on one host, and half of the runs swap the two versions. The
+    /// [faults](Self::faults) always include [`Fault::Deploy`], and are [`Fault::COMMON`] by
+    /// default. A run fails immediately if a host can't decode a state, a cast, a timer or a job. A
+    /// state with a higher `format` therefore fails the run too, unless it is downgraded. If a call
+    /// fails, it is up to the scenario to handle the error.
     ///
-    /// A scenario has the types of one version, so write one for each. The search is
-    /// [blind](Self::allow_blind_spots) if nothing has crossed between the versions. Only the scenario
-    /// with the new types can use [`on_host`](super::on_host).
+    /// A scenario uses the types of one version, so write a scenario for each version. The search
+    /// has a [blind spot](Self::allow_blind_spots) if no data passes between the versions. Only the
+    /// scenario with the new types can use [`on_host`](super::on_host).
     ///
-    /// The search prints a warning if a version drops a field or an argument, as it does after one with
-    /// a default was renamed. Add [`deny_warnings`](Self::deny_warnings), so that this fails the test.
+    /// The search prints a warning if a version drops a field or an argument, which happens when
+    /// you rename one that has a default. Add [`deny_warnings`](Self::deny_warnings) to make the
+    /// warning fail the test.
     ///
     /// # Panics
     /// Panics if `host` takes a different type than the search's mock.
@@ -194,41 +195,42 @@ impl Explore<'_> {
     /// suits most tests, and `[Fault::Deploy]` checks that a deployment loses nothing. A deadlock
     /// fails a run.
     ///
-    /// Without this method, a scenario that only has plain servers gets those of `COMMON` that its
-    /// [hosts](Self::hosts) allow.
+    /// By default, a scenario that only has plain servers gets the faults in `COMMON` that are
+    /// possible with its number of [hosts](Self::hosts).
     pub fn faults(mut self, faults: impl IntoIterator<Item = Fault>) -> Self {
         self.faults = Some(faults.into_iter().collect());
         self
     }
 
-    /// Adds half as many runs with one host, if the search has several. Some races need that, such as
-    /// two requests that look up a name, and then start its server. Like [`faults`](Self::faults),
-    /// this searches all servers.
+    /// If the search uses several hosts, adds 50% more runs that use a single host. Some races only
+    /// occur on a single host, such as two requests that both look up a name and then start the
+    /// server. Like [`faults`](Self::faults), this method enables fault injection for all servers.
     pub const fn also_with_one_host(mut self) -> Self {
         self.has_one_host_too = true;
         self
     }
 
-    /// Lets a panic whose message contains `part` terminate only its server or task, as in
-    /// production. The panic does not have to occur. Call this once for each expected panic.
+    /// Allows panics whose message contains `part`. A matching panic only terminates its server or
+    /// task, as in production. The panic does not have to occur. Call this method once for each
+    /// expected panic.
     pub fn expect_panic(mut self, part: &str) -> Self {
         self.expected_panics.push(part.into());
         self
     }
 
-    /// Only prints a warning if a part of the program was out of the reach of the faults, such as work
-    /// after the last `quiet`, or a task from `tokio::spawn`. Otherwise that fails a search of
-    /// [all servers](Self::faults).
+    /// Prints a warning instead of failing if the search has a blind spot. A blind spot is a part
+    /// of the program that faults can't reach, such as work after the last `quiet`, or a task from
+    /// `tokio::spawn`. By default, a blind spot fails a search of [all servers](Self::faults).
     pub const fn allow_blind_spots(mut self) -> Self {
         self.allows_blind_spots = true;
         self
     }
 
-    /// Fails the search if it has a warning, instead of printing it. With
-    /// [`previous`](Self::previous), there is one if a version drops a field or an argument, skips a
-    /// published value, or is the only one that has run a server or a job function.
+    /// Turns warnings into test failures. With [`previous`](Self::previous), the search warns if a
+    /// version drops a field or an argument, skips a published value, or is the only version that
+    /// ran a server or a job function.
     ///
-    /// A blind search then fails too, unless that is [allowed](Self::allow_blind_spots).
+    /// Blind spots then fail the test too, unless you [allow](Self::allow_blind_spots) them.
     pub const fn deny_warnings(mut self) -> Self {
         self.denies_warnings = true;
         self
@@ -259,9 +261,9 @@ impl Explore<'_> {
         self
     }
 
-    /// Runs `host` on this many nodes. Default: 1, or 2 if one of the [faults](Self::faults) needs
-    /// that. With more than one, the default faults include deployments, freezes and network
-    /// partitions.
+    /// Runs `host` on `count` nodes. Default: 1, or 2 if one of the [faults](Self::faults) needs a
+    /// second host. With more than one host, the default faults include deployments, freezes and
+    /// network partitions.
     ///
     /// # Panics
     /// Panics if `count` is 0.
@@ -274,7 +276,8 @@ impl Explore<'_> {
     /// Limits the sum of the delays in a run. Default: 12 hours. Raise it to let a message overtake
     /// a later timer, or lower it if the scenario assumes that work is done in time.
     ///
-    /// A step is delayed by at most six hours. A job can still fail for all of its `give_up_after`.
+    /// A step is delayed by at most six hours. A job can still keep failing for its entire
+    /// `give_up_after` period.
     pub fn delays_up_to(mut self, total: Duration) -> Self {
         self.delay_max = total.min(TIME_MAX);
         self

@@ -11,12 +11,12 @@ use super::rules::Version;
 pub enum Fault {
     /// A host is killed, as with `kill -9`, and restarts.
     Crash,
-    /// One server exits without `terminate`, as after a panic. Or a supervisor below the topmost
-    /// one gives up.
+    /// One server exits without running `terminate`, as it would after a panic, or a supervisor
+    /// other than the root gives up.
     Kill,
     /// A host stops gracefully, and starts again. Adds a second host.
     Deploy,
-    /// A host reaches neither the other nodes nor the store for 7 s. Adds a second host.
+    /// A host is cut off from the other nodes and the store for 7 s. Adds a second host.
     Split,
     /// A host runs no code for 7 s. Adds a second host.
     Freeze,

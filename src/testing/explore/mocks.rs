@@ -24,9 +24,9 @@ const REFUSAL_TIME: Duration = Duration::from_millis(100);
 /// Runs `work` as a request to another service. Use it in each method of a mock.
 ///
 /// In [`explore`](super::explore), the request can be slow, fail before `work` runs, or fail
-/// afterwards. It can also fail immediately, and run `work` much later. The work runs on the node
-/// of the scenario, so it continues if the caller's node crashes. Elsewhere, this only awaits
-/// `work`.
+/// afterwards. It can also fail immediately, and run `work` much later. The work runs on the
+/// scenario's node, so it continues if the caller's node crashes. Outside of `explore`, this
+/// function just awaits `work`.
 ///
 /// # Errors
 /// Returns an error of the kind `TimedOut` if a fault is injected. `work` may have run, or may
@@ -56,10 +56,11 @@ where
     disturbed(format!("request {name:?}"), work).await
 }
 
-/// A transaction in the database of a test cluster's store, for the messages of
-/// [`Store::prepare`](crate::store::Store::prepare). Use it in the mock of your database.
+/// A transaction in the database behind a test cluster's store. Use it in your database mock to
+/// send messages created by [`Store::prepare`](crate::store::Store::prepare).
 ///
-/// If it is dropped, it rolls back. In [`explore`](super::explore), its commit is a [`request`].
+/// Dropping the transaction rolls it back. In [`explore`](super::explore), the commit is treated as
+/// a [`request`].
 ///
 /// # Examples
 /// ```
@@ -101,7 +102,7 @@ impl Transaction {
         }
     }
 
-    /// Runs the statement of `message`. Its receiver gets it after the commit.
+    /// Executes the statement in `message`. The message is delivered after the transaction commits.
     ///
     /// # Panics
     /// Panics if the message was prepared for PostgreSQL.
@@ -113,8 +114,8 @@ impl Transaction {
     /// Stores the messages, and atomically runs `change`, which updates the mock's own tables.
     ///
     /// # Errors
-    /// Fails like [`request`]: the transaction has rolled back, has committed, or will commit
-    /// later.
+    /// Fails in the same way as [`request`]. After an error, the transaction may have rolled back,
+    /// may have committed, or may commit later.
     pub async fn commit<T>(self, change: impl FnOnce() -> T + Send + 'static) -> io::Result<T>
     where
         T: Send + 'static,

@@ -19,18 +19,21 @@ use super::story::Who;
 /// How often a request looks for a host while none is ready.
 const RETRY_TIME: Duration = Duration::from_millis(100);
 
-/// Runs `work` on a host, as your HTTP server runs a handler. Timelines show it as `name`.
+/// Runs `work` on a host, the way your HTTP server would run a handler. The work appears as `name`
+/// in timelines.
 ///
-/// The scenario of [`explore`](super::explore) has a node that never fails. But a host can crash
-/// between any two calls of `work`, or before its response. A deployment gives `work` 5 s to
-/// finish, as a graceful shutdown does. The hosts take turns; with
-/// [`previous`](super::Explore::previous), only those of the new version. A scenario that uses this
-/// function gets a search of [all servers](super::Explore::faults). Outside of a scenario, this
-/// only awaits `work`.
+/// The scenario in [`explore`](super::explore) runs on a node that never fails, whereas a host can
+/// crash between any two calls that `work` makes, or before it responds. A deployment gives `work`
+/// 5 s to finish, as a graceful shutdown does.
+///
+/// Hosts are chosen in round-robin order. With [`previous`](super::Explore::previous), only hosts
+/// that run the new version are chosen. Using this function in a scenario enables fault injection
+/// for [all servers](super::Explore::faults). Outside of a scenario, this function just awaits
+/// `work`.
 ///
 /// # Errors
-/// Returns an error of the kind `ConnectionReset` if the host has stopped or crashed, or `work` has
-/// had an expected panic. Any part of `work` may have run.
+/// Returns an error of the kind `ConnectionReset` if the host stopped or crashed, or if `work`
+/// hit an expected panic. Any part of `work` may have run.
 ///
 /// # Cancel safety
 /// Dropping the future cancels `work`, like a client that closes its connection.

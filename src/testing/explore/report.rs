@@ -68,7 +68,7 @@ pub(super) struct Cost {
     pub(super) quiets: usize,
 }
 
-/// What [`explore`](super::explore) has tried. `explore` also prints this summary.
+/// A summary of what [`explore`](super::explore) tested. `explore` also prints this summary.
 #[derive(Debug, Clone, Default)]
 pub struct Explored {
     pub(super) runs: usize,

@@ -57,13 +57,13 @@ const EXTRA_AWAKE_TIME: Duration = Duration::from_mins(15);
 /// Waits until all work is done: messages, timers that are due, jobs with their results, handlers,
 /// and the [requests](super::request) of mocks. Call it before the assertions of a scenario.
 ///
-/// In [`explore`](super::explore), faults continue during the wait, and the wait outlasts their
-/// delays. After the scenario's last `quiet`, there are no more faults. Elsewhere, it is
-/// [`delivered`].
+/// In [`explore`](super::explore), faults are still injected during the wait, and this function
+/// also waits out any delays that they cause. No faults are injected after the scenario's last
+/// `quiet`. Outside of `explore`, this function is the same as [`delivered`].
 ///
-/// It does not wait for later timers, plain timers, or tasks: sleep for those. In a search of
-/// [all servers](super::Explore::faults), it waits for plain handlers, unless they keep running for
-/// ten minutes, as those of an interval do.
+/// This function does not wait for timers that are not due yet, plain timers, or tasks. Sleep to
+/// wait for those. In a search of [all servers](super::Explore::faults), it also waits for plain
+/// handlers, unless they keep running for ten minutes, as handlers driven by an interval do.
 ///
 /// # Panics
 /// Outside of `explore`, panics in the same cases as `delivered`. In `explore`, the run fails

@@ -45,13 +45,13 @@ impl LocalNode {
     /// Subscribes to the deadlocks that this node detects from now on. Each deadlock is also logged
     /// with `tracing`, at the `warn` level.
     ///
-    /// Calls are checked after they have waited for 100 ms. If processes wait for each other in a
-    /// cycle, and still do so with the same calls 100 ms later, this is a deadlock. None of the
+    /// noex checks a call once it has waited for 100 ms. It reports a deadlock if processes wait
+    /// for each other in a cycle, and the same calls are still waiting 100 ms later. None of the
     /// processes continues until one of the calls finishes, usually because it times out. A cycle
-    /// that spans several nodes is reported by one of them, after about a second.
+    /// that spans several nodes is reported by one of those nodes, after about a second.
     ///
-    /// A process that waits for another one to start or stop, as a supervisor does, counts as its
-    /// caller.
+    /// A process that waits for another process to start or stop, as a supervisor does, is treated
+    /// as a caller of that process.
     ///
     /// The check knows only the caller and the callee of each call. If the callee forwards the
     /// reply handle and then waits for its caller, this also looks like a deadlock.
@@ -81,8 +81,8 @@ impl LocalNode {
 }
 
 impl Deadlocks {
-    /// Returns the next deadlock, or `None` once the node is gone. A slow subscriber misses the
-    /// oldest ones.
+    /// Returns the next deadlock, or `None` once the node is gone. A subscriber that falls behind
+    /// misses the oldest reports.
     ///
     /// # Cancel safety
     /// No deadlock is lost if the future is dropped.
