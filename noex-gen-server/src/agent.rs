@@ -34,6 +34,14 @@ use crate::{Call, CastError, Context, Dest, Flow, GenServer, Start};
 /// let last = Agent::get_and_update(&words, Vec::pop).await?;
 /// assert_eq!(last.as_deref(), Some("two"));
 /// words.stop().await?;
+///
+/// // If a linked agent fails, so does the process that started it.
+/// let parent = Task::spawn_unlinked(async {
+///     let count = Agent::start_link(|| 0_u32).await.unwrap();
+///     Agent::cast(&count, |_| panic!("lost count")).unwrap();
+///     std::future::pending::<()>().await;
+/// });
+/// assert!(matches!(parent.await, Err(ExitReason::Panic(_))));
 /// # Ok(())
 /// # }
 /// ```
@@ -53,7 +61,10 @@ impl<T: Send + 'static> Agent<T> {
         <Self as GenServer>::start(Box::new(init))
     }
 
-    /// Like [`start`](Self::start), and links the agent to the calling process.
+    /// Like [`start`](Self::start), but also links the agent to the calling process.
+    ///
+    /// # Examples
+    /// See [`Agent`].
     pub fn start_link(init: impl FnOnce() -> T + Send + 'static) -> Start<Self> {
         <Self as GenServer>::start_link(Box::new(init))
     }

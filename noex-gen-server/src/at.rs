@@ -14,7 +14,8 @@ use crate::{Address, Call, CastError, CastWait, Dest, GenServer, HolderChange, R
 /// An address, such as a pid or a name, that also carries the type of its server. Created by
 /// [`GenServer::at`].
 ///
-/// Each call looks the address up again, so it goes to the process that has the name at that time.
+/// The address is looked up for each call, so a call to a name goes to whichever process has the
+/// name at that time.
 ///
 /// # Examples
 /// `Counter` is the server from the [`ServerRef`](crate::ServerRef) example.

@@ -14,8 +14,8 @@ use crate::detailed::Addressee;
 use crate::hosting::holding_address::Unplaced;
 use crate::{GenServer, Request, ServerRef};
 
-/// An address for calls and casts to an `S`: a [`ServerRef`], a [`Pid`], a local name, a local name
-/// on another node, or a name of a registry.
+/// An address for calls and casts to a server of type `S`: a [`ServerRef`], a [`Pid`], a local
+/// name, a local name on another node, or a cluster-wide name.
 ///
 /// # Examples
 /// A type for numbered names. To start a server with such a name, also implement
@@ -44,8 +44,8 @@ pub trait Dest<S: GenServer> {
     ///
     /// # Errors
     /// Returns [`CallError::NoProcess`] if there is no such process, [`CallError::WrongServer`] if
-    /// it is a server of another type, [`CallError::NoNode`] if there is no [current
-    /// node](LocalNode::current).
+    /// the process is a server of another type, and [`CallError::NoNode`] if there is no
+    /// [current node](LocalNode::current).
     fn resolve(&self) -> Result<Address<S>, CallError>;
 
     /// Like [`resolve`](Self::resolve), for a call or a cast. The result can be a table, which keeps
@@ -86,9 +86,8 @@ pub trait Dest<S: GenServer> {
         Addressee::default()
     }
 
-    /// Returns `true` if the address is a name that can move to another process. If a call to it
-    /// was not handled, the call waits for the [next process](Self::holder_change) that has the
-    /// name.
+    /// Returns `true` if the address is a name that can move to another process. If a call to the
+    /// name is not handled, the call waits for the name's [next holder](Self::holder_change).
     fn can_move(&self) -> bool {
         false
     }
@@ -125,7 +124,7 @@ pub trait Dest<S: GenServer> {
 /// A future that completes when a name has passed to another process, or has been released.
 pub type HolderChange = Pin<Box<dyn Future<Output = ()> + Send>>;
 
-/// The place where a server was found.
+/// The resolved location of a server.
 #[non_exhaustive]
 pub enum Address<S: GenServer> {
     /// On this node.
@@ -310,8 +309,8 @@ impl<S: GenServer> Dest<S> for (&str, &NodeId) {
     }
 }
 
-/// A name that can be looked up without the type of its process: a local name such as `"store"`, a
-/// name of a registry, a pool of workers, or a custom name.
+/// A name that can be looked up without knowing the server's type: a local name such as `"store"`,
+/// a cluster-wide name, a worker pool, or a custom name.
 ///
 /// # Examples
 /// ```

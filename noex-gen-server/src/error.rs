@@ -57,8 +57,8 @@ impl StartError {
 #[derive(Clone, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum CastError<C> {
-    /// The server's mailbox is full, or the server has not handled enough of the earlier messages
-    /// from this node.
+    /// The server's mailbox is full, or too many earlier messages from this node are still waiting
+    /// to be handled.
     #[error("the mailbox is full, or too much data for its node is still waiting")]
     Full(C),
     /// There is no such process, or no process has the name. Casts to other nodes can't detect
@@ -110,8 +110,8 @@ impl<C> CastError<C> {
 
     /// Drops the message, and keeps the cause.
     ///
-    /// `?` only converts an error to an `anyhow::Error` if the error is `Sync`. Use this method for
-    /// a message that is not, such as one with a `Box<dyn FnOnce() + Send>`.
+    /// `?` only converts an error to an `anyhow::Error` if the error is `Sync`. Use this method if
+    /// the message is not `Sync`, for example because it contains a `Box<dyn FnOnce() + Send>`.
     ///
     /// # Examples
     /// ```

@@ -15,7 +15,7 @@ use crate::{CallFailure, CastError, StartError};
 /// | 400 | the ID of the call is empty | must send an `Idempotency-Key` |
 /// | 410 | [`LogError::Trimmed`] | must continue at a later entry |
 /// | 413 | [`CallError::TooLarge`], [`StoreError::TooLarge`] | must send less |
-/// | 422 | [`CallError::IdReused`] | must send another key, or the request that had this one |
+/// | 422 | [`CallError::IdReused`] | must use a new key, or resend the original request |
 /// | 503 | [`Retry::Safe`], or no store answers | can repeat the request. A call has not run |
 /// | 504 | [`Retry::IfIdempotent`] | can repeat it with the same key. The call may have run |
 /// | 504 | [`StoreError::Unconfirmed`] | sends a second message if it repeats the request. The first may be stored |

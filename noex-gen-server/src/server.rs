@@ -171,9 +171,12 @@ pub trait GenServer: Sized + Send + 'static {
         cx: &mut Context<Self>,
     ) -> impl Future<Output = Result<Self, ExitReason>> + Send; // See `ExitReason::error`.
 
-    /// Runs instead of [`init`](Self::init) after the state has [moved](Self::STATE_CODEC) here, or
-    /// was loaded from the store. Timers, monitors, links and group memberships are not part of the
-    /// state, so set them up again.
+    /// Runs instead of [`init`](Self::init) when the state has [moved](Self::STATE_CODEC) to this
+    /// node or has been loaded from the store. Timers, monitors, links and group memberships are
+    /// not part of the state, so set them up again here.
+    ///
+    /// # Examples
+    /// See [`Durable`](crate::Durable).
     fn after_move(&mut self, cx: &mut Context<Self>) {
         let _unused = cx;
     }
@@ -346,8 +349,12 @@ pub trait GenServer: Sized + Send + 'static {
         Continues
     }
 
-    /// The name that identifies the messages of this type on the wire. Defaults to the path of the
-    /// type. Set it to keep the wire format when the type moves to another module.
+    /// Returns the name that identifies this server's messages on the wire. The default is the
+    /// type's path. Override this method to keep the wire format stable when you move the type to
+    /// another module.
+    ///
+    /// # Examples
+    /// See [`Durable`](crate::Durable).
     #[must_use]
     fn protocol() -> &'static str {
         type_name::<Self>()
@@ -355,6 +362,9 @@ pub trait GenServer: Sized + Send + 'static {
 
     /// Returns the name under which a call appears in the metrics. Called once for each variant of
     /// the enum. The default is the name that `Serialize` gives to the variant or struct.
+    ///
+    /// # Examples
+    /// See [`Accepts`](crate::Accepts).
     #[must_use]
     fn call_name(call: &Self::Call) -> &'static str {
         variant_name(call)
@@ -370,14 +380,14 @@ pub trait GenServer: Sized + Send + 'static {
     /// The protocols that the server [accepts](crate::Accepts) in addition to its own messages.
     ///
     /// # Examples
-    /// `const { &[Accepted::of::<dyn Store>(), Accepted::of::<dyn Audited>()] }`
+    /// See [`Accepts`](crate::Accepts).
     #[must_use]
     fn protocols() -> &'static [Accepted<Self>] {
         &[]
     }
 
     /// Returns a typed address for the server at `to`: a pid, a local name, a local name on another
-    /// node, or a name of a registry.
+    /// node, or a cluster-wide name.
     ///
     /// If the server is defined with `#[noex::server]`, the address has the typed methods of the
     /// server, like a [`ServerRef`](crate::ServerRef): `Counter::at("counter").get().await?`.
@@ -391,10 +401,10 @@ pub trait GenServer: Sized + Send + 'static {
         Start::new(args)
     }
 
-    /// Like [`start`](Self::start), and links the server to the calling process. Outside of a
-    /// process there is no link.
+    /// Like [`start`](Self::start), but also links the server to the calling process. If the caller
+    /// is not a process, no link is created.
     ///
-    /// If the server does not start, the caller gets the error, and no exit signal.
+    /// If the server fails to start, the caller receives the error but no exit signal.
     fn start_link(args: Self::Args) -> Start<Self> {
         Start::new(args).link()
     }
@@ -456,6 +466,7 @@ pub trait GenServer: Sized + Send + 'static {
     /// queued, and is then still sent.
     ///
     /// # Examples
+    /// `Counter` is the server from the [`ServerRef`](crate::ServerRef) example.
     /// ```
     /// use noex::prelude::*;
     /// # struct Counter(u64);
@@ -494,6 +505,7 @@ pub trait GenServer: Sized + Send + 'static {
     /// Dropping the future cancels the calls that have not been answered.
     ///
     /// # Examples
+    /// `Shard` is a server whose `size` call returns the number that it was started with.
     /// ```
     /// use std::time::Duration;
     ///
@@ -537,6 +549,7 @@ pub trait GenServer: Sized + Send + 'static {
     /// Each server gets the same guarantees as with [`cast`](Self::cast).
     ///
     /// # Examples
+    /// `Counter` is the server from the [`ServerRef`](crate::ServerRef) example.
     /// ```
     /// use noex::prelude::*;
     /// # struct Counter(u64);

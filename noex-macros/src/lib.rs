@@ -44,9 +44,9 @@ use crate_path::CratePath;
 ///
 /// If noex's `cluster` feature is disabled, the node has no networking.
 ///
-/// The argument `worker_threads = N` sets the number of worker threads. Without it, the variable
-/// `TOKIO_WORKER_THREADS` does. The default is one per CPU core, but at least two. If you renamed
-/// the `noex` dependency, pass its path, as in `crate = actors`.
+/// The argument `worker_threads = N` sets the number of worker threads. Without it, the number
+/// comes from the `TOKIO_WORKER_THREADS` environment variable. The default is one per CPU core, but
+/// at least two. If you renamed the `noex` dependency, pass its path, as in `crate = actors`.
 #[proc_macro_attribute]
 pub fn main(arguments: TokenStream, function: TokenStream) -> TokenStream {
     with_path(arguments, |arguments| {

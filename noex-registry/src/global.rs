@@ -67,6 +67,7 @@ impl<N: AsRef<str>> Global<N> {
     /// Dropping the future has no effect.
     ///
     /// # Examples
+    /// `Printer` can be any server.
     /// ```
     /// use noex::prelude::*;
     /// # struct Printer;

@@ -138,6 +138,7 @@ impl<N: AsRef<str>> Group<N> {
     /// Dropping the future has no effect.
     ///
     /// # Examples
+    /// `Worker` can be any server.
     /// ```
     /// use noex::prelude::*;
     /// # struct Worker;
@@ -163,8 +164,8 @@ impl<N: AsRef<str>> Group<N> {
         Ok(published.wait_for_members(self.0.as_ref(), count).await)
     }
 
-    /// Waits until the current node's joins, leaves and presence values so far have reached the
-    /// other nodes.
+    /// Waits until all joins, leaves and presence values that the current node has recorded so far
+    /// have reached the other nodes.
     ///
     /// The wait completes when every node that is currently up has either received the changes or
     /// gone down. After that, a message to the group from any of those nodes finds the new members.

@@ -174,7 +174,8 @@ impl Registry {
 
     /// Registers a cluster-wide name for a process on this node. The name is released when the
     /// process exits or the node stops. Each node releases the name before it reports the exit to a
-    /// monitor, a link or a caller, and otherwise when the update reaches that node.
+    /// monitor, a link or a caller. A node with no exit to report releases the name when the update
+    /// reaches it.
     ///
     /// The current holder is replaced if its node is known to be down.
     ///

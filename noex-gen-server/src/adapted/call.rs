@@ -15,11 +15,12 @@ use crate::calls::{CallOptions, QueuedCall, SentCall};
 use crate::detailed::{CallFailure, Detailed, Explain};
 use crate::{Call, Dest, GenServer};
 
-/// A reference that converts requests of the type `M` to calls of any server, which replies with
-/// an `R`. It is the counterpart of [`Adapted`](crate::Adapted) for calls, and can't leave its node
-/// either.
+/// A reference that converts requests of type `M` into calls to a server of any type, and returns
+/// replies of type `R`. This is the counterpart of [`Adapted`](crate::Adapted) for calls. Like
+/// `Adapted`, it can't be sent to another node.
 ///
 /// # Examples
+/// `Counter` is the server from the [`ServerRef`](crate::ServerRef) example.
 /// ```
 /// use noex::gen_server::AdaptedCaller;
 /// use noex::prelude::*;
@@ -46,8 +47,8 @@ pub struct AdaptedCaller<M, R>(Arc<dyn CallTarget<M, R>>);
 impl<M: Send + 'static, R: Send + 'static> AdaptedCaller<M, R> {
     /// Creates a reference that builds each call with `convert`, and sends it to `to`.
     ///
-    /// `to` is any address that can be kept, as for [`Adapted::new`](crate::Adapted::new). `convert`
-    /// runs in the caller, and gets the request and the handle for its reply.
+    /// `to` accepts the same addresses as in [`Adapted::new`](crate::Adapted::new). `convert` runs
+    /// in the caller, and receives the request and the reply handle.
     pub fn new<S: GenServer>(
         to: impl Dest<S> + Send + Sync + 'static,
         convert: impl Fn(M, ReplyTo<R>) -> S::Call + Send + Sync + 'static,
@@ -64,8 +65,8 @@ impl<M: Send + 'static, R: Send + 'static> AdaptedCaller<M, R> {
         }))
     }
 
-    /// Like [`new`](Self::new), for a reply that stays on its node, and so can be of any `Send` type.
-    /// The reply handle `H` is a `ReplyTo<NodeLocal<R>>`, or a type that wraps one.
+    /// Like [`new`](Self::new), but the reply never leaves the node, so it can be of any `Send`
+    /// type. The reply handle `H` is a `ReplyTo<NodeLocal<R>>`, or a type that wraps one.
     pub fn local<S: GenServer, H: From<ReplyTo<NodeLocal<R>>>>(
         to: impl Dest<S> + Send + Sync + 'static,
         convert: impl Fn(M, H) -> S::Call + Send + Sync + 'static,
@@ -108,7 +109,7 @@ impl<M, R> fmt::Debug for AdaptedCaller<M, R> {
     }
 }
 
-/// Always fails, because a function can't leave its node.
+/// Always fails, because the conversion function can't be serialized.
 impl<M, R> Serialize for AdaptedCaller<M, R> {
     fn serialize<Z: Serializer>(&self, serializer: Z) -> Result<Z::Ok, Z::Error> {
         NodeLocal(()).serialize(serializer)

@@ -14,7 +14,7 @@ use crate::casts::TIMEOUT_DEFAULT;
 use crate::durable::BoxFuture;
 use crate::{CastError, Dest, GenServer};
 
-/// A reference that converts messages of the type `M`, and casts them to a server of any type.
+/// A reference that converts messages of type `M` into casts to a server of any type.
 ///
 /// The sender depends only on `M`, and the server needs no protocol. The reference is cheap to
 /// clone, and has no task or queue of its own. For calls, use [`AdaptedCaller`](crate::AdaptedCaller).
@@ -23,6 +23,7 @@ use crate::{CastError, Dest, GenServer};
 /// value, it can't be stored or sent to another node.
 ///
 /// # Examples
+/// `Counter` is the server from the [`ServerRef`](crate::ServerRef) example.
 /// ```
 /// use noex::gen_server::Adapted;
 /// use noex::prelude::*;
@@ -53,8 +54,8 @@ pub struct Adapted<M>(Arc<dyn CastTarget<M>>);
 impl<M> Adapted<M> {
     /// Creates a reference that converts each message with `convert`, and casts the result to `to`.
     ///
-    /// `to` is any address that can be kept, such as a [`ServerRef`](crate::ServerRef), an entity,
-    /// or `Counter::at("counter")`. A name is looked up for each message. `convert` runs in the
+    /// `to` is any owned address, such as a [`ServerRef`](crate::ServerRef), an entity, or
+    /// `Counter::at("counter")`. A name is looked up for each message. `convert` runs in the
     /// sender, once for each message.
     pub fn new<S: GenServer>(
         to: impl Dest<S> + Send + Sync + 'static,
@@ -80,7 +81,7 @@ impl<M> Adapted<M> {
         self.0.cast(message)
     }
 
-    /// Like [`cast`](Self::cast), but waits while the mailbox of the server is full; see
+    /// Like [`cast`](Self::cast), but waits while the server's mailbox is full; see
     /// [`GenServer::cast_wait`].
     pub const fn cast_wait(&self, message: M) -> AdaptedCastWait<'_, M> {
         AdaptedCastWait {
@@ -104,7 +105,7 @@ impl<M> fmt::Debug for Adapted<M> {
     }
 }
 
-/// Always fails, because a function can't leave its node.
+/// Always fails, because the conversion function can't be serialized.
 impl<M> Serialize for Adapted<M> {
     fn serialize<Z: Serializer>(&self, serializer: Z) -> Result<Z::Ok, Z::Error> {
         NodeLocal(()).serialize(serializer)
@@ -134,7 +135,7 @@ type Waiting<'a> = BoxFuture<'a, Result<(), CastError<()>>>;
 impl<M> Unpin for AdaptedCastWait<'_, M> {}
 
 impl<M> AdaptedCastWait<'_, M> {
-    /// Waits for at most `timeout` instead of 5 s.
+    /// Sets how long to wait for room in the mailbox. The default is 5 s.
     pub const fn timeout(mut self, timeout: Duration) -> Self {
         self.timeout = timeout;
         self

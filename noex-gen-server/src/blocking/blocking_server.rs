@@ -26,10 +26,10 @@ pub type BlockingContext<B> = Context<OnThread<B>>;
 /// for a future with `Handle::current().block_on`. While a callback runs, a paused clock advances no
 /// faster than real time, for up to 10 s.
 ///
-/// The server counts as ended after its thread has dropped the state. If an exit signal ends it, it
-/// waits up to 3 s for a running callback, and up to 30 s for `Drop`. When a server is killed,
-/// other processes see it end immediately, but its thread first finishes the current callback,
-/// because threads can't be stopped from outside.
+/// The server is not considered to have exited until its thread has dropped the state. If an exit
+/// signal terminates the server, noex waits up to 3 s for a running callback, and up to 30 s for
+/// `Drop`. If the server is killed, other processes see it exit immediately. Its thread still
+/// finishes the current callback, because a thread can't be stopped from outside.
 ///
 /// # Examples
 /// ```
@@ -125,8 +125,9 @@ pub trait BlockingServer: Sized + 'static {
         Flow::Continue
     }
 
-    /// See [`GenServer::terminate`]. Call `cx.trap_exit(true)` in `init`, or a supervisor stops
-    /// the server without running this method. Only `#[noex::server(blocking)]` warns about that.
+    /// See [`GenServer::terminate`]. Call `cx.trap_exit(true)` in `init`. Otherwise, a supervisor
+    /// stops the server without running this method, and a warning is only logged if the server
+    /// uses `#[noex::server(blocking)]`.
     fn terminate(&mut self, reason: &ExitReason, cx: &mut BlockingContext<Self>) {
         let _unused = (reason, cx);
     }

@@ -23,7 +23,7 @@ thread_local! {
 /// Like [`GenServer::call`], for threads outside of the runtime. Blocks the thread until the call
 /// is answered or fails, for at most 5 s.
 ///
-/// Names and pids are looked up on the current node of the thread, which can be set with
+/// Names and pids are looked up on the thread's current node, which you can set with
 /// [`LocalNode::enter`].
 ///
 /// # Delivery
@@ -33,11 +33,13 @@ thread_local! {
 /// See [`Call`](crate::Call).
 ///
 /// # Panics
-/// Panics if called within a runtime, because it would block the other tasks of the thread. Await
-/// the call there instead. In `spawn_blocking`, which counts as within the runtime, use
-/// `Handle::block_on`. The callbacks of a [`BlockingServer`](super::BlockingServer) can use both.
+/// Panics if called within a runtime, because it would block the thread's other tasks. In async
+/// code, await the call instead. In `spawn_blocking`, which also counts as within the runtime, use
+/// `Handle::block_on`. The callbacks of a [`BlockingServer`](super::BlockingServer) can use either
+/// this function or `block_on`.
 ///
 /// # Examples
+/// `Counter` is the server from the [`ServerRef`](crate::ServerRef) example.
 /// ```
 /// use noex::blocking;
 /// use noex::prelude::*;

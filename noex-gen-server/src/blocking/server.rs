@@ -18,9 +18,9 @@ use crate::{Accepted, Accepts, Flow, GenServer, Protocol};
 
 /// The server that runs a [`BlockingServer`]. Started by [`BlockingServer::start`].
 ///
-/// It is an ordinary process that passes each message to the thread and waits until it is handled.
-/// Message order, mailbox limits, deadlines and exit signals are therefore the same as for every
-/// process.
+/// This is an ordinary process that passes each message to the thread, and waits until the message
+/// has been handled. Message order, mailbox limits, deadlines and exit signals therefore work as in
+/// any other process.
 pub struct OnThread<B: BlockingServer> {
     thread: Sender<QueuedJob<B>>,
     /// It is only dropped, so a panic can't leave it half changed.

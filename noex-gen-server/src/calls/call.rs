@@ -135,6 +135,7 @@ where
     /// The request is built even if it can't be sent, because the error needs the request's name.
     ///
     /// # Examples
+    /// `Counter` is the server from the [`ServerRef`](crate::ServerRef) example.
     /// ```
     /// use noex::prelude::*;
     /// # struct Counter(u64);
@@ -163,8 +164,8 @@ where
     /// can be awaited later, or in another task.
     ///
     /// # Delivery
-    /// At most once. The request keeps its order with the sender's casts and other queued calls to
-    /// the same server, also across nodes. For that, it is sent like a cast:
+    /// At most once. The request stays in order with the sender's casts and other queued calls to
+    /// the same server, even across nodes. To guarantee this, the request is sent like a cast:
     ///
     /// - It does not wait for room. If a cast would be refused, the call fails with the same cause,
     ///   such as [`CallError::Full`].
@@ -173,12 +174,14 @@ where
     /// - A durable server only sends it after the handler's changes are stored. If the handler awaits
     ///   the reply before that, the call fails with [`CallError::Deadlock`] and is not sent.
     ///
-    /// The timeout starts now. A reply that has arrived in time stays available after that.
+    /// The timeout starts when you call `enqueue`. A reply that arrives in time remains available
+    /// after the timeout has expired.
     ///
     /// # Panics
-    /// Panics if the call was already polled, and has sent its request.
+    /// Panics if the call has already been polled and has sent its request.
     ///
     /// # Examples
+    /// `Counter` is the server from the [`ServerRef`](crate::ServerRef) example.
     /// ```
     /// use noex::prelude::*;
     /// # struct Counter(u64);

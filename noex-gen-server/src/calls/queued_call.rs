@@ -17,8 +17,8 @@ use super::{AnyReply, Enqueued};
 /// [`Context::cast_when`](crate::Context::cast_when) or another task.
 ///
 /// # Errors
-/// [`CallError`] says what happened, and whether the server may have handled the request. That
-/// includes the reason why the request could not be queued, such as [`CallError::Full`].
+/// [`CallError`] says what happened, and whether the server may have handled the request. If the
+/// request could not be queued, that error, such as [`CallError::Full`], is also returned here.
 ///
 /// # Cancel safety
 /// Dropping the future cancels the call. The server skips the request if it is still queued.

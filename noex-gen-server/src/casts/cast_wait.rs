@@ -14,13 +14,13 @@ use crate::hosting::entity::EntityDest;
 use crate::run::explorer_hooks::announce_sent_cast;
 use crate::{CastError, Dest, GenServer};
 
-/// A cast that waits while the mailbox of the server is full. Created by [`GenServer::cast_wait`].
-/// The message is sent when the future is first polled, or later if the mailbox is full.
+/// A cast that waits while the server's mailbox is full. Created by [`GenServer::cast_wait`]. The
+/// message is sent when the future is first polled, or later if the mailbox is full.
 ///
 /// # Errors
-/// Fails with [`CastError`] if the message was not queued. The error contains the message. It is
-/// [`CastError::Full`] if there was no room within 5 s, or the [`timeout`](Self::timeout), and also
-/// if the cast has waited that long for a connection, or for the next holder of a name.
+/// Fails with a [`CastError`], which contains the message, if the message was not queued. The error
+/// is [`CastError::Full`] if the [`timeout`](Self::timeout), 5 s by default, expires while the cast
+/// is waiting for room in the mailbox, for a connection, or for the next holder of a name.
 ///
 /// # Cancel safety
 /// Dropping the future withdraws the message. A message for another node may already have been
@@ -44,14 +44,14 @@ impl<S: GenServer, D: Dest<S>> CastWait<S, D> {
         }
     }
 
-    /// Waits for at most `timeout` instead of 5 s.
+    /// Sets how long to wait for room in the mailbox. The default is 5 s.
     pub const fn timeout(mut self, timeout: Duration) -> Self {
         self.queueing.timeout = timeout;
         self
     }
 
-    /// Lets an entity without a state drop the cast, instead of running `init`. So a late message
-    /// leaves a deleted entity deleted; see [`Call::if_exists`](crate::Call::if_exists).
+    /// Drops the cast if the entity has no state, instead of running `init`. This keeps a late
+    /// message from recreating a deleted entity; see [`Call::if_exists`](crate::Call::if_exists).
     pub const fn if_exists(mut self) -> Self
     where
         D: EntityDest,

@@ -4,7 +4,7 @@ use noex_core::Wire;
 
 use crate::{Context, GenServer};
 
-/// An entity, which has a key. `#[noex::server(entity)]` implements it.
+/// An entity: a server that is addressed by a key. Implemented by `#[noex::server(entity)]`.
 #[diagnostic::on_unimplemented(
     message = "`{Self}` is not an entity, so it has no key",
     note = "add `entity` to its #[noex::server(…)]"

@@ -152,7 +152,7 @@ impl<S: GenServer> Context<S> {
     /// Returns a reference to the server itself, which can be sent to other processes.
     ///
     /// # Examples
-    /// A worker gives other code a way to reach it, with a typed reference and with a local name:
+    /// A worker makes itself reachable through both a typed reference and a local name:
     /// ```
     /// use noex::prelude::*;
     ///
@@ -253,7 +253,7 @@ impl<S: GenServer> Context<S> {
         SystemTime::UNIX_EPOCH + self.node().wall_clock()
     }
 
-    /// Returns the time at which the caller of the current call stops waiting.
+    /// Returns the deadline of the current call: the time at which its caller stops waiting.
     ///
     /// # Examples
     /// A search returns what it has found so far, just before its caller would give up:

@@ -46,20 +46,20 @@ impl CallFailure {
         self.0.error.retry()
     }
 
-    /// Returns the name of the message, as in the metrics.
+    /// Returns the message name, as it appears in the metrics.
     #[must_use]
     pub const fn message(&self) -> &'static str {
         self.0.message
     }
 
-    /// Returns the type of the server, or the protocol, as in the metrics.
+    /// Returns the server type or the protocol, as it appears in the metrics.
     #[must_use]
     pub const fn server(&self) -> &'static str {
         self.0.server
     }
 
-    /// Returns the key, the name or the pid that was called, as it is written in a program: `7`,
-    /// `"ann"`, `Global("counter")`. It is `None` for your own implementation of [`Dest`](crate::Dest),
+    /// Returns the key, name or pid that was called, formatted as in source code: `7`, `"ann"`,
+    /// `Global("counter")`. Returns `None` for a custom implementation of [`Dest`](crate::Dest),
     /// and for a key that can't be encoded.
     #[must_use]
     pub fn address(&self) -> Option<&str> {
@@ -91,7 +91,7 @@ impl fmt::Display for CallFailure {
     }
 }
 
-/// There is no `source`, because the text already contains the cause.
+/// `source` returns `None`, because the error message already contains the cause.
 impl Error for CallFailure {}
 
 impl From<CallFailure> for CallError {

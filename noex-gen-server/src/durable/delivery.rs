@@ -114,6 +114,7 @@ impl<S: GenServer> Context<S> {
     /// count comes from the store, so it excludes messages that are not committed yet.
     ///
     /// # Examples
+    /// A shop stops advertising while `Mailer`, another durable server, is behind:
     /// ```
     /// # use noex::prelude::*;
     /// # #[derive(Serialize, Deserialize)]
@@ -343,7 +344,7 @@ pub fn encode_message<R: Recipient>(
     message.into_inner()
 }
 
-/// When a [timer](Context::schedule) is due.
+/// The time at which a [timer](Context::schedule) is due.
 ///
 /// # Examples
 /// ```
@@ -379,7 +380,9 @@ impl From<SystemTime> for Due {
 /// `#[noex::server(durable)]` implements it.
 ///
 /// # Examples
-/// A server that is written without the macro uses [`Delivery`] itself:
+/// A server that is written without the macro uses [`Delivery`] directly. This clock also sets the
+/// [`protocol`](GenServer::protocol) name under which it is stored, and uses
+/// [`after_move`](GenServer::after_move) to notice that its state was loaded:
 /// ```
 /// use std::time::Duration;
 ///
@@ -388,7 +391,11 @@ impl From<SystemTime> for Due {
 /// use noex::store::{Delivery, Durable};
 ///
 /// #[derive(Serialize, Deserialize)]
-/// struct Clock(u64);
+/// struct Clock {
+///     ticks: u64,
+///     #[serde(skip)]
+///     was_loaded: bool,
+/// }
 ///
 /// impl Durable for Clock {
 ///     type Casts<'a> = Delivery<'a, Self>;
@@ -400,18 +407,49 @@ impl From<SystemTime> for Due {
 ///
 /// impl GenServer for Clock {
 ///     type Args = ();
-///     type Call = ();
+///     type Call = ReplyTo<bool>;
 ///     type Cast = u64;
 ///     const STATE_CODEC: Option<StateCodec<Self>> = Some(StateCodec::durable(0));
 ///
+///     fn protocol() -> &'static str {
+///         "clock"
+///     }
+///
+///     async fn init((): (), _cx: &mut Context<Self>) -> Result<Self, ExitReason> {
+///         Ok(Self { ticks: 0, was_loaded: false })
+///     }
+///
+///     fn after_move(&mut self, _cx: &mut Context<Self>) {
+///         self.was_loaded = true;
+///     }
+///
+///     async fn handle_call(&mut self, reply: ReplyTo<bool>, _cx: &mut Context<Self>) -> Flow {
+///         reply.send(self.was_loaded);
+///         Flow::Continue
+///     }
+///
 ///     async fn handle_cast(&mut self, ticks: u64, cx: &mut Context<Self>) -> Flow {
-///         self.0 += ticks;
+///         self.ticks += ticks;
 ///         cx.schedule("tick", Duration::from_secs(1)).cast(1);
 ///         Flow::Continue
 ///     }
-/// #   async fn init((): (), _: &mut Context<Self>) -> Result<Self, ExitReason> { Ok(Self(0)) }
-/// #   async fn handle_call(&mut self, (): (), _: &mut Context<Self>) -> Flow { Flow::Continue }
 /// }
+///
+/// # #[tokio::main(flavor = "current_thread", start_paused = true)]
+/// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+/// let _node = noex::testing::node().await;
+/// assert_eq!(Clock::protocol(), "clock");
+///
+/// let clock = Clock::start(()).name(Global("clock")).await?;
+/// clock.cast(1)?;
+/// assert!(!clock.call(|reply| reply).await?);
+/// clock.stop().await?;
+///
+/// // The second start loads the state, so `after_move` runs instead of `init`.
+/// let clock = Clock::start(()).name(Global("clock")).await?;
+/// assert!(clock.call(|reply| reply).await?);
+/// # Ok(())
+/// # }
 /// ```
 #[diagnostic::on_unimplemented(
     message = "`{Self}` does not take durable messages or timers",
@@ -425,8 +463,8 @@ pub trait Durable: GenServer {
     fn casts(delivery: Delivery<'_, Self>) -> Self::Casts<'_>;
 }
 
-/// A builder for a durable message or a timer to an `S`. Finish it with [`cast`](Self::cast).
-/// [`Durable`] has an example.
+/// A builder for a durable message or a timer for a server of type `S`. Finish it with
+/// [`cast`](Self::cast). See [`Durable`] for an example.
 #[must_use = "nothing is stored until a cast is chosen"]
 pub struct Delivery<'a, S> {
     sink: Sink<'a>,
@@ -554,6 +592,7 @@ impl<S> fmt::Debug for Delivery<'_, S> {
 /// An address for [`Context::deliver`], which stays valid when its server restarts.
 ///
 /// # Examples
+/// `Ledger` is a durable server that runs under a cluster-wide name.
 /// ```
 /// # use noex::prelude::*;
 /// # #[derive(Serialize, Deserialize)]

@@ -12,9 +12,14 @@ pub enum StoreError {
          need the feature `store` or `postgres` of noex"
     )]
     NoStore,
-    /// The address of the store is not valid, the store has the schema of a newer release of noex,
-    /// another cluster runs the same servers with it, it lacks tables that this node may not create,
-    /// the node already has a store, or `prepare` was called for a store without SQL.
+    /// The store can't be used as configured, for one of these reasons:
+    ///
+    /// - Its address is not valid.
+    /// - Its schema is from a newer release of noex.
+    /// - Another cluster uses it to run the same servers.
+    /// - It lacks tables that this node is not allowed to create.
+    /// - The node already has a store.
+    /// - `prepare` was called on a store that is not SQL-based.
     #[error("invalid store: {0}")]
     Invalid(String),
     /// The store can't be used at the moment.

@@ -292,6 +292,7 @@ impl<S: GenServer> Start<S> {
     /// killed, so are its owned children.
     ///
     /// # Examples
+    /// A shop owns two other servers, a `Database` and a `Writer` that uses it:
     /// ```
     /// use noex::prelude::*;
     /// # struct Database;
@@ -326,9 +327,9 @@ impl<S: GenServer> Start<S> {
         self.link_with(parent)
     }
 
-    /// Sets how long an [owned](Self::owned_by) child has for its queued messages and its `terminate`
-    /// before its parent kills it. The default is 4 s, and no limit for a supervisor. The time for the
-    /// child's own owned children does not count.
+    /// Sets how long an [owned](Self::owned_by) child may take to handle its queued messages and
+    /// run `terminate` before its parent kills it. The default is 4 s, or unlimited if the child is
+    /// a supervisor. Time spent stopping the children that the child itself owns does not count.
     ///
     /// This has no effect on a server that is not owned. For the child of a supervisor, use
     /// `ChildSpec::shutdown`.

@@ -71,7 +71,7 @@ where
         }
     }
 
-    /// Waits for at most `timeout` instead of 5 s.
+    /// Sets the call timeout. The default is 5 s.
     pub const fn timeout(mut self, timeout: Duration) -> Self {
         self.exchange.options.set_timeout(timeout);
         self
@@ -83,7 +83,8 @@ where
         self
     }
 
-    /// Fails with a [`CallFailure`]; see [`Call::detailed`](crate::Call::detailed).
+    /// Makes the call report errors as a [`CallFailure`]; see
+    /// [`Call::detailed`](crate::Call::detailed).
     pub fn detailed(self) -> Detailed<Self>
     where
         Self: Explain,
@@ -101,7 +102,7 @@ where
     /// [`Call::enqueue`](crate::Call::enqueue). The future does not borrow the reference.
     ///
     /// # Panics
-    /// Panics if the call was already polled, and has sent its request.
+    /// Panics if the call has already been polled and has sent its request.
     pub fn enqueue(self) -> QueuedCall<R>
     where
         R: Wire,

@@ -11,12 +11,12 @@ use crate::GenServer;
 use crate::run::request::protocol_of;
 use crate::run::traced::Work;
 
-/// A set of messages that servers of several types accept. `#[noex::protocol]` implements it for a
-/// trait.
+/// A set of messages that servers of different types can accept. Put `#[noex::protocol]` on a trait
+/// to generate an implementation.
 ///
-/// The implementing type only names the protocol, as in
-/// [`ProtocolRef<dyn Store>`](super::ProtocolRef). It is never created, and can be a trait object
-/// type or an empty enum.
+/// The implementing type only serves as a name for the protocol, as in
+/// [`ProtocolRef<dyn Store>`](super::ProtocolRef). It is never instantiated, so it can be a trait
+/// object type or an empty enum.
 ///
 /// # Examples
 /// ```
@@ -60,14 +60,15 @@ pub trait Protocol: 'static {
 
 /// A server that accepts the messages of the protocol `P`, by converting them to its own.
 ///
-/// `#[noex::server(implements(Store))]` implements it. A server without that macro implements it
-/// itself, and also lists the protocol in [`GenServer::protocols`].
+/// `#[noex::server(implements(Store))]` implements this trait. Without the macro, implement it by
+/// hand, and also list the protocol in [`GenServer::protocols`].
 ///
 /// # Examples
+/// A basket accepts `Countable`, a [`Protocol`] with one call that returns a count, and no casts:
 /// ```
-/// use noex::gen_server::Accepts;
+/// use noex::gen_server::{Accepted, Accepts, ProtocolRef};
 /// use noex::prelude::*;
-/// # use noex::gen_server::{Accepted, Protocol};
+/// # use noex::gen_server::Protocol;
 /// # enum Countable {}
 /// # impl Protocol for Countable {
 /// #     type Call = ReplyTo<u64>;
@@ -80,11 +81,13 @@ pub trait Protocol: 'static {
 ///     Count(ReplyTo<u64>),
 ///     Empty(ReplyTo<()>),
 /// }
-/// # struct Basket(u64);
-/// # impl GenServer for Basket {
-/// #     type Args = u64;
-/// #     type Call = BasketCall;
-/// #     type Cast = ();
+///
+/// struct Basket(u64);
+///
+/// impl GenServer for Basket {
+///     type Args = u64;
+///     type Call = BasketCall;
+///     type Cast = ();
 /// #     async fn init(count: u64, _: &mut Context<Self>) -> Result<Self, ExitReason> {
 /// #         Ok(Self(count))
 /// #     }
@@ -95,10 +98,19 @@ pub trait Protocol: 'static {
 /// #         }
 /// #         Flow::Continue
 /// #     }
-/// #     fn protocols() -> &'static [Accepted<Self>] {
-/// #         const { &[Accepted::of::<Countable>()] }
-/// #     }
-/// # }
+///
+///     fn protocols() -> &'static [Accepted<Self>] {
+///         const { &[Accepted::of::<Countable>()] }
+///     }
+///
+///     // Optional: names the calls in metrics and in detailed errors.
+///     fn call_name(call: &BasketCall) -> &'static str {
+///         match call {
+///             BasketCall::Count(_) => "count",
+///             BasketCall::Empty(_) => "empty",
+///         }
+///     }
+/// }
 ///
 /// impl Accepts<Countable> for Basket {
 ///     fn wrap_call(count: ReplyTo<u64>) -> BasketCall {
@@ -111,6 +123,19 @@ pub trait Protocol: 'static {
 ///         Some(())
 ///     }
 /// }
+///
+/// # #[tokio::main(flavor = "current_thread", start_paused = true)]
+/// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+/// # let _node = Node::start_local().await;
+/// let basket = Basket::start(3).await?;
+/// let countable = ProtocolRef::<Countable>::from_pid(basket.pid());
+/// assert_eq!(countable.call(|reply| reply).await?, 3);
+///
+/// basket.stop().await?;
+/// let failure = basket.call(BasketCall::Empty).detailed().await.unwrap_err();
+/// assert_eq!(failure.message(), "empty");
+/// # Ok(())
+/// # }
 /// ```
 #[diagnostic::on_unimplemented(
     message = "`{Self}` does not accept the protocol `{P}`",
@@ -124,8 +149,8 @@ pub trait Accepts<P: Protocol + ?Sized>: GenServer {
     /// Converts a cast of the protocol to a cast of this server.
     fn wrap_cast(cast: P::Cast) -> Self::Cast;
 
-    /// Converts a cast of this server back to a cast of the protocol. This is used to return a cast
-    /// that was not queued to its sender, in a [`CastError`](crate::CastError). Returns `None` for
+    /// Converts a cast of this server back to a cast of the protocol, so that a
+    /// [`CastError`](crate::CastError) can return the message to its sender. Returns `None` for
     /// casts that don't belong to the protocol.
     fn unwrap_cast(cast: Self::Cast) -> Option<P::Cast>;
 }

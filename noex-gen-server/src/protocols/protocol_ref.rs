@@ -24,8 +24,10 @@ use crate::{CastError, Context, Flow, GenServer, ServerRef, Whereis};
 /// How many holders of a name a message tries. A custom name could return ended processes forever.
 const LOOKUPS_MAX: usize = 16;
 
-/// A pid with the protocol that its server accepts. Does not depend on the type of the server.
-/// Cheap to clone, and serialized as the pid. A reference from [`at`](Self::at) has a name instead.
+/// A reference to a server of any type that accepts the protocol `P`.
+///
+/// The reference is cheap to clone, and is serialized as the server's pid. A reference created with
+/// [`at`](Self::at) holds a name instead of a pid.
 ///
 /// # Examples
 /// ```
@@ -68,10 +70,10 @@ const LOOKUPS_MAX: usize = 16;
 /// A message to a server on the same node costs one indirect call. It is queued as a message of the
 /// server's own type, without encoding or boxing it.
 ///
-/// A reference that was created from a [`ServerRef`] of this node contains the process. References
-/// that were created from a pid, or received in a message, look the process up once, when they are
-/// created: one lookup in the process table of the node for each server type of the program that
-/// accepts the protocol. If the process is not found, because it has exited or there was no
+/// A reference created from a local [`ServerRef`] points directly to the process. A reference that
+/// is created from a pid, or received in a message, looks the process up once, on creation. This
+/// costs one lookup in the node's process table for each server type in the program that accepts
+/// the protocol. If the process is not found, because it has exited or there was no
 /// [current node](LocalNode::current), each call looks it up again.
 pub struct ProtocolRef<P: Protocol + ?Sized> {
     to: Referent,
@@ -123,32 +125,32 @@ impl<P: Protocol + ?Sized> ProtocolRef<P> {
         Self::new(pid, node.and_then(|node| protocol_target::find(&node, pid)))
     }
 
-    /// Creates a reference to the server that has the `name` now. Like
+    /// Creates a reference to the server that is currently registered as `name`. Like
     /// [`from_pid`](Self::from_pid), this does not check the protocol. The reference keeps pointing
-    /// to this server, even if another one gets the name later. To follow the name, use
+    /// to the same server, even if another server takes the name later. To follow the name, use
     /// [`at`](Self::at).
     ///
     /// # Errors
-    /// Returns [`CallError::NoProcess`] if no process has the name, [`CallError::NoNode`] if there
-    /// is no [current node](LocalNode::current).
+    /// Returns [`CallError::NoProcess`] if no process has the name, and [`CallError::NoNode`] if
+    /// there is no [current node](LocalNode::current).
     pub fn named(name: impl Whereis) -> Result<Self, CallError> {
         let node = LocalNode::current().ok_or(CallError::NoNode)?;
         let holder = name.whereis(&node).ok_or(CallError::NoProcess)?;
         Ok(Self::from_pid(holder))
     }
 
-    /// Creates a reference that looks `name` up for each message, so that it also reaches a server
-    /// that was restarted. While no process has the name, messages fail with
-    /// [`CallError::NoProcess`], also during a move to another node.
+    /// Creates a reference that looks up `name` for each message, so it keeps working after the
+    /// server restarts. Messages fail with [`CallError::NoProcess`] while no process has the name,
+    /// including during a move to another node.
     ///
-    /// The name is looked up on the sender's [current node](LocalNode::current). A reference that was
-    /// created within a private node logs a warning if it is used on another one.
+    /// The name is looked up on the sender's [current node](LocalNode::current). A reference that
+    /// was created within a private node logs a warning if it is used on any other node.
     ///
     /// If `name` is a `PartitionSupervisor`, each message goes to its least busy worker. A cast
-    /// that waits goes to the first worker that has room.
+    /// that has to wait goes to the first worker that has room.
     ///
-    /// Such a reference has no [`pid`](Self::pid), and only equals its clones. Like a
-    /// [`NodeLocal`] value, it can't be stored or sent to another node: send the name instead.
+    /// The returned reference has no [`pid`](Self::pid), and is only equal to its own clones. Like
+    /// a [`NodeLocal`] value, it can't be stored or sent to another node. Send the name instead.
     #[must_use]
     pub fn at(name: impl Whereis + Send + Sync + 'static) -> Self {
         let to = Referent::named(Arc::new(name));
@@ -158,8 +160,8 @@ impl<P: Protocol + ?Sized> ProtocolRef<P> {
     /// Returns the pid of the server.
     ///
     /// # Panics
-    /// Panics if the reference [follows a name](Self::at). For any reference, there is
-    /// [`current_pid`](Self::current_pid).
+    /// Panics if the reference [follows a name](Self::at). [`current_pid`](Self::current_pid) works
+    /// with any reference.
     #[must_use]
     #[expect(clippy::panic, reason = "any pid would be wrong after a restart")]
     pub const fn pid(&self) -> Pid {
@@ -214,8 +216,9 @@ impl<P: Protocol + ?Sized> ProtocolRef<P> {
         target.cast(message, self.found_by())
     }
 
-    /// Like [`cast`](Self::cast), but waits while the mailbox of the server is full; see
-    /// [`GenServer::cast_wait`]. The function `noex::cast_wait` needs no enum.
+    /// Like [`cast`](Self::cast), but waits while the server's mailbox is full; see
+    /// [`GenServer::cast_wait`]. To avoid building the message enum yourself, use
+    /// `noex::cast_wait`.
     pub const fn cast_wait(&self, message: P::Cast) -> ProtocolCastWait<'_, P> {
         ProtocolCastWait {
             to: self,
@@ -277,7 +280,8 @@ impl<P: Protocol + ?Sized> ProtocolRef<P> {
 
     /// Returns the process that a message would go to now, or `None` if no process has the name.
     ///
-    /// This is no method, so that it can't hide a message with the same name.
+    /// This is an associated function rather than a method, so that it can't shadow a message with
+    /// the same name.
     #[must_use]
     pub fn current_pid(this: &Self) -> Option<Pid> {
         match &this.to {

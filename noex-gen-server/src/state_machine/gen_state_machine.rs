@@ -94,9 +94,9 @@ pub trait GenStateMachine: Sized + Send + 'static {
     /// The casts that the machine handles, see [`GenServer::Cast`].
     type Cast: Wire;
 
-    /// Whether each state begins with an [`Event::Enter`]. The handler of this event can't change
-    /// the state, and can't postpone or insert events: if it does, the machine ends with an error.
-    /// It can [repeat](Transition::repeat) the event.
+    /// Whether the machine receives an [`Event::Enter`] each time it enters a state. While handling
+    /// this event, the machine must not change state, or postpone or insert events. If it does, it
+    /// exits with an error. It may [repeat](Transition::repeat) the event.
     const ENTER_CALLS: bool = false;
 
     /// Creates the data and the initial state.
@@ -169,7 +169,7 @@ pub trait GenStateMachine: Sized + Send + 'static {
         cx: &mut StateContext<Self>,
     ) -> impl Future<Output = Transition<Self>> + Send;
 
-    /// Runs last, see [`GenServer::terminate`].
+    /// Runs when the machine exits; see [`GenServer::terminate`].
     fn terminate(
         &mut self,
         state: &Self::State,
@@ -180,7 +180,7 @@ pub trait GenStateMachine: Sized + Send + 'static {
         DefaultTerminate
     }
 
-    /// Describes the data and the state in readable text, see [`GenServer::describe`].
+    /// Describes the data and the state as a human-readable string; see [`GenServer::describe`].
     #[must_use]
     fn describe(&self, state: &Self::State) -> Option<String> {
         let _unused = state;
@@ -199,7 +199,7 @@ pub trait GenStateMachine: Sized + Send + 'static {
         <StateMachine<Self> as GenServer>::start(args)
     }
 
-    /// Like [`start`](Self::start), and links the machine to the calling process.
+    /// Like [`start`](Self::start), but also links the machine to the calling process.
     fn start_link(args: Self::Args) -> Start<StateMachine<Self>> {
         <StateMachine<Self> as GenServer>::start_link(args)
     }

@@ -22,7 +22,8 @@ impl<M: GenStateMachine> Transition<M> {
         Self(Step::new(Next::Keep))
     }
 
-    /// Changes to `state`. The same as [`keep`](Self::keep) if that is the current state.
+    /// Changes to `state`. If that is already the current state, this is the same as
+    /// [`keep`](Self::keep).
     pub const fn to(state: M::State) -> Self {
         Self(Step::new(Next::To(state)))
     }

@@ -211,8 +211,8 @@ impl<T: Send + 'static> TaskRef<T> {
     /// takes longer than `timeout`.
     ///
     /// # Cancel safety
-    /// If the future is dropped before `timeout` is over, the task was asked to stop but is not
-    /// killed.
+    /// If the future is dropped before `timeout` expires, the task still receives the request to
+    /// stop, but is not killed.
     pub async fn shutdown(mut self, timeout: Duration) -> Option<Result<T, ExitReason>> {
         self.unlink();
         // The value arrives shortly before the task ends, so wait for the end separately.

@@ -8,8 +8,8 @@ use noex_core::{CallError, Wire};
 
 use super::state_codec::Digest;
 
-/// Converts the state `S` from or to an older format. It is what `#[migrate]` generates, for servers
-/// that implement [`GenServer`](crate::GenServer) by hand.
+/// Converts the state `S` from or to an older format. `#[migrate]` generates migrations for you.
+/// Use this type directly if you implement [`GenServer`](crate::GenServer) by hand.
 ///
 /// A conversion can run several times for one state, so it must have no side effects.
 ///
@@ -67,8 +67,8 @@ pub(super) struct Downgrade<S> {
 }
 
 impl<S: Wire> Migration<S> {
-    /// Reads the states of `format` as an `Old`, and converts them. This also applies to lower
-    /// formats that have no migration of their own.
+    /// Decodes states of this `format` as `Old`, and converts them to `S`. The migration also
+    /// applies to lower formats that have no migration of their own.
     #[must_use]
     pub const fn from_format<Old: Wire + Into<S>>(format: u32) -> Self {
         Self::decoding::<Old>(format, |data| decode_state::<Old>(data).map(Old::into))

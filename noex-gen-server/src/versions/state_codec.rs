@@ -80,8 +80,9 @@ impl<S: Wire> StateCodec<S> {
     /// Sets the [migrations](Migration) from and to older formats.
     ///
     /// # Panics
-    /// Panics if a migration is not for an older format, if two of them are from the same format, or
-    /// if more than one is to an older format. In a constant, this is a compile error.
+    /// Panics if a migration's format is not older than the current one, if two migrations read the
+    /// same format, or if more than one migration writes an older format. In a constant, this is a
+    /// compile error.
     #[must_use]
     pub const fn migrations<const N: usize>(self, migrations: &'static [Migration<S>; N]) -> Self {
         let mut rest = migrations.as_slice();
@@ -122,7 +123,7 @@ impl<S: Wire> StateCodec<S> {
 }
 
 impl<S: HasLog> StateCodec<S> {
-    /// Gives a durable server its [log](HasLog): `StateCodec::durable(0).with_log()`.
+    /// Enables the [log](HasLog) of a durable server: `StateCodec::durable(0).with_log()`.
     ///
     /// # Panics
     /// Panics if the codec is not durable. In a constant, this is a compile error.
@@ -135,7 +136,7 @@ impl<S: HasLog> StateCodec<S> {
 }
 
 impl<S: HasView> StateCodec<S> {
-    /// Gives a durable server its [view](HasView): `StateCodec::durable(0).with_view()`.
+    /// Enables the [view](HasView) of a durable server: `StateCodec::durable(0).with_view()`.
     ///
     /// # Panics
     /// Panics if the codec is not durable. In a constant, this is a compile error.

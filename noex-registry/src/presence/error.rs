@@ -3,11 +3,12 @@
 use noex_core::CallError;
 use thiserror::Error;
 
-/// The reason why a group was not entered or watched, or a value not set. Nothing has changed.
+/// The error returned when entering a group, watching a group or setting a value fails. The failed
+/// operation has no effect.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum PresenceError {
-    /// The name of the group has the wrong length.
+    /// The group's name is empty or too long.
     #[error("invalid name: a name has 1 to 255 bytes")]
     InvalidName,
     /// There is no current node, as in [`CallError::NoNode`], or it has stopped.

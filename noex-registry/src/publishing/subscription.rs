@@ -69,7 +69,7 @@ impl<N: AsRef<str>> Group<N> {
 /// A [`Stream`] of the values that are published to a group. Created by [`Group::subscribe`].
 /// Dropping the stream leaves the group.
 ///
-/// The stream ends when its node stops, or if 256 values are unread and none of them is read for
+/// The stream ends when its node stops, or if 256 unread values have piled up and none is read for
 /// one second.
 #[derive(Debug)]
 pub struct Subscription<T> {

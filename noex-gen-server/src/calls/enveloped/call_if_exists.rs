@@ -30,6 +30,7 @@ use crate::{Call, Dest, GenServer};
 /// Dropping the future cancels the call. The entity skips the request if it is still queued.
 ///
 /// # Examples
+/// `Wallet` is a durable entity whose `deposit` call returns the new balance.
 /// ```
 /// use noex::prelude::*;
 /// # #[derive(Serialize, Deserialize)]
@@ -59,6 +60,7 @@ impl<S: GenServer, R: Send + 'static, D, F> Call<S, R, D, F> {
     /// Panics if the call has already been polled.
     ///
     /// # Examples
+    /// `Wallet` is an entity with the calls `deposit` and `balance`.
     /// ```
     /// use noex::prelude::*;
     /// # struct Wallet(u64);

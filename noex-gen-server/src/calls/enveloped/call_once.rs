@@ -48,6 +48,7 @@ use crate::{Call, Dest, GenServer};
 /// Dropping the future cancels the call and its retries. The call may still be executed, once.
 ///
 /// # Examples
+/// `Account` is a durable entity whose `deposit` call returns the new balance.
 /// ```
 /// use noex::prelude::*;
 /// # #[derive(Serialize, Deserialize)]
@@ -83,6 +84,7 @@ impl<S: GenServer, R: Send + 'static, D, F> Call<S, R, D, F> {
     /// Panics if the call has already been polled.
     ///
     /// # Examples
+    /// `Account` is a durable entity whose `deposit` call returns the new balance.
     /// ```
     /// use noex::prelude::*;
     /// # #[derive(Serialize, Deserialize)]
@@ -120,6 +122,7 @@ impl<S: GenServer, R: Send + 'static, D, F> Call<S, R, D, F> {
     /// Panics if the call has already been polled.
     ///
     /// # Examples
+    /// `Account` is a durable entity whose `deposit` call returns the new balance.
     /// ```
     /// use noex::prelude::*;
     /// # #[derive(Serialize, Deserialize)]

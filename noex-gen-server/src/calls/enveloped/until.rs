@@ -42,17 +42,17 @@ const READ_BURST: Duration = Duration::from_millis(200);
 /// [`Call::until`].
 ///
 /// # Delivery
-/// The handler runs any number of times. The caller can miss a state that lasts only briefly, but
-/// not the last one. The wait continues across moves, crashes and lost connections. It does not
-/// recreate an entity that is deleted in the meantime.
+/// The handler can run any number of times. The caller can miss a short-lived state, but never
+/// misses the latest state. The wait continues across moves, crashes and lost connections. It does
+/// not recreate an entity that is deleted in the meantime.
 ///
 /// # Errors
 /// Returns [`CallError::Timeout`] if no reply met the condition within 30 s, or within the chosen
 /// [`timeout`](Self::timeout). Otherwise fails like a [`CallOnce`](crate::CallOnce).
 ///
-/// If the handler takes `&mut self`, or changes anything, for example by enqueuing a job, the error
-/// is [`CallError::Exited`] with that cause, and nothing is stored. If such a handler has run, it
-/// terminates its server, as a panic does.
+/// If the handler takes `&mut self` or changes anything, for example by enqueuing a job, the call
+/// fails with a [`CallError::Exited`] that explains why, and nothing is stored. If the handler did
+/// run, its server is terminated, as after a panic.
 ///
 /// # Cancel safety
 /// Dropping the future cancels the wait, including on the server's node.
@@ -71,14 +71,15 @@ impl<S: GenServer, R: Send + 'static, D, F> Call<S, R, D, F> {
     /// Repeats this call after each of the durable server's commits, until `is_wanted` accepts the
     /// reply. The handler must take `&self`, and must be read-only.
     ///
-    /// Between commits, waiting makes no requests to the store, and prevents an entity's idle
-    /// timeout. A host at its limit can still stop the entity to make room. The caller then backs
-    /// off for up to a second before starting the entity again.
+    /// Between commits, the wait makes no requests to the store. It also keeps an entity from
+    /// reaching its idle timeout. A host at its limit can still stop the entity to make room. The
+    /// caller then backs off for up to a second before starting the entity again.
     ///
     /// # Panics
     /// Panics if the call has already been polled.
     ///
     /// # Examples
+    /// `Import` is a durable entity whose `percent` call returns its progress.
     /// ```
     /// use std::time::Duration;
     ///
@@ -91,7 +92,7 @@ impl<S: GenServer, R: Send + 'static, D, F> Call<S, R, D, F> {
     /// #     #[call] fn percent(&self) -> u32 { self.0 }
     /// # }
     ///
-    /// /// Answers a long poll of a browser that shows `shown`.
+    /// /// Answers a long poll from a browser that currently displays `shown`.
     /// async fn next_percent(number: u64, shown: u32) -> Result<u32, CallError> {
     ///     let import = Import::of(number);
     ///     let changed = import.percent().if_exists().until(|percent| *percent != shown);

@@ -17,17 +17,19 @@ use crate::{CallIfExists, Dest, GenServer};
 /// It outlasts the move after a crash.
 const TIMEOUT_DEFAULT: Duration = Duration::from_secs(30);
 
-/// Opens a [`Connection`] when it is awaited. Returned by the method of a `#[connect]` handler. If
-/// the handler returns `Result<T, E>`, then `O` is `Result<Connection<T>, E>`.
+/// A future that opens a [`Connection`]. Returned by the client method that is generated for a
+/// `#[connect]` handler. If the handler returns `Result<T, E>`, then `O` is
+/// `Result<Connection<T>, E>`.
 ///
 /// # Delivery
-/// The handler runs any number of times. The request is retried across moves and crashes.
+/// The handler can run any number of times, because the request is retried across moves and
+/// crashes.
 ///
 /// # Errors
 /// Fails with the same errors as a [`Call`](crate::Call). The default timeout is 30 s.
 ///
 /// # Cancel safety
-/// If the future is dropped, the server does not keep the client in its list.
+/// If the future is dropped, the client does not remain in the server's connection list.
 #[must_use = "a connection is not opened unless this is awaited"]
 pub struct Connect<T, O = Connection<T>> {
     pub(super) request: Arc<dyn Request<T>>,

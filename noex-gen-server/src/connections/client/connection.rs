@@ -134,8 +134,9 @@ impl<T: Wire + Clone> Connection<T> {
         poll_fn(|cx| self.poll_recv(cx)).await
     }
 
-    /// Replaces the request that gets the next snapshot. With an argument such as the number of the
-    /// last line that was read, the handler can return only what is missing. This sends nothing.
+    /// Replaces the request that is used to fetch the next snapshot. If you pass an argument such
+    /// as the number of the last line you read, the handler can return only what you missed.
+    /// Calling this method sends nothing.
     pub fn resume_with<O>(&mut self, request: Connect<T, O>) {
         self.opening.request = request.request;
     }

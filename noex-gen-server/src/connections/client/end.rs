@@ -1,6 +1,6 @@
 //! Pure: `ConnectionEnd`, why a connection has ended.
 
-/// Why a [`Connection`](crate::Connection) has ended.
+/// The reason why a [`Connection`](crate::Connection) ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum ConnectionEnd {

@@ -50,7 +50,7 @@ impl<S: HasLog> Context<S> {
         self.keeper_of_log().append(encoded)
     }
 
-    /// Removes the entries with a number below `first`, with the next commit. Numbering continues
+    /// Removes the entries numbered below `first` as part of the next commit. Numbering continues
     /// even if no entry is left. See [`append`](Self::append) for an example.
     pub fn trim_log(&self, first: u64) {
         self.keeper_of_log().change(Change::TrimLog(first));

@@ -17,9 +17,9 @@ use crate::durable::StoreError;
 /// A [`Stream`] of the entries of a log, with their numbers. Created by
 /// [`Log::follow`](super::Log::follow).
 ///
-/// The stream waits while the store is unavailable, and for a server that does not exist yet. It
-/// ends when its node stops. A follower that is not polled holds about one page of 256 entries or
-/// 1 MiB, and slows neither the server nor other followers.
+/// The stream waits if the store is unavailable, or if the server does not exist yet. The stream
+/// ends when its node stops. A follower that is not polled buffers about one page (256 entries or
+/// 1 MiB), and does not slow down the server or other followers.
 ///
 /// # Delivery
 /// Each entry is delivered once, in order, and only after it is stored, even if the server moves or
@@ -32,6 +32,7 @@ use crate::durable::StoreError;
 /// be encoded, [`LogError::Store`] is its only item.
 ///
 /// # Examples
+/// `Chat` is the entity from the [`HasLog`] example, which logs strings.
 /// ```
 /// use noex::store::{Store, StoreError};
 /// # use noex::prelude::*;

@@ -16,11 +16,12 @@ use crate::hosting::moving::cause_of;
 /// The log of one durable server. Created by `Store::log` and
 /// [`Context::log`](crate::Context::log).
 ///
-/// A `Log` reads from the store, so it works on any node, and starts no server. Entries are
-/// numbered consecutively from 1. A key without a state has an empty log. If a deleted key is ever
-/// used again, its numbering continues after a gap of one.
+/// A `Log` reads from the store, so it works on any node and does not start the server. Entries are
+/// numbered consecutively from 1. A key without a state has an empty log. If a deleted key is used
+/// again, its numbering skips one number and then continues.
 ///
 /// # Examples
+/// `Chat` is the entity from the [`HasLog`] example, which logs strings.
 /// ```
 /// use noex::store::{LogError, Store};
 /// # use noex::prelude::*;
@@ -53,7 +54,7 @@ pub enum LogError {
         /// The number of the entry that the follower gets next.
         first: u64,
     },
-    /// This program can't decode an entry. Those before and after it can still be read.
+    /// This program can't decode an entry. The entries before and after it can still be read.
     #[error("{message}")]
     Undecodable {
         /// The number of the entry.
@@ -61,7 +62,7 @@ pub enum LogError {
         /// A description that names the server, the key, the number and the cause.
         message: String,
     },
-    /// The store does not answer, or the key can't be encoded.
+    /// The store is not responding, or the key can't be encoded.
     #[error(transparent)]
     Store(#[from] StoreError),
 }
@@ -77,11 +78,12 @@ impl<S: HasLog> Log<S> {
     }
 
     /// Returns the `count` entries before `number` with their numbers, newest first. Returns fewer
-    /// entries only at the beginning of the log. Pass `u64::MAX` for the last page, and the number
-    /// of the last entry in the result for the page before it.
+    /// entries only at the beginning of the log. Pass `u64::MAX` to get the newest page. To get the
+    /// next older page, pass the number of the last entry in the result.
     ///
     /// # Errors
-    /// Returns [`LogError::Store`], or [`LogError::Undecodable`] for the first such entry.
+    /// Returns [`LogError::Store`], or [`LogError::Undecodable`] for the first entry that can't be
+    /// decoded.
     pub async fn before(
         &self,
         number: u64,
@@ -98,6 +100,7 @@ impl<S: HasLog> Log<S> {
     /// Fails with the same errors as [`before`](Self::before).
     ///
     /// # Examples
+    /// `Chat` is the entity from the [`HasLog`] example, which logs strings.
     /// ```
     /// use noex::store::{Log, LogError};
     /// # use noex::prelude::*;

@@ -10,8 +10,8 @@ use crate::versions::contained;
 /// A durable server with a view: a summary of its state, which is stored as JSON in the same
 /// commits, so that queries can find the server.
 ///
-/// A method with `#[view]` implements this. A server that implements `GenServer` by hand also needs
-/// [`StateCodec::with_view`](crate::StateCodec::with_view).
+/// Marking a method with `#[view]` implements this trait. A server that implements `GenServer` by
+/// hand also needs [`StateCodec::with_view`](crate::StateCodec::with_view).
 ///
 /// A view is *bad* if it panics, has a map with keys that are not strings or numbers, is nested
 /// more than 100 levels deep, is larger than 256 KiB, or is rejected by an index. A commit with a
