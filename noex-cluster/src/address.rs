@@ -147,11 +147,11 @@ fn is_below(name: &str, hostname: &str) -> bool {
         .is_some_and(|domain| !domain.is_empty())
 }
 
-/// Why a node could not bind its port. Nothing was started.
+/// An error returned when a node can't bind its port. Nothing was started.
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum BindError {
-    /// The configuration breaks a rule.
+    /// The configuration is invalid.
     #[error("{0}")]
     Config(#[from] ConfigError),
     /// Listening on the port failed.

@@ -47,11 +47,11 @@ pub struct BoundCluster {
 ///
 /// <span class="stab portability">Requires the `cluster` feature (on by default)</span>
 ///
-/// [`stop`](Self::stop) leaves the cluster gracefully. If the last handle is dropped without it,
-/// all connections close, and the other nodes treat this one as crashed.
+/// [`stop`](Self::stop) leaves the cluster gracefully. If the last handle is dropped without a call
+/// to `stop`, all connections close, and the other nodes treat this node as crashed.
 ///
 /// # Examples
-/// Two nodes in one program. The second one gets the address of the first one as its seed:
+/// Two nodes in one program. Node `b` uses the address of node `a` as its seed:
 /// ```
 /// use noex::prelude::*;
 ///
@@ -62,7 +62,18 @@ pub struct BoundCluster {
 /// b.cluster().running().await;
 /// assert_eq!(b.cluster().connected_nodes(), [a.id().clone()]);
 ///
+/// // Disconnect from `a`, and then connect again. Both calls only start the change.
 /// let mut events = b.cluster().subscribe();
+/// b.cluster().disconnect(a.id());
+/// while let Some(event) = events.next().await {
+///     match event? {
+///         ClusterEvent::NodeDown { id, .. } => b.cluster().reconnect(&id),
+///         ClusterEvent::NodeUp(_) => break,
+///         _ => {}
+///     }
+/// }
+/// assert_eq!(b.cluster().connected_nodes(), [a.id().clone()]);
+///
 /// a.stop().await;
 /// while let Some(event) = events.next().await {
 ///     if let ClusterEvent::NodeDown { id, reason } = event? {
@@ -240,9 +251,9 @@ impl BoundCluster {
 const _: () = assert!(Cluster::STOP_TIMEOUT.as_millis() == CLUSTER_TIMEOUT.as_millis());
 
 impl Cluster {
-    /// The maximum time that [`stop`](Self::stop) takes, 3 s. Normally the cluster's thread ends
-    /// earlier: it waits up to 0.5 s for sessions that are being opened, and then takes up to
-    /// 2 s to leave the cluster.
+    /// The maximum time that [`stop`](Self::stop) takes, 3 s. The cluster's thread normally exits
+    /// sooner: it waits up to 0.5 s for sessions that are being opened, and then takes up to 2 s to
+    /// leave the cluster.
     pub const STOP_TIMEOUT: Duration = Duration::from_secs(3);
 
     /// Returns the cluster of a node without a network. The node is running, and there are no other
@@ -406,8 +417,8 @@ impl Cluster {
         now().duration_since(self.0.started_at)
     }
 
-    /// Returns the other nodes that are or were up. Nodes that have been down for 24 hours are
-    /// forgotten.
+    /// Returns the other known nodes, including those that have gone down or left. A node is
+    /// forgotten after it has been down for 24 hours.
     ///
     /// # Examples
     /// See [`snapshot`](Self::snapshot).
@@ -489,7 +500,7 @@ impl Cluster {
         self.0.view.node(id).ok_or_else(gone)
     }
 
-    /// Returns the number of this node's connections and known members.
+    /// Returns this node's connection and member counts.
     ///
     /// # Examples
     /// See [`snapshot`](Self::snapshot).
@@ -498,7 +509,7 @@ impl Cluster {
         self.0.view.stats()
     }
 
-    /// Returns traffic statistics for each open session, which is a connection to another node.
+    /// Returns traffic statistics for each open session. A session is a connection to another node.
     ///
     /// # Examples
     /// See [`snapshot`](Self::snapshot).
@@ -588,7 +599,8 @@ impl Cluster {
         })
     }
 
-    /// Waits until the node has joined a cluster, or runs alone because it found none in time.
+    /// Waits until the node has joined a cluster, or has started running alone because it found no
+    /// cluster in time.
     ///
     /// Returns immediately if the node has left its cluster.
     pub async fn running(&self) {
@@ -616,9 +628,9 @@ impl Cluster {
     /// until it is [disconnected](Self::disconnect) or restarted.
     ///
     /// To change the secret of a running cluster, first give each node the new secret as `current`
-    /// and the old one as `previous`. When all nodes have both, give each the new one alone. If the
-    /// secrets come from a [file](ClusterConfig::secret_file), the node applies changes of that
-    /// file automatically.
+    /// and the old secret as `previous`. Once all nodes have both, call this method again on each
+    /// node with only the new secret. If the secrets come from a
+    /// [file](ClusterConfig::secret_file), the node picks up changes to that file automatically.
     ///
     /// # Errors
     /// Returns a [`ConfigError`] if the secrets are invalid. The node then keeps its old secrets.
@@ -646,8 +658,12 @@ impl Cluster {
 
     /// Connects to a member that has no session with this node, without waiting for the next retry.
     ///
-    /// This also works for a member that has left. If this and [`disconnect`](Self::disconnect) are
-    /// called in quick succession for the same node, the last call wins.
+    /// This also works for a member that has left. If this method and
+    /// [`disconnect`](Self::disconnect) are called in quick succession for the same node, the last
+    /// call wins.
+    ///
+    /// # Examples
+    /// See [`Cluster`].
     pub fn reconnect(&self, node: &NodeId) {
         self.command(Command::Reconnect(node.clone()));
     }
@@ -678,6 +694,9 @@ impl Cluster {
     ///
     /// Both nodes then treat each other as having left, until one of them
     /// [reconnects](Self::reconnect).
+    ///
+    /// # Examples
+    /// See [`Cluster`].
     pub fn disconnect(&self, node: &NodeId) {
         self.command(Command::Disconnect(node.clone()));
     }
@@ -688,7 +707,8 @@ impl Cluster {
     /// thread. It returns within [`STOP_TIMEOUT`](Self::STOP_TIMEOUT), even if no node answers.
     ///
     /// # Cancel safety
-    /// The node starts to leave when the future is first polled, and continues if it is dropped.
+    /// The node starts to leave when the future is first polled, and continues to leave even if the
+    /// future is dropped.
     pub async fn stop(&self) {
         let Some(thread) = &self.0.thread else {
             return self.0.view.end();

@@ -53,7 +53,7 @@ impl Events {
         Self { receiver }
     }
 
-    /// Waits for the next event. Returns `None` when the node has left its cluster.
+    /// Waits for the next event. Returns `None` once the node has left its cluster.
     ///
     /// # Errors
     /// Returns [`Missed`] if events were dropped because this subscriber was too slow. The next
@@ -76,8 +76,8 @@ impl Events {
 /// subscription. If the callback panics, the panic is logged, and the callback is called again for
 /// the next event. A call that is running when the subscription is dropped still completes.
 ///
-/// A subscription that `main` owns is dropped before the node stops. Detach it to get the events of
-/// the shutdown.
+/// A subscription that `main` owns is dropped before the node stops. Detach the subscription to
+/// keep receiving events during shutdown.
 #[derive(Debug)]
 #[must_use = "dropping this removes the callback, and so does `let _ =`: call `.detach()`, or keep \
               it in a named variable"]

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::proto::membership::Status;
 
-/// What a node knows about another one.
+/// Information about another node, as seen by this node.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct NodeInfo {
@@ -16,7 +16,7 @@ pub struct NodeInfo {
     pub id: NodeId,
     /// Whether the node is up.
     pub status: NodeStatus,
-    /// How many processes ran on the node, according to its last report.
+    /// The number of processes on the node, as of its last report.
     pub process_count: u64,
     /// How long the node has been running. Zero if it is not up.
     pub uptime: Duration,
@@ -25,7 +25,7 @@ pub struct NodeInfo {
     pub last_heartbeat_ago: Duration,
 }
 
-/// What a node knows about its cluster at one moment.
+/// A node's view of its cluster at a point in time.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Snapshot {
@@ -35,8 +35,8 @@ pub struct Snapshot {
     pub local_node_id: NodeId,
     /// How long ago this node started to join its cluster.
     pub uptime: Duration,
-    /// The other nodes that are or were up, sorted by ID. Nodes that have been down for 24 hours
-    /// are forgotten.
+    /// The other known nodes, including those that have gone down or left, sorted by ID. A node is
+    /// forgotten after it has been down for 24 hours.
     pub nodes: Vec<NodeInfo>,
 }
 
@@ -53,7 +53,7 @@ impl Snapshot {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum NodeStatus {
-    /// The node is a member. A session with it is opened when one is needed.
+    /// The node is a member of the cluster. A session with it is opened on demand.
     Up,
     /// The node was silent for too long, or its connections closed.
     Down,
@@ -71,34 +71,36 @@ impl fmt::Display for NodeStatus {
     }
 }
 
-/// Counters of a node's connections and members.
+/// A node's connection and member counts.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Stats {
-    /// How many sessions are open.
+    /// The number of open sessions.
     pub sessions: usize,
-    /// How many dials are in progress.
+    /// The number of outgoing connection attempts in progress.
     pub pending_dials: usize,
-    /// How many other members are remembered, up or not.
+    /// The number of other known members, whether or not they are up.
     pub known_members: usize,
 }
 
-/// The traffic of an open session, without heartbeats and gossip.
+/// Traffic statistics for an open session, excluding heartbeats and gossip.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct SessionStats {
     /// The other node.
     pub peer: NodeId,
-    /// The bytes that were sent since the session was opened.
+    /// The number of bytes sent since the session was opened.
     pub sent_bytes: u64,
-    /// The bytes that were received since the session was opened.
+    /// The number of bytes received since the session was opened.
     pub received_bytes: u64,
-    /// The bytes that wait to be sent.
+    /// The number of bytes waiting to be sent.
     pub queued_bytes: usize,
-    /// The size of the messages for the other node that its processes have not taken yet.
+    /// The total size of the messages to the other node that its processes have not yet taken from
+    /// their mailboxes.
     #[serde(default)]
     pub unhandled_sent_bytes: usize,
-    /// The size of the messages from the other node that wait in mailboxes.
+    /// The total size of the messages from the other node that are waiting in this node's
+    /// mailboxes.
     #[serde(default)]
     pub unhandled_received_bytes: usize,
     /// The flow control window: how many bytes of messages the other node may have in this node's

@@ -35,7 +35,7 @@ const CONNECTIONS_MAX: usize = 64;
 /// The timeout of an HTTP connection, which carries one request and its response.
 pub(crate) const CONNECTION_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The error of `parse_address`: the string is neither a port nor a socket address.
+/// The error that [`parse_address`] returns if the string is neither a port nor a socket address.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("must be a port such as 9464, or an IP address with a port such as 0.0.0.0:9464")]
 #[non_exhaustive]
@@ -58,18 +58,19 @@ pub fn parse_address(text: &str) -> Result<SocketAddr, AddressError> {
     }
 }
 
-/// An axum middleware that runs each request within the [`TraceContext`] from its headers
-/// `traceparent`, `tracestate` and `baggage`. Without a valid `traceparent`, the request starts a
-/// new trace. Add the middleware with `.layer(middleware::from_fn(trace_request))`.
+/// An axum middleware that runs each request within the [`TraceContext`] from its `traceparent`,
+/// `tracestate` and `baggage` headers. Without a valid `traceparent`, the request starts a new
+/// trace. Add the middleware with `.layer(middleware::from_fn(trace_request))`.
 ///
-/// With a [propagator](noex_core::set_trace_propagator), the span has the kind `server`, and the
-/// method, the scheme, the route and the status. A status of 500 or above marks the span as an
+/// With a [propagator](noex_core::set_trace_propagator), the request's span is of kind `server`,
+/// and records the method, scheme, route and status. A status of 500 or above marks the span as an
 /// error. The path is left out, because it can hold personal data or a token.
 ///
 /// The client chooses the values of these headers. For clients that you don't trust, write a
 /// middleware that uses [`TraceContext::new`] instead.
 ///
-/// Don't combine the two middlewares: the span of this one would still have the client's baggage.
+/// Don't combine your own middleware with `trace_request`, because the span that `trace_request`
+/// creates would still carry the client's baggage.
 pub async fn trace_request(request: Request, next: Next) -> Response {
     let trace = TraceContext::from_headers(request.headers()).below_current();
     let route = request.extensions().get().map(MatchedPath::as_str);

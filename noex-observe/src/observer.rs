@@ -24,7 +24,7 @@ use crate::{Page, ProcessDetail, ProcessRow, Session, SortBy, TreeRow, http, met
 
 const THREAD_NAME: &str = "noex-observer";
 
-/// Watches a node, and answers questions about it. Cheap to clone.
+/// Monitors a node, and answers queries about its state. Cheap to clone.
 ///
 /// The observer has its own thread, so it keeps working while the node's runtime is blocked. The
 /// thread exits when the last clone is dropped.
@@ -59,7 +59,7 @@ impl Observer {
     /// Starts the observer of `node`. Most programs use `Node::observer` instead.
     ///
     /// # Errors
-    /// Returns [`StartError::AlreadyStarted`] if the node has an observer.
+    /// Returns [`StartError::AlreadyStarted`] if the node already has an observer.
     ///
     /// # Panics
     /// Panics if the operating system can't start a thread with a tokio runtime.
@@ -118,13 +118,13 @@ impl Observer {
         Ok(observer)
     }
 
-    /// Returns the view of this node.
+    /// Returns a view for querying this node.
     #[must_use]
     pub fn local(&self) -> NodeView {
         self.node(self.state.node.id())
     }
 
-    /// Returns the view of any node of the cluster. That node must have an observer too.
+    /// Returns a view for querying any node in the cluster. That node must have an observer too.
     #[must_use]
     pub fn node(&self, id: &NodeId) -> NodeView {
         NodeView {
@@ -192,10 +192,10 @@ impl Observer {
     }
 }
 
-/// Queries one node. Created by [`Observer::local`] and [`Observer::node`].
+/// A handle for querying one node. Created by [`Observer::local`] and [`Observer::node`].
 ///
 /// # Errors
-/// A query to another node is a call, and fails with a [`CallError`] like any other. The error
+/// A query to another node is a call, and fails with a [`CallError`] like any other call. The error
 /// is [`CallError::NoProcess`] if that node has no observer.
 #[derive(Debug, Clone)]
 pub struct NodeView {
@@ -250,8 +250,8 @@ impl NodeView {
         }
     }
 
-    /// Returns where the children of each distributed supervisor of the node run. A supervisor that
-    /// does not answer within half a second is left out.
+    /// For each distributed supervisor on the node, returns where its children are running. A
+    /// supervisor that does not answer within half a second is left out.
     pub async fn placement(
         &self,
     ) -> Result<BTreeMap<String, Vec<DistributedChildInfo>>, CallError> {
@@ -269,7 +269,7 @@ impl NodeView {
         }
     }
 
-    /// Returns the latest 64 events of each kind, the oldest first.
+    /// Returns the latest 64 events of each kind, oldest first.
     pub async fn events(&self) -> Result<Vec<Event>, CallError> {
         match self.ask(Query::Events).await? {
             Answer::Events(answer) => Ok(answer),

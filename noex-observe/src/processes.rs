@@ -28,13 +28,13 @@ pub(crate) const ANSWER_TIMEOUT: Duration = Duration::from_millis(500);
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Page<T> {
-    /// The rows that were asked for.
+    /// The requested rows.
     pub rows: Vec<T>,
     /// The length of the whole list.
     pub total: usize,
 }
 
-/// The order of a list of processes. The highest value comes first.
+/// The sort key for a list of processes. The highest value comes first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum SortBy {
@@ -44,19 +44,19 @@ pub enum SortBy {
     Rate,
     /// [`ProcessSummary::memory`].
     Memory,
-    /// The time since the start of the process.
+    /// The time since the process started.
     Age,
 }
 
-/// A process in a list.
+/// One row of a process list.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct ProcessRow {
     /// The process.
     pub process: ProcessSummary,
-    /// Its cluster-wide and local names.
+    /// The process's cluster-wide and local names.
     pub names: Vec<Arc<str>>,
-    /// The handled messages per second. Only measured for [`SortBy::Rate`].
+    /// The number of messages handled per second. Only measured for [`SortBy::Rate`].
     pub rate: Option<u64>,
 }
 
@@ -66,16 +66,16 @@ pub struct ProcessRow {
 pub struct ProcessDetail {
     /// The process.
     pub process: ProcessSummary,
-    /// Its cluster-wide and local names.
+    /// The process's cluster-wide and local names.
     pub names: Vec<Arc<str>>,
     /// The linked processes.
     pub links: Vec<Pid>,
-    /// The processes that it monitors.
+    /// The processes that this process monitors.
     pub monitors: Vec<Pid>,
-    /// The processes that monitor it.
+    /// The processes that monitor this process.
     pub monitored_by: Vec<Pid>,
-    /// The first 64 KiB of its state, as text. `None` if the process does not expose its state, or
-    /// is too busy to answer.
+    /// The first 64 KiB of the process's state, as text. `None` if the process does not expose its
+    /// state, or is too busy to answer.
     pub state: Option<String>,
 }
 

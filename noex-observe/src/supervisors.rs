@@ -29,14 +29,14 @@ const QUEUED_MAX: usize = 8_192;
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct TreeRow {
-    /// The number of supervisors above the process on its node. A remote child has none.
+    /// The number of supervisors above the process on its node. This is 0 for a remote child.
     pub depth: usize,
     /// The child ID of the process. `None` for a root supervisor, for children of a dynamic
     /// supervisor, and for children of a supervisor that is too busy to answer.
     pub id: Option<Arc<str>>,
     /// The process.
     pub process: ProcessSummary,
-    /// The number of its running children, including those that are not listed.
+    /// The number of running children of this process, including those that are not listed.
     pub children: usize,
 }
 

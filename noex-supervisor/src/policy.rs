@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 /// The default time that a child has for its shutdown.
 const SHUTDOWN_DEFAULT: Duration = Duration::from_secs(5);
 
-/// Which children a supervisor restarts when one of them has exited.
+/// Which children a supervisor restarts when one of them exits.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[expect(
     clippy::exhaustive_enums,
@@ -36,7 +36,7 @@ pub enum Restart {
     Permanent,
     /// The child is restarted unless it exited in an orderly way; see [`ExitReason::is_orderly`].
     Transient,
-    /// The child is never restarted. The supervisor removes it when it has exited.
+    /// The child is never restarted. The supervisor removes the child once it exits.
     Temporary,
 }
 

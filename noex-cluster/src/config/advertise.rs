@@ -10,7 +10,7 @@ use super::seed::{is_host, parse_port};
 pub struct Advertise {
     /// A host name or an IP address, without brackets.
     pub host: String,
-    /// The port. `None` if it is the one that the node listens on.
+    /// The port, or `None` to advertise the port that the node listens on.
     pub port: Option<u16>,
 }
 

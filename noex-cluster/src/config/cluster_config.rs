@@ -26,7 +26,7 @@ use crate::secret::{Secret, SecretFile};
 /// ```
 /// use std::time::Duration;
 ///
-/// use noex::cluster::{ClusterConfig, Preset, Secret};
+/// use noex::cluster::{ClusterConfig, Jitter, Preset, Secret};
 ///
 /// let config = ClusterConfig::new("worker")
 ///     .cluster_name("shop")
@@ -50,6 +50,36 @@ use crate::secret::{Secret, SecretFile};
 /// let open = ClusterConfig::new("worker").listen("0.0.0.0");
 /// assert!(open.clone().validate().is_err());
 /// assert!(open.insecure().validate().is_ok());
+///
+/// // A canary in a service mesh. It also accepts the cluster's old secret during a rotation.
+/// let canary = ClusterConfig::new("canary")
+///     .secret(Secret::generate())
+///     .previous_secret(Secret::generate())
+///     .behind_proxy()
+///     .counts_in_partition(false)
+///     .validate()?;
+/// assert!(canary.behind_proxy && !canary.counts_in_partition);
+///
+/// // In a large cluster, keep fewer sessions open and resolve the seeds less often.
+/// let large = ClusterConfig::new("worker")
+///     .observers(5)
+///     .session_idle_timeout(Duration::from_secs(60))
+///     .discovery_interval(Duration::from_secs(30))
+///     .validate()?;
+/// assert_eq!((large.observers, large.session_idle_timeout.as_secs()), (5, 60));
+///
+/// // In a test, reconnect quickly and predictably: after 100 ms, 200 ms, and then every 400 ms.
+/// let quick = ClusterConfig::new("worker")
+///     .reconnect_base_delay(Duration::from_millis(100))
+///     .reconnect_max_delay(Duration::from_millis(400))
+///     .reconnect_jitter(Jitter::Off)
+///     .validate()?;
+/// assert_eq!(quick.reconnect.max, Duration::from_millis(400));
+///
+/// // To allow larger messages, you also need a send queue that can hold one.
+/// let bulk = ClusterConfig::new("worker").message_size_max(128 << 20).memory_budget(1 << 30);
+/// assert!(bulk.clone().validate().is_err());
+/// assert!(bulk.send_queue_size_max(256 << 20).validate().is_ok());
 /// # Ok::<(), noex::cluster::ConfigError>(())
 /// ```
 #[derive(Debug, Clone)]
@@ -142,8 +172,8 @@ impl ClusterConfig {
     /// Sets the port to listen on. 0 chooses any free port. Default: 4369.
     ///
     /// If the default port is in use, the node picks a free port, unless other machines expect the
-    /// node at 4369. They do if the node [advertises](Self::advertise) a port, or if it listens on
-    /// a non-loopback address and `store` is not its only seed.
+    /// node at 4369. That is the case if the node [advertises](Self::advertise) a port, or if the
+    /// node listens on a non-loopback address and `store` is not its only seed.
     #[must_use]
     pub fn port(mut self, port: u16) -> Self {
         self.port = port;
@@ -179,9 +209,9 @@ impl ClusterConfig {
     /// that node anyway. A node may be its own seed, so all nodes can share one seed list.
     ///
     /// The special seed `store` stands for all nodes with the same cluster name and the same
-    /// PostgreSQL store. The node joins them when it opens its store. A node without seeds only
-    /// joins the nodes in that store that run one of its durable types, distributed children or
-    /// durable names.
+    /// PostgreSQL store. The node joins them when it opens its store. A node without seeds joins
+    /// another node in that store only if the two have a durable type, a distributed child or a
+    /// durable name in common.
     #[must_use]
     pub fn seed(mut self, seed: impl Into<String>) -> Self {
         self.seeds.push(seed.into());
@@ -195,8 +225,8 @@ impl ClusterConfig {
         self
     }
 
-    /// Adds a source of addresses at which to look for the cluster, besides the seeds. Default:
-    /// none.
+    /// Adds a discovery source, which supplies addresses of other nodes in addition to the seeds.
+    /// Default: none.
     #[must_use]
     pub fn discovery(mut self, discovery: impl Discovery) -> Self {
         self.discoveries
@@ -206,6 +236,9 @@ impl ClusterConfig {
 
     /// Sets how often seed host names are resolved and discovery sources are queried, for as long
     /// as the node runs. Default: 10 s.
+    ///
+    /// # Examples
+    /// See [`ClusterConfig`].
     #[must_use]
     pub fn discovery_interval(mut self, interval: Duration) -> Self {
         self.discovery_interval = interval;
@@ -222,6 +255,9 @@ impl ClusterConfig {
     }
 
     /// Adds an older secret that is still accepted, for nodes that don't have the current one yet.
+    ///
+    /// # Examples
+    /// See [`ClusterConfig`].
     #[must_use]
     pub fn previous_secret(mut self, secret: Secret) -> Self {
         self.previous_secrets.push(secret);
@@ -231,9 +267,9 @@ impl ClusterConfig {
     /// Reads the secrets from a file with one secret on each line: the current one first, then
     /// older ones.
     ///
-    /// While the node is in its cluster, the file is read again every 2 s, and changes are applied
-    /// as by [`Cluster::set_secrets`](crate::Cluster::set_secrets). If the file can't be used, the
-    /// node keeps its secrets and logs the reason.
+    /// While the node is in its cluster, the file is read again every 2 s, and changes take effect
+    /// as if you had called [`Cluster::set_secrets`](crate::Cluster::set_secrets). If the file
+    /// can't be used, the node keeps its secrets and logs the reason.
     ///
     /// # Errors
     /// Returns [`ConfigError::Secret`] if the file can't be read or contains no secret.
@@ -272,6 +308,9 @@ impl ClusterConfig {
     /// The proxy must not close idle connections. A pair of nodes uses two connections, and only
     /// one of them carries heartbeats. If the proxy closes the idle connection, the nodes stay up
     /// and reconnect, but their links and monitors break.
+    ///
+    /// # Examples
+    /// See [`ClusterConfig`].
     #[must_use]
     pub fn behind_proxy(mut self) -> Self {
         self.behind_proxy = true;
@@ -284,8 +323,11 @@ impl ClusterConfig {
     /// Turn this off on a canary (a node that tries out a new release), so that canaries can't
     /// outnumber the ordinary nodes.
     ///
-    /// A node that does not count still runs its keys if it is on the winning side. Sides on which
-    /// no node counts are compared by their total number of nodes.
+    /// A node with this setting turned off still runs its keys if it is on the winning side. Sides
+    /// that consist only of such nodes are compared by their total number of nodes.
+    ///
+    /// # Examples
+    /// See [`ClusterConfig`].
     #[must_use]
     pub fn counts_in_partition(mut self, counts: bool) -> Self {
         self.counts_in_partition = counts;
@@ -323,8 +365,11 @@ impl ClusterConfig {
     /// Sets how many other nodes receive the heartbeats of each node. It must be the same on all
     /// nodes. Default: 8.
     ///
-    /// A node keeps sessions open with about twice as many nodes, to send and receive heartbeats.
-    /// It opens sessions with other nodes when they are needed.
+    /// A node keeps sessions open with about `2 * count` nodes, to send and receive heartbeats. It
+    /// opens sessions with other nodes when they are needed.
+    ///
+    /// # Examples
+    /// See [`ClusterConfig`].
     #[must_use]
     pub fn observers(mut self, count: usize) -> Self {
         self.observers = count;
@@ -347,6 +392,9 @@ impl ClusterConfig {
     ///
     /// A session stays open while a link, monitor or call needs it, or if it carries heartbeats.
     /// Both nodes stay up when a session is closed, and the next message opens another one.
+    ///
+    /// # Examples
+    /// See [`ClusterConfig`].
     #[must_use]
     pub fn session_idle_timeout(mut self, timeout: Duration) -> Self {
         self.session_idle_timeout = timeout;
@@ -355,28 +403,40 @@ impl ClusterConfig {
 
     /// Sets the delay before the first attempt to reconnect. It doubles with each further attempt.
     /// Default: 1 s.
+    ///
+    /// # Examples
+    /// See [`ClusterConfig`].
     #[must_use]
     pub fn reconnect_base_delay(mut self, delay: Duration) -> Self {
         self.reconnect.base = delay;
         self
     }
 
-    /// Sets the longest delay between attempts to reconnect. Default: 30 s.
+    /// Sets the maximum delay between attempts to reconnect. Default: 30 s.
+    ///
+    /// # Examples
+    /// See [`ClusterConfig`].
     #[must_use]
     pub fn reconnect_max_delay(mut self, delay: Duration) -> Self {
         self.reconnect.max = delay;
         self
     }
 
-    /// Sets how much of a reconnect delay is random. Default: [`Jitter::Full`].
+    /// Sets the jitter that is applied to reconnect delays. Default: [`Jitter::Full`].
+    ///
+    /// # Examples
+    /// See [`ClusterConfig`].
     #[must_use]
     pub fn reconnect_jitter(mut self, jitter: Jitter) -> Self {
         self.reconnect.jitter = jitter;
         self
     }
 
-    /// Sets the maximum size of a message, in bytes. Default: 16 MiB for the data, plus 8 KiB for
-    /// the fields around it.
+    /// Sets the maximum size of a message, in bytes. Default: 16 MiB for the payload, plus 8 KiB
+    /// for the envelope.
+    ///
+    /// # Examples
+    /// See [`ClusterConfig`].
     #[must_use]
     pub fn message_size_max(mut self, bytes: usize) -> Self {
         self.message_size_max = bytes;
@@ -387,8 +447,11 @@ impl ClusterConfig {
     /// of the container's or machine's memory.
     ///
     /// The budget is split equally among the open sessions, but each session gets between 24 and
-    /// 256 MiB. Once a sending node has used up its part, its calls wait, and its casts fail with
+    /// 256 MiB. Once a sending node has used up its share, its calls wait, and its casts fail with
     /// [`Full`](noex_core::CallError::Full).
+    ///
+    /// # Examples
+    /// See [`ClusterConfig`].
     #[must_use]
     pub fn memory_budget(mut self, bytes: usize) -> Self {
         self.memory_budget = Some(bytes);
@@ -400,6 +463,9 @@ impl ClusterConfig {
     ///
     /// The limit for replies is twice this size. If a reply does not fit, its call fails with
     /// [`ReplyQueueFull`](noex_core::CallError::ReplyQueueFull).
+    ///
+    /// # Examples
+    /// See [`ClusterConfig`].
     #[must_use]
     pub fn send_queue_size_max(mut self, bytes: usize) -> Self {
         self.send_queue_size_max = bytes;
@@ -414,7 +480,7 @@ impl ClusterConfig {
         self
     }
 
-    /// Checks all values.
+    /// Validates the configuration.
     ///
     /// # Errors
     /// Returns a [`ConfigError`] that names the invalid field, its value and the rule that it

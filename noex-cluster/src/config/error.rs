@@ -10,14 +10,14 @@ use thiserror::Error;
 use super::SeedError;
 use crate::secret::SecretError;
 
-/// Why a configuration is not valid.
+/// An error returned when a configuration is invalid.
 ///
-/// The message contains the field, its value unless that is a secret, and the rule. Nothing was
-/// started.
+/// The error message names the field, its value (unless the value is a secret), and the rule that
+/// the value violates. Nothing was started.
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum ConfigError {
-    /// The node's name breaks the rule for names.
+    /// The node name is not valid.
     #[error(
         "name `{0}`: must start with a letter or digit, continue with letters, digits, `.`, `_` or \
          `-`, and have at most 253 characters"
@@ -41,9 +41,9 @@ pub enum ConfigError {
          seed1@10.0.0.1:4369 or [2001:db8::1]:4369"
     )]
     Seed {
-        /// The text of the seed.
+        /// The seed as it was given.
         seed: String,
-        /// Why it is not valid.
+        /// The reason why the seed is not valid.
         source: SeedError,
     },
     /// The heartbeat interval is too short or too long.
@@ -73,7 +73,7 @@ pub enum ConfigError {
         /// The maximum delay.
         max: Duration,
     },
-    /// The size limit of messages is too small or too large.
+    /// The maximum message size is too small or too large.
     #[error("message_size_max {0} bytes: must be from 64 KiB to 1 GiB")]
     MessageSizeMax(usize),
     /// The discovery interval is too short or too long.
@@ -101,10 +101,10 @@ pub enum ConfigError {
         /// The host to listen on.
         listen: String,
     },
-    /// There are older secrets but no current one.
+    /// Previous secrets are set, but no current secret is.
     #[error("previous_secret: is set without a secret; put the current one into secret")]
     PreviousWithoutCurrent,
-    /// There is no secret, and other machines can reach the address to listen on.
+    /// No secret is set, but the listen address is reachable from other machines.
     #[error(
         "listen `{0}`: other machines can reach this address, but no secret is set; set a secret, \
          listen on 127.0.0.1, or set `insecure = true`"
@@ -113,7 +113,7 @@ pub enum ConfigError {
     /// There are too many older secrets.
     #[error("previous_secret: {0} are set, at most 7 are allowed; remove those that no node uses")]
     TooManySecrets(usize),
-    /// Secrets are set both by value and by a file.
+    /// Secrets are set both directly and through a secret file.
     #[error(
         "{first} and {second}: only one of them may be set; older secrets go on further lines of \
          the file"
@@ -122,23 +122,24 @@ pub enum ConfigError {
         /// Where the secret file is set: an environment variable, a field name, or a field name
         /// with its file and line.
         first: String,
-        /// Where a secret is set by value.
+        /// Where a secret is set directly.
         second: String,
     },
     /// A secret could not be read.
     #[error("secret: {0}")]
     Secret(#[from] SecretError),
-    /// The value of a variable or of a field in the file has the wrong form.
+    /// An environment variable or a field in the file has a malformed value.
     #[error("{place} `{}`: {rule}", value.replace('\r', "\\r").replace('\n', "\\n"))]
     Form {
         /// Where the value is set: an environment variable, or a field with its file and line.
         place: String,
         /// The value, unless it is a secret.
         value: String,
-        /// The form that the value must have.
+        /// The expected format.
         rule: &'static str,
     },
-    /// A field is not known, or a variable has almost the name of a known one.
+    /// A field is unknown, or the name of an environment variable looks like a misspelling of a
+    /// known name.
     #[error("{place}: there is no such field; the nearest is {nearest}")]
     Unknown {
         /// Where the unknown name is used: an environment variable, or a field with its file and
@@ -160,13 +161,13 @@ pub enum ConfigError {
     Toml {
         /// The file and line.
         place: String,
-        /// The message of the parser.
+        /// The parser's error message.
         message: String,
     },
     /// An environment variable is not valid UTF-8.
     #[error("{0}: is not valid UTF-8")]
     NotText(String),
-    /// `NOEX_SHARE` is not a share.
+    /// The value of `NOEX_SHARE` is not a valid share.
     #[error("NOEX_SHARE: {0}")]
     Share(ShareError),
 }

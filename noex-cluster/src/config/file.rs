@@ -75,6 +75,10 @@ impl ClusterConfig {
     ///     mistyped.to_string(),
     ///     "line 1: prot: there is no such field; the nearest is port"
     /// );
+    ///
+    /// // `from_file` reads the same format from a file.
+    /// let missing = ClusterConfig::from_file("no-such-file.toml").unwrap_err();
+    /// assert!(matches!(missing, noex::cluster::ConfigError::File { .. }));
     /// # Ok::<(), noex::cluster::ConfigError>(())
     /// ```
     pub fn from_toml(text: &str) -> Result<Self, ConfigError> {
@@ -84,11 +88,14 @@ impl ClusterConfig {
     }
 
     /// Reads a configuration from a TOML file. See [`from_toml`](Self::from_toml) for its fields.
-    /// The file is UTF-8, or UTF-16 with a byte order mark.
+    /// The file must be UTF-8, or UTF-16 with a byte order mark.
     ///
     /// # Errors
     /// Fails like [`from_toml`](Self::from_toml), or with [`ConfigError::File`] if the file can't
     /// be read or is larger than 1 MiB. Every error includes the path.
+    ///
+    /// # Examples
+    /// See [`from_toml`](Self::from_toml).
     pub fn from_file(path: impl AsRef<Path>) -> Result<Self, ConfigError> {
         let mut config = Self::new("noex");
         config.read_file(path.as_ref())?;

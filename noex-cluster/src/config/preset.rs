@@ -2,18 +2,21 @@
 
 use std::time::Duration;
 
-/// A heartbeat interval and a miss threshold for a kind of network.
+/// A predefined heartbeat interval and miss threshold for a common type of network.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Preset {
-    /// One local network. A heartbeat every 3 s. A node is down after 3 intervals without one.
+    /// For a single local network. Heartbeats are sent every 3 s, and a node is declared down after
+    /// 3 intervals without a heartbeat.
     Lan,
-    /// A Kubernetes cluster. A heartbeat every 5 s. A node is down after 3 intervals without one.
+    /// For a Kubernetes cluster. Heartbeats are sent every 5 s, and a node is declared down after 3
+    /// intervals without a heartbeat.
     Kubernetes,
-    /// Several regions. A heartbeat every 15 s. A node is down after 4 intervals without one.
+    /// For a cluster that spans regions. Heartbeats are sent every 15 s, and a node is declared
+    /// down after 4 intervals without a heartbeat.
     MultiRegion,
-    /// A network that loses packets. A heartbeat every 10 s. A node is down after 5 intervals
-    /// without one.
+    /// For a lossy network. Heartbeats are sent every 10 s, and a node is declared down after 5
+    /// intervals without a heartbeat.
     Unreliable,
 }
 
@@ -51,14 +54,14 @@ impl Preset {
     }
 }
 
-/// How much of a reconnect delay is random.
+/// The jitter that is applied to reconnect delays.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Jitter {
     /// Each delay is a random fraction of its full length, so that nodes that have lost the same
     /// peer don't all reconnect at the same time.
     Full,
-    /// Each delay has its full length: 1 s, 2 s, 4 s…
+    /// Delays are not randomized: 1 s, 2 s, 4 s…
     Off,
 }
 

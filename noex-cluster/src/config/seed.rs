@@ -10,8 +10,8 @@ use thiserror::Error;
 
 /// An address at which to look for the cluster: `name@host:port`, `host:port` or `[v6]:port`.
 ///
-/// The node name is optional, and is only a check: if the node at the address has another name, a
-/// warning is logged.
+/// The node name is optional, and only serves as a sanity check: if the node at the address has a
+/// different name, a warning is logged.
 ///
 /// # Examples
 /// ```
@@ -32,7 +32,7 @@ pub struct Seed {
     pub port: u16,
 }
 
-/// Why a string is not a valid seed.
+/// An error returned when parsing a [`Seed`] fails.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum SeedError {
@@ -45,7 +45,7 @@ pub enum SeedError {
     /// The host is neither a host name nor an address.
     #[error("host `{0}` is neither a host name, nor an IPv4 address, nor an IPv6 one in brackets")]
     Host(String),
-    /// The name breaks the rule for node names.
+    /// The name is not a valid node name.
     #[error(
         "name `{0}` must start with a letter or digit, continue with letters, digits, `.`, `_` or \
          `-`, and have at most 253 characters"

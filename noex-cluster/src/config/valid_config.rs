@@ -30,7 +30,7 @@ pub struct ValidConfig {
     pub port: u16,
     /// Whether the node takes a free port if `port` is in use.
     pub(crate) may_change_port: bool,
-    /// The address at which other nodes reach this one. `None` if it is determined at the start.
+    /// The address at which other nodes reach this one. `None` if it is determined at startup.
     pub advertise: Option<Advertise>,
     /// The addresses at which to look for the cluster.
     pub seeds: Vec<Seed>,
@@ -38,7 +38,7 @@ pub struct ValidConfig {
     pub(crate) has_store_seed: bool,
     /// Other sources of addresses at which to look for the cluster.
     pub(crate) discoveries: Vec<Arc<dyn DynDiscovery>>,
-    /// How often the seeds are resolved and the discoveries are queried.
+    /// How often the seeds are resolved and the discovery sources are queried.
     pub discovery_interval: Duration,
     /// The keys that prove membership.
     pub(crate) keys: Keyring,
@@ -68,9 +68,9 @@ pub struct ValidConfig {
     pub reconnect: BackoffSettings,
     /// The maximum size of a message, in bytes.
     pub message_size_max: usize,
-    /// The limit for replies and other signals that wait to be sent to one node, in bytes.
+    /// The limit for replies and other signals queued for sending to one node, in bytes.
     pub send_queue_size_max: usize,
-    /// How much memory the messages from other nodes may take in mailboxes, in bytes.
+    /// How much memory the messages from other nodes may use in mailboxes, in bytes.
     pub memory_budget: usize,
 }
 
@@ -83,7 +83,7 @@ pub struct BackoffSettings {
     pub base: Duration,
     /// The longest delay.
     pub max: Duration,
-    /// How much of a delay is random.
+    /// The jitter that is applied to each delay.
     pub jitter: Jitter,
 }
 

@@ -5,18 +5,20 @@ use std::fmt;
 use std::net::SocketAddr;
 use std::pin::Pin;
 
-/// Why a [`Discovery`] failed. It is written to the log.
+/// The error that a [`Discovery`] source returns. The node logs this error.
 pub type DiscoveryError = Box<dyn Error + Send + Sync>;
 
-/// A source of addresses at which other nodes may listen.
+/// A source of addresses at which other nodes might be listening.
 ///
-/// It is queried when the node starts, and then for as long as the node runs: after the
-/// [`discovery_interval`](crate::ClusterConfig::discovery_interval) if it succeeded, and after the
-/// reconnect delay if it failed. There is never more than one query at a time.
+/// The source is queried at startup, and then repeatedly for as long as the node runs. The next
+/// query follows after the [`discovery_interval`](crate::ClusterConfig::discovery_interval) if the
+/// last query succeeded, or after the reconnect delay if it failed. There is never more than one
+/// query at a time.
 ///
-/// The source may also return addresses at which no member listens: the handshake finds that out.
-/// This node skips itself and the nodes that it already knows. An address that is no longer
-/// returned is no longer dialled, but a node that was found there stays a member.
+/// The source may also return addresses that don't belong to a cluster member, because the
+/// handshake filters them out. This node skips itself and the nodes that it already knows. An
+/// address that is no longer returned is no longer dialled, but a node that was found there stays a
+/// member.
 ///
 /// The `Debug` output identifies the source in the log, so it must not contain any secret.
 ///
@@ -42,12 +44,13 @@ pub type DiscoveryError = Box<dyn Error + Send + Sync>;
 /// # config.validate().unwrap();
 /// ```
 pub trait Discovery: fmt::Debug + Send + Sync + 'static {
-    /// Returns the addresses at which nodes may listen now.
+    /// Returns the addresses at which nodes might currently be listening.
     ///
     /// At most 256 of them are used. The future runs on the runtime in which the node was started.
     ///
     /// # Errors
-    /// Any error. After an error, a panic or an empty list, the previous addresses stay in use.
+    /// An implementation can return any error. If it fails, panics or returns an empty list, the
+    /// node keeps using the previous addresses.
     ///
     /// # Cancel safety
     /// The future is dropped if it takes longer than 30 seconds, or when the node leaves.

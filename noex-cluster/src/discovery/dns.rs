@@ -6,10 +6,11 @@ use noex_core::task::lookup_host;
 
 use super::{Discovery, DiscoveryError};
 
-/// All IPv4 and IPv6 addresses of a host name, such as those of all pods of a headless service.
+/// A discovery source that resolves a host name to all of its IPv4 and IPv6 addresses, for example
+/// to find the pods behind a headless service.
 ///
-/// They are looked up with the resolver of the operating system. A
-/// [seed](crate::ClusterConfig::seed) with a host name does the same.
+/// Lookups use the operating system's resolver. A [seed](crate::ClusterConfig::seed) with a host
+/// name does the same.
 ///
 /// # Examples
 /// ```
@@ -26,7 +27,7 @@ pub struct Dns {
 }
 
 impl Dns {
-    /// Looks up the addresses of `host`, and combines them with `port`.
+    /// Creates a source that resolves `host`, and uses `port` with each resulting address.
     #[must_use]
     pub fn new(host: impl Into<String>, port: u16) -> Self {
         let host = host.into();

@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 
 use super::{Discovery, DiscoveryError};
 
-/// Addresses that never change.
+/// A discovery source with a fixed list of addresses.
 ///
 /// # Examples
 /// ```
@@ -19,7 +19,7 @@ use super::{Discovery, DiscoveryError};
 pub struct StaticList(Vec<SocketAddr>);
 
 impl StaticList {
-    /// Creates a list of these addresses.
+    /// Creates a source that always returns `addresses`.
     #[must_use]
     pub fn new(addresses: impl IntoIterator<Item = SocketAddr>) -> Self {
         Self(addresses.into_iter().collect())

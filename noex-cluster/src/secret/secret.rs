@@ -76,7 +76,7 @@ impl Secret {
     /// Generates a secret of 32 random bytes, in hexadecimal.
     ///
     /// # Panics
-    /// Panics if the operating system provides no random numbers.
+    /// Panics if the operating system's random number generator fails.
     #[must_use]
     pub fn generate() -> Self {
         let mut bytes = Zeroizing::new([0; 32]);
@@ -118,7 +118,7 @@ impl fmt::Debug for Secret {
     }
 }
 
-/// Why a secret could not be read. It never contains any part of the secret.
+/// An error returned when a secret can't be read. The error never contains any part of the secret.
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum SecretError {

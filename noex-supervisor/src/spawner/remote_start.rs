@@ -3,7 +3,7 @@
 use noex_core::Wire;
 use noex_gen_server::{GenServer, Start};
 
-/// Something that a node can start as the [remote child](crate::ChildSpec::remote) of a supervisor.
+/// A type that a node can start as the [remote child](crate::ChildSpec::remote) of a supervisor.
 ///
 /// Every server whose `Args` can be serialized implements this trait. Implement it for a type of
 /// your own to start a supervisor, or a server with options such as names or an `init` timeout.
@@ -44,7 +44,7 @@ use noex_gen_server::{GenServer, Start};
 /// # }
 /// ```
 pub trait RemoteStart: 'static {
-    /// What the supervisor sends to the chosen node. For a server, these are its `Args`.
+    /// The value that the supervisor sends to the chosen node. For a server, this is its `Args`.
     type Input: Wire;
 
     /// The server that is started.

@@ -106,7 +106,8 @@ impl Spawner {
         }
     }
 
-    /// Starts a server on the node `on`, and waits for its `init`, which has a timeout of 30 s.
+    /// Starts a server on the node `on`, and waits for the server's `init` to return. `init` times
+    /// out after 30 s.
     ///
     /// The server is not linked to the caller, and has no supervisor. To keep a server running
     /// somewhere in the cluster, use a `DistributedSupervisor`, or a

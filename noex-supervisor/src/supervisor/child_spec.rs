@@ -160,9 +160,9 @@ impl ChildSpec {
     /// Describes a [temporary](Restart::Temporary) worker. It is started once, so its arguments
     /// need not be `Clone`.
     ///
-    /// Any second start fails, whether it is caused by a clone of the specification, by a different
-    /// [`restart`](Self::restart) setting, or by the worker having waited for its name to become
-    /// free.
+    /// Any attempt to start the worker a second time fails. This can happen if you clone the
+    /// specification or change its [`restart`](Self::restart) setting, or if the worker had to wait
+    /// for its name to become free.
     ///
     /// # Examples
     /// ```
@@ -369,7 +369,7 @@ impl ChildSpec {
         self
     }
 
-    /// Returns the name of the child within its supervisor.
+    /// Returns the child's ID, which names it within its supervisor.
     #[must_use]
     pub fn id(&self) -> &str {
         &self.id
@@ -432,7 +432,7 @@ impl PlacedSpec {
         }))
     }
 
-    /// Returns the name of the child within its supervisor.
+    /// Returns the child's ID, which names it within its supervisor.
     #[must_use]
     pub fn id(&self) -> &str {
         self.0.id()

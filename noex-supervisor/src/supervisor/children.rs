@@ -26,20 +26,20 @@ use crate::{Restart, RestartDelay};
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum ChildState {
-    /// The child runs as this process.
+    /// The child is running, with the given pid.
     Running(Pid),
     /// The child has exited and will be restarted.
     Restarting,
     /// Another process owns the child's cluster-wide name, usually on another node that runs the
-    /// same program. The child starts when the name is free. A [remote](ChildSpec::remote) child
-    /// also stands by while it has no node.
+    /// same program. The child starts when the name becomes free. A [remote](ChildSpec::remote)
+    /// child is also on standby while no node is available for it.
     Standby,
-    /// The child was stopped, or has exited and is not restarted.
+    /// The child was stopped, or it exited and will not be restarted.
     Stopped,
 }
 
 impl ChildState {
-    /// Returns the child's process, if it runs.
+    /// Returns the child's pid, if the child is running.
     #[must_use]
     pub const fn pid(&self) -> Option<Pid> {
         match self {
@@ -53,9 +53,9 @@ impl ChildState {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct ChildInfo {
-    /// The child's name within the supervisor.
+    /// The child's ID within its supervisor.
     pub id: Arc<str>,
-    /// The child's process, if it runs.
+    /// The child's pid, if the child is running.
     pub pid: Option<Pid>,
     /// The state of the child.
     pub state: ChildState,
@@ -69,7 +69,7 @@ pub struct ChildInfo {
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct ChildCounts {
-    /// The number of all children, running or not.
+    /// The total number of children, running or not.
     pub specs: usize,
     /// The number of children that are running.
     pub active: usize,

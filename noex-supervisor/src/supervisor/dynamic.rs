@@ -23,7 +23,7 @@ use crate::supervisor::{ChildCounts, ChildInfo, ChildSpec, StartChildError, Term
 ///
 /// Children are identified by their pids. To distinguish them in logs and in
 /// [`ChildInfo`](crate::ChildInfo), a number is appended to the ID of their specification, as in
-/// `worker.17`. A child that has exited and is not restarted is removed.
+/// `worker.17`. When a child exits and is not restarted, the supervisor removes it.
 ///
 /// When the supervisor exits, it stops all children concurrently, which takes as long as the
 /// slowest child. Otherwise it works like a [`Supervisor`](crate::Supervisor): it handles no other
@@ -215,7 +215,7 @@ pub enum DynamicSupervisorCall {
     TerminateChild(Pid, ReplyTo<Result<(), TerminateChildError>>),
 }
 
-/// Methods that call a dynamic supervisor.
+/// Client methods for a [`DynamicSupervisor`].
 ///
 /// These methods work with a reference to the supervisor, with its name, as in
 /// `DynamicSupervisor::at("pool")`, or with its [`Partition`](crate::Partition). Except for
@@ -268,8 +268,8 @@ pub trait DynamicSupervisorClient: Dest<DynamicSupervisor> + Sync {
         request::<DynamicSupervisor, _, _>(self, start)
     }
 
-    /// Stops and removes the child that runs as `pid`, or ran as `pid` and is waiting to be
-    /// restarted.
+    /// Stops and removes the child with the given `pid`. If the child is waiting to be restarted,
+    /// pass the pid that it had before it exited.
     ///
     /// # Errors
     /// Fails with a [`TerminateChildError`].

@@ -5,7 +5,7 @@ use noex_gen_server::StartError;
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
-/// Why a child was not added.
+/// An error returned when a child can't be added to a supervisor.
 #[derive(Debug, Clone, PartialEq, Eq, Error, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum StartChildError {
@@ -18,7 +18,7 @@ pub enum StartChildError {
     /// The supervisor already has its maximum number of children.
     #[error("the limit of {0} children is reached")]
     MaxChildren(usize),
-    /// The child has nothing to do: its `init` returned
+    /// The child declined to start: its `init` returned
     /// [`ExitReason::Normal`](noex_core::ExitReason::Normal) as its error. The supervisor keeps it
     /// as a stopped child, unless the child is temporary or the supervisor is a
     /// `DynamicSupervisor`.
@@ -34,7 +34,7 @@ pub enum StartChildError {
 
 noex_core::exit_reason_from!(StartChildError);
 
-/// Why a child was not stopped.
+/// An error returned by `terminate_child`.
 #[derive(Debug, Clone, PartialEq, Eq, Error, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum TerminateChildError {
@@ -48,7 +48,7 @@ pub enum TerminateChildError {
 
 noex_core::exit_reason_from!(TerminateChildError);
 
-/// Why a stopped child was not started.
+/// An error returned by `restart_child`.
 #[derive(Debug, Clone, PartialEq, Eq, Error, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum RestartChildError {
@@ -62,7 +62,7 @@ pub enum RestartChildError {
     /// free.
     #[error("the child is already waiting for its next start")]
     Restarting,
-    /// The child has nothing to do: its `init` returned
+    /// The child declined to start: its `init` returned
     /// [`ExitReason::Normal`](noex_core::ExitReason::Normal) as its error. It is still stopped.
     #[error("the child was not started: its `init` returned `ExitReason::Normal`")]
     Ignored,
@@ -76,7 +76,7 @@ pub enum RestartChildError {
 
 noex_core::exit_reason_from!(RestartChildError);
 
-/// Why a child was not removed.
+/// An error returned by `delete_child`.
 #[derive(Debug, Clone, PartialEq, Eq, Error, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum DeleteChildError {

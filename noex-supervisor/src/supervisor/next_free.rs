@@ -19,24 +19,24 @@ use crate::Restart;
 /// Locked while a queue is started, so that a pool gets only one.
 static STARTING: Mutex<()> = Mutex::new(());
 
-/// An address that gives each call or cast to the next free worker of a pool on this node. Created
+/// An address that routes each call or cast to the next free worker of a pool on this node. Created
 /// by [`PartitionSupervisor::next_free`](crate::PartitionSupervisor::next_free).
 ///
-/// A worker is free when its handler has returned and its mailbox is empty. While no worker is free,
-/// the messages wait in one queue, in the order of their arrival. The first message starts that
-/// queue, as an additional child of the pool's supervisor.
+/// A worker is free when its handler has returned and its mailbox is empty. While no worker is
+/// free, messages wait in a shared queue, in arrival order. The queue is an additional child of the
+/// pool's supervisor, and is started when the first message is sent.
 ///
 /// # Delivery
 /// - A worker gets one message at a time, so a crash only loses that message.
-/// - A call that reaches its deadline in the queue fails with [`CallError::Full`], which says that it
-///   did not run. From then on, so do the calls that have too little time left for a reply, until
-///   the pool has caught up. A cancelled call is skipped.
-/// - The queue holds 65,536 messages, and has a mailbox for as many again. When both are full, the
+/// - A call that times out in the queue fails with [`CallError::Full`], which tells the caller that
+///   the call did not run. From then until the pool catches up, calls that have too little time
+///   left for a reply fail in the same way. A cancelled call is skipped.
+/// - The queue holds 65,536 messages, and its mailbox holds another 65,536. When both are full, the
 ///   address behaves like a server with a full mailbox.
 /// - When the pool stops, the workers first handle the queued messages, within the supervisor's
 ///   [shutdown time](super::SupervisorBuilder::shutdown). After that, the remaining messages move
-///   to the workers' [kept mailboxes](super::SupervisorBuilder::keep_mailboxes). Without these, the
-///   calls fail, and the number of dropped casts is logged.
+///   to the workers' [kept mailboxes](super::SupervisorBuilder::keep_mailboxes). If mailboxes are
+///   not kept, the calls fail, and the number of dropped casts is logged.
 /// - With a [strategy](crate::Strategy) other than `OneForOne`, each restart stops the queue in the
 ///   same way. New messages fail with [`CallError::NoProcess`] while the queue is stopping.
 /// - A call with an [ID](noex_gen_server::Call::id), `once` or `until` needs one particular server,

@@ -17,9 +17,10 @@ use super::server::{Supervisor, SupervisorBuilder};
 
 /// Distributes keys among several servers of one kind, called partitions.
 ///
-/// The same key always goes to the same partition. So the messages for one key are handled in
-/// order, and those for different keys in parallel. By default there are as many partitions as CPU
-/// cores; see [`partitions`](Self::partitions). They are registered under local names.
+/// The same key always goes to the same partition, so messages for one key are handled in order,
+/// while messages for different keys can be handled in parallel. By default there are as many
+/// partitions as CPU cores; see [`partitions`](Self::partitions). Each partition is registered
+/// under a local name.
 ///
 /// This type is a plain value. Create it once, and clone it where it is needed.
 /// [`builder`](Self::builder) starts an ordinary [`Supervisor`], and [`of`](Self::of) sends no
@@ -101,11 +102,11 @@ impl PartitionSupervisor {
         Supervisor::builder().children(self.specs(start))
     }
 
-    /// Like [`builder`](Self::builder), for partitions that are supervisors themselves. The
-    /// shutdown of a partition has no time limit, so that it can stop all its children.
+    /// Like [`builder`](Self::builder), for partitions that are supervisors themselves. A partition
+    /// has no shutdown timeout, so that it has time to stop all its children.
     ///
     /// Use this to start many children in parallel, with `pools.of(&key).start_child(spec)`. A
-    /// single [`DynamicSupervisor`](crate::DynamicSupervisor) starts one child after the other.
+    /// single [`DynamicSupervisor`](crate::DynamicSupervisor) starts its children one at a time.
     ///
     /// # Examples
     /// ```
@@ -149,8 +150,8 @@ impl PartitionSupervisor {
             })
     }
 
-    /// Returns the partition of `key`. It depends only on the key and the number of partitions, so
-    /// it is the same on every node and in every version of the program.
+    /// Returns the partition for `key`. The result depends only on the key and the number of
+    /// partitions, so it is the same on every node and in every version of the program.
     #[must_use]
     pub fn of<K: Serialize + ?Sized>(&self, key: &K) -> Partition {
         let name = rmp_serde::to_vec_named(key).map(|bytes| {
@@ -164,17 +165,17 @@ impl PartitionSupervisor {
     /// Equally busy partitions take turns, even if nothing is sent in between. Partitions that are
     /// being restarted are skipped, unless all of them are being restarted.
     ///
-    /// Like [`of`](Self::of), this method returns an address, not a pid. The address always means
-    /// the same partition, and stays valid when the partition is restarted.
+    /// Like [`of`](Self::of), this method returns an address, not a pid. The address always refers
+    /// to the same partition, and stays valid when the partition is restarted.
     #[must_use]
     pub fn any(&self) -> Partition {
         let name = LocalNode::current().and_then(|node| self.take_turn(&node));
         Partition(Ok(Arc::clone(name.unwrap_or(&self.partitions[0]))))
     }
 
-    /// Returns an address that gives each message to the next partition that is free, in the order
-    /// of arrival. Unlike with [`any`](Self::any), no message waits for a slow one while another
-    /// partition could handle it. [`NextFree`] has the details.
+    /// Returns an address that routes each message to the next free partition, in arrival order.
+    /// Unlike with [`any`](Self::any), a message never waits behind a slow message while another
+    /// partition is free. See [`NextFree`] for details.
     ///
     /// # Examples
     /// See [`NextFree`].
@@ -266,8 +267,8 @@ fn hash(bytes: &[u8]) -> u64 {
 pub struct Partition(Result<Arc<str>, Arc<str>>);
 
 impl Partition {
-    /// Returns the local name. Together with a node's ID, as in `(name, &id)`, it addresses the
-    /// partition on that node.
+    /// Returns the partition's local name. To address the partition on a specific node, pair the
+    /// name with that node's ID, as in `(name, &id)`.
     ///
     /// # Errors
     /// Returns [`CallError::Codec`] if the key can't be encoded.

@@ -49,8 +49,9 @@ impl ChildSpec {
     /// `choose` returns a node from the list, the child [stands by](crate::ChildState::Standby),
     /// and `choose` is called periodically.
     ///
-    /// - A lost node counts as one restart, however many children it had. So do several nodes that
-    ///   are lost together, as in a network partition. A node that stops gracefully does not count.
+    /// - Losing a node counts as one restart, regardless of how many children ran on it. Losing
+    ///   several nodes together, as in a network partition, also counts as one restart. A node that
+    ///   stops gracefully does not count.
     /// - A node on which `init` has failed is offered to `choose` again, unless you use
     ///   [`avoid_failed_nodes`](Self::avoid_failed_nodes).
     /// - The child is stopped if its supervisor exits or becomes unreachable. During a network
@@ -96,7 +97,7 @@ impl ChildSpec {
     }
 
     /// Like [`remote`](Self::remote), but registers the child under `name` before its `init` runs.
-    /// While another process has the name, the child stands by.
+    /// While another process holds the name, the child stands by.
     ///
     /// # Examples
     /// See [`remote`](Self::remote).
@@ -111,16 +112,17 @@ impl ChildSpec {
         Self::of_remote::<S>(id.into(), Some(name), args, Box::new(choose))
     }
 
-    /// Keeps a [remote](Self::remote) child away from a node for `period` after it has failed to
-    /// start there. By default, the child's closure is offered that node again, so a closure that
-    /// prefers a broken node makes the supervisor give up.
+    /// Keeps a [remote](Self::remote) child away from a node for `period` after the child fails to
+    /// start there. By default, that node is offered to the `choose` closure again, so a closure
+    /// that prefers a broken node makes the supervisor give up.
     ///
-    /// The closure is called again immediately, without the failed node. The start only counts as
-    /// failed if the closure then picks no node on which the child starts. Later attempts
-    /// [stand by](crate::ChildState::Standby) until the closure picks a node again.
+    /// With this setting, the closure is called again immediately, without the failed node. The
+    /// start only counts as failed if the child does not start on any node that the closure then
+    /// picks. On later attempts, the child [stands by](crate::ChildState::Standby) until the
+    /// closure picks a node again.
     ///
-    /// A node that has restarted is offered again immediately. A crash after `init` excludes no
-    /// node. This setting has no effect on a local child.
+    /// A node that has restarted is offered again immediately. A crash after `init` does not
+    /// exclude the node. This setting has no effect on a local child.
     pub fn avoid_failed_nodes(mut self, period: Duration) -> Self {
         if let Some(remote) = &mut self.remote {
             let failed_nodes = Arc::new(Mutex::new(FailedNodes::new(period)));

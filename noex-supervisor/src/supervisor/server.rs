@@ -18,9 +18,9 @@ use crate::{AutoShutdown, RestartDelay, Shutdown, Strategy};
 
 /// A server that keeps its children running, on its own node or [on others](ChildSpec::remote).
 ///
-/// The supervisor starts the children in order, each after the previous child's `init`, and stops
-/// them in reverse order. While it starts or stops a child, it handles no other messages, as in
-/// Erlang/OTP. It logs a warning if a child takes 5 s to start.
+/// The supervisor starts the children in order, waiting for each child's `init` before it starts
+/// the next, and stops them in reverse order. While it starts or stops a child, it handles no other
+/// messages, as in Erlang/OTP. It logs a warning if a child takes 5 s to start.
 ///
 /// If children are restarted too often, the supervisor stops all of them and exits with
 /// [`ExitReason::ShutdownWith`]. Under `#[noex::main]`, the program then exits with an error,
@@ -150,7 +150,7 @@ pub struct SupervisorBuilder {
 }
 
 impl SupervisorBuilder {
-    /// Sets which children are restarted when one of them has exited. The default is
+    /// Sets which children are restarted when one of them exits. The default is
     /// [`Strategy::OneForOne`].
     pub const fn strategy(mut self, strategy: Strategy) -> Self {
         self.args.rules.strategy = strategy;
@@ -193,7 +193,7 @@ impl SupervisorBuilder {
     }
 
     /// Keeps each child's mailbox and local names across restarts, so that a restart loses only the
-    /// message that has failed. By default, a restarted child has an empty mailbox.
+    /// message that caused the failure. By default, a restarted child has an empty mailbox.
     ///
     /// - During a restart, calls and casts to a local name are queued in order, up to the mailbox
     ///   capacity. A pid or a [`ServerRef`] still goes stale. A `Global` name is still released,
@@ -250,8 +250,8 @@ impl SupervisorBuilder {
     /// moving.
     ///
     /// - Calls and casts to these names wait during a move or a restart, and keep their order.
-    /// - The option includes [`keep_mailboxes`](Self::keep_mailboxes), and also applies to the
-    ///   supervisors below this one. It covers the names that are set with [`Start::name`].
+    /// - The option includes [`keep_mailboxes`](Self::keep_mailboxes), and also applies to nested
+    ///   supervisors. It covers the names that are set with [`Start::name`].
     /// - A name is released when its worker is not restarted.
     /// - Only durable workers keep their state. Other workers start with `init`, even if they are
     ///   `movable`.
@@ -375,7 +375,7 @@ pub enum SupervisorCall {
     DeleteChild(String, ReplyTo<Result<(), DeleteChildError>>),
 }
 
-/// Methods that call a supervisor.
+/// Client methods for a [`Supervisor`].
 ///
 /// These methods work with a reference to the supervisor, or with its name, as in
 /// `Supervisor::at("pool")`. Except for [`start_child`](Self::start_child), they also work from
@@ -433,8 +433,8 @@ pub trait SupervisorClient: Dest<Supervisor> + Sync {
     /// Adds a child after the others and starts it.
     ///
     /// # Errors
-    /// Fails with a [`StartChildError`]. The child was not added, unless it has
-    /// [nothing to do](StartChildError::Ignored) or the supervisor did not reply.
+    /// Fails with a [`StartChildError`]. The child was not added, unless it
+    /// [declined to start](StartChildError::Ignored) or the supervisor did not reply.
     fn start_child(
         &self,
         spec: ChildSpec,

@@ -59,8 +59,8 @@ pub struct TaskSupervisor {
 }
 
 impl TaskSupervisor {
-    /// Describes a supervisor with a local name. By default it accepts any number of tasks, and
-    /// allows 3 restarts in 5 s.
+    /// Describes a task supervisor that will be registered under the local name `name`. By default
+    /// it accepts any number of tasks, and allows 3 restarts in 5 s.
     pub fn new(name: impl Into<Arc<str>>) -> Self {
         Self {
             name: name.into(),
@@ -78,7 +78,7 @@ impl TaskSupervisor {
     }
 
     /// Sets the restart limit: at most `restarts` within `period`. The default is 3 restarts in
-    /// 5 s. Only tasks that are not temporary are restarted.
+    /// 5 s. Temporary tasks are never restarted.
     ///
     /// # Examples
     /// See [`TaskSupervisor::start`].

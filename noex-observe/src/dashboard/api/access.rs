@@ -27,7 +27,8 @@ pub struct Token {
     hashes: [blake3::Hash; 2],
 }
 
-/// The string is too short for a [`Token`], or can't be sent in an HTTP header.
+/// The error returned when a string is too short to be a [`Token`], or can't be sent in an HTTP
+/// header.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("must have at least 16 visible ASCII characters; try `openssl rand -hex 16`")]
 #[non_exhaustive]
