@@ -518,7 +518,7 @@ impl StateInfo {
         decode_value(&self.key.0)
     }
 
-    /// Returns the time of the alarm, if one is set.
+    /// Returns the time at which the server's alarm fires, if one is set.
     #[must_use]
     pub fn alarm(&self) -> Option<SystemTime> {
         self.due.and_then(StoredTime::to_system_time)

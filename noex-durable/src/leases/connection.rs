@@ -28,17 +28,17 @@ const REPORT_INTERVAL: Duration = Duration::from_secs(30);
 /// How many causes are logged in that time. An error may have another text each time.
 const CAUSES_MAX: usize = 16;
 
-/// Statistics of a node's writes to its store.
+/// Statistics about a node's writes to its store.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct StoreStats {
     /// The number of transactions.
     pub commits: u64,
-    /// The number of rows that the transactions have written.
+    /// The number of rows written by these transactions.
     pub rows: u64,
-    /// The total duration of the transactions, including retries. They can overlap.
+    /// The total duration of the transactions, including retries. Transactions can overlap in time.
     pub commit_time: Duration,
-    /// Whether the node has a lease, and no request is being retried.
+    /// Whether the node holds a lease and is not currently retrying any request.
     pub is_available: bool,
 }
 

@@ -21,11 +21,11 @@ const RECENT_TIME: Duration = Duration::from_mins(1);
 pub enum MessageSource {
     /// The message was sent by this server.
     Sender(ServerId),
-    /// The message is the receiver's own timer, with this name.
+    /// The message comes from one of the receiver's own timers. Contains the timer's name.
     Timer(String),
 }
 
-/// Identifies a durable server in the store. It is displayed like `account 7`.
+/// Identifies a durable server in the store. Its `Display` output looks like `account 7`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct ServerId {

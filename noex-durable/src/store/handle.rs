@@ -33,9 +33,10 @@ use crate::scans::Scanner;
 /// The maximum number of states that one listing request returns.
 const PAGE_SIZE: usize = 1_000;
 
-/// The file or the database that keeps the states of a node's durable servers.
+/// A handle to the file or database that holds the state of a node's durable servers.
 ///
-/// This handle is cheap to clone. Its methods work on what is stored, without starting any servers.
+/// This handle is cheap to clone. Its methods operate directly on the stored data, without starting
+/// any servers.
 ///
 /// # Examples
 /// ```
@@ -80,8 +81,9 @@ impl Store {
             .ok_or(StoreError::NoStore)
     }
 
-    /// Returns the stored state of the entity with this key, or of the server with this name. An
-    /// older format goes through its migration, and a newer one is tried as an `S`.
+    /// Returns the stored state of the entity with this key, or of the server with this name. A
+    /// state in an older format is migrated. If the state is in a newer format, this method tries
+    /// to decode it as an `S` anyway.
     ///
     /// # Errors
     /// Returns [`StoreError::Unavailable`], or [`StoreError::Codec`] if the state is not an `S`.
@@ -129,7 +131,7 @@ impl Store {
         Ok(kinds)
     }
 
-    /// Lists up to 1,000 states of the servers with the protocol name `kind`. To get the next ones,
+    /// Lists up to 1,000 states of the servers with the protocol name `kind`. To get the next page,
     /// pass the last entry as `after`.
     ///
     /// # Errors
@@ -142,7 +144,8 @@ impl Store {
         self.scan(kind, None, after).await
     }
 
-    /// Like [`states`](Self::states), for the states with an alarm. The earliest alarm is first.
+    /// Like [`states`](Self::states), but only lists states that have an alarm, earliest alarm
+    /// first.
     ///
     /// # Errors
     /// Returns [`StoreError::Unavailable`] if the store does not answer.
@@ -154,7 +157,7 @@ impl Store {
         self.scan(kind, Some(StoredTime::MAX), after).await
     }
 
-    /// Returns the statistics of this node's writes.
+    /// Returns statistics about this node's writes to the store.
     #[must_use]
     pub fn stats(&self) -> StoreStats {
         let mut stats = self.leases.connection.stats();

@@ -33,16 +33,16 @@ impl Store {
     /// later ones wait.
     ///
     /// # Errors
-    /// Returns [`StoreError::Unconfirmed`] if the store has not answered within 30 s, or this node
-    /// has lost its lease or stopped meanwhile. The message may be stored, so a retry can deliver
-    /// it twice.
+    /// Returns [`StoreError::Unconfirmed`] if the store does not answer within 30 s, or if this
+    /// node loses its lease or stops in the meantime. The message may have been stored, so a retry
+    /// can deliver it twice.
     ///
-    /// After any other error, the message is not stored: [`StoreError::TooLarge`] over 2 MiB,
-    /// [`StoreError::Codec`] if it can't be encoded, [`StoreError::Invalid`] if the store has no
-    /// table for messages, and [`StoreError::Unavailable`] if this node has stopped.
+    /// Any other error means that the message was not stored: [`StoreError::TooLarge`] if it
+    /// exceeds 2 MiB, [`StoreError::Codec`] if it can't be encoded, [`StoreError::Invalid`] if the
+    /// store has no table for messages, and [`StoreError::Unavailable`] if this node has stopped.
     ///
     /// # Cancel safety
-    /// If the future is dropped after its first poll, the message may be stored.
+    /// If the future is dropped after its first poll, the message may still be stored.
     ///
     /// # Examples
     /// ```
@@ -85,18 +85,18 @@ impl Store {
         }
     }
 
-    /// Turns a durable message into an SQL statement, for a transaction of your own in the store's
-    /// PostgreSQL database. This sends no request. `to` and `cast` are the same as for
-    /// [`deliver`](Self::deliver).
+    /// Turns a durable message into an SQL statement that you can run in your own transaction on
+    /// the store's PostgreSQL database. This method does not contact the database. `to` and `cast`
+    /// are the same as for [`deliver`](Self::deliver).
     ///
     /// # Delivery
-    /// If the transaction commits, however late, each run of the statement changes the receiver's
-    /// state exactly once. Otherwise the message is never handled. The message is handled after
-    /// those that were committed before its statement ran.
+    /// If the transaction commits, no matter how late, each execution of the statement changes the
+    /// receiver's state exactly once. Otherwise the message is never handled. The message is
+    /// handled after the messages that were committed before its statement ran.
     ///
     /// # Errors
-    /// Returns [`StoreError::TooLarge`] over 2 MiB, [`StoreError::Codec`] if the message can't be
-    /// encoded, and [`StoreError::Invalid`] if the store is not PostgreSQL.
+    /// Returns [`StoreError::TooLarge`] if the message exceeds 2 MiB, [`StoreError::Codec`] if it
+    /// can't be encoded, and [`StoreError::Invalid`] if the store is not PostgreSQL.
     ///
     /// # Examples
     /// ```
@@ -152,7 +152,8 @@ impl Store {
     }
 }
 
-/// A durable message as an SQL statement and its parameter. [`Store::prepare`] has an example.
+/// A durable message in the form of an SQL statement and its parameter. See [`Store::prepare`] for
+/// an example.
 #[must_use = "nothing is stored until its statement is run and committed"]
 pub struct PreparedMessage {
     store: Store,
@@ -163,9 +164,9 @@ pub struct PreparedMessage {
 }
 
 impl PreparedMessage {
-    /// Returns the statement: one `INSERT`, which is the same for all messages of a store. It fails in
-    /// the database of another store. Its role needs `INSERT` on `noex_message`, and `SELECT` on
-    /// `noex_store`.
+    /// Returns the SQL statement, a single `INSERT` that is the same for all messages of a store.
+    /// The statement fails if you run it against another store's database. The role that runs it
+    /// needs the `INSERT` privilege on `noex_message` and the `SELECT` privilege on `noex_store`.
     #[must_use]
     pub const fn sql(&self) -> &'static str {
         self.insert.sql
@@ -178,8 +179,8 @@ impl PreparedMessage {
     }
 
     /// Tells the receiver to check for the message immediately. Call this after the commit;
-    /// otherwise the message waits for about a second. Calling it after a rollback creates no
-    /// state.
+    /// otherwise the message waits for about a second. Calling this method after a rollback does
+    /// not create a state for the receiver.
     pub fn wake(self) {
         self.store
             .wake_anywhere(&self.to, self.wake_up.into_inner());

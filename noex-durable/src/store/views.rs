@@ -26,10 +26,10 @@ impl Store {
     /// Returns up to 256 [views](HasView) of `S` with their keys, without starting any server. To
     /// get the next page, pass the last key as `after`. An empty page marks the end.
     ///
-    /// Views are sorted by their encoded keys: unsigned numbers ascend, and shorter strings come
-    /// first. If a view's JSON would not decode to the view that this program computes, for example
-    /// because an older program wrote it, the view is computed from the stored state. If neither is
-    /// possible, the view is logged and skipped.
+    /// Views are sorted by their encoded keys: unsigned integers are in ascending order, and
+    /// shorter strings come first. If a view's JSON would not decode to the view that this program
+    /// computes, for example because an older program wrote it, the view is computed from the
+    /// stored state. If the view can be neither decoded nor computed, it is logged and skipped.
     ///
     /// # Errors
     /// Returns [`StoreError::Unavailable`], or [`StoreError::Codec`] if `after` can't be encoded.

@@ -6,7 +6,7 @@ use crate::backend::{BackendError, StoreError, StoredTime};
 use crate::store::Store;
 
 /// The durable messages and timers that are waiting for the servers of one kind, on all nodes. A
-/// timer is counted from its due time.
+/// timer only counts once it is due.
 ///
 /// The [jobs](crate::MessageFilter::jobs) of a function have the kind `noex.job:OWNER.FUNCTION`.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -18,9 +18,9 @@ pub struct Backlog {
     /// and will be retried, and those that are waiting behind an earlier message from the same
     /// sender.
     pub waiting: u64,
-    /// The number of running jobs, which are included in `waiting`.
+    /// The number of running jobs. These are included in `waiting`.
     pub running: u64,
-    /// The number of failed messages that are waiting for a retry, which are included in `waiting`.
+    /// The number of failed messages that are waiting for a retry. These are included in `waiting`.
     pub retried: u64,
     /// The age of the oldest `waiting` message, or zero if there is none.
     pub oldest: Duration,
@@ -38,8 +38,8 @@ impl Backlog {
 }
 
 impl Store {
-    /// Returns the backlog of each kind that has one, sorted by kind. The store counts the messages,
-    /// so this takes longer with a large backlog.
+    /// Returns the backlog of each kind that has one, sorted by kind. The store has to count the
+    /// messages, so this method is slower when the backlog is large.
     ///
     /// # Errors
     /// Returns [`StoreError::Unavailable`] if the store does not answer, or this node has no lease.

@@ -25,30 +25,32 @@ pub(super) const LINES_MAX: usize = 20;
 pub struct CheckReport {
     /// The number of stored states.
     pub states: u64,
-    /// The number of states with each format number, including those that fail.
+    /// The number of states for each format number, including states that fail to load.
     pub formats: BTreeMap<u32, u64>,
     /// The number of states that this program can't load.
     pub failed: u64,
-    /// The first 1,000 of these states.
+    /// The first 1,000 states that failed to load.
     pub failures: Vec<FailedState>,
-    /// The number of states with values that this program does not know, and would drop when it
-    /// changes the state.
+    /// The number of states that contain values unknown to this program. The program would drop
+    /// these values the next time it changes the state.
     pub dropping: u64,
-    /// The paths of these values, such as `items[].note`, each with its number of states. Contains
-    /// the 1,000 paths that are least deeply nested.
+    /// Maps the path of each unknown value, such as `items[].note`, to the number of states that
+    /// contain it. Limited to the 1,000 least deeply nested paths.
     pub dropped: BTreeMap<String, u64>,
-    /// The number of states of an entity type that have a name instead of a key. These states can
-    /// be loaded. Either the type also runs as a named server or as a child, or its keys were
-    /// strings before, and no call reaches these states.
+    /// For an entity type, the number of states that are stored under a name instead of a key.
+    /// These states can be loaded. They exist either because the type also runs as a named server
+    /// or as a child, or because its keys used to be strings. In the latter case, no call can reach
+    /// them.
     pub named: u64,
-    /// The number of entries in the logs of the states.
+    /// The total number of log entries across all states.
     pub entries: u64,
     /// The number of messages and timers that are waiting for servers of this type.
     pub messages: u64,
-    /// The number of entries, messages and timers that this program can't decode, and of states for
-    /// which it has a bad view. Views that an index would reject are not detected.
+    /// The number of log entries, messages and timers that this program can't decode, plus the
+    /// number of states for which it computes a bad view. Views that an index would reject are not
+    /// detected.
     pub unusable: u64,
-    /// The errors of the first 1,000 of these. Each names the key.
+    /// The errors for the first 1,000 items counted in `unusable`. Each error includes the key.
     pub unusable_errors: Vec<String>,
 }
 
@@ -56,25 +58,27 @@ pub struct CheckReport {
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct FailedState {
-    /// The key and the format of the state. [`Store::repair`] takes it in place of a key.
+    /// The key and the format of the state. You can pass this value to [`Store::repair`] in place
+    /// of a key.
     pub state: StateInfo,
-    /// The reason.
+    /// Why the state can't be loaded.
     pub error: String,
 }
 
 impl Store {
-    /// Loads each stored state of `S` as its server would, including its migration. This starts no
-    /// server and changes nothing, and the servers can keep running in the meantime.
+    /// Loads each stored state of `S` as its server would, including its migration. This method
+    /// doesn't start any servers or modify the store, so the servers can keep running in the
+    /// meantime.
     ///
-    /// A state fails if it can't be decoded, if it has a newer format, or if its code panics. The
-    /// state of an entity also fails if its key is neither a value of the key type nor a
-    /// [name](CheckReport::named).
+    /// A state fails the check if it can't be decoded, if it has a newer format, or if its code
+    /// panics. The state of an entity also fails if its key is neither a value of the key type nor
+    /// a [name](CheckReport::named).
     ///
-    /// This also computes each view, and decodes each entry of a log, and each pending message and
-    /// timer; see [`CheckReport::unusable`].
+    /// The check also computes every view, and decodes every log entry, pending message and timer;
+    /// see [`CheckReport::unusable`].
     ///
-    /// With `NOEX_CHECK_STORE=1`, a program under `#[noex::main]` does this for all its durable
-    /// types instead of running.
+    /// With `NOEX_CHECK_STORE=1`, a program under `#[noex::main]` runs this check for all its
+    /// durable types instead of starting normally.
     ///
     /// # Errors
     /// Returns [`StoreError::Unavailable`] if the store does not answer.

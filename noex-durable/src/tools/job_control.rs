@@ -19,9 +19,9 @@ const LOG: &str = "noex_gen_server::durable::jobs";
 /// undo it. Running attempts continue.
 ///
 /// # Errors
-/// Each change fails with [`StoreError::Refused`] if no node has hosted the function, if it lacks
-/// the option that the change needs, or if the key or the value is not valid. After
-/// [`StoreError::Unavailable`], the change may be stored, and it is safe to retry it.
+/// Each change fails with [`StoreError::Refused`] if no node has ever hosted the function, if the
+/// function lacks the option that the change needs, or if the key or the value is not valid. After
+/// [`StoreError::Unavailable`], the change may have been stored, and it is safe to retry.
 ///
 /// # Examples
 /// ```
@@ -44,7 +44,7 @@ pub struct JobControl {
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct JobSetting {
-    /// The kind of its jobs, such as `noex.job:chat.think`.
+    /// The kind of the function's jobs, such as `noex.job:chat.think`.
     pub kind: String,
     /// The jobs that the setting applies to.
     pub scope: JobScope,
@@ -64,7 +64,7 @@ pub enum JobScope {
     Function,
     /// The jobs of each key, unless the key has its own setting.
     EachKey,
-    /// The jobs of one key, which is given as JSON.
+    /// The jobs of a single key. Contains the key as JSON.
     Key(String),
 }
 
@@ -80,7 +80,8 @@ impl Store {
         JobControl { store, target }
     }
 
-    /// Lists what is paused, and each limit and rate that was changed, sorted by function.
+    /// Lists all paused functions and keys, and all overridden limits and rates, sorted by
+    /// function.
     ///
     /// # Errors
     /// Returns [`StoreError::Unavailable`] if the store does not answer.
@@ -106,15 +107,15 @@ impl Store {
 
 #[expect(clippy::missing_errors_doc, reason = "the type has them")]
 impl JobControl {
-    /// Selects the jobs with this `key`, if the function has `per`.
+    /// Selects the jobs with this `key`. The function must have the `per` option.
     pub fn key(&self, key: impl Serialize) -> Self {
         let mut control = self.clone();
         control.target.set_key(&key);
         control
     }
 
-    /// Selects the limit and the rate in `per`, which apply to every key that has no setting of its
-    /// own.
+    /// Selects the default limit and rate of the `per` option, which apply to every key that has no
+    /// setting of its own.
     pub fn each_key(&self) -> Self {
         let mut control = self.clone();
         control.target.each_key = true;
@@ -122,8 +123,8 @@ impl JobControl {
     }
 
     /// Pauses the jobs, so that no new attempt starts. Jobs are still stored, and `give_up_after`
-    /// still applies. This method waits a second for the other nodes. If the store is slow, an
-    /// attempt that was about to start can still start afterwards.
+    /// still applies. This method waits one second for the other nodes to see the change. If the
+    /// store is slow, an attempt that was about to start can still start afterwards.
     pub async fn pause(&self) -> Result<(), StoreError> {
         self.apply(|change| change.paused = Some(true)).await
     }
@@ -137,7 +138,8 @@ impl JobControl {
     /// follow at an increasing rate. Call [`resume`](Self::resume) to let the rest start
     /// immediately.
     ///
-    /// This method fails for a single key. Give the key [a rate](Self::set_rate) instead.
+    /// This method fails if a single key is selected. Give the key [a rate](Self::set_rate)
+    /// instead.
     pub async fn resume_gradually(&self) -> Result<(), StoreError> {
         self.apply(|change| {
             change.paused = Some(false);
@@ -146,13 +148,14 @@ impl JobControl {
         .await
     }
 
-    /// Sets how many attempts may run concurrently. The function needs `limit`, `rate` or `per`.
+    /// Sets how many attempts may run concurrently. The function must have the `limit`, `rate` or
+    /// `per` option.
     pub async fn set_limit(&self, limit: usize) -> Result<(), StoreError> {
         self.apply(|change| change.limit = Some(limit)).await
     }
 
-    /// Sets the rate at which attempts may start, such as `"10/s"`. The function needs `limit`,
-    /// `rate` or `per`.
+    /// Sets the rate at which attempts may start, such as `"10/s"`. The function must have the
+    /// `limit`, `rate` or `per` option.
     pub async fn set_rate(&self, rate: &str) -> Result<(), StoreError> {
         self.apply(|change| change.rate = Some(rate.into())).await
     }

@@ -12,21 +12,21 @@ use crate::jobs::JobRow;
 /// The size in bytes after which the text of a step's value is cut.
 const VALUE_SIZE_MAX: usize = 4 << 10;
 
-/// The progress of a job that [`Store::messages`](crate::Store::messages) lists. The sender of its
-/// [`WaitingMessage`](crate::WaitingMessage) is the job's owner, and the cast contains the job's
-/// arguments.
+/// The progress of a job, as listed by [`Store::messages`](crate::Store::messages). The sender of
+/// its [`WaitingMessage`](crate::WaitingMessage) is the job's owner, and the cast contains the
+/// job's arguments.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct JobInfo {
     /// The ID that the job's owner received.
     pub id: JobId,
-    /// The number of the last attempt that has started, or 0.
+    /// The number of the most recently started attempt, or 0 if none has started.
     pub attempt: u32,
     /// The name and the value of each stored step, oldest first. Each value is human-readable text,
-    /// truncated to 4 KiB. The steps after the first 256 KiB may be left out.
+    /// truncated to 4 KiB. Steps beyond the first 256 KiB may be omitted.
     pub steps: Vec<(String, String)>,
-    /// After this time, the IDs of its steps may have expired, so a retry can repeat the effect of
-    /// its next step. It is `None` until an attempt starts.
+    /// The time after which the job's step IDs may have expired, so that a retry can repeat the
+    /// effect of the next step. `None` until the first attempt starts.
     pub safe_until: Option<SystemTime>,
 }
 

@@ -11,9 +11,9 @@ use crate::backend::{BackendError, Key, StoreError, StoredTime};
 use crate::jobs::{JobOutcome, Span, Summary};
 use crate::store::{StateKey, Store};
 
-/// The record of a finished job. If a job has failed or crashed, its summary is kept for a day. If
-/// the job function has `keep`, every job's summary is kept for that long. A summary never contains
-/// the job's arguments or the values of its steps.
+/// The record of a finished job. If a job failed or crashed, its summary is kept for a day. If the
+/// job function has `keep`, every job's summary is kept for that long. A summary never contains the
+/// job's arguments or the values of its steps.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct JobSummary {
@@ -29,14 +29,15 @@ pub struct JobSummary {
     pub ended: SystemTime,
     /// The number of attempts that failed or crashed.
     pub failures: u32,
-    /// Its first 10 and its last 22 attempts. Their names are `done`, `failed`, `crashed` or
-    /// `interrupted`.
+    /// The job's first 10 and last 22 attempts. Each is named after its outcome: `done`, `failed`,
+    /// `crashed` or `interrupted`.
     pub attempts: Vec<JobSpan>,
-    /// With `keep`, its last 100 stored steps.
+    /// The job's last 100 stored steps, if the job function has `keep`.
     pub steps: Vec<JobSpan>,
-    /// With `keep`, the cause of its first failure.
+    /// The cause of the job's first failure, if the job function has `keep`.
     pub first_error: Option<String>,
-    /// With `keep`, the cause of its last failure, or why it gave up.
+    /// The cause of the job's last failure, or the reason it gave up, if the job function has
+    /// `keep`.
     pub last_error: Option<String>,
     row: RequestHash,
 }
@@ -54,13 +55,13 @@ pub struct JobSpan {
 }
 
 impl Store {
-    /// Lists up to 256 summaries of the jobs that the entity with this `key` has enqueued, most
-    /// recently finished first. To get the next page, pass the last entry as `after`. An empty page
-    /// marks the end.
+    /// Lists up to 256 summaries of jobs enqueued by the entity with this `key`, most recently
+    /// finished first. To get the next page, pass the last entry as `after`. An empty page marks
+    /// the end.
     ///
     /// # Errors
-    /// Returns [`StoreError::Unavailable`] if the store does not answer; [`StoreError::Codec`] if
-    /// the key can't be encoded.
+    /// Returns [`StoreError::Unavailable`] if the store does not answer, or [`StoreError::Codec`]
+    /// if the key can't be encoded.
     ///
     /// # Examples
     /// ```

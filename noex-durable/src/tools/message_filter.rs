@@ -20,8 +20,8 @@ use crate::store::StateKey;
 /// [`Store::messages`](crate::Store::messages) and the methods that count, park, retry and discard
 /// them. A message is selected if it meets all conditions.
 ///
-/// A filter needs no types, so it also finds the messages of a cast or a server that the program no
-/// longer has.
+/// A filter doesn't refer to Rust types, so it also finds messages for casts and servers that no
+/// longer exist in the program.
 ///
 /// # Examples
 /// ```
@@ -80,9 +80,9 @@ impl MessageFilter {
         }
     }
 
-    /// Selects the jobs of one `#[job]` function, and the requests to cancel them that have not
-    /// been handled yet. `owner` is the protocol name of its type. The owner of a job counts as its
-    /// [`sender`](Self::sender).
+    /// Selects the jobs of one `#[job]` function, along with any pending requests to cancel them.
+    /// `owner` is the protocol name of the entity type that defines `function`. The owner of a job
+    /// counts as its [`sender`](Self::sender).
     ///
     /// # Examples
     /// ```
@@ -101,7 +101,8 @@ impl MessageFilter {
         Self::new(&job_kind(owner, function))
     }
 
-    /// Selects one listed message or job. For a timer, this is whichever timer of the receiver has its name.
+    /// Selects a single listed message or job. For a timer, this selects whichever of the
+    /// receiver's timers currently has the same name.
     pub fn only(message: &WaitingMessage) -> Self {
         Self::new(&message.receiver.kind).id(message.position())
     }
@@ -114,8 +115,8 @@ impl MessageFilter {
         self
     }
 
-    /// Keeps only the messages from one server. `kind` is its protocol name, and `key` is as for
-    /// [`receiver`](Self::receiver).
+    /// Keeps only the messages from one server. `kind` is the sender's protocol name, and `key`
+    /// accepts the same values as in [`receiver`](Self::receiver).
     #[expect(clippy::needless_pass_by_value, reason = "a key can be a reference")]
     pub fn sender(mut self, kind: &str, key: impl StateKey) -> Self {
         self.sender_key = self.encode(&key);
@@ -134,16 +135,17 @@ impl MessageFilter {
         self
     }
 
-    /// Keeps only the messages with this cast. `name` is its method, such as `send_mail`, or its
-    /// stored variant, such as `SendMail`. A cast that was renamed has the name under which it was
-    /// stored.
+    /// Keeps only the messages for one cast. `name` is the cast's method name, such as `send_mail`,
+    /// or its stored variant name, such as `SendMail`. If the cast was renamed, each message
+    /// matches the name under which it was stored.
     pub fn cast(mut self, name: &str) -> Self {
         self.cast = Some(name.into());
         self
     }
 
     /// Keeps only the messages whose last failure was this `error`, or an error that differs from
-    /// it only in numbers, IDs and email addresses. A code, as in `status 503`, must match.
+    /// it only in numbers, IDs and email addresses. Error codes, as in `status 503`, must match
+    /// exactly.
     pub fn error(mut self, error: &str) -> Self {
         self.error_group = Some(error_group(error));
         self.failed()
@@ -167,8 +169,8 @@ impl MessageFilter {
         self
     }
 
-    /// Keeps only the job with this ID. The lookup takes a few reads, however many other jobs are
-    /// queued.
+    /// Keeps only the job with this ID. The lookup takes only a few reads, no matter how many other
+    /// jobs are queued.
     pub const fn job(mut self, id: JobId) -> Self {
         self.job = Some(id);
         self

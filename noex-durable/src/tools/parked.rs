@@ -25,7 +25,7 @@ const CAST_SIZE_MAX: usize = 4 << 10;
 pub struct ParkedMessage {
     /// The receiving server.
     pub receiver: ServerId,
-    /// Its sender, or the name of the timer.
+    /// The message's sender, or the name of the timer.
     pub source: MessageSource,
     /// The number of failed attempts. This is 0 if an operator parked the message before any
     /// failure.
@@ -48,7 +48,7 @@ impl Store {
     /// Lists up to 256 parked messages and timers for the servers with the protocol name `kind`,
     /// ordered by receiver. To get the next page, pass the last entry as `after`. An empty page
     /// marks the end. [`backlog`](Self::backlog) shows which kinds have parked messages, and
-    /// [`messages`](Self::messages) also lists those that are not parked.
+    /// [`messages`](Self::messages) also lists messages that are not parked.
     ///
     /// # Errors
     /// Returns [`StoreError::Unavailable`] if the store does not answer.

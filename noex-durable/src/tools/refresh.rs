@@ -26,42 +26,46 @@ pub struct RefreshReport {
     pub rewritten: u64,
     /// The number of states that were already in the form that this program writes.
     pub unchanged: u64,
-    /// The number of states that this program can't load or write. [`Store::check`] lists the former.
+    /// The number of states that this program can't load or write. [`Store::check`] lists the
+    /// states that can't be loaded.
     pub failed: u64,
-    /// The number of states that another version of the program changed during every attempt.
+    /// The number of states that could not be rewritten, because another version of the program
+    /// changed them during every attempt.
     pub busy: u64,
-    /// The number of states with a [bad view](noex_gen_server::HasView). They have the view `null`, and are also
-    /// counted as rewritten or unchanged.
+    /// The number of states with a [bad view](noex_gen_server::HasView). Their view is stored as
+    /// `null`. These states are also counted as rewritten or unchanged.
     pub bad_views: u64,
 }
 
 impl Store {
-    /// Rewrites each stored state of `S` in the format that this program writes. Run it when all
-    /// nodes have this program. Once [`check`](Self::check) counts no state of an old format, the
-    /// migration from that format can be removed. This also stores each [view](noex_gen_server::HasView) that
-    /// is missing or outdated.
+    /// Rewrites each stored state of `S` in the format that this program writes. Call this method
+    /// after the program is deployed to all nodes. Once [`check`](Self::check) reports no states in
+    /// an old format, you can remove the migration from that format. This method also stores each
+    /// [view](noex_gen_server::HasView) that is missing or outdated.
     ///
-    /// This method works on any node, even while the servers are running. It starts no server,
-    /// fails no call, and keeps the alarms. It writes one batch of up to 256 states at a time.
-    /// Stored fields that this program does not know are kept, until
-    /// [`drop_fields`](Self::drop_fields) or a change of the state drops them.
+    /// This method works on any node, even while the servers are running. It doesn't start any
+    /// servers or cause any calls to fail, and it preserves alarms. States are written in batches
+    /// of up to 256, one batch at a time. Stored fields that are unknown to this program are kept
+    /// until you call [`drop_fields`](Self::drop_fields) or the state changes.
     ///
     /// # Errors
-    /// Returns [`StoreError::Unavailable`] if the store does not answer. Some states may be
-    /// rewritten. [`StoreError::Invalid`] if `S` has a view, and the store has no table for it.
+    /// Returns [`StoreError::Unavailable`] if the store does not answer. Some states may already
+    /// have been rewritten. Returns [`StoreError::Invalid`] if `S` has a view but the store has no
+    /// table for it.
     ///
     /// # Cancel safety
-    /// Each state is rewritten or unchanged. Call this method again to finish.
+    /// If the future is dropped, each state is either rewritten or left unchanged. Call this method
+    /// again to finish.
     pub async fn refresh<S: GenServer>(&self) -> Result<RefreshReport, StoreError> {
         self.drop_fields::<S>(&[]).await
     }
 
-    /// Like [`refresh`](Self::refresh), and removes stored values that this program does not know.
-    /// `paths` are as [`check`](Self::check) reports them. A state that has any other such value
-    /// keeps all of them.
+    /// Like [`refresh`](Self::refresh), but also removes stored values that are unknown to this
+    /// program. List them in `paths`, in the form that [`check`](Self::check) reports. If a state
+    /// contains an unknown value that is not in `paths`, none of its values are removed.
     ///
-    /// A server that was started before still has these values. If it sets or handles an alarm
-    /// before its state changes, it writes them back. You should therefore check again afterwards.
+    /// A server that was already running still holds the removed values. If it sets or handles an
+    /// alarm before its state changes, it writes them back, so run the check again afterwards.
     ///
     /// # Errors
     /// Fails with the same errors as [`refresh`](Self::refresh).

@@ -28,35 +28,35 @@ const LOG: &str = "noex_gen_server::store::repair";
 #[non_exhaustive]
 #[must_use]
 pub enum Repair {
-    /// The new state is stored.
+    /// The new state was stored.
     Replaced,
-    /// The state is deleted, with its alarm, its timers, its log and its view.
+    /// The state was deleted, along with its alarm, timers, log and view.
     Deleted,
     /// Nothing was changed, because this program can load the state.
     NotBroken,
     /// Nothing was changed, because there is no such state.
     Missing,
-    /// Nothing was changed, because another program or another repair has written the state after
-    /// it was read, or is writing it.
+    /// Nothing was changed, because another program or another repair wrote the state after it was
+    /// read, or is currently writing it.
     Conflict,
 }
 
 impl Store {
-    /// Replaces or deletes a state of `S` that this program can't load. `repair` gets the state as
-    /// an `Old`, and returns the new state, or `None` to delete it. A new state keeps the alarm,
-    /// the timers and the log, and gets its view.
+    /// Replaces or deletes a state of `S` that this program can't load. The `repair` closure
+    /// receives the state decoded as an `Old`, and returns the new state, or `None` to delete it.
+    /// Replacing a state preserves its alarm, timers and log, and updates its view.
     ///
     /// This method works on any node, even while calls are trying to start the server. It never
-    /// changes a state that loads, or one that has changed since it was read. A server of another
-    /// program that still runs with the old state keeps using that state until its next write,
-    /// which is rejected.
+    /// modifies a state that loads successfully, or one that has changed since it was read. If
+    /// another program is still running the server with the old state, that server keeps using the
+    /// old state until its next write, which is rejected.
     ///
     /// # Errors
     /// - [`StoreError::Codec`] if the state has a newer format or is not an `Old`, if the new state
-    ///   or its view can't be stored, or if it would get a key that no call reaches. Nothing was
-    ///   changed.
-    /// - [`StoreError::Unavailable`] if the store does not answer. The repair may take effect, and
-    ///   it is safe to call this again.
+    ///   or its view can't be stored, or if the new state would be stored under a key that no call
+    ///   can reach. Nothing was changed.
+    /// - [`StoreError::Unavailable`] if the store does not answer. The repair may still take
+    ///   effect, and it is safe to retry.
     ///
     /// # Examples
     /// ```

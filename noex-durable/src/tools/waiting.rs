@@ -21,7 +21,7 @@ use crate::store::Store;
 pub struct WaitingMessage {
     /// The receiving server.
     pub receiver: ServerId,
-    /// Its sender, the name of the timer, or the owner of the job.
+    /// The message's sender, the name of the timer, or the owner of the job.
     pub source: MessageSource,
     /// The status, which says when the next attempt happens.
     pub status: MessageStatus,
@@ -40,7 +40,7 @@ pub struct WaitingMessage {
     pub failures: u32,
     /// The cause of the last failure.
     pub error: Option<String>,
-    /// Its ID and its steps, if it is a job.
+    /// The job's ID and steps, if the message is a job.
     pub job: Option<JobInfo>,
     id: MessageId,
 }
@@ -52,12 +52,12 @@ pub enum MessageStatus {
     /// The message has not failed. It is waiting for its receiver, for an earlier message from the
     /// same sender, or for its timer's due time. Its handler may be running.
     Waiting,
-    /// The message has failed, and is retried at or after this time. If an operator has skipped the
-    /// backoff, or the message is only waiting for its key's turn, this is its
+    /// The message has failed, and is retried at or after this time. If an operator skipped the
+    /// backoff, or the message is only waiting for its key's turn, the time is equal to
     /// [`since`](WaitingMessage::since).
     RetryAt(SystemTime),
-    /// The message is not handled until an operator retries it. If it has no failures, an operator
-    /// has parked it.
+    /// The message is not handled until an operator retries it. A parked message without failures
+    /// was parked by an operator.
     Parked,
     /// The message is a job, and an attempt has started. If the job's node crashes, the status
     /// stays `Running` until another node takes over the job.
@@ -90,16 +90,17 @@ pub(super) fn retry_time(row: &Message) -> StoredTime {
 
 impl Store {
     /// Lists up to 256 of the messages and timers that `filter` selects, ordered by receiver, then
-    /// by source, and then by the order of sending. To get the next page, pass the last entry as
-    /// `after`. An empty page marks the end.
+    /// by source, and then by the order in which they were sent. To get the next page, pass the
+    /// last entry as `after`. An empty page marks the end.
     ///
-    /// Unless the filter has a receiver or only selects parked messages, this and the other methods
-    /// with a filter may read all messages of its kind. They keep one page in memory, and a change
-    /// can also keep the IDs of the rows that it has selected.
+    /// Unless the filter specifies a receiver or only selects parked messages, any method that
+    /// takes a filter may scan all messages of the filter's kind. These methods keep one page in
+    /// memory at a time. Methods that modify messages may also keep the IDs of the selected rows in
+    /// memory.
     ///
     /// # Errors
-    /// Returns [`StoreError::Unavailable`] if the store does not answer; [`StoreError::Codec`] if a
-    /// key of the filter can't be encoded.
+    /// Returns [`StoreError::Unavailable`] if the store does not answer, or [`StoreError::Codec`]
+    /// if a key in the filter can't be encoded.
     ///
     /// # Examples
     /// ```
@@ -139,35 +140,39 @@ impl Store {
     /// Counts the messages and timers that `filter` selects.
     ///
     /// # Errors
-    /// Fails like [`messages`](Self::messages).
+    /// Fails with the same errors as [`messages`](Self::messages).
     pub async fn count_messages(&self, filter: &MessageFilter) -> Result<u64, StoreError> {
         let selection = self.select(filter).await?;
         Ok(selection.count().await?.count)
     }
 
-    /// Parks the messages and timers that `filter` selects, and aborts their running handlers. The
-    /// later messages of their senders wait until they are retried or discarded.
+    /// Parks the messages and timers that `filter` selects, and aborts their running handlers.
+    /// Later messages from the same senders wait until the parked messages are retried or
+    /// discarded.
     ///
-    /// This waits a few seconds for the receivers. It returns how many of the selected messages are
-    /// parked then, which leaves out those that were handled in the meantime.
+    /// This method waits a few seconds for the receivers, and then returns how many of the selected
+    /// messages are parked. Messages that were handled in the meantime are not counted.
     ///
-    /// Side effects of an aborted handler outside of its commit, such as a request to another
-    /// service, are not rolled back.
+    /// If an aborted handler had side effects outside its commit, such as a request to another
+    /// service, they are not rolled back.
     ///
     /// # Errors
-    /// Fails like [`messages`](Self::messages), and [`StoreError::Unavailable`] if jobs keep
-    /// restarting. Some of the messages may have been parked.
+    /// Fails with the same errors as [`messages`](Self::messages), and with
+    /// [`StoreError::Unavailable`] if jobs keep restarting. Some of the messages may have been
+    /// parked.
     pub async fn park_messages(&self, filter: &MessageFilter) -> Result<u64, StoreError> {
         self.select(filter).await?.park().await
     }
 
-    /// Retries the selected messages that are parked, within about a second. Returns their number.
+    /// Retries the parked messages that `filter` selects, and returns how many there are. They are
+    /// retried within about a second.
     ///
-    /// A retry of a job can repeat an effect after its [`safe_until`](crate::JobInfo::safe_until).
-    /// This method does not check that time.
+    /// Retrying a job after its [`safe_until`](crate::JobInfo::safe_until) time can repeat a side
+    /// effect. This method does not check that time.
     ///
     /// # Errors
-    /// Fails like [`messages`](Self::messages). Some of the messages may have been retried.
+    /// Fails with the same errors as [`messages`](Self::messages). Some of the messages may have
+    /// been retried.
     pub async fn retry_messages(&self, filter: &MessageFilter) -> Result<u64, StoreError> {
         self.select(filter).await?.retry().await
     }
@@ -176,23 +181,24 @@ impl Store {
     /// that are waiting for a retry. Their failures still count.
     ///
     /// # Errors
-    /// Fails like [`messages`](Self::messages). Some of the messages may have been retried.
+    /// Fails with the same errors as [`messages`](Self::messages). Some of the messages may have
+    /// been retried.
     pub async fn retry_messages_now(&self, filter: &MessageFilter) -> Result<u64, StoreError> {
         self.select(filter).await?.retry_now().await
     }
 
     /// Removes the messages and timers that `filter` selects, and aborts their running handlers.
     /// Their senders are not notified, but the owner of a job with `give_up_after` gets `GaveUp`.
-    /// Those that are not parked are [parked](Self::park_messages) first, which takes a few
+    /// Messages that are not parked yet are [parked](Self::park_messages) first, which takes a few
     /// seconds.
     ///
-    /// Returns the number of removed messages. None of them has changed the state of its receiver: a
-    /// message that is handled in the meantime is not counted. During an upgrade of noex, see
-    /// "Upgrading to 0.1.2" in `noex::guide`.
+    /// Returns the number of removed messages. None of them has changed its receiver's state,
+    /// because a message that is handled in the meantime is not counted. If you call this method
+    /// while upgrading noex, see "Upgrading to 0.1.2" in `noex::guide`.
     ///
     /// # Errors
-    /// Fails like [`messages`](Self::messages). Some of the messages may have been removed, and
-    /// others parked.
+    /// Fails with the same errors as [`messages`](Self::messages). Some of the messages may have
+    /// been removed, and others parked.
     ///
     /// # Cancel safety
     /// If the future is dropped, some of the messages may stay parked. Discard them again, or

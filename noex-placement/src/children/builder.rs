@@ -130,7 +130,7 @@ impl DistributedSupervisor {
 
 impl DistributedSupervisorBuilder {
     /// Adds a child. Each node only runs the children that were added to its own supervisor. To run
-    /// a child only on some nodes, add it only on these nodes.
+    /// a child only on some nodes, add it only on those nodes.
     pub fn child(mut self, child: ChildSpec) -> Self {
         self.children.push(PlacedSpec::new(child));
         self
@@ -143,7 +143,7 @@ impl DistributedSupervisorBuilder {
         self
     }
 
-    /// Delays the start of the children until `hosts` nodes run this supervisor, but by at most
+    /// Delays starting the children until `hosts` nodes run this supervisor. The delay is at most
     /// 30 s.
     ///
     /// Running children stay where they are when nodes join. Without this setting, the first node
@@ -166,19 +166,21 @@ impl DistributedSupervisorBuilder {
         self
     }
 
-    /// Moves a child to another node after it has failed this many times in a row on this node. By
+    /// Moves a child to another node after it fails `failures` times in a row on this node. By
     /// default, a child is always restarted on its node.
     ///
     /// A crash counts as a failure, and so does a start that fails or times out. The count resets
     /// once the child has run for 5 s. Passing 0 has the same effect as passing 1.
     ///
-    /// If the child is a supervisor, the failures of each local worker below it count too, however
-    /// slow they are: the tree moves when a restart of the worker fails in `init`, and that is at
-    /// least the worker's `failures`-th failure in a row. A worker that hangs in `init` only fails
-    /// if its start has a [timeout](noex_gen_server::Start::timeout).
+    /// If the child is a supervisor, the failures of each local worker below it count too, no
+    /// matter how slowly they occur. The whole tree moves when a worker fails in `init` during a
+    /// restart, provided that the worker has then failed at least `failures` times in a row. A
+    /// worker that hangs in `init` only fails if its start has a
+    /// [timeout](noex_gen_server::Start::timeout).
     ///
-    /// The child moves, with its mailbox, when its restart is due. The nodes that list the child
-    /// are tried in turn. If there is no other node, the child restarts on this node.
+    /// The child moves, with its mailbox, when its restart is due. The nodes whose supervisors
+    /// include the child are tried in turn. If there is no other node, the child restarts on this
+    /// node.
     ///
     /// After giving up a child, a node remembers the child's failure count and backoff for ten
     /// minutes. During that time, rebalancing moves no children to that node.
@@ -187,19 +189,19 @@ impl DistributedSupervisorBuilder {
         self
     }
 
-    /// Finds and delays a dynamic child that aborts its node more than 10 s after each start, for
-    /// example with a stack overflow or by exhausting the memory. By default, such a child crashes
-    /// one node after another.
+    /// Detects a dynamic child that aborts its node more than 10 s after each start, for example by
+    /// overflowing the stack or running out of memory, and delays its restarts. By default, such a
+    /// child crashes one node after another.
     ///
-    /// Each child counts the nodes that were lost while they ran it, until it has run on one node
-    /// for 15 minutes. Once a child has a count of at least three, and a higher one than all other
-    /// children of its lost node, `noex status` names the child, and its start is delayed. The
-    /// delay is 30 to 60 s at a count of three, and doubles with each further loss, up to an hour.
-    /// Expect about ten crashes in the first hour.
+    /// For each child, noex counts the nodes that were lost while running it. The count resets once
+    /// the child has run on one node for 15 minutes. When a child's count is at least three, and
+    /// higher than that of every other child on the lost node, `noex status` reports the child, and
+    /// its start is delayed. The delay is 30 to 60 s at a count of three, and doubles with each
+    /// further loss, up to an hour. Expect about ten crashes in the first hour.
     ///
-    /// A healthy child can be delayed too: if nodes keep crashing for another reason, or if it
-    /// shares the highest count of two or more while only one host is left. Set the option on all
-    /// hosts.
+    /// A healthy child can be delayed too: if nodes keep crashing for another reason, or if only
+    /// one host is left and the child is tied for the highest count, with a count of at least two.
+    /// Set this option on all hosts.
     pub const fn detect_late_aborts(mut self) -> Self {
         self.detects_late_aborts = true;
         self
@@ -210,15 +212,15 @@ impl DistributedSupervisorBuilder {
     ///
     /// By default, `Temporary` only covers the child's own exit: if its node is lost or stops, the
     /// child starts again on another node. With this option, the child never moves, and is removed
-    /// with its node. Only `restart_child` starts it again.
+    /// when its node goes away. Only `restart_child` starts it again.
     ///
     /// - `start_child` fails if the child's host stops or is lost during the start, or if all hosts
-    ///   have a share. After such an error, the child may have run.
+    ///   have a share (see `Node::set_share`). After such an error, the child may have run.
     /// - In a network partition, the child does not start on the other side, but is removed there.
-    ///   Without a store, every side does that, so the children that are still running are stopped
-    ///   when the partition heals.
-    /// - A host without the option, such as one of release 0.1.7, starts the child again. Rely on
-    ///   the option only once all hosts have it.
+    ///   Without a store, each side removes the children of the other sides, so the children that
+    ///   are still running are stopped when the partition heals.
+    /// - A host without the option, such as one that runs noex 0.1.7, starts the child again. Rely
+    ///   on the option only once all hosts have it.
     ///
     /// # Examples
     /// An import that must not be repeated if its node crashes:

@@ -115,13 +115,14 @@ impl<A: Wire> DynamicChildren<A> {
     ///   `init`, this call waits too.
     /// - [`Start`](StartChildError::Start) or [`Ignored`](StartChildError::Ignored) if the child
     ///   did not start. It is not added. With
-    ///   [`move_after`](crate::DistributedSupervisorBuilder::move_after), it first tries all nodes.
+    ///   [`move_after`](crate::DistributedSupervisorBuilder::move_after), the child is first tried
+    ///   on every node.
     /// - [`InvalidName`](noex_gen_server::StartError::InvalidName) if the ID is empty, or the
     ///   child's name is longer than 255 bytes.
     /// - [`CallError::TooLarge`] if the encoded arguments are larger than 16 KiB.
     /// - [`MaxChildren`](StartChildError::MaxChildren) if the list would exceed 4 MiB. Each child
-    ///   takes the size of its ID and its arguments, plus 48 bytes. The limit is lower if the
-    ///   nodes' `message_size_max` is below 1 MiB.
+    ///   takes up the size of its ID and arguments, plus 48 bytes. The limit is lower if the nodes'
+    ///   `message_size_max` is below 1 MiB.
     pub async fn start_child(&self, id: impl AsRef<str>, args: A) -> Result<Pid, StartChildError> {
         let args = encode_value(&args)?;
         let id = id.as_ref().into();
@@ -160,11 +161,12 @@ impl<A: Wire> DynamicChildren<A> {
         Box::pin(self.operation()?.list()).await
     }
 
-    /// Returns one child as [`which_children`](Self::which_children) lists it, or `None` if there
-    /// is no such child.
+    /// Returns the [`which_children`](Self::which_children) entry for a single child, or `None` if
+    /// there is no such child.
     ///
-    /// You can use this to learn the outcome of a `start_child` that has timed out. If the child is
-    /// then still in its first `init`, it is kept and restarted even if that `init` fails.
+    /// You can use this to learn the outcome of a `start_child` that timed out. If the child is
+    /// still in its first `init` when you call this method, the child is kept and restarted even if
+    /// that `init` fails.
     ///
     /// # Errors
     /// Returns [`CallError`] if the supervisor did not reply.
@@ -185,11 +187,12 @@ impl<A: Wire> DynamicChildren<A> {
     /// recovered since. Returns `None` if no host knows of a failure, or if there is no such child.
     ///
     /// Only the node on which the child failed remembers the error, so the error is lost when that
-    /// node stops. Long errors are truncated. A node of release 0.1.7 only reports a failed start,
-    /// and only until the child runs again.
+    /// node stops. Long errors are truncated. A node that runs noex 0.1.7 only reports a failed
+    /// start, and only until the child runs again.
     ///
-    /// A [delayed](crate::DynamicChildState::Delayed) start also counts as a failure. After a
-    /// `start_child` that has timed out, this keeps the child, as [`child`](Self::child) does.
+    /// A [delayed](crate::DynamicChildState::Delayed) start also counts as a failure. If you call
+    /// this method after a `start_child` that timed out, the child is kept, just as with
+    /// [`child`](Self::child).
     ///
     /// # Errors
     /// Returns [`CallError`] if the supervisor did not reply, or a host did not reply in time.

@@ -19,7 +19,7 @@ pub const DELAY_CAUSE: &str = "its last node was lost shortly after starting it"
 pub struct DynamicChildInfo {
     /// The name of the child within its supervisor.
     pub id: Arc<str>,
-    /// The node that is responsible for the child. `None` while no node is.
+    /// The node that is responsible for the child, or `None` if there currently is none.
     pub node: Option<NodeId>,
     /// The child's process, if it is running.
     pub pid: Option<Pid>,
@@ -27,17 +27,19 @@ pub struct DynamicChildInfo {
     pub state: DynamicChildState,
 }
 
-/// The state in a [`DynamicChildInfo`].
+/// The state of a dynamic child, as reported in [`DynamicChildInfo`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum DynamicChildState {
     /// The child has a process, which may still be in `init`.
     Running,
-    /// The child is moving, or is waiting for a node, its name or its restart.
+    /// The child is moving, or is waiting for a node, for its name to become free, or to be
+    /// restarted.
     Restarting,
-    /// The next start is delayed, because the child's node was lost shortly after the last one.
+    /// The next start is delayed, because the child's node was lost shortly after the previous
+    /// start.
     Delayed {
-        /// How many times in a row that has happened.
+        /// The number of times in a row that the child's node was lost.
         crashes: u32,
     },
 }

@@ -17,7 +17,7 @@ use super::transfers::StateChunk;
 pub struct DistributedChildInfo {
     /// The name of the child within its supervisor.
     pub id: Arc<str>,
-    /// The node that runs the child. `None` while no node does.
+    /// The node that runs the child, or `None` if no node currently runs it.
     pub node: Option<NodeId>,
     /// The child's process. `None` while the child is starting, restarting or moving.
     pub pid: Option<Pid>,
@@ -38,7 +38,7 @@ pub enum DistributedSupervisorCall {
     CanLoad(u32, Bytes, ReplyTo<bool>),
 }
 
-/// Methods that call a distributed supervisor.
+/// Client methods for calling a distributed supervisor.
 pub trait DistributedSupervisorClient: Dest<DistributedSupervisor> + Sync {
     /// Returns the children of this supervisor, sorted by ID. They can run on any node.
     ///

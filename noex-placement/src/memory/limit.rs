@@ -41,7 +41,7 @@ enum Amount {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum MemoryLimitError {
-    /// The percentage is outside of the valid range: above 0, and at most 100.
+    /// The percentage is out of range. It must be greater than 0 and at most 100.
     OutOfRange,
     /// The size is below 16 MiB, for example because its unit is missing.
     TooSmall,
@@ -59,14 +59,15 @@ impl MemoryLimit {
     /// of a container.
     ///
     /// # Panics
-    /// Panics if `percent` is not above 0 and at most 100. For user input, use [`str::parse`].
+    /// Panics unless `percent` is greater than 0 and at most 100. For user input, use
+    /// [`str::parse`].
     #[must_use]
     #[track_caller]
     pub fn percent(percent: f64) -> Self {
         Self::try_percent(percent).expect("a memory limit is above 0% and at most 100%")
     }
 
-    /// Returns a limit of this size.
+    /// Returns a limit of the given number of bytes.
     ///
     /// # Panics
     /// Panics if `bytes` is less than 16 MiB. For user input, use [`str::parse`].

@@ -53,7 +53,7 @@ impl Failure {
     /// HTTP response. Random jitter is added to the delay, so that jobs don't all retry at the same
     /// time.
     ///
-    /// The failure counts towards `attempts`, but does not increase the backoff after other
+    /// The failure counts towards `attempts`, but does not lengthen the backoff that follows other
     /// failures.
     pub fn after(delay: Duration, cause: impl Into<Self>) -> Self {
         Self {
@@ -134,7 +134,8 @@ impl fmt::Display for Failure {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum JobError {
-    /// The job's owner cancelled it. Unless its function is `abortable`, the job never started.
+    /// The job was cancelled by its owner. Unless the job function is `abortable`, this means that
+    /// the job never started.
     #[error("the job was cancelled")]
     Cancelled,
     /// The job used up its `attempts`, or it has `give_up_after` and can't continue. The string is

@@ -46,7 +46,7 @@ pub enum JobOutcome {
     Done,
     /// The job [gave up](JobError::GaveUp).
     GaveUp,
-    /// The job's owner [cancelled](JobError::Cancelled) it.
+    /// The job was [cancelled](JobError::Cancelled) by its owner.
     Cancelled,
 }
 

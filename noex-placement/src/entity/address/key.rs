@@ -16,8 +16,8 @@ use crate::key_slot::slot_of;
 /// The number of entries in each of a thread's caches of keys.
 const CACHE_SIZE: usize = 256;
 
-/// A value that is encoded like a key of type `K`: the key, a reference to it, or a `&str` for a
-/// `String`.
+/// A value that has the same encoding as a key of type `K`: the key itself, a reference to the key,
+/// or a `&str` if `K` is `String`.
 #[diagnostic::on_unimplemented(message = "the key of this entity is a `{K}`, not a `{Self}`")]
 pub trait AsKey<K>: Serialize {
     /// Returns the key, if `value` is one or refers to one.

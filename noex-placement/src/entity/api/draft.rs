@@ -16,8 +16,8 @@ use tokio::time::{sleep, timeout};
 /// failed is repeated after the same time.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The text that a job has [shown](super::Job::draft) so far, such as the tokens of an answer.
-/// Keep it in a field of the job's owner, with `#[serde(skip)]`.
+/// The text that a job has [streamed](super::Job::draft) so far, such as the tokens of an answer.
+/// Keep the draft in a field of the job's owner, marked with `#[serde(skip)]`.
 ///
 /// <span class="stab portability">Requires the `entities` feature (on by default)</span>
 ///
@@ -68,8 +68,8 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 #[derive(Debug, Clone, Default)]
 pub struct Draft(Option<Piece>);
 
-/// A part of a [`Draft`]. If its `offset` is 0, it replaces the text of the earlier pieces.
-/// Otherwise a client appends it.
+/// A part of a [`Draft`]. If `offset` is 0, the piece replaces all earlier text. Otherwise, a
+/// client appends the piece to the text that it already has.
 ///
 /// <span class="stab portability">Requires the `entities` feature (on by default)</span>
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -78,7 +78,7 @@ pub struct Piece {
     pub job: JobId,
     /// The attempt, and the number of the draft in that attempt.
     round: (u32, u32),
-    /// The number of bytes before `text`.
+    /// The byte offset of `text` within the draft.
     pub offset: usize,
     /// The text, which can be empty.
     pub text: String,
@@ -101,7 +101,8 @@ impl Draft {
     /// ignores text that the draft already has.
     ///
     /// Returns `false` if the draft lacks the text before `piece`, for example after a restart of
-    /// the owner. Reply to the job with this value: after `false`, it sends its whole text again.
+    /// the owner. Return this value to the job, which resends its whole text when it receives
+    /// `false`.
     #[must_use = "the job needs the result"]
     pub fn add<S>(&mut self, job: Option<JobId>, piece: Piece, cx: &Context<S>) -> bool
     where
@@ -120,10 +121,11 @@ impl Draft {
         }
     }
 
-    /// Returns the text of `job` so far, as one piece. This is the snapshot for a new connection.
+    /// Returns all the text that `job` has written so far, as a single piece. Use it as the
+    /// snapshot for a new connection.
     ///
     /// Returns `None` before the first piece of that job, and for up to a second after the owner
-    /// has moved. A client then keeps the text that it shows.
+    /// has moved. In that case, a client keeps the text that it is already showing.
     #[must_use]
     pub fn whole(&self, job: Option<JobId>) -> Option<Piece> {
         let whole = self.0.as_ref().filter(|whole| Some(whole.job) == job);

@@ -116,8 +116,8 @@ impl<E: Entity> EntityRef<E> {
     /// entity is durable.
     ///
     /// Like any message, the stop request first starts the entity if it is not running. If `init`
-    /// has not returned shortly before the timeout, the entity is stopped anyway, and starts again
-    /// to handle the earlier messages.
+    /// is still running shortly before the timeout expires, the entity is stopped anyway, and
+    /// starts again to handle the earlier messages.
     pub fn stop(&self) -> Stop<E, &Self> {
         E::stop(self)
     }

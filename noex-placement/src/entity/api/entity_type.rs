@@ -67,8 +67,9 @@ pub trait Entity: GenServer {
     /// pool.
     type Shared: Clone + Send + Sync + 'static;
 
-    /// An entity that has handled no message for this long is stopped, and its state is dropped. If
-    /// this is `Some`, an entity can change its own timeout with [`Context::set_idle_timeout`].
+    /// How long an entity can go without handling a message before it is stopped and its state is
+    /// dropped. If this is `Some`, an entity can change its own timeout with
+    /// [`Context::set_idle_timeout`].
     ///
     /// The default is ten minutes for durable entities, because their state stays in the store, and
     /// `None` for all other entities.
@@ -82,7 +83,8 @@ pub trait Entity: GenServer {
     #[doc(hidden)]
     const JOB_FUNCTIONS: &'static [JobFunction] = &[];
 
-    /// Returns the arguments of [`init`](GenServer::init).
+    /// Builds the arguments for [`init`](GenServer::init) from the entity's key and the shared
+    /// value. See [`shared`](Self::shared) for an example.
     fn init_args(key: Self::Key, shared: Self::Shared) -> Self::Args;
 
     /// Lets the current node run entities of this type. The returned `Host` must be awaited.
@@ -126,6 +128,9 @@ pub trait Entity: GenServer {
     /// # let _node = Node::start_local().await;
     /// Price::host(21).await?;
     /// assert_eq!(Price::of("tea").with_tax(100).await?, 121);
+    ///
+    /// // `init` receives the same value, after the key.
+    /// assert_eq!(Price::init_args("tea".into(), 21), (String::from("tea"), 21));
     /// # Ok(())
     /// # }
     /// ```

@@ -101,7 +101,8 @@ impl<E: Entity> Host<E> {
     /// Sets the mailbox capacity of each entity on this node. The default is 65,536 messages.
     ///
     /// If a mailbox is full, a cast fails with [`Full`](noex_gen_server::CastError::Full), and a
-    /// call or `cast_wait` waits. Each remote node can add the same number of messages on top.
+    /// call or `cast_wait` waits. In addition, each remote node can queue up to the same number of
+    /// messages.
     ///
     /// If casts can arrive faster than an entity handles them, set the capacity to about the number
     /// of messages that the entity handles per second. Calls to the entity then wait no longer than
@@ -111,9 +112,9 @@ impl<E: Entity> Host<E> {
         self
     }
 
-    /// Delays the start of the first entity in a new cluster until `hosts` nodes host the type, but
-    /// by at most 30 s. Without this delay, entities that are not movable may all start on the
-    /// first node and stay there.
+    /// In a new cluster, delays starting the first entity until `hosts` nodes host the type. The
+    /// delay is at most 30 s. Without it, entities that are not movable may all start on the first
+    /// node and stay there.
     pub const fn min_hosts(mut self, hosts: usize) -> Self {
         self.min_hosts = hosts;
         self

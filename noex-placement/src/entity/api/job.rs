@@ -11,7 +11,8 @@ use tokio::sync::watch;
 use super::draft::{self, Piece};
 use super::{Entity, EntityRef};
 
-/// A running attempt of a job of the entity type `E`. It is the last parameter of a `#[job]`.
+/// A handle to the running attempt of a job that belongs to entity type `E`. A `#[job]` function
+/// takes it as its last parameter.
 ///
 /// <span class="stab portability">Requires the `entities` feature (on by default)</span>
 ///
@@ -72,14 +73,15 @@ impl<E: Entity> Job<E> {
     /// [`StepId`] to the external service as an idempotency key.
     ///
     /// # Errors
-    /// Returns the error of `work`. After an error, this attempt starts no further step. The error
-    /// is only returned once the concurrent steps have finished, so `try_join!` drops none of their
-    /// requests.
+    /// Returns the error of `work`. After an error, this attempt starts no more steps. The error is
+    /// only returned once all concurrent steps have finished, so that `try_join!` doesn't drop
+    /// their requests.
     ///
-    /// The attempt fails, whatever its function returns, if it has used `name` before, if `work`
-    /// panics, or if the stored value is not a `T`. The job is parked, or gives up if it has
-    /// `give_up_after`, if the value can't be encoded or is larger than 2 MiB. The same happens if
-    /// the job would then have more than 100,000 steps, or more than 64 MiB of step values.
+    /// Regardless of what the job function returns, the attempt fails if it has already used
+    /// `name`, if `work` panics, or if the stored value is not a `T`. If the value can't be encoded
+    /// or is larger than 2 MiB, the job is parked, or gives up if it has `give_up_after`. The same
+    /// happens if the job would then have more than 100,000 steps, or more than 64 MiB of step
+    /// values.
     pub fn step<T, X, W, F>(
         &self,
         name: impl Into<String>,
@@ -94,13 +96,13 @@ impl<E: Entity> Job<E> {
         self.attempt.step(name.into(), work)
     }
 
-    /// Starts a draft, which is text that is streamed to the owner's clients while it grows, and
-    /// returns a function that appends to it. That function never waits and never fails, and
-    /// nothing is stored.
+    /// Starts a draft, and returns a function that appends text to it. A draft is streamed to the
+    /// owner's clients as it grows, and is not stored. The returned function never waits and never
+    /// fails.
     ///
-    /// `write` passes each [`Piece`] to a call of the owner, which returns the result of
-    /// [`Draft::add`](super::Draft::add). [`Draft`](super::Draft) has an example. With
-    /// `.if_exists()`, that call does not recreate a deleted owner.
+    /// `write` must call the owner with each [`Piece`], and the owner's handler must return the
+    /// result of [`Draft::add`](super::Draft::add). See [`Draft`](super::Draft) for an example.
+    /// With `.if_exists()`, that call does not recreate a deleted owner.
     ///
     /// # Delivery
     /// Clients see the text without gaps or duplicates, even if the owner moves or crashes. The
@@ -143,7 +145,7 @@ impl<E: Entity> Job<E> {
     }
 
     /// Returns the address of the entity that enqueued the job. A call recreates the entity if it
-    /// was deleted, unless the call has `.if_exists()`.
+    /// was deleted, unless the call uses `.if_exists()`.
     #[must_use]
     pub fn owner(&self) -> EntityRef<E> {
         E::of(&self.key)
