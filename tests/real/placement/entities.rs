@@ -43,9 +43,7 @@ async fn contract_c59_entities_under_load_lose_only_what_a_killed_node_had() {
     }
     let joined = Instant::now();
     cluster.join();
-    if is_long_run() {
-        cluster.wait_for_even_load(joined);
-    }
+    cluster.wait_for_even_load(joined);
 
     let totals = assert_correct(&cluster.finish());
     println!("measured: {keys} entities, {totals:?}");
@@ -193,16 +191,25 @@ impl Cluster {
         .await;
     }
 
-    /// Waits until no node is more than 5 % away from its share of the entities.
+    /// Waits until each node has about its share of the entities.
     fn wait_for_even_load(&self, joined: Instant) {
         let share = self.keys / self.running.len();
-        let goal = Duration::from_mins(1);
+        // Nodes balance slots, so their numbers of keys vary by chance. Both tolerances are more
+        // than five standard deviations, which are 126 of 20,000 keys and 18 of 400.
+        let percent = if is_long_run() { 5 } else { 25 };
+        let tolerance = share * percent / 100;
         loop {
             let load = |node| wait_for_status(node, "a status", |_| true).running;
             let loads: Vec<usize> = self.nodes().map(load).collect();
-            if loads.iter().all(|it| it.abs_diff(share) <= share / 20) || joined.elapsed() > goal {
-                return check_time(&format!("even load {loads:?}"), joined.elapsed(), goal);
+            let took = joined.elapsed();
+            if loads.iter().all(|load| load.abs_diff(share) <= tolerance) {
+                return check_time(
+                    &format!("even load {loads:?}"),
+                    took,
+                    Duration::from_mins(1),
+                );
             }
+            assert!(took < 10 * TIMEOUT, "the load stays uneven: {loads:?}");
         }
     }
 
