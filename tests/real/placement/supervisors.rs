@@ -101,6 +101,7 @@ impl Cluster {
             calls.add(&node);
         }
         println!("measured: {calls:?}");
+        assert!(calls.answered > 0, "no node has reported an answered call");
         calls
     }
 }
