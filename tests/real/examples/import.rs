@@ -17,7 +17,9 @@ async fn an_import_counts_each_item_once_through_a_kill() {
         nodes.push(start(name, &nodes));
     }
     // A new host gets its share of the entities after 10 s, so "a" runs the import.
-    let [a, b, c] = &nodes[..] else { return };
+    let [a, b, c] = &nodes[..] else {
+        panic!("there are three nodes")
+    };
     assert_eq!(b.ask("GET /imports/1", "").0, 404);
     assert_eq!(b.ask("PUT /imports/1", r#"{"items": 900}"#).0, 202);
     assert_eq!(c.ask("PUT /imports/1", r#"{"items": 900}"#).0, 202);
