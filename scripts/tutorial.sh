@@ -242,7 +242,9 @@ begin testing.md tests/shop.rs
 cargo test --quiet --test shop >test.log 2>&1 || fail 'a test fails'
 sed -i 's/\.id(&id)//' tests/shop.rs
 ! cargo test --quiet --test shop >test.log 2>&1 || fail 'the test must find the mistake'
-[[ $(<test.log) == *"$(block text)"* ]] || fail 'the output differs'
+expected=$(block text)
+[[ -n $expected ]] || fail 'the chapter shows no output'
+[[ $(<test.log) == *"$expected"* ]] || fail 'the output differs'
 
 begin in-production.md
 NOEX_STORE=file:web.redb serve
@@ -270,9 +272,10 @@ apply_diff 1
 git commit --quiet --all --message 'Change the checkout'
 ! cargo test --quiet --test versions live >test.log 2>&1 || fail 'the test must find the mistake'
 # Several faults show this mistake, so the story may be another one.
+expected=$(block text | grep -E '^ *(left:|right:|- )') || fail 'the chapter shows no output'
 while read -r line; do
     grep -qF -- "$line" test.log || fail "the output lacks $line"
-done < <(block text | grep -E '^ *(left:|right:|- )')
+done <<<"$expected"
 apply_diff 2
 NOEX_EXPLORE_RUNS=6 cargo test --quiet --test versions >test.log 2>&1 || fail 'a test fails'
 ! has test.log '^warning' || fail 'the test has warnings'
