@@ -33,8 +33,9 @@ main() {
     fi
     (($# > 0)) || set -- node items programs
     rm -f "$place/items"
-    local release step
-    for release in ${RELEASES-$(<tests/releases/list.txt)}; do
+    local releases=${RELEASES-$(<tests/releases/list.txt)} release step
+    [[ -n $releases ]] || fail 'there is no release to check'
+    for release in $releases; do
         prepare "$release"
         for step in "$@"; do
             echo "== $release: $step (after ${SECONDS}s)"
@@ -133,6 +134,7 @@ compare_items() {
     local missing
     missing=$(comm -23 "$folder/items" "$place/items")
     [[ -z $missing ]] || fail "$1 has items that the working tree lacks:"$'\n'"$missing"
+    [[ -n $(list_features "$folder/source") ]] || fail "can't read the features of $1"
     missing=$(comm -23 <(list_features "$folder/source") <(list_features "$tree"))
     [[ -z $missing ]] || fail "$1 has features that the working tree lacks: $missing"
     echo "all $(wc -l <"$folder/items") lines of its API are there"
