@@ -78,8 +78,10 @@ done
 cargo fmt --check
 build
 crates --edges no-dev >plain.txt
-! has plain.txt '^noex .*[ ,]testing' || fail 'a plain build must lack the feature testing'
+testing='^noex .*[ ,]testing'
+! has plain.txt "$testing" || fail 'a plain build must lack the feature testing'
 crates --edges no-dev --features noex/testing >dev.txt
+has dev.txt "$testing" || fail "can't read the features in the output of cargo tree"
 crates | diff dev.txt - || fail 'the tests must share the build of cargo dev'
 serve
 has events.out '^x-accel-buffering: no' || fail 'nginx would buffer the events'
