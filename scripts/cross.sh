@@ -108,8 +108,11 @@ run_musl() {
     echo '== musl: the example'
     "$built/$musl/debug/examples/cluster" </dev/null
     echo '== musl: discovery'
-    TEST_EXAMPLES=$built/$musl/debug/examples cargo test --quiet --workspace --test real -- \
-        --include-ignored membership::resolving:: network::advertising::
+    local filter
+    for filter in membership::resolving:: network::advertising::; do
+        TEST_EXAMPLES=$built/$musl/debug/examples scripts/require_tests.sh \
+            cargo test --quiet --workspace --test real -- --include-ignored "$filter"
+    done
     run_with_linux "$musl"
 }
 
@@ -170,7 +173,7 @@ run_speed() {
 run_with_linux() {
     echo "== $1: together with a node of this system"
     cargo build --quiet --workspace "${auctions[@]}" --test systems
-    OTHER_EXAMPLES="$built/$1/debug/examples/*${2-}" \
+    OTHER_EXAMPLES="$built/$1/debug/examples/*${2-}" scripts/require_tests.sh \
         cargo test --quiet --workspace --test systems -- --ignored two_systems
 }
 

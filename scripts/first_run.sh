@@ -74,7 +74,7 @@ until [[ $line == *'c is process'* ]]; do
         *'is process'*) ports+=("${line##*:}") ;;
     esac
 done
-grep -q ' 0 failed, 0 lost' <<<"${output#*Crashing}" || fail 'the crash must lose no bid'
+[[ $output == *Crashing*' 0 failed, 0 lost'* ]] || fail 'the crash must lose no bid'
 
 eventually has "$dashboard" / '<title>noex'
 for name in a b c; do

@@ -89,3 +89,22 @@ fn tests_include_only_the_files_of_examples_and_of_the_node_of_releases() {
         }
     }
 }
+
+/// Cargo passes if a filter matches nothing, so a renamed module would go unnoticed.
+#[test]
+fn each_module_that_the_short_tests_select_has_contract_tests() {
+    let files = Files::read();
+    let program = &files.0["tests/support/short/src/main.rs"];
+    let filters = program.split([' ', '"']);
+    let modules = Vec::from_iter(filters.filter_map(|it| it.strip_suffix("::contract_")));
+    assert!(!modules.is_empty(), "the filters have another form now");
+
+    for module in modules {
+        let has_tests = ["jobs", "handover"].iter().any(|target| {
+            let path = format!("tests/simulated/{target}/{module}.rs");
+            let text = files.0.get(&path);
+            text.is_some_and(|text| text.contains("fn contract_"))
+        });
+        assert!(has_tests, "no test matches `{module}::contract_`");
+    }
+}
