@@ -9,8 +9,8 @@
 //! | `NOEX_STORE=file:data.redb` | `store` | one node |
 //! | `NOEX_STORE=postgres://user@host/database` | `postgres` | a cluster |
 //!
-//! [`#[noex::main]`](crate::main) reads the variable. Other programs call `Node::open_store`. The
-//! chapter [State that survives](crate::guide::state_that_survives) explains the rest.
+//! [`#[noex::main]`](crate::main) reads `NOEX_STORE`. Other programs call `Node::open_store`. See
+//! [State that survives](crate::guide::state_that_survives) for details.
 //!
 //! # Examples
 //! ```

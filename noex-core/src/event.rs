@@ -1,4 +1,4 @@
-//! Events: things that have happened on a node, and that an operator should know about.
+//! Events on a node that an operator should know about.
 //!
 //! [`report!`](crate::report) logs an event, counts it, and keeps it for observers. This way, the
 //! log, the metrics and the list of events use the same names.
@@ -110,7 +110,8 @@ kinds! {
     ChildrenClaimed = "children_claimed",
     /// An entity failed to start, or exited with an error.
     EntityFailed = "entity_failed",
-    /// Messages to entities were refused or dropped.
+    /// Messages to entities were rejected or dropped, for example because no other node took over
+    /// the casts queued on a stopping node.
     EntityUnavailable = "entity_unavailable",
     /// A server's state stays on its node, because the state can't be encoded or the destination
     /// node can't decode it.
@@ -129,9 +130,8 @@ kinds! {
     WrongStore = "wrong_store",
     /// A durable server exited because its state could not be stored.
     StateNotStored = "state_not_stored",
-    /// Casts were lost. A durable server's cast could not be sent after the state was stored, no
-    /// other node took over the casts queued on a stopping node, or the changes made by casts were
-    /// lost along with a lease.
+    /// A durable server's cast could not be sent after the state was stored, or the changes made by
+    /// casts were lost along with a lease.
     CastDropped = "cast_dropped",
     /// A durable message or a timer failed, and will be retried after a delay.
     MessageFailed = "message_failed",

@@ -1,4 +1,4 @@
-//! `ExitReason`: why a process ended.
+//! `ExitReason`: why a process exited.
 
 use std::error::Error;
 use std::fmt;

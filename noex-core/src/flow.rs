@@ -1,8 +1,9 @@
 //! The part of the flow control between nodes that processes use. `noex-cluster` implements the
 //! rest.
 //!
-//! A node needs *credit* to send a message to another one. The credit returns when the receiver has
-//! taken the message out of its mailbox. Without credit, a message is refused, or waits.
+//! A node needs *credit* to send a message to another node. The credit is returned once the
+//! receiver takes the message out of its mailbox. Without credit, a message is rejected or has to
+//! wait.
 
 use std::fmt::Debug;
 use std::sync::Arc;

@@ -80,7 +80,7 @@ impl From<Pid> for Target {
 pub enum Signal {
     /// An encoded call or cast.
     Message(Encoded),
-    /// `from` links itself with the target.
+    /// `from` links itself to the target.
     Link {
         /// The other end of the link.
         from: Pid,
@@ -90,9 +90,9 @@ pub enum Signal {
         /// The other end of the link.
         from: Pid,
     },
-    /// `from` ended, or asks the target to exit.
+    /// `from` exited, or asks the target to exit.
     Exit {
-        /// The process that ended, or that sends the request.
+        /// The process that exited, or that sends the request.
         from: Pid,
         /// The reason.
         reason: ExitReason,
@@ -113,14 +113,14 @@ pub enum Signal {
         /// The monitor's number.
         monitor: MonitorRef,
     },
-    /// The monitored process `pid` ended. If the target is a node, that node frees the names of
+    /// The monitored process `pid` exited. If the target is a node, that node releases the names of
     /// `pid`, and `monitor` is the version of the names on the sender's node.
     Down {
-        /// The process that ended.
+        /// The process that exited.
         pid: Pid,
         /// The monitor's number.
         monitor: MonitorRef,
-        /// Why it ended.
+        /// Why the process exited.
         reason: ExitReason,
     },
     /// Asks a server to stop after it has handled all earlier messages.
@@ -149,7 +149,7 @@ pub enum Signal {
         /// The node that holds the handle now.
         to: Creation,
     },
-    /// The caller no longer waits for a call that it made to the target node.
+    /// The caller is no longer waiting for a call that it made to the target node.
     CallCancelled {
         /// The node of the caller, and the number of the call there.
         call: ReplyAddress,
@@ -173,7 +173,7 @@ pub struct Encoded {
     pub from: Option<Pid>,
     /// Identifies the type of the payload: the hash of the name of a server type or a protocol.
     pub protocol: u64,
-    /// How long the caller still waits for a reply. `None` for a cast.
+    /// How much longer the caller will wait for a reply. `None` for a cast.
     pub remaining: Option<Duration>,
     /// The calls that are answered by the reply handles in the message. The payload contains each
     /// handle as an index into this list. If the message is a call, the first entry is the call

@@ -239,7 +239,7 @@ pub trait GenServer: Sized + Send + 'static {
     ///         _load: Box<dyn Any + Send>,
     ///         _cx: &mut Context<Self>,
     ///     ) -> Flow {
-    ///         self.visits = 41; // stands for a slow query
+    ///         self.visits = 41; // stands in for a slow query
     ///         Flow::Continue
     ///     }
     ///

@@ -1,4 +1,4 @@
-//! Default logging, and its parts for programs that set up their own. Panics are log events, too.
+//! The default logging setup, and building blocks for your own. Panics are logged as events too.
 //! <span class="stab portability">Requires the `logging` feature (on by default)</span>
 
 mod set_up;

@@ -84,7 +84,7 @@ const LISTED_MAX: usize = 12;
 ///         Lamp::host(()).await.unwrap();
 ///     };
 ///     crash_at_each_commit(host_all, async || {
-///         // Without `once`, the call fails. Repeated by hand, it can toggle twice.
+///         // Without `once`, a crash fails the call, and a manual retry can toggle twice.
 ///         assert_eq!(Lamp::of(1).toggle().once().await, Ok(true));
 ///     })
 ///     .await;

@@ -43,8 +43,8 @@ impl CallTime {
         self
     }
 
-    /// Records that the call begins work for so many of the next messages, such as a lookup of their
-    /// receipts. That work is wasted if they are refused.
+    /// Records that the call starts work on behalf of the next `followers` messages, such as
+    /// looking up their receipts. That work is wasted if the messages are rejected.
     #[must_use]
     pub const fn with_followers(mut self, followers: usize) -> Self {
         self.followers = followers;

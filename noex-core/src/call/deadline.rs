@@ -71,7 +71,7 @@ pub enum Wait {
     Until(Instant),
 }
 
-/// Returns the deadline of a wait that begins at `now`. Time-outs are limited to a year.
+/// Returns the deadline for a wait that starts at `now`. Timeouts are capped at one year.
 #[must_use]
 pub fn deadline_after(now: Instant, timeout: Duration) -> Instant {
     now + timeout.min(WAIT_MAX)

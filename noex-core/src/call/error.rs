@@ -33,6 +33,7 @@ const UNSTORABLE: &str = "the call can't be committed: ";
 ///
 /// assert!(may_repeat(&CallError::NoProcess));
 /// assert!(!may_repeat(&CallError::Timeout));
+/// assert!(!CallError::Timeout.is_not_understood()); // only true for some `Codec` errors
 /// ```
 #[derive(Debug, Clone, PartialEq, Eq, Error, Serialize, Deserialize)]
 #[non_exhaustive]
@@ -214,8 +215,8 @@ impl CallError {
         }
     }
 
-    /// Returns `true` if the receiver does not know the call, or can't decode it. No handler has run,
-    /// and a node with another version of the program may accept the call.
+    /// Returns `true` if the receiver does not know the call, or can't decode it. No handler has
+    /// run, and a node with another version of the program may accept the call.
     ///
     /// A call fails with [`Codec`](Self::Codec) if the server can't decode it, or the caller can't
     /// decode the reply. The `const` method [`is_not_executed`](Self::is_not_executed) can't

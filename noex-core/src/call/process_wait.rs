@@ -9,8 +9,8 @@ use crate::id::Pid;
 use crate::node::LocalNode;
 use crate::process::{AnyProcess, Scope};
 
-/// While it exists, the wait counts as a call in the search for deadlocks. Unlike a call, it is
-/// never chosen to fail.
+/// A guard that makes deadlock detection treat a wait as a call. Unlike a real call, the wait is
+/// never failed to break a deadlock.
 #[derive(Debug)]
 pub struct ProcessWait {
     // This is dropped first, so that the handle does not count as an unanswered call.

@@ -60,7 +60,7 @@ impl CallError {
     /// # #[tokio::main(flavor = "current_thread", start_paused = true)]
     /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
     /// # let _node = Node::start_local().await;
-    /// // The server doesn't exist yet at the first attempt.
+    /// // The server isn't running yet when the first attempt is made.
     /// let (ticket, _) = tokio::join!(next_ticket(), Agent::start(|| vec![7_u32]).name("tickets"));
     /// assert_eq!(ticket, Ok(Some(7)));
     /// # Ok(())

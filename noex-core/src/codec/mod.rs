@@ -1,7 +1,7 @@
 //! The payload codec, which encodes messages for other nodes, and the states of servers.
 //!
 //! The format is MessagePack with named fields. Reply handles are sent next to the payload, in the
-//! same frame. `docs/design/values.md` explains how a value comes back as it was.
+//! same frame. `docs/design/values.md` explains how values survive a round trip.
 
 mod payload;
 mod state;

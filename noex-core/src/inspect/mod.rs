@@ -1,6 +1,6 @@
-//! Inspects running processes (OTP's `process_info` and `sys`): shows what they are doing and what
-//! state they have, suspends them, and traces their messages. The only cost for a process that is
-//! not being inspected is that it records the kind of each message in one byte.
+//! Tools for inspecting running processes, like `process_info` and `sys` in OTP. You can see what a
+//! process is doing, read its state, suspend it, and trace its messages. When a process is not
+//! being inspected, the only overhead is recording the kind of each message in one byte.
 
 mod message_kind;
 mod process_info;

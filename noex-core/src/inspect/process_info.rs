@@ -67,7 +67,7 @@ pub enum Status {
     /// The process is handling a message, is about to take the next one, or is busy with something
     /// else.
     Handling,
-    /// The process is [suspended](LocalNode::suspend) and is not receiving messages.
+    /// The process is [suspended](LocalNode::suspend), so new messages stay in its mailbox.
     Suspended,
     /// The process is about to exit.
     Exiting,

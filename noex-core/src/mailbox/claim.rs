@@ -10,8 +10,8 @@ use super::{AnyMailbox, Overflow};
 use crate::process::is_mailbox_of_current_process;
 use crate::sync::Ordering;
 
-/// While one exists, senders that don't wait leave one place to those that do: the last free one, or the
-/// last of the overdraft.
+/// A claim on room in a mailbox. While a claim exists, senders that don't wait leave one slot for
+/// senders that do: the last free slot, or the last slot of the overdraft.
 #[derive(Debug)]
 pub struct RoomClaim {
     _shared: Arc<()>,

@@ -1,4 +1,4 @@
-//! Mailboxes: the queue of messages that wait for a process.
+//! Mailboxes: the queues that hold each process's incoming messages.
 //!
 //! The queue and the exit request are protected by one lock; the waker of the task is kept
 //! outside of that lock. `push.rs` is the senders' side. `take.rs` is the receiver's side, which

@@ -106,12 +106,12 @@ impl<'a> Overload<'a> {
             && self.refuses(&|lag, waiting, now| lag.handle_new(call, waiting, now))
     }
 
-    /// Records that the handler of a typed call begins.
+    /// Records that the handler of a typed call has started.
     pub fn begin_local(&self, call: CallTime, guard: CallGuard) {
         self.begin_call(call, || ReplyWatch::Local(guard));
     }
 
-    /// Records that the handler of an encoded call begins.
+    /// Records that the handler of an encoded call has started.
     pub fn begin_encoded(&self, call: CallTime, message: &mut Inbound) {
         self.begin_call(call, || message.watch_reply());
     }

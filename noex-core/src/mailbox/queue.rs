@@ -135,7 +135,7 @@ impl<M> Mailbox<M> {
         self.as_any().is_refusing()
     }
 
-    /// Returns `true` if the process has exited or is about to exit, and takes no more messages.
+    /// Returns `true` if the process has exited or is about to exit, and accepts no more messages.
     #[must_use]
     pub fn is_sealed(&self) -> bool {
         self.as_any().is_sealed()

@@ -77,7 +77,7 @@ pub struct EntityCall {
     pub to: Arc<KeyedId>,
     /// The call.
     pub message: Encoded,
-    /// When the call was queued. Its time-out counts from then.
+    /// When the call was queued. Its timeout is measured from this time.
     pub since: Instant,
 }
 

@@ -19,8 +19,8 @@ use super::lease::micros;
 pub struct SkippedTime {
     /// For how long the machine was suspended, by its boot clock.
     pub suspended: Duration,
-    /// How much further the wall clock has jumped ahead. It may only have been set, so this is a
-    /// reason to renew a lease before it is used, but not to end anything.
+    /// How much further the wall clock jumped ahead. The clock may only have been adjusted, so a
+    /// jump is a reason to renew a lease before using it, but not to terminate anything.
     pub jumped: Duration,
 }
 

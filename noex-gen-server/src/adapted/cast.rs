@@ -54,9 +54,9 @@ pub struct Adapted<M>(Arc<dyn CastTarget<M>>);
 impl<M> Adapted<M> {
     /// Creates a reference that converts each message with `convert`, and casts the result to `to`.
     ///
-    /// `to` is any owned address, such as a [`ServerRef`](crate::ServerRef), an entity, or
-    /// `Counter::at("counter")`. A name is looked up for each message. `convert` runs in the
-    /// sender, once for each message.
+    /// `to` is any address that can be stored, such as a [`ServerRef`](crate::ServerRef), an
+    /// entity, or `Counter::at("counter")`. A name is looked up for each message. `convert` runs in
+    /// the sender, once for each message.
     pub fn new<S: GenServer>(
         to: impl Dest<S> + Send + Sync + 'static,
         convert: impl Fn(M) -> S::Cast + Send + Sync + 'static,
@@ -135,7 +135,7 @@ type Waiting<'a> = BoxFuture<'a, Result<(), CastError<()>>>;
 impl<M> Unpin for AdaptedCastWait<'_, M> {}
 
 impl<M> AdaptedCastWait<'_, M> {
-    /// Sets how long to wait for room in the mailbox. The default is 5 s.
+    /// Sets how long to wait for the message to be queued. The default is 5 s.
     pub const fn timeout(mut self, timeout: Duration) -> Self {
         self.timeout = timeout;
         self

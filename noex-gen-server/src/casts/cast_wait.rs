@@ -44,7 +44,7 @@ impl<S: GenServer, D: Dest<S>> CastWait<S, D> {
         }
     }
 
-    /// Sets how long to wait for room in the mailbox. The default is 5 s.
+    /// Sets how long to wait for the message to be queued. The default is 5 s.
     pub const fn timeout(mut self, timeout: Duration) -> Self {
         self.queueing.timeout = timeout;
         self

@@ -1,5 +1,5 @@
 //! Connections: a client gets a snapshot of a server, and then the values that the server pushes.
-//! `docs/design/connections.md` has the reasons.
+//! `docs/design/connections.md` explains the design.
 //!
 //! ```text
 //!   the client's node                                       the server
@@ -8,7 +8,7 @@
 //!   Connection ◄─ Backlog ◄─ Receiver ◄── a mark, values, a close ──────── Outlet
 //! ```
 //!
-//! Whatever goes wrong *cuts* the connection. The client then opens it again, and gets a new snapshot.
+//! Any failure *cuts* the connection. The client then reconnects and gets a new snapshot.
 //!
 //! The two sides import nothing from each other. They only share the first four modules.
 

@@ -1,5 +1,5 @@
-//! What it takes to make a server durable, as far as that depends on the type of the server.
-//! Everything else is behind two traits, which `noex-durable` implements.
+//! The parts of durability that depend on the server's type. Everything else is behind two traits,
+//! which `noex-durable` implements.
 //!
 //! ```text
 //!   start ──► Durability ──► Keeper ◄── the loop, before and after each handler

@@ -218,7 +218,7 @@ impl<S: GenServer> Start<S> {
     ///
     /// # #[tokio::main(flavor = "current_thread", start_paused = true)]
     /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
-    /// let private = Node::start_private().await; // is not the current node
+    /// let private = Node::start_private().await; // not the current node
     /// let agent = Agent::start(|| 0_u32).name("count").on(private.local()).await?;
     /// assert_eq!(private.local().whereis("count"), Some(agent.pid()));
     /// # Ok(())

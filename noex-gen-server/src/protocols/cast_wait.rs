@@ -26,7 +26,7 @@ pub struct ProtocolCastWait<'a, P: Protocol + ?Sized, C = <P as Protocol>::Cast>
 impl<P: Protocol + ?Sized, C> Unpin for ProtocolCastWait<'_, P, C> {}
 
 impl<P: Protocol + ?Sized> ProtocolCastWait<'_, P> {
-    /// Sets how long to wait for room in the mailbox. The default is 5 s.
+    /// Sets how long to wait for the message to be queued. The default is 5 s.
     pub const fn timeout(mut self, timeout: Duration) -> Self {
         self.timeout = timeout;
         self

@@ -68,7 +68,7 @@ impl<S: GenServer> Context<S> {
     /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
     /// # let _node = Node::start_local().await;
     /// let rates = Rates::start(()).await?;
-    /// // If they ran in sequence, the second call would exceed its timeout of 5 s.
+    /// // If they ran in sequence, the second call would exceed its 5 s timeout.
     /// assert_eq!(tokio::join!(rates.quote(), rates.quote()), (Ok(108), Ok(108)));
     /// # Ok(())
     /// # }

@@ -1,11 +1,11 @@
-//! The states that other versions of a program have written, or have to read.
+//! State compatibility between different versions of a program.
 //!
 //! ```text
 //!   bytes of format n ──► the migration from n, or the type itself ──► S
 //!   S ──► the migration to an older format if it loses nothing, or the type itself ──► bytes
 //! ```
 //!
-//! `docs/design/versions.md` has the reasons.
+//! `docs/design/versions.md` explains the design.
 
 mod state_codec;
 mod migration;

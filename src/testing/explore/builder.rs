@@ -86,7 +86,7 @@ const DELAY_MAX_DEFAULT: Duration = Duration::from_hours(12);
 ///     #[call]
 ///     fn send(&mut self, to: String, cents: i64, cx: &mut Context<Self>) {
 ///         self.0 -= cents;
-///         // The default of 200 runs would find the mistake in `Self::of(to).receive(cents)`.
+///         // `Self::of(to).receive(cents)` would be a bug, which the default 200 runs would find.
 ///         cx.deliver(Self::of(to)).receive(cents);
 ///     }
 ///

@@ -42,7 +42,7 @@ const RETRY_TIME: Duration = Duration::from_millis(100);
 /// ```
 /// # async fn checkout(_order: u64) {}
 /// # async fn scenario() {
-/// // Like a real client, it repeats a request that gets no response.
+/// // Like a real client, retry a request that gets no response.
 /// while noex::testing::on_host("checkout", checkout(7)).await.is_err() {}
 /// # }
 /// ```

@@ -32,7 +32,7 @@ use crate::hosting::moving::cause_of;
 /// #     fn init(_room: u64) -> Self { Self }
 /// # }
 ///
-/// /// Returns the last 20 lines, the newest one first.
+/// /// Returns the last 20 lines, newest first.
 /// async fn latest(room: u64) -> Result<Vec<(u64, String)>, LogError> {
 ///     Store::current()?.log::<Chat>(room).before(u64::MAX, 20).await
 /// }
