@@ -1,7 +1,7 @@
-//! Durable servers: everything between the loop of a server and the store that has its state.
+//! Durable servers: everything between a server's message loop and the store that holds its state.
 //!
-//! This crate is a part of `noex`. Programs depend on `noex`, not on this crate. `noex::store` has
-//! the documentation for users, and `docs/design/durable-state.md` explains the design.
+//! This crate is part of `noex`. Programs depend on `noex`, not on this crate. `noex::store` has
+//! the user documentation, and `docs/design/durable-state.md` explains the design.
 //!
 //! ```text
 //!   server ──► Record ──► Claim ──► Lease ──► Backend
@@ -9,16 +9,16 @@
 //!                         or name
 //! ```
 //!
-//! A *lease* is the right of a node to write to the store. A *claim* in the store is the right of a
-//! node to run an item or a key, and lasts at most as long as its lease. Each of these keeps the next
-//! one alive, and a queued write keeps its record alive. So a key is only loaded again, and a claim
-//! is only released, after all earlier writes have an outcome.
+//! A *lease* allows a node to write to the store. A *claim* in the store allows a node to run an
+//! item or a key, and never outlives the node's lease. In the diagram, each value keeps the next
+//! one alive, and a queued write keeps its record alive. As a result, a key is only reloaded, and a
+//! claim is only released, once the outcome of every earlier write is known.
 //!
-//! This crate may know servers, through the traits of `noex_gen_server::durable`, and the groups of
-//! the registry. It does not know files or databases, which implement [`backend`], nor supervisors,
-//! placement or the cluster.
+//! This crate deals with servers, through the traits in `noex_gen_server::durable`, and with
+//! registry groups. It is independent of supervisors, placement and the cluster, and only reaches
+//! files and databases through [`backend`].
 //!
-//! The modules are floors, listed from the bottom up: each imports only those before it.
+//! The modules are layers, listed from the bottom up. Each module only imports from earlier ones.
 
 #[doc(hidden)]
 pub mod backend;

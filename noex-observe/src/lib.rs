@@ -1,20 +1,20 @@
 //! Health checks, metrics, and a view into running nodes.
 //!
-//! This crate is a part of `noex`. Programs depend on `noex`, not on this crate.
+//! This crate is part of `noex`. Programs depend on `noex`, not on this crate.
 //!
 //! An [`Observer`] does four things for its node:
 //!
-//! - It answers questions about processes, supervisors, names, sessions and events, also from other
-//!   nodes.
-//! - It looks for trouble, such as slow handlers and growing mailboxes, and reports it as
+//! - It answers queries about processes, supervisors, names, sessions and events, including queries
+//!   from other nodes.
+//! - It detects problems, such as slow handlers and growing mailboxes, and reports them as
 //!   [`Event`]s.
 //! - It serves `/livez`, `/readyz` and `/metrics`.
 //! - It keeps a day of history, and serves a dashboard for the whole cluster.
 //!
 //! A node without an observer does none of this work.
 //!
-//! This crate may know all crates that run a node, and reads from them. It does not know the
-//! backends of the store, and only `noex` depends on it.
+//! This crate may depend on, and read from, all crates that make up a node. It is independent of
+//! the store backends, and only `noex` depends on it.
 
 mod observer;
 mod processes;

@@ -1,6 +1,6 @@
 //! Placement: which node runs a server, and how the server moves to another one.
 //!
-//! This crate is a part of `noex`. Programs depend on `noex`, not on this crate.
+//! This crate is part of `noex`. Programs depend on `noex`, not on this crate.
 //!
 //! ```text
 //!   children/   the children of a distributed supervisor     entity/   a server for each key
@@ -13,10 +13,11 @@
 //!   memory/     the memory limit: how many durable entities a node runs
 //! ```
 //!
-//! This crate may know processes, servers, the `Store` of their node, the items and groups of the
-//! registry, and the parts of supervisors. It does not know sessions, membership or the backends of
-//! the store. `plan` knows nothing of the other modules. `host` reaches children and entities only
-//! through the trait `Servers`, `courier` only through `Seats`, and these two don't know each other.
+//! This crate deals with processes, servers, the node's `Store`, registry items and groups, and the
+//! building blocks of supervisors. It is independent of sessions, membership and the store
+//! backends. `plan` does not depend on the other modules. `host` reaches children and entities only
+//! through the `Servers` trait, and `courier` only through `Seats`. `host` and `courier` don't
+//! depend on each other.
 
 mod clock;
 mod log_target;

@@ -1,15 +1,15 @@
 //! The backends of `noex::store`: a local file, and PostgreSQL (with the `postgres` feature).
 //!
-//! This crate is a part of `noex`. Programs depend on `noex`, not on this crate.
+//! This crate is part of `noex`. Programs depend on `noex`, not on this crate.
 //!
-//! `copy`, `backup`, `migrate`, `set_patches` and `Retirement` are commands of `noex store`. Its
-//! other commands, and the check before a deployment, use `open_to_read`.
+//! `copy`, `backup`, `migrate`, `set_patches` and `Retirement` implement `noex store` commands. The
+//! other commands, and the pre-deployment check, use `open_to_read`.
 //!
 //! A backend only executes requests. The logic for batches, retries, leases and claims is in
 //! `noex-durable`.
 //!
-//! This crate may know `noex_durable::backend`, files and databases. It does not
-//! know servers, the types of their states, the registry or the cluster.
+//! This crate deals with `noex_durable::backend`, files and databases. It is independent of
+//! servers, their state types, the registry and the cluster.
 
 mod open;
 mod schema;

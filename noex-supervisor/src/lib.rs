@@ -1,6 +1,6 @@
 //! Supervisors: processes that start other processes, monitor them and restart them.
 //!
-//! This crate is a part of `noex`. Programs depend on `noex`, not on this crate.
+//! This crate is part of `noex`. Programs depend on `noex`, not on this crate.
 //!
 //! ```text
 //!   Supervisor               local and remote children, with the restart strategies of Erlang/OTP
@@ -11,11 +11,11 @@
 //!   Application              a program: a root supervisor, and hooks for its start and stop
 //! ```
 //!
-//! Pure state machines make the decisions, and the processes around them carry them out.
+//! Pure state machines make the decisions, and the surrounding processes carry them out.
 //!
-//! This crate may know processes, servers, and the names of the registry. It does not know stores,
-//! and it never chooses the node of a child. The user's closure does that for a remote child, and
-//! `noex-placement` for a distributed one, with the [`parts`].
+//! This crate deals with processes, servers and registered names. It is independent of stores, and
+//! never chooses the node that a child runs on. The user's closure chooses the node for a remote
+//! child. `noex-placement`, which builds on [`parts`], chooses it for a distributed child.
 
 mod machine_timer;
 mod intensity;

@@ -1,5 +1,5 @@
-//! The parts from which `noex-placement` builds a distributed supervisor. `noex` exports none of
-//! them.
+//! The building blocks that `noex-placement` uses for its distributed supervisor. `noex` does not
+//! re-export them.
 
 pub use crate::exit_causes::{ExitCause, ExitCauses};
 pub use crate::machine_timer::{MachineTimer, Tick};

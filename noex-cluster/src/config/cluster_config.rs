@@ -209,9 +209,9 @@ impl ClusterConfig {
     /// that node anyway. A node may be its own seed, so all nodes can share one seed list.
     ///
     /// The special seed `store` stands for all nodes with the same cluster name and the same
-    /// PostgreSQL store. The node joins them when it opens its store. A node without seeds joins
-    /// another node in that store only if the two have a durable type, a distributed child or a
-    /// durable name in common.
+    /// PostgreSQL store. The node joins them when it opens its store. A node without seeds only
+    /// joins the nodes in that store that run one of its durable types, distributed children or
+    /// durable names.
     #[must_use]
     pub fn seed(mut self, seed: impl Into<String>) -> Self {
         self.seeds.push(seed.into());

@@ -1,17 +1,17 @@
-//! Discovery: the sources of addresses at which other nodes may listen, and how they are queried.
+//! Discovery: finding the addresses at which other nodes might be listening.
 //!
-//! - A `Discovery` can contain code of the user, so it runs on the user's runtime, and not on the
-//!   thread that sends the heartbeats. A panic, and 30 s without a result, count as a failed query,
-//!   after which the old results are kept.
-//! - At most 256 addresses of one source are dialled, 64 at a time. They are chosen at random, and
-//!   the choice is kept. One node that answers knows all others.
-//! - If a member's host name has several addresses, the first 16 are dialled, each 250 ms after the
-//!   previous one or when that has failed. Otherwise one that drops packets would use up the
-//!   time-out of a call.
-//! - A node recognizes its own addresses by a handshake, once per `reconnect_max_delay`. With a
-//!   forwarded port, a comparison with the addresses of the machine can be wrong in both
-//!   directions.
-//! - The resolver is that of the system, which knows the hosts file and the search domains. SRV
+//! - A `Discovery` source can contain user code, so it runs on the user's runtime rather than on
+//!   the heartbeat thread. A query fails if it panics or takes more than 30 s, and the previous
+//!   results are then kept.
+//! - At most 256 addresses per source are dialled, 64 at a time. They are chosen at random, and the
+//!   choice is kept. One answer is enough, because each node knows all the others.
+//! - If a member's host name has several addresses, the first 16 are dialled. Each attempt starts
+//!   250 ms after the previous one, or as soon as the previous one fails. Otherwise, an address
+//!   that drops packets would use up the call timeout.
+//! - A node recognizes its own addresses through a handshake, once per `reconnect_max_delay`. With
+//!   port forwarding, comparing against the machine's addresses can give both false positives and
+//!   false negatives.
+//! - Lookups use the system resolver, which respects the hosts file and the search domains. SRV
 //!   records are not needed, because all nodes of a service use the same port.
 
 mod custom;

@@ -1,4 +1,4 @@
-//! The cluster's secret, the keys that are derived from it, and the key pair of a node.
+//! The cluster's secret, the keys derived from it, and each node's key pair.
 
 #[expect(
     clippy::module_inception,

@@ -1,8 +1,8 @@
 //! Nodes that are connected in memory, for tests.
 //!
 //! A [`Network`] replaces the sockets and the membership protocol. Everything between a process and
-//! a socket is the real code: the router, the queues of the lanes, their flow control, the frames,
-//! and what a node does when a session is lost.
+//! a socket is the real code: the router, the lane queues, flow control, framing, and the handling
+//! of lost sessions.
 //!
 //! ```text
 //!   process ─► router ─► LaneQueue ─► bytes ─► deliver ─► process
@@ -10,7 +10,7 @@
 //!          PeerReporter ◄── Network ◄── Topology: who is up, and which sessions are open
 //! ```
 //!
-//! `noex::testing` is built on it, and has the documentation for users.
+//! `noex::testing` is built on this module, and has the user documentation.
 
 mod topology;
 mod lane;

@@ -1,9 +1,9 @@
-//! What a store must do. This is all that `noex-store` knows of this crate, and is not part of the
-//! public API.
+//! The interface that a store backend implements. `noex-store` uses nothing else from this crate.
+//! This module is not part of the public API.
 //!
 //! A store keeps a [`Row`] for each state and each claim, and the [`auxiliary`] rows that a
-//! [`Commit`] writes together with a state. It only executes requests: batches, retries and the
-//! expiry of leases are not its business.
+//! [`Commit`] writes together with a state. A backend only executes requests. It is not responsible
+//! for batching, retries or lease expiry.
 //!
 //! Only this module and the stores know the bytes of a lane and the number in a `due`. Other code
 //! sees a [`RowKind`], an opaque [`RowLane`], and what the `due` means.

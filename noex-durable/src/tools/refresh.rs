@@ -62,7 +62,7 @@ impl Store {
 
     /// Like [`refresh`](Self::refresh), but also removes stored values that are unknown to this
     /// program. List them in `paths`, in the form that [`check`](Self::check) reports. If a state
-    /// contains an unknown value that is not in `paths`, none of its values are removed.
+    /// contains an unknown value that is not in `paths`, the state keeps all its unknown values.
     ///
     /// A server that was already running still holds the removed values. If it sets or handles an
     /// alarm before its state changes, it writes them back, so run the check again afterwards.

@@ -192,9 +192,9 @@ impl Store {
     /// Messages that are not parked yet are [parked](Self::park_messages) first, which takes a few
     /// seconds.
     ///
-    /// Returns the number of removed messages. None of them has changed its receiver's state,
-    /// because a message that is handled in the meantime is not counted. If you call this method
-    /// while upgrading noex, see "Upgrading to 0.1.2" in `noex::guide`.
+    /// Returns the number of removed messages. None of them has changed its receiver's state. A
+    /// message that is handled in the meantime is not counted. If you call this method while
+    /// upgrading noex, see "Upgrading to 0.1.2" in `noex::guide`.
     ///
     /// # Errors
     /// Fails with the same errors as [`messages`](Self::messages). Some of the messages may have

@@ -7,11 +7,11 @@
 //! The keys of an entity type are divided among 1,024 *slots*. The slots are spread over the nodes
 //! that *host* the type, in the same way as the children of a distributed supervisor. Each node
 //! that hosts or calls the type has a *table*, which records the node of each slot and the keys
-//! that are on this node. Its courier brings the messages there.
+//! that are on this node. The table's courier delivers messages to the right node.
 //!
-//! Each folder imports only from those before it. Only `api/` is generic. A table knows the type of
-//! its entities as a `Kind`, and their processes as trait objects. Only an `EntityRef` turns a
-//! process back into a typed one.
+//! Each directory only imports from earlier ones. Only `api/` is generic. A table represents its
+//! entity type as a `Kind`, and the entities' processes as trait objects. Only an `EntityRef`
+//! restores a process's concrete type.
 
 mod address;
 mod table;

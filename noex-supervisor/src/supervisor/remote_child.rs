@@ -117,9 +117,9 @@ impl ChildSpec {
     /// that prefers a broken node makes the supervisor give up.
     ///
     /// With this setting, the closure is called again immediately, without the failed node. The
-    /// start only counts as failed if the child does not start on any node that the closure then
-    /// picks. On later attempts, the child [stands by](crate::ChildState::Standby) until the
-    /// closure picks a node again.
+    /// start only counts as failed if the closure then picks no node, or the child does not start
+    /// on any node that it picks. On later attempts, the child [stands
+    /// by](crate::ChildState::Standby) until the closure picks a node again.
     ///
     /// A node that has restarted is offered again immediately. A crash after `init` does not
     /// exclude the node. This setting has no effect on a local child.
