@@ -33,7 +33,9 @@ const PARTS: [Part; 4] = [
     Part {
         title: "the promises of placement and of real time, on simulated nodes",
         targets: "--test placement --test publishing --test presence --test connections",
-        filters: "contract_",
+        // The skipped modules simulate the most time.
+        filters: "contract_ --skip schedules:: --skip dynamic::bystanders:: \
+                  --skip dynamic::partitions:: --skip dynamic::failures::",
     },
     Part {
         title: "the main promises of jobs and of handovers, on simulated nodes",
