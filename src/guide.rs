@@ -171,35 +171,6 @@ mod programs {
     program!(stand_in, "/tests/programs/guide/stand_in.rs");
 }
 
-/// Sends the newsletter of `many-receivers.md`, with a crash at each commit.
-///
-/// ```
-/// include!(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/programs/newsletter.rs"));
-///
-/// #[tokio::main(flavor = "current_thread", start_paused = true)]
-/// async fn main() {
-///     let host_all = async || {
-///         Newsletter::host(()).await.unwrap();
-///         Reader::host(()).await.unwrap();
-///     };
-///     noex::testing::crash_at_each_commit(host_all, async || {
-///         let news = Newsletter::of("news");
-///         for reader in 0..5 {
-///             news.subscribe(reader).once().await.unwrap();
-///         }
-///         news.publish("hello".into()).once().await.unwrap();
-///         noex::testing::quiet().await;
-///         let store = noex::store::Store::current().unwrap();
-///         for reader in 0..5 {
-///             let stored = store.read::<Reader>(reader).await.unwrap();
-///             assert_eq!(stored.unwrap().texts, ["hello"]);
-///         }
-///     })
-///     .await;
-/// }
-/// ```
-mod many_receivers {}
-
 /// Runs the program of `forming-a-cluster.cs.md` in three processes, and stops and kills them.
 /// The test starts copies of itself, which saves building another program.
 ///

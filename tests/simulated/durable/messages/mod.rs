@@ -13,3 +13,4 @@ mod load;
 mod backlogs;
 mod worker;
 mod isolation;
+mod newsletter;
