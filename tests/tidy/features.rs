@@ -36,9 +36,12 @@ fn the_tests_build_no_dependency_of_the_examples_again() {
 }
 
 fn crates_of_the_short_tests() -> BTreeSet<String> {
-    let program = fs::read_to_string(repository().join("tests/support/short/src/main.rs")).unwrap();
-    let (_, rest) = program.split_once("SELECTION: &str = \"").unwrap();
-    let (selection, _) = rest.split_once('"').unwrap();
+    let program = fs::read_to_string(repository().join("tests/support/short/src/main.rs"));
+    let program = program.expect("the file is readable");
+    let (_, rest) = program
+        .split_once("SELECTION: &str = \"")
+        .expect("the constant exists");
+    let (selection, _) = rest.split_once('"').expect("the string ends");
     let selection = selection.replace('\\', "");
     crates(&Vec::from_iter(selection.split_whitespace()))
 }
