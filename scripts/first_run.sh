@@ -32,10 +32,10 @@ block() {
     sed -n '/^```'"$1"'$/,/^```$/{/^```$/q;/^```/!p}' "$work/noex/README.md"
 }
 
-# Prints the response to a request for a port and a path.
+# Prints the response to a request for a port and a path. `method` can replace GET.
 get() (
     exec 3<>"/dev/tcp/127.0.0.1/$1"
-    printf 'GET %s HTTP/1.0\r\nhost: localhost\r\n\r\n' "$2" >&3
+    printf '%s %s HTTP/1.0\r\nhost: localhost\r\n\r\n' "${method-GET}" "$2" >&3
     timeout 10 cat <&3
 ) 2>/dev/null
 
@@ -99,7 +99,14 @@ status=0
 echo "== processor time: ${first}s for the first command, $(($(processor_time) - first))s for the short tests"
 
 # The other checks only build this example with the feature `postgres`.
-"${as_user[@]}" cargo build --quiet --example orders
+echo '$ cargo run --example orders'
+warnings=$("${as_user[@]}" cargo build --quiet --example orders 2>&1) || true
+[[ -z $warnings ]] || fail "$warnings"
+"${as_user[@]}" "HTTP_ADDR=127.0.0.1:${ports[0]}" RUST_LOG=warn target/debug/examples/orders &
+eventually has "${ports[0]}" /products/tea '200 OK'
+method=DELETE has "${ports[0]}" /users/1 '501 Not Implemented' || fail 'users must need PostgreSQL'
+kill $!
+wait $! || true
 
 if [[ -n $keep ]]; then
     [[ ! -e $keep/CACHEDIR.TAG ]] || rm -r "$keep"

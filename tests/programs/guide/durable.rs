@@ -294,7 +294,7 @@ async fn no_money_is_lost() {
         assert_eq!(Wallet::of(2).cents().await, Ok(100 - left));
     };
     let search = testing::explore(no_mock, host, scenario).faults(Fault::COMMON);
-    search.also_with_one_host().runs(4).await; // 200 by default
+    search.also_with_one_host().runs(10).await; // 200 by default
 }
 
 type Users = Arc<Mutex<Vec<u64>>>;
@@ -313,7 +313,7 @@ async fn only_users_get_a_bonus() {
         let count = users.lock().unwrap().len() as u64;
         assert_eq!(Wallet::of(7).cents().await, Ok(500 * count));
     };
-    testing::explore(Users::default, host, scenario).faults([Fault::Failure]).runs(4).await;
+    testing::explore(Users::default, host, scenario).faults([Fault::Failure]).runs(10).await;
 }
 
 /// Gives a test its own runtime, as `#[tokio::test(start_paused = true)]` does.
