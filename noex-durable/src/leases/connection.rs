@@ -34,7 +34,7 @@ const CAUSES_MAX: usize = 16;
 pub struct StoreStats {
     /// The number of transactions.
     pub commits: u64,
-    /// The number of rows written by these transactions.
+    /// The number of rows written by the node's transactions.
     pub rows: u64,
     /// The total duration of the transactions, including retries. Transactions can overlap in time.
     pub commit_time: Duration,

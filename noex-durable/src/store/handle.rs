@@ -65,7 +65,7 @@ impl Store {
     /// Returns the store of the current node.
     ///
     /// # Errors
-    /// Returns [`StoreError::NoStore`] if there is none.
+    /// Returns [`StoreError::NoStore`] if there is no current node, or if the node has no store.
     pub fn current() -> Result<Self, StoreError> {
         Self::of(&LocalNode::current().ok_or(StoreError::NoStore)?)
     }
@@ -73,7 +73,7 @@ impl Store {
     /// Returns the store of `node`.
     ///
     /// # Errors
-    /// Returns [`StoreError::NoStore`] if there is none.
+    /// Returns [`StoreError::NoStore`] if the node has no store.
     pub fn of(node: &impl AsRef<LocalNode>) -> Result<Self, StoreError> {
         node.as_ref()
             .extension()
@@ -86,7 +86,8 @@ impl Store {
     /// to decode it as an `S` anyway.
     ///
     /// # Errors
-    /// Returns [`StoreError::Unavailable`], or [`StoreError::Codec`] if the state is not an `S`.
+    /// Returns [`StoreError::Unavailable`] if the store does not answer, or [`StoreError::Codec`]
+    /// if the state can't be decoded as an `S`.
     pub async fn read<S>(&self, key: impl Serialize) -> Result<Option<S>, StoreError>
     where
         S: GenServer + DeserializeOwned,
@@ -121,7 +122,7 @@ impl Store {
         }
     }
 
-    /// Returns the protocol names of all servers that have stored states.
+    /// Returns the protocol names of all server types that have state in the store.
     ///
     /// # Errors
     /// Returns [`StoreError::Unavailable`] if the store does not answer.
@@ -131,8 +132,8 @@ impl Store {
         Ok(kinds)
     }
 
-    /// Lists up to 1,000 states of the servers with the protocol name `kind`. To get the next page,
-    /// pass the last entry as `after`.
+    /// Lists up to 1,000 stored states of servers whose protocol name is `kind`. To get the next
+    /// page, pass the last entry as `after`.
     ///
     /// # Errors
     /// Returns [`StoreError::Unavailable`] if the store does not answer.
@@ -144,8 +145,8 @@ impl Store {
         self.scan(kind, None, after).await
     }
 
-    /// Like [`states`](Self::states), but only lists states that have an alarm, earliest alarm
-    /// first.
+    /// Like [`states`](Self::states), but only lists states that have an alarm set, starting with
+    /// the earliest alarm.
     ///
     /// # Errors
     /// Returns [`StoreError::Unavailable`] if the store does not answer.

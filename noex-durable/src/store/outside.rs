@@ -23,14 +23,14 @@ const ADDRESS_BYTES_MAX: usize = 2_048;
 
 impl Store {
     /// Stores a durable message, for example before a web handler responds with 202. The closure
-    /// `cast` builds the message, with the same methods as `cx.deliver`. This node need not host
-    /// the receiver.
+    /// `cast` builds the message, using the same methods as with `cx.deliver`. The receiver does
+    /// not have to run on this node.
     ///
     /// # Delivery
-    /// After `Ok`, the message changes the receiver's state exactly once. It is handled after the
-    /// messages from this method and from [`prepare`](Self::prepare) that were stored before it.
-    /// For each receiver, all of these messages count as coming from one sender: if one fails, the
-    /// later ones wait.
+    /// Once this method returns `Ok`, the message is applied to the receiver's state exactly once.
+    /// It is handled after any messages that were stored earlier by this method or by
+    /// [`prepare`](Self::prepare). A receiver treats all of these messages as coming from a single
+    /// sender, so a message that fails holds up the later ones.
     ///
     /// # Errors
     /// Returns [`StoreError::Unconfirmed`] if the store does not answer within 30 s, or if this
@@ -90,9 +90,10 @@ impl Store {
     /// are the same as for [`deliver`](Self::deliver).
     ///
     /// # Delivery
-    /// If the transaction commits, no matter how late, each execution of the statement changes the
-    /// receiver's state exactly once. Otherwise the message is never handled. The message is
-    /// handled after the messages that were committed before its statement ran.
+    /// If the transaction commits, no matter how late, the message is applied to the receiver's
+    /// state exactly once for each execution of the statement. If the transaction does not commit,
+    /// the message is never handled. Messages that were committed before the statement ran are
+    /// handled first.
     ///
     /// # Errors
     /// Returns [`StoreError::TooLarge`] if the message exceeds 2 MiB, [`StoreError::Codec`] if it
@@ -164,9 +165,10 @@ pub struct PreparedMessage {
 }
 
 impl PreparedMessage {
-    /// Returns the SQL statement, a single `INSERT` that is the same for all messages of a store.
-    /// The statement fails if you run it against another store's database. The role that runs it
-    /// needs the `INSERT` privilege on `noex_message` and the `SELECT` privilege on `noex_store`.
+    /// Returns the SQL statement, a single `INSERT` that is the same for every message sent to a
+    /// given store. The statement fails if you run it against another store's database. The role
+    /// that runs it needs the `INSERT` privilege on `noex_message` and the `SELECT` privilege on
+    /// `noex_store`.
     #[must_use]
     pub const fn sql(&self) -> &'static str {
         self.insert.sql

@@ -9,7 +9,8 @@ use crate::backend::{StateInfo, StoreError};
 use crate::messages::ServerId;
 
 /// Identifies a stored state: the key of an entity, the name of a server, a `&StateInfo` or a
-/// `&ServerId`. The last two also work for a key that no longer decodes.
+/// `&ServerId`. A `&StateInfo` or `&ServerId` works even if the stored key can no longer be
+/// decoded.
 pub trait StateKey {
     /// Returns the stored bytes of the key.
     #[doc(hidden)]

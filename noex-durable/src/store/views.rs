@@ -27,12 +27,14 @@ impl Store {
     /// get the next page, pass the last key as `after`. An empty page marks the end.
     ///
     /// Views are sorted by their encoded keys: unsigned integers are in ascending order, and
-    /// shorter strings come first. If a view's JSON would not decode to the view that this program
-    /// computes, for example because an older program wrote it, the view is computed from the
-    /// stored state. If the view can be neither decoded nor computed, it is logged and skipped.
+    /// shorter strings come first. A view's stored JSON may not decode to the value that this
+    /// program would compute, for example because an older version wrote it. In that case, the view
+    /// is recomputed from the stored state. If the view can be neither decoded nor computed, it is
+    /// logged and skipped.
     ///
     /// # Errors
-    /// Returns [`StoreError::Unavailable`], or [`StoreError::Codec`] if `after` can't be encoded.
+    /// Returns [`StoreError::Unavailable`] if the store does not answer, or [`StoreError::Codec`]
+    /// if `after` can't be encoded.
     ///
     /// # Examples
     /// ```
@@ -96,8 +98,8 @@ impl Store {
     /// `None` if none is stored. See [`views`](Self::views).
     ///
     /// # Errors
-    /// Returns [`StoreError::Unavailable`], or [`StoreError::Codec`] if this program can neither
-    /// decode nor compute the view.
+    /// Returns [`StoreError::Unavailable`] if the store does not answer, or [`StoreError::Codec`]
+    /// if this program can neither decode nor compute the view.
     pub async fn view<S: HasView<View: DeserializeOwned>>(
         &self,
         key: impl StateKey,

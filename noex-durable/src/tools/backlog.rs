@@ -5,10 +5,10 @@ use std::time::Duration;
 use crate::backend::{BackendError, StoreError, StoredTime};
 use crate::store::Store;
 
-/// The durable messages and timers that are waiting for the servers of one kind, on all nodes. A
-/// timer only counts once it is due.
+/// The durable messages and timers that are waiting to be handled by one kind of server, across all
+/// nodes. A timer only counts once it is due.
 ///
-/// The [jobs](crate::MessageFilter::jobs) of a function have the kind `noex.job:OWNER.FUNCTION`.
+/// For [jobs](crate::MessageFilter::jobs), the kind is `noex.job:OWNER.FUNCTION`.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Backlog {
@@ -38,11 +38,13 @@ impl Backlog {
 }
 
 impl Store {
-    /// Returns the backlog of each kind that has one, sorted by kind. The store has to count the
-    /// messages, so this method is slower when the backlog is large.
+    /// Returns the backlog of each kind of server or job, sorted by kind. Kinds without a backlog
+    /// are omitted. The store has to count the messages, so this method is slower when the backlog
+    /// is large.
     ///
     /// # Errors
-    /// Returns [`StoreError::Unavailable`] if the store does not answer, or this node has no lease.
+    /// Returns [`StoreError::Unavailable`] if the store does not answer, or if this node has no
+    /// lease.
     pub async fn backlog(&self) -> Result<Vec<Backlog>, StoreError> {
         let now = match self.leases.lease() {
             Some(lease) => StoredTime::ceil(lease.now()),

@@ -34,21 +34,22 @@ pub struct CheckReport {
     /// The number of states that contain values unknown to this program. The program would drop
     /// these values the next time it changes the state.
     pub dropping: u64,
-    /// Maps the path of each unknown value, such as `items[].note`, to the number of states that
-    /// contain it. Limited to the 1,000 least deeply nested paths.
+    /// The stored values that this program doesn't recognize. Maps each value's path, such as
+    /// `items[].note`, to the number of states that contain it. Only the 1,000 shallowest paths are
+    /// included.
     pub dropped: BTreeMap<String, u64>,
     /// For an entity type, the number of states that are stored under a name instead of a key.
     /// These states can be loaded. They exist either because the type also runs as a named server
-    /// or as a child, or because its keys used to be strings. In the latter case, no call can reach
-    /// them.
+    /// or as a supervisor's child, or because the type's keys used to be strings. States left over
+    /// from string keys can't be reached by any call.
     pub named: u64,
     /// The total number of log entries across all states.
     pub entries: u64,
     /// The number of messages and timers that are waiting for servers of this type.
     pub messages: u64,
     /// The number of log entries, messages and timers that this program can't decode, plus the
-    /// number of states for which it computes a bad view. Views that an index would reject are not
-    /// detected.
+    /// number of states that produce a bad view. The check does not detect views that a database
+    /// index would reject.
     pub unusable: u64,
     /// The errors for the first 1,000 items counted in `unusable`. Each error includes the key.
     pub unusable_errors: Vec<String>,
@@ -66,19 +67,19 @@ pub struct FailedState {
 }
 
 impl Store {
-    /// Loads each stored state of `S` as its server would, including its migration. This method
-    /// doesn't start any servers or modify the store, so the servers can keep running in the
-    /// meantime.
+    /// Checks that each stored state of `S` can be loaded, running the same decoding and migration
+    /// as a starting server. This method doesn't start any servers or modify the store, so the
+    /// servers can keep running in the meantime.
     ///
-    /// A state fails the check if it can't be decoded, if it has a newer format, or if its code
-    /// panics. The state of an entity also fails if its key is neither a value of the key type nor
-    /// a [name](CheckReport::named).
+    /// A state fails the check if it can't be decoded, if it has a newer format, or if loading it
+    /// panics. An entity's state also fails if its stored key is neither a valid value of the
+    /// entity's key type nor a server [name](CheckReport::named).
     ///
     /// The check also computes every view, and decodes every log entry, pending message and timer;
     /// see [`CheckReport::unusable`].
     ///
-    /// With `NOEX_CHECK_STORE=1`, a program under `#[noex::main]` runs this check for all its
-    /// durable types instead of starting normally.
+    /// If `NOEX_CHECK_STORE=1` is set, a program that uses `#[noex::main]` runs this check for all
+    /// its durable types instead of starting normally.
     ///
     /// # Errors
     /// Returns [`StoreError::Unavailable`] if the store does not answer.

@@ -13,15 +13,16 @@ use crate::store::Store;
 /// The log target of the other lines about jobs.
 const LOG: &str = "noex_gen_server::durable::jobs";
 
-/// Changes how the jobs of one function run, on all nodes. Created by [`Store::job_control`].
+/// A handle for controlling how the jobs of one `#[job]` function run across all nodes. Created by
+/// [`Store::job_control`].
 ///
-/// A change takes effect within about a second. It is stored, so it survives deployments until you
-/// undo it. Running attempts continue.
+/// A change takes effect within about a second. Changes are stored, so they survive deployments and
+/// stay in effect until you undo them. Attempts that are already running continue.
 ///
 /// # Errors
 /// Each change fails with [`StoreError::Refused`] if no node has ever hosted the function, if the
-/// function lacks the option that the change needs, or if the key or the value is not valid. After
-/// [`StoreError::Unavailable`], the change may have been stored, and it is safe to retry.
+/// function lacks the option that the change needs, or if the key or the value is not valid. If the
+/// error is [`StoreError::Unavailable`], the change may still have been stored. Retrying is safe.
 ///
 /// # Examples
 /// ```
@@ -40,7 +41,7 @@ pub struct JobControl {
     target: Adjustment,
 }
 
-/// An operator's setting for a job function. Returned by [`Store::job_settings`].
+/// A setting that an operator has applied to a job function. Returned by [`Store::job_settings`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct JobSetting {
@@ -52,7 +53,7 @@ pub struct JobSetting {
     pub is_paused: bool,
     /// The limit that replaces the declared one.
     pub limit: Option<usize>,
-    /// The rate that replaces the declared one, such as `10/s`.
+    /// A rate, such as `10/s`, that overrides the rate declared on the job function.
     pub rate: Option<String>,
 }
 
@@ -62,9 +63,9 @@ pub struct JobSetting {
 pub enum JobScope {
     /// All jobs of the function, taken together.
     Function,
-    /// The jobs of each key, unless the key has its own setting.
+    /// The setting applies to each key that doesn't have a setting of its own.
     EachKey,
-    /// The jobs of a single key. Contains the key as JSON.
+    /// The setting applies to the jobs with one specific key. Contains the key as JSON.
     Key(String),
 }
 
@@ -114,31 +115,32 @@ impl JobControl {
         control
     }
 
-    /// Selects the default limit and rate of the `per` option, which apply to every key that has no
-    /// setting of its own.
+    /// Selects the default per-key limit and rate of a function that has the `per` option. These
+    /// defaults apply to every key that has no setting of its own.
     pub fn each_key(&self) -> Self {
         let mut control = self.clone();
         control.target.each_key = true;
         control
     }
 
-    /// Pauses the jobs, so that no new attempt starts. Jobs are still stored, and `give_up_after`
-    /// still applies. This method waits one second for the other nodes to see the change. If the
-    /// store is slow, an attempt that was about to start can still start afterwards.
+    /// Pauses the jobs, so that no new attempt starts. New jobs are still stored, and
+    /// `give_up_after` still applies. This method waits one second for the other nodes to see the
+    /// change. If the store is slow, an attempt that was about to start can still start afterwards.
     pub async fn pause(&self) -> Result<(), StoreError> {
         self.apply(|change| change.paused = Some(true)).await
     }
 
-    /// Resumes paused jobs. A function and its keys are paused and resumed independently.
+    /// Resumes paused jobs. Pausing or resuming a whole function is independent of pausing or
+    /// resuming its individual keys.
     pub async fn resume(&self) -> Result<(), StoreError> {
         self.apply(|change| change.paused = Some(false)).await
     }
 
     /// Resumes a paused function, and starts its queued jobs at about 100 per second. Later jobs
-    /// follow at an increasing rate. Call [`resume`](Self::resume) to let the rest start
+    /// start at an increasing rate. Call [`resume`](Self::resume) to let all remaining jobs start
     /// immediately.
     ///
-    /// This method fails if a single key is selected. Give the key [a rate](Self::set_rate)
+    /// This method fails if a single key is selected. Set [a rate](Self::set_rate) for that key
     /// instead.
     pub async fn resume_gradually(&self) -> Result<(), StoreError> {
         self.apply(|change| {
@@ -160,7 +162,8 @@ impl JobControl {
         self.apply(|change| change.rate = Some(rate.into())).await
     }
 
-    /// Restores the declared limit and rate. Paused jobs stay paused.
+    /// Resets the limit and rate to the values declared on the job function. Paused jobs stay
+    /// paused.
     pub async fn reset(&self) -> Result<(), StoreError> {
         self.apply(|change| change.reset = true).await
     }

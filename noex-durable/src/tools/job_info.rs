@@ -12,9 +12,9 @@ use crate::jobs::JobRow;
 /// The size in bytes after which the text of a step's value is cut.
 const VALUE_SIZE_MAX: usize = 4 << 10;
 
-/// The progress of a job, as listed by [`Store::messages`](crate::Store::messages). The sender of
-/// its [`WaitingMessage`](crate::WaitingMessage) is the job's owner, and the cast contains the
-/// job's arguments.
+/// The progress of a job, as listed by [`Store::messages`](crate::Store::messages). In the
+/// enclosing [`WaitingMessage`](crate::WaitingMessage), the sender is the job's owner, and the cast
+/// contains the job's arguments.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct JobInfo {
@@ -25,8 +25,9 @@ pub struct JobInfo {
     /// The name and the value of each stored step, oldest first. Each value is human-readable text,
     /// truncated to 4 KiB. Steps beyond the first 256 KiB may be omitted.
     pub steps: Vec<(String, String)>,
-    /// The time after which the job's step IDs may have expired, so that a retry can repeat the
-    /// effect of the next step. `None` until the first attempt starts.
+    /// The time until which the job is safe to retry. After this time, the job's step IDs may have
+    /// expired, so a retry can repeat the side effects of the next step. `None` until the first
+    /// attempt starts.
     pub safe_until: Option<SystemTime>,
 }
 

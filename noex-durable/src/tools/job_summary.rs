@@ -12,8 +12,8 @@ use crate::jobs::{JobOutcome, Span, Summary};
 use crate::store::{StateKey, Store};
 
 /// The record of a finished job. If a job failed or crashed, its summary is kept for a day. If the
-/// job function has `keep`, every job's summary is kept for that long. A summary never contains the
-/// job's arguments or the values of its steps.
+/// job function has the `keep` option, every job's summary is kept for the duration set by that
+/// option. A summary never contains the job's arguments or the values of its steps.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct JobSummary {
@@ -29,15 +29,15 @@ pub struct JobSummary {
     pub ended: SystemTime,
     /// The number of attempts that failed or crashed.
     pub failures: u32,
-    /// The job's first 10 and last 22 attempts. Each is named after its outcome: `done`, `failed`,
-    /// `crashed` or `interrupted`.
+    /// The job's first 10 and last 22 attempts. The name of each entry is the attempt's outcome:
+    /// `done`, `failed`, `crashed` or `interrupted`.
     pub attempts: Vec<JobSpan>,
-    /// The job's last 100 stored steps, if the job function has `keep`.
+    /// The job's last 100 stored steps, if the job function has the `keep` option.
     pub steps: Vec<JobSpan>,
-    /// The cause of the job's first failure, if the job function has `keep`.
+    /// The cause of the job's first failure, if the job function has the `keep` option.
     pub first_error: Option<String>,
-    /// The cause of the job's last failure, or the reason it gave up, if the job function has
-    /// `keep`.
+    /// The cause of the job's last failure, or the reason it gave up, if the job function has the
+    /// `keep` option.
     pub last_error: Option<String>,
     row: RequestHash,
 }
@@ -50,7 +50,8 @@ pub struct JobSpan {
     pub name: String,
     /// When the attempt or step started.
     pub began: SystemTime,
-    /// When the attempt or step finished. For a crash, this is when another node noticed it.
+    /// When the attempt or step finished. If the attempt crashed, this is the time at which another
+    /// node noticed the crash.
     pub ended: SystemTime,
 }
 

@@ -16,9 +16,9 @@ use crate::jobs::{error_group, job_kind};
 use crate::messages::has_cast;
 use crate::store::StateKey;
 
-/// Selects durable messages, timers and jobs that are waiting in the store, for
-/// [`Store::messages`](crate::Store::messages) and the methods that count, park, retry and discard
-/// them. A message is selected if it meets all conditions.
+/// Selects durable messages, timers and jobs that are waiting in the store. Pass a filter to
+/// [`Store::messages`](crate::Store::messages), or to the methods that count, park, retry and
+/// discard messages. A message is selected if it meets all of the filter's conditions.
 ///
 /// A filter doesn't refer to Rust types, so it also finds messages for casts and servers that no
 /// longer exist in the program.
@@ -58,7 +58,7 @@ pub struct MessageFilter {
 }
 
 impl MessageFilter {
-    /// Selects all messages and timers for the servers with the protocol name `kind`, including the
+    /// Selects all messages and timers for the servers whose protocol name is `kind`, including the
     /// timers that are not due yet.
     pub fn new(kind: &str) -> Self {
         Self {
@@ -101,8 +101,8 @@ impl MessageFilter {
         Self::new(&job_kind(owner, function))
     }
 
-    /// Selects a single listed message or job. For a timer, this selects whichever of the
-    /// receiver's timers currently has the same name.
+    /// Selects only the given message or job. If `message` is a timer, the filter selects the
+    /// receiver's current timer with that name.
     pub fn only(message: &WaitingMessage) -> Self {
         Self::new(&message.receiver.kind).id(message.position())
     }
@@ -123,7 +123,7 @@ impl MessageFilter {
         self.sender_kind(kind)
     }
 
-    /// Keeps only the messages from the servers with the protocol name `kind`.
+    /// Keeps only the messages from the servers whose protocol name is `kind`.
     pub fn sender_kind(mut self, kind: &str) -> Self {
         self.sender_kind = Some(kind.into());
         self
@@ -143,9 +143,9 @@ impl MessageFilter {
         self
     }
 
-    /// Keeps only the messages whose last failure was this `error`, or an error that differs from
-    /// it only in numbers, IDs and email addresses. Error codes, as in `status 503`, must match
-    /// exactly.
+    /// Keeps only the messages whose most recent error matches `error`. The comparison ignores
+    /// differences in numbers, IDs and email addresses, but error codes such as `status 503` must
+    /// match exactly.
     pub fn error(mut self, error: &str) -> Self {
         self.error_group = Some(error_group(error));
         self.failed()

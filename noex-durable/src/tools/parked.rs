@@ -18,8 +18,8 @@ use crate::store::Store;
 /// The size in bytes after which the text of a cast is cut.
 const CAST_SIZE_MAX: usize = 4 << 10;
 
-/// A durable message or a timer that is not retried until [`Store::retry`] is called. Later
-/// messages from the same sender to the same receiver wait behind it.
+/// A durable message or timer that has been parked, which means that it is not retried until you
+/// call [`Store::retry`]. Later messages from the same sender to the same receiver wait behind it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct ParkedMessage {
@@ -30,13 +30,13 @@ pub struct ParkedMessage {
     /// The number of failed attempts. This is 0 if an operator parked the message before any
     /// failure.
     pub failures: u32,
-    /// The cause of the last failure, or an empty string.
+    /// The cause of the last failure, or an empty string if there is none.
     pub error: String,
-    /// When the message was sent, or the timer's due time.
+    /// The time at which the message was sent. For a timer, this is the due time.
     pub since: SystemTime,
     /// The cast and its arguments, as human-readable text, truncated to 4 KiB.
     pub cast: String,
-    /// The schedule, if it is a recurring timer.
+    /// The timer's schedule, if this is a recurring timer.
     pub every: Option<Every>,
     #[doc(hidden)]
     pub id: MessageId,
@@ -45,7 +45,7 @@ pub struct ParkedMessage {
 }
 
 impl Store {
-    /// Lists up to 256 parked messages and timers for the servers with the protocol name `kind`,
+    /// Lists up to 256 parked messages and timers for the servers whose protocol name is `kind`,
     /// ordered by receiver. To get the next page, pass the last entry as `after`. An empty page
     /// marks the end. [`backlog`](Self::backlog) shows which kinds have parked messages, and
     /// [`messages`](Self::messages) also lists messages that are not parked.
@@ -86,26 +86,27 @@ impl Store {
         Ok(rows.collect())
     }
 
-    /// Retries a parked message within about a second. If it keeps failing, it backs off and is
-    /// parked again.
+    /// Retries a parked message within about a second. If the message keeps failing, it is retried
+    /// with backoff and eventually parked again.
     ///
     /// Returns `false`, and changes nothing, if the message is no longer parked.
     ///
     /// # Errors
-    /// Returns [`StoreError::Unavailable`] if the store does not answer. The request may have taken
-    /// effect.
+    /// Returns [`StoreError::Unavailable`] if the store does not answer. The operation may still
+    /// have taken effect.
     pub async fn retry(&self, message: &ParkedMessage) -> Result<bool, StoreError> {
         self.settle(message, RowVerdict::Retry).await
     }
 
     /// Removes a parked message, so that later messages from its sender are handled. The sender is
-    /// not notified, but the owner of a job with `give_up_after` gets `GaveUp`.
+    /// not notified. However, if the message is a job with `give_up_after`, the job's owner
+    /// receives `GaveUp`.
     ///
     /// Returns `false`, and changes nothing, if the message is no longer parked.
     ///
     /// # Errors
-    /// Returns [`StoreError::Unavailable`] if the store does not answer. The request may have taken
-    /// effect.
+    /// Returns [`StoreError::Unavailable`] if the store does not answer. The operation may still
+    /// have taken effect.
     pub async fn discard(&self, message: &ParkedMessage) -> Result<bool, StoreError> {
         self.settle(message, message.removal).await
     }

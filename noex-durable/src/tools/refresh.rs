@@ -30,28 +30,29 @@ pub struct RefreshReport {
     /// states that can't be loaded.
     pub failed: u64,
     /// The number of states that could not be rewritten, because another version of the program
-    /// changed them during every attempt.
+    /// changed them concurrently on every attempt.
     pub busy: u64,
-    /// The number of states with a [bad view](noex_gen_server::HasView). Their view is stored as
-    /// `null`. These states are also counted as rewritten or unchanged.
+    /// The number of states that produce a [bad view](noex_gen_server::HasView). For these states,
+    /// `null` is stored in place of the view. These states are also counted as rewritten or
+    /// unchanged.
     pub bad_views: u64,
 }
 
 impl Store {
     /// Rewrites each stored state of `S` in the format that this program writes. Call this method
     /// after the program is deployed to all nodes. Once [`check`](Self::check) reports no states in
-    /// an old format, you can remove the migration from that format. This method also stores each
-    /// [view](noex_gen_server::HasView) that is missing or outdated.
+    /// an old format, you can delete the migration code for that format. This method also stores
+    /// each [view](noex_gen_server::HasView) that is missing or outdated.
     ///
     /// This method works on any node, even while the servers are running. It doesn't start any
-    /// servers or cause any calls to fail, and it preserves alarms. States are written in batches
-    /// of up to 256, one batch at a time. Stored fields that are unknown to this program are kept
+    /// servers or cause any calls to fail, and it preserves alarms. States are written in
+    /// sequential batches of up to 256. Stored fields that are unknown to this program are kept
     /// until you call [`drop_fields`](Self::drop_fields) or the state changes.
     ///
     /// # Errors
     /// Returns [`StoreError::Unavailable`] if the store does not answer. Some states may already
     /// have been rewritten. Returns [`StoreError::Invalid`] if `S` has a view but the store has no
-    /// table for it.
+    /// table for the view.
     ///
     /// # Cancel safety
     /// If the future is dropped, each state is either rewritten or left unchanged. Call this method
@@ -61,11 +62,13 @@ impl Store {
     }
 
     /// Like [`refresh`](Self::refresh), but also removes stored values that are unknown to this
-    /// program. List them in `paths`, in the form that [`check`](Self::check) reports. If a state
-    /// contains an unknown value that is not in `paths`, the state keeps all its unknown values.
+    /// program. List the values to remove in `paths`, using the path syntax that
+    /// [`check`](Self::check) reports. If a state contains an unknown value that is not in `paths`,
+    /// the state keeps all its unknown values.
     ///
-    /// A server that was already running still holds the removed values. If it sets or handles an
-    /// alarm before its state changes, it writes them back, so run the check again afterwards.
+    /// A server that was already running still has the removed values in memory. If that server
+    /// sets or handles an alarm before its state changes, it writes the values back to the store.
+    /// You should therefore run `check` again afterwards.
     ///
     /// # Errors
     /// Fails with the same errors as [`refresh`](Self::refresh).

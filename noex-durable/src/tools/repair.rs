@@ -36,8 +36,8 @@ pub enum Repair {
     NotBroken,
     /// Nothing was changed, because there is no such state.
     Missing,
-    /// Nothing was changed, because another program or another repair wrote the state after it was
-    /// read, or is currently writing it.
+    /// Nothing was changed, because another program or another repair has written the state since
+    /// this repair read it, or is writing it right now.
     Conflict,
 }
 

@@ -23,16 +23,16 @@ pub struct WaitingMessage {
     pub receiver: ServerId,
     /// The message's sender, the name of the timer, or the owner of the job.
     pub source: MessageSource,
-    /// The status, which says when the next attempt happens.
+    /// The message's status, which indicates when the next attempt will happen.
     pub status: MessageStatus,
-    /// When the message was sent, or the timer's due time.
+    /// The time at which the message was sent. For a timer, this is the due time.
     pub since: SystemTime,
     /// The name of the cast's method, such as `send_mail`. It is `None` if the data is damaged, or
     /// if the cast is not a variant of an enum.
     pub method: Option<String>,
     /// The cast and its arguments, as human-readable text, truncated to 4 KiB.
     pub cast: String,
-    /// The schedule, if it is a recurring timer.
+    /// The timer's schedule, if this is a recurring timer.
     pub every: Option<Every>,
     /// When a recurring timer last fired.
     pub last_run: Option<SystemTime>,
@@ -45,19 +45,21 @@ pub struct WaitingMessage {
     id: MessageId,
 }
 
-/// The status of a [`WaitingMessage`], which says when its next attempt happens.
+/// The status of a [`WaitingMessage`], which indicates when the next attempt to handle it will
+/// happen.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum MessageStatus {
-    /// The message has not failed. It is waiting for its receiver, for an earlier message from the
-    /// same sender, or for its timer's due time. Its handler may be running.
+    /// The message has not failed. It is waiting for the receiver to handle it, is queued behind an
+    /// earlier message from the same sender, or is a timer that is not due yet. The handler may
+    /// already be running.
     Waiting,
-    /// The message has failed, and is retried at or after this time. If an operator skipped the
-    /// backoff, or the message is only waiting for its key's turn, the time is equal to
-    /// [`since`](WaitingMessage::since).
+    /// The message has failed, and is retried at or after this time. The time equals
+    /// [`since`](WaitingMessage::since) if an operator skipped the backoff, or if the message is
+    /// only waiting for its turn under a per-key limit or rate.
     RetryAt(SystemTime),
-    /// The message is not handled until an operator retries it. A parked message without failures
-    /// was parked by an operator.
+    /// The message is not handled until an operator retries it. If a parked message has no
+    /// failures, an operator parked it manually.
     Parked,
     /// The message is a job, and an attempt has started. If the job's node crashes, the status
     /// stays `Running` until another node takes over the job.
@@ -93,8 +95,8 @@ impl Store {
     /// by source, and then by the order in which they were sent. To get the next page, pass the
     /// last entry as `after`. An empty page marks the end.
     ///
-    /// Unless the filter specifies a receiver or only selects parked messages, any method that
-    /// takes a filter may scan all messages of the filter's kind. These methods keep one page in
+    /// Any method that takes a filter may scan all messages for the filter's `kind`, unless the
+    /// filter specifies a receiver or selects only parked messages. These methods keep one page in
     /// memory at a time. Methods that modify messages may also keep the IDs of the selected rows in
     /// memory.
     ///
@@ -153,8 +155,8 @@ impl Store {
     /// This method waits a few seconds for the receivers, and then returns how many of the selected
     /// messages are parked. Messages that were handled in the meantime are not counted.
     ///
-    /// If an aborted handler had side effects outside its commit, such as a request to another
-    /// service, they are not rolled back.
+    /// Side effects that an aborted handler caused outside the store, such as a request to another
+    /// service, are not rolled back.
     ///
     /// # Errors
     /// Fails with the same errors as [`messages`](Self::messages), and with
@@ -164,8 +166,8 @@ impl Store {
         self.select(filter).await?.park().await
     }
 
-    /// Retries the parked messages that `filter` selects, and returns how many there are. They are
-    /// retried within about a second.
+    /// Retries the parked messages that `filter` selects, and returns the number of these messages.
+    /// The retries happen within about a second.
     ///
     /// Retrying a job after its [`safe_until`](crate::JobInfo::safe_until) time can repeat a side
     /// effect. This method does not check that time.
@@ -178,7 +180,7 @@ impl Store {
     }
 
     /// Like [`retry_messages`](Self::retry_messages), but also skips the backoff of failed messages
-    /// that are waiting for a retry. Their failures still count.
+    /// that are waiting for a retry. Their failure counts are not reset.
     ///
     /// # Errors
     /// Fails with the same errors as [`messages`](Self::messages). Some of the messages may have
@@ -188,13 +190,13 @@ impl Store {
     }
 
     /// Removes the messages and timers that `filter` selects, and aborts their running handlers.
-    /// Their senders are not notified, but the owner of a job with `give_up_after` gets `GaveUp`.
-    /// Messages that are not parked yet are [parked](Self::park_messages) first, which takes a few
-    /// seconds.
+    /// Their senders are not notified. However, if a job with `give_up_after` is removed, its owner
+    /// receives `GaveUp`. Messages that are not parked yet are [parked](Self::park_messages) first,
+    /// which takes a few seconds.
     ///
-    /// Returns the number of removed messages. None of them has changed its receiver's state. A
-    /// message that is handled in the meantime is not counted. If you call this method while
-    /// upgrading noex, see "Upgrading to 0.1.2" in `noex::guide`.
+    /// Returns the number of removed messages. None of the removed messages has changed its
+    /// receiver's state. A message that is handled in the meantime is not counted. If you call this
+    /// method while upgrading noex, see "Upgrading to 0.1.2" in `noex::guide`.
     ///
     /// # Errors
     /// Fails with the same errors as [`messages`](Self::messages). Some of the messages may have

@@ -16,7 +16,8 @@ use crate::plan::{MoveNotice, Settings};
 /// [`DistributedSupervisor::builder`].
 ///
 /// # Examples
-/// Two nodes of a test cluster share three workers. When one node crashes, the other runs them all:
+/// Three workers are spread across the two nodes of a test cluster. When one node crashes, the
+/// other node runs all three:
 /// ```
 /// use std::time::Duration;
 ///
@@ -79,7 +80,8 @@ pub(crate) struct Workers {
 }
 
 impl DistributedSupervisor {
-    /// Returns a builder for a supervisor without children. `name` must be the same on all nodes.
+    /// Returns a builder for a supervisor that has no children yet. `name` must be the same on all
+    /// nodes.
     pub fn builder(name: impl Into<Arc<str>>) -> DistributedSupervisorBuilder {
         DistributedSupervisorBuilder {
             name: name.into(),
@@ -95,8 +97,8 @@ impl DistributedSupervisor {
         }
     }
 
-    /// Returns a builder for a dynamic supervisor. Start and terminate its children at runtime,
-    /// from any node, with [`DynamicChildren`](crate::DynamicChildren).
+    /// Returns a builder for a dynamic supervisor. Use [`DynamicChildren`](crate::DynamicChildren)
+    /// to start and terminate the supervisor's children at runtime from any node.
     ///
     /// `describe` receives a child's ID and arguments. It runs on the child's node before each
     /// start, and must not block. If it panics, or the arguments can't be decoded, that start
@@ -104,13 +106,13 @@ impl DistributedSupervisor {
     ///
     /// Dynamic children restart and move like fixed children, with two differences:
     ///
-    /// - A child that exits and is not restarted is removed. A permanent child that has run is
-    ///   kept, even if a later `init` returns `ExitReason::Normal`.
-    /// - If a node is lost within 10 s of starting a child, the child may be the cause. After the
-    ///   second such loss in a row, its next start is delayed by 30 to 60 s. The delay doubles each
-    ///   time, up to an hour. If only one host is left, the first loss already delays the start, by
-    ///   15 to 30 s. Meanwhile, calls wait until their timeout, and then fail with
-    ///   `CallError::Draining`.
+    /// - A child that exits and is not restarted is removed. A permanent child that has started at
+    ///   least once is kept, even if a later `init` returns `ExitReason::Normal`.
+    /// - If a node is lost within 10 s of starting a child, the child may be the cause. If this
+    ///   happens twice in a row, the child's next start is delayed by 30 to 60 s. The delay doubles
+    ///   each time, up to an hour. If only one node still runs the supervisor, the start is delayed
+    ///   by 15 to 30 s after the very first loss. During a delay, calls to the child wait until
+    ///   their timeout expires, and then fail with `CallError::Draining`.
     ///
     /// If the node has a store, the list of children is kept there, and all nodes that run the
     /// supervisor need the same store. No other supervisor's name may start with `name/`.
@@ -172,36 +174,37 @@ impl DistributedSupervisorBuilder {
     /// A crash counts as a failure, and so does a start that fails or times out. The count resets
     /// once the child has run for 5 s. Passing 0 has the same effect as passing 1.
     ///
-    /// If the child is a supervisor, the failures of each local worker below it count too, no
-    /// matter how slowly they occur. The whole tree moves when a worker fails in `init` during a
-    /// restart, provided that the worker has then failed at least `failures` times in a row. A
-    /// worker that hangs in `init` only fails if its start has a
+    /// If the child is a supervisor, the failures of each local worker in its tree count too, no
+    /// matter how far apart they are. The whole tree moves to another node when a worker's `init`
+    /// fails during a restart and that worker has failed at least `failures` times in a row. A
+    /// hanging `init` only counts as a failure if the worker has a start
     /// [timeout](noex_gen_server::Start::timeout).
     ///
-    /// The child moves, with its mailbox, when its restart is due. The nodes whose supervisors
-    /// include the child are tried in turn. If there is no other node, the child restarts on this
-    /// node.
+    /// The child moves when its next restart is due, and takes its mailbox with it. Each node whose
+    /// supervisor includes the child is tried in turn. If there is no other node, the child
+    /// restarts on this node.
     ///
-    /// After giving up a child, a node remembers the child's failure count and backoff for ten
-    /// minutes. During that time, rebalancing moves no children to that node.
+    /// After a failing child has moved away, its previous node remembers the child's failure count
+    /// and backoff for ten minutes. During that time, rebalancing does not move any children to
+    /// that node.
     pub const fn move_after(mut self, failures: u32) -> Self {
         self.move_after = Some(failures);
         self
     }
 
-    /// Detects a dynamic child that aborts its node more than 10 s after each start, for example by
-    /// overflowing the stack or running out of memory, and delays its restarts. By default, such a
-    /// child crashes one node after another.
+    /// Delays the restarts of a dynamic child that repeatedly aborts its node more than 10 s after
+    /// starting. A stack overflow or running out of memory can cause such an abort. By default,
+    /// such a child crashes one node after another.
     ///
     /// For each child, noex counts the nodes that were lost while running it. The count resets once
-    /// the child has run on one node for 15 minutes. When a child's count is at least three, and
-    /// higher than that of every other child on the lost node, `noex status` reports the child, and
-    /// its start is delayed. The delay is 30 to 60 s at a count of three, and doubles with each
-    /// further loss, up to an hour. Expect about ten crashes in the first hour.
+    /// the child has run on one node for 15 minutes. If a child's count is at least three and is
+    /// higher than that of every other child on the lost node, the child's next start is delayed
+    /// and `noex status` reports it. The first delay is 30 to 60 s. The delay doubles each time
+    /// another node is lost, up to an hour. Expect about ten crashes in the first hour.
     ///
-    /// A healthy child can be delayed too: if nodes keep crashing for another reason, or if only
-    /// one host is left and the child is tied for the highest count, with a count of at least two.
-    /// Set this option on all hosts.
+    /// A healthy child can be delayed too if nodes keep crashing for another reason. The same can
+    /// happen if only one node still runs the supervisor, and the child's count is at least two and
+    /// tied for the highest. Set this option on every node that runs the supervisor.
     pub const fn detect_late_aborts(mut self) -> Self {
         self.detects_late_aborts = true;
         self
@@ -210,17 +213,18 @@ impl DistributedSupervisorBuilder {
     /// Runs each [temporary](noex_supervisor::Restart::Temporary) dynamic child at most once. That
     /// includes tasks, which are temporary by default. Other children are not affected.
     ///
-    /// By default, `Temporary` only covers the child's own exit: if its node is lost or stops, the
-    /// child starts again on another node. With this option, the child never moves, and is removed
-    /// when its node goes away. Only `restart_child` starts it again.
+    /// By default, `Temporary` only prevents a restart when the child itself exits. If its node is
+    /// lost or stops, the child starts again on another node. With this option, the child never
+    /// moves, and is removed when its node goes away. Only `restart_child` starts it again.
     ///
-    /// - `start_child` fails if the child's host stops or is lost during the start, or if all hosts
-    ///   have a share (see `Node::set_share`). After such an error, the child may have run.
-    /// - In a network partition, the child does not start on the other side, but is removed there.
-    ///   Without a store, each side removes the children of the other sides, so the children that
-    ///   are still running are stopped when the partition heals.
-    /// - A host without the option, such as one that runs noex 0.1.7, starts the child again. Rely
-    ///   on the option only once all hosts have it.
+    /// - `start_child` fails if the child's node stops or is lost while the child is starting. It
+    ///   also fails if every node that runs the supervisor has a share configured (see
+    ///   `Node::set_share`). After such an error, the child may have run.
+    /// - During a network partition, nodes that can't reach the child remove it instead of starting
+    ///   it again. Without a store, every side of the partition does this, so children that are
+    ///   still running are stopped when the partition heals.
+    /// - A node that doesn't have this option set, such as one running noex 0.1.7, starts the child
+    ///   again. Only rely on the option once it is set on every node that runs the supervisor.
     ///
     /// # Examples
     /// An import that must not be repeated if its node crashes:
@@ -255,7 +259,7 @@ impl DistributedSupervisorBuilder {
         self
     }
 
-    /// Starts the supervisor on the current node. Does not wait for its children.
+    /// Starts the supervisor on the current node. Does not wait for the children to start.
     ///
     /// Until a child runs for the first time, calls to it fail with `CallError::NoProcess`. To wait
     /// for a child, call `wait_for_holder` on its `Global` name.

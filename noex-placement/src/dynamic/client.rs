@@ -21,12 +21,14 @@ const DEFAULT_TIMEOUT: Duration = Duration::from_mins(1);
 ///
 /// The handle works on any node, whether or not that node runs the supervisor.
 ///
-/// A successful start or termination stays in effect for as long as one node with the supervisor
-/// survives. With a store, it also survives a restart of all nodes. Without a store, each side of a
-/// network partition has its own list of children, and the lists are merged when the network heals.
+/// Once you have successfully started or terminated a child, the change stays in effect as long as
+/// at least one node running the supervisor stays up. If the nodes have a store, the change also
+/// survives a restart of all nodes. Without a store, each side of a network partition has its own
+/// list of children, and the lists are merged when the network heals.
 ///
-/// All methods fail with [`CallError::NoProcess`] if no node runs the supervisor. After any other
-/// [`CallError`], or if the future is dropped, the request may still take effect. Retrying is safe.
+/// All methods fail with [`CallError::NoProcess`] if no node runs the supervisor. If a method fails
+/// with any other [`CallError`], or if its future is dropped, the operation may still take effect.
+/// Retrying is safe.
 ///
 /// # Examples
 /// ```
@@ -105,8 +107,9 @@ impl<A: Wire> DynamicChildren<A> {
         self
     }
 
-    /// Starts a child on one of the nodes, and waits for its `init`. Call the child by the `Global`
-    /// name `supervisor/id`, because its pid changes with each restart or move.
+    /// Starts a child on one of the nodes, and waits for its `init` to finish. Address the child by
+    /// its `Global` name, `supervisor/id`, because its pid changes whenever it restarts or moves to
+    /// another node.
     ///
     /// # Errors
     /// - [`AlreadyStarted`](StartChildError::AlreadyStarted) or
@@ -114,25 +117,26 @@ impl<A: Wire> DynamicChildren<A> {
     ///   child keeps its arguments. If another `start_child` is still waiting for that child's
     ///   `init`, this call waits too.
     /// - [`Start`](StartChildError::Start) or [`Ignored`](StartChildError::Ignored) if the child
-    ///   did not start. It is not added. With
-    ///   [`move_after`](crate::DistributedSupervisorBuilder::move_after), the child is first tried
-    ///   on every node.
+    ///   did not start, in which case it is not added. If
+    ///   [`move_after`](crate::DistributedSupervisorBuilder::move_after) is set, the supervisor
+    ///   tries to start the child on every node before returning the error.
     /// - [`InvalidName`](noex_gen_server::StartError::InvalidName) if the ID is empty, or the
     ///   child's name is longer than 255 bytes.
     /// - [`CallError::TooLarge`] if the encoded arguments are larger than 16 KiB.
-    /// - [`MaxChildren`](StartChildError::MaxChildren) if the list would exceed 4 MiB. Each child
-    ///   takes up the size of its ID and arguments, plus 48 bytes. The limit is lower if the nodes'
-    ///   `message_size_max` is below 1 MiB.
+    /// - [`MaxChildren`](StartChildError::MaxChildren) if the list of children would exceed 4 MiB.
+    ///   Each child takes up the size of its ID and arguments, plus 48 bytes. The limit is lower if
+    ///   the nodes' `message_size_max` is below 1 MiB.
     pub async fn start_child(&self, id: impl AsRef<str>, args: A) -> Result<Pid, StartChildError> {
         let args = encode_value(&args)?;
         let id = id.as_ref().into();
         Box::pin(self.operation()?.start(id, args)).await
     }
 
-    /// Removes a child, and waits until it has exited according to its
-    /// [`Shutdown`](noex_supervisor::Shutdown). Its ID is then free, and messages to it fail with
+    /// Removes a child, stops it according to its [`Shutdown`](noex_supervisor::Shutdown) policy,
+    /// and waits for it to exit. The ID can then be reused, and messages to the child fail with
     /// [`CallError::NoProcess`]. The stored state of a durable child is kept, so a new child with
-    /// this ID continues from that state, and its arguments don't reach `init`.
+    /// the same ID resumes from that state. In that case, the new child's arguments are not passed
+    /// to `init`.
     ///
     /// # Errors
     /// Returns [`TerminateChildError::NotFound`] if there is no such child.
@@ -141,13 +145,13 @@ impl<A: Wire> DynamicChildren<A> {
         Box::pin(self.operation()?.terminate(id)).await
     }
 
-    /// Stops a child if it is running, starts it again without a backoff, and waits for its `init`.
-    /// The child keeps its node, its arguments and its mailbox.
+    /// Stops a child if it is running, starts it again without a backoff, and waits for its `init`
+    /// to finish. The child stays on the same node, and keeps its arguments and its mailbox.
     ///
     /// # Errors
     /// Returns [`RestartChildError::NotFound`] if there is no such child, and
-    /// [`RestartChildError::Restarting`] if it is already starting. After
-    /// [`RestartChildError::Start`], the supervisor keeps trying.
+    /// [`RestartChildError::Restarting`] if it is already starting. If the error is
+    /// [`RestartChildError::Start`], the supervisor keeps trying to start the child.
     pub async fn restart_child(&self, id: impl AsRef<str>) -> Result<Pid, RestartChildError> {
         let id = id.as_ref().into();
         Box::pin(self.operation()?.restart(id)).await
@@ -183,19 +187,21 @@ impl<A: Wire> DynamicChildren<A> {
         Box::pin(self.operation()?.count()).await
     }
 
-    /// Returns the error with which a child last crashed or failed to start, even if the child has
-    /// recovered since. Returns `None` if no host knows of a failure, or if there is no such child.
+    /// Returns the error from a child's most recent crash or failed start, even if the child has
+    /// since recovered. Returns `None` if no node has recorded a failure, or if there is no such
+    /// child.
     ///
     /// Only the node on which the child failed remembers the error, so the error is lost when that
-    /// node stops. Long errors are truncated. A node that runs noex 0.1.7 only reports a failed
-    /// start, and only until the child runs again.
+    /// node stops. Long errors are truncated. A node that runs noex 0.1.7 reports only failed
+    /// starts, and forgets them once the child is running again.
     ///
     /// A [delayed](crate::DynamicChildState::Delayed) start also counts as a failure. If you call
-    /// this method after a `start_child` that timed out, the child is kept, just as with
-    /// [`child`](Self::child).
+    /// this method after `start_child` has timed out, the child is kept even if its first `init`
+    /// fails. Calling [`child`](Self::child) has the same effect.
     ///
     /// # Errors
-    /// Returns [`CallError`] if the supervisor did not reply, or a host did not reply in time.
+    /// Returns [`CallError`] if the supervisor did not reply, or if one of the nodes running it did
+    /// not reply in time.
     pub async fn last_error(&self, id: impl AsRef<str>) -> Result<Option<String>, CallError> {
         let id = id.as_ref().into();
         Box::pin(self.operation()?.last_error(id)).await

@@ -19,7 +19,7 @@ pub const DELAY_CAUSE: &str = "its last node was lost shortly after starting it"
 pub struct DynamicChildInfo {
     /// The name of the child within its supervisor.
     pub id: Arc<str>,
-    /// The node that is responsible for the child, or `None` if there currently is none.
+    /// The node that is responsible for the child, or `None` if no node currently is.
     pub node: Option<NodeId>,
     /// The child's process, if it is running.
     pub pid: Option<Pid>,
@@ -33,8 +33,8 @@ pub struct DynamicChildInfo {
 pub enum DynamicChildState {
     /// The child has a process, which may still be in `init`.
     Running,
-    /// The child is moving, or is waiting for a node, for its name to become free, or to be
-    /// restarted.
+    /// The child is not running right now. It may be moving to another node, waiting to be
+    /// restarted, or waiting for a node or its name to become available.
     Restarting,
     /// The next start is delayed, because the child's node was lost shortly after the previous
     /// start.

@@ -19,7 +19,8 @@ pub struct DistributedChildInfo {
     pub id: Arc<str>,
     /// The node that runs the child, or `None` if no node currently runs it.
     pub node: Option<NodeId>,
-    /// The child's process. `None` while the child is starting, restarting or moving.
+    /// The child's process. `None` while the child is starting, restarting or moving to another
+    /// node.
     pub pid: Option<Pid>,
 }
 
@@ -40,7 +41,8 @@ pub enum DistributedSupervisorCall {
 
 /// Client methods for calling a distributed supervisor.
 pub trait DistributedSupervisorClient: Dest<DistributedSupervisor> + Sync {
-    /// Returns the children of this supervisor, sorted by ID. They can run on any node.
+    /// Returns the children of this supervisor, sorted by ID. The list includes children on all
+    /// nodes.
     ///
     /// # Errors
     /// Returns [`CallError`] if the supervisor did not reply.

@@ -35,32 +35,33 @@ const LOCAL_NAMES: &str = "noex.distributed/";
 /// A supervisor that spreads its children across the cluster. Each child runs on one node at a
 /// time.
 ///
-/// Start a supervisor with the same name and the same children on each node that should run some of
-/// them, for example in an [`Application`](noex_supervisor::Application). The children are divided
-/// among those nodes. No node is special, and the order in which they start does not matter.
+/// Start the supervisor on every node that should run children, for example in an
+/// [`Application`](noex_supervisor::Application). Use the same name and the same list of children
+/// on each node. The children are divided among those nodes. No node is special, and the order in
+/// which they start does not matter.
 ///
 /// - If a node is lost, the other nodes start its children immediately. All other children stay
 ///   where they are.
-/// - If a node is [stopped gracefully](crate::hand_over_children), its children stop, and start on
-///   other nodes with their mailboxes. Meanwhile, messages to their cluster-wide names wait. A
-///   [movable](GenServer::STATE_CODEC) child keeps its state when it moves, but loses the state in
-///   a crash.
+/// - If a node is [stopped gracefully](crate::hand_over_children), its children are stopped and
+///   then started on other nodes, and they keep their mailboxes. Meanwhile, messages to their
+///   cluster-wide names wait. A [movable](GenServer::STATE_CODEC) child keeps its state when it
+///   moves, but loses the state in a crash.
 /// - A child that exits is restarted on its node according to its
 ///   [`Restart`](noex_supervisor::Restart) policy, and keeps its mailbox. The other children are
 ///   not affected. The backoff starts at 0.1 s, and doubles up to 30 s while the child keeps
 ///   failing within 5 s. With [`move_after`](crate::DistributedSupervisorBuilder::move_after), a
 ///   child that keeps failing moves to another node.
-/// - If the policy does not restart a child, the child stays stopped across the whole cluster, and
-///   calls to it fail with `CallError::NoProcess`.
+/// - If the restart policy says that a child should not be restarted, the child stays stopped
+///   across the whole cluster, and calls to it fail with `CallError::NoProcess`.
 /// - During a network partition, a child can run on both sides. When the partition heals, the
 ///   instance on the larger side keeps running, and the other instance exits with
 ///   [`ExitReason::NameConflict`](noex_core::ExitReason::NameConflict).
-/// - If the nodes share a [store](noex_durable::Store), a child never runs on two nodes. In
-///   exchange, failover takes about 3 s after a node crashes, and the child pauses while the store
-///   is unavailable.
+/// - If the nodes share a [store](noex_durable::Store), a child never runs on two nodes at once.
+///   The trade-off is that failover takes about 3 s after a node crashes, and that the child pauses
+///   while the store is unavailable.
 ///
-/// Before a child moves to another node, it gets a limited time to handle its queued messages. The
-/// remaining messages move with it.
+/// Before a child moves to another node, it gets a limited time to handle its queued messages. Any
+/// remaining messages are transferred to the new node.
 ///
 /// - A movable child gets 0.1 s, and then finishes its current handler.
 /// - Any other child gets half of its [`Shutdown`](noex_supervisor::Shutdown) timeout, but at most

@@ -10,10 +10,10 @@ use noex_core::units::parse_size;
 /// No node runs with less. A smaller number is probably a percentage, or lacks its unit.
 const BYTES_MIN: usize = 16 << 20;
 
-/// A soft limit on the memory usage of a node's operating system process.
+/// A soft limit on the memory used by a node's OS process.
 ///
-/// Near this limit, the node starts a durable entity only after it has stopped an idle one. See
-/// `Node::set_memory_limit`.
+/// When memory usage is close to this limit, the node must stop an idle durable entity before it
+/// starts another one. See `Node::set_memory_limit`.
 ///
 /// # Examples
 /// ```
@@ -45,7 +45,7 @@ pub enum MemoryLimitError {
     OutOfRange,
     /// The size is below 16 MiB, for example because its unit is missing.
     TooSmall,
-    /// The string is neither a percentage, nor a size, nor `off`.
+    /// The string is not a percentage, a size or `off`.
     Malformed,
 }
 
@@ -55,8 +55,8 @@ impl MemoryLimit {
     /// No limit. This is the default.
     pub const OFF: Self = Self(Amount::Off);
 
-    /// Returns a limit of `percent` % of the container's memory, or of the machine's memory outside
-    /// of a container.
+    /// Returns a limit expressed as a percentage of the container's memory. Outside a container,
+    /// the percentage refers to the machine's memory.
     ///
     /// # Panics
     /// Panics unless `percent` is greater than 0 and at most 100. For user input, use

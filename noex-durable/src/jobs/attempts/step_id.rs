@@ -5,8 +5,9 @@ use std::fmt;
 use noex_gen_server::durable::JobId;
 use serde::{Serialize, Serializer};
 
-/// Identifies one step of one job, and stays the same across attempts. Pass it to the service that
-/// the step calls, as the `.id()` of a call or as an idempotency key. It is displayed as a UUID.
+/// Identifies one step of a job. The ID stays the same across attempts. Pass the ID to the service
+/// that the step calls, as the `.id()` of a call or as an idempotency key. It is displayed as a
+/// UUID.
 ///
 /// # Examples
 /// ```

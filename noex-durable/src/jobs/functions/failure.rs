@@ -134,12 +134,13 @@ impl fmt::Display for Failure {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum JobError {
-    /// The job was cancelled by its owner. Unless the job function is `abortable`, this means that
-    /// the job never started.
+    /// The job was cancelled by the entity that enqueued it. Unless the job function is
+    /// `abortable`, this means that the job never started.
     #[error("the job was cancelled")]
     Cancelled,
-    /// The job used up its `attempts`, or it has `give_up_after` and can't continue. The string is
-    /// the cause, which is usually the last failure. The job's last step may have taken effect.
+    /// The job ran out of `attempts`, or it can't continue and its function has the `give_up_after`
+    /// option. The string describes the cause, which is usually the last failure. The job's last
+    /// step may have taken effect.
     #[error("the job has given up: {0}")]
     GaveUp(String),
 }

@@ -17,7 +17,7 @@ use tokio::time::{sleep, timeout};
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The text that a job has [streamed](super::Job::draft) so far, such as the tokens of an answer.
-/// Keep the draft in a field of the job's owner, marked with `#[serde(skip)]`.
+/// Keep the draft in a `#[serde(skip)]` field of the entity that owns the job.
 ///
 /// <span class="stab portability">Requires the `entities` feature (on by default)</span>
 ///
@@ -94,15 +94,15 @@ enum Change {
 }
 
 impl Draft {
-    /// Adds `piece` to the draft, and pushes its new text to all connections.
+    /// Adds `piece` to the draft, and pushes the new text to all connected clients.
     ///
-    /// `job` is the ID of the job that currently writes the draft, or `None` if no job does. The
-    /// method ignores a piece that comes from another job or from an earlier attempt. It also
-    /// ignores text that the draft already has.
+    /// `job` is the ID of the job that is currently writing the draft, or `None` if there is no
+    /// such job. The method ignores a piece that comes from another job or from an earlier attempt.
+    /// It also ignores text that the draft already has.
     ///
-    /// Returns `false` if the draft lacks the text before `piece`, for example after a restart of
-    /// the owner. Return this value to the job, which resends its whole text when it receives
-    /// `false`.
+    /// Returns `false` if the text that precedes `piece` is missing from the draft, for example
+    /// because the job's owner has restarted. Pass the return value back to the job, which resends
+    /// all of its text if it receives `false`.
     #[must_use = "the job needs the result"]
     pub fn add<S>(&mut self, job: Option<JobId>, piece: Piece, cx: &Context<S>) -> bool
     where
@@ -124,8 +124,9 @@ impl Draft {
     /// Returns all the text that `job` has written so far, as a single piece. Use it as the
     /// snapshot for a new connection.
     ///
-    /// Returns `None` before the first piece of that job, and for up to a second after the owner
-    /// has moved. In that case, a client keeps the text that it is already showing.
+    /// Returns `None` until the job's first piece arrives, and for up to a second after the job's
+    /// owner has moved to another node. In that case, a client keeps the text that it is already
+    /// showing.
     #[must_use]
     pub fn whole(&self, job: Option<JobId>) -> Option<Piece> {
         let whole = self.0.as_ref().filter(|whole| Some(whole.job) == job);

@@ -25,8 +25,9 @@ use crate::log_target::PROBLEMS as LOG;
 /// The timeout of [`EntityRef::locate`]. It equals the default timeout of a call.
 const LOCATE_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The address of an entity, with the typed methods of its server. Created by [`Entity::of`]. The
-/// address stays valid when the entity stops, starts again or moves.
+/// The address of an entity. It provides the typed methods of the entity's server. Created by
+/// [`Entity::of`]. The address stays valid when the entity stops, restarts or moves to another
+/// node.
 ///
 /// <span class="stab portability">Requires the `entities` feature (on by default)</span>
 ///
@@ -116,14 +117,15 @@ impl<E: Entity> EntityRef<E> {
     /// entity is durable.
     ///
     /// Like any message, the stop request first starts the entity if it is not running. If `init`
-    /// is still running shortly before the timeout expires, the entity is stopped anyway, and
-    /// starts again to handle the earlier messages.
+    /// is still running shortly before the timeout expires, the entity is stopped anyway, and is
+    /// then restarted to handle the earlier messages.
     pub fn stop(&self) -> Stop<E, &Self> {
         E::stop(self)
     }
 
-    /// Returns the current process of the entity, for example to monitor it. Starts the entity if
-    /// it is not running. When the entity moves, this process exits.
+    /// Returns a reference to the entity's current process, for example so that you can monitor it.
+    /// Starts the entity if it is not running. The returned process exits when the entity moves to
+    /// another node.
     ///
     /// # Errors
     /// Fails with the same errors as a call.

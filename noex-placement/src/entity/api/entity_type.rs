@@ -13,18 +13,18 @@ use super::{EntityRef, Host};
 use crate::entity::address::AsKey;
 use crate::entity::table::Table;
 
-/// A server type with one server per key, also known as a virtual or sharded actor.
-/// `#[noex::server(entity)]` implements it.
+/// A server type with one server per key, also known as a virtual or sharded actor. This trait is
+/// implemented by `#[noex::server(entity)]`.
 ///
 /// <span class="stab portability">Requires the `entities` feature (on by default)</span>
 ///
-/// The first message for a key starts its server, on one of the nodes that [host](Self::host) the
-/// type. If the server exits, the next message starts it again, even if that message was already
-/// queued. During a network partition, each side can have a server for the same key.
+/// The first message for a key starts that key's server on one of the nodes that [host](Self::host)
+/// the type. If the server exits, the next message starts it again, even if that message was
+/// already queued. During a network partition, each side can have a server for the same key.
 ///
-/// If the state is [movable](GenServer::STATE_CODEC), it can move to another node when a node joins
-/// or stops gracefully. If a node crashes, the states of its entities are lost, and each entity
-/// starts again on its next use. A durable state survives both moves and crashes.
+/// If an entity's state is [movable](GenServer::STATE_CODEC), the entity can move to another node
+/// when a node joins or stops gracefully. If a node crashes, the states of its entities are lost,
+/// and each entity starts again on its next use. A durable state survives both moves and crashes.
 ///
 /// # Examples
 /// ```
@@ -57,13 +57,13 @@ use crate::entity::table::Table;
 /// ```
 pub trait Entity: GenServer {
     /// The type that identifies an entity. Keys are compared in their encoded form, which can be up
-    /// to 1,024 bytes.
+    /// to 1,024 bytes long.
     ///
-    /// If a key does not decode to an equal value, messages to that key fail with
-    /// [`CallError::Codec`](noex_core::CallError::Codec).
+    /// If encoding and then decoding a key does not produce an equal value, messages to that key
+    /// fail with [`CallError::Codec`](noex_core::CallError::Codec).
     type Key: Wire + Eq + Hash;
 
-    /// A value that all entities of this type on one node share, such as a database connection
+    /// A value that is shared by all entities of this type on a node, such as a database connection
     /// pool.
     type Shared: Clone + Send + Sync + 'static;
 

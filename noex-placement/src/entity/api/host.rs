@@ -32,7 +32,7 @@ const BATCH_SIZE: usize = 32;
 /// the other nodes that host the type. If the supervisor exits, the entities on this node stop too.
 ///
 /// # Examples
-/// The argument of `host` is passed to the `init` of each entity, after the key:
+/// Each entity's `init` receives the key, followed by the value that was passed to `host`:
 /// ```
 /// use noex::prelude::*;
 ///
@@ -85,12 +85,13 @@ impl<E: Entity> Host<E> {
 
     /// Limits the number of entities of this type on this node.
     ///
-    /// At the limit, calls that would start a new entity fail with
-    /// [`CallError::TooManyEntities`](noex_core::CallError::TooManyEntities). Up to 8 MiB of
-    /// accepted casts wait for room, and any further casts are dropped.
+    /// Once the limit is reached, calls that would start a new entity fail with
+    /// [`CallError::TooManyEntities`](noex_core::CallError::TooManyEntities). Casts that were
+    /// already accepted are buffered until there is room for the entity. The buffer holds up to
+    /// 8 MiB, and any further casts are dropped.
     ///
-    /// For a durable type, the node makes room instead, by stopping an idle entity that has not
-    /// been used recently.
+    /// If the entity type is durable, the node instead makes room by stopping an idle entity that
+    /// has not been used recently.
     ///
     /// Entities that move to this node or restart are always accepted, even at the limit.
     pub const fn limit(mut self, entities: usize) -> Self {
@@ -113,14 +114,14 @@ impl<E: Entity> Host<E> {
     }
 
     /// In a new cluster, delays starting the first entity until `hosts` nodes host the type. The
-    /// delay is at most 30 s. Without it, entities that are not movable may all start on the first
-    /// node and stay there.
+    /// delay is at most 30 s. Without this setting, entities that are not movable may all start on
+    /// the first node and stay there.
     pub const fn min_hosts(mut self, hosts: usize) -> Self {
         self.min_hosts = hosts;
         self
     }
 
-    /// Returns a `Start` for the distributed supervisor of this host, to be used with
+    /// Returns a `Start` for the distributed supervisor that runs the entities, for use with
     /// [`ChildSpec::supervisor`](noex_supervisor::ChildSpec::supervisor).
     pub fn start(self) -> Start<DistributedSupervisor> {
         self.erase().start()

@@ -11,8 +11,8 @@ use tokio::sync::watch;
 use super::draft::{self, Piece};
 use super::{Entity, EntityRef};
 
-/// A handle to the running attempt of a job that belongs to entity type `E`. A `#[job]` function
-/// takes it as its last parameter.
+/// A handle to the current attempt of a job owned by an entity of type `E`. A `#[job]` function
+/// takes this handle as its last parameter.
 ///
 /// <span class="stab portability">Requires the `entities` feature (on by default)</span>
 ///
@@ -63,9 +63,9 @@ impl<E: Entity> Job<E> {
         }
     }
 
-    /// Runs `work` and stores its value. If an earlier attempt has already stored the step `name`,
-    /// returns the stored value instead. Steps are identified by name, so several can run
-    /// concurrently.
+    /// Runs `work` as a step of the job, and stores the resulting value. If an earlier attempt has
+    /// already stored a value for the step called `name`, this method returns that value instead.
+    /// Steps are identified by name, so several can run concurrently.
     ///
     /// # Delivery
     /// A step that has returned `Ok` never runs again. However, `work` runs again if it fails, or
@@ -74,14 +74,13 @@ impl<E: Entity> Job<E> {
     ///
     /// # Errors
     /// Returns the error of `work`. After an error, this attempt starts no more steps. The error is
-    /// only returned once all concurrent steps have finished, so that `try_join!` doesn't drop
-    /// their requests.
+    /// only returned once all concurrent steps have finished, so that `try_join!` doesn't cancel
+    /// them midway.
     ///
     /// Regardless of what the job function returns, the attempt fails if it has already used
     /// `name`, if `work` panics, or if the stored value is not a `T`. If the value can't be encoded
-    /// or is larger than 2 MiB, the job is parked, or gives up if it has `give_up_after`. The same
-    /// happens if the job would then have more than 100,000 steps, or more than 64 MiB of step
-    /// values.
+    /// or is larger than 2 MiB, the job is parked. A job with `give_up_after` gives up instead. The
+    /// same happens if this step would take the job over 100,000 steps or 64 MiB of step values.
     pub fn step<T, X, W, F>(
         &self,
         name: impl Into<String>,
@@ -96,18 +95,18 @@ impl<E: Entity> Job<E> {
         self.attempt.step(name.into(), work)
     }
 
-    /// Starts a draft, and returns a function that appends text to it. A draft is streamed to the
-    /// owner's clients as it grows, and is not stored. The returned function never waits and never
-    /// fails.
+    /// Starts a draft, and returns a function that appends text to it. As the draft grows, it is
+    /// streamed to the clients of the entity that owns the job. The draft is not stored. The
+    /// returned function never waits and never fails.
     ///
     /// `write` must call the owner with each [`Piece`], and the owner's handler must return the
-    /// result of [`Draft::add`](super::Draft::add). See [`Draft`](super::Draft) for an example.
-    /// With `.if_exists()`, that call does not recreate a deleted owner.
+    /// result of [`Draft::add`](super::Draft::add). See [`Draft`](super::Draft) for an example. Add
+    /// `.if_exists()` to the call in `write` to avoid recreating an owner that has been deleted.
     ///
     /// # Delivery
-    /// Clients see the text without gaps or duplicates, even if the owner moves or crashes. The
-    /// next draft replaces the text, and so does the next attempt's draft. The end of a draft can
-    /// be lost, so include the whole text in the job's result.
+    /// Clients see the text without gaps or duplicates, even if the owner crashes or moves to
+    /// another node. A new draft replaces the text, whether it comes from this attempt or a later
+    /// one. The end of a draft can be lost, so include the whole text in the job's result.
     #[must_use = "the draft ends when this function is dropped"]
     pub fn draft<W, F, R>(&self, write: W) -> impl Fn(&str) + Send + Sync
     where
