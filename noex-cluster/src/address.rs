@@ -147,7 +147,7 @@ fn is_below(name: &str, hostname: &str) -> bool {
         .is_some_and(|domain| !domain.is_empty())
 }
 
-/// An error returned when a node can't bind its port. Nothing was started.
+/// An error returned when a node can't bind its port. No part of the node has been started.
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum BindError {

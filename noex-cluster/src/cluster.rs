@@ -51,7 +51,7 @@ pub struct BoundCluster {
 /// to `stop`, all connections close, and the other nodes treat this node as crashed.
 ///
 /// # Examples
-/// Two nodes in one program. Node `b` uses the address of node `a` as its seed:
+/// This example runs two nodes in one program. Node `b` uses the address of node `a` as its seed:
 /// ```
 /// use noex::prelude::*;
 ///
@@ -251,9 +251,9 @@ impl BoundCluster {
 const _: () = assert!(Cluster::STOP_TIMEOUT.as_millis() == CLUSTER_TIMEOUT.as_millis());
 
 impl Cluster {
-    /// The maximum time that [`stop`](Self::stop) takes, 3 s. The cluster's thread normally exits
-    /// sooner: it waits up to 0.5 s for sessions that are being opened, and then takes up to 2 s to
-    /// leave the cluster.
+    /// The maximum time that [`stop`](Self::stop) can take (3 s). The cluster's thread normally
+    /// exits sooner. That thread waits up to 0.5 s for connections that are still being opened, and
+    /// then takes up to 2 s to leave the cluster.
     pub const STOP_TIMEOUT: Duration = Duration::from_secs(3);
 
     /// Returns the cluster of a node without a network. The node is running, and there are no other
@@ -408,7 +408,7 @@ impl Cluster {
         &self.0.node_id
     }
 
-    /// Returns the time since this node started to join its cluster.
+    /// Returns the time since this node started joining its cluster.
     ///
     /// # Examples
     /// See [`snapshot`](Self::snapshot).
@@ -441,7 +441,8 @@ impl Cluster {
     /// other nodes.
     ///
     /// # Examples
-    /// The data for a status page, in a test cluster of three nodes of which one has crashed:
+    /// This example collects the data for a status page. It uses a three-node test cluster in which
+    /// one node has crashed:
     /// ```
     /// use noex::prelude::*;
     ///
@@ -476,10 +477,10 @@ impl Cluster {
         }
     }
 
-    /// Asks a member for its current statistics.
+    /// Asks another node in the cluster for its current statistics.
     ///
-    /// This opens a session if there is none. The answer also updates what [`nodes`](Self::nodes)
-    /// returns.
+    /// This method connects to the other node if necessary. The response also updates the
+    /// information returned by [`nodes`](Self::nodes).
     ///
     /// # Errors
     /// - [`CallError::NoConnection`] if the node is not up or can't be reached, or if `id` is this
@@ -487,7 +488,7 @@ impl Cluster {
     /// - [`CallError::Timeout`] if the node does not answer within 5 s.
     ///
     /// # Cancel safety
-    /// Dropping the future only discards the answer.
+    /// If the future is dropped, the response is discarded. There is no other effect.
     ///
     /// # Examples
     /// See [`snapshot`](Self::snapshot).
@@ -500,7 +501,8 @@ impl Cluster {
         self.0.view.node(id).ok_or_else(gone)
     }
 
-    /// Returns this node's connection and member counts.
+    /// Returns this node's statistics, such as the number of open connections and known cluster
+    /// members.
     ///
     /// # Examples
     /// See [`snapshot`](Self::snapshot).
@@ -581,10 +583,10 @@ impl Cluster {
         })
     }
 
-    /// Calls `callback` for each change of status, until the subscription is dropped.
+    /// Calls `callback` each time this node's status changes, until the subscription is dropped.
     ///
     /// Under `#[noex::main]`, the node is already [running](Status::Running) when `main` starts, so
-    /// the callback is not called for that status.
+    /// the callback is not called for the change to `Running`.
     ///
     /// # Examples
     /// See [`on_node_up`](Self::on_node_up).
@@ -599,8 +601,8 @@ impl Cluster {
         })
     }
 
-    /// Waits until the node has joined a cluster, or has started running alone because it found no
-    /// cluster in time.
+    /// Waits until the node has joined a cluster, or has started running alone because it did not
+    /// find a cluster before the join timeout.
     ///
     /// Returns immediately if the node has left its cluster.
     pub async fn running(&self) {
@@ -609,7 +611,7 @@ impl Cluster {
         let _status = shielded(status.wait_for(|status| *status != Status::Starting)).await;
     }
 
-    /// Changes the [status](Self::status) to [`Status::Stopping`], before the node is stopped.
+    /// Sets the node's [status](Self::status) to [`Status::Stopping`] in preparation for shutdown.
     ///
     /// The node stays in its cluster until [`stop`](Self::stop) is called.
     ///
@@ -623,17 +625,19 @@ impl Cluster {
 
     /// Replaces the secrets for all new connections.
     ///
-    /// `current` is tried first when this node dials; the `previous` secrets are accepted too. Open
-    /// sessions are not affected: a node that joined with a secret that is no longer accepted stays
-    /// until it is [disconnected](Self::disconnect) or restarted.
+    /// When this node connects to another node, it tries `current` first. The `previous` secrets
+    /// are also accepted. Existing connections are not affected: even if a node joined with a
+    /// secret that is no longer accepted, that node stays in the cluster until it is
+    /// [disconnected](Self::disconnect) or restarted.
     ///
     /// To change the secret of a running cluster, first give each node the new secret as `current`
-    /// and the old secret as `previous`. Once all nodes have both, call this method again on each
-    /// node with only the new secret. If the secrets come from a
+    /// and the old secret as `previous`. Once every node has both secrets, call this method again
+    /// on each node with only the new secret. If the secrets come from a
     /// [file](ClusterConfig::secret_file), the node picks up changes to that file automatically.
     ///
     /// # Errors
-    /// Returns a [`ConfigError`] if the secrets are invalid. The node then keeps its old secrets.
+    /// Returns a [`ConfigError`] if the secrets are invalid. In that case, the node keeps its old
+    /// secrets.
     ///
     /// # Examples
     /// ```
@@ -656,9 +660,10 @@ impl Cluster {
         Ok(())
     }
 
-    /// Connects to a member that has no session with this node, without waiting for the next retry.
+    /// Connects to a cluster member that this node is not currently connected to, without waiting
+    /// for the next automatic retry.
     ///
-    /// This also works for a member that has left. If this method and
+    /// This also works for a node that has left the cluster. If this method and
     /// [`disconnect`](Self::disconnect) are called in quick succession for the same node, the last
     /// call wins.
     ///
@@ -690,9 +695,9 @@ impl Cluster {
         }
     }
 
-    /// Closes the session with a member.
+    /// Closes the connection to another node in the cluster.
     ///
-    /// Both nodes then treat each other as having left, until one of them
+    /// Each of the two nodes then treats the other as if it had left the cluster, until one of them
     /// [reconnects](Self::reconnect).
     ///
     /// # Examples
@@ -703,12 +708,13 @@ impl Cluster {
 
     /// Leaves the cluster gracefully.
     ///
-    /// This method sends the queued messages, notifies the other nodes, and stops the cluster's
-    /// thread. It returns within [`STOP_TIMEOUT`](Self::STOP_TIMEOUT), even if no node answers.
+    /// This method sends any queued messages, notifies the other nodes, and stops the cluster's
+    /// thread. It returns within [`STOP_TIMEOUT`](Self::STOP_TIMEOUT), even if none of the other
+    /// nodes responds.
     ///
     /// # Cancel safety
-    /// The node starts to leave when the future is first polled, and continues to leave even if the
-    /// future is dropped.
+    /// The node starts leaving the cluster when the future is first polled. Dropping the future
+    /// after that does not interrupt the shutdown.
     pub async fn stop(&self) {
         let Some(thread) = &self.0.thread else {
             return self.0.view.end();

@@ -70,14 +70,15 @@ impl Events {
     }
 }
 
-/// Keeps a callback for cluster events registered until this is dropped.
+/// Keeps a callback for cluster events registered until this handle is dropped.
 ///
 /// To keep the callback for as long as the node is in its cluster, [`detach`](Self::detach) the
 /// subscription. If the callback panics, the panic is logged, and the callback is called again for
-/// the next event. A call that is running when the subscription is dropped still completes.
+/// the next event. If the callback is running when the subscription is dropped, that invocation
+/// runs to completion.
 ///
-/// A subscription that `main` owns is dropped before the node stops. Detach the subscription to
-/// keep receiving events during shutdown.
+/// A subscription owned by `main` is dropped before the node stops. Detach the subscription to keep
+/// receiving events during shutdown.
 #[derive(Debug)]
 #[must_use = "dropping this removes the callback, and so does `let _ =`: call `.detach()`, or keep \
               it in a named variable"]

@@ -16,12 +16,13 @@ pub struct NodeInfo {
     pub id: NodeId,
     /// Whether the node is up.
     pub status: NodeStatus,
-    /// The number of processes on the node, as of its last report.
+    /// The number of processes on the node, according to the latest statistics received from it.
     pub process_count: u64,
     /// How long the node has been running. Zero if it is not up.
     pub uptime: Duration,
-    /// The age of the node's last report. Reports arrive in heartbeats or through other nodes,
-    /// because in a large cluster each node sends heartbeats to only some of the others.
+    /// The time since the node last reported its state. These reports either arrive directly in
+    /// heartbeats or are relayed by other nodes, because in a large cluster each node sends
+    /// heartbeats to only some of its peers.
     pub last_heartbeat_ago: Duration,
 }
 
@@ -33,7 +34,7 @@ pub struct Snapshot {
     pub status: Status,
     /// The ID of this node.
     pub local_node_id: NodeId,
-    /// How long ago this node started to join its cluster.
+    /// How long ago this node started joining its cluster.
     pub uptime: Duration,
     /// The other known nodes, including those that have gone down or left, sorted by ID. A node is
     /// forgotten after it has been down for 24 hours.
@@ -41,7 +42,8 @@ pub struct Snapshot {
 }
 
 impl Snapshot {
-    /// The other nodes that are up, with or without an open session.
+    /// Returns the other nodes that are up, whether or not this node currently has a connection to
+    /// them.
     pub fn connected_nodes(&self) -> impl Iterator<Item = &NodeInfo> {
         self.nodes
             .iter()
@@ -53,9 +55,9 @@ impl Snapshot {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum NodeStatus {
-    /// The node is a member of the cluster. A session with it is opened on demand.
+    /// The node is a member of the cluster. A connection to it is opened on demand.
     Up,
-    /// The node was silent for too long, or its connections closed.
+    /// Nothing was heard from the node for too long, or its connections were closed.
     Down,
     /// The node has left the cluster gracefully.
     Left,
@@ -83,7 +85,8 @@ pub struct Stats {
     pub known_members: usize,
 }
 
-/// Traffic statistics for an open session, excluding heartbeats and gossip.
+/// Traffic statistics for an open session (a connection to another node), excluding heartbeats and
+/// gossip.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct SessionStats {
@@ -95,16 +98,17 @@ pub struct SessionStats {
     pub received_bytes: u64,
     /// The number of bytes waiting to be sent.
     pub queued_bytes: usize,
-    /// The total size of the messages to the other node that its processes have not yet taken from
-    /// their mailboxes.
+    /// The total size of the messages that were sent to the other node but have not yet been taken
+    /// from the recipients' mailboxes.
     #[serde(default)]
     pub unhandled_sent_bytes: usize,
     /// The total size of the messages from the other node that are waiting in this node's
     /// mailboxes.
     #[serde(default)]
     pub unhandled_received_bytes: usize,
-    /// The flow control window: how many bytes of messages the other node may have in this node's
-    /// mailboxes. It applies separately to small and to large messages.
+    /// The flow control window, in bytes. It limits the total size of the messages from the other
+    /// node that can be waiting in this node's mailboxes. The limit applies separately to small
+    /// messages and large messages.
     #[serde(default)]
     pub window_bytes: usize,
 }

@@ -43,8 +43,8 @@ pub struct AddressError;
 
 noex_core::exit_reason_from!(AddressError);
 
-/// Parses the value of `NOEX_HTTP`. A port without an IP address means that port on `127.0.0.1`,
-/// and so does `localhost:port`. Surrounding whitespace and quotes are ignored.
+/// Parses the value of `NOEX_HTTP`. If the value is just a port, or has the form `localhost:port`,
+/// the IP address is `127.0.0.1`. Surrounding whitespace and quotes are ignored.
 ///
 /// # Errors
 /// Returns [`AddressError`] if the string is neither a port nor an IP address with a port.
@@ -58,15 +58,15 @@ pub fn parse_address(text: &str) -> Result<SocketAddr, AddressError> {
     }
 }
 
-/// An axum middleware that runs each request within the [`TraceContext`] from its `traceparent`,
-/// `tracestate` and `baggage` headers. Without a valid `traceparent`, the request starts a new
-/// trace. Add the middleware with `.layer(middleware::from_fn(trace_request))`.
+/// An axum middleware that runs each request within the [`TraceContext`] given by the request's
+/// `traceparent`, `tracestate` and `baggage` headers. Without a valid `traceparent`, the request
+/// starts a new trace. Add the middleware with `.layer(middleware::from_fn(trace_request))`.
 ///
-/// With a [propagator](noex_core::set_trace_propagator), the request's span is of kind `server`,
-/// and records the method, scheme, route and status. A status of 500 or above marks the span as an
-/// error. The path is left out, because it can hold personal data or a token.
+/// If a [propagator](noex_core::set_trace_propagator) is set, the request's span has the kind
+/// `server`, and records the method, scheme, route and status. A status of 500 or above marks the
+/// span as an error. The URL path is not recorded, because it can contain personal data or a token.
 ///
-/// The client chooses the values of these headers. For clients that you don't trust, write a
+/// The client chooses the values of the trace headers. For clients that you don't trust, write a
 /// middleware that uses [`TraceContext::new`] instead.
 ///
 /// Don't combine your own middleware with `trace_request`, because the span that `trace_request`

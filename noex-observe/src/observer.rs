@@ -124,7 +124,8 @@ impl Observer {
         self.node(self.state.node.id())
     }
 
-    /// Returns a view for querying any node in the cluster. That node must have an observer too.
+    /// Returns a view for querying the node with the given ID, which can be any node in the
+    /// cluster. That node must also be running an observer.
     #[must_use]
     pub fn node(&self, id: &NodeId) -> NodeView {
         NodeView {
@@ -145,8 +146,8 @@ impl Observer {
         witness::tell_neighbours(&self.state);
     }
 
-    /// Returns a router with `/livez`, `/readyz` and `/metrics`, which a web service can merge with
-    /// its own routes. These endpoints have no authentication.
+    /// Returns a router that serves `/livez`, `/readyz` and `/metrics`. A web service can merge
+    /// this router with its own routes. These endpoints have no authentication.
     pub fn router<S>(&self) -> Router<S> {
         // The clone keeps the observer running for as long as the router exists.
         http::router(Arc::clone(&self.state))
@@ -154,11 +155,11 @@ impl Observer {
             .with_state(())
     }
 
-    /// Serves the [routes](Self::router) and the dashboard on a separate port, for as long as the
-    /// observer runs. Returns the address that was bound.
+    /// Serves the [health check and metrics routes](Self::router) and the dashboard on a separate
+    /// port, for as long as the observer runs. Returns the address that was bound.
     ///
-    /// Without a [token](Self::listen_with_token), the dashboard shows data only if `address` is a
-    /// loopback address, and allows no actions.
+    /// Because this method does not set an [access token](Self::listen_with_token), the dashboard
+    /// is read-only, and it shows data only if `address` is a loopback address.
     ///
     /// # Errors
     /// Returns an error if the address can't be bound.
@@ -166,9 +167,9 @@ impl Observer {
         self.serve(address, None)
     }
 
-    /// Like [`listen`](Self::listen), with an access token. A dashboard client that presents
-    /// `token` can read data even if `address` is not a loopback address, and can stop, restart,
-    /// suspend and trace the processes of all nodes.
+    /// Like [`listen`](Self::listen), but with an access token. A dashboard client that presents
+    /// `token` can read data even if `address` is not a loopback address. The client can also stop,
+    /// restart, suspend and trace processes on any node.
     ///
     /// # Errors
     /// Returns an error if the address can't be bound.
@@ -195,8 +196,8 @@ impl Observer {
 /// A handle for querying one node. Created by [`Observer::local`] and [`Observer::node`].
 ///
 /// # Errors
-/// A query to another node is a call, and fails with a [`CallError`] like any other call. The error
-/// is [`CallError::NoProcess`] if that node has no observer.
+/// A query to another node is sent as a remote call, so it can fail with a [`CallError`] like any
+/// other call. The error is [`CallError::NoProcess`] if that node has no observer.
 #[derive(Debug, Clone)]
 pub struct NodeView {
     state: Arc<State>,
@@ -213,7 +214,8 @@ impl NodeView {
         }
     }
 
-    /// Returns a page of at most 1,000 processes, such as the rows `0..20`.
+    /// Returns one page of the sorted process list. `rows` selects the range of rows to return,
+    /// such as `0..20`. A page contains at most 1,000 processes.
     pub async fn processes(
         &self,
         sort: SortBy,
@@ -233,8 +235,9 @@ impl NodeView {
         }
     }
 
-    /// Returns the supervision trees as at most 5,000 rows. Each supervisor is followed by its
-    /// first 100 children.
+    /// Returns the node's supervision trees as a flat list of up to 5,000 rows. Each supervisor's
+    /// row is followed by the rows of its children. Only the first 100 children of each supervisor
+    /// are listed.
     pub async fn supervision_trees(&self) -> Result<Vec<TreeRow>, CallError> {
         match self.ask(Query::SupervisionTrees).await? {
             Answer::SupervisionTrees(answer) => Ok(answer),
@@ -242,7 +245,8 @@ impl NodeView {
         }
     }
 
-    /// Returns a page of at most 1,000 cluster-wide names with their holders, sorted by name.
+    /// Returns one page of the cluster-wide names, sorted by name. Each name is paired with the pid
+    /// of the process that is registered under it. A page contains at most 1,000 names.
     pub async fn names(&self, rows: Range<usize>) -> Result<Page<(Arc<str>, Pid)>, CallError> {
         match self.ask(Query::Names(rows)).await? {
             Answer::Names(answer) => Ok(answer),
@@ -269,7 +273,7 @@ impl NodeView {
         }
     }
 
-    /// Returns the latest 64 events of each kind, oldest first.
+    /// Returns the 64 most recent events of each kind, ordered from oldest to newest.
     pub async fn events(&self) -> Result<Vec<Event>, CallError> {
         match self.ask(Query::Events).await? {
             Answer::Events(answer) => Ok(answer),

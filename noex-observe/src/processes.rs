@@ -34,13 +34,13 @@ pub struct Page<T> {
     pub total: usize,
 }
 
-/// The sort key for a list of processes. The highest value comes first.
+/// The sort key for a list of processes. The list is sorted in descending order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum SortBy {
     /// The number of waiting messages.
     Mailbox,
-    /// The number of handled messages per second. Measuring it takes half a second.
+    /// The number of messages handled per second. Measuring this rate takes half a second.
     Rate,
     /// [`ProcessSummary::memory`].
     Memory,
@@ -56,11 +56,12 @@ pub struct ProcessRow {
     pub process: ProcessSummary,
     /// The process's cluster-wide and local names.
     pub names: Vec<Arc<str>>,
-    /// The number of messages handled per second. Only measured for [`SortBy::Rate`].
+    /// The number of messages handled per second. The rate is measured only when sorting by
+    /// [`SortBy::Rate`].
     pub rate: Option<u64>,
 }
 
-/// The details of a process. Each list has at most 1,000 entries.
+/// The details of a process. Each list in this struct has at most 1,000 entries.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct ProcessDetail {

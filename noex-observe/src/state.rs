@@ -66,9 +66,9 @@ pub(crate) struct ServerTotals {
 pub struct Session {
     /// The ID of the other node, and the traffic statistics of the session.
     pub stats: SessionStats,
-    /// The round-trip time of a recent call to the other node. It is only measured for neighbours,
-    /// whose sessions are always open. Measuring other sessions would keep them from closing when
-    /// idle.
+    /// The round-trip time of a recent call to the other node. This time is measured only for
+    /// neighbours, which are the nodes that this node always stays connected to. Measuring it for
+    /// other nodes would prevent idle connections to them from closing.
     pub round_trip: Option<Duration>,
 }
 

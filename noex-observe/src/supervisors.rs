@@ -25,18 +25,21 @@ const ROWS_MAX: usize = 5_000;
 /// queues a few thousand messages.
 const QUEUED_MAX: usize = 8_192;
 
-/// A running process in a supervision tree. The rows of its children follow it.
+/// A row that describes one running process in a supervision tree. The rows for the process's
+/// children come after this row.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct TreeRow {
-    /// The number of supervisors above the process on its node. This is 0 for a remote child.
+    /// The number of supervisors above the process in the tree, counting only those on the same
+    /// node. The depth is 0 if the process's supervisor is on another node.
     pub depth: usize,
     /// The child ID of the process. `None` for a root supervisor, for children of a dynamic
     /// supervisor, and for children of a supervisor that is too busy to answer.
     pub id: Option<Arc<str>>,
     /// The process.
     pub process: ProcessSummary,
-    /// The number of running children of this process, including those that are not listed.
+    /// The number of running children of this process, including any that are omitted from the list
+    /// of rows.
     pub children: usize,
 }
 

@@ -4,7 +4,7 @@ use std::net::Ipv6Addr;
 
 use super::seed::{is_host, parse_port};
 
-/// The address at which other nodes reach this one.
+/// The address that other nodes use to connect to this node.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Advertise {

@@ -16,13 +16,14 @@ use crate::secret::{Secret, SecretFile};
 /// <span class="stab portability">Requires the `cluster` feature (on by default)</span>
 ///
 /// Settings come from a [file](Self::from_file), from the [environment](Self::from_env), and from
-/// the methods below. A method overrides the environment, which overrides the file.
+/// the methods below. Values set with these methods override environment variables, which in turn
+/// override the file.
 ///
-/// Most values are not checked until [`validate`](Self::validate) is called, which
-/// `Node::start` does first.
+/// Most values are not checked until [`validate`](Self::validate) is called. `Node::start` calls
+/// `validate` before it does anything else.
 ///
 /// # Examples
-/// A node in a container, which other nodes reach through a forwarded port:
+/// This example configures a node that runs in a container and is reached through a forwarded port:
 /// ```
 /// use std::time::Duration;
 ///
@@ -161,19 +162,20 @@ impl ClusterConfig {
     /// Sets the host name or address to listen on. Default: `0.0.0.0` with a secret, `127.0.0.1`
     /// without one.
     ///
-    /// Without a secret, the default is `127.0.0.1` even if [`insecure`](Self::insecure) is set. If
-    /// the machines reach each other over IPv6, with or without IPv4, use `::`.
+    /// Without a secret, the default is `127.0.0.1` even if [`insecure`](Self::insecure) is set.
+    /// Use `::` if the machines communicate over IPv6, or over both IPv6 and IPv4.
     #[must_use]
     pub fn listen(mut self, host: impl Into<String>) -> Self {
         self.listen = Some(host.into());
         self
     }
 
-    /// Sets the port to listen on. 0 chooses any free port. Default: 4369.
+    /// Sets the port to listen on. Pass 0 to use any free port. Default: 4369.
     ///
-    /// If the default port is in use, the node picks a free port, unless other machines expect the
-    /// node at 4369. That is the case if the node [advertises](Self::advertise) a port, or if the
-    /// node listens on a non-loopback address and `store` is not its only seed.
+    /// If the default port is in use, the node picks a free port, unless other machines expect to
+    /// find it on port 4369. Other machines are assumed to expect this if the node
+    /// [advertises](Self::advertise) a port, or if the node listens on a non-loopback address and
+    /// its seeds are anything other than just the special seed `store`.
     #[must_use]
     pub fn port(mut self, port: u16) -> Self {
         self.port = port;
@@ -181,19 +183,21 @@ impl ClusterConfig {
         self
     }
 
-    /// Sets the address at which other nodes reach this one, as `host` or `host:port`.
+    /// Sets the address that other nodes use to connect to this node, in the form `host` or
+    /// `host:port`.
     ///
     /// Set the advertised address if other nodes can't use the listen address, for example because
     /// of port forwarding. The advertised address is part of the node's ID.
     ///
-    /// By default, the node advertises its listen port, with the first of these hosts that applies:
+    /// By default, the node advertises the port that it listens on. For the host, it uses the first
+    /// of the following that is available:
     ///
     /// 1. The listen host, if that is a specific address or name.
     /// 2. The DNS name of the Kubernetes pod.
-    /// 3. The local address from which this machine reaches the seeds.
+    /// 3. The local address that this machine uses to connect to the seeds.
     /// 4. The local address of the default route.
-    /// 5. The local address from which this machine reaches the database in `NOEX_STORE`.
-    /// 6. On Linux, the machine's IPv4 address, if it is on only one IPv4 network.
+    /// 5. The local address that this machine uses to connect to the database in `NOEX_STORE`.
+    /// 6. On Linux, the machine's IPv4 address, if the machine is on only one IPv4 network.
     /// 7. `127.0.0.1`, with a warning in the log.
     #[must_use]
     pub fn advertise(mut self, address: impl Into<String>) -> Self {
@@ -201,17 +205,19 @@ impl ClusterConfig {
         self
     }
 
-    /// Adds a seed, an address at which to look for the cluster: `name@host:port`, `host:port`
-    /// or `[v6]:port`. Default: none; a node without seeds is the first one of its cluster.
+    /// Adds a seed, which is an address that the node contacts to find its cluster. The format is
+    /// `name@host:port`, `host:port` or `[v6]:port`. By default, there are no seeds. A node without
+    /// seeds starts a new cluster.
     ///
-    /// A host name stands for all of its addresses, and is resolved again periodically. If the node
-    /// at the address has a different name than the seed specifies, noex logs a warning and uses
-    /// that node anyway. A node may be its own seed, so all nodes can share one seed list.
+    /// If the seed contains a host name, the node uses all the addresses that the name resolves to,
+    /// and repeats the lookup periodically. If the node at the address has a different name than
+    /// the seed specifies, noex logs a warning and uses that node anyway. A node may be its own
+    /// seed, so all nodes can share one seed list.
     ///
-    /// The special seed `store` stands for all nodes with the same cluster name and the same
-    /// PostgreSQL store. The node joins them when it opens its store. A node without seeds only
-    /// joins the nodes in that store that run one of its durable types, distributed children or
-    /// durable names.
+    /// The special seed `store` stands for all nodes that have the same cluster name and use the
+    /// same PostgreSQL store as this node. This node joins those nodes when it opens the store. If
+    /// this node has no seeds at all, it joins another node that uses the store only if the two
+    /// nodes have a durable type, a distributed child or a durable name in common.
     #[must_use]
     pub fn seed(mut self, seed: impl Into<String>) -> Self {
         self.seeds.push(seed.into());
@@ -234,8 +240,8 @@ impl ClusterConfig {
         self
     }
 
-    /// Sets how often seed host names are resolved and discovery sources are queried, for as long
-    /// as the node runs. Default: 10 s.
+    /// Sets how often seed host names are resolved and discovery sources are queried. These lookups
+    /// continue for as long as the node runs. Default: 10 s.
     ///
     /// # Examples
     /// See [`ClusterConfig`].
@@ -254,7 +260,8 @@ impl ClusterConfig {
         self
     }
 
-    /// Adds an older secret that is still accepted, for nodes that don't have the current one yet.
+    /// Adds an older secret that is still accepted, so that nodes that don't have the current
+    /// secret yet can connect.
     ///
     /// # Examples
     /// See [`ClusterConfig`].
@@ -264,12 +271,12 @@ impl ClusterConfig {
         self
     }
 
-    /// Reads the secrets from a file with one secret on each line: the current one first, then
-    /// older ones.
+    /// Reads the secrets from a file that contains one secret per line. The current secret comes
+    /// first, followed by any older secrets.
     ///
     /// While the node is in its cluster, the file is read again every 2 s, and changes take effect
     /// as if you had called [`Cluster::set_secrets`](crate::Cluster::set_secrets). If the file
-    /// can't be used, the node keeps its secrets and logs the reason.
+    /// can't be used, the node keeps its existing secrets and logs the reason.
     ///
     /// # Errors
     /// Returns [`ConfigError::Secret`] if the file can't be read or contains no secret.
@@ -301,13 +308,13 @@ impl ClusterConfig {
     /// sidecar. This setting must be the same on all nodes.
     ///
     /// Behind a proxy, a refused connection does not prove that a node has crashed, because the
-    /// proxy alone may be restarting. A node that refuses connections is only declared down once it
-    /// has been silent for the [detection time](Self::miss_threshold), or when it restarts. Real
-    /// crashes therefore take longer to detect.
+    /// proxy may be restarting while the node is still running. A node that refuses connections is
+    /// declared down only after it has been silent for the [detection time](Self::miss_threshold),
+    /// or when it restarts. Real crashes therefore take longer to detect.
     ///
-    /// The proxy must not close idle connections. A pair of nodes uses two connections, and only
-    /// one of them carries heartbeats. If the proxy closes the idle connection, the nodes stay up
-    /// and reconnect, but their links and monitors break.
+    /// The proxy must not close idle connections. Each pair of connected nodes uses two
+    /// connections, and only one of those connections carries heartbeats. If the proxy closes the
+    /// idle connection, the nodes stay up and reconnect, but their links and monitors break.
     ///
     /// # Examples
     /// See [`ClusterConfig`].
@@ -317,14 +324,15 @@ impl ClusterConfig {
         self
     }
 
-    /// Sets whether this node counts when the sides of a network partition are compared. Default:
-    /// `true`.
+    /// Sets whether this node is counted when deciding which side of a network partition wins.
+    /// Default: `true`.
     ///
     /// Turn this off on a canary (a node that tries out a new release), so that canaries can't
     /// outnumber the ordinary nodes.
     ///
-    /// A node with this setting turned off still runs its keys if it is on the winning side. Sides
-    /// that consist only of such nodes are compared by their total number of nodes.
+    /// A node with this setting turned off still runs the processes assigned to it if it is on the
+    /// winning side. If the sides consist only of nodes with this setting turned off, the total
+    /// number of nodes on each side is compared instead.
     ///
     /// # Examples
     /// See [`ClusterConfig`].
@@ -334,39 +342,40 @@ impl ClusterConfig {
         self
     }
 
-    /// Sets the interval between heartbeats. It must be the same on all nodes. Default: 5 s.
+    /// Sets the interval between heartbeats. The interval must be the same on all nodes. Default:
+    /// 5 s.
     #[must_use]
     pub fn heartbeat_interval(mut self, interval: Duration) -> Self {
         self.heartbeat_interval = interval;
         self
     }
 
-    /// Sets the number of intervals without a heartbeat after which a node is declared down. It
-    /// must be the same on all nodes. Default: 3.
+    /// Sets how many heartbeat intervals can pass without a heartbeat before a node is declared
+    /// down. The threshold must be the same on all nodes. Default: 3.
     ///
-    /// The *detection time* is this threshold multiplied by the
-    /// [heartbeat interval](Self::heartbeat_interval). It is measured from the last heartbeat
-    /// rather than from the failure, so a failure can be detected up to one interval sooner.
-    /// Notifying all nodes adds at most 10 %, or two intervals plus 0.5 s during a network
-    /// partition.
+    /// The *detection time* is this threshold multiplied by the [heartbeat
+    /// interval](Self::heartbeat_interval). It is measured from the last heartbeat rather than from
+    /// the failure, so a failure can be detected up to one interval sooner. Notifying all nodes
+    /// adds at most 10% to the detection time. During a network partition, it adds at most two
+    /// intervals plus 0.5 s.
     #[must_use]
     pub fn miss_threshold(mut self, threshold: u32) -> Self {
         self.miss_threshold = threshold;
         self
     }
 
-    /// Sets the heartbeat interval and the miss threshold to those of `preset`.
+    /// Sets the heartbeat interval and the miss threshold to the values defined by `preset`.
     #[must_use]
     pub fn preset(self, preset: Preset) -> Self {
         self.heartbeat_interval(preset.heartbeat_interval())
             .miss_threshold(preset.miss_threshold())
     }
 
-    /// Sets how many other nodes receive the heartbeats of each node. It must be the same on all
-    /// nodes. Default: 8.
+    /// Sets how many other nodes receive each node's heartbeats. This number must be the same on
+    /// all nodes. Default: 8.
     ///
-    /// A node keeps sessions open with about `2 * count` nodes, to send and receive heartbeats. It
-    /// opens sessions with other nodes when they are needed.
+    /// A node stays connected to about `2 * count` nodes in order to send and receive heartbeats.
+    /// It connects to the remaining nodes on demand.
     ///
     /// # Examples
     /// See [`ClusterConfig`].
@@ -378,20 +387,20 @@ impl ClusterConfig {
 
     /// Sets how long the node tries to join its cluster. Default: 10 s.
     ///
-    /// After this timeout, the node starts running anyway. It runs alone if it has found no other
-    /// node. Otherwise, it runs without yet knowing all the names that are registered on other
-    /// nodes.
+    /// After this timeout, the node starts running anyway. If it has not found any other node, it
+    /// runs alone. If it has found other nodes, it starts running before it has learned all the
+    /// names that are registered on them.
     #[must_use]
     pub fn join_timeout(mut self, timeout: Duration) -> Self {
         self.join_timeout = timeout;
         self
     }
 
-    /// Sets how long a session (the connection between two nodes) may be unused before it is
-    /// closed. Default: 5 min.
+    /// Sets how long a session (the connection between two nodes) can be idle before it is closed.
+    /// Default: 5 min.
     ///
     /// A session stays open while a link, monitor or call needs it, or if it carries heartbeats.
-    /// Both nodes stay up when a session is closed, and the next message opens another one.
+    /// Both nodes stay up when a session is closed, and the next message opens a new session.
     ///
     /// # Examples
     /// See [`ClusterConfig`].
@@ -401,8 +410,8 @@ impl ClusterConfig {
         self
     }
 
-    /// Sets the delay before the first attempt to reconnect. It doubles with each further attempt.
-    /// Default: 1 s.
+    /// Sets the delay before the first attempt to reconnect. The delay doubles with each subsequent
+    /// attempt. Default: 1 s.
     ///
     /// # Examples
     /// See [`ClusterConfig`].
@@ -443,12 +452,12 @@ impl ClusterConfig {
         self
     }
 
-    /// Sets how much memory the messages from other nodes may use in mailboxes. Default: an eighth
-    /// of the container's or machine's memory.
+    /// Sets how much memory can be used by messages from other nodes that are waiting in this
+    /// node's mailboxes. Default: an eighth of the container's or machine's memory.
     ///
-    /// The budget is split equally among the open sessions, but each session gets between 24 and
-    /// 256 MiB. Once a sending node has used up its share, its calls wait, and its casts fail with
-    /// [`Full`](noex_core::CallError::Full).
+    /// The budget is split equally among the connected nodes, but each node gets between 24 and
+    /// 256 MiB. Once a sending node has used up its part of the budget, its calls wait, and its
+    /// casts fail with [`Full`](noex_core::CallError::Full).
     ///
     /// # Examples
     /// See [`ClusterConfig`].
@@ -458,10 +467,11 @@ impl ClusterConfig {
         self
     }
 
-    /// Limits the total size of the replies and other signals that are queued for one node.
-    /// Default: 64 MiB.
+    /// Limits the total size of the replies and other signals that can be queued for sending to a
+    /// single node. Default: 64 MiB.
     ///
-    /// The limit for replies is twice this size. If a reply does not fit, its call fails with
+    /// Replies are allowed to fill the queue up to twice this size. If a reply does not fit in the
+    /// queue, the corresponding call fails with
     /// [`ReplyQueueFull`](noex_core::CallError::ReplyQueueFull).
     ///
     /// # Examples
@@ -483,8 +493,8 @@ impl ClusterConfig {
     /// Validates the configuration.
     ///
     /// # Errors
-    /// Returns a [`ConfigError`] that names the invalid field, its value and the rule that it
-    /// breaks.
+    /// Returns a [`ConfigError`] that names the invalid field, its value, and the rule that the
+    /// value violates.
     pub fn validate(self) -> Result<ValidConfig, ConfigError> {
         ValidConfig::new(self)
     }

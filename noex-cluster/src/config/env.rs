@@ -22,27 +22,31 @@ const FILE: &str = "NOEX_CONFIG";
 const HOST: &str = "HOSTNAME";
 
 impl ClusterConfig {
-    /// Reads a configuration from environment variables and the file that `NOEX_CONFIG` names.
+    /// Reads a configuration from environment variables and from the file specified by
+    /// `NOEX_CONFIG`.
     ///
-    /// Each field of [`from_toml`](Self::from_toml) has a variable with the same name:
-    /// `heartbeat_interval` is `NOEX_HEARTBEAT_INTERVAL`. The elements of a list are separated by
-    /// commas. Whitespace and quotes around a value are ignored.
+    /// Each field listed under [`from_toml`](Self::from_toml) has a corresponding environment
+    /// variable. For example, the variable for `heartbeat_interval` is `NOEX_HEARTBEAT_INTERVAL`.
+    /// The elements of a list are separated by commas. Whitespace and quotes around a value are
+    /// ignored.
     ///
-    /// An empty variable counts as unset, except for secrets. noex also ignores the variables that
-    /// Kubernetes or a Docker link sets for a service named `noex`, such as
-    /// `NOEX_PORT=tcp://10.0.0.7:80`.
+    /// An empty variable is treated as unset, unless it is one of the variables for secrets. noex
+    /// also ignores the variables that Kubernetes or a Docker link sets for a service named `noex`,
+    /// such as `NOEX_PORT=tcp://10.0.0.7:80`.
     ///
     /// Environment variables override the file, and the [methods](Self) that you call on the result
-    /// override both. A list in a variable replaces the file's whole list, and a preset replaces
-    /// the file's heartbeat interval and miss threshold.
+    /// override both. A list set in an environment variable replaces the entire list from the file.
+    /// Likewise, a preset set in an environment variable replaces the heartbeat interval and miss
+    /// threshold from the file.
     ///
-    /// The node name defaults to the host name in `HOSTNAME`, or else to `noex`.
+    /// The node name defaults to the host name in `HOSTNAME`. If there is none, the default is
+    /// `noex`.
     ///
     /// # Errors
     /// Returns a [`ConfigError`] if a value is malformed. The error names the variable (or the file
-    /// and line), the value and the rule that it breaks. A variable name that closely resembles a
-    /// known name is also an error, because it is probably a typo. [`validate`](Self::validate)
-    /// checks everything else.
+    /// and line), the value, and the rule that the value violates. A variable name that closely
+    /// resembles a known name is also an error, because it is probably a typo.
+    /// [`validate`](Self::validate) checks everything else.
     ///
     /// # Examples
     /// ```
@@ -95,12 +99,12 @@ impl ClusterConfig {
         Self::from_vars(|variable| env::var(variable).ok())
     }
 
-    /// Reads a configuration like [`from_env`](Self::from_env), but from the variables that
-    /// `lookup` returns.
+    /// Reads a configuration like [`from_env`](Self::from_env), but calls `lookup` to get the value
+    /// of each variable.
     ///
     /// # Errors
-    /// Fails like [`from_env`](Self::from_env), but does not detect misspelled variable names,
-    /// because only known names are looked up.
+    /// Returns the same errors as [`from_env`](Self::from_env), except that misspelled variable
+    /// names are not detected, because only known names are looked up.
     ///
     /// # Examples
     /// See [`from_env`](Self::from_env).

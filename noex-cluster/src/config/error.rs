@@ -13,7 +13,7 @@ use crate::secret::SecretError;
 /// An error returned when a configuration is invalid.
 ///
 /// The error message names the field, its value (unless the value is a secret), and the rule that
-/// the value violates. Nothing was started.
+/// the value violates. When this error is returned, nothing has been started.
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum ConfigError {
@@ -29,7 +29,7 @@ pub enum ConfigError {
     /// The host to listen on is not valid.
     #[error("listen `{0}`: is neither a host name nor an IP address")]
     Listen(String),
-    /// The address to advertise is not valid, or other nodes can't dial it.
+    /// The address to advertise is not valid, or other nodes can't connect to it.
     #[error(
         "advertise `{0}`: is neither a host name nor an IP address that others can dial, with or \
          without `:port`"
@@ -43,17 +43,18 @@ pub enum ConfigError {
     Seed {
         /// The seed as it was given.
         seed: String,
-        /// The reason why the seed is not valid.
+        /// The reason the seed is invalid.
         source: SeedError,
     },
     /// The heartbeat interval is too short or too long.
     #[error("heartbeat_interval {0:?}: must be from 10ms to 1h")]
     HeartbeatInterval(Duration),
-    /// The miss threshold is too low or too high. With less than 2, a single late heartbeat would
-    /// be enough to declare a node down.
+    /// The miss threshold is too low or too high. If the threshold were less than 2, a single late
+    /// heartbeat would be enough to declare a node down.
     #[error("miss_threshold {0}: must be at least 2 and at most 1,000")]
     MissThreshold(u32),
-    /// The number of observers is too low or too high.
+    /// The number of observers (the nodes that receive each node's heartbeats) is too low or too
+    /// high.
     #[error("observers {0}: must be at least 1 and at most 64")]
     Observers(usize),
     /// The session idle timeout is too short or too long.
@@ -82,18 +83,18 @@ pub enum ConfigError {
     /// The join timeout is too long.
     #[error("join_timeout {0:?}: must be at most 1h")]
     JoinTimeout(Duration),
-    /// The send queue is too small for the largest message.
+    /// The send queue is too small to hold a message of the maximum size.
     #[error("send_queue_size_max {queue} bytes: must be at least message_size_max, {message}")]
     SendQueueSizeMax {
         /// The queue's size in bytes.
         queue: usize,
-        /// The size of the largest message in bytes.
+        /// The maximum message size, in bytes.
         message: usize,
     },
     /// A secret is empty.
     #[error("{0}: is empty; leave it out, or generate a secret of 32 bytes")]
     EmptySecret(&'static str),
-    /// A secret is too short for an address that other machines can reach.
+    /// A secret is too short, given that the listen address is reachable from other machines.
     #[error("{field}: has fewer than 16 bytes, too few to listen on `{listen}`")]
     ShortSecret {
         /// The name of the field that contains the secret.
@@ -101,7 +102,7 @@ pub enum ConfigError {
         /// The host to listen on.
         listen: String,
     },
-    /// Previous secrets are set, but no current secret is.
+    /// Previous secrets are set, but there is no current secret.
     #[error("previous_secret: is set without a secret; put the current one into secret")]
     PreviousWithoutCurrent,
     /// No secret is set, but the listen address is reachable from other machines.
@@ -119,8 +120,8 @@ pub enum ConfigError {
          the file"
     )]
     SecretTwice {
-        /// Where the secret file is set: an environment variable, a field name, or a field name
-        /// with its file and line.
+        /// Where the secret file was configured. This is the name of an environment variable or a
+        /// field. For a field in a configuration file, it includes the file name and line number.
         first: String,
         /// Where a secret is set directly.
         second: String,
@@ -128,10 +129,11 @@ pub enum ConfigError {
     /// A secret could not be read.
     #[error("secret: {0}")]
     Secret(#[from] SecretError),
-    /// An environment variable or a field in the file has a malformed value.
+    /// An environment variable or a field in the configuration file has a malformed value.
     #[error("{place} `{}`: {rule}", value.replace('\r', "\\r").replace('\n', "\\n"))]
     Form {
-        /// Where the value is set: an environment variable, or a field with its file and line.
+        /// Where the value was set. This is either the name of an environment variable, or a field
+        /// name along with the file name and line number.
         place: String,
         /// The value, unless it is a secret.
         value: String,
@@ -142,8 +144,8 @@ pub enum ConfigError {
     /// known name.
     #[error("{place}: there is no such field; the nearest is {nearest}")]
     Unknown {
-        /// Where the unknown name is used: an environment variable, or a field with its file and
-        /// line.
+        /// Where the unknown name was found. This is either the name of an environment variable, or
+        /// a field name along with the file name and line number.
         place: String,
         /// The known name that is most similar.
         nearest: String,
@@ -167,7 +169,7 @@ pub enum ConfigError {
     /// An environment variable is not valid UTF-8.
     #[error("{0}: is not valid UTF-8")]
     NotText(String),
-    /// The value of `NOEX_SHARE` is not a valid share.
+    /// The `NOEX_SHARE` environment variable has an invalid value.
     #[error("NOEX_SHARE: {0}")]
     Share(ShareError),
 }

@@ -25,9 +25,9 @@ impl ClusterConfig {
     /// | field | type | description | default |
     /// |---|---|---|---|
     /// | `name` | string | [name](Self::name) of the node | `noex` |
-    /// | `listen` | string | [host](Self::listen) | `127.0.0.1`; `0.0.0.0` with a secret |
+    /// | `listen` | string | [listen host](Self::listen) | `127.0.0.1`; `0.0.0.0` with a secret |
     /// | `port` | number | [port](Self::port) to listen on | 4369 |
-    /// | `advertise` | string | [address](Self::advertise) for other nodes | found at startup |
+    /// | `advertise` | string | [address](Self::advertise) to advertise | detected at startup |
     /// | `seeds` | list | [seeds](Self::seed) of the cluster | none |
     /// | `discovery_interval` | duration | lookup [interval](Self::discovery_interval) | `"10s"` |
     /// | `secret` | string | [secret](Self::secret) of the cluster | none |
@@ -36,27 +36,27 @@ impl ClusterConfig {
     /// | `cluster_name` | string | [name](Self::cluster_name) of the cluster | `noex` |
     /// | `insecure` | boolean | allows running [without a secret](Self::insecure) | `false` |
     /// | `preset` | string | [preset](Self::preset), such as `multi-region` | `kubernetes` |
-    /// | `heartbeat_interval` | duration | [interval](Self::heartbeat_interval) | `"5s"` |
-    /// | `miss_threshold` | number | missed heartbeats [until down](Self::miss_threshold) | 3 |
-    /// | `behind_proxy` | boolean | [a proxy](Self::behind_proxy) is between nodes | `false` |
-    /// | `counts_in_partition` | boolean | [off on a canary](Self::counts_in_partition) | `true` |
-    /// | `observers` | number | [observers](Self::observers) of each node | 8 |
+    /// | `heartbeat_interval` | duration | [heartbeat period](Self::heartbeat_interval) | `"5s"` |
+    /// | `miss_threshold` | number | [threshold](Self::miss_threshold) for missed heartbeats | 3 |
+    /// | `behind_proxy` | boolean | whether nodes use a [proxy](Self::behind_proxy) | `false` |
+    /// | `counts_in_partition` | boolean | [partition vote](Self::counts_in_partition) | `true` |
+    /// | `observers` | number | number of nodes that [monitor](Self::observers) each node | 8 |
     /// | `join_timeout` | duration | [timeout](Self::join_timeout) for joining | `"10s"` |
-    /// | `session_idle_timeout` | duration | [timeout](Self::session_idle_timeout) | `"5m"` |
-    /// | `reconnect_base_delay` | duration | [first](Self::reconnect_base_delay) delay | `"1s"` |
-    /// | `reconnect_max_delay` | duration | [longest](Self::reconnect_max_delay) delay | `"30s"` |
+    /// | `session_idle_timeout` | duration | [idle timeout](Self::session_idle_timeout) | `"5m"` |
+    /// | `reconnect_base_delay` | duration | [initial delay](Self::reconnect_base_delay) | `"1s"` |
+    /// | `reconnect_max_delay` | duration | [maximum delay](Self::reconnect_max_delay) | `"30s"` |
     /// | `reconnect_jitter` | string | [`full` or `off`](Self::reconnect_jitter) | `full` |
-    /// | `message_size_max` | size | [largest message](Self::message_size_max) | `"16392KiB"` |
-    /// | `memory_budget` | size | [for messages](Self::memory_budget) | an eighth of the memory |
-    /// | `send_queue_size_max` | size | [send queue](Self::send_queue_size_max) | `"64MiB"` |
+    /// | `message_size_max` | size | [message size limit](Self::message_size_max) | `"16392KiB"` |
+    /// | `memory_budget` | size | [mailbox memory limit](Self::memory_budget) | 1/8 of memory |
+    /// | `send_queue_size_max` | size | [send queue limit](Self::send_queue_size_max) | `"64MiB"` |
     ///
     /// A duration is a string with a unit: `"500ms"`, `"1.5s"`, `"1m30s"` or `"1h"`. A size is a
     /// number of bytes or a string such as `"16MiB"` or `"512Mi"`.
     ///
     /// # Errors
     /// Returns a [`ConfigError`] if a value is malformed or a field is unknown. The error names the
-    /// line, the field, the value and the rule that it breaks. [`validate`](Self::validate) checks
-    /// everything else.
+    /// line, the field, the value, and the rule that the value violates.
+    /// [`validate`](Self::validate) checks everything else.
     ///
     /// # Examples
     /// ```
@@ -87,12 +87,12 @@ impl ClusterConfig {
         Ok(config)
     }
 
-    /// Reads a configuration from a TOML file. See [`from_toml`](Self::from_toml) for its fields.
-    /// The file must be UTF-8, or UTF-16 with a byte order mark.
+    /// Reads a configuration from a TOML file. See [`from_toml`](Self::from_toml) for the supported
+    /// fields. The file must be UTF-8, or UTF-16 with a byte order mark.
     ///
     /// # Errors
-    /// Fails like [`from_toml`](Self::from_toml), or with [`ConfigError::File`] if the file can't
-    /// be read or is larger than 1 MiB. Every error includes the path.
+    /// Returns [`ConfigError::File`] if the file can't be read or is larger than 1 MiB. Other
+    /// errors are the same as for [`from_toml`](Self::from_toml). Every error includes the path.
     ///
     /// # Examples
     /// See [`from_toml`](Self::from_toml).

@@ -32,7 +32,8 @@ impl Preset {
         }
     }
 
-    /// The number of intervals without a heartbeat after which a node is declared down.
+    /// Returns how many heartbeat intervals can pass without a heartbeat before a node is declared
+    /// down.
     #[must_use]
     pub const fn miss_threshold(self) -> u32 {
         match self {
@@ -58,10 +59,10 @@ impl Preset {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Jitter {
-    /// Each delay is a random fraction of its full length, so that nodes that have lost the same
-    /// peer don't all reconnect at the same time.
+    /// Each delay is a random fraction of the computed backoff delay. This prevents nodes that have
+    /// lost their connection to the same peer from all reconnecting at the same time.
     Full,
-    /// Delays are not randomized: 1 s, 2 s, 4 s…
+    /// Delays are not randomized. With the default settings, they are 1 s, 2 s, 4 s, and so on.
     Off,
 }
 

@@ -8,7 +8,8 @@ use noex_core::NodeId;
 use noex_core::setting::is_malformed_ipv4;
 use thiserror::Error;
 
-/// An address at which to look for the cluster: `name@host:port`, `host:port` or `[v6]:port`.
+/// An address that a node contacts to find its cluster. The format is `name@host:port`, `host:port`
+/// or `[v6]:port`.
 ///
 /// The node name is optional, and only serves as a sanity check: if the node at the address has a
 /// different name, a warning is logged.
@@ -24,7 +25,7 @@ use thiserror::Error;
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub struct Seed {
-    /// The expected name of the node, if there is one.
+    /// The name that the node at this address is expected to have, if the seed specifies one.
     pub name: Option<String>,
     /// A host name or an IP address, without brackets.
     pub host: String,
@@ -42,7 +43,7 @@ pub enum SeedError {
     /// The port is not a decimal number from 1 to 65535, or has leading zeros.
     #[error("port `{0}` is not a number from 1 to 65535 without leading zeros")]
     Port(String),
-    /// The host is neither a host name nor an address.
+    /// The host is neither a valid host name nor an IP address.
     #[error("host `{0}` is neither a host name, nor an IPv4 address, nor an IPv6 one in brackets")]
     Host(String),
     /// The name is not a valid node name.

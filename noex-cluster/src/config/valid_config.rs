@@ -26,13 +26,14 @@ pub struct ValidConfig {
     pub name: String,
     /// The host name or IP address to listen on, without brackets.
     pub listen: String,
-    /// The port to listen on. 0 chooses any free port.
+    /// The port to listen on. A value of 0 means any free port.
     pub port: u16,
     /// Whether the node takes a free port if `port` is in use.
     pub(crate) may_change_port: bool,
-    /// The address at which other nodes reach this one. `None` if it is determined at startup.
+    /// The address that other nodes use to connect to this node, or `None` if the address is
+    /// determined at startup.
     pub advertise: Option<Advertise>,
-    /// The addresses at which to look for the cluster.
+    /// The addresses that the node contacts to find its cluster.
     pub seeds: Vec<Seed>,
     /// Whether `store` was among the seeds. It is not in `seeds`.
     pub(crate) has_store_seed: bool,
@@ -52,30 +53,32 @@ pub struct ValidConfig {
     pub cluster_name: String,
     /// The interval between heartbeats.
     pub heartbeat_interval: Duration,
-    /// The number of intervals without a heartbeat after which a node is declared down.
+    /// How many heartbeat intervals can pass without a heartbeat before a node is declared down.
     pub miss_threshold: u32,
     /// Whether connections between nodes pass through a proxy.
     pub behind_proxy: bool,
-    /// Whether the node counts when the sides of a network partition are compared.
+    /// Whether this node is counted when deciding which side of a network partition wins.
     pub counts_in_partition: bool,
-    /// How many other nodes receive the heartbeats of each node.
+    /// How many other nodes receive each node's heartbeats.
     pub observers: usize,
-    /// How long the node tries to join its cluster before it runs anyway.
+    /// How long the node tries to join its cluster before it starts running anyway.
     pub join_timeout: Duration,
-    /// How long a session may be unused before it is closed.
+    /// How long a connection to another node can be idle before it is closed.
     pub session_idle_timeout: Duration,
     /// The delays between attempts to reconnect.
     pub reconnect: BackoffSettings,
     /// The maximum size of a message, in bytes.
     pub message_size_max: usize,
-    /// The limit for replies and other signals queued for sending to one node, in bytes.
+    /// The limit, in bytes, on the total size of the replies and other signals that are queued for
+    /// sending to a single node.
     pub send_queue_size_max: usize,
-    /// How much memory the messages from other nodes may use in mailboxes, in bytes.
+    /// The amount of memory, in bytes, that can be used by messages from other nodes that are
+    /// waiting in this node's mailboxes.
     pub memory_budget: usize,
 }
 
-/// The delays between attempts to reconnect: `base` first, then twice as long each time, up to
-/// `max`.
+/// The backoff settings for reconnection attempts. The delay starts at `base` and doubles after
+/// each attempt, up to `max`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct BackoffSettings {

@@ -10,20 +10,20 @@ pub type DiscoveryError = Box<dyn Error + Send + Sync>;
 
 /// A source of addresses at which other nodes might be listening.
 ///
-/// The source is queried at startup, and then repeatedly for as long as the node runs. The next
-/// query follows after the [`discovery_interval`](crate::ClusterConfig::discovery_interval) if the
-/// last query succeeded, or after the reconnect delay if it failed. There is never more than one
-/// query at a time.
+/// The source is queried at startup, and then repeatedly for as long as the node runs. After a
+/// successful query, the node waits for the
+/// [`discovery_interval`](crate::ClusterConfig::discovery_interval) before querying again. After a
+/// failed query, it waits for the reconnect delay instead. Only one query runs at a time.
 ///
-/// The source may also return addresses that don't belong to a cluster member, because the
-/// handshake filters them out. This node skips itself and the nodes that it already knows. An
-/// address that is no longer returned is no longer dialled, but a node that was found there stays a
-/// member.
+/// It is fine for the source to return addresses that don't belong to a cluster member, because the
+/// handshake filters them out. The local node skips its own address and the addresses of nodes that
+/// it already knows. If the source stops returning an address, the local node stops dialling that
+/// address, but any node that was already found there remains a member of the cluster.
 ///
 /// The `Debug` output identifies the source in the log, so it must not contain any secret.
 ///
 /// # Examples
-/// A file with an address on each line, which another program keeps up to date:
+/// This source reads one address per line from a file that another program keeps up to date:
 /// ```
 /// use std::net::SocketAddr;
 /// use std::path::PathBuf;
@@ -46,14 +46,16 @@ pub type DiscoveryError = Box<dyn Error + Send + Sync>;
 pub trait Discovery: fmt::Debug + Send + Sync + 'static {
     /// Returns the addresses at which nodes might currently be listening.
     ///
-    /// At most 256 of them are used. The future runs on the runtime in which the node was started.
+    /// At most 256 addresses are used. The future runs on the runtime in which the node was
+    /// started.
     ///
     /// # Errors
-    /// An implementation can return any error. If it fails, panics or returns an empty list, the
-    /// node keeps using the previous addresses.
+    /// An implementation can return any error. If this method fails, panics or returns an empty
+    /// list, the node keeps using the previous addresses.
     ///
     /// # Cancel safety
-    /// The future is dropped if it takes longer than 30 seconds, or when the node leaves.
+    /// The future is dropped if it takes longer than 30 seconds, or when the node leaves the
+    /// cluster.
     fn addresses(&self) -> impl Future<Output = Result<Vec<SocketAddr>, DiscoveryError>> + Send;
 }
 

@@ -9,8 +9,8 @@ use super::{Discovery, DiscoveryError};
 /// A discovery source that resolves a host name to all of its IPv4 and IPv6 addresses, for example
 /// to find the pods behind a headless service.
 ///
-/// Lookups use the operating system's resolver. A [seed](crate::ClusterConfig::seed) with a host
-/// name does the same.
+/// Lookups use the operating system's resolver. A [seed](crate::ClusterConfig::seed) that contains
+/// a host name is resolved in the same way.
 ///
 /// # Examples
 /// ```

@@ -11,7 +11,7 @@ use zeroize::Zeroizing;
 
 use super::SecretFile;
 
-/// The secret that all nodes of a cluster share, and that authenticates them to each other.
+/// The shared secret that the nodes of a cluster use to authenticate each other.
 ///
 /// <span class="stab portability">Requires the `cluster` feature (on by default)</span>
 ///
@@ -63,7 +63,7 @@ impl Secret {
 
     /// Reads the current secret from the first non-blank line of a file.
     ///
-    /// The file is read only once. To apply later changes, use
+    /// The file is read only once. To pick up later changes to the file, use
     /// [`ClusterConfig::secret_file`](crate::ClusterConfig::secret_file).
     ///
     /// # Errors
@@ -73,7 +73,7 @@ impl Secret {
         Ok(file.current().clone())
     }
 
-    /// Generates a secret of 32 random bytes, in hexadecimal.
+    /// Generates a secret from 32 random bytes, encoded as hexadecimal.
     ///
     /// # Panics
     /// Panics if the operating system's random number generator fails.
@@ -136,7 +136,7 @@ pub enum SecretError {
         /// The underlying error.
         source: io::Error,
     },
-    /// The file is neither UTF-8 nor UTF-16, or is longer than 4 KiB.
+    /// The file is neither UTF-8 nor UTF-16, or is larger than 4 KiB.
     #[error("file {} is not UTF-8 text of at most 4 KiB", .0.display())]
     FileNotText(PathBuf),
     /// The file contains only blank lines.

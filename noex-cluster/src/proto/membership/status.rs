@@ -17,8 +17,8 @@ use serde::{Deserialize, Serialize};
 pub enum Status {
     /// The node is looking for a cluster, or waiting for the initial sync with the other nodes.
     Starting,
-    /// The node is part of a cluster, which may consist of this node alone. It keeps looking for
-    /// other nodes.
+    /// The node is part of a cluster, which may consist of this node alone. The node keeps looking
+    /// for other nodes.
     Running,
     /// The node is shutting down: it finishes its work, and then leaves the cluster.
     Stopping,

@@ -19,7 +19,8 @@ const TOKEN_LEN_MIN: usize = 16;
 
 pub(super) const TOKEN_HEADER: &str = "noex-token";
 
-/// The secret that gives access to the dashboard. Parse it from a string. Only its hash is kept.
+/// A secret token that grants access to the dashboard. Create a `Token` by parsing a string. Only a
+/// hash of the string is stored.
 ///
 /// Surrounding whitespace is ignored. A quoted token is accepted both with and without the quotes.
 #[derive(Clone)]
