@@ -32,8 +32,7 @@ macro_rules! kinds {
         #[non_exhaustive]
         pub enum EventKind {
             $($(#[$doc])* #[serde(rename = $name)] $kind,)*
-            /// A kind that this version does not know, reported by a node with a newer version of
-            /// noex.
+            /// An unrecognized kind of event, reported by a node running a newer version of noex.
             #[serde(other)]
             Unknown,
         }
@@ -42,7 +41,8 @@ macro_rules! kinds {
             /// All kinds that this version reports.
             pub const ALL: &[Self] = &[$(Self::$kind),*];
 
-            /// Returns the value of the field `event` in the log, and of the label in the metrics.
+            /// Returns the name of this event kind, which is used as the `event` field in logs and
+            /// as a label value in metrics.
             #[must_use]
             pub const fn name(self) -> &'static str {
                 match self {
@@ -61,13 +61,13 @@ kinds! {
     NodeLeft = "node_left",
     /// Another node is down, because its connections were closed.
     NodeCrashed = "node_crashed",
-    /// Another node is down, because it sent no heartbeats.
+    /// Another node is considered down because it stopped sending heartbeats.
     NodeTimedOut = "node_timed_out",
-    /// The heartbeats of another node are missing, but it is not down yet.
+    /// Heartbeats from another node are overdue, but that node is not yet considered down.
     NodeSuspected = "node_suspected",
     /// Another node is up, but does not answer at the address that it advertises.
     NodeUnreachable = "node_unreachable",
-    /// The wall clocks of this node and another one differ by more than 10 s.
+    /// The wall clocks of this node and another node differ by more than 10 s.
     ClockSkew = "clock_skew",
     /// This node did not run for a while, for example because its OS process was paused.
     NodePaused = "node_paused",
@@ -76,9 +76,9 @@ kinds! {
     /// The runtime of this node is blocked: it runs no tasks, and the node has stopped sending
     /// heartbeats.
     RuntimeBlocked = "runtime_blocked",
-    /// The addresses of a seed could not be looked up.
+    /// A seed's addresses could not be resolved.
     DiscoveryFailed = "discovery_failed",
-    /// No node answers at the address of a seed.
+    /// No node is responding at a seed address.
     SeedUnreachable = "seed_unreachable",
     /// A peer has a different secret or cluster name.
     WrongSecret = "wrong_secret",
@@ -90,10 +90,10 @@ kinds! {
     MailboxGrowing = "mailbox_growing",
     /// A mailbox is full and is rejecting messages.
     MailboxFull = "mailbox_full",
-    /// Messages to another node are delayed or rejected, because that node has too many unhandled
-    /// bytes from this node.
+    /// Messages to another node are delayed or rejected, because too much of the data already sent
+    /// to that node is still waiting to be handled.
     WindowFull = "window_full",
-    /// Many calls with the same message are timing out.
+    /// Many calls with the same message name are timing out.
     CallsTimeOut = "calls_time_out",
     /// Processes are waiting for each other's replies.
     Deadlock = "deadlock",
@@ -103,10 +103,10 @@ kinds! {
     ChildBacksOff = "child_backs_off",
     /// A child failed to start, failed and will not be restarted, or did not stop in time.
     ChildFailed = "child_failed",
-    /// This node took over a child in a handover from another node.
+    /// Another node handed over a supervised child process to this node.
     ChildMoved = "child_moved",
-    /// This node is starting children that no other node runs, for example because their node is
-    /// down.
+    /// This node is starting supervised children that are not running on any other node, for
+    /// example because their previous node is down.
     ChildrenClaimed = "children_claimed",
     /// An entity failed to start, or exited with an error.
     EntityFailed = "entity_failed",
@@ -116,32 +116,33 @@ kinds! {
     /// A server's state stays on its node, because the state can't be encoded or the destination
     /// node can't decode it.
     StateRefused = "state_refused",
-    /// A server lost its state in a handover.
+    /// A server's state was lost while it was being handed over to a new process.
     StateLost = "state_lost",
     /// The store is not responding, or can't write.
     StoreUnavailable = "store_unavailable",
     /// This node lost its lease in the store, and terminated the servers that depended on the
     /// lease.
     LeaseLost = "lease_lost",
-    /// A server can't start, because the store shows that another node still holds the claim to run
-    /// it.
+    /// A server can't start, because the store shows that another node still has the exclusive
+    /// right to run that server.
     ClaimTaken = "claim_taken",
-    /// Two nodes run the same durable servers with different stores.
+    /// Two nodes run the same durable servers but use different stores.
     WrongStore = "wrong_store",
     /// A durable server exited because its state could not be stored.
     StateNotStored = "state_not_stored",
-    /// A durable server's cast could not be sent after the state was stored, or the changes made by
-    /// casts were lost along with a lease.
+    /// A durable server's cast could not be sent after the state was stored, or changes made by
+    /// casts were lost because the node lost its lease in the store.
     CastDropped = "cast_dropped",
     /// A durable message or a timer failed, and will be retried after a delay.
     MessageFailed = "message_failed",
-    /// A durable message or a timer failed too often, and is parked until an operator intervenes.
+    /// A durable message or a timer failed too many times, and is parked until an operator
+    /// intervenes.
     MessageParked = "message_parked",
     /// A durable message or a timer has been due for a long time without being handled.
     MessageWaits = "message_waits",
     /// Many durable messages are waiting for servers of one type.
     MessageBacklog = "message_backlog",
-    /// A job attempt failed. The job either is retried or gives up.
+    /// A job attempt failed. The job is either retried or given up on.
     JobFailed = "job_failed",
     /// A job is parked, and will not be retried until an operator intervenes.
     JobParked = "job_parked",
@@ -153,7 +154,8 @@ kinds! {
     NameConflict = "name_conflict",
     /// An operator acted on a process through the dashboard.
     OperatorAction = "operator_action",
-    /// This node took over slots of an entity type in a handover from another node.
+    /// Another node handed over some of an entity type's slots (groups of entity keys) to this
+    /// node.
     SlotsMoved = "slots_moved",
     /// This node's runtime is running tasks again after being blocked.
     RuntimeUnblocked = "runtime_unblocked",
@@ -167,12 +169,12 @@ kinds! {
     JoinTimedOut = "join_timed_out",
     /// The other end of a connection is not a node of this cluster, or its traffic was modified.
     SuspiciousConnection = "suspicious_connection",
-    /// Another node runs a version of noex that this node does not understand.
+    /// Another node runs a version of noex that this node is not compatible with.
     IncompatibleNode = "incompatible_node",
-    /// This node can't accept connections, a connection is silent, or other networking has failed.
+    /// A network operation failed. For example, this node can't accept connections, or a connection
+    /// has gone silent.
     NetworkFailed = "network_failed",
-    /// A message, a node, a monitor or a session was rejected or closed because a limit was
-    /// reached.
+    /// A limit was reached, causing a message, node, monitor or session to be rejected or closed.
     LimitReached = "limit_reached",
     /// A message can't be decoded, or a reply can't be encoded.
     BadMessage = "bad_message",
@@ -180,7 +182,8 @@ kinds! {
     ArgumentDropped = "argument_dropped",
     /// A subscriber to cluster events or deadlocks fell behind and missed some of them.
     SlowSubscriber = "slow_subscriber",
-    /// The program uses noex in a way that can't work, such as a cast without a handler.
+    /// The program uses noex in a way that can't work, for example by sending a cast that has no
+    /// handler.
     ProgrammingError = "programming_error",
     /// A process, a task, a callback or a destructor panicked.
     Panicked = "panicked",
@@ -190,17 +193,19 @@ kinds! {
     ProgramFailed = "program_failed",
     /// The view of a stored state can't be computed, stored or read.
     ViewFailed = "view_failed",
-    /// A state can't be converted to its older format, and is written in the newer one.
+    /// A server's state can't be converted to its older format, so it is written in the newer
+    /// format.
     DowngradeFailed = "downgrade_failed",
     /// The store is missing tables, so the features that need them don't work.
     StoreNotMigrated = "store_not_migrated",
-    /// The store still contains the bytes of deleted states.
+    /// The store still contains data from states that have been deleted.
     StoreNotPurged = "store_not_purged",
     /// A node outside of this cluster uses the same store.
     StoreShared = "store_shared",
     /// Store requests are waiting for a lock that another database client holds.
     StoreLocked = "store_locked",
-    /// The store lost commits that it had acknowledged, so this node reloads all of its states.
+    /// The store lost commits that it had acknowledged, so this node reloads the state of all its
+    /// durable servers.
     StoreWentBack = "store_went_back",
     /// A durable server sent a plain cast to another durable server. The cast can be lost in a
     /// crash.
@@ -214,32 +219,37 @@ kinds! {
     CastsUnhandled = "casts_unhandled",
     /// An exiting server is waiting for its thread or one of its tasks, or gave up waiting.
     SlowEnd = "slow_end",
-    /// An active durable entity failed too many times in a row, and will only be restarted by a
-    /// message.
+    /// An active durable entity failed too many times in a row, and will not be restarted until it
+    /// receives a message.
     EntityNotRestarted = "entity_not_restarted",
-    /// Calls timed out while their node's tokio runtime was dropped, idle or blocked.
+    /// Calls timed out because their node's tokio runtime had been dropped, or was idle or blocked.
     RuntimeStopped = "runtime_stopped",
-    /// A message that seems to be meant for a private node is sent on another node.
+    /// A message appears to be intended for a private node, but was sent while a different node was
+    /// the current node.
     WrongNode = "wrong_node",
     /// `publish` dropped a value, because there is no current node or the topic is invalid.
     ValueNotPublished = "value_not_published",
     /// A server is receiving more calls than it can answer in time, and is rejecting some of them.
     ServerOverloaded = "server_overloaded",
-    /// The store is responding so slowly that this node sends it less work at a time.
+    /// The store is responding so slowly that this node has reduced the amount of work that it
+    /// sends to the store at once.
     StoreSlow = "store_slow",
     /// The OS process is close to its memory limit, or to using all the memory of its container or
     /// machine.
     MemoryLow = "memory_low",
-    /// A state was loaded without one of its fields, because its type has no such field.
+    /// A field was dropped while loading a server's state, because the state type has no such
+    /// field.
     FieldDropped = "field_dropped",
-    /// The program is exiting without having received a signal, while its node has a share.
+    /// The program is exiting without having received a signal, while its node is assigned a
+    /// [`Share`](crate::Share) of the entity keys.
     ProgramEnded = "program_ended",
-    /// A stored state can't be loaded, so it is passed to a canary (a node with a share) that can
-    /// load it.
+    /// A stored state can only be loaded by a canary node (a node that runs a set share of the
+    /// entity keys), so it is handed over to that node.
     StateNeedsCanary = "state_needs_canary",
     /// Log lines were dropped, because standard error did not accept them in time.
     LogLinesDropped = "log_lines_dropped",
-    /// A hand-written server has stopped without its `terminate`, because it doesn't trap exits.
+    /// A hand-written server stopped without running its `terminate` callback, because the server
+    /// doesn't trap exits.
     TerminateSkipped = "terminate_skipped",
     /// A server has no handler for a linked process's failure, or for a message from one of its own
     /// timers.

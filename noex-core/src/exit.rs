@@ -54,7 +54,7 @@ pub enum ExitReason {
     /// The connection to the process's node was lost. The process may still be running.
     NoConnection,
     /// The process lost its cluster-wide name to the process with this pid. A server can use its
-    /// `terminate` callback to send any important state to the new holder.
+    /// `terminate` callback to send any important state to the process that now has the name.
     NameConflict(Pid),
     /// The server moved, with its state, to a new process, usually on another node.
     Moved,
@@ -87,8 +87,8 @@ impl ExitReason {
         Self::Error(format!("{text:#}").into())
     }
 
-    /// Creates an [`Error`](Self::Error) with the messages of `error` and of its
-    /// [sources](Error::source), as in `no settings: can't read a.toml: permission denied`.
+    /// Creates an [`Error`](Self::Error) that combines the messages of `error` and its
+    /// [sources](Error::source), for example `no settings: can't read a.toml: permission denied`.
     #[must_use]
     pub fn with_causes(error: &(impl Error + ?Sized)) -> Self {
         Self::Error(text_with_causes(error).into())
@@ -106,8 +106,8 @@ impl ExitReason {
         matches!(self, Self::ShutdownWith(why) if &**why == NODE_STOPPING)
     }
 
-    /// Returns `true` for a normal exit, a shutdown or a move. After an orderly exit, a supervisor
-    /// only restarts `Permanent` children.
+    /// Returns `true` if the process exited normally, was shut down, or moved to a new process.
+    /// After an orderly exit, a supervisor only restarts `Permanent` children.
     #[must_use]
     pub const fn is_orderly(&self) -> bool {
         matches!(

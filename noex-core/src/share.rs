@@ -10,11 +10,13 @@ use crate::setting;
 /// The number of slots of an entity type.
 const SLOTS: f64 = 1_024.0;
 
-/// The fraction of the entity keys that a node runs, as a canary or while it is being drained.
+/// The fraction of the entity keys that a node is responsible for. A share is used to run a node as
+/// a canary, or to drain it.
 ///
-/// Entity keys are grouped into slots. A share covers the first slots of every entity type, so it
-/// covers the same keys for all types, and increasing a share only adds keys. Nodes with the same
-/// share divide it among themselves. A node without a share is called *ordinary*.
+/// Entity keys are grouped into slots. A share always covers the lowest-numbered slots of every
+/// entity type. It therefore covers the same keys for all types, and increasing a share only adds
+/// keys. Nodes with the same share divide those slots among themselves. A node without a share is
+/// called an *ordinary* node.
 ///
 /// # Examples
 /// ```
@@ -31,7 +33,7 @@ pub struct Share(Option<f64>);
 // A share is never NaN.
 impl Eq for Share {}
 
-/// Why a string or a number is not a [`Share`].
+/// The reason why a string or a number is not a valid [`Share`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum ShareError {
@@ -45,7 +47,7 @@ pub enum ShareError {
     /// The number is not between 0 and 100.
     #[error("a share must be between 0% and 100%")]
     OutOfRange,
-    /// The share is above 0 %, but would cover no key.
+    /// The share is greater than 0%, but too small to cover any keys.
     #[error("the share is smaller than one of the 1,024 slots: write 0%, or at least 0.1%")]
     BelowOneSlot,
     /// The string is neither a number nor `off`.
@@ -56,10 +58,12 @@ pub enum ShareError {
 crate::exit_reason_from!(ShareError);
 
 impl Share {
-    /// No share: the node is ordinary. This is the default.
+    /// Makes the node an ordinary node, which is not assigned a fixed share of the entity keys.
+    /// This is the default.
     pub const OFF: Self = Self(None);
 
-    /// Returns a share of `percent` %, which is rounded down to whole slots.
+    /// Creates a share that covers the given percentage of the entity keys, rounded down to a whole
+    /// number of slots (groups of keys).
     ///
     /// # Panics
     /// Panics if [`try_percent`](Self::try_percent) would fail.
@@ -73,7 +77,8 @@ impl Share {
         }
     }
 
-    /// Like [`percent`](Self::percent), for a number that may be invalid.
+    /// Like [`percent`](Self::percent), but returns an error instead of panicking if the number is
+    /// invalid.
     ///
     /// # Errors
     /// Returns [`ShareError::OutOfRange`] or [`ShareError::BelowOneSlot`].
@@ -89,10 +94,11 @@ impl Share {
         Ok(share)
     }
 
-    /// Returns the share in `NOEX_SHARE`, or [`OFF`](Self::OFF) if that variable is unset or empty.
+    /// Reads the share from the `NOEX_SHARE` environment variable. Returns [`OFF`](Self::OFF) if
+    /// that variable is unset or empty.
     ///
     /// # Errors
-    /// Returns [`ShareError`] if the value is not a share.
+    /// Returns [`ShareError`] if the value is not a valid share.
     pub fn from_env() -> Result<Self, ShareError> {
         match setting::variable("NOEX_SHARE") {
             Ok(Some(text)) => text.parse(),

@@ -6,11 +6,11 @@ use super::pool;
 use crate::id::{NodeId, Pid};
 use crate::node::LocalNode;
 
-/// The targets of the open calls of a process.
+/// The processes and nodes from which a process is awaiting replies to its calls.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Awaited {
-    /// The processes of the same node that were called.
+    /// The called processes that are on the caller's node.
     pub processes: Vec<Pid>,
     /// The other nodes from which a reply is expected.
     pub nodes: Vec<NodeId>,

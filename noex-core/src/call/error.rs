@@ -20,8 +20,8 @@ const UNSTORABLE: &str = "the call can't be committed: ";
 /// The reason why a call got no reply.
 ///
 /// Use [`is_not_executed`](Self::is_not_executed) to check whether the server may have handled the
-/// call, and [`retry`](Self::retry) to decide whether to retry it. For an error that also names the
-/// message, the server and its node, add `.detailed()` to the end of the call.
+/// call, and [`retry`](Self::retry) to decide whether to retry it. To get an error that also
+/// identifies the message, the server and its node, add `.detailed()` to the end of the call.
 ///
 /// # Examples
 /// ```
@@ -46,12 +46,14 @@ pub enum CallError {
     #[error("the deadline inherited from an earlier call has passed")]
     DeadlineInherited,
     /// The server is waiting for its caller, directly or through other calls, so none of these
-    /// calls can be answered. Returned if `fail_on_deadlock` is set for the call or its
-    /// [node](crate::LocalNode::fail_on_deadlock), and in two cases without that setting:
+    /// calls can be answered. This error is returned if `fail_on_deadlock` is set for the call or
+    /// its [node](crate::LocalNode::fail_on_deadlock). It is also returned in two cases regardless
+    /// of that setting:
     ///
-    /// - The server is exiting and waits for an owned child, which either is the caller or is
-    ///   waiting for the caller.
-    /// - A durable handler awaits a call that it has enqueued, which is only sent after the commit.
+    /// - The server is exiting and is waiting for a child that it owns. That child is either the
+    ///   caller itself or is waiting for the caller.
+    /// - A durable handler awaits a call that it has enqueued. Enqueued calls are not sent until
+    ///   the handler's changes are committed.
     #[error("deadlock: the server waits for its caller")]
     Deadlock,
     /// There is no such process, or no process holds the name.
@@ -63,21 +65,21 @@ pub enum CallError {
     /// There is no connection to the server's node. If the call was `sent` before the connection
     /// was lost, the server may have handled it.
     ///
-    /// An unsent call to an entity or a distributed child fails with this error if it is still
-    /// waiting for that node at its deadline.
+    /// A call to an entity or a distributed child also fails with this error if its deadline passes
+    /// while the call is still waiting to be sent to that node.
     #[error("no connection with the server's node")]
     NoConnection {
         /// Whether the call was sent.
         sent: bool,
     },
     /// The server's mailbox is full, or the send queue to its node is full. An overloaded server
-    /// also rejects a call with this error if it could not have replied in time.
+    /// also rejects a call with this error if it would not be able to reply in time.
     #[error(
         "the server is overloaded, the mailbox is full, or too much data for its node is still \
          waiting"
     )]
     Full,
-    /// The server dropped the reply handle without a reply.
+    /// The server dropped the reply handle without replying.
     #[error("the server dropped the call without a reply")]
     ReplyDropped,
     /// The server handled the call, but its reply was dropped because too many replies were waiting
@@ -87,10 +89,11 @@ pub enum CallError {
     /// The process called itself, which would deadlock.
     #[error("a process can't call itself")]
     CallingSelf,
-    /// The process is a server of a different type.
+    /// The target process is not the type of server that the caller expected.
     #[error("the process is a server of another type")]
     WrongServer,
-    /// The message is local, or contains a value that can't leave its node.
+    /// The message can't be sent to another node, because its type is local-only or it contains a
+    /// node-local value.
     #[error(
         "the message is local, or contains a value that can't leave its node, so it can't be sent \
          to another node or stored"
@@ -110,7 +113,7 @@ pub enum CallError {
         limit: usize,
     },
     /// The server's node is shutting down and accepts no new calls, or a distributed child was
-    /// still moving or restarting at the call's deadline.
+    /// still restarting or moving to another node when the call's deadline passed.
     #[error("the server's node is shutting down, or the server is moving or restarting")]
     Draining,
     /// There is no current node: none was started, the code runs outside of a node's tokio runtime,
@@ -134,8 +137,8 @@ pub enum CallError {
     /// The server handled the call by forwarding the work or the reply handle, and that step failed
     /// with the inner error.
     ///
-    /// A call with an ID also fails with `Forwarded` if one attempt may have been handled, and the
-    /// retry was rejected.
+    /// A call with an ID also fails with `Forwarded` if one attempt may have been handled and the
+    /// retry was then rejected.
     #[error("the call may have been handled, but a later step failed: {0}")]
     Forwarded(Box<Self>),
     /// The server has already handled a call with this ID, but with a different method or different
@@ -173,7 +176,7 @@ impl CallError {
         matches!(self, Self::Exited(ExitReason::Error(text)) if text.starts_with(UNSTORABLE))
     }
 
-    /// Returns the name of the variant in snake case, as in the metrics.
+    /// Returns the name of the variant in snake case, as it appears in metrics.
     #[must_use]
     pub const fn name(&self) -> &'static str {
         match self {
@@ -215,8 +218,9 @@ impl CallError {
         }
     }
 
-    /// Returns `true` if the receiver does not know the call, or can't decode it. No handler has
-    /// run, and a node with another version of the program may accept the call.
+    /// Returns `true` if the receiver does not recognize the call or can't decode it. In that case
+    /// no handler has run, and a node running a different version of the program may accept the
+    /// call.
     ///
     /// A call fails with [`Codec`](Self::Codec) if the server can't decode it, or the caller can't
     /// decode the reply. The `const` method [`is_not_executed`](Self::is_not_executed) can't
@@ -226,7 +230,7 @@ impl CallError {
         matches!(self, Self::Codec(text) if text.starts_with(UNDECODABLE))
     }
 
-    /// Returns `true` if the server certainly did not handle the call. `false` means that the
+    /// Returns `true` if the server definitely did not handle the call. `false` means that the
     /// server may have handled it.
     #[must_use]
     pub const fn is_not_executed(&self) -> bool {

@@ -21,12 +21,12 @@ use crate::process::{Unanswered, fail_unanswered};
 /// Dropping the handle without replying fails the call:
 ///
 /// - The caller gets [`CallError::ReplyDropped`] as soon as the process that dropped the handle
-///   waits or takes its next message.
+///   next waits or receives a message.
 /// - If the handler stops its server or panics before then, the caller gets [`CallError::Exited`]
-///   instead. Like all unanswered calls, the call fails once the server has exited.
+///   instead. As with any unanswered call, this error arrives once the server has exited.
 ///
-/// A handle can only be serialized as part of a noex message, and only once. From then on, the
-/// received copy answers the call.
+/// A handle can only be serialized as part of a noex message, and only once. After that, only the
+/// deserialized handle can answer the call.
 ///
 /// # Examples
 /// ```

@@ -9,11 +9,11 @@ use super::CallError;
     reason = "a new error belongs to one of these three"
 )]
 pub enum Retry {
-    /// No handler has run, and the cause can be temporary. Retry after a delay, and limit the
-    /// number of attempts, because a name or a pid may never refer to a running process again.
+    /// No handler has run, and the failure may be temporary. Retry after a delay. Limit the number
+    /// of attempts, because the target name or pid may never refer to a running process again.
     Safe,
-    /// The handler may have run, and the cause can be temporary. Retry only if the call is
-    /// idempotent, or with the same call ID as before.
+    /// The handler may have run, and the failure may be temporary. Retry only if the call is
+    /// idempotent or you reuse the same call ID.
     IfIdempotent,
     /// A retry would fail in the same way until the program or the request changes. To find out
     /// whether the handler has run, use [`CallError::is_not_executed`].
@@ -25,17 +25,17 @@ impl CallError {
     ///
     /// | result | errors |
     /// |---|---|
-    /// | [`Safe`](Retry::Safe) | `NoProcess`, `NoHost`, `NoNode`, `Draining`, `Full`, `TooManyEntities`, `NoConnection` if not `sent`, and a call that [is not understood](Self::is_not_understood), as during a deployment |
+    /// | [`Safe`](Retry::Safe) | `NoProcess`, `NoHost`, `NoNode`, `Draining`, `Full`, `TooManyEntities`, `NoConnection` if not `sent`, and a call that [is not understood](Self::is_not_understood), which can happen during a deployment |
     /// | [`IfIdempotent`](Retry::IfIdempotent) | `Timeout`, `DeadlineInherited`, `Deadlock`, `Exited`, `ReplyDropped`, `ReplyQueueFull`, `NoConnection` if `sent` |
-    /// | [`Never`](Retry::Never) | `CallingSelf`, `WrongServer`, `LocalOnly`, `TooLarge`, `IdReused`, `ReplyNotStored`, any other `Codec`, and `Exited` if the call's own commit can't be encoded or is over a limit |
+    /// | [`Never`](Retry::Never) | `CallingSelf`, `WrongServer`, `LocalOnly`, `TooLarge`, `IdReused`, `ReplyNotStored`, any other `Codec`, and `Exited` if the call's own commit can't be encoded or exceeds a limit |
     ///
     /// For `Forwarded`, the result is `Never` if the inner error's result is `Never`. Otherwise it
     /// is `IfIdempotent`, because the first server has already handled the call.
     ///
-    /// Two errors have a second cause that the result does not reflect:
+    /// The result can be misleading for two errors:
     ///
-    /// - `WrongServer` can be temporary during an upgrade. A host returns it for a call with an ID
-    ///   if the host's noex release does not support call IDs.
+    /// - `WrongServer` can be temporary during an upgrade. A node returns this error for a call
+    ///   with an ID if that node runs a noex release that does not support call IDs.
     /// - `NoNode` is permanent if the code runs outside of a node's runtime.
     ///
     /// # Examples

@@ -74,8 +74,8 @@ impl SkipCounters {
 }
 
 impl LocalNode {
-    /// Returns the number of calls that processes on this node skipped or refused. Many expired or
-    /// refused calls mean that servers are too slow for their callers.
+    /// Returns the number of calls that processes on this node skipped or refused. A high number of
+    /// expired or refused calls means that servers can't keep up with their callers.
     #[must_use]
     pub fn skipped_calls(&self) -> SkippedCalls {
         self.skip_counters().read()

@@ -13,7 +13,7 @@ use super::scope::mark_local_only;
 /// The wrapper implements [`Wire`](super::Wire), so a message type can contain such values. Sending
 /// the message to another node fails with [`CallError::LocalOnly`](crate::CallError::LocalOnly).
 ///
-/// To keep a whole message type on its node, derive `noex::gen_server::LocalMessage` instead.
+/// To make a whole message type local-only, derive `noex::gen_server::LocalMessage` instead.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 #[expect(clippy::exhaustive_structs, reason = "a transparent wrapper")]
 pub struct NodeLocal<T>(pub T);

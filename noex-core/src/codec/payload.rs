@@ -24,9 +24,10 @@ use crate::signal::Encoded;
 
 /// A message or reply that can be sent to other nodes.
 ///
-/// Implemented for every type with these bounds. Derive `Serialize` and `Deserialize` to get it. A
-/// value can be serialized several times, and its sender may decode and drop a copy to see whether
-/// it comes back equal. So these steps must have no side effects.
+/// This trait is implemented automatically for every type that meets its bounds, so you only need
+/// to derive `Serialize` and `Deserialize`. A value may be serialized several times, and the sender
+/// may deserialize and then drop a copy to check that the value survives a round trip. Serializing,
+/// deserializing and dropping a value must therefore have no side effects.
 ///
 /// If a type derives `Deserialize` and has a parameter `T: Wire`, add `#[serde(bound = "")]`.
 /// Otherwise the derive adds a second `Deserialize` bound, which the compiler finds ambiguous.

@@ -16,7 +16,7 @@ use super::scope::slice_of_source;
 /// receiver gets a slice of the received message. If the value is less than a quarter of that
 /// message, it is copied instead, because a small slice would keep a large buffer alive.
 ///
-/// The type wraps [`bytes::Bytes`], and has the same encoding as that type and `Vec<u8>`.
+/// This type wraps [`bytes::Bytes`]. It is encoded in the same way as `bytes::Bytes` and `Vec<u8>`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash, PartialOrd, Ord)]
 #[expect(clippy::exhaustive_structs, reason = "a transparent wrapper")]
 pub struct Bytes(pub bytes::Bytes);

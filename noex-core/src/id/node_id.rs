@@ -11,7 +11,8 @@ use thiserror::Error;
 /// The maximum length of the name or the host of a node, in bytes.
 const PART_SIZE_MAX: usize = 253;
 
-/// The identity of a node: `name@host:port`, with the host and port that it advertises.
+/// The identity of a node, in the form `name@host:port`. The host and port are the ones that the
+/// node advertises.
 ///
 /// Nodes on different hosts or ports can have the same name. An IPv6 host is written in brackets,
 /// as in `a@[::1]:4369`.
@@ -43,7 +44,7 @@ pub enum NodeIdError {
     /// The `@` or the `:port` after the host is missing.
     #[error("`{0}` is not of the form name@host:port")]
     Form(String),
-    /// The name is empty, too long, or contains a character that is not allowed there.
+    /// The name is empty, is too long, or contains an invalid character.
     #[error(
         "node name `{0}` must start with a letter or digit, contain only letters, digits, `.`, \
          `_` and `-`, and have at most 253 characters"
@@ -60,7 +61,7 @@ pub enum NodeIdError {
 crate::exit_reason_from!(NodeIdError);
 
 impl NodeId {
-    /// Creates an ID from its parts. An IPv6 host is given without brackets.
+    /// Creates an ID from its parts. If `host` is an IPv6 address, pass it without brackets.
     ///
     /// # Errors
     /// Returns a [`NodeIdError`] that says which part is invalid.
@@ -86,7 +87,7 @@ impl NodeId {
         &self.0.name
     }
 
-    /// Returns the host that the node advertises. An IPv6 address has no brackets.
+    /// Returns the host that the node advertises. An IPv6 address is returned without brackets.
     #[must_use]
     pub fn host(&self) -> &str {
         &self.0.host

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 /// The ID of a process, valid on every node. A pid takes 16 bytes, and is never reused.
 ///
-/// A pid is displayed as in `<9f3c01d2.42>`: the first half of its node's
+/// A pid is displayed in the form `<9f3c01d2.42>`, which is the first half of its node's
 /// [creation](Self::creation), followed by the process's serial number.
 ///
 /// # Examples
@@ -49,8 +49,7 @@ impl Pid {
         self.creation
     }
 
-    /// Returns the serial number of the process on its node. The first process of a node has the
-    /// number 1.
+    /// Returns the serial number of the process on its node. Serial numbers start at 1.
     #[must_use]
     pub const fn serial(self) -> u64 {
         self.serial
@@ -118,7 +117,7 @@ impl fmt::Debug for Creation {
     }
 }
 
-/// Identifies a monitor on the node that set it.
+/// Identifies a monitor. The reference is unique on the node that created the monitor.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct MonitorRef(u64);
@@ -158,7 +157,7 @@ impl CallRef {
     }
 }
 
-/// Identifies a timer on the node of its owner.
+/// Identifies a timer. The reference is unique on the node where the timer's owner runs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct TimerRef(u64);
 

@@ -20,24 +20,25 @@ impl LocalNode {
     /// Suspends `pid`, a process on this node, until it is [resumed](Self::resume). Returns `false`
     /// if the process is not running.
     ///
-    /// The process finishes its current message, and then handles no more. Messages, timers and
-    /// stop requests wait in its mailbox. You can still read its [state](Self::process_state), and
-    /// exit signals still terminate it. A single `resume` undoes any number of `suspend` calls.
+    /// The process finishes its current message, and then stops handling messages. Messages, timers
+    /// and stop requests wait in its mailbox. You can still read its [state](Self::process_state),
+    /// and exit signals still terminate it. A single `resume` undoes any number of `suspend` calls.
     pub fn suspend(&self, pid: Pid) -> bool {
         self.process(pid)
             .is_some_and(|process| process.mailbox().suspend())
     }
 
-    /// Lets a suspended process handle messages again. Returns `false` if it is not running.
+    /// Lets a suspended process handle messages again. Returns `false` if the process is not
+    /// running.
     pub fn resume(&self, pid: Pid) -> bool {
         self.process(pid)
             .is_some_and(|process| process.mailbox().resume())
     }
 
-    /// Turns tracing of `pid`, a process on this node, on or off. While it is on, each message that
-    /// the process receives is logged with the `tracing` crate, and so is its exit. The events have
-    /// the level `debug` and the target `noex::trace`. Returns `false` if the process is not
-    /// running.
+    /// Turns tracing of `pid`, a process on this node, on or off. While tracing is on, each message
+    /// that the process receives is logged with the `tracing` crate, as is the process's exit. The
+    /// events are logged at the `debug` level with the target `noex::trace`. Returns `false` if the
+    /// process is not running.
     pub fn trace(&self, pid: Pid, on: bool) -> bool {
         self.process(pid)
             .is_some_and(|process| process.mailbox().trace(on))

@@ -30,7 +30,8 @@ pub enum MessageKind {
     Stop,
     /// The state of another node changed.
     Node,
-    /// A gossip message, sent to the process with a given local name on every node.
+    /// A gossip message that is broadcast to all nodes. Each node delivers it to the process
+    /// registered under the target name.
     Flood,
     /// A timer is due.
     Timer,

@@ -17,9 +17,9 @@ use crate::mailbox::Info;
 use crate::node::LocalNode;
 use crate::process::{AnyProcess, SpawnOptions, current_pid};
 
-/// A snapshot of a process, like `process_info` in OTP. Taking a snapshot does not involve the
-/// process, so it works even if the process is busy or blocked. If the process is running, the
-/// values may be from slightly different moments.
+/// A snapshot of a process, like `process_info` in OTP. Taking a snapshot needs no cooperation from
+/// the process, so it works even if the process is busy or blocked. If the process is running, the
+/// fields may be read at slightly different times.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct ProcessInfo {
@@ -37,10 +37,10 @@ pub struct ProcessInfo {
     pub mailbox: MailboxInfo,
     /// The linked processes.
     pub links: Vec<Pid>,
-    /// The processes that this process monitors, once for each monitor.
+    /// The processes that this process monitors, with one entry per monitor.
     pub monitors: Vec<Pid>,
-    /// The processes that monitor this process, once for each monitor. Monitors set by code outside
-    /// of processes are listed with the pid of their node.
+    /// The processes that monitor this process, with one entry per monitor. A monitor created
+    /// outside of any process is listed under the pid of the node that created it.
     pub monitored_by: Vec<Pid>,
     /// Whether the process receives exit signals as messages.
     pub trap_exit: bool,
@@ -103,8 +103,8 @@ impl LocalNode {
         self.process(pid)?.parent()
     }
 
-    /// Returns a snapshot of `pid`, a process of this node, even if it is busy or blocked. Returns
-    /// `None` if the process is not running.
+    /// Returns a snapshot of `pid`, a process on this node, even if the process is busy or blocked.
+    /// Returns `None` if the process is not running.
     ///
     /// # Examples
     /// ```
@@ -186,9 +186,10 @@ const TIMEOUT_DEFAULT: Duration = Duration::from_secs(5);
 /// is `None` if the process does not expose its state.
 ///
 /// # Errors
-/// Fails with [`CallError::NoProcess`] if the process is not running, [`CallError::Exited`] if it
-/// exited before answering, [`CallError::CallingSelf`] if the process asks itself, and
-/// [`CallError::Timeout`] if it was busy with one message until the timeout.
+/// - [`CallError::NoProcess`] if the process is not running.
+/// - [`CallError::Exited`] if the process exited before answering.
+/// - [`CallError::CallingSelf`] if a process requests its own state.
+/// - [`CallError::Timeout`] if the process was still handling a message when the timeout expired.
 ///
 /// # Cancel safety
 /// Dropping the future discards the answer.
@@ -202,9 +203,9 @@ pub struct ProcessState {
 }
 
 impl LocalNode {
-    /// Asks `pid`, a process of this node, for its state as readable text. The request bypasses the
-    /// queue, so it waits only for the message that is being handled. A [suspended](Self::suspend)
-    /// process answers as well.
+    /// Asks `pid`, a process on this node, for its state as readable text. The request bypasses the
+    /// queue, so it only has to wait until the process finishes its current message. A
+    /// [suspended](Self::suspend) process also responds.
     ///
     /// # Examples
     /// ```
@@ -279,7 +280,7 @@ impl Future for ProcessState {
 }
 
 /// Inspection data shared by all processes of one type: the server's type name, and functions that
-/// return the kind and the name of a message. It is set when the process is spawned.
+/// return the kind and the name of a message. This data is set when a process is spawned.
 #[derive(Debug, Clone, Copy)]
 pub struct ProcessType {
     server: Option<fn() -> &'static str>,

@@ -23,8 +23,9 @@ pub struct ProcessSummary {
     pub last_message: Option<MessageKind>,
     /// The state of the mailbox.
     pub mailbox: MailboxInfo,
-    /// A lower bound on the process's memory usage, in bytes: the size of its state's type and of
-    /// its mailbox. Memory that the state owns, such as the contents of a `Vec`, is not included.
+    /// A lower bound on the process's memory usage, in bytes. This is the size of the state type
+    /// plus the size of the mailbox. Memory that the state owns, such as the contents of a `Vec`,
+    /// is not included.
     pub memory: usize,
     /// The process that this process was linked to at startup, such as its supervisor.
     pub parent: Option<Pid>,

@@ -108,8 +108,8 @@ pub enum Info {
     /// The state of another node changed. Sent only to processes that subscribed with
     /// [`LocalNode::monitor_nodes`](crate::LocalNode::monitor_nodes).
     Node(PeerEvent),
-    /// A gossip message for the process with a given local name on every node. It is dropped if the
-    /// mailbox is full.
+    /// A gossip message that is broadcast to all nodes. Each node delivers it to the process
+    /// registered under the target name. The message is dropped if the mailbox is full.
     Flood {
         /// The neighbour that sent the message.
         from: Creation,
@@ -154,8 +154,8 @@ impl fmt::Debug for Info {
     }
 }
 
-/// The notification that a monitored process exited. Each monitor sends exactly one, unless it is
-/// removed first.
+/// The notification that a monitored process exited. Each monitor sends exactly one notification,
+/// unless the monitor is removed first.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Down {
@@ -170,7 +170,8 @@ pub struct Down {
 }
 
 impl Down {
-    /// Creates the notification for `monitor` that `pid` exited, for example to test a handler.
+    /// Creates a notification that `pid` has exited, as `monitor` would report it. This is useful
+    /// for testing a handler.
     #[must_use]
     pub const fn new(pid: Pid, monitor: MonitorRef, reason: ExitReason) -> Self {
         Self {
@@ -195,7 +196,7 @@ impl Exit {
     /// Creates an exit signal from `from`, for example to test a handler.
     ///
     /// # Examples
-    /// Test a handler for exits without starting a process:
+    /// Test an exit handler without starting a process:
     /// ```
     /// use noex::prelude::*;
     ///

@@ -204,17 +204,17 @@ impl fmt::Debug for Overload<'_> {
 }
 
 impl LocalNode {
-    /// Sets whether an overloaded server on this node rejects a call immediately if its mailbox has
-    /// more messages than it can handle within the call's timeout. By default, the call waits
-    /// instead, and is rejected shortly before its deadline. Either way, the call fails with
-    /// [`CallError::Full`](crate::CallError::Full), and its handler does not run.
+    /// Sets whether an overloaded server on this node rejects a call immediately when its mailbox
+    /// holds more messages than the server can handle within the call's timeout. By default, the
+    /// call waits instead, and is rejected shortly before its deadline. Either way, the call fails
+    /// with [`CallError::Full`](crate::CallError::Full), and its handler does not run.
     ///
     /// The setting also affects calls that this node makes: a rejected call with an ID fails
     /// instead of being retried. You should therefore enable the setting on all nodes.
     ///
     /// A server only starts rejecting calls after a call has timed out in its mailbox, and stops
-    /// once the mailbox is empty. It only rejects a call if recent calls have taken about as long
-    /// as that call's timeout.
+    /// once the mailbox is empty. Even then, a call is only rejected if recent response times are
+    /// about as long as the call's timeout.
     pub fn fail_on_overload(&self, fail: bool) {
         self.overload_setting().store(fail, Ordering::Relaxed);
     }

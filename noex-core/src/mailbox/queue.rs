@@ -227,7 +227,7 @@ pub enum Overflow {
     /// The message is returned to the sender. A call waits for room until its deadline.
     #[default]
     Refuse,
-    /// The oldest message in the queue is dropped to make room. If that is a call, it fails with
-    /// [`CallError::Full`](crate::CallError::Full).
+    /// The oldest message in the queue is dropped to make room. If the dropped message is a call,
+    /// the call fails with [`CallError::Full`](crate::CallError::Full).
     DropOldest,
 }

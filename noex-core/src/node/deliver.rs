@@ -342,8 +342,8 @@ impl LocalNode {
         }
     }
 
-    /// Posts `info` to `pid`, a process of this node, after all earlier messages. Returns `false`
-    /// if the process is not running.
+    /// Posts `info` to `pid`, a process on this node. It is queued behind all earlier messages.
+    /// Returns `false` if the process is not running.
     pub fn post(&self, pid: Pid, info: Info) -> bool {
         self.process(pid).is_some_and(|process| process.post(info))
     }

@@ -62,7 +62,7 @@ pub(super) const NODE_SERIAL: u64 = 0;
 /// | terminate a process, or wait for its exit | [`exit`](Self::exit), [`ended`](Self::ended) |
 /// | run a process that is not a server | [`spawn`](Self::spawn) |
 ///
-/// A server sets its links and monitors through its `Context`.
+/// A server manages its links and monitors through its `Context`.
 ///
 /// # Examples
 /// ```
@@ -232,9 +232,13 @@ impl LocalNode {
         node
     }
 
-    /// Returns the current node. This is the running process's node, the node that was
-    /// [entered](Self::enter), the `#[noex::main]` node on the threads of its runtime, or the only
-    /// node that was started on the current tokio runtime and has not been stopped.
+    /// Returns the current node. This is one of the following:
+    ///
+    /// - The node of the running process.
+    /// - The node that was made current with [`enter`](Self::enter).
+    /// - The node started by `#[noex::main]`, if this thread belongs to that node's runtime.
+    /// - The node that was started on the current tokio runtime and has not been stopped, if there
+    ///   is exactly one such node.
     #[must_use]
     pub fn current() -> Option<Self> {
         current_node()
@@ -267,8 +271,8 @@ impl LocalNode {
         with_current_node(look)
     }
 
-    /// Makes this node the thread's current node until the guard is dropped. You need `enter` on
-    /// threads outside of the node's tokio runtime, and if the runtime has several nodes.
+    /// Makes this node the thread's current node until the guard is dropped. Call this method if
+    /// the thread is outside of the node's tokio runtime, or if the runtime has several nodes.
     #[must_use = "the node is current while the guard lives"]
     pub fn enter(&self) -> EnterGuard {
         enter_node(self.clone())
@@ -449,8 +453,8 @@ impl LocalNode {
     /// Looks up a process on this node by its pid.
     ///
     /// # Errors
-    /// Returns [`FindError::NoProcess`] if the process is not running, [`FindError::OtherMessages`]
-    /// if it has a different message type.
+    /// Returns [`FindError::NoProcess`] if the process is not running, or
+    /// [`FindError::OtherMessages`] if it has a different message type.
     pub fn find<M: Send + 'static>(&self, pid: Pid) -> Result<Arc<Process<M>>, FindError> {
         let Some(process) = self.cached_process(pid) else {
             return Err(FindError::NoProcess);
@@ -468,7 +472,7 @@ impl LocalNode {
     }
 
     /// Waits until a process has exited. The process can be on any node. `target` is its pid, or a
-    /// [`Target`] with its local name.
+    /// [`Target`] that identifies the process by its local name.
     pub fn ended(&self, target: impl Into<Target>) -> super::Ended {
         super::Ended::of(self, target.into())
     }
@@ -615,7 +619,8 @@ impl LocalNode {
         WeakNode(Arc::downgrade(&self.0.inner))
     }
 
-    /// Returns the pid of the node itself, which represents code outside of processes.
+    /// Returns the pid of the node itself. This pid represents code that runs outside of any
+    /// process.
     #[must_use]
     pub fn pid(&self) -> Pid {
         Pid::new(self.0.creation, NODE_SERIAL)

@@ -33,7 +33,7 @@ impl LocalNode {
     /// Registers a local name for a process on this node. The name is freed when the process exits.
     ///
     /// # Errors
-    /// Returns a [`NameError`] if the name was not registered. The call then has no effect.
+    /// Returns a [`NameError`] if the name was not registered. In that case, nothing is changed.
     pub fn register(&self, name: &str, pid: Pid) -> Result<(), NameError> {
         if name.is_empty() || name.len() > NAME_SIZE_MAX {
             return Err(NameError::Invalid);
@@ -67,7 +67,7 @@ impl LocalNode {
         Some(held.remove())
     }
 
-    /// Returns the process that holds a local name.
+    /// Returns the process that is registered under the given local name.
     #[must_use]
     pub fn whereis(&self, name: &str) -> Option<Pid> {
         self.inner().names.get(name).map(|entry| *entry)
@@ -95,7 +95,7 @@ impl LocalNode {
         self.whereis(name).filter(|holder| *holder != ended)
     }
 
-    /// Returns the process that holds a local name.
+    /// Returns the process that is registered under the given local name.
     pub(super) fn named_process(&self, name: &str) -> Option<Arc<dyn AnyProcess>> {
         let mut pid = self.whereis(name)?;
         loop {

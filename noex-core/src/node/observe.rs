@@ -80,11 +80,12 @@ pub(super) const fn missing_pid(target: &Target) -> Pid {
 /// A future that waits until a process has exited, and returns its exit reason.
 ///
 /// The reason is [`ExitReason::NoConnection`] if the connection to the process's node was lost. If
-/// the process had already exited, only [`Process::ended`](crate::process::Process::ended) still
-/// returns its reason. [`LocalNode::ended`] returns [`ExitReason::NoProcess`] in that case.
+/// the process had already exited when the future was created,
+/// [`Process::ended`](crate::process::Process::ended) still returns the actual exit reason, whereas
+/// [`LocalNode::ended`] returns [`ExitReason::NoProcess`].
 ///
 /// # Cancel safety
-/// Dropping the future removes the monitor.
+/// Dropping the future stops monitoring the process.
 #[derive(Debug)]
 #[must_use = "a future does nothing unless it is awaited"]
 pub struct Ended(Kind);

@@ -10,7 +10,8 @@ use crate::exit::ExitReason;
 use crate::id::{Creation, NodeId, Pid};
 use crate::mailbox::{Down, Info};
 
-/// Another node, identified by its ID and its creation. A node that restarts is a new peer.
+/// Another node, identified by its ID and its creation, which is a random value that is unique to
+/// each run of a node. A node that restarts is therefore a new peer.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Peer {
@@ -35,8 +36,8 @@ impl Peer {
 pub enum NodeDownReason {
     /// No heartbeat arrived within the detection time.
     HeartbeatTimeout,
-    /// The node's connections were closed, and a new connection was refused, reset, or accepted by
-    /// a different run of the node.
+    /// The node's connections were closed, and an attempt to reconnect was refused, was reset, or
+    /// reached a restarted instance of the node.
     ConnectionClosed,
     /// The node announced that it was leaving.
     GracefulShutdown,

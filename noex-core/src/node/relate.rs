@@ -22,8 +22,8 @@ pub(super) struct BrokenLink {
 
 impl LocalNode {
     /// Makes `watcher`, a process on this node, monitor `target`. The watcher receives exactly one
-    /// [`Down`] when the target exits, or immediately if the target is not running or its node
-    /// can't be reached.
+    /// [`Down`] when the target exits. The notification is sent immediately if the target is not
+    /// running or its node can't be reached.
     pub fn monitor(&self, watcher: Pid, target: Pid) -> MonitorRef {
         let monitor = self.inner().observers.next_ref();
         let process = self.process(watcher);
@@ -39,7 +39,8 @@ impl LocalNode {
         monitor
     }
 
-    /// Removes a monitor of `watcher`. A [`Down`] that is already in the mailbox stays there.
+    /// Removes a monitor that was created for `watcher`. A [`Down`] that is already in the mailbox
+    /// stays there.
     pub fn demonitor(&self, watcher: Pid, monitor: MonitorRef) {
         let process = self.process(watcher);
         let target = process.and_then(|process| process.relations().lock().take_monitor(monitor));
@@ -92,13 +93,14 @@ impl LocalNode {
         self.notify(other, Signal::Unlink { from: process });
     }
 
-    /// Asks `to` to exit. [`ExitReason::Killed`] can't be trapped. [`ExitReason::Normal`] has no
-    /// effect unless it is trapped.
+    /// Sends an exit signal to the process `to`. [`ExitReason::Killed`] can't be trapped.
+    /// [`ExitReason::Normal`] has no effect unless it is trapped.
     ///
-    /// Code outside of a process passes the [pid of the node](Self::pid) as `from`.
+    /// When calling this method from outside of a process, pass the [pid of the node](Self::pid) as
+    /// `from`.
     ///
     /// # Errors
-    /// Returns [`RouteError`] if the signal could not be sent to the node of the process.
+    /// Returns [`RouteError`] if the signal could not be sent to the target process's node.
     pub fn exit(&self, from: Pid, to: Pid, reason: ExitReason) -> Result<(), RouteError> {
         self.send(
             &Target::Process(to),

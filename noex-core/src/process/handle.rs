@@ -20,7 +20,8 @@ use crate::node::{Ended, LocalNode};
 
 /// A process that receives messages of type `M`. Holds its pid, mailbox, links and monitors.
 ///
-/// References stay valid after the process has exited. Its mailbox is then closed and empty.
+/// References to a `Process` stay valid after the process has exited, but its mailbox is then
+/// closed and empty.
 ///
 /// # Examples
 /// ```
@@ -99,8 +100,8 @@ impl<M: Send + 'static> Process<M> {
         self.as_any().parent()
     }
 
-    /// Waits until the process has exited, and returns its exit reason. Also works if it has
-    /// already exited.
+    /// Waits until the process has exited, and returns its exit reason. This also works if the
+    /// process has already exited.
     pub fn ended(&self) -> Ended {
         Ended::of_process(self)
     }

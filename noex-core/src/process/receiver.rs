@@ -107,8 +107,8 @@ impl<M: Send + 'static> Receiver<M> {
 
     /// Receives the next item for which `wanted` returns `true` (OTP's selective receive).
     ///
-    /// Skipped items stay in the mailbox in their order and are received later. Until then, they
-    /// count towards the capacity of the mailbox.
+    /// Skipped items stay in the mailbox in their original order and are received later. Until
+    /// then, they count towards the capacity of the mailbox.
     ///
     /// # Examples
     /// Wait for an answer before handling other messages:

@@ -39,7 +39,7 @@ use crate::{effects, trace};
 #[derive(Debug, Clone, Copy)]
 #[non_exhaustive]
 pub struct SpawnOptions {
-    /// The capacity of the mailbox in messages. [`CAPACITY_DEFAULT`] by default.
+    /// The capacity of the mailbox in messages. Defaults to [`CAPACITY_DEFAULT`].
     pub capacity: NonZeroUsize,
     /// What happens to a message if the mailbox is full.
     pub overflow: Overflow,
@@ -304,7 +304,7 @@ fn spawn_after_previous(process: &dyn AnyProcess, task: Pin<Box<dyn Future<Outpu
     })));
 }
 
-/// Why a process of this node was not found.
+/// The reason why looking up a process on this node failed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum FindError {

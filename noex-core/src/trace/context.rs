@@ -54,22 +54,24 @@ impl PartialEq for Charged {
 impl Eq for Charged {}
 
 impl TraceContext {
-    /// Returns a context that starts a new trace in its [`scope`](Self::scope). With a
-    /// [propagator](super::set_trace_propagator), your sampler decides whether it is exported.
+    /// Returns a context that starts a new trace when you run code in its [`scope`](Self::scope).
+    /// If a [propagator](super::set_trace_propagator) is installed, your sampler decides whether
+    /// the trace is exported.
     #[must_use]
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// Returns the context of the running code, if it belongs to a trace.
+    /// Returns the current trace context, or `None` if the running code is not part of a trace.
     #[must_use]
     #[inline]
     pub fn current() -> Option<Self> {
         current::context()
     }
 
-    /// Reads the headers of an incoming request, such as `request.headers()` in axum. Unless there
-    /// is exactly one `traceparent` and it is valid, the result starts a new trace.
+    /// Reads the headers of an incoming request, such as `request.headers()` in axum. If the
+    /// `traceparent` header is missing, invalid or repeated, the returned context starts a new
+    /// trace.
     ///
     /// Members of `baggage` are dropped if they are invalid, or exceed the limits of 64 members and
     /// 8,192 bytes. An invalid `tracestate` is dropped entirely. If `tracestate` is longer than 512
@@ -106,11 +108,13 @@ impl TraceContext {
         }))
     }
 
-    /// Returns a context with this baggage member set. The member is visible to code that runs in
-    /// the new context's [`scope`](Self::scope). If the baggage is full, other members are dropped.
+    /// Returns a context in which the baggage entry `key` is set to `value`. The entry is visible
+    /// to code that runs in the new context's [`scope`](Self::scope). If the baggage is full, other
+    /// entries are dropped.
     ///
     /// `value` can be any string that fits into 8,192 bytes. `key` can contain ASCII letters,
-    /// digits and punctuation such as `.`, `_` and `-`. With any other key, nothing is set.
+    /// digits and punctuation such as `.`, `_` and `-`. If `key` contains an unsupported character,
+    /// the entry is not set.
     #[must_use]
     pub fn with_baggage(self, key: &str, value: impl AsRef<str>) -> Self {
         self.changed(|fields| fields.baggage = with_member(&fields.baggage, key, value.as_ref()))
@@ -126,7 +130,7 @@ impl TraceContext {
         Scope::request(self).enter(work)
     }
 
-    /// Returns the value of a member of the baggage.
+    /// Returns the value of the baggage entry with the given key.
     #[must_use]
     pub fn baggage(&self, key: &str) -> Option<String> {
         value_of(&self.0.baggage, key)
@@ -138,7 +142,8 @@ impl TraceContext {
         self.0.parent
     }
 
-    /// Returns the names and values of the headers for a request to another service.
+    /// Returns the trace headers to add to an outgoing request to another service, as name-value
+    /// pairs.
     pub fn headers(&self) -> impl Iterator<Item = (&'static str, String)> + use<> {
         let parent = self.0.parent.map(|parent| parent.to_string());
         let headers = [

@@ -65,7 +65,7 @@ impl TraceParent {
         }
     }
 
-    /// Returns the trace to which the running code belongs.
+    /// Returns the `traceparent` of the current trace, if the running code is part of one.
     #[must_use]
     #[inline]
     pub fn current() -> Option<Self> {

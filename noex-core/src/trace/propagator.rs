@@ -12,18 +12,20 @@ use crate::process::catch;
 static PROPAGATOR: OnceLock<Propagator> = OnceLock::new();
 
 /// Connects noex's traces to a library that exports spans, such as OpenTelemetry. The span of each
-/// handler is then a child of the span in which its message was sent, on any node.
+/// handler then becomes a child of the span in which the message was sent, even if the sender is on
+/// another node.
 ///
 /// - `inject` writes the W3C headers of a span, such as `traceparent`, into the map. It writes
-///   nothing if the library does not know the span.
-/// - `extract` makes the headers the parent of a new span, which has not been entered.
+///   nothing if the library does not recognize the span.
+/// - `extract` sets the parent of a new span from the headers. The span has not been entered yet at
+///   that point.
 ///
 /// If either function panics, the span is treated as unknown, and the trace is passed on unchanged.
 ///
-/// Call this function once, before the first request. It applies to all nodes of the program.
-/// Returns `false`, and changes nothing, if it was called before.
+/// Call this function once, before the first request. The propagator applies to all nodes in the
+/// program. Any later call has no effect and returns `false`.
 ///
-/// See `noex::guide::traces` for implementations of both functions for OpenTelemetry.
+/// See `noex::guide::traces` for OpenTelemetry implementations of both functions.
 pub fn set_trace_propagator(
     inject: impl Fn(&Span, &mut HashMap<String, String>) + Send + Sync + 'static,
     extract: impl Fn(&Span, &HashMap<String, String>) + Send + Sync + 'static,

@@ -21,7 +21,7 @@ const REPORTS_MAX: usize = 64;
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Deadlock {
-    /// The processes, in the order of their calls.
+    /// The processes in the cycle, ordered so that each one is waiting for the next.
     pub chain: Vec<DeadlockedProcess>,
 }
 
@@ -46,15 +46,15 @@ impl LocalNode {
     /// with `tracing`, at the `warn` level.
     ///
     /// noex checks a call once it has waited for 100 ms. It reports a deadlock if processes wait
-    /// for each other in a cycle, and the same calls are still waiting 100 ms later. None of the
-    /// processes continues until one of the calls finishes, usually because it times out. A cycle
-    /// that spans several nodes is reported by one of those nodes, after about a second.
+    /// for each other in a cycle, and the same calls are still waiting 100 ms later. The processes
+    /// stay blocked until one of the calls finishes, usually because it times out. A cycle that
+    /// spans several nodes is reported by one of those nodes, after about a second.
     ///
     /// A process that waits for another process to start or stop, as a supervisor does, is treated
     /// as a caller of that process.
     ///
-    /// The check knows only the caller and the callee of each call. If the callee forwards the
-    /// reply handle and then waits for its caller, this also looks like a deadlock.
+    /// The detector only knows the caller and the callee of each call. It therefore also reports a
+    /// deadlock if a callee forwards the reply handle and then waits for its caller.
     ///
     /// # Examples
     /// ```
@@ -70,8 +70,8 @@ impl LocalNode {
         Deadlocks(self.deadlock_reports().subscribers.subscribe())
     }
 
-    /// Sets whether a deadlock fails one of its calls with
-    /// [`CallError::Deadlock`](crate::CallError::Deadlock), even if none of the calls asked for it.
+    /// Sets whether this node breaks a deadlock by failing one of the calls involved with
+    /// [`CallError::Deadlock`](crate::CallError::Deadlock), even if none of those calls opted in.
     /// Off by default.
     pub fn fail_on_deadlock(&self, fail: bool) {
         self.deadlock_reports()
