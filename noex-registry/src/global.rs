@@ -19,11 +19,12 @@ use crate::{Detour, ItemRouter, Registry};
 /// holder's node was lost, or while its store is not known.
 const RECONNECT_DELAY: Duration = Duration::from_millis(50);
 
-/// A cluster-wide name. Use it to start a server under the name, or to call the name's *holder*:
-/// the process that is currently registered under it.
+/// A cluster-wide name. Use it to register a server when it starts, or to call the process that is
+/// currently registered under the name. That process is called the name's *holder*.
 ///
-/// If the holder's node rejects a call because it is stopping, the call waits for the next holder.
-/// The call fails with [`CallError::Draining`] if no new holder appears before the call's deadline.
+/// If the holder's node is shutting down and rejects a call, the call waits until another process
+/// takes over the name. The call fails with [`CallError::Draining`] if no new holder appears before
+/// the call's deadline.
 ///
 /// # Examples
 /// ```
@@ -56,8 +57,8 @@ const RECONNECT_DELAY: Duration = Duration::from_millis(50);
 pub struct Global<N: AsRef<str>>(pub N);
 
 impl<N: AsRef<str>> Global<N> {
-    /// Waits until the current node knows a holder of the name, and returns the holder's pid. Use
-    /// [`tokio::time::timeout`] to limit the wait.
+    /// Waits until the current node sees a process registered under this name, and returns that
+    /// process's pid. Use [`tokio::time::timeout`] to limit the wait.
     ///
     /// # Errors
     /// Returns [`CallError::NoNode`] outside of a node, and [`CallError::NoProcess`] if the node

@@ -12,19 +12,19 @@ use crate::registry::registry_ended;
 /// A named group of processes that can span the cluster, like `pg` in Erlang/OTP.
 ///
 /// A group exists while it has members. A process can be in many groups, and leaves all of them
-/// when it exits or its node goes down. Every node knows all members, so reads are local. Other
-/// nodes learn of a change after a short delay.
+/// when it exits or its node goes down. Every node keeps the full list of members, so lookups are
+/// local. Other nodes learn of a change after a short delay.
 ///
 /// A process that joins a group several times has to leave it the same number of times. It still
-/// counts as one member, and gets each message to the group once. (In `pg` it counts once for each
-/// join.)
+/// counts as one member, and receives only one copy of each message sent to the group. (In `pg`,
+/// each join counts as a separate membership.)
 ///
-/// A group implements [`IntoIterator`], which yields the pids of its current members. Therefore
+/// A group implements [`IntoIterator`] and yields the pids of its current members, so
 /// [`call_many`](noex_gen_server::GenServer::call_many) and
 /// [`cast_many`](noex_gen_server::GenServer::cast_many) accept a group.
 ///
-/// All methods use the [`Registry`](crate::Registry) of the current node, which documents them in
-/// detail.
+/// All methods use the [`Registry`](crate::Registry) of the current node. See that type's
+/// documentation for details.
 ///
 /// # Examples
 /// ```
@@ -77,8 +77,8 @@ impl<N: AsRef<str>> Group<N> {
         join(&node, self.0.as_ref(), member.into())
     }
 
-    /// Undoes one [`join`](Self::join) of a process on the current node. Returns `false` if it was
-    /// not a member.
+    /// Undoes one [`join`](Self::join) for a process on the current node. Returns `false` if the
+    /// process was not a member.
     pub fn leave(&self, member: impl Into<Pid>) -> bool {
         let node = LocalNode::current();
         let registry = node.and_then(|node| registry_of(&node));
@@ -87,7 +87,7 @@ impl<N: AsRef<str>> Group<N> {
 
     /// Subscribes `watcher` to the group's changes, and returns the current members.
     ///
-    /// The watcher must be a process on the current node. It receives each later change as a
+    /// The watcher must be a process on the current node. It receives each subsequent change as a
     /// [`GroupEvent`](crate::GroupEvent), until it exits.
     ///
     /// # Errors
@@ -127,8 +127,8 @@ impl<N: AsRef<str>> Group<N> {
         }
     }
 
-    /// Waits until the current node knows at least `count` members, and returns all known members.
-    /// Use [`tokio::time::timeout`] to limit the wait.
+    /// Waits until the current node knows of at least `count` members, and returns all known
+    /// members. Use [`tokio::time::timeout`] to limit the wait.
     ///
     /// # Errors
     /// Returns [`CallError::NoNode`] outside of a node, and [`CallError::NoProcess`] if the node
@@ -168,9 +168,10 @@ impl<N: AsRef<str>> Group<N> {
     /// have reached the other nodes.
     ///
     /// The wait completes when every node that is currently up has either received the changes or
-    /// gone down. After that, a message to the group from any of those nodes finds the new members.
+    /// gone down. After that, a message sent to the group from any of those nodes reaches the new
+    /// members.
     ///
-    /// A node that is up but can't be reached is asked again until it answers. Use
+    /// If a node is up but unreachable, this method keeps retrying until that node responds. Use
     /// [`tokio::time::timeout`] to limit the wait. This method returns immediately outside of a
     /// node, or if the current node has stopped.
     ///

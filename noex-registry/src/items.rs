@@ -10,11 +10,12 @@ use crate::global::registry_of;
 use crate::proto::{HandedOver, Input, Interest};
 use crate::{ClaimHistory, ItemHolder, ItemRouter, Losses, Probation, Registry};
 
-/// The methods for hosts, which are the processes of a distributed supervisor.
+/// Methods used by *hosts*, the processes that make up a distributed supervisor.
 ///
-/// An item is a cluster-wide name that belongs to a host instead of to the server that answers
-/// calls. The host keeps the name while it restarts the server. When the host's node stops, the
-/// host hands the name over to another node. Meanwhile, calls by this name wait.
+/// An *item* is a cluster-wide name that is owned by a host, rather than by the server that handles
+/// the calls. The host keeps the name while it restarts the server. When the host's node stops, the
+/// host hands the name over to another node. Calls to the name wait until the restart or handover
+/// is complete.
 impl Registry {
     /// Subscribes `host`, a process of this node, to the changes of all items. Each change is
     /// posted as an [`ItemEvent`](crate::ItemEvent). Returns all items that currently have a

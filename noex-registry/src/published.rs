@@ -92,11 +92,11 @@ type Table<V> = DashMap<Arc<str>, V, foldhash::quality::RandomState>;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Stats {
-    /// The number of names that have a holder, on any node.
+    /// The number of names that are currently registered across the cluster.
     pub registrations: usize,
     /// The number of names that belong to processes on this node.
     pub local_registrations: usize,
-    /// The number of groups that have members, on any node.
+    /// The number of groups in the cluster that have at least one member.
     pub groups: usize,
     /// This node's publish/subscribe statistics.
     pub publishing: PublishingStats,

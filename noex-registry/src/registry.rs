@@ -25,9 +25,9 @@ use crate::{ClaimHistory, ItemHolder, ItemObserver};
 
 /// The cluster-wide names and groups, as seen by one node.
 ///
-/// Reads are local and take the read lock of one shard. A registration is checked against what this
-/// node knows, and then sent to all other nodes. [`Global`](crate::Global) and
-/// [`Group`](crate::Group) use the registry of the current node.
+/// Lookups are local, and only take a read lock on one shard of the registry. A new registration is
+/// checked against this node's copy of the registry, and then sent to all other nodes.
+/// [`Global`](crate::Global) and [`Group`](crate::Group) use the registry of the current node.
 ///
 /// # Examples
 /// Names:
@@ -104,7 +104,7 @@ impl Registry {
         Ok(registry)
     }
 
-    /// Returns the registry of `node`, if it was started.
+    /// Returns the registry of `node`, or `None` if no registry has been started on that node.
     #[must_use]
     pub fn of(node: &LocalNode) -> Option<Arc<Self>> {
         node.extension()
@@ -173,20 +173,21 @@ impl Registry {
     }
 
     /// Registers a cluster-wide name for a process on this node. The name is released when the
-    /// process exits or the node stops. Each node releases the name before it reports the exit to a
-    /// monitor, a link or a caller. A node with no exit to report releases the name when the update
-    /// reaches it.
+    /// process exits or the node stops. Each node removes the registration before it notifies a
+    /// monitor, a linked process or a caller that the process has exited. A node that has nobody to
+    /// notify removes the registration when it receives the registry update.
     ///
-    /// The current holder is replaced if its node is known to be down.
+    /// If the name belongs to a process on a node that is known to be down, the new registration
+    /// replaces the old one.
     ///
     /// # Errors
     /// Returns [`NameError::Taken`] if another process owns the name, [`NameError::NoProcess`] if
     /// `pid` is not running on this node, and [`NameError::Invalid`] if the name is not 1 to 255
-    /// bytes long. After an error, nothing has changed.
+    /// bytes long. A failed call has no effect.
     ///
     /// # Delivery
     /// Returns as soon as this node has checked that the name is free. If another node registers
-    /// the same name at the same moment, one of the claims wins on all nodes, and the losing
+    /// the same name at the same moment, all nodes agree on which registration wins, and the losing
     /// process exits with [`ExitReason::NameConflict`](noex_core::ExitReason::NameConflict).
     pub fn register(&self, name: &str, pid: Pid) -> Result<(), NameError> {
         let node = self.node_of(name, pid)?;
@@ -205,13 +206,15 @@ impl Registry {
         }
     }
 
-    /// Releases a name and returns its holder, which can be on any node. The holder keeps running.
+    /// Releases a name and returns the process that was registered under it. That process can be on
+    /// any node, and it keeps running.
     ///
-    /// The name `supervisor/child` of a distributed supervisor's child can't be released in this
-    /// way.
+    /// This method can't release the `supervisor/child` name that a distributed supervisor gives to
+    /// its child.
     ///
     /// # Delivery
-    /// At most once. A holder on another node loses the name when its node receives the request.
+    /// If the process is on another node, a request to release the name is delivered to that node
+    /// at most once. The process loses the name when the request arrives.
     pub fn unregister(&self, name: &str) -> Option<Pid> {
         let node = self.node.upgrade()?;
         let mut driver = self.driver.lock();
@@ -255,18 +258,19 @@ impl Registry {
         }
     }
 
-    /// Adds a process on this node to a group, until it leaves or exits. A process that joins
-    /// several times is a single member, and has to leave the same number of times.
+    /// Adds a process on this node to a group. The process remains a member until it leaves or
+    /// exits. A process that joins several times counts as a single member, but has to leave the
+    /// same number of times.
     ///
     /// # Errors
     /// Returns [`NameError::NoProcess`] if `pid` is not running on this node, and
-    /// [`NameError::Invalid`] if the group's name is not 1 to 255 bytes long. After an error,
-    /// nothing has changed.
+    /// [`NameError::Invalid`] if the group's name is not 1 to 255 bytes long. A failed call has no
+    /// effect.
     ///
     /// # Delivery
-    /// The process is a member on this node immediately, and on other nodes when they learn of it.
-    /// While this node is handing over its names during shutdown, the call succeeds but adds no
-    /// member.
+    /// The new member is visible on this node immediately, and on other nodes when they receive the
+    /// update. If this node is shutting down and is already handing its cluster-wide names over to
+    /// other nodes, the call succeeds but adds no member.
     pub fn join(&self, group: &str, pid: Pid) -> Result<(), NameError> {
         let node = self.node_of(group, pid)?;
         let group = group.into();
@@ -274,8 +278,8 @@ impl Registry {
         Ok(())
     }
 
-    /// Undoes one [`join`](Self::join) of a process on this node. Returns `false` if it was not a
-    /// member.
+    /// Undoes one [`join`](Self::join) for a process on this node. Returns `false` if the process
+    /// was not a member.
     pub fn leave(&self, group: &str, pid: Pid) -> bool {
         let Some(node) = self.node.upgrade() else {
             return false;
@@ -290,16 +294,16 @@ impl Registry {
     }
 
     /// Returns the current members of a group, and subscribes `watcher`, a process on this node, to
-    /// the group's changes. Each later change is posted to the watcher as a
+    /// the group's changes. Each subsequent change is sent to the watcher as a
     /// [`GroupEvent`](crate::GroupEvent), until the watcher exits.
     ///
-    /// A second call for the same watcher returns the members again. Each change is still posted
-    /// once.
+    /// Calling this method again for the same watcher returns the current members, but the watcher
+    /// still receives each change only once.
     ///
     /// # Errors
     /// Returns [`NameError::NoProcess`] if `watcher` is not running on this node, and
-    /// [`NameError::Invalid`] if the group's name is not 1 to 255 bytes long. After an error,
-    /// nothing has changed.
+    /// [`NameError::Invalid`] if the group's name is not 1 to 255 bytes long. A failed call has no
+    /// effect.
     pub fn monitor_group(&self, group: &str, watcher: Pid) -> Result<Vec<Pid>, NameError> {
         let node = self.node_of(group, watcher)?;
         let mut driver = self.driver.lock();
@@ -311,8 +315,8 @@ impl Registry {
         Ok(self.published.members(group))
     }
 
-    /// Stops sending a group's changes to `watcher`. Events that are already in its mailbox stay
-    /// there.
+    /// Stops sending a group's changes to `watcher`. Events that are already in the watcher's
+    /// mailbox are not removed.
     pub fn demonitor_group(&self, group: &str, watcher: Pid) {
         let group = group.into();
         self.handle_now(Input::UnwatchGroup { group, watcher });
@@ -385,8 +389,8 @@ impl Registry {
         self.node.upgrade()
     }
 
-    /// Returns the process that owns a name. While the holder's node is handing over the name
-    /// during shutdown, other nodes get `None`.
+    /// Returns the process that owns a name. While the owner's node is shutting down and handing
+    /// the name over, this method returns `None` on other nodes.
     #[must_use]
     pub fn whereis(&self, name: &str) -> Option<Pid> {
         self.published.holder(name)
@@ -417,8 +421,8 @@ impl Registry {
         self.published.members_of(group, self.creation)
     }
 
-    /// Returns all groups that have members, sorted. Leaves out the groups `noex.spawner:*`, in
-    /// which nodes announce their registered server types.
+    /// Returns all groups that have members, sorted. The list excludes the `noex.spawner:*` groups,
+    /// which nodes use to announce their registered server types.
     #[must_use]
     pub fn groups(&self) -> Vec<Arc<str>> {
         let mut groups = self.all_groups();

@@ -101,8 +101,8 @@ impl AutoShutdown {
     }
 }
 
-/// The delay before a child is restarted. It doubles with each restart, so that a child that is
-/// temporarily unable to run does not immediately exhaust its supervisor's restart limit.
+/// The delay before a child is restarted. The delay doubles with each restart, so that a child that
+/// is temporarily unable to run does not immediately exhaust its supervisor's restart limit.
 ///
 /// After a child has run for at least `max`, the delay is reset to `first`.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]

@@ -20,19 +20,19 @@ use crate::{Group, Registry};
 const VALUE_SIZE_MAX: usize = 1 << 10;
 
 impl<N: AsRef<str>> Group<N> {
-    /// Adds a new member with this value to the group. The member leaves when the returned handle
-    /// is dropped.
+    /// Adds a new member to the group, and associates `value` with it. The member leaves when the
+    /// returned handle is dropped.
     ///
     /// All nodes can [list](Self::values) and [watch](Self::watch) the values. The member receives
     /// no messages.
     ///
     /// # Delivery
-    /// The member is added immediately, even in a durable server's handler. `enter` then waits at
-    /// most 0.5 s for the connected nodes to learn of the member. If a node takes longer, later
-    /// calls don't wait for that node until it has responded.
+    /// The member is added immediately, even in a durable server's handler. `enter` then waits up
+    /// to 0.5 s for the connected nodes to learn of the member. If a node does not respond in time,
+    /// subsequent calls stop waiting for that node until it responds.
     ///
-    /// While this node is handing over its names during shutdown, `enter` succeeds but adds no
-    /// member.
+    /// If this node is shutting down and is already handing its cluster-wide names over to other
+    /// nodes, `enter` succeeds but adds no member.
     ///
     /// # Errors
     /// Returns [`PresenceError`], for example if the encoded value is larger than 1 KiB.
@@ -81,8 +81,8 @@ impl Registry {
     }
 }
 
-/// A handle to a group member that has a value. Created by [`Group::enter`]. Dropping the handle
-/// leaves the group.
+/// A handle to a group member that has an associated value. Created by [`Group::enter`]. Dropping
+/// the handle removes the member from the group.
 ///
 /// # Examples
 /// Show who is online, and what they are doing:
@@ -120,13 +120,13 @@ impl<T: Wire> Presence<T> {
     /// stopping.
     ///
     /// # Delivery
-    /// The value changes immediately on this node, and on other nodes when they learn of it. In a
-    /// durable server's handler, the value changes after the commit, when the handler's casts are
-    /// sent.
+    /// The value changes immediately on this node, and on other nodes when they receive the update.
+    /// If you call this method from a durable server's handler, the change takes effect after the
+    /// commit, at the same time as the handler's casts are sent.
     ///
     /// # Errors
-    /// Returns [`PresenceError::TooLarge`] or [`PresenceError::Codec`]. The member then keeps its
-    /// previous value.
+    /// Returns [`PresenceError::TooLarge`] or [`PresenceError::Codec`]. In either case, the member
+    /// keeps its previous value.
     pub fn set(&self, value: &T) -> Result<(), PresenceError> {
         let input = Input::SetValue {
             group: Arc::clone(&self.group),

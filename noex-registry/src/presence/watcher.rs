@@ -21,8 +21,9 @@ use crate::registry::registry_ended;
 use crate::{Group, Registry};
 
 impl<N: AsRef<str>> Group<N> {
-    /// Returns the members that have [entered](Self::enter) on any node, along with their values,
-    /// sorted by pid. If a value is not a `T`, its member is skipped and a warning is logged.
+    /// Returns the members that were added with [`enter`](Self::enter) on any node, along with
+    /// their values. The list is sorted by pid. If a value is not a `T`, its member is skipped and
+    /// a warning is logged.
     ///
     /// # Examples
     /// See [`Presence`](crate::Presence).
@@ -38,7 +39,8 @@ impl<N: AsRef<str>> Group<N> {
         values.into_iter().filter_map(decoded).collect()
     }
 
-    /// Returns a stream that yields the [`values`](Self::values), and then their changes.
+    /// Returns a stream that first yields the group's current [`values`](Self::values), and then
+    /// yields changes to those values.
     ///
     /// # Errors
     /// Returns [`PresenceError::InvalidName`] or [`PresenceError::NoNode`].
@@ -59,12 +61,12 @@ impl<N: AsRef<str>> Group<N> {
     }
 }
 
-/// A [`Stream`] of changes to a group's values. Created by [`Group::watch`].
+/// A [`Stream`] of changes to the values of a group's members. Created by [`Group::watch`].
 ///
-/// The first item lists all members, and can be empty. Each later item lists the members that have
-/// changed since the earlier items, sorted by pid. `None` means that the member is gone, or that
-/// its value is no longer a `T`. Changes are not queued, so a slow watcher skips intermediate
-/// values. The stream ends when its node stops.
+/// The first item lists all members, and can be empty. Each subsequent item lists the members that
+/// have changed since the previous item, sorted by pid. A value of `None` means that the member is
+/// gone, or that its value is no longer a `T`. Changes are not queued, so a slow watcher skips
+/// intermediate values. The stream ends when its node stops.
 pub struct PresenceWatcher<T> {
     registry: Arc<Registry>,
     group: Arc<str>,
@@ -79,7 +81,7 @@ pub struct PresenceWatcher<T> {
 }
 
 impl<T: Wire> PresenceWatcher<T> {
-    /// Waits for the next changes. Returns `None` at the end of the stream.
+    /// Waits for the next batch of changes. Returns `None` at the end of the stream.
     ///
     /// # Cancel safety
     /// No change is lost if the future is dropped.

@@ -7,7 +7,7 @@ use noex_core::Pid;
 /// A change in a group's membership, sent to the processes that [monitor](crate::Group::monitor)
 /// it.
 ///
-/// A server receives it in [`handle_info`](noex_gen_server::GenServer::handle_info) as
+/// A server receives the event in [`handle_info`](noex_gen_server::GenServer::handle_info) as
 /// `Info::Other`.
 ///
 /// # Examples
@@ -58,7 +58,8 @@ pub enum GroupEvent {
         /// The process.
         pid: Pid,
     },
-    /// A process is no longer a member, because it left or exited, or its node is down.
+    /// A process is no longer a member, because it left the group, it exited, or its node went
+    /// down.
     Left {
         /// The group's name.
         group: Arc<str>,

@@ -33,7 +33,7 @@ impl<N: AsRef<str>> Group<N> {
     /// on. A listener is neither a process nor a member of the group, so a node can have millions
     /// of listeners.
     ///
-    /// The first listener of a group may wait for the other nodes, but for at most 0.5 s.
+    /// Creating the first listener for a group may involve waiting up to 0.5 s for the other nodes.
     ///
     /// # Errors
     /// Returns [`StartError::InvalidName`] if the group's name is not 1 to 255 bytes long, and
@@ -62,11 +62,12 @@ impl<N: AsRef<str>> Group<N> {
     }
 }
 
-/// Tells a [`Listener`] that it may have missed values. Reload the current state, and keep reading.
+/// Tells a [`Listener`] that it may have missed values. When you receive this error, reload the
+/// current state and keep reading.
 ///
-/// `Missed` arrives before any later value from the same publisher. It is caused by a listener or a
-/// network that is far too slow, a value that can't be encoded or decoded, a network partition, or
-/// a crash.
+/// `Missed` arrives before any later value from the same publisher. Values can be missed if the
+/// listener or the network is far too slow, if a value can't be encoded or decoded, or if there is
+/// a network partition or a crash.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 #[error("published values may have been missed")]
 #[expect(clippy::exhaustive_structs, reason = "programs match `Err(Missed)`")]
@@ -83,7 +84,8 @@ pub struct Listener<T> {
 }
 
 impl<T: Wire + Clone> Listener<T> {
-    /// Waits for the next value or gap. Returns `None` at the end of the stream.
+    /// Waits for the next value, or for a `Missed` error if values may have been lost. Returns
+    /// `None` at the end of the stream.
     ///
     /// # Cancel safety
     /// No value is lost if the future is dropped.

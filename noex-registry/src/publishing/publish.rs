@@ -31,16 +31,18 @@ impl<N: AsRef<str>> Group<N> {
     /// Sends `value` to the [listeners](Self::listen) and [subscriptions](Self::subscribe) of this
     /// group, on all nodes, without waiting.
     ///
-    /// Returns the subscriptions for which the value could not be queued, each with the error.
-    /// Listeners are not included in the result, and receive [`Missed`](crate::Missed) instead.
+    /// Returns the subscriptions for which the value could not be queued, each paired with its
+    /// error. Listeners are not included in the result. A listener that misses the value receives
+    /// [`Missed`](crate::Missed) instead.
     ///
-    /// Without a current node, or if the name is not 1 to 255 bytes long, the value is dropped with
-    /// a warning.
+    /// If there is no current node, or if the group's name is not 1 to 255 bytes long, the value is
+    /// dropped and a warning is logged.
     ///
     /// # Delivery
-    /// At most once. Each reader receives this node's values in order. Other nodes get one copy
-    /// each, which is buffered until it has arrived or that node is down. In a durable server's
-    /// handler, the value is sent once the state is stored.
+    /// The value is delivered at most once. Each listener and subscription receives the values
+    /// published on this node in order. Only one copy is sent to each remote node. That copy stays
+    /// buffered until it arrives or the remote node goes down. In a durable server's handler, the
+    /// value is sent once the state is stored.
     ///
     /// # Examples
     /// See [`listen`](Self::listen).

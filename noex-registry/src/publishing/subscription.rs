@@ -30,8 +30,9 @@ impl<N: AsRef<str>> Group<N> {
     /// A subscription is a member of the group, and is not notified if it misses values. Prefer
     /// [`listen`](Self::listen), which reports missed values and needs far less memory.
     ///
-    /// `subscribe` waits at most 0.5 s for the connected nodes to learn of the subscription. If a
-    /// node takes longer, later calls don't wait for that node until it has responded.
+    /// `subscribe` waits up to 0.5 s for the connected nodes to learn of the subscription. If a
+    /// node does not respond in time, subsequent calls stop waiting for that node until it
+    /// responds.
     ///
     /// # Errors
     /// Returns [`StartError::InvalidName`] if the group's name is not 1 to 255 bytes long, and
@@ -67,10 +68,10 @@ impl<N: AsRef<str>> Group<N> {
 }
 
 /// A [`Stream`] of the values that are published to a group. Created by [`Group::subscribe`].
-/// Dropping the stream leaves the group.
+/// Dropping the stream unsubscribes from the group.
 ///
-/// The stream ends when its node stops, or if 256 unread values have piled up and none is read for
-/// one second.
+/// The stream ends when its node stops. It also ends if 256 unread values have accumulated and you
+/// don't read any of them for one second.
 #[derive(Debug)]
 pub struct Subscription<T> {
     node: LocalNode,

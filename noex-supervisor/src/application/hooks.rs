@@ -16,7 +16,8 @@ use crate::supervisor::SupervisorBuilder;
 /// `noex::run_application` runs it as the whole program.
 ///
 /// # Examples
-/// A program passes its application to `run_application`. This example runs one as a test would:
+/// A program passes its application to `run_application`. This example runs an application the way
+/// a test would:
 /// ```
 /// use std::error::Error;
 /// use std::sync::mpsc::{Sender, channel};

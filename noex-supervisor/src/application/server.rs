@@ -18,12 +18,12 @@ use crate::stop_child::stop_child;
 /// The local name of the application server on its node.
 const NAME: &str = "noex.application";
 
-/// Runs an [`Application`]. A node can have only one.
+/// Runs an [`Application`]. A node can have only one application.
 ///
 /// The server counts as started once the application's root supervisor and all its children have
 /// started. When the server is asked to stop, it runs `prep_stop`, stops the supervisor, and runs
-/// `stop`. The supervisor can take as long as it needs, unless the node's shutdown has set a
-/// timeout. If the supervisor exits on its own, the server exits with the same reason.
+/// `stop`. The supervisor can take as long as it needs to stop, unless the node is shutting down
+/// with a timeout. If the supervisor exits on its own, the server exits with the same reason.
 ///
 /// If a hook panics or takes longer than 5 s, no other hooks run. The children are still stopped.
 pub struct ApplicationServer {
@@ -67,7 +67,7 @@ impl ApplicationServer {
         <Self as GenServer>::start(application.into()).name(NAME)
     }
 
-    /// Returns the application of `node`, if it has one.
+    /// Returns the application running on `node`, if any.
     ///
     /// # Examples
     /// See [`Application`].

@@ -1,11 +1,11 @@
 //! `register_server!`: registers a server type, so that other nodes can start such servers.
 
-/// Registers a server type, so that other nodes can start such servers on this node.
+/// Registers a server type, so that other nodes can start servers of that type on this node.
 ///
 /// The type is identified by its [`protocol`](noex_gen_server::GenServer::protocol) name. Its
-/// `Args` must be [`Wire`](noex_core::Wire). Call the macro once, next to the type's definition, in
-/// every program that runs such servers. It also accepts any other type that implements
-/// [`RemoteStart`](crate::RemoteStart).
+/// `Args` must implement [`Wire`](noex_core::Wire). Call the macro once, next to the type's
+/// definition, in every program that runs servers of this type. The macro also accepts any other
+/// type that implements [`RemoteStart`](crate::RemoteStart).
 ///
 /// # Examples
 /// ```

@@ -5,9 +5,10 @@ use noex_gen_server::{GenServer, Start};
 
 /// A type that a node can start as the [remote child](crate::ChildSpec::remote) of a supervisor.
 ///
-/// Every server whose `Args` can be serialized implements this trait. Implement it for a type of
-/// your own to start a supervisor, or a server with options such as names or an `init` timeout.
-/// Either way, register the type with [`register_server!`](crate::register_server).
+/// Every server whose `Args` can be serialized implements this trait. Implement the trait for your
+/// own type if you need to start a supervisor, or to start a server with options such as a name or
+/// an `init` timeout. Either way, register the type with
+/// [`register_server!`](crate::register_server).
 ///
 /// # Examples
 /// ```

@@ -29,9 +29,9 @@ const FULL_DELAY: Duration = Duration::from_millis(100);
 
 /// Starts servers on other nodes. Each node has one spawner.
 ///
-/// It can start the types that are registered with [`register_server!`](crate::register_server).
-/// Servers start concurrently, so a slow `init` does not delay others. If the spawner exits, the
-/// servers that it is starting exit too.
+/// The spawner can start any server types that are registered with
+/// [`register_server!`](crate::register_server). Servers start concurrently, so a slow `init` does
+/// not delay others. If the spawner exits, any servers that it is still starting exit too.
 ///
 /// # Examples
 /// ```

@@ -100,9 +100,9 @@ pub enum ChildKind {
 /// Describes how to start, restart and stop a child. Clones describe the same child.
 ///
 /// A child can decline to start, for example because it has nothing to do on this machine, by
-/// returning [`ExitReason::Normal`] as the error from `init`. Like `ignore` in Erlang/OTP, this
-/// does not count as a failure. The supervisor continues as if the child had been stopped with
-/// `terminate_child`.
+/// returning [`ExitReason::Normal`] as the error from `init`. As with `ignore` in Erlang/OTP,
+/// declining to start does not count as a failure. The supervisor continues as if the child had
+/// been stopped with `terminate_child`.
 ///
 /// # Examples
 /// ```
@@ -140,8 +140,8 @@ pub struct ChildSpec {
 
 impl ChildSpec {
     /// Describes a worker. `start` is called for each start and restart, and returns the server to
-    /// start. The closure is not async, because the supervisor awaits the start. Do any async
-    /// preparation in the worker's `init`.
+    /// start. The closure is not async, because the supervisor itself awaits the returned `Start`.
+    /// Do any async preparation in the worker's `init`.
     ///
     /// By default, the worker is permanent, and has 5 s to shut down. If the worker is temporary,
     /// the closure is dropped as soon as the worker has started. To give the worker a value that
@@ -157,8 +157,8 @@ impl ChildSpec {
         Self::of_server(id.into(), move || catch_panic(&start))
     }
 
-    /// Describes a [temporary](Restart::Temporary) worker. It is started once, so its arguments
-    /// need not be `Clone`.
+    /// Describes a [temporary](Restart::Temporary) worker. The worker is started only once, so its
+    /// arguments don't need to implement `Clone`.
     ///
     /// Any attempt to start the worker a second time fails. This can happen if you clone the
     /// specification or change its [`restart`](Self::restart) setting, or if the worker had to wait
@@ -226,7 +226,7 @@ impl ChildSpec {
     /// future that the task runs.
     ///
     /// By default, the task is temporary, and has 5 s to shut down. The supervisor does not wait
-    /// for the task, and drops its result. For a task that can fail, use
+    /// for the task to finish, and discards the task's result. For a task that can fail, use
     /// [`try_task`](Self::try_task).
     ///
     /// # Examples
@@ -306,8 +306,8 @@ impl ChildSpec {
         }
     }
 
-    /// Like [`new`](Self::new), but for a child that is a supervisor. Its shutdown is
-    /// [`Unlimited`](Shutdown::Unlimited), so that it has enough time to stop its own children.
+    /// Like [`new`](Self::new), but for a child that is a supervisor. The child's shutdown timeout
+    /// is [`Unlimited`](Shutdown::Unlimited), so that it has enough time to stop its own children.
     ///
     /// # Examples
     /// ```
@@ -369,7 +369,7 @@ impl ChildSpec {
         self
     }
 
-    /// Returns the child's ID, which names it within its supervisor.
+    /// Returns the child's ID, which identifies the child within its supervisor.
     #[must_use]
     pub fn id(&self) -> &str {
         &self.id
@@ -432,7 +432,7 @@ impl PlacedSpec {
         }))
     }
 
-    /// Returns the child's ID, which names it within its supervisor.
+    /// Returns the child's ID, which identifies the child within its supervisor.
     #[must_use]
     pub fn id(&self) -> &str {
         self.0.id()

@@ -30,9 +30,10 @@ pub enum ChildState {
     Running(Pid),
     /// The child has exited and will be restarted.
     Restarting,
-    /// Another process owns the child's cluster-wide name, usually on another node that runs the
-    /// same program. The child starts when the name becomes free. A [remote](ChildSpec::remote)
-    /// child is also on standby while no node is available for it.
+    /// The child is waiting because another process owns its cluster-wide name. That process is
+    /// usually on another node that runs the same program. The child starts when the name becomes
+    /// free. A [remote](ChildSpec::remote) child is also on standby while no node is available for
+    /// it.
     Standby,
     /// The child was stopped, or it exited and will not be restarted.
     Stopped,
@@ -65,7 +66,7 @@ pub struct ChildInfo {
     pub kind: ChildKind,
 }
 
-/// The number of a supervisor's children, by state and kind.
+/// Counts of a supervisor's children, broken down by state and kind.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct ChildCounts {

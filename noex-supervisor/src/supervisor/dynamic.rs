@@ -22,12 +22,14 @@ use crate::supervisor::{ChildCounts, ChildInfo, ChildSpec, StartChildError, Term
 /// restarted according to their [`Restart`](crate::Restart) policy.
 ///
 /// Children are identified by their pids. To distinguish them in logs and in
-/// [`ChildInfo`](crate::ChildInfo), a number is appended to the ID of their specification, as in
-/// `worker.17`. When a child exits and is not restarted, the supervisor removes it.
+/// [`ChildInfo`](crate::ChildInfo), the supervisor appends a number to the ID from each child's
+/// specification, as in `worker.17`. When a child exits and is not restarted, the supervisor
+/// removes it.
 ///
-/// When the supervisor exits, it stops all children concurrently, which takes as long as the
-/// slowest child. Otherwise it works like a [`Supervisor`](crate::Supervisor): it handles no other
-/// messages while it starts or stops a child, and exits if children are restarted too often.
+/// When the supervisor exits, it stops all children concurrently, so the shutdown takes only as
+/// long as the slowest child needs to stop. In other respects, it works like a
+/// [`Supervisor`](crate::Supervisor): it handles no other messages while it starts or stops a
+/// child, and exits if children are restarted too often.
 ///
 /// If a dynamic supervisor exceeds its restart limit, its parent restarts it without any children.
 /// To keep one broken child from taking down the others, give each child its own supervisor, and
@@ -117,7 +119,8 @@ impl GenServer for DynamicSupervisor {
 /// Configures and starts a [`DynamicSupervisor`]. Created by [`DynamicSupervisor::builder`].
 ///
 /// # Examples
-/// A supervisor for many players has to allow more restarts than the default:
+/// A supervisor with many children, such as one per player, needs a higher restart limit than the
+/// default:
 /// ```
 /// use std::time::Duration;
 ///
@@ -151,14 +154,14 @@ pub struct DynamicSupervisorBuilder {
 }
 
 impl DynamicSupervisorBuilder {
-    /// Sets the restart limit: the supervisor exits instead of restarting more than `restarts`
-    /// times within `period`. The default is 3 restarts in 5 s.
+    /// Sets the restart limit. If more than `restarts` restarts are needed within `period`, the
+    /// supervisor exits. The default is 3 restarts in 5 s.
     pub fn intensity(mut self, restarts: usize, period: Duration) -> Self {
         self.args.rules.intensity = Intensity::new(restarts, period);
         self
     }
 
-    /// Sets a delay before a child is restarted. There is none by default.
+    /// Sets a delay before a child is restarted. By default, there is no delay.
     pub const fn restart_delay(mut self, delay: RestartDelay) -> Self {
         self.args.rules.restart_delay = delay;
         self
@@ -207,7 +210,7 @@ impl DynamicSupervisorBuilder {
 pub enum DynamicSupervisorCall {
     /// Returns the children, in the order in which they were started.
     WhichChildren(ReplyTo<Vec<ChildInfo>>),
-    /// Returns the number of children, by state and kind.
+    /// Returns the number of children, broken down by state and kind.
     CountChildren(ReplyTo<ChildCounts>),
     /// Adds a child and starts it.
     StartChild(NodeLocal<ChildSpec>, ReplyTo<Result<Pid, StartChildError>>),
@@ -217,9 +220,9 @@ pub enum DynamicSupervisorCall {
 
 /// Client methods for a [`DynamicSupervisor`].
 ///
-/// These methods work with a reference to the supervisor, with its name, as in
-/// `DynamicSupervisor::at("pool")`, or with its [`Partition`](crate::Partition). Except for
-/// [`start_child`](Self::start_child), they also work from other nodes.
+/// You can call these methods on a reference to the supervisor, on an address created from its
+/// name, such as `DynamicSupervisor::at("pool")`, or on its [`Partition`](crate::Partition). Except
+/// for [`start_child`](Self::start_child), the methods can also be called from other nodes.
 ///
 /// # Examples
 /// ```
@@ -247,7 +250,7 @@ pub trait DynamicSupervisorClient: Dest<DynamicSupervisor> + Sync {
         DynamicSupervisor::call(self, DynamicSupervisorCall::WhichChildren).timeout(TIMEOUT)
     }
 
-    /// Returns the number of children, by state and kind.
+    /// Returns the number of children, broken down by state and kind.
     ///
     /// # Errors
     /// Returns [`CallError`] if the supervisor did not reply.
@@ -255,11 +258,11 @@ pub trait DynamicSupervisorClient: Dest<DynamicSupervisor> + Sync {
         DynamicSupervisor::call(self, DynamicSupervisorCall::CountChildren).timeout(TIMEOUT)
     }
 
-    /// Starts a child. Several children can have the same ID in their specification.
+    /// Starts a child. The ID in the child's specification does not have to be unique.
     ///
     /// # Errors
-    /// Fails with a [`StartChildError`]. After an error, the child was not added, unless the
-    /// supervisor did not reply. In that case the outcome is unknown.
+    /// Fails with a [`StartChildError`]. If the supervisor did not reply, the outcome is unknown.
+    /// Any other error means that the child was not added.
     fn start_child(
         &self,
         spec: ChildSpec,

@@ -19,15 +19,15 @@ pub enum StartChildError {
     #[error("the limit of {0} children is reached")]
     MaxChildren(usize),
     /// The child declined to start: its `init` returned
-    /// [`ExitReason::Normal`](noex_core::ExitReason::Normal) as its error. The supervisor keeps it
-    /// as a stopped child, unless the child is temporary or the supervisor is a
+    /// [`ExitReason::Normal`](noex_core::ExitReason::Normal) as its error. The child stays in the
+    /// supervisor in the stopped state, unless the child is temporary or the supervisor is a
     /// `DynamicSupervisor`.
     #[error("the child was not started: its `init` returned `ExitReason::Normal`")]
     Ignored,
-    /// The child did not start, and was not added.
+    /// The child failed to start, and was not added to the supervisor.
     #[error(transparent)]
     Start(#[from] StartError),
-    /// The supervisor did not reply. It may have carried out the request.
+    /// The supervisor did not reply. The operation may still have been carried out.
     #[error("no reply from the supervisor: {0}")]
     Call(#[from] CallError),
 }
@@ -41,7 +41,7 @@ pub enum TerminateChildError {
     /// There is no such child.
     #[error("no such child")]
     NotFound,
-    /// The supervisor did not reply. It may have carried out the request.
+    /// The supervisor did not reply. The operation may still have been carried out.
     #[error("no reply from the supervisor: {0}")]
     Call(#[from] CallError),
 }
@@ -63,13 +63,14 @@ pub enum RestartChildError {
     #[error("the child is already waiting for its next start")]
     Restarting,
     /// The child declined to start: its `init` returned
-    /// [`ExitReason::Normal`](noex_core::ExitReason::Normal) as its error. It is still stopped.
+    /// [`ExitReason::Normal`](noex_core::ExitReason::Normal) as its error. The child remains
+    /// stopped.
     #[error("the child was not started: its `init` returned `ExitReason::Normal`")]
     Ignored,
-    /// The child did not start, and is still stopped.
+    /// The child failed to start, and remains stopped.
     #[error(transparent)]
     Start(#[from] StartError),
-    /// The supervisor did not reply. It may have carried out the request.
+    /// The supervisor did not reply. The operation may still have been carried out.
     #[error("no reply from the supervisor: {0}")]
     Call(#[from] CallError),
 }
@@ -83,14 +84,14 @@ pub enum DeleteChildError {
     /// There is no child with this ID.
     #[error("no child with this id")]
     NotFound,
-    /// The child is running. Terminate it first.
+    /// The child is running. Terminate the child before you delete it.
     #[error("the child runs as {0}")]
     Running(Pid),
     /// The child will start automatically: it is waiting for a restart, or for its name to become
-    /// free. Terminate it first.
+    /// free. Terminate the child before you delete it.
     #[error("the child is waiting for its next start")]
     Restarting,
-    /// The supervisor did not reply. It may have carried out the request.
+    /// The supervisor did not reply. The operation may still have been carried out.
     #[error("no reply from the supervisor: {0}")]
     Call(#[from] CallError),
 }

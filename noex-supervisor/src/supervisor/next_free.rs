@@ -29,18 +29,21 @@ static STARTING: Mutex<()> = Mutex::new(());
 /// # Delivery
 /// - A worker gets one message at a time, so a crash only loses that message.
 /// - A call that times out in the queue fails with [`CallError::Full`], which tells the caller that
-///   the call did not run. From then until the pool catches up, calls that have too little time
-///   left for a reply fail in the same way. A cancelled call is skipped.
-/// - The queue holds 65,536 messages, and its mailbox holds another 65,536. When both are full, the
-///   address behaves like a server with a full mailbox.
+///   the call did not run. After such a timeout, and until the pool catches up, calls that are too
+///   close to their deadline to get a reply also fail with this error. A cancelled call is skipped.
+/// - The queue holds 65,536 messages, and the mailbox of the queue's process holds another 65,536.
+///   When both are full, the address behaves like a server with a full mailbox.
 /// - When the pool stops, the workers first handle the queued messages, within the supervisor's
-///   [shutdown time](super::SupervisorBuilder::shutdown). After that, the remaining messages move
-///   to the workers' [kept mailboxes](super::SupervisorBuilder::keep_mailboxes). If mailboxes are
-///   not kept, the calls fail, and the number of dropped casts is logged.
-/// - With a [strategy](crate::Strategy) other than `OneForOne`, each restart stops the queue in the
-///   same way. New messages fail with [`CallError::NoProcess`] while the queue is stopping.
-/// - A call with an [ID](noex_gen_server::Call::id), `once` or `until` needs one particular server,
-///   and fails with [`CallError::WrongServer`]. Send it to [`of`](crate::PartitionSupervisor::of).
+///   [shutdown timeout](super::SupervisorBuilder::shutdown). If
+///   [`keep_mailboxes`](super::SupervisorBuilder::keep_mailboxes) is enabled, any remaining
+///   messages then move to the workers' mailboxes. Otherwise, the remaining calls fail, and the
+///   number of dropped casts is logged.
+/// - With a [strategy](crate::Strategy) other than `OneForOne`, each restart also stops the queue,
+///   as described above. New messages fail with [`CallError::NoProcess`] while the queue is
+///   stopping.
+/// - A call that has an [ID](noex_gen_server::Call::id), or that uses `once` or `until`, must go to
+///   one specific server, so it fails with [`CallError::WrongServer`]. Send such calls to the
+///   address returned by [`of`](crate::PartitionSupervisor::of).
 ///
 /// # Examples
 /// ```

@@ -15,7 +15,7 @@ use super::dynamic::DynamicSupervisorClient;
 use super::next_free::NextFree;
 use super::server::{Supervisor, SupervisorBuilder};
 
-/// Distributes keys among several servers of one kind, called partitions.
+/// Distributes keys among several servers of the same kind, called partitions.
 ///
 /// The same key always goes to the same partition, so messages for one key are handled in order,
 /// while messages for different keys can be handled in parallel. By default there are as many
@@ -23,8 +23,8 @@ use super::server::{Supervisor, SupervisorBuilder};
 /// under a local name.
 ///
 /// This type is a plain value. Create it once, and clone it where it is needed.
-/// [`builder`](Self::builder) starts an ordinary [`Supervisor`], and [`of`](Self::of) sends no
-/// messages.
+/// [`builder`](Self::builder) configures an ordinary [`Supervisor`] to run the partitions. Looking
+/// up a partition with [`of`](Self::of) does not send any messages.
 ///
 /// # Examples
 /// ```
@@ -67,8 +67,8 @@ pub struct PartitionSupervisor {
 }
 
 impl PartitionSupervisor {
-    /// Creates as many partitions as the machine has CPU cores. Their local names begin with
-    /// `name`, as in `counters.0`.
+    /// Creates a partition supervisor with one partition per CPU core. The partitions' local names
+    /// begin with `name`, as in `counters.0`.
     #[must_use]
     pub fn new(name: impl Into<Arc<str>>) -> Self {
         // If the number of cores is unknown, use a single partition.
@@ -76,7 +76,8 @@ impl PartitionSupervisor {
         Self::with(name.into(), cores)
     }
 
-    /// Sets the number of partitions. All code that addresses them must use the same number.
+    /// Sets the number of partitions. All code that sends messages to the partitions must use the
+    /// same number.
     #[must_use]
     pub fn partitions(self, count: NonZeroUsize) -> Self {
         Self::with(self.name, count)
@@ -93,8 +94,8 @@ impl PartitionSupervisor {
         }
     }
 
-    /// Returns a builder for the supervisor of the partitions. `start` is called with the number of
-    /// each partition. The default strategy is [`OneForOne`](crate::Strategy::OneForOne).
+    /// Returns a builder for the supervisor of the partitions. `start` is called with each
+    /// partition's index. The default strategy is [`OneForOne`](crate::Strategy::OneForOne).
     pub fn builder<S: GenServer>(
         &self,
         start: impl Fn(usize) -> Start<S> + Send + Sync + 'static,
@@ -102,8 +103,8 @@ impl PartitionSupervisor {
         Supervisor::builder().children(self.specs(start))
     }
 
-    /// Like [`builder`](Self::builder), for partitions that are supervisors themselves. A partition
-    /// has no shutdown timeout, so that it has time to stop all its children.
+    /// Like [`builder`](Self::builder), but for partitions that are themselves supervisors. These
+    /// partitions have no shutdown timeout, so that they have time to stop all their children.
     ///
     /// Use this to start many children in parallel, with `pools.of(&key).start_child(spec)`. A
     /// single [`DynamicSupervisor`](crate::DynamicSupervisor) starts its children one at a time.
@@ -162,8 +163,9 @@ impl PartitionSupervisor {
     }
 
     /// Returns the least busy partition, which is the one with the fewest messages in its mailbox.
-    /// Equally busy partitions take turns, even if nothing is sent in between. Partitions that are
-    /// being restarted are skipped, unless all of them are being restarted.
+    /// If several partitions are equally busy, successive calls rotate through them, even if no
+    /// message is sent between the calls. Partitions that are being restarted are skipped, unless
+    /// all of them are being restarted.
     ///
     /// Like [`of`](Self::of), this method returns an address, not a pid. The address always refers
     /// to the same partition, and stays valid when the partition is restarted.

@@ -38,28 +38,29 @@ const NAME_INTERVAL: Duration = Duration::from_mins(1);
 type Choose = dyn Fn(&[NodeId]) -> Option<NodeId> + Send + Sync;
 
 impl ChildSpec {
-    /// Describes a child that runs on the node that `choose` picks at each start and restart. The
-    /// supervisor's strategy and its start and stop order apply as they do to a local child.
+    /// Describes a child that can run on another node. Each time the child starts or restarts, the
+    /// `choose` closure picks the node. The supervisor's strategy and its start and stop order
+    /// apply as they do to a local child.
     ///
     /// `choose` receives the nodes that have registered `S` with
     /// [`register_server!`](crate::register_server) and are not stopping, including the
     /// supervisor's own node. The list is sorted and never empty.
     ///
     /// If the chosen node can't be reached, `choose` is called again without that node. Until
-    /// `choose` returns a node from the list, the child [stands by](crate::ChildState::Standby),
-    /// and `choose` is called periodically.
+    /// `choose` returns a node from the list, the child waits on
+    /// [standby](crate::ChildState::Standby), and `choose` is called periodically.
     ///
     /// - Losing a node counts as one restart, regardless of how many children ran on it. Losing
-    ///   several nodes together, as in a network partition, also counts as one restart. A node that
-    ///   stops gracefully does not count.
+    ///   several nodes together, as in a network partition, also counts as one restart. A graceful
+    ///   node shutdown does not count as a restart.
     /// - A node on which `init` has failed is offered to `choose` again, unless you use
     ///   [`avoid_failed_nodes`](Self::avoid_failed_nodes).
     /// - The child is stopped if its supervisor exits or becomes unreachable. During a network
     ///   partition, the replacement can start before the old child has stopped.
-    /// - The child's mailbox is lost in a restart, even with `keep_mailboxes`.
+    /// - The child's mailbox is lost on restart, even with `keep_mailboxes`.
     ///
-    /// To start a supervisor, or to set start options, implement [`RemoteStart`]. A
-    /// `DistributedSupervisor` chooses nodes itself, and can't start a remote child.
+    /// To run a supervisor as the remote child, or to set start options, implement [`RemoteStart`].
+    /// A `DistributedSupervisor` chooses nodes itself, and can't start a remote child.
     ///
     /// # Examples
     /// ```
@@ -97,7 +98,7 @@ impl ChildSpec {
     }
 
     /// Like [`remote`](Self::remote), but registers the child under `name` before its `init` runs.
-    /// While another process holds the name, the child stands by.
+    /// While another process holds the name, the child waits on standby.
     ///
     /// # Examples
     /// See [`remote`](Self::remote).
@@ -112,17 +113,17 @@ impl ChildSpec {
         Self::of_remote::<S>(id.into(), Some(name), args, Box::new(choose))
     }
 
-    /// Keeps a [remote](Self::remote) child away from a node for `period` after the child fails to
-    /// start there. By default, that node is offered to the `choose` closure again, so a closure
-    /// that prefers a broken node makes the supervisor give up.
+    /// Excludes a node for `period` after a [remote](Self::remote) child fails to start on it. By
+    /// default, the node is passed to the `choose` closure again. If the closure keeps picking a
+    /// broken node, the supervisor eventually gives up.
     ///
-    /// With this setting, the closure is called again immediately, without the failed node. The
-    /// start only counts as failed if the closure then picks no node, or the child does not start
-    /// on any node that it picks. On later attempts, the child [stands
-    /// by](crate::ChildState::Standby) until the closure picks a node again.
+    /// With this setting, the closure is called again immediately, with the failed node removed
+    /// from the list. The start only counts as failed if the closure then picks no node, or if the
+    /// child fails to start on every node that the closure picks. On later attempts, the child
+    /// waits on [standby](crate::ChildState::Standby) until the closure picks a node again.
     ///
-    /// A node that has restarted is offered again immediately. A crash after `init` does not
-    /// exclude the node. This setting has no effect on a local child.
+    /// An excluded node becomes eligible again as soon as it restarts. A node is not excluded if
+    /// the child crashes after `init`. This setting has no effect on a local child.
     pub fn avoid_failed_nodes(mut self, period: Duration) -> Self {
         if let Some(remote) = &mut self.remote {
             let failed_nodes = Arc::new(Mutex::new(FailedNodes::new(period)));

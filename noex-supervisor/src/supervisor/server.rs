@@ -16,11 +16,12 @@ use super::shell::Shell;
 use crate::intensity::Intensity;
 use crate::{AutoShutdown, RestartDelay, Shutdown, Strategy};
 
-/// A server that keeps its children running, on its own node or [on others](ChildSpec::remote).
+/// A server that keeps its children running, either on the supervisor's own node or [on other
+/// nodes](ChildSpec::remote).
 ///
 /// The supervisor starts the children in order, waiting for each child's `init` before it starts
 /// the next, and stops them in reverse order. While it starts or stops a child, it handles no other
-/// messages, as in Erlang/OTP. It logs a warning if a child takes 5 s to start.
+/// messages, as in Erlang/OTP. It logs a warning if a child takes 5 s or longer to start.
 ///
 /// If children are restarted too often, the supervisor stops all of them and exits with
 /// [`ExitReason::ShutdownWith`]. Under `#[noex::main]`, the program then exits with an error,
@@ -35,11 +36,12 @@ use crate::{AutoShutdown, RestartDelay, Shutdown, Strategy};
 /// [`restart_delay`](SupervisorBuilder::restart_delay) of at least 2 s. Prefer a
 /// `DistributedSupervisor`, which never gives up.
 ///
-/// A takeover does not count as a restart, and does not affect other children. It also does not
-/// wait for a later child's `init`, because that `init` may depend on the child that is taking
-/// over.
+/// A takeover does not count as a restart, and does not affect other children. The child that takes
+/// over also does not wait for the children after it to finish their `init`, because those children
+/// may depend on it.
 ///
-/// A child only waits for `Global` names. If its local name is taken, the child fails to start.
+/// This waiting only applies to `Global` names. If a child's local name is taken, the child fails
+/// to start.
 ///
 /// # Examples
 /// ```
@@ -157,8 +159,8 @@ impl SupervisorBuilder {
         self
     }
 
-    /// Sets the restart limit: the supervisor exits instead of restarting more than `restarts`
-    /// times within `period`. The default is 3 restarts in 5 s.
+    /// Sets the restart limit. If more than `restarts` restarts are needed within `period`, the
+    /// supervisor exits. The default is 3 restarts in 5 s.
     pub fn intensity(mut self, restarts: usize, period: Duration) -> Self {
         self.args.rules.intensity = Intensity::new(restarts, period);
         self
@@ -196,22 +198,24 @@ impl SupervisorBuilder {
     /// message that caused the failure. By default, a restarted child has an empty mailbox.
     ///
     /// - During a restart, calls and casts to a local name are queued in order, up to the mailbox
-    ///   capacity. A pid or a [`ServerRef`] still goes stale. A `Global` name is still released,
-    ///   unless you use [`keep_global_names`](Self::keep_global_names).
+    ///   capacity. A pid or a [`ServerRef`] that refers to the old process still becomes invalid. A
+    ///   `Global` name is still released, unless you use
+    ///   [`keep_global_names`](Self::keep_global_names).
     /// - The message that was being handled is never retried. Timers, signals, stream items and a
-    ///   state machine's postponed events are discarded with their process.
+    ///   state machine's postponed events are discarded when the old process exits.
     /// - If the child is not restarted, the queued calls fail, and the number of lost casts is
-    ///   logged. A mailbox is also dropped when its supervisor exits or its child stands by.
-    /// - Each failing message counts as a restart, so set an [`intensity`](Self::intensity) that
-    ///   allows for the failures that you expect.
+    ///   logged. The mailbox is also dropped if the supervisor exits or the child goes on standby.
+    /// - Each message that crashes the child counts as a restart, so set an
+    ///   [`intensity`](Self::intensity) that allows for the failures that you expect.
     /// - A child that is being stopped first handles its queued messages, within its
-    ///   [shutdown](ChildSpec::shutdown) timeout. It does not need `trap_exit` for that. A
-    ///   supervisor that is stopping still restarts a failing child, within the restart
+    ///   [shutdown](ChildSpec::shutdown) timeout. The child does not need to enable `trap_exit` for
+    ///   this. A supervisor that is stopping still restarts a failing child, within the restart
     ///   [limit](Self::intensity).
-    /// - A child that is restarted because of a sibling only finishes its current message, also
-    ///   within its shutdown timeout. The new process handles the remaining messages. If the
-    ///   current message is waiting for the failed sibling, that message is lost too, so use the
-    ///   [`OneForOne`](Strategy::OneForOne) strategy for a pipeline.
+    /// - If a child is restarted because a sibling failed, the child finishes only its current
+    ///   message, again within its shutdown timeout. The new process handles the remaining
+    ///   messages. If the handler for the current message is waiting for the failed sibling, the
+    ///   current message is lost too, so use the [`OneForOne`](Strategy::OneForOne) strategy for a
+    ///   pipeline.
     ///
     /// `keep_mailboxes` has no effect on tasks, or on the children of a nested supervisor.
     ///
@@ -246,17 +250,19 @@ impl SupervisorBuilder {
     /// Makes the workers' `Global` names and mailboxes follow this supervisor to another node.
     ///
     /// This option applies if the supervisor is a direct or indirect child of a
-    /// `DistributedSupervisor`. By default, messages to a worker fail or are lost while its tree is
-    /// moving.
+    /// `DistributedSupervisor`. By default, messages to a worker fail or are lost while its
+    /// supervision tree is moving to another node.
     ///
-    /// - Calls and casts to these names wait during a move or a restart, and keep their order.
-    /// - The option includes [`keep_mailboxes`](Self::keep_mailboxes), and also applies to nested
+    /// - Calls and casts to the workers' names are queued in order while the tree moves or a worker
+    ///   restarts.
+    /// - This option implies [`keep_mailboxes`](Self::keep_mailboxes), and also applies to nested
     ///   supervisors. It covers the names that are set with [`Start::name`].
     /// - A name is released when its worker is not restarted.
     /// - Only durable workers keep their state. Other workers start with `init`, even if they are
     ///   `movable`.
     ///
-    /// Outside of a distributed child, `keep_global_names` is the same as `keep_mailboxes`.
+    /// If this supervisor does not run under a `DistributedSupervisor`, `keep_global_names` has the
+    /// same effect as `keep_mailboxes`.
     ///
     /// # Examples
     /// ```
@@ -339,7 +345,7 @@ impl SupervisorBuilder {
     ///
     /// # Errors
     /// Fails with a [`StartError`](noex_gen_server::StartError), like any other server. If a child
-    /// does not start, the children that were started before it are stopped.
+    /// fails to start, the children that were started before it are stopped.
     pub fn start(self) -> Start<Supervisor> {
         Supervisor::start(self.args)
     }
@@ -363,7 +369,7 @@ pub(super) const TIMEOUT: Duration = Duration::from_secs(3600);
 pub enum SupervisorCall {
     /// Returns the children, in order.
     WhichChildren(ReplyTo<Vec<ChildInfo>>),
-    /// Returns the number of children, by state and kind.
+    /// Returns the number of children, broken down by state and kind.
     CountChildren(ReplyTo<ChildCounts>),
     /// Adds a child and starts it.
     StartChild(NodeLocal<ChildSpec>, ReplyTo<Result<Pid, StartChildError>>),
@@ -377,9 +383,9 @@ pub enum SupervisorCall {
 
 /// Client methods for a [`Supervisor`].
 ///
-/// These methods work with a reference to the supervisor, or with its name, as in
-/// `Supervisor::at("pool")`. Except for [`start_child`](Self::start_child), they also work from
-/// other nodes.
+/// You can call these methods on a reference to the supervisor, or on an address created from its
+/// name, such as `Supervisor::at("pool")`. Except for [`start_child`](Self::start_child), the
+/// methods can also be called from other nodes.
 ///
 /// # Examples
 /// ```
@@ -414,7 +420,7 @@ pub enum SupervisorCall {
 /// # }
 /// ```
 pub trait SupervisorClient: Dest<Supervisor> + Sync {
-    /// Returns the children, in the order in which they start.
+    /// Returns the children, in start order.
     ///
     /// # Errors
     /// Returns [`CallError`] if the supervisor did not reply.
@@ -422,7 +428,7 @@ pub trait SupervisorClient: Dest<Supervisor> + Sync {
         Supervisor::call(self, SupervisorCall::WhichChildren).timeout(TIMEOUT)
     }
 
-    /// Returns the number of children, by state and kind.
+    /// Returns the number of children, broken down by state and kind.
     ///
     /// # Errors
     /// Returns [`CallError`] if the supervisor did not reply.
@@ -430,11 +436,12 @@ pub trait SupervisorClient: Dest<Supervisor> + Sync {
         Supervisor::call(self, SupervisorCall::CountChildren).timeout(TIMEOUT)
     }
 
-    /// Adds a child after the others and starts it.
+    /// Adds a child to the end of the supervisor's list of children, and starts it.
     ///
     /// # Errors
-    /// Fails with a [`StartChildError`]. The child was not added, unless it
-    /// [declined to start](StartChildError::Ignored) or the supervisor did not reply.
+    /// Fails with a [`StartChildError`]. In most cases, an error means that the child was not
+    /// added. However, the child may have been added if it [declined to
+    /// start](StartChildError::Ignored), or if the supervisor did not reply.
     fn start_child(
         &self,
         spec: ChildSpec,
@@ -443,7 +450,7 @@ pub trait SupervisorClient: Dest<Supervisor> + Sync {
         request::<Supervisor, _, _>(self, start)
     }
 
-    /// Stops a child. A temporary child is removed. Other children can be
+    /// Stops a child. If the child is temporary, it is also removed. Otherwise, it can later be
     /// [restarted](Self::restart_child) or [deleted](Self::delete_child).
     ///
     /// # Errors
@@ -460,8 +467,8 @@ pub trait SupervisorClient: Dest<Supervisor> + Sync {
     /// Starts a stopped child.
     ///
     /// # Errors
-    /// Fails with a [`RestartChildError`]. The child is still stopped, unless the supervisor did
-    /// not reply.
+    /// Fails with a [`RestartChildError`]. If the supervisor did not reply, the outcome is unknown.
+    /// Any other error means that this call did not start the child.
     fn restart_child(
         &self,
         id: &str,
@@ -474,8 +481,8 @@ pub trait SupervisorClient: Dest<Supervisor> + Sync {
     /// Removes a stopped child.
     ///
     /// # Errors
-    /// Fails with a [`DeleteChildError`]. The child still exists, unless the supervisor did not
-    /// reply.
+    /// Fails with a [`DeleteChildError`]. If the supervisor did not reply, the outcome is unknown.
+    /// Any other error means that nothing was removed.
     fn delete_child(&self, id: &str) -> impl Future<Output = Result<(), DeleteChildError>> + Send {
         let id = id.to_owned();
         let delete = move |reply| SupervisorCall::DeleteChild(id, reply);

@@ -25,13 +25,13 @@ use crate::{Restart, Shutdown};
 /// kills any that don't.
 ///
 /// To get the result of a task, start it with [`spawn`](Self::spawn) or
-/// [`spawn_unlinked`](Self::spawn_unlinked). To run a task without waiting for it,
+/// [`spawn_unlinked`](Self::spawn_unlinked). To run a task without awaiting its result,
 /// [start](DynamicSupervisorClient::start_child) a [`ChildSpec::task`], which can also be
 /// restarted.
 ///
 /// A `TaskSupervisor` is a plain value. Create it once, and clone it where it is needed.
-/// [`start`](Self::start) starts an ordinary [`DynamicSupervisor`], and the value also serves as
-/// that supervisor's address.
+/// [`start`](Self::start) starts an ordinary [`DynamicSupervisor`], and the `TaskSupervisor` value
+/// also serves as that supervisor's address.
 ///
 /// # Examples
 /// ```
@@ -77,8 +77,8 @@ impl TaskSupervisor {
         self
     }
 
-    /// Sets the restart limit: at most `restarts` within `period`. The default is 3 restarts in
-    /// 5 s. Temporary tasks are never restarted.
+    /// Sets the restart limit, which allows at most `restarts` restarts within `period`. The
+    /// default is 3 restarts in 5 s. Temporary tasks are never restarted.
     ///
     /// # Examples
     /// See [`TaskSupervisor::start`].
@@ -127,8 +127,8 @@ impl TaskSupervisor {
     }
 
     /// Spawns a task that is linked to the calling process, if there is one. If either the task or
-    /// the caller fails, the other exits too. The supervisor is not affected. Like `async` in
-    /// Elixir.
+    /// the caller fails, the other exits too. The supervisor is not affected. This method is
+    /// similar to `Task.Supervisor.async` in Elixir.
     ///
     /// # Examples
     /// See [`TaskSupervisor::start`].
@@ -138,7 +138,7 @@ impl TaskSupervisor {
     }
 
     /// Spawns a task that is not linked to the calling process. If the task fails, awaiting it
-    /// returns an error. Like `async_nolink` in Elixir.
+    /// returns an error. This method is similar to `Task.Supervisor.async_nolink` in Elixir.
     #[doc(alias = "async_nolink")]
     pub fn spawn_unlinked<F>(&self, future: F) -> SpawnTask<'_, F> {
         self.spawn_linked_with(None, future)
