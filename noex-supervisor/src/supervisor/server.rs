@@ -44,29 +44,46 @@ use crate::{AutoShutdown, RestartDelay, Shutdown, Strategy};
 /// to start.
 ///
 /// # Examples
+/// After a panic, the child starts again with its initial state and a new pid, under the same name.
 /// ```
 /// use std::time::Duration;
 ///
 /// use noex::prelude::*;
-/// # struct Worker;
-/// # #[noex::server]
-/// # impl Worker {
-/// #     fn init(_id: u32) -> Self { Self }
-/// # }
+///
+/// struct Stock(u32);
+///
+/// #[noex::server]
+/// impl Stock {
+///     fn init(count: u32) -> Self {
+///         Self(count)
+///     }
+///
+///     #[call]
+///     fn take(&mut self, count: u32) -> u32 {
+///         self.0 = self.0.checked_sub(count).expect("out of stock");
+///         self.0
+///     }
+/// }
 ///
 /// # #[tokio::main(flavor = "current_thread")]
 /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
-/// let node = Node::start_local().await;
+/// let _node = Node::start_local().await;
 /// let supervisor = Supervisor::builder()
 ///     .strategy(Strategy::OneForOne)
 ///     .intensity(3, Duration::from_secs(5))
-///     .child(ChildSpec::new("one", || Worker::start(1).name("one")))
-///     .child(ChildSpec::new("two", || Worker::start(2)).restart(Restart::Transient))
+///     .keep_mailboxes() // calls wait during a restart, instead of failing with `NoProcess`
+///     .child(ChildSpec::new("tea", || Stock::start(10).name("tea")))
+///     .child(ChildSpec::new("cocoa", || Stock::start(5)).restart(Restart::Transient))
 ///     .start()
 ///     .await?;
-/// assert_eq!(supervisor.which_children().await?.len(), 2);
+///
+/// let tea = Stock::at("tea");
+/// assert_eq!(tea.take(3).await?, 7);
+/// assert!(matches!(tea.take(99).await, Err(CallError::Exited(_))));
+/// assert_eq!(tea.take(1).await?, 9);
+///
 /// supervisor.stop().await?;
-/// assert_eq!(node.local().whereis("one"), None);
+/// assert_eq!(tea.take(1).await, Err(CallError::NoProcess));
 /// # Ok(())
 /// # }
 /// ```
