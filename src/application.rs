@@ -9,8 +9,8 @@ use thiserror::Error;
 
 use crate::shutdown_signal;
 
-/// Why a program that runs as an [`Application`] failed. The application's children have been
-/// stopped.
+/// The reason why a program that runs as an [`Application`] failed. By the time this error is
+/// returned, the application's children have been stopped.
 #[derive(Clone, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum ApplicationError {
@@ -40,17 +40,18 @@ impl fmt::Debug for ApplicationError {
 /// SIGTERM and SIGINT have the same effect.
 ///
 /// You can also pass a [`SupervisorBuilder`](crate::supervisor::SupervisorBuilder) as the
-/// application. For a server with a `Global` name, put a `DistributedSupervisor` under the root, as
-/// [the guide to singletons](crate::guide::singleton) shows.
+/// application. To run a server with a `Global` name, put a `DistributedSupervisor` under the root
+/// supervisor, as shown in [the guide to singletons](crate::guide::singleton).
 ///
 /// After a signal, this function returns while the application is still running.
-/// [`Node::stop`](crate::Node::stop) then stops it: [`prep_stop`](Application::prep_stop) runs,
-/// calls in flight are answered, names are released, the children stop in reverse order,
-/// [`stop`](Application::stop) runs, and the node leaves the cluster.
+/// [`Node::stop`](crate::Node::stop) then stops the application:
+/// [`prep_stop`](Application::prep_stop) runs, in-flight calls are answered, names are released,
+/// the children stop in reverse order, [`stop`](Application::stop) runs, and the node leaves the
+/// cluster.
 ///
-/// If the root supervisor exits normally, because its [significant](crate::ChildSpec::significant)
-/// children have exited or it was stopped, the program is done. If the root supervisor gives up,
-/// because its children fail too often, this function returns an error.
+/// The program is finished when the root supervisor exits normally, either because it was stopped
+/// or because its [significant](crate::ChildSpec::significant) children have exited. If the root
+/// supervisor gives up because its children fail too often, this function returns an error.
 ///
 /// # Errors
 /// Fails with an [`ApplicationError`]. If `main` returns the error, Rust prints it, and the program

@@ -5,12 +5,12 @@ use noex_gen_server::{At, Dest, GenServer, ServerRef, StopOnDrop};
 #[cfg(feature = "entities")]
 use noex_placement::entity::{Entity, EntityRef};
 
-/// Sends a cast, waiting for room if the mailbox of `to` is full. The returned value has a method
-/// for each of the receiver's `#[cast]` handlers.
+/// Sends a cast, waiting for space if the receiver's mailbox is full. The returned value has a
+/// method for each of the receiver's `#[cast]` handlers.
 ///
-/// `to` is a [`ServerRef`], an entity such as `Room::of(7)`, a named server such as
-/// `Counter::at("counter")`, or a protocol reference. The methods return the same future as
-/// `to.cast_wait(message)`, which waits for up to 5 s unless you set a `.timeout(…)`. See
+/// `to` can be a [`ServerRef`], an entity such as `Room::of(7)`, a named server such as
+/// `Counter::at("counter")`, or a protocol reference. Each method returns the same future as
+/// `to.cast_wait(message)`. That future waits up to 5 s unless you set a `.timeout(…)`. See
 /// [`GenServer::cast_wait`] for delivery guarantees and errors.
 ///
 /// # Examples
@@ -50,7 +50,7 @@ pub fn cast_wait<D: CastWaitDest>(to: &D) -> D::Casts<'_> {
             or a pid, write `noex::cast_wait(&Counter::at(name))`"
 )]
 pub trait CastWaitDest {
-    /// The type with a method for each cast.
+    /// The type that `cast_wait` returns, which has one method for each of the receiver's casts.
     type Casts<'a>
     where
         Self: 'a;

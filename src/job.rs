@@ -1,11 +1,12 @@
 //! Background jobs for external work, such as charging a card or sending an email.
 //!
-//! A durable entity enqueues a *job* as part of its commit. The job runs outside of the entity, so
-//! the entity keeps handling messages, and is retried until it succeeds or gives up. The results of
-//! its *steps* are stored, so a finished step never runs again.
-//! [The guide](crate::guide::life_of_a_job) explains the rest.
+//! A durable entity enqueues a *job* as part of its commit. The job runs outside the entity, so the
+//! entity can keep handling messages. A failed job is retried until it succeeds or gives up. The
+//! result of each of the job's *steps* is stored, so a finished step never runs again. See [the
+//! guide](crate::guide::life_of_a_job) for details.
 //!
-//! [`Every`] is the schedule of a [recurring timer](crate::Context::repeat).
+//! This module also contains [`Every`], which defines the schedule of a [recurring
+//! timer](crate::Context::repeat).
 //!
 //! # Examples
 //! ```

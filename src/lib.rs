@@ -8,22 +8,22 @@
 //!   on every node. A [`Group`] adds publish/subscribe and presence.
 //! - **Supervision.** A [`Supervisor`] restarts servers that fail. A [`DistributedSupervisor`] also
 //!   restarts them elsewhere when their node fails.
-//! - **Clustering.** The running copies of your program, called [nodes](Node), find each other by
-//!   gossip and watch each other with heartbeats. There is no broker or coordinator.
+//! - **Clustering.** The running copies of your program, called [nodes](Node), discover each other
+//!   through gossip and monitor each other with heartbeats. There is no broker or coordinator.
 //!
 //! These features are built on the core:
 //!
 //! - **Durable [entities](entity).** noex runs one server for each order, account or room, and
 //!   keeps its state in a file or in PostgreSQL. An acknowledged change survives `kill -9`. Calls,
 //!   messages and timers can take effect exactly once.
-//! - **Background [jobs](job).** A job retries external work, such as a payment. It is stored in
-//!   the same commit as its entity's state, so you need no separate queue.
+//! - **Background [jobs](job).** A job retries external work, such as a payment. The job is stored
+//!   in the same commit as its entity's state, so you don't need a separate queue.
 //! - **Fault-injection tests.** `explore`, in [`testing`], finds the crash, delay or lost reply
 //!   that breaks your program.
 //!
 //! # A `GenServer`, called from another node
 //!
-//! This program runs a counter under a supervisor. Given a number as its argument, the program
+//! This program runs a counter under a supervisor. If you pass a number as an argument, the program
 //! instead looks up the counter by its cluster-wide name and calls it.
 //!
 //! ```no_run
@@ -302,9 +302,9 @@ pub use noex_gen_server::{
 /// ```
 ///
 /// To configure the node in code, pass a function as `config`. The function runs after logging is
-/// set up, and returns either a [`ClusterConfig`] or a `Result` containing one. If it returns an
-/// error, the program exits. Start from [`ClusterConfig::from_env`] so that environment variables
-/// such as `NOEX_SEEDS` keep working.
+/// set up, and returns either a [`ClusterConfig`] or a `Result` containing one. If the function
+/// returns an error, the program exits. Build your configuration on top of
+/// [`ClusterConfig::from_env`] so that environment variables such as `NOEX_SEEDS` keep working.
 ///
 /// ```no_run
 /// use noex::cluster::{ClusterConfig, ConfigError};
@@ -320,8 +320,9 @@ pub use noex_gen_server::{
 /// ```
 ///
 /// To set up `tracing` yourself, pass a function as `logging`. The function runs inside the tokio
-/// runtime before the node starts. Its return value is kept until the node has stopped, so it can
-/// return a guard that flushes the logs. If it returns an error, the program exits.
+/// runtime before the node starts. Its return value is kept alive until the node has stopped, so
+/// you can return a guard that flushes the logs. If the function returns an error, the program
+/// exits.
 ///
 /// ```no_run
 /// use tracing_subscriber::util::{SubscriberInitExt, TryInitError};
@@ -706,7 +707,8 @@ pub mod cluster {
     };
 }
 
-/// Entities: one server per key, started on first use on one of the cluster's nodes.
+/// Entities: servers that are addressed by key, and started on first use on one of the cluster's
+/// nodes.
 /// <span class="stab portability">Requires the `entities` feature (on by default)</span>
 ///
 /// ```
@@ -759,16 +761,17 @@ pub mod gen_server {
         ServerRef, Start, StartError, StateCodec, Stop, StopOnDrop, Until, Whereis,
     };
     pub use noex_gen_server::{Adapted, AdaptedCall, AdaptedCaller, AdaptedCastWait, QueuedCall};
-    /// Makes a type a message that stays on its node, so that its fields and type parameters only
-    /// have to be `Send + 'static`.
+    /// Marks a type as a message that never leaves its node. The type's fields and type parameters
+    /// then only have to be `Send + 'static`.
     ///
-    /// Derive this in place of `Serialize` and `Deserialize`, for the `Call` or `Cast` type of a
+    /// Derive this instead of `Serialize` and `Deserialize` on the `Call` or `Cast` type of a
     /// hand-written [`GenServer`], state machine or blocking server. Sending the message to another
-    /// node fails with [`CallError::LocalOnly`]. For a reply that is not serializable, use a
+    /// node fails with [`CallError::LocalOnly`]. If a reply is not serializable, use a
     /// [`LocalReplyTo`].
     ///
-    /// Don't use it for an entity or a distributed child, which can run on any node. When such a
-    /// server moves, its queued local calls fail, and its queued local casts are dropped.
+    /// Don't use local messages for an entity or a child of a distributed supervisor, because these
+    /// servers can run on any node. When one of them moves to another node, its queued local calls
+    /// fail, and its queued local casts are dropped.
     ///
     /// ```
     /// use noex::gen_server::{CallLocal, LocalMessage, LocalReplyTo};

@@ -16,7 +16,7 @@ use noex_gen_server::{
 };
 use tokio::time::Instant;
 
-/// A call to a [`#[noex::server(local)]`](macro@crate::server).
+/// A call to a server declared with [`#[noex::server(local)]`](macro@crate::server).
 ///
 /// Like [`Call`], but the reply can be of any `Send` type, because it never leaves the node.
 #[must_use = "a call does nothing unless it is awaited"]
@@ -103,7 +103,8 @@ impl<S: GenServer, R: Send + 'static, D, F> fmt::Debug for LocalCall<S, R, D, F>
     }
 }
 
-/// A call through a [`#[noex::protocol(local)]`](macro@crate::protocol).
+/// A call made through a protocol declared with
+/// [`#[noex::protocol(local)]`](macro@crate::protocol).
 ///
 /// Like [`ProtocolCall`], but the reply can be of any `Send` type, because it never leaves the node.
 #[must_use = "a call does nothing unless it is awaited"]

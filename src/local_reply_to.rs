@@ -11,13 +11,14 @@ use crate::private::{refuse_decode, refuse_encode};
 
 /// Like [`ReplyTo`], but the reply can be of any `Send` type, because it never leaves the node.
 ///
-/// Put the handle in a [`LocalMessage`](crate::gen_server::LocalMessage), and make the call with
-/// [`call_local`](CallLocal::call_local). Sending a message with this handle to another node fails
-/// with [`CallError::LocalOnly`].
+/// Put this handle in a [`LocalMessage`](crate::gen_server::LocalMessage), and make the call with
+/// [`call_local`](CallLocal::call_local). Sending a message that contains this handle to another
+/// node fails with [`CallError::LocalOnly`].
 ///
 /// # Examples
-/// You can also use a function that provides a `ReplyTo`, such as [`GenServer::call_many`]. Convert
-/// the handle with `into`. The reply then arrives wrapped in a [`NodeLocal`].
+/// You can also make the call with a function that provides a `ReplyTo`, such as
+/// [`GenServer::call_many`]. Convert the `ReplyTo` to a `LocalReplyTo` with `into`. The reply then
+/// arrives wrapped in a [`NodeLocal`].
 /// ```
 /// use std::time::Instant;
 ///
@@ -92,20 +93,22 @@ impl<R: Send + 'static> fmt::Debug for LocalReplyTo<R> {
 
 /// Adds [`call_local`](Self::call_local) to every kind of server address.
 ///
-/// To call a name or a pid, specify the server type, as in `Engine::at("engine").call_local(…)`.
+/// To call a server by name or by pid, specify the server type, as in
+/// `Engine::at("engine").call_local(…)`.
 ///
-/// This trait is not in the prelude, because it could conflict with a server's own call named
-/// `call_local`.
+/// This trait is not in the prelude, because its method would conflict with a server's own call if
+/// that call were also named `call_local`.
 pub trait CallLocal<S: GenServer>: Dest<S> {
-    /// Like [`GenServer::call`], for a message with a [`LocalReplyTo`]. For an example, see
-    /// [`LocalMessage`](crate::gen_server::LocalMessage).
+    /// Like [`GenServer::call`], but for a message that contains a [`LocalReplyTo`]. For an
+    /// example, see [`LocalMessage`](crate::gen_server::LocalMessage).
     ///
     /// # Delivery
     /// At most once. If the server is on another node, the call is not sent, and fails with
     /// [`CallError::LocalOnly`].
     ///
     /// # Cancel safety
-    /// Dropping the future cancels the call. The server skips the request if it is still queued.
+    /// Dropping the future cancels the call. If the request is still in the mailbox, the server
+    /// skips it.
     #[expect(clippy::type_complexity, reason = "an alias can't name the closure")]
     fn call_local<R, F>(
         &self,

@@ -49,16 +49,17 @@ const HELD_CHECK_INTERVAL: Duration = Duration::from_millis(10);
 /// How often a stopping node logs which entities still run.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(3);
 
-/// A running node: the processes of a program, with their names and supervisors. It can be a member
-/// of a cluster.
+/// A running node, which holds a program's processes along with their names and supervisors. A node
+/// can be a member of a cluster.
 ///
 /// `Node` is a cheap handle. The node runs until it is [stopped](Self::stop) or its last handle is
 /// dropped. Dropping the last handle is not a graceful shutdown: the node's processes are killed,
 /// its connections close, and the other nodes see a crash (`connection_closed`).
 ///
 /// A node is the [current](Self::current) node for all code on the tokio runtime that started it. A
-/// program can run several nodes. If they share a runtime, each node is only current in its own
-/// processes, inside [`within`](Self::within), and while it is [entered](Self::enter).
+/// program can run several nodes. If they share a runtime, each one is the current node only in its
+/// own processes, inside [`within`](Self::within), and while the guard returned by
+/// [`enter`](Self::enter) is held.
 ///
 /// # Examples
 /// ```
@@ -125,13 +126,14 @@ type Compiled<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 struct WeakNode(Weak<Inner>);
 
 impl Node {
-    /// Starts a node without a network, in the current tokio runtime.
+    /// Starts a node without networking in the current tokio runtime.
     ///
     /// A local node has no port, no configuration and no peers. All single-node features work,
     /// including [`Global`](crate::Global) names and groups.
     ///
     /// # Examples
-    /// A unit test of a server, with a paused clock (tokio's `test-util` feature):
+    /// This unit test runs a server with a paused clock, which requires tokio's `test-util`
+    /// feature:
     /// ```
     /// use std::time::Duration;
     ///
@@ -180,11 +182,12 @@ impl Node {
         Self::start_alone(LocalNode::start).await
     }
 
-    /// Like [`start_local`](Self::start_local), but for a library that uses noex internally.
+    /// Like [`start_local`](Self::start_local), but intended for libraries that use noex
+    /// internally.
     ///
-    /// A private node is only current in its own processes, inside [`within`](Self::within), and
-    /// while it is [entered](Self::enter). The program's own node therefore remains the runtime's
-    /// current node.
+    /// A private node is the current node only in its own processes, inside
+    /// [`within`](Self::within), and while the guard returned by [`enter`](Self::enter) is held.
+    /// The program's own node therefore remains the runtime's current node.
     ///
     /// # Examples
     /// ```
@@ -215,16 +218,17 @@ impl Node {
         Self::new(local.clone(), registry, Cluster::alone(&local))
     }
 
-    /// Starts a node in the current tokio runtime, and starts joining its cluster.
+    /// Starts a node in the current tokio runtime. The node then begins joining its cluster.
     ///
     /// <span class="stab portability">Requires the `cluster` feature (on by default)</span>
     ///
-    /// [`Cluster::running`] waits until the node has joined, and knows the names and groups of the
-    /// other nodes. If the [advertised address](ClusterConfig::advertise) depends on the seeds,
-    /// `start` first resolves the seeds, which can take a few seconds.
+    /// Use [`Cluster::running`] to wait until the node has joined and has learned the names and
+    /// groups registered on the other nodes. If the [advertised address](ClusterConfig::advertise)
+    /// depends on the seeds, `start` first resolves the seeds, which can take a few seconds.
     ///
-    /// Regardless of `config`, the node starts with the [share](Self::set_share) in `NOEX_SHARE`,
-    /// and the [memory limit](Self::set_memory_limit) in `NOEX_MEMORY_LIMIT`.
+    /// Regardless of `config`, the node reads its initial [share of the entity
+    /// keys](Self::set_share) from `NOEX_SHARE`, and its initial [memory
+    /// limit](Self::set_memory_limit) from `NOEX_MEMORY_LIMIT`.
     ///
     /// # Errors
     /// Returns a [`BindError`] if the configuration, `NOEX_SHARE` or `NOEX_MEMORY_LIMIT` is
@@ -303,8 +307,8 @@ impl Node {
 
     /// Makes this node the thread's current node until the guard is dropped.
     ///
-    /// You need `enter` on threads outside of the node's tokio runtime, and if the runtime has
-    /// several nodes. In async code, use [`within`](Self::within).
+    /// You need `enter` on threads outside the node's tokio runtime, or when several nodes share a
+    /// runtime. In async code, use [`within`](Self::within) instead.
     ///
     /// # Examples
     /// See [`start_private`](Self::start_private).
@@ -313,13 +317,14 @@ impl Node {
         self.0.local.enter()
     }
 
-    /// Runs `future` with this node as the current node. Unlike holding the guard from
+    /// Runs `future` with this node as the current node. Unlike holding the guard returned by
     /// [`enter`](Self::enter), this does not affect other tasks while the future is pending.
     ///
-    /// A task from `tokio::spawn` does not inherit the node. Use [`spawn`](crate::spawn).
+    /// A task spawned with `tokio::spawn` does not inherit the current node. Use
+    /// [`spawn`](crate::spawn) instead.
     ///
-    /// If you call `within` from a durable handler that belongs to another node, casts inside
-    /// `future` don't wait for that handler's commit.
+    /// If you call `within` from the handler of a durable server on another node, casts made inside
+    /// `future` are sent without waiting for that handler's commit.
     ///
     /// # Examples
     /// See [`start_private`](Self::start_private).
@@ -333,7 +338,7 @@ impl Node {
         future.await
     }
 
-    /// Returns the identity of this node.
+    /// Returns this node's ID.
     ///
     /// # Examples
     /// See [`Node`].
@@ -369,9 +374,9 @@ impl Node {
         &self.0.registry
     }
 
-    /// Returns the observer of this node, which provides its health checks and metrics. The first
-    /// call starts the observer. From then on, calls are counted, and problems such as slow
-    /// handlers are logged.
+    /// Returns this node's observer, which provides the node's health checks and metrics. The
+    /// observer starts the first time you call this method. From then on, calls to servers are
+    /// counted, and problems such as slow handlers are logged.
     ///
     /// <span class="stab portability">Requires the `observe` feature</span>
     ///
@@ -392,24 +397,25 @@ impl Node {
             .clone()
     }
 
-    /// Opens the [store](crate::store) for the durable servers of this node, and creates its file
+    /// Opens the [store](crate::store) for this node's durable servers, creating the store's file
     /// or tables if necessary. Call this before you start a durable server or a distributed
     /// supervisor.
     ///
-    /// `url` is `file:data.redb`, or `postgres://user:password@host/database` with the feature
-    /// `postgres`. The store is closed when the node [stops](Self::stop).
+    /// `url` has the form `file:data.redb` or `postgres://user:password@host/database`. The second
+    /// form requires the `postgres` feature. The store is closed when the node [stops](Self::stop).
     ///
-    /// If the node has the seed `store`, this method also waits at most `join_timeout` for the node
-    /// to join the other nodes that use the store.
+    /// If the node's seeds include `store`, this method also waits up to `join_timeout` for the
+    /// node to join the other nodes that use the same store.
     ///
     /// <span class="stab portability">Requires the `store` feature</span>
     ///
     /// # Errors
     /// - [`StoreError::Invalid`] if the URL is not valid, or if the node already has a store.
     /// - [`StoreError::Unavailable`] if the file is in use or can't be written, or if the database
-    ///   does not accept the connection. This method does not retry. It only waits if
-    ///   [two servers could be the primary](crate::guide::operating_postgresql).
-    /// - [`StoreError::Damaged`] if a page of the file that is read at startup is corrupt.
+    ///   does not accept the connection. This method does not retry. The only case in which it
+    ///   waits is when [two database servers could each be the
+    ///   primary](crate::guide::operating_postgresql).
+    /// - [`StoreError::Damaged`] if a corrupt page is found while reading the file at startup.
     ///
     /// # Examples
     /// See [the `store` module](crate::store).
@@ -421,16 +427,17 @@ impl Node {
         open_store(self.local(), url).await
     }
 
-    /// Limits this node to a [`Share`] of the entity keys, so that you can use it as a canary for a
-    /// release, or drain it. [`Share::OFF`] removes the limit.
+    /// Limits this node to a fraction of the entity keys, called its [`Share`]. Use this to drain
+    /// the node, or to make it the canary for a release. [`Share::OFF`] removes the limit.
     ///
-    /// This method returns immediately, and entities then move with their states and mailboxes.
-    /// Entities that are not movable stay until they stop.
+    /// This method returns immediately. Entities then move between nodes, taking their state and
+    /// mailbox with them. Entities that are not movable stay where they are until they stop.
     ///
-    /// A node with a share of any size also hands over its job queues, and the distributed children
-    /// that rebalancing may move. It still runs any work that no node without a share can run.
+    /// Setting a share of any size also makes the node hand over its job queues to other nodes,
+    /// along with any children of distributed supervisors that rebalancing is allowed to move.
+    /// However, if some work can't run on any node without a share, this node still runs it.
     ///
-    /// The share is not persisted: a cluster node starts with the share in `NOEX_SHARE`.
+    /// The share is not persisted. At startup, a cluster node reads its share from `NOEX_SHARE`.
     ///
     /// # Examples
     /// See [`set_memory_limit`](Self::set_memory_limit).
@@ -438,7 +445,7 @@ impl Node {
         noex_placement::set_share(self.local(), share);
     }
 
-    /// Returns the [share](Self::set_share) of this node.
+    /// Returns this node's [share of the entity keys](Self::set_share).
     ///
     /// # Examples
     /// See [`set_memory_limit`](Self::set_memory_limit).
@@ -447,18 +454,19 @@ impl Node {
         noex_placement::share_of(self.local())
     }
 
-    /// Keeps this program's memory usage below `limit`, to the extent that durable entities cause
-    /// that usage.
+    /// Keeps this program's memory usage below `limit`, as far as that is possible by limiting the
+    /// number of running durable entities.
     ///
-    /// Near the limit, a durable entity only starts after an idle entity has stopped, and its
-    /// messages wait until then. A call that finds no room within its timeout fails with
-    /// [`CallError::TooManyEntities`](crate::CallError::TooManyEntities), and has not run. Entities
-    /// that have clients or are not durable are never stopped or rejected because of the memory
-    /// limit.
+    /// When memory usage is near the limit, a durable entity can only start after an idle entity
+    /// has stopped. Messages to the new entity wait until then. If a call times out before there is
+    /// room for the entity, the call fails with
+    /// [`CallError::TooManyEntities`](crate::CallError::TooManyEntities), and its handler has not
+    /// run. The memory limit never stops or rejects an entity that has clients or that is not
+    /// durable.
     ///
-    /// A node from [`start`](Self::start) or [`#[noex::main]`](macro@crate::main) starts with the
-    /// limit in `NOEX_MEMORY_LIMIT`. Memory is only measured on Linux. On other systems, and in a
-    /// test with a paused clock, the limit has no effect.
+    /// A node started by [`start`](Self::start) or [`#[noex::main]`](macro@crate::main) reads its
+    /// initial limit from `NOEX_MEMORY_LIMIT`. Memory usage is only measured on Linux. The limit
+    /// has no effect on other systems, or in tests with a paused clock.
     ///
     /// # Examples
     /// ```
@@ -488,13 +496,14 @@ impl Node {
         noex_placement::memory_limit_of(self.local())
     }
 
-    /// Returns the cause of the failure if this node has failed, or `None` otherwise. A node fails
-    /// when one of noex's own vital tasks dies.
+    /// Returns the reason why this node failed, or `None` if it has not failed. A node fails when
+    /// one of noex's essential internal tasks dies.
     ///
-    /// A failed node [stops](Self::stop) itself, so that other nodes take over its keys. `/livez`
-    /// and `/readyz` return 503, and [`shutdown_signal`](crate::shutdown_signal) completes. Under
-    /// [`#[noex::main]`](macro@crate::main), the program exits with code 1. Any other program
-    /// should await `stop`, and then exit or start a new node.
+    /// A failed node [stops](Self::stop) itself, so that other nodes take over its entity keys.
+    /// `/livez` and `/readyz` return 503, and [`shutdown_signal`](crate::shutdown_signal)
+    /// completes. Under [`#[noex::main]`](macro@crate::main), the program exits with code 1. A
+    /// program that doesn't use the macro should await `stop`, and then either exit or start a new
+    /// node.
     ///
     /// # Examples
     /// See [`Node`].
@@ -513,14 +522,16 @@ impl Node {
         self.0.cluster.prepare_stop();
     }
 
-    /// Lets running jobs finish their current step before you [stop](Self::stop) the node. On its
-    /// own, `stop` only gives them a few seconds.
+    /// Lets running jobs finish their current step before you [stop](Self::stop) the node. If you
+    /// only call `stop`, jobs get just a few seconds to do so.
     ///
-    /// This node starts no more jobs, so new jobs start on other nodes. Each running job continues
-    /// until it has stored its next step, and then resumes on another node.
+    /// Once you call this method, this node no longer starts jobs, so new jobs start on other
+    /// nodes. Each running job continues until it has stored the result of its next step, and then
+    /// resumes on another node.
     ///
-    /// Returns when no job attempt is running on this node, or after `limit`. Stop the node
-    /// afterwards. Under [`#[noex::main]`](macro@crate::main), set `NOEX_JOB_STOP_TIMEOUT` instead.
+    /// Returns once no job attempt is running on this node, or once `limit` has elapsed. You should
+    /// then stop the node. Under [`#[noex::main]`](macro@crate::main), set `NOEX_JOB_STOP_TIMEOUT`
+    /// instead of calling this method.
     ///
     /// # Examples
     /// See [`Node`].
@@ -542,26 +553,28 @@ impl Node {
     /// The program keeps running. To make it exit, call
     /// [`request_shutdown`](crate::request_shutdown).
     ///
-    /// The shutdown takes at most 20 s, and has these steps:
+    /// The shutdown takes at most 20 s, and consists of these steps:
     ///
     /// 1. Move entities and the children of [distributed supervisors](crate::DistributedSupervisor)
     ///    to other nodes (10 s at most), and hand over the node's names (0.5 s).
     /// 2. Reject new calls from other nodes with
     ///    [`CallError::Draining`](crate::CallError::Draining), run the
-    ///    [application's](crate::run_application) `prep_stop`, and wait for calls in flight (5 s).
+    ///    [application's](crate::run_application) `prep_stop`, and wait for in-flight calls to
+    ///    finish (5 s).
     /// 3. Release the names, and stop the application (10 s).
-    /// 4. Stop the other servers, newest first. If time runs short, slow servers of one type stop
-    ///    concurrently. Linked children get the time that the others leave. Servers that are still
-    ///    running 16 s into the shutdown are killed.
+    /// 4. Stop the remaining servers, newest first. If time runs short, slow servers of the same
+    ///    type are stopped concurrently. Linked children get whatever time is left after the other
+    ///    servers have stopped. Servers that are still running 16 s into the shutdown are killed.
     /// 5. Hand over the remaining entities and queued messages to the nodes that stay up. An entity
-    ///    that is still in a callback 15 s into the shutdown is killed, and keeps its mailbox. Then
-    ///    wait until other nodes have received the published values.
+    ///    that is still in a callback 15 s into the shutdown is killed, but its mailbox is
+    ///    preserved. Then wait until the other nodes have received the values that were published
+    ///    on this node.
     /// 6. [Leave the cluster](Cluster::stop) (3 s).
     ///
     /// If the first step takes longer than 0.5 s, steps 2 and 3 have less time.
     ///
-    /// A rejected call to a [`Global`](crate::Global) name waits until another node takes over the
-    /// name.
+    /// If a call to a [`Global`](crate::Global) name is rejected during the shutdown, the call
+    /// waits until another node takes over the name.
     ///
     /// If `stop` is called concurrently, the later calls wait for the first to finish.
     ///

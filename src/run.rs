@@ -34,10 +34,10 @@ const DEFAULT_WORKERS_MIN: usize = 2;
 
 /// Spawns a task that belongs to the current node.
 ///
-/// Use this function instead of `tokio::spawn` if the tokio runtime has several nodes. If the
-/// runtime has only one node, all of its tasks already belong to that node.
+/// Use this function instead of `tokio::spawn` if several nodes share the tokio runtime. If the
+/// runtime has only one node, every task on the runtime already belongs to that node.
 ///
-/// Like `tokio::spawn`, this does not pass on the current trace.
+/// Like `tokio::spawn`, this function does not propagate the current trace to the new task.
 ///
 /// # Panics
 /// Panics if there is no current node.

@@ -19,15 +19,15 @@ struct NodeRequest(SetOnce<()>);
 /// Starts a graceful shutdown of the program, as SIGTERM does. Returns immediately, so a handler
 /// can still reply.
 ///
-/// Under [`#[noex::main]`](macro@crate::main), any task or thread can call this.
-/// [`shutdown_signal`](crate::shutdown_signal) then completes, the node stops, and the exit code is
-/// 0. Further calls have no effect, but a signal during the shutdown counts as a second signal.
+/// Under [`#[noex::main]`](macro@crate::main), any task or thread can call this function.
+/// [`shutdown_signal`](crate::shutdown_signal) then completes, the node stops, and the program
+/// exits with code 0. Further calls have no effect. However, a signal that arrives during the
+/// shutdown is treated as a second signal, which makes the program exit immediately.
 ///
-/// Without the macro, or on a node of a test cluster, this function only completes
-/// `shutdown_signal` and [`run_application`](crate::run_application) on the
-/// [current node](crate::Node::current). Your code then has to call
-/// [`Node::stop`](crate::Node::stop). If there is no current node either, the function only logs a
-/// warning.
+/// Without the macro, or on a node in a test cluster, the only effect is that `shutdown_signal` and
+/// [`run_application`](crate::run_application) return on the [current node](crate::Node::current).
+/// Your code then has to call [`Node::stop`](crate::Node::stop) itself. If you don't use the macro
+/// and there is no current node, this function only logs a warning.
 ///
 /// # Examples
 /// ```

@@ -20,21 +20,24 @@ fn stopping() -> &'static watch::Sender<bool> {
     STOPPING.get_or_init(|| watch::Sender::new(false))
 }
 
-/// Waits until the program has to stop: after SIGTERM, SIGINT or
-/// [`request_shutdown`](crate::request_shutdown), or because a supervisor without a parent gave up.
+/// Waits until the program is asked to shut down. This happens on SIGTERM or SIGINT, when
+/// [`request_shutdown`](crate::request_shutdown) is called, or when a supervisor that has no parent
+/// gives up restarting its children.
 ///
 /// On Windows, the signals are Ctrl+C, Ctrl+Break, closing the console, and system shutdown. In the
 /// last two cases, Windows itself terminates the program within about 5 s.
 ///
 /// Under [`#[noex::main]`](macro@crate::main), the body of `main` has 5 s to return once the
-/// program has to stop, provided that some task has called this function at least once.
-/// `NOEX_STOP_TIMEOUT` extends that time.
+/// shutdown begins, provided that some task has called this function at least once. Set
+/// `NOEX_STOP_TIMEOUT` to allow more time.
 ///
-/// Without `#[noex::main]`, this function only completes after `request_shutdown` on the same node.
-/// In any program, it also completes if the node has [failed](crate::Node::failure).
+/// Without `#[noex::main]`, this function only completes after `request_shutdown` is called on the
+/// same node. With or without the macro, it also completes if the node has
+/// [failed](crate::Node::failure).
 ///
 /// # Cancel safety
-/// Dropping the future loses nothing: a signal that has arrived is remembered.
+/// This function is cancel safe. A signal that has already arrived is remembered even if you drop
+/// the future.
 ///
 /// # Examples
 /// See [`request_shutdown`](crate::request_shutdown).

@@ -1,16 +1,16 @@
 //! State that survives crashes and restarts.
 //!
-//! A server with `#[noex::server(durable, protocol = "…")]` keeps its state in the *store* of its
-//! node. Its replies and casts are sent only after the state is stored, so a change that a reply
-//! has confirmed survives a crash of every node.
+//! A server declared with `#[noex::server(durable, protocol = "…")]` keeps its state in its node's
+//! *store*. The server's replies and casts are sent only after the state has been stored. Once a
+//! reply has confirmed a change, that change survives even if every node crashes.
 //!
-//! | store | feature | for |
+//! | store | Cargo feature | use for |
 //! |---|---|---|
 //! | `NOEX_STORE=file:data.redb` | `store` | one node |
 //! | `NOEX_STORE=postgres://user@host/database` | `postgres` | a cluster |
 //!
-//! [`#[noex::main]`](crate::main) reads `NOEX_STORE`. Other programs call `Node::open_store`. See
-//! [State that survives](crate::guide::state_that_survives) for details.
+//! [`#[noex::main]`](crate::main) reads `NOEX_STORE`. If you don't use the macro, call
+//! `Node::open_store`. See [State that survives](crate::guide::state_that_survives) for details.
 //!
 //! # Examples
 //! ```

@@ -23,8 +23,9 @@ use crate::store::{CheckReport, StoreError};
 const PROGRESS_STATES: u64 = 10_000;
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
 
-/// Lets `NOEX_CHECK_STORE` check the states of a durable server that implements `GenServer` by hand.
-/// `#[noex::server(durable)]` does this for its type.
+/// Registers a durable server that implements `GenServer` by hand, so that its stored states are
+/// checked when the program runs with `NOEX_CHECK_STORE`. Servers declared with
+/// `#[noex::server(durable)]` are registered automatically.
 ///
 /// # Examples
 /// ```

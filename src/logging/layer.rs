@@ -21,19 +21,21 @@ use super::sink::Sink;
 /// Returns the logging layer that [`#[noex::main]`](crate::main) uses, for programs that set up
 /// `tracing` themselves.
 ///
-/// The layer writes to standard error: JSON if `NOEX_LOG=json` is set, and text otherwise. Each
-/// line includes the current node. Lines logged by a process also include its pid and server type,
-/// and lines logged by an entity include its key. Line breaks, terminal escapes and characters that
-/// change the direction of text are escaped in all messages and fields.
+/// The layer writes to standard error. The output is JSON if `NOEX_LOG=json` is set, and plain text
+/// otherwise. Each line includes the current node. Lines logged by a process also include its pid
+/// and server type, and lines logged by an entity include the entity's key. Line breaks, terminal
+/// escape sequences and characters that change the text direction are escaped in all messages and
+/// fields.
 ///
-/// Logging blocks while standard error is full. If standard error is in non-blocking mode, the line
-/// is dropped and counted instead, unless `NOEX_LOG_OVERFLOW=block` is set. With
-/// `NOEX_LOG_OVERFLOW=drop`, a separate thread writes the lines, and those that don't fit into its
-/// queue are dropped and counted. See [`flush`](super::flush).
+/// Logging blocks while the standard error buffer is full. If standard error is in non-blocking
+/// mode, the line is dropped instead, unless `NOEX_LOG_OVERFLOW=block` is set. If
+/// `NOEX_LOG_OVERFLOW=drop` is set, a separate thread writes the lines, and any line that doesn't
+/// fit in the thread's queue is dropped; see [`flush`](super::flush). In both cases, dropped lines
+/// are counted.
 ///
-/// Each event takes one line. The exception is a backtrace, which follows the event on separate
-/// lines, each prefixed with `|`. Lines logged by a task that an entity started don't include the
-/// entity's key.
+/// Each event is written on a single line. The exception is a backtrace, which follows the event on
+/// separate lines, each prefixed with `|`. If an entity starts a task, the lines logged by that
+/// task don't include the entity's key.
 ///
 /// In text output, the time, node, pid, server type and key come before the level. In JSON output,
 /// the trace fields are `span.trace_id` and `span.baggage`. Inside one of your own spans, the trace

@@ -1,4 +1,5 @@
-//! The default logging setup, and building blocks for your own. Panics are logged as events too.
+//! The default logging setup, and building blocks for a custom setup. Panics are also logged as
+//! events.
 //! <span class="stab portability">Requires the `logging` feature (on by default)</span>
 
 mod set_up;

@@ -12,12 +12,13 @@ use tracing::Level;
 /// The `tracing` target with which panics are logged.
 pub(super) const TARGET: &str = "noex::panic";
 
-/// Replaces the panic hook with one that logs each panic as an error with the target `noex::panic`.
+/// Replaces the panic hook with one that logs each panic as an error event. The event's target is
+/// `noex::panic`.
 ///
-/// [`#[noex::main]`](crate::main) calls this function. If no subscriber accepts the error, the
-/// previous hook runs instead, so that no panic is hidden. Once the subscriber itself has panicked
-/// on one of noex's events or spans, the previous hook handles all later panics, because a panic
-/// inside a hook aborts the program.
+/// [`#[noex::main]`](crate::main) calls this function. If no subscriber accepts the event, the
+/// previous hook runs instead, so that no panic goes unreported. If the subscriber itself panics
+/// while handling one of noex's events or spans, the previous hook handles all later panics. This
+/// is necessary because a panic inside a panic hook aborts the program.
 pub fn log_panics() {
     let previous = take_hook();
     set_hook(Box::new(move |info| {

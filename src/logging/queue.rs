@@ -24,11 +24,12 @@ static QUEUE: Queue = Queue {
     changed: Condvar::new(),
 };
 
-/// Waits up to one second for queued log lines to be written. Lines are only queued with
-/// `NOEX_LOG_OVERFLOW=drop`. Without that setting, this function returns immediately.
+/// Waits up to one second for queued log lines to be written. Lines are only queued if
+/// `NOEX_LOG_OVERFLOW=drop` is set. Without that setting, this function returns immediately.
 ///
-/// [`#[noex::main]`](crate::main) calls this when the program exits. Call it yourself if you use
-/// [`layer`](super::layer()) without the macro, and before [`std::process::exit`].
+/// [`#[noex::main]`](crate::main) calls this function when the program exits. Call it yourself if
+/// you use [`layer`](super::layer()) without the macro. You should also call it before
+/// [`std::process::exit`].
 pub fn flush() {
     let is_busy = |state: &mut State| state.is_writing || !state.lines.is_empty();
     drop(

@@ -34,25 +34,26 @@ const LISTED_MAX: usize = 12;
 /// point in each run. Each commit is tested twice: with a crash before the commit is stored, and
 /// with a crash after it is stored but before any of its replies and casts are sent.
 ///
-/// Each job step has a commit, so the node also crashes between a step's side effect and its
-/// commit. This finds requests to receivers that are not idempotent.
+/// Each job step ends with a commit, so the node also crashes between a step's side effect and its
+/// commit. This reveals steps that send a request to a receiver that is not idempotent.
 ///
 /// Each run gets a new two-node [cluster](super::cluster) and an empty store. `host_all` runs on
 /// the first node and hosts the servers. It runs again when that node restarts after the crash.
 /// `scenario` runs on the second node, which uses the same store and never crashes. The scenario
 /// makes calls and asserts on the results. The first run has no crash.
 ///
-/// Use the paused clock, because each crash takes a few seconds. The crash can interrupt any call,
-/// even one that only reads, because the first call to an entity stores its initial state. Give
-/// each call an ID, or retry it as your program would.
+/// Run the test with tokio's clock paused, because each crash takes a few seconds. A crash can
+/// interrupt any call, even a read-only one, because the first call to an entity stores the
+/// entity's initial state. Give each call an ID, or retry failed calls as your program would.
 ///
-/// Set `NOEX_CRASH_AT=7-after` or `7-before` to select a single run, for example to read its log.
+/// To run only one of the cases, for example to read its log, set `NOEX_CRASH_AT` to a value such
+/// as `7-after` or `7-before`.
 ///
 /// # Panics
-/// Panics at the first run in which `scenario` or `host_all` panics, or which times out. The time
-/// limit is twice the duration of the first run, plus ten minutes. The panic message names the
-/// commit, whether the crash came before or after it, and the servers that the commits wrote. Also
-/// panics if the scenario commits nothing.
+/// Panics as soon as a run times out, or `scenario` or `host_all` panics. The time limit for a run
+/// is twice the duration of the first run, plus ten minutes. The panic message identifies the
+/// commit, says whether the crash came before or after it, and lists the servers whose states the
+/// commits wrote. This function also panics if the scenario commits nothing.
 ///
 /// # Examples
 /// ```

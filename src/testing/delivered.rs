@@ -27,19 +27,21 @@ const ADVICE: &str = "\
   - or run the test with `testing::explore`, where `quiet` waits until a job gives up.
 Hours of retries take processor time, so give such a job a short `give_up_after` in tests.";
 
-/// Waits until all durable messages, and all timers that are due, are handled and committed. This
-/// includes the messages that their handlers send, and all jobs with their results.
+/// Waits until all durable messages and all due timers have been handled and committed. This
+/// includes any messages that their handlers send, as well as all jobs and their results.
 ///
-/// In new code, prefer [`quiet`](super::quiet), which does the same, and also works in `explore`.
+/// In new code, prefer [`quiet`](super::quiet), which does the same thing but also works in
+/// `explore`.
 ///
 /// This function waits for a failed message that is being retried, but not for a parked message or
-/// a timer that is not due yet. It queries the current node's store, so call it in the scenario of
-/// [`crash_at_each_commit`](super::crash_at_each_commit), or with
-/// [`run_on`](super::TestCluster::run_on) on a node that has a store.
+/// a timer that is not due yet. It queries the current node's store, so either call it from a
+/// scenario passed to [`crash_at_each_commit`](super::crash_at_each_commit), or use
+/// [`run_on`](super::TestCluster::run_on) to call it on a node that has a store.
 ///
 /// # Panics
 /// Panics if the current node has no store, or if messages are still pending after five minutes.
-/// The panic message lists their receivers and errors, and explains how to test a longer outage.
+/// The panic message lists the receiver and the error of each pending message, and explains how to
+/// test a longer outage.
 pub async fn delivered() {
     let node = LocalNode::current()
         .expect("`delivered` runs on a node: use `net.run_on(name, delivered())`");

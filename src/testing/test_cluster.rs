@@ -34,13 +34,14 @@ const REST_TIME: Duration = Duration::from_millis(500);
 /// The names and groups that a node knows, with their processes.
 type Known = Vec<(Arc<str>, Vec<Pid>)>;
 
-/// Starts one node, "a", with an in-memory store. The node is the test's current node for as long
-/// as you keep the returned cluster and add no other node, so the test doesn't need
+/// Starts a single node named "a" with an in-memory store. This node is the test's current node as
+/// long as you keep the returned cluster and don't add another node, so the test doesn't need
 /// [`run_on`](TestCluster::run_on).
 ///
 /// # Examples
-/// A test that a supervisor restarts a server. In a test file, mark the function with
-/// `#[tokio::test(start_paused = true)]`. [The guide](crate::guide::testing_in_depth) has more.
+/// This test checks that a supervisor restarts a server. In a test file, mark the function with
+/// `#[tokio::test(start_paused = true)]`. See [the guide](crate::guide::testing_in_depth) for more
+/// examples.
 /// ```
 /// use noex::prelude::*;
 ///
@@ -63,13 +64,14 @@ pub async fn node() -> TestCluster {
     net
 }
 
-/// Starts a cluster of `size` nodes, which are already connected. They are named "a", "b", "c" and
-/// so on.
+/// Starts a cluster of `size` nodes that are already connected to each other. The nodes are named
+/// "a", "b", "c" and so on.
 pub async fn cluster(size: usize) -> TestCluster {
     cluster_with_seed(size, SEED_DEFAULT).await
 }
 
-/// Like [`cluster`], but with different random delays. The same seed always gives the same delays.
+/// Like [`cluster`], but takes a seed for the random delays. The same seed always gives the same
+/// delays.
 ///
 /// To find bugs that depend on the order of events, run a test with many seeds. Print each seed, so
 /// that you can reproduce a failure.
@@ -82,13 +84,13 @@ pub async fn cluster_with_seed(size: usize, seed: u64) -> TestCluster {
     net
 }
 
-/// The nodes of one test, and the network between them.
+/// The nodes in a test, and the simulated network between them.
 ///
-/// All methods that take the name of a node, except [`start`](Self::start) and
-/// [`set_clock_offset`](Self::set_clock_offset), panic if no node with this name is running.
+/// Methods that take a node name panic if no node with that name is running. The exceptions are
+/// [`start`](Self::start) and [`set_clock_offset`](Self::set_clock_offset).
 ///
 /// # Examples
-/// The [module](super) has an example with a server.
+/// See the [module documentation](super) for an example that tests a server.
 /// ```
 /// # #[tokio::main(flavor = "current_thread", start_paused = true)]
 /// # async fn main() {
@@ -121,7 +123,7 @@ impl TestCluster {
         }
     }
 
-    /// Runs `future` with the node `name` as its [current](Node::current) node.
+    /// Runs `future` with the node called `name` as the [current](Node::current) node.
     ///
     /// While the node is frozen, the future waits.
     ///
@@ -131,7 +133,7 @@ impl TestCluster {
         run_on(self.node(name).local(), future.into_future()).await
     }
 
-    /// Returns a running node.
+    /// Returns the running node with the given name.
     ///
     /// # Panics
     /// Panics if no node with this name is running.
@@ -149,10 +151,11 @@ impl TestCluster {
             .any(|node| !noex_placement::delayed_children(node.as_ref()).is_empty())
     }
 
-    /// Starts another node, and waits until it knows the names and groups of its cluster.
+    /// Starts another node, and waits until it has learned the names and groups registered in the
+    /// cluster.
     ///
     /// # Panics
-    /// Panics if a node with this name is running, or if the name is not valid.
+    /// Panics if a node with this name is already running, or if the name is not valid.
     pub async fn start(&self, name: &str) -> Node {
         let is_running = self.nodes().contains_key(name);
         assert!(!is_running, "a node with the name `{name}` is running");
@@ -176,33 +179,35 @@ impl TestCluster {
         self.take(name).stop().await;
     }
 
-    /// Stops a node gracefully, and starts a new one with the same name. The new node has none of
-    /// the processes of the old one.
+    /// Stops a node gracefully, and starts a new one with the same name. None of the old node's
+    /// processes carry over to the new node.
     pub async fn restart(&self, name: &str) -> Node {
         self.stop(name).await;
         self.start(name).await
     }
 
-    /// Terminates a node immediately, like `kill -9`: no more of its code runs, and the messages
-    /// that are still in its queues are lost. The other nodes see that its connections are closed.
-    /// [`start`](Self::start) can start it again.
+    /// Terminates a node immediately, like `kill -9`. The node runs no more code, and any messages
+    /// still in its queues are lost. The other nodes see its connections close. Use
+    /// [`start`](Self::start) to start the node again.
     ///
-    /// The next time the test awaits, the node's futures and server states are dropped, which
-    /// releases their resources, such as a mock's permit. No `terminate` runs, and nothing that
-    /// their destructors send reaches another node or the store.
+    /// The node's futures and server states are dropped the next time the test awaits. This
+    /// releases any resources that they hold, such as a permit acquired from a mock. No `terminate`
+    /// callback runs, and messages sent from destructors never reach another node or the store.
     pub fn kill(&self, name: &str) {
         self.network().kill(self.take(name).local());
     }
 
-    /// Terminates a node like [`kill`](Self::kill), but as if its machine lost power: its
-    /// connections are not closed, so the other nodes only notice that it is silent.
+    /// Like [`kill`](Self::kill), but terminates the node as if its machine had lost power. The
+    /// node's connections are not closed, so the other nodes only notice that it has stopped
+    /// responding.
     pub fn power_off(&self, name: &str) {
         self.network().power_off(self.take(name).local());
     }
 
-    /// Pauses all of a node's code for `time`, like `kill -STOP` and `kill -CONT`, or the
-    /// suspension of a virtual machine. When the node resumes, its clock has jumped forward.
-    /// Messages to the node wait until then, and so do those that are still in its own queues.
+    /// Pauses all of a node's code for `time`, as if you had run `kill -STOP` and later
+    /// `kill -CONT`, or suspended its virtual machine. When the node resumes, its clock has jumped
+    /// forward. Messages sent to the node are held until it resumes, as are any messages still in
+    /// the node's own queues.
     pub fn freeze(&self, name: &str, time: Duration) {
         self.network().freeze(self.node(name).local(), time);
     }
@@ -213,13 +218,14 @@ impl TestCluster {
         self.cut_one_way(other, one);
     }
 
-    /// Blocks the messages from one node to another. Messages in the other direction still arrive,
+    /// Blocks messages from one node to another. Messages in the opposite direction still arrive
     /// until the nodes notice the fault and close their connection.
     pub fn cut_one_way(&self, from: &str, to: &str) {
         self.network().cut(self.node(from).id(), self.node(to).id());
     }
 
-    /// Creates a network partition: cuts all connections between the nodes in `part` and the rest.
+    /// Creates a network partition by cutting all connections between the nodes in `part` and the
+    /// other nodes.
     pub fn split(&self, part: &[&str]) {
         let names: Vec<String> = self.nodes().keys().cloned().collect();
         for other in names.iter().filter(|name| !part.contains(&name.as_str())) {
@@ -235,11 +241,11 @@ impl TestCluster {
         self.store().database().cut_off.clear();
     }
 
-    /// Gives a node the [store](crate::store) of this cluster. The store is in memory, outlives all
-    /// nodes, and behaves like PostgreSQL.
+    /// Connects a node to this cluster's [store](crate::store). The store is kept in memory,
+    /// outlives all nodes, and behaves like PostgreSQL.
     ///
     /// # Errors
-    /// Returns [`StoreError`] if the node already has a store, or the store does not answer.
+    /// Returns a [`StoreError`] if the node already has a store, or if the store does not respond.
     pub async fn open_store(&self, name: &str) -> Result<Store, StoreError> {
         let node = self.node(name);
         // Without a cluster name, the store would treat the node as one that has no network.
@@ -273,8 +279,8 @@ impl TestCluster {
         self.store().database().failure_rate = rate;
     }
 
-    /// Simulates a failover to a replica that is `lag` behind: the writes made during that time are
-    /// lost, and requests in flight fail. `lag` is capped at 10 s.
+    /// Simulates a failover to a replica that is behind the primary by `lag`. Writes made during
+    /// that period are lost, and in-flight requests fail. `lag` is capped at 10 s.
     pub fn fail_over_store(&self, lag: Duration) {
         self.store().database().fail_over(lag);
     }
@@ -325,9 +331,12 @@ impl TestCluster {
         self.store().database().interceptor = Some(Box::new(interceptor));
     }
 
-    /// Waits until the cluster has settled: no node is frozen, each node knows which others it can
-    /// reach, nodes that can reach each other know the same names and groups, and none of this has
-    /// changed for half a second.
+    /// Waits until the cluster has settled. The cluster is settled once all of the following have
+    /// been true, without any change, for half a second:
+    ///
+    /// - No node is frozen.
+    /// - Each node knows which other nodes it can reach.
+    /// - Nodes that can reach each other agree on the registered names and groups.
     ///
     /// # Panics
     /// Panics if the cluster has not settled after ten minutes.
@@ -349,22 +358,25 @@ impl TestCluster {
         }
     }
 
-    /// Sets the network latency from now on. Each message takes a random time within this range.
+    /// Sets the network latency. From now on, each message is delayed by a random duration within
+    /// the given range.
     pub fn set_delay(&self, delay: RangeInclusive<Duration>) {
         self.network().set_delay(delay);
     }
 
-    /// Sets how long it takes until the other nodes consider a silent node down.
+    /// Sets how long a node can be unresponsive before the other nodes consider it down.
     pub fn set_detection_time(&self, time: Duration) {
         self.network().set_detection_time(time);
     }
 
-    /// Sets how many neighbours each node chooses, like
-    /// [`ClusterConfig::observers`](crate::cluster::ClusterConfig::observers). Default: 8.
+    /// Sets the number of neighbours that each node chooses to connect to, as
+    /// [`ClusterConfig::observers`](crate::cluster::ClusterConfig::observers) does in a real
+    /// cluster. Default: 8.
     ///
     /// A node is always connected to about twice that many nodes, and connects to any other node on
-    /// first use. With a low `count`, a few nodes behave like a large cluster. Existing connections
-    /// stay open, so start with `cluster(0)`, call this method, and then start the nodes.
+    /// demand. A low `count` makes a small cluster behave like a large one. This method does not
+    /// close existing connections, so create an empty cluster with `cluster(0)`, call this method,
+    /// and then start the nodes.
     ///
     /// # Panics
     /// Panics if `count` is 0.
@@ -373,16 +385,17 @@ impl TestCluster {
         self.network().set_neighbour_count(count);
     }
 
-    /// Simulates clock skew: sets how far the wall clock of the node `name` runs ahead.
+    /// Simulates clock skew by setting how far ahead the wall clock of the node called `name` runs.
     ///
-    /// The offset applies from now on, including to later nodes with this name. The node need not
-    /// be running. The wall clock orders conflicting claims to a name, and decides when the alarms
-    /// and durable timers of this node are due, and when it purges receipts. Unlike PostgreSQL, the
-    /// store does not correct it. Plain timers and timeouts do not depend on it.
+    /// The offset applies from now on, including to nodes that start later under the same name. The
+    /// node does not have to be running. A node uses its wall clock to order conflicting claims to
+    /// a name, to decide when its alarms and durable timers are due, and to decide when to purge
+    /// receipts. Unlike PostgreSQL, the test store does not correct for clock skew. Non-durable
+    /// timers and timeouts do not depend on the wall clock.
     ///
-    /// After the clock jumps forward, the node's entities wait for about half a second, as on a
-    /// real node. Once no clock is ahead any more, retries that were scheduled in the meantime are
-    /// corrected within 15 s.
+    /// After the clock jumps forward, the node's entities pause for about half a second, as they
+    /// would on a real node. Retries that are scheduled while a clock is ahead are corrected within
+    /// 15 s once no node's clock is ahead any more.
     pub fn set_clock_offset(&self, name: &str, ahead: Duration) {
         self.network().set_clock_offset(name, ahead);
     }

@@ -33,41 +33,47 @@ const DELAY_MAX_DEFAULT: Duration = Duration::from_hours(12);
 
 /// Runs `scenario` with injected faults, and prints a timeline of the simplest run that fails.
 ///
-/// Each run has a new cluster, an empty store, and a new mock from `new_mock`. `host` starts your
-/// servers on a node, and runs again whenever this node has crashed. `scenario` runs on another
-/// node, which never fails. It makes calls, awaits [`quiet`](super::quiet), and checks the
-/// invariants that must hold despite faults. A fault can fail any call before `quiet`: add
-/// `.once()` for a durable server, and retry for a plain server. Run the code of an HTTP handler
-/// with [`on_host`](super::on_host).
+/// Each run gets a new cluster, an empty store, and a new mock created by `new_mock`. `host` starts
+/// your servers on a node, and runs again each time that node restarts after a crash. `scenario`
+/// runs on another node, which never fails. The scenario makes calls, awaits
+/// [`quiet`](super::quiet), and checks the invariants that must hold despite faults.
+///
+/// Any call made before `quiet` can fail because of a fault. Add `.once()` to calls to durable
+/// servers, and retry calls to plain (non-durable) servers. To test the code of an HTTP handler,
+/// run it with [`on_host`](super::on_host).
 ///
 /// The first run has no faults, and each later run has up to three. Use [`faults`](Explore::faults)
-/// to choose the kinds of faults. By default, a scenario that uses a durable server or makes a mock
-/// request only gets the following:
+/// to choose which kinds of faults are injected. By default, if a scenario uses a durable server or
+/// makes a mock request, only the following faults are injected:
 ///
-/// | what | can |
-/// |---|---|
-/// | the node | crash before or after a commit, or during or after a handler |
-/// | a commit | be slow |
-/// | a durable message, a timer, a job's result, an attempt or a step | be late, also beyond later timers and sleeps |
-/// | a step | fail before or after its work: once, three times, or until its job gives up |
-/// | a mock's [`request`](super::request) or [`Transaction`](super::Transaction) | fail like a step, be slow, or take effect after it has failed |
-/// | a call of the scenario with an ID or `if_exists` | be overtaken by its other calls |
+/// - The node running your servers crashes before or after a commit, or during or after a handler.
+/// - A commit is slow.
+/// - A durable message, a timer, or a job's result, attempt or step is delayed, possibly until
+///   after later timers and sleeps have finished.
+/// - A job step fails before or after doing its work. It can fail once, three times, or until the
+///   job gives up.
+/// - A mock's [`request`](super::request) or [`Transaction`](super::Transaction) fails in the same
+///   ways as a job step, is slow, or takes effect after reporting a failure.
+/// - A call that the scenario makes with an ID or `if_exists` is overtaken by the scenario's other
+///   calls.
 ///
-/// The runs are deterministic, unless the program itself uses randomness. They use a paused clock
-/// on a separate thread, and block the test's thread. The chapter [Testing](crate::guide::testing)
-/// has an example with a job and a mock.
+/// The runs are deterministic, unless the program itself uses randomness. They execute on a
+/// separate thread with a paused clock, and block the test's thread until they finish. The
+/// [Testing](crate::guide::testing) chapter has an example with a job and a mock.
 ///
 /// | variable | effect |
 /// |---|---|
-/// | `NOEX_EXPLORE_RUNS=5000` | replaces the number of [runs](Explore::runs) |
-/// | `NOEX_EXPLORE=…` | repeats the run that a failure has printed, and prints its panics |
+/// | `NOEX_EXPLORE_RUNS=5000` | overrides the number of [runs](Explore::runs) |
+/// | `NOEX_EXPLORE=…` | replays the run named in a failure message, and prints that run's panics |
 ///
 /// # Panics
-/// Panics with a timeline if a run fails. A run fails if any code panics, such as an assertion in a
-/// handler or a mock; if a message or a job is parked; or if the work or the scenario does not
-/// finish. Also panics if the scenario has no point at which to inject a fault, if the search was
-/// [blind](Explore::allow_blind_spots), if it has a [denied warning](Explore::deny_warnings), or if
-/// a variable is invalid.
+/// Panics with a timeline if a run fails. A run fails if any code panics (for example, on an
+/// assertion in a handler or a mock), if a message or a job is parked, or if the scenario or the
+/// work that it started does not finish.
+///
+/// Also panics if the scenario has no point at which to inject a fault, if the test has a [blind
+/// spot](Explore::allow_blind_spots), if a warning occurs while [warnings are
+/// denied](Explore::deny_warnings), or if one of the environment variables above is invalid.
 ///
 /// # Examples
 /// ```
@@ -137,7 +143,7 @@ pub fn explore<'a, M: Clone + 'static>(
     }
 }
 
-/// A fault-injection test, also called a search. Created by [`explore`].
+/// A fault-injection test, created by [`explore`]. The test's output refers to it as a *search*.
 #[must_use = "a search does nothing unless it is awaited"]
 pub struct Explore<'a> {
     closures: Box<dyn Closures + 'a>,
@@ -158,25 +164,29 @@ pub struct Explore<'a> {
 
 impl<'a> Explore<'a> {
     /// Runs the previous version of the program alongside the new version, as happens during a
-    /// deployment or a rollback. `host` starts the previous version's servers. Take that function
-    /// from your library at a git tag, or from a module whose servers have the same `protocol`.
+    /// deployment or a rollback. `host` is the function that starts the previous version's servers.
+    /// You can import it from an earlier git tag of your library, or from a module whose servers
+    /// use the same `protocol` names as the new ones.
     ///
-    /// Each version runs on one host, and half of the runs swap the two versions. The
-    /// [faults](Self::faults) always include [`Fault::Deploy`], and are [`Fault::COMMON`] by
-    /// default. A run fails immediately if a host can't decode a state, a cast, a timer or a job. A
-    /// state with a higher `format` therefore fails the run too, unless it is downgraded. If a call
-    /// fails, it is up to the scenario to handle the error.
+    /// Each version runs on its own node, and the two versions swap nodes in half of the runs. The
+    /// default [faults](Self::faults) are [`Fault::COMMON`]. Even if you choose other faults,
+    /// [`Fault::Deploy`] is always included.
     ///
-    /// A scenario uses the types of one version, so write a scenario for each version. The search
-    /// has a [blind spot](Self::allow_blind_spots) if no data passes between the versions. Only the
-    /// scenario with the new types can use [`on_host`](super::on_host).
+    /// A run fails immediately if a node can't decode a state, a cast, a timer or a job. A state
+    /// with a higher `format` than the node supports therefore also fails the run, unless the state
+    /// is downgraded. If a call fails, it is up to the scenario to handle the error.
     ///
-    /// The search prints a warning if a version drops a field or an argument, which happens when
-    /// you rename one that has a default. Add [`deny_warnings`](Self::deny_warnings) to make the
-    /// warning fail the test.
+    /// A scenario can only use the types of one version, so write a separate scenario for each
+    /// version. If no data passes between the versions, the test has a [blind
+    /// spot](Self::allow_blind_spots). Only the scenario that uses the new version's types can call
+    /// [`on_host`](super::on_host).
+    ///
+    /// The test prints a warning if one version drops a field or an argument when decoding. This
+    /// happens when you rename a field or an argument that has a default value. Add
+    /// [`deny_warnings`](Self::deny_warnings) to turn the warning into a test failure.
     ///
     /// # Panics
-    /// Panics if `host` takes a different type than the search's mock.
+    /// Panics if the parameter type of `host` is not the type of the test's mock.
     pub fn previous<M: Clone + 'static>(mut self, host: impl AsyncFn(M) + Sync + 'a) -> Self {
         let (id, name) = self.mock;
         assert!(
@@ -191,61 +201,66 @@ impl<'a> Explore<'a> {
 }
 
 impl Explore<'_> {
-    /// Injects these kinds of faults into all servers, both plain and durable. [`Fault::COMMON`]
-    /// suits most tests, and `[Fault::Deploy]` checks that a deployment loses nothing. A deadlock
-    /// fails a run.
+    /// Injects the given kinds of faults into all servers, whether they are durable or not.
+    /// [`Fault::COMMON`] suits most tests. Pass `[Fault::Deploy]` to check that nothing is lost
+    /// during a deployment. A run also fails if it deadlocks.
     ///
-    /// By default, a scenario that only has plain servers gets the faults in `COMMON` that are
-    /// possible with its number of [hosts](Self::hosts).
+    /// If you don't call this method and the scenario has no durable servers, the test injects the
+    /// faults in `COMMON` that are possible with the configured number of [hosts](Self::hosts).
     pub fn faults(mut self, faults: impl IntoIterator<Item = Fault>) -> Self {
         self.faults = Some(faults.into_iter().collect());
         self
     }
 
-    /// If the search uses several hosts, adds 50% more runs that use a single host. Some races only
-    /// occur on a single host, such as two requests that both look up a name and then start the
-    /// server. Like [`faults`](Self::faults), this method enables fault injection for all servers.
+    /// Adds 50% more runs in which all of your servers run on a single node (host). This only
+    /// applies if the test otherwise uses several hosts. Some races only occur on a single host,
+    /// for example when two requests both look up a name and then both start the server. Like
+    /// [`faults`](Self::faults), this method enables fault injection for all servers.
     pub const fn also_with_one_host(mut self) -> Self {
         self.has_one_host_too = true;
         self
     }
 
-    /// Allows panics whose message contains `part`. A matching panic only terminates its server or
-    /// task, as in production. The panic does not have to occur. Call this method once for each
-    /// expected panic.
+    /// Allows panics whose message contains `part`. A matching panic only terminates the server or
+    /// task that panicked, as it would in production. The test still passes if no such panic
+    /// occurs. Call this method once for each expected panic.
     pub fn expect_panic(mut self, part: &str) -> Self {
         self.expected_panics.push(part.into());
         self
     }
 
-    /// Prints a warning instead of failing if the search has a blind spot. A blind spot is a part
-    /// of the program that faults can't reach, such as work after the last `quiet`, or a task from
-    /// `tokio::spawn`. By default, a blind spot fails a search of [all servers](Self::faults).
+    /// Prints a warning instead of failing the test if the test has a blind spot. A blind spot is a
+    /// part of the program that injected faults can't reach, such as work done after the last call
+    /// to `quiet`, or a task spawned with `tokio::spawn`. By default, a blind spot fails any test
+    /// that injects faults into [all servers](Self::faults).
     pub const fn allow_blind_spots(mut self) -> Self {
         self.allows_blind_spots = true;
         self
     }
 
-    /// Turns warnings into test failures. With [`previous`](Self::previous), the search warns if a
-    /// version drops a field or an argument, skips a published value, or is the only version that
-    /// ran a server or a job function.
+    /// Turns warnings into test failures. A test that uses [`previous`](Self::previous) prints a
+    /// warning if one of the two program versions drops a field or an argument, or skips a
+    /// published value. It also warns if a server or a job function only ever ran on one of the
+    /// versions.
     ///
-    /// Blind spots then fail the test too, unless you [allow](Self::allow_blind_spots) them.
+    /// With this option, blind spots also fail the test, unless you
+    /// [allow](Self::allow_blind_spots) them.
     pub const fn deny_warnings(mut self) -> Self {
         self.denies_warnings = true;
         self
     }
 
-    /// Suppresses the warning about an intended difference between two versions. Each warning ends
-    /// with its `name`, such as `"old drops card.bonus"`. The warning does not have to occur. Call
-    /// this once for each intended difference.
+    /// Suppresses the warning about an intentional difference between two versions of your program.
+    /// Each warning ends with a name, such as `"old drops card.bonus"`, which you pass as `name`.
+    /// The test still passes if the warning never occurs. Call this method once for each
+    /// intentional difference.
     pub fn allow_warning(mut self, name: &str) -> Self {
         self.allowed_warnings.push(name.into());
         self
     }
 
-    /// Sets the number of runs. Default: 200. A passing test prints how many individual faults the
-    /// runs have tried.
+    /// Sets the number of runs. Default: 200. When the test passes, it prints how many individual
+    /// faults were tried.
     ///
     /// # Panics
     /// Panics if `count` is 0.
@@ -255,15 +270,15 @@ impl Explore<'_> {
         self
     }
 
-    /// Sets the seed from which the runs are chosen. Default: 1.
+    /// Sets the random seed that determines which runs are tried. Default: 1.
     pub const fn seed(mut self, seed: u64) -> Self {
         self.seed = seed;
         self
     }
 
-    /// Runs `host` on `count` nodes. Default: 1, or 2 if one of the [faults](Self::faults) needs a
-    /// second host. With more than one host, the default faults include deployments, freezes and
-    /// network partitions.
+    /// Sets the number of hosts, which are the nodes that run your `host` function. The default is
+    /// 1, or 2 if one of the selected [faults](Self::faults) needs a second host. If there is more
+    /// than one host, the default faults include deployments, freezes and network partitions.
     ///
     /// # Panics
     /// Panics if `count` is 0.
@@ -273,11 +288,12 @@ impl Explore<'_> {
         self
     }
 
-    /// Limits the sum of the delays in a run. Default: 12 hours. Raise it to let a message overtake
-    /// a later timer, or lower it if the scenario assumes that work is done in time.
+    /// Limits the total delay injected in a run. Default: 12 hours. Raise the limit to test a race
+    /// between a message and a timer that is due much later. Lower it if the scenario assumes that
+    /// work finishes on time.
     ///
-    /// A step is delayed by at most six hours. A job can still keep failing for its entire
-    /// `give_up_after` period.
+    /// A job step is never delayed by more than six hours. Regardless of these limits, a job can
+    /// keep failing for its entire `give_up_after` period.
     pub fn delays_up_to(mut self, total: Duration) -> Self {
         self.delay_max = total.min(TIME_MAX);
         self

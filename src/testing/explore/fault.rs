@@ -9,29 +9,34 @@ use super::rules::Version;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Fault {
-    /// A host is killed, as with `kill -9`, and restarts.
+    /// A node running your servers is killed, as if by `kill -9`, and then restarts.
     Crash,
-    /// One server exits without running `terminate`, as it would after a panic, or a supervisor
-    /// other than the root gives up.
+    /// A single server exits without running `terminate`, as if it had panicked. This fault can
+    /// also make a supervisor other than the root supervisor give up.
     Kill,
-    /// A host stops gracefully, and starts again. Adds a second host.
+    /// A node running your servers stops gracefully and then restarts. This fault needs two such
+    /// nodes, so it adds a second one to the test.
     Deploy,
-    /// A host is cut off from the other nodes and the store for 7 s. Adds a second host.
+    /// A node running your servers is cut off from the other nodes and the store for 7 s. This
+    /// fault needs two such nodes, so it adds a second one to the test.
     Split,
-    /// A host runs no code for 7 s. Adds a second host.
+    /// A node running your servers freezes for 7 s, and runs no code during that time. This fault
+    /// needs two such nodes, so it adds a second one to the test.
     Freeze,
     /// A handler, a connection or a commit is slow. Durable messages, durable timers and jobs can
-    /// be late by hours.
+    /// be delayed by hours.
     Delay,
-    /// A step of a job or a mock's [`request`](super::request) fails, before or after its work.
+    /// A job step or a mock's [`request`](super::request) fails, either before or after doing its
+    /// work.
     Failure,
-    /// A call is handled after its caller has timed out. Calls that wait for more than three
+    /// A call is handled after the caller has timed out. Calls with a timeout of more than three
     /// minutes are not affected.
     Timeout,
 }
 
 impl Fault {
-    /// All faults except [`Timeout`](Self::Timeout), which fails even a call with an ID.
+    /// All faults except [`Timeout`](Self::Timeout), which is left out because it makes even calls
+    /// with an ID fail.
     pub const COMMON: [Self; 7] = [
         Self::Crash,
         Self::Kill,

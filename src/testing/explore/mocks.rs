@@ -21,16 +21,17 @@ use crate::testing::rest_guard::OwnStore;
 /// the thread during an outage.
 const REFUSAL_TIME: Duration = Duration::from_millis(100);
 
-/// Runs `work` as a request to another service. Use it in each method of a mock.
+/// Runs `work` as a simulated request to another service. Use this function in each method of a
+/// mock.
 ///
-/// In [`explore`](super::explore), the request can be slow, fail before `work` runs, or fail
-/// afterwards. It can also fail immediately, and run `work` much later. The work runs on the
-/// scenario's node, so it continues if the caller's node crashes. Outside of `explore`, this
-/// function just awaits `work`.
+/// In [`explore`](super::explore), the request can be slow, or it can fail before or after `work`
+/// runs. It can also fail immediately and still run `work` much later. `work` runs on the same node
+/// as the test scenario, so it continues even if the caller's node crashes. Outside of `explore`,
+/// this function just awaits `work`.
 ///
 /// # Errors
-/// Returns an error of the kind `TimedOut` if a fault is injected. `work` may have run, or may
-/// still run.
+/// Returns an error of kind `TimedOut` if a fault is injected. In that case, `work` may already
+/// have run, or may still run later.
 ///
 /// # Examples
 /// ```
@@ -59,8 +60,8 @@ where
 /// A transaction in the database behind a test cluster's store. Use it in your database mock to
 /// send messages created by [`Store::prepare`](crate::store::Store::prepare).
 ///
-/// Dropping the transaction rolls it back. In [`explore`](super::explore), the commit is treated as
-/// a [`request`].
+/// Dropping the transaction rolls it back. In [`explore`](super::explore), the commit is subject to
+/// the same faults as a [`request`].
 ///
 /// # Examples
 /// ```
@@ -89,10 +90,10 @@ pub struct Transaction {
 }
 
 impl Transaction {
-    /// Begins a transaction in the store of the current node.
+    /// Begins a transaction in the current node's store.
     ///
     /// # Panics
-    /// Panics unless the current node has the store of a test cluster.
+    /// Panics if the current node is not using a test cluster's store.
     pub fn begin() -> Self {
         let own = LocalNode::current().and_then(|node| node.extension::<OwnStore>());
         let own = own.expect("a transaction begins on a node with the store of a test cluster");
@@ -111,7 +112,8 @@ impl Transaction {
         (self.messages).push(inserted.expect("the message is for the store of a test cluster"));
     }
 
-    /// Stores the messages, and atomically runs `change`, which updates the mock's own tables.
+    /// Stores the transaction's messages and runs `change` in one atomic operation. Use `change` to
+    /// update the mock's own tables.
     ///
     /// # Errors
     /// Fails in the same way as [`request`]. After an error, the transaction may have rolled back,

@@ -19,24 +19,25 @@ use super::story::Who;
 /// How often a request looks for a host while none is ready.
 const RETRY_TIME: Duration = Duration::from_millis(100);
 
-/// Runs `work` on a host, the way your HTTP server would run a handler. The work appears as `name`
-/// in timelines.
+/// Runs `work` on a host (a node that runs your servers), the way your HTTP server would run a
+/// handler. In failure timelines, the work is labeled with `name`.
 ///
-/// The scenario in [`explore`](super::explore) runs on a node that never fails, whereas a host can
-/// crash between any two calls that `work` makes, or before it responds. A deployment gives `work`
-/// 5 s to finish, as a graceful shutdown does.
+/// The scenario in [`explore`](super::explore) runs on a node that never fails. A host, in
+/// contrast, can crash between any two calls that `work` makes, or before the result is returned.
+/// During a simulated deployment, `work` has 5 s to finish, as it would in a graceful shutdown.
 ///
-/// Hosts are chosen in round-robin order. With [`previous`](super::Explore::previous), only hosts
-/// that run the new version are chosen. Using this function in a scenario enables fault injection
-/// for [all servers](super::Explore::faults). Outside of a scenario, this function just awaits
-/// `work`.
+/// Hosts are chosen in round-robin order. If the test uses [`previous`](super::Explore::previous),
+/// only hosts that run the new version are chosen. Using this function in a scenario enables fault
+/// injection for [all servers](super::Explore::faults). Outside of a scenario, this function just
+/// awaits `work`.
 ///
 /// # Errors
-/// Returns an error of the kind `ConnectionReset` if the host stopped or crashed, or if `work`
-/// hit an expected panic. Any part of `work` may have run.
+/// Returns an error of kind `ConnectionReset` if the host stopped or crashed, or if `work` raised
+/// a panic that the test expects. In that case, `work` may have run partially, completely or
+/// not at all.
 ///
 /// # Cancel safety
-/// Dropping the future cancels `work`, like a client that closes its connection.
+/// Dropping the future cancels `work`, as if a client had closed its connection.
 ///
 /// # Examples
 /// ```

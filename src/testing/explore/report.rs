@@ -68,7 +68,8 @@ pub(super) struct Cost {
     pub(super) quiets: usize,
 }
 
-/// A summary of what [`explore`](super::explore) tested. `explore` also prints this summary.
+/// A summary of what [`explore`](super::explore) tested. The same summary is printed in the test's
+/// output.
 #[derive(Debug, Clone, Default)]
 pub struct Explored {
     pub(super) runs: usize,

@@ -54,20 +54,24 @@ const EXTRA_TIME: Duration = Duration::from_hours(72);
 /// The same for the time without rest during faults. It is what costs processor time.
 const EXTRA_AWAKE_TIME: Duration = Duration::from_mins(15);
 
-/// Waits until all work is done: messages, timers that are due, jobs with their results, handlers,
-/// and the [requests](super::request) of mocks. Call it before the assertions of a scenario.
+/// Waits until all pending work is done. This covers messages, due timers, jobs and their results,
+/// running handlers, and mock [requests](super::request). Call this function before a test scenario
+/// makes its assertions.
 ///
 /// In [`explore`](super::explore), faults are still injected during the wait, and this function
-/// also waits out any delays that they cause. No faults are injected after the scenario's last
-/// `quiet`. Outside of `explore`, this function is the same as [`delivered`].
+/// also waits out any delays that they cause. No faults are injected after the scenario's last call
+/// to `quiet`. Outside of `explore`, this function is the same as [`delivered`].
 ///
-/// This function does not wait for timers that are not due yet, plain timers, or tasks. Sleep to
-/// wait for those. In a search of [all servers](super::Explore::faults), it also waits for plain
-/// handlers, unless they keep running for ten minutes, as handlers driven by an interval do.
+/// This function does not wait for tasks, non-durable timers, or timers that are not due yet. To
+/// wait for those, use a sleep. If the test injects faults into [all
+/// servers](super::Explore::faults), this function also waits for the handlers of non-durable
+/// servers. The exception is handlers that keep running for ten minutes, such as those driven by an
+/// interval.
 ///
 /// # Panics
-/// Outside of `explore`, panics in the same cases as `delivered`. In `explore`, the run fails
-/// instead if a message or a job is parked, or if the work does not finish.
+/// Outside of `explore`, this function panics in the same cases as `delivered`. Inside `explore`,
+/// it fails the run instead of panicking. That happens if a message or a job is parked, or if the
+/// work does not finish.
 pub async fn quiet() {
     let Some(director) = Director::current() else {
         return delivered().await;
