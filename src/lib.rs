@@ -21,6 +21,17 @@
 //! - **Fault-injection tests.** `explore`, in [`testing`], finds the crash, delay or lost reply
 //!   that breaks your program.
 //!
+//! # Dependencies
+//!
+//! ```toml
+//! [dependencies]
+//! noex = { path = "../noex" }
+//! serde = { version = "1", features = ["derive"] }
+//! tokio = { version = "1", features = ["full"] }
+//! ```
+//!
+//! For tests, also enable the features that [`testing`] lists.
+//!
 //! # A `GenServer`, called from another node
 //!
 //! This program runs a counter under a supervisor. If you pass a number as an argument, the program
@@ -79,6 +90,10 @@
 //! NOEX_SEEDS=127.0.0.1:4370 cargo run -- 255  # fails: the counter panics and is restarted
 //! NOEX_SEEDS=127.0.0.1:4370 cargo run -- 1    # prints 41
 //! ```
+//!
+//! The [`server`](macro@server) macro generates the message types and the `GenServer`
+//! implementation from plain methods. The example on [`Supervisor`] uses the macro, on a single
+//! node.
 //!
 //! # A supervision tree across nodes
 //!
@@ -300,6 +315,18 @@ pub use noex_gen_server::{
 ///     Ok(())
 /// }
 /// ```
+///
+/// The node reads its configuration from the environment. These are the most common variables, and
+/// [`ClusterConfig::from_env`] describes the others:
+///
+/// | variable | default | meaning |
+/// |---|---|---|
+/// | `NOEX_PORT` | 4369, or a free port | the port that other nodes connect to |
+/// | `NOEX_SEEDS` | none | the nodes to join, as a comma-separated list of `host:port` |
+/// | `NOEX_NAME` | the host name | the node's name |
+/// | `NOEX_SECRET` | none | the secret that the nodes share; needed for nodes on different machines |
+/// | `NOEX_LISTEN` | `127.0.0.1`, or `0.0.0.0` with a secret | the address to listen on |
+/// | `RUST_LOG` | `info` | the log filter |
 ///
 /// To configure the node in code, pass a function as `config`. The function runs after logging is
 /// set up, and returns either a [`ClusterConfig`] or a `Result` containing one. If the function

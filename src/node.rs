@@ -407,7 +407,7 @@ impl Node {
     /// If the node's seeds include `store`, this method also waits up to `join_timeout` for the
     /// node to join the other nodes that use the same store.
     ///
-    /// <span class="stab portability">Requires the `store` feature</span>
+    /// <span class="stab portability">Requires the `store` or `postgres` feature</span>
     ///
     /// # Errors
     /// - [`StoreError::Invalid`] if the URL is not valid, or if the node already has a store.

@@ -36,6 +36,8 @@ const CONNECTIONS_MAX: usize = 64;
 pub(crate) const CONNECTION_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The error that [`parse_address`] returns if the string is neither a port nor a socket address.
+///
+/// <span class="stab portability">Requires the `observe` feature</span>
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("must be a port such as 9464, or an IP address with a port such as 0.0.0.0:9464")]
 #[non_exhaustive]
@@ -45,6 +47,8 @@ noex_core::exit_reason_from!(AddressError);
 
 /// Parses the value of `NOEX_HTTP`. If the value is just a port, or has the form `localhost:port`,
 /// the IP address is `127.0.0.1`. Surrounding whitespace and quotes are ignored.
+///
+/// <span class="stab portability">Requires the `observe` feature</span>
 ///
 /// # Errors
 /// Returns [`AddressError`] if the string is neither a port nor an IP address with a port.
@@ -61,6 +65,8 @@ pub fn parse_address(text: &str) -> Result<SocketAddr, AddressError> {
 /// An axum middleware that runs each request within the [`TraceContext`] given by the request's
 /// `traceparent`, `tracestate` and `baggage` headers. Without a valid `traceparent`, the request
 /// starts a new trace. Add the middleware with `.layer(middleware::from_fn(trace_request))`.
+///
+/// <span class="stab portability">Requires the `observe` feature</span>
 ///
 /// If a [propagator](noex_core::set_trace_propagator) is set, the request's span has the kind
 /// `server`, and records the method, scheme, route and status. A status of 500 or above marks the

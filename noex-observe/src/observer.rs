@@ -26,6 +26,8 @@ const THREAD_NAME: &str = "noex-observer";
 
 /// Monitors a node, and answers queries about its state. Cheap to clone.
 ///
+/// <span class="stab portability">Requires the `observe` feature</span>
+///
 /// The observer has its own thread, so it keeps working while the node's runtime is blocked. The
 /// thread exits when the last clone is dropped.
 ///
@@ -194,6 +196,8 @@ impl Observer {
 }
 
 /// A handle for querying one node. Created by [`Observer::local`] and [`Observer::node`].
+///
+/// <span class="stab portability">Requires the `observe` feature</span>
 ///
 /// # Errors
 /// A query to another node is sent as a remote call, so it can fail with a [`CallError`] like any

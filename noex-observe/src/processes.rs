@@ -25,6 +25,8 @@ const RATE_TIME: Duration = Duration::from_millis(500);
 pub(crate) const ANSWER_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// One page of a sorted list.
+///
+/// <span class="stab portability">Requires the `observe` feature</span>
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Page<T> {
@@ -35,6 +37,8 @@ pub struct Page<T> {
 }
 
 /// The sort key for a list of processes. The list is sorted in descending order.
+///
+/// <span class="stab portability">Requires the `observe` feature</span>
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum SortBy {
@@ -49,6 +53,8 @@ pub enum SortBy {
 }
 
 /// One row of a process list.
+///
+/// <span class="stab portability">Requires the `observe` feature</span>
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct ProcessRow {
@@ -62,6 +68,8 @@ pub struct ProcessRow {
 }
 
 /// The details of a process. Each list in this struct has at most 1,000 entries.
+///
+/// <span class="stab portability">Requires the `observe` feature</span>
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct ProcessDetail {

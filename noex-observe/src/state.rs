@@ -61,6 +61,8 @@ pub(crate) struct ServerTotals {
 }
 
 /// An open session with another node.
+///
+/// <span class="stab portability">Requires the `observe` feature</span>
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Session {

@@ -27,6 +27,8 @@ const QUEUED_MAX: usize = 8_192;
 
 /// A row that describes one running process in a supervision tree. The rows for the process's
 /// children come after this row.
+///
+/// <span class="stab portability">Requires the `observe` feature</span>
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct TreeRow {

@@ -7,6 +7,8 @@ use noex_durable::backend::auxiliary::Message;
 use noex_durable::backend::{Commit, Key};
 
 /// Sees each batch of commits. Its methods run while the store is locked.
+///
+/// <span class="stab portability">Requires the `testing` feature</span>
 pub trait Interceptor: Send + 'static {
     /// Decides what happens to a batch that `node` sends.
     fn sent(&mut self, node: &str, batch: &[Commit]) -> Fate;
@@ -28,6 +30,8 @@ pub trait Interceptor: Send + 'static {
 }
 
 /// What happens to a request on its way to the store and back.
+///
+/// <span class="stab portability">Requires the `testing` feature</span>
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Fate {

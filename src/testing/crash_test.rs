@@ -34,6 +34,8 @@ const LISTED_MAX: usize = 12;
 /// point in each run. Each commit is tested twice: with a crash before the commit is stored, and
 /// with a crash after it is stored but before any of its replies and casts are sent.
 ///
+/// <span class="stab portability">Requires the `testing` feature</span>
+///
 /// Each job step ends with a commit, so the node also crashes between a step's side effect and its
 /// commit. This reveals steps that send a request to a receiver that is not idempotent.
 ///

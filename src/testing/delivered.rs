@@ -30,6 +30,8 @@ Hours of retries take processor time, so give such a job a short `give_up_after`
 /// Waits until all durable messages and all due timers have been handled and committed. This
 /// includes any messages that their handlers send, as well as all jobs and their results.
 ///
+/// <span class="stab portability">Requires the `testing` feature</span>
+///
 /// In new code, prefer [`quiet`](super::quiet), which does the same thing but also works in
 /// `explore`.
 ///

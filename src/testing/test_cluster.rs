@@ -38,6 +38,8 @@ type Known = Vec<(Arc<str>, Vec<Pid>)>;
 /// long as you keep the returned cluster and don't add another node, so the test doesn't need
 /// [`run_on`](TestCluster::run_on).
 ///
+/// <span class="stab portability">Requires the `testing` feature</span>
+///
 /// # Examples
 /// This test checks that a supervisor restarts a server. In a test file, mark the function with
 /// `#[tokio::test(start_paused = true)]`. See [the guide](crate::guide::testing_in_depth) for more
@@ -66,12 +68,16 @@ pub async fn node() -> TestCluster {
 
 /// Starts a cluster of `size` nodes that are already connected to each other. The nodes are named
 /// "a", "b", "c" and so on.
+///
+/// <span class="stab portability">Requires the `testing` feature</span>
 pub async fn cluster(size: usize) -> TestCluster {
     cluster_with_seed(size, SEED_DEFAULT).await
 }
 
 /// Like [`cluster`], but takes a seed for the random delays. The same seed always gives the same
 /// delays.
+///
+/// <span class="stab portability">Requires the `testing` feature</span>
 ///
 /// To find bugs that depend on the order of events, run a test with many seeds. Print each seed, so
 /// that you can reproduce a failure.
@@ -85,6 +91,8 @@ pub async fn cluster_with_seed(size: usize, seed: u64) -> TestCluster {
 }
 
 /// The nodes in a test, and the simulated network between them.
+///
+/// <span class="stab portability">Requires the `testing` feature</span>
 ///
 /// Methods that take a node name panic if no node with that name is running. The exceptions are
 /// [`start`](Self::start) and [`set_clock_offset`](Self::set_clock_offset).

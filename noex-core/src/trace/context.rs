@@ -11,6 +11,8 @@ const UNCOUNTED_SIZE_MAX: usize = 128;
 /// The trace context that is propagated with a request's messages: the W3C headers `traceparent`,
 /// `tracestate` and `baggage`. It is cheap to clone.
 ///
+/// <span class="stab portability">Requires the `observe` feature</span>
+///
 /// Calls, casts, timers, durable messages and tasks that start within [`scope`](Self::scope) carry
 /// the context with them, even to other nodes. All of a request's log lines therefore have the same
 /// `trace_id` and `baggage` fields.

@@ -14,6 +14,8 @@ use crate::id::Creation;
 
 /// The value of a [`traceparent`](https://www.w3.org/TR/trace-context/) header.
 ///
+/// <span class="stab portability">Requires the `observe` feature</span>
+///
 /// Messages that are sent within [`scope`](Self::scope) carry the value with them, even to other
 /// nodes. All of a request's log lines therefore have the same `trace_id`. To propagate baggage as
 /// well, use a [`TraceContext`].
@@ -42,6 +44,8 @@ pub struct TraceParent {
 pub type Traced<F> = Instrumented<TaskLocalFuture<TraceParent, F>>;
 
 /// The value is not a valid `traceparent`.
+///
+/// <span class="stab portability">Requires the `observe` feature</span>
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("a traceparent has the form 00-<32 hex digits>-<16 hex digits>-<2 hex digits>")]
 #[non_exhaustive]

@@ -15,6 +15,8 @@ static PROPAGATOR: OnceLock<Propagator> = OnceLock::new();
 /// handler then becomes a child of the span in which the message was sent, even if the sender is on
 /// another node.
 ///
+/// <span class="stab portability">Requires the `observe` feature</span>
+///
 /// - `inject` writes the W3C headers of a span, such as `traceparent`, into the map. It writes
 ///   nothing if the library does not recognize the span.
 /// - `extract` sets the parent of a new span from the headers. The span has not been entered yet at

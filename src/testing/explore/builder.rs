@@ -33,6 +33,8 @@ const DELAY_MAX_DEFAULT: Duration = Duration::from_hours(12);
 
 /// Runs `scenario` with injected faults, and prints a timeline of the simplest run that fails.
 ///
+/// <span class="stab portability">Requires the `testing` feature</span>
+///
 /// Each run gets a new cluster, an empty store, and a new mock created by `new_mock`. `host` starts
 /// your servers on a node, and runs again each time that node restarts after a crash. `scenario`
 /// runs on another node, which never fails. The scenario makes calls, awaits
@@ -144,6 +146,8 @@ pub fn explore<'a, M: Clone + 'static>(
 }
 
 /// A fault-injection test, created by [`explore`]. The test's output refers to it as a *search*.
+///
+/// <span class="stab portability">Requires the `testing` feature</span>
 #[must_use = "a search does nothing unless it is awaited"]
 pub struct Explore<'a> {
     closures: Box<dyn Closures + 'a>,

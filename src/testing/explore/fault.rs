@@ -6,6 +6,8 @@ use std::time::Duration;
 use super::rules::Version;
 
 /// A kind of fault, for [`Explore::faults`](super::Explore::faults).
+///
+/// <span class="stab portability">Requires the `testing` feature</span>
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Fault {

@@ -24,6 +24,8 @@ const REFUSAL_TIME: Duration = Duration::from_millis(100);
 /// Runs `work` as a simulated request to another service. Use this function in each method of a
 /// mock.
 ///
+/// <span class="stab portability">Requires the `testing` feature</span>
+///
 /// In [`explore`](super::explore), the request can be slow, or it can fail before or after `work`
 /// runs. It can also fail immediately and still run `work` much later. `work` runs on the same node
 /// as the test scenario, so it continues even if the caller's node crashes. Outside of `explore`,
@@ -59,6 +61,8 @@ where
 
 /// A transaction in the database behind a test cluster's store. Use it in your database mock to
 /// send messages created by [`Store::prepare`](crate::store::Store::prepare).
+///
+/// <span class="stab portability">Requires the `testing` feature</span>
 ///
 /// Dropping the transaction rolls it back. In [`explore`](super::explore), the commit is subject to
 /// the same faults as a [`request`].

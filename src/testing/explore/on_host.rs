@@ -22,6 +22,8 @@ const RETRY_TIME: Duration = Duration::from_millis(100);
 /// Runs `work` on a host (a node that runs your servers), the way your HTTP server would run a
 /// handler. In failure timelines, the work is labeled with `name`.
 ///
+/// <span class="stab portability">Requires the `testing` feature</span>
+///
 /// The scenario in [`explore`](super::explore) runs on a node that never fails. A host, in
 /// contrast, can crash between any two calls that `work` makes, or before the result is returned.
 /// During a simulated deployment, `work` has 5 s to finish, as it would in a graceful shutdown.

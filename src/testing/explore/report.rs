@@ -70,6 +70,8 @@ pub(super) struct Cost {
 
 /// A summary of what [`explore`](super::explore) tested. The same summary is printed in the test's
 /// output.
+///
+/// <span class="stab portability">Requires the `testing` feature</span>
 #[derive(Debug, Clone, Default)]
 pub struct Explored {
     pub(super) runs: usize,

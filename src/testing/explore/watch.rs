@@ -58,6 +58,8 @@ const EXTRA_AWAKE_TIME: Duration = Duration::from_mins(15);
 /// running handlers, and mock [requests](super::request). Call this function before a test scenario
 /// makes its assertions.
 ///
+/// <span class="stab portability">Requires the `testing` feature</span>
+///
 /// In [`explore`](super::explore), faults are still injected during the wait, and this function
 /// also waits out any delays that they cause. No faults are injected after the scenario's last call
 /// to `quiet`. Outside of `explore`, this function is the same as [`delivered`].

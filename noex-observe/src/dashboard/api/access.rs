@@ -22,6 +22,8 @@ pub(super) const TOKEN_HEADER: &str = "noex-token";
 /// A secret token that grants access to the dashboard. Create a `Token` by parsing a string. Only a
 /// hash of the string is stored.
 ///
+/// <span class="stab portability">Requires the `observe` feature</span>
+///
 /// Surrounding whitespace is ignored. A quoted token is accepted both with and without the quotes.
 #[derive(Clone)]
 pub struct Token {
@@ -30,6 +32,8 @@ pub struct Token {
 
 /// The error returned when a string is too short to be a [`Token`], or can't be sent in an HTTP
 /// header.
+///
+/// <span class="stab portability">Requires the `observe` feature</span>
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("must have at least 16 visible ASCII characters; try `openssl rand -hex 16`")]
 #[non_exhaustive]
