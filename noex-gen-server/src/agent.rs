@@ -86,7 +86,7 @@ impl<T: Send + 'static> Agent<T> {
         Self::get_and_update(agent, change)
     }
 
-    /// Changes the state, and returns the result of `change`.
+    /// Updates the state by calling `change`, and returns the closure's result.
     pub fn get_and_update<R, D>(
         agent: D,
         change: impl FnOnce(&mut T) -> R + Send + 'static,
@@ -107,7 +107,7 @@ impl<T: Send + 'static> Agent<T> {
     /// for the change.
     ///
     /// # Errors
-    /// See [`GenServer::cast`]. After an error, the state is unchanged.
+    /// See [`GenServer::cast`]. If an error is returned, the state is unchanged.
     pub fn cast<D: Dest<Self>>(
         agent: D,
         change: impl FnOnce(&mut T) + Send + 'static,

@@ -14,8 +14,8 @@ use crate::{Address, Call, CastError, CastWait, Dest, GenServer, HolderChange, R
 /// An address, such as a pid or a name, that also carries the type of its server. Created by
 /// [`GenServer::at`].
 ///
-/// The address is looked up for each call, so a call to a name goes to whichever process has the
-/// name at that time.
+/// The address is looked up for each call, so a call by name goes to whichever process is
+/// registered under that name at the time.
 ///
 /// # Examples
 /// `Counter` is the server from the [`ServerRef`](crate::ServerRef) example.
@@ -80,7 +80,7 @@ impl<S: GenServer, D: Dest<S>> At<S, D> {
         S::cast(self, message)
     }
 
-    /// Sends a cast, and waits while the mailbox is full; see [`GenServer::cast_wait`].
+    /// Sends a cast, waiting for room if the mailbox is full; see [`GenServer::cast_wait`].
     pub fn cast_wait(&self, message: S::Cast) -> CastWait<S, &Self> {
         S::cast_wait(self, message)
     }

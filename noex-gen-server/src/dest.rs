@@ -18,8 +18,8 @@ use crate::{GenServer, Request, ServerRef};
 /// name, a local name on another node, or a cluster-wide name.
 ///
 /// # Examples
-/// A type for numbered names. To start a server with such a name, also implement
-/// [`Name`](crate::Name).
+/// This example defines a custom name type that contains a number. To start a server under a custom
+/// name, also implement [`Name`](crate::Name).
 /// ```
 /// use noex::gen_server::{Address, Dest};
 /// use noex::prelude::*;
@@ -68,8 +68,8 @@ pub trait Dest<S: GenServer> {
         false
     }
 
-    /// Returns the process if the address already contains it. This avoids a lookup and a clone of
-    /// the `Arc`.
+    /// Returns the local process if this address already holds a reference to it. This avoids a
+    /// lookup and a clone of the `Arc`.
     fn as_local(&self) -> Option<&Arc<Process<Request<S>>>> {
         None
     }
@@ -86,8 +86,9 @@ pub trait Dest<S: GenServer> {
         Addressee::default()
     }
 
-    /// Returns `true` if the address is a name that can move to another process. If a call to the
-    /// name is not handled, the call waits for the name's [next holder](Self::holder_change).
+    /// Returns `true` if the address is a name that can move to another process. If a call to such
+    /// a name is not handled, the call waits for another process to [take over the
+    /// name](Self::holder_change).
     fn can_move(&self) -> bool {
         false
     }
@@ -114,8 +115,8 @@ pub trait Dest<S: GenServer> {
     /// with `error`.
     ///
     /// `refused_by` is the process that did not handle the call, if its pid is known. `error` is
-    /// [`CallError::Draining`] if the node of this process is stopping, [`CallError::NoProcess`] if
-    /// the process has exited, or [`CallError::NoConnection`] if its node can't be reached.
+    /// [`CallError::Draining`] if that process's node is stopping, [`CallError::NoProcess`] if the
+    /// process has exited, or [`CallError::NoConnection`] if its node can't be reached.
     fn holder_change(&self, _error: &CallError, _refused_by: Option<Pid>) -> Option<HolderChange> {
         None
     }
@@ -330,7 +331,7 @@ impl<S: GenServer> Dest<S> for (&str, &NodeId) {
     note = "use a local name such as \"store\", or `Global(\"store\")`; for a pid, use `from_pid`"
 )]
 pub trait Whereis {
-    /// Returns the process that has the name now, as far as `node` knows.
+    /// Returns the process that is currently registered under this name, as far as `node` knows.
     fn whereis(&self, node: &LocalNode) -> Option<Pid>;
 
     /// Returns the local names of the workers, if this is a pool.

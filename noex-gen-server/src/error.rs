@@ -7,7 +7,7 @@ use noex_core::{CallError, ExitReason, NameError, Pid, Retry};
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
-/// The reason why a server did not start. Its process has exited.
+/// The reason why a server did not start. The server's process has already exited.
 #[derive(Debug, Clone, PartialEq, Eq, Error, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum StartError {
@@ -29,7 +29,7 @@ pub enum StartError {
     /// The target node was unreachable, or did not reply.
     #[error("the other node did not start the server: {0}")]
     Node(CallError),
-    /// There is no current node, as in [`CallError::NoNode`].
+    /// There is no current node; see [`CallError::NoNode`].
     #[error(
         "no current node: start one first, with #[noex::main] or Node::start_local(); outside of \
          the node's tokio runtime, or if the runtime has several nodes, start the server with \
@@ -61,11 +61,11 @@ pub enum CastError<C> {
     /// to be handled.
     #[error("the mailbox is full, or too much data for its node is still waiting")]
     Full(C),
-    /// There is no such process, or no process has the name. Casts to other nodes can't detect
-    /// this.
+    /// The process does not exist, or no process is registered under the name. This error is not
+    /// detected when casting to a process on another node.
     #[error("no such process")]
     NoProcess(C),
-    /// There is no connection with the server's node.
+    /// There is no connection to the server's node.
     #[error("no connection with the server's node")]
     NoConnection(C),
     /// Another error, described by the [`CallError`].
@@ -108,7 +108,7 @@ impl<C> CastError<C> {
         }
     }
 
-    /// Drops the message, and keeps the cause.
+    /// Returns the same error without the message.
     ///
     /// `?` only converts an error to an `anyhow::Error` if the error is `Sync`. Use this method if
     /// the message is not `Sync`, for example because it contains a `Box<dyn FnOnce() + Send>`.

@@ -16,14 +16,14 @@ use crate::{CallFailure, CastError, StartError};
 /// | 410 | [`LogError::Trimmed`] | must continue at a later entry |
 /// | 413 | [`CallError::TooLarge`], [`StoreError::TooLarge`] | must send less |
 /// | 422 | [`CallError::IdReused`] | must use a new key, or resend the original request |
-/// | 503 | [`Retry::Safe`], or no store answers | can repeat the request. A call has not run |
+/// | 503 | [`Retry::Safe`], or the store is unavailable | can retry. A call has not run |
 /// | 504 | [`Retry::IfIdempotent`] | can repeat it with the same key. The call may have run |
-/// | 504 | [`StoreError::Unconfirmed`] | sends a second message if it repeats the request. The first may be stored |
+/// | 504 | [`StoreError::Unconfirmed`] | risks a duplicate: the message may be stored already |
 /// | 500 | any other | would get the same answer again |
 ///
-/// 400 and 422 follow the IETF draft for the `Idempotency-Key` header. The draft's 409, for a retry
-/// of a request that is still running, is never needed, because the retry waits for the first
-/// call's reply.
+/// 400 and 422 follow the IETF draft for the `Idempotency-Key` header. The draft also specifies 409
+/// for a retry that arrives while the original request is still running. noex never needs that
+/// status, because the retry waits for the original call's reply.
 ///
 /// # Examples
 /// ```
@@ -42,7 +42,7 @@ pub trait HttpStatus: Error {
     /// [`CallError::Full`] and [`CallError::TooManyEntities`]. The request has not run, and its
     /// status is 503.
     ///
-    /// These errors occur in large numbers, so don't log each one.
+    /// Under overload, these errors occur in large numbers, so don't log each one.
     fn is_overload(&self) -> bool {
         false
     }

@@ -75,8 +75,8 @@ impl<S: GenServer> Inspect<'_, S> {
         node.process_info(pid)
     }
 
-    /// Returns the string that [`GenServer::describe`] produces for the state, if any. Waits for at
-    /// most 5 s. The request is handled before the messages in the mailbox; see
+    /// Returns the string that [`GenServer::describe`] produces for the state, if any. Waits up to
+    /// 5 s for the answer. The server answers before it handles the messages in its mailbox; see
     /// [`LocalNode::process_state`].
     ///
     /// # Errors

@@ -30,12 +30,12 @@ use crate::{
 /// Either way, [`start`](Self::start) runs the server and returns a reference to it. You can then
 /// send it a [call](Self::call), which waits for a reply, or a [cast](Self::cast), which doesn't.
 ///
-/// A panic in a callback only terminates this server. Its callers immediately receive the exit
-/// reason.
+/// A panic in a callback only terminates this server. Callers that are waiting for a reply
+/// immediately receive the exit reason.
 ///
 /// After a panic, the state, each queued message and each timer are dropped separately. If one of
-/// these destructors panics too, the log says `destructor panicked`, and the first panic stays the
-/// exit reason.
+/// these destructors panics too, the log says `destructor panicked`, and the exit reason is still
+/// the original panic.
 ///
 /// # Examples
 /// ```
@@ -97,14 +97,16 @@ pub trait GenServer: Sized + Send + 'static {
     /// Derive `Serialize` and `Deserialize` for the type. If it holds a value that is not
     /// serializable, such as a channel, derive `noex::gen_server::LocalMessage` instead.
     type Call: Wire;
-    /// The casts that the server handles. The type needs the same derives as [`Call`](Self::Call).
+    /// The casts that the server handles. This type must derive the same traits as
+    /// [`Call`](Self::Call).
     type Cast: Wire;
 
     /// Set this to `Some(StateCodec::SERDE)` to let the state move to another node, or use
     /// `#[noex::server(movable)]`.
     ///
-    /// Entities and the children of a distributed supervisor can move when a node joins or stops
-    /// gracefully. A crash loses the state, and the server starts again with `init`.
+    /// Entities and the children of a distributed supervisor can move to another node when a node
+    /// joins the cluster or stops gracefully. In a crash, the state is lost, and the server starts
+    /// again with `init`.
     ///
     /// With [`StateCodec::durable`], or `#[noex::server(durable)]`, the state also survives a
     /// crash. [`StateCodec::migrations`] converts states written by other versions of the program.
@@ -165,7 +167,7 @@ pub trait GenServer: Sized + Send + 'static {
     ///
     /// `?` converts noex errors, [`std::io::Error`] and boxed errors. [`ExitReason::with_causes`]
     /// converts any other error together with its causes. For an `anyhow::Error`, use
-    /// [`ExitReason::error`]. `#[noex::server]` does this for you.
+    /// [`ExitReason::error`]. `#[noex::server]` performs these conversions for you.
     fn init(
         args: Self::Args,
         cx: &mut Context<Self>,
@@ -287,8 +289,9 @@ pub trait GenServer: Sized + Send + 'static {
     /// This callback runs before the next message. Use it for work that must be done immediately
     /// but should not delay the reply.
     ///
-    /// The value is a `Box<dyn Any>` because associated types can't have defaults, so every server
-    /// would have to declare one. Unlike a cast, the value need not be serializable.
+    /// The value is a `Box<dyn Any>` because associated types can't have defaults, so a typed value
+    /// would force every server to declare an extra type. Unlike a cast, the value need not be
+    /// serializable.
     ///
     /// # Examples
     /// See [`handle_info`](Self::handle_info).
@@ -302,15 +305,16 @@ pub trait GenServer: Sized + Send + 'static {
         Continues
     }
 
-    /// Runs last when the server exits normally: after a stop request, after [`Flow::Stop`], or
-    /// after its parent exits if the server [traps exit signals](Context::trap_exit).
+    /// The last callback to run when the server exits normally. It runs after a stop request, or
+    /// after a handler returns [`Flow::Stop`]. If the server [traps exit
+    /// signals](Context::trap_exit), this method also runs when the server's parent exits.
     ///
     /// `terminate` does not run after a panic or a kill. If a supervisor stops a server that does
     /// not trap exits, `terminate` is skipped, and a warning is logged.
     ///
-    /// `terminate` also runs before the state [moves](Self::STATE_CODEC), with
-    /// [`ExitReason::Moved`]. If this method saves data elsewhere, it should do so on a move too,
-    /// because the next node can crash.
+    /// `terminate` also runs before the state [moves](Self::STATE_CODEC) to another node. The
+    /// reason is then [`ExitReason::Moved`]. If this method saves data to an external system, it
+    /// should do so in that case too, because the destination node could crash.
     ///
     /// If `terminate` panics, the panic becomes the server's exit reason.
     ///
@@ -389,8 +393,8 @@ pub trait GenServer: Sized + Send + 'static {
     /// Returns a typed address for the server at `to`: a pid, a local name, a local name on another
     /// node, or a cluster-wide name.
     ///
-    /// If the server is defined with `#[noex::server]`, the address has the typed methods of the
-    /// server, like a [`ServerRef`](crate::ServerRef): `Counter::at("counter").get().await?`.
+    /// If the server is defined with `#[noex::server]`, the address has the same typed methods as a
+    /// [`ServerRef`](crate::ServerRef), as in `Counter::at("counter").get().await?`.
     fn at<D: Dest<Self>>(to: D) -> At<Self, D> {
         At::new(to)
     }
@@ -415,7 +419,7 @@ pub trait GenServer: Sized + Send + 'static {
     /// [`Call::timeout`].
     ///
     /// # Delivery
-    /// At most once. After an error the server may have handled the request, unless
+    /// At most once. If the call fails, the server may still have handled the request, unless
     /// [`CallError::is_not_executed`](noex_core::CallError::is_not_executed) returns `true`. For
     /// ordering and message loss, see "Delivery guarantees" in `noex::guide`.
     ///
@@ -450,20 +454,21 @@ pub trait GenServer: Sized + Send + 'static {
     /// The wait times out after 5 s, unless you set [`CastWait::timeout`]. Without a timeout, two
     /// servers could wait for each other forever. A server that casts to itself does not wait.
     ///
-    /// The function `noex::cast_wait` does the same with the method syntax of an ordinary cast.
+    /// The function `noex::cast_wait` does the same thing, but lets you write the message as a
+    /// method call, like an ordinary cast.
     ///
     /// # Delivery
-    /// At most once. `Ok` means that the message was queued, not that it was handled. Messages that
-    /// the same process sends during the wait are queued before this one. For ordering and message
-    /// loss, see "Delivery guarantees" in `noex::guide`.
+    /// At most once. `Ok` means that the message was queued, not that it was handled. If the same
+    /// process sends other messages while this cast is waiting, those messages are queued first.
+    /// For ordering and message loss, see "Delivery guarantees" in `noex::guide`.
     ///
     /// # Errors
     /// The future returns a [`CastError`] if the message was not queued. The error contains the
     /// message.
     ///
     /// # Cancel safety
-    /// Dropping the future withdraws the message. A message for another node may already have been
-    /// queued, and is then still sent.
+    /// Dropping the future cancels the cast. However, a message to another node is still sent if it
+    /// has already been queued.
     ///
     /// # Examples
     /// `Counter` is the server from the [`ServerRef`](crate::ServerRef) example.
@@ -540,8 +545,8 @@ pub trait GenServer: Sized + Send + 'static {
 
     /// Sends the message that `make` builds to all servers in `to`, without waiting.
     ///
-    /// Returns the addresses for which the message was not queued, with the errors. `to` takes the
-    /// same addresses as in [`call_many`](Self::call_many).
+    /// Returns the addresses for which the message was not queued, each paired with its error. `to`
+    /// accepts the same addresses as [`call_many`](Self::call_many).
     ///
     /// `make` runs once for each server, because not every message can be cloned.
     ///

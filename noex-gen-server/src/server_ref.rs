@@ -70,7 +70,8 @@ impl<S: GenServer> ServerRef<S> {
     /// [`CallError::WrongServer`](noex_core::CallError::WrongServer).
     ///
     /// # Examples
-    /// Group members, monitors and supervisors report plain pids. To call one, restore its type:
+    /// Group members, monitors and supervisors report plain pids. To call such a process, convert
+    /// its pid to a typed reference:
     /// ```
     /// use noex::prelude::*;
     ///
@@ -148,7 +149,7 @@ impl<S: GenServer> ServerRef<S> {
         S::cast(self, message)
     }
 
-    /// Sends a cast, and waits while the mailbox is full; see [`GenServer::cast_wait`].
+    /// Sends a cast, waiting for room if the mailbox is full; see [`GenServer::cast_wait`].
     ///
     /// # Examples
     /// See [`call`](Self::call).
@@ -163,8 +164,8 @@ impl<S: GenServer> ServerRef<S> {
 
     /// Waits until the server has exited, and returns its exit reason, like [`LocalNode::ended`].
     ///
-    /// If the server has already exited, the reason is only known to references that were created
-    /// on the same node while the server was running.
+    /// If the server has already exited, its exit reason is only available if this reference was
+    /// created on the server's node while the server was still running.
     ///
     /// # Cancel safety
     /// Dropping the future does not affect the server.

@@ -11,9 +11,10 @@ use crate::{GenServer, ServerRef};
 /// A reference that stops its server when the last of its clones is dropped. It dereferences to a
 /// [`ServerRef`], but clones of that `ServerRef` don't keep the server running.
 ///
-/// As after [`stop`](ServerRef::stop), the server handles its queued messages, runs `terminate`,
-/// and exits with [`ExitReason::Normal`]. Dropping does not wait for the exit. A server on another
-/// node keeps running if that node can't be reached, or if this node crashes.
+/// The effect is the same as calling [`stop`](ServerRef::stop): the server handles its queued
+/// messages, runs `terminate`, and exits with [`ExitReason::Normal`]. Dropping does not wait for
+/// the exit. A server on another node keeps running if that node can't be reached, or if this node
+/// crashes.
 ///
 /// # Examples
 /// ```

@@ -47,7 +47,7 @@ pub struct AdaptedCaller<M, R>(Arc<dyn CallTarget<M, R>>);
 impl<M: Send + 'static, R: Send + 'static> AdaptedCaller<M, R> {
     /// Creates a reference that builds each call with `convert`, and sends it to `to`.
     ///
-    /// `to` accepts the same addresses as in [`Adapted::new`](crate::Adapted::new). `convert` runs
+    /// `to` can be any address that [`Adapted::new`](crate::Adapted::new) accepts. `convert` runs
     /// in the caller, and receives the request and the reply handle.
     pub fn new<S: GenServer>(
         to: impl Dest<S> + Send + Sync + 'static,
@@ -82,8 +82,8 @@ impl<M: Send + 'static, R: Send + 'static> AdaptedCaller<M, R> {
         }))
     }
 
-    /// Sends `request` and waits for its reply. The call times out after 5 s, unless
-    /// [`AdaptedCall::timeout`] changes that.
+    /// Sends `request` and waits for its reply. The call times out after 5 s, unless you set
+    /// [`AdaptedCall::timeout`].
     ///
     /// # Delivery
     /// See [`GenServer::call`].
@@ -123,7 +123,7 @@ impl<'de, M, R> Deserialize<'de> for AdaptedCaller<M, R> {
 }
 
 /// A call through an adapted reference. Created by [`AdaptedCaller::call`]. It has the same errors
-/// and cancel safety as a [`Call`], and costs one allocation unless it is enqueued.
+/// and cancel safety as a [`Call`]. The call allocates once, unless you send it with `enqueue`.
 #[must_use = "a call does nothing unless it is awaited"]
 pub struct AdaptedCall<'a, M, R> {
     to: &'a AdaptedCaller<M, R>,

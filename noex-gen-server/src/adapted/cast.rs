@@ -16,8 +16,9 @@ use crate::{CastError, Dest, GenServer};
 
 /// A reference that converts messages of type `M` into casts to a server of any type.
 ///
-/// The sender depends only on `M`, and the server needs no protocol. The reference is cheap to
-/// clone, and has no task or queue of its own. For calls, use [`AdaptedCaller`](crate::AdaptedCaller).
+/// The sender only needs to know the type `M`, and the server doesn't have to implement a protocol.
+/// The reference is cheap to clone, and has no task or queue of its own. For calls, use
+/// [`AdaptedCaller`](crate::AdaptedCaller).
 ///
 /// The server can be on any node. The reference itself contains a function, so like a [`NodeLocal`]
 /// value, it can't be stored or sent to another node.

@@ -10,26 +10,27 @@ use crate::calls::stats::variant_name;
 use crate::run::warnings;
 use crate::{Accepted, Context, Flow, GenServer, Protocol, Start};
 
-/// The [`Context`] of a [`BlockingServer`]: monitors, links, timers and more.
+/// The [`Context`] of a [`BlockingServer`], which provides monitors, links, timers and more.
 pub type BlockingContext<B> = Context<OnThread<B>>;
 
-/// A server with its own thread, on which its callbacks can block or compute for a long time. Other
+/// A server that runs on its own thread, so its callbacks can block or run long computations. Other
 /// processes use it like any [`GenServer`]: references, calls, names, links, timers, stopping and
-/// supervision are the same. The state never leaves its thread, so it need not be `Send`.
+/// supervision all work the same way. The state never leaves its thread, so it need not be `Send`.
 ///
 /// In new code, prefer `#[noex::server(blocking)]`, which implements this trait.
 ///
-/// Use it for a database without an async client, a device or a solver, but not for large numbers
-/// of servers, because each one needs a thread.
+/// Use a blocking server to wrap a device, a solver, or a database that has no async client. Avoid
+/// starting large numbers of blocking servers, because each one needs a thread.
 ///
-/// The thread has the context of the node's tokio runtime, so a callback can spawn tasks, and wait
-/// for a future with `Handle::current().block_on`. While a callback runs, a paused clock advances no
-/// faster than real time, for up to 10 s.
+/// The thread runs in the context of the node's tokio runtime, so a callback can spawn tasks, and
+/// wait for a future with `Handle::current().block_on`. If tokio's clock is paused, a running
+/// callback keeps the clock from advancing faster than real time, for up to 10 s.
 ///
 /// The server is not considered to have exited until its thread has dropped the state. If an exit
-/// signal terminates the server, noex waits up to 3 s for a running callback, and up to 30 s for
-/// `Drop`. If the server is killed, other processes see it exit immediately. Its thread still
-/// finishes the current callback, because a thread can't be stopped from outside.
+/// signal terminates the server, noex waits up to 3 s for a running callback to return, and up to
+/// 30 s for the state to be dropped. If the server is killed, other processes see it exit
+/// immediately. Its thread still finishes the current callback, because a thread can't be stopped
+/// from outside.
 ///
 /// # Examples
 /// ```
@@ -66,9 +67,9 @@ pub type BlockingContext<B> = Context<OnThread<B>>;
 pub trait BlockingServer: Sized + 'static {
     /// The arguments of [`init`](Self::init).
     type Args: Send + 'static;
-    /// The calls that the server handles, see [`GenServer::Call`].
+    /// The calls that the server handles; see [`GenServer::Call`].
     type Call: Wire;
-    /// The casts that the server handles, see [`GenServer::Cast`].
+    /// The casts that the server handles; see [`GenServer::Cast`].
     type Cast: Wire;
 
     #[doc(hidden)]
@@ -78,7 +79,7 @@ pub trait BlockingServer: Sized + 'static {
     #[doc(hidden)]
     const HAS_TERMINATE: bool = false;
 
-    /// Creates the state, on the new thread.
+    /// Creates the state. This method runs on the server's new thread.
     ///
     /// # Errors
     /// If `init` returns an error, the server does not start, and the code that started it receives
@@ -125,9 +126,9 @@ pub trait BlockingServer: Sized + 'static {
         Flow::Continue
     }
 
-    /// See [`GenServer::terminate`]. Call `cx.trap_exit(true)` in `init`. Otherwise, a supervisor
-    /// stops the server without running this method, and a warning is only logged if the server
-    /// uses `#[noex::server(blocking)]`.
+    /// See [`GenServer::terminate`]. Unless you call `cx.trap_exit(true)` in `init`, this method is
+    /// skipped when a supervisor stops the server. In that case, a warning is logged only if the
+    /// server uses `#[noex::server(blocking)]`.
     fn terminate(&mut self, reason: &ExitReason, cx: &mut BlockingContext<Self>) {
         let _unused = (reason, cx);
     }

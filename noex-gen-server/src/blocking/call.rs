@@ -20,8 +20,8 @@ thread_local! {
     static ENTERED: Cell<Option<Id>> = const { Cell::new(None) };
 }
 
-/// Like [`GenServer::call`], for threads outside of the runtime. Blocks the thread until the call
-/// is answered or fails, for at most 5 s.
+/// Like [`GenServer::call`], for threads outside of the runtime. Blocks the thread until the reply
+/// arrives or the call fails. The call times out after 5 s.
 ///
 /// Names and pids are looked up on the thread's current node, which you can set with
 /// [`LocalNode::enter`].
@@ -34,9 +34,9 @@ thread_local! {
 ///
 /// # Panics
 /// Panics if called within a runtime, because it would block the thread's other tasks. In async
-/// code, await the call instead. In `spawn_blocking`, which also counts as within the runtime, use
-/// `Handle::block_on`. The callbacks of a [`BlockingServer`](super::BlockingServer) can use either
-/// this function or `block_on`.
+/// code, await the call instead. Code in `spawn_blocking` also runs within the runtime, so use
+/// `Handle::block_on` there. The callbacks of a [`BlockingServer`](super::BlockingServer) can use
+/// either this function or `block_on`.
 ///
 /// # Examples
 /// `Counter` is the server from the [`ServerRef`](crate::ServerRef) example.
@@ -90,7 +90,8 @@ where
     block_on(S::call(to, make).timeout(timeout))
 }
 
-/// Like [`call_within`], but returns the error of a [`detailed`](crate::Call::detailed) call.
+/// Like [`call_within`], but reports errors with more context, as a
+/// [`detailed`](crate::Call::detailed) call does.
 ///
 /// # Errors
 /// Returns [`CallFailure`] with the error that [`call`] would return.

@@ -1,4 +1,5 @@
-//! Blocking code: calls from threads outside of the runtime, and servers with their own threads.
+//! Support for blocking code: calling servers from threads outside of the runtime, and running
+//! servers on their own threads.
 
 mod blocking_server;
 mod call;

@@ -18,9 +18,9 @@ use crate::{Accepted, Accepts, Flow, GenServer, Protocol};
 
 /// The server that runs a [`BlockingServer`]. Started by [`BlockingServer::start`].
 ///
-/// This is an ordinary process that passes each message to the thread, and waits until the message
-/// has been handled. Message order, mailbox limits, deadlines and exit signals therefore work as in
-/// any other process.
+/// This is an ordinary process that passes each message to the blocking server's thread, and waits
+/// until the message has been handled. Message order, mailbox limits, deadlines and exit signals
+/// therefore work as in any other process.
 pub struct OnThread<B: BlockingServer> {
     thread: Sender<QueuedJob<B>>,
     /// It is only dropped, so a panic can't leave it half changed.

@@ -25,12 +25,13 @@ use crate::{Dest, GenServer};
 /// # Errors
 /// [`CallError`] says what happened, and whether the server may have handled the request.
 ///
-/// If the holder of a cluster-wide name does not handle a call because its node is stopping, the
-/// call waits for the next holder. The call fails with [`CallError::Draining`] only if there is no
-/// new holder before the call times out.
+/// If you call a server by its cluster-wide name, and the server rejects the call because its node
+/// is stopping, the call waits for another process to take over the name. The call fails with
+/// [`CallError::Draining`] only if no process does so before the timeout.
 ///
-/// A call to an entity or a distributed child also waits for a lost connection to recover, and
-/// fails with [`CallError::NoConnection`] if the connection does not recover in time.
+/// A call to an entity, or to a child of a distributed supervisor, also waits for a lost connection
+/// to recover, and fails with [`CallError::NoConnection`] if the connection does not recover in
+/// time.
 ///
 /// # Cancel safety
 /// Dropping the future cancels the call. The server skips the request if it is still queued.
@@ -71,7 +72,7 @@ where
     /// Sets a deadline in addition to the timeout. If the deadline comes first, the call fails with
     /// [`CallError::DeadlineInherited`]. `None` has no effect.
     ///
-    /// A server that calls other servers can pass on the deadline of its own caller with
+    /// A server that calls other servers can propagate its caller's deadline with
     /// `.deadline(cx.deadline())`.
     ///
     /// # Examples
@@ -85,8 +86,8 @@ where
     /// directly or through other calls; see
     /// [`LocalNode::deadlocks`](noex_core::LocalNode::deadlocks).
     ///
-    /// If several calls in a deadlock have this option, one of them fails, which lets the others
-    /// continue.
+    /// If this option is set on several calls in the same deadlock, one of them fails, which lets
+    /// the others continue.
     ///
     /// # Examples
     /// ```
@@ -130,7 +131,7 @@ where
     /// the message, the server and its node.
     ///
     /// `detailed` must be the last method before `.await`, so it comes after [`id`](Self::id) or
-    /// [`if_exists`](Self::if_exists). It costs one allocation.
+    /// [`if_exists`](Self::if_exists). Using `detailed` adds one allocation to the call.
     ///
     /// The request is built even if it can't be sent, because the error needs the request's name.
     ///
@@ -167,12 +168,13 @@ where
     /// At most once. The request stays in order with the sender's casts and other queued calls to
     /// the same server, even across nodes. To guarantee this, the request is sent like a cast:
     ///
-    /// - It does not wait for room. If a cast would be refused, the call fails with the same cause,
-    ///   such as [`CallError::Full`].
-    /// - It is never sent a second time. If a stopping node rejects it, it fails with
-    ///   [`CallError::Draining`].
-    /// - A durable server only sends it after the handler's changes are stored. If the handler awaits
-    ///   the reply before that, the call fails with [`CallError::Deadlock`] and is not sent.
+    /// - The call does not wait for room in the mailbox. If a cast would be rejected, the call
+    ///   fails for the same reason, such as [`CallError::Full`].
+    /// - The request is never resent. If a node that is stopping rejects the request, the call
+    ///   fails with [`CallError::Draining`].
+    /// - If the caller is a durable server, the request is only sent after the current handler's
+    ///   changes are stored. If the handler awaits the reply before then, the call fails with
+    ///   [`CallError::Deadlock`] and is not sent.
     ///
     /// The timeout starts when you call `enqueue`. A reply that arrives in time remains available
     /// after the timeout has expired.

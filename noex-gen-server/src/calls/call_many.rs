@@ -12,20 +12,20 @@ use tokio::time::Instant;
 use super::CallOptions;
 use crate::{Call, Dest, GenServer};
 
-/// The result of a call to several servers, in the order in which they were addressed. Each reply
-/// and each error comes with the address that was called.
+/// The results of a call to several servers, in the order in which the servers were listed. Each
+/// reply or error is paired with the address that was called.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct CallManyOutcome<D, R> {
     /// The servers that replied, and their replies.
     pub replies: Vec<(D, R)>,
-    /// The servers that did not reply, and the reasons.
+    /// The servers that did not reply, each paired with its error.
     pub failures: Vec<(D, CallError)>,
 }
 
-/// A future that calls several servers. Created by [`GenServer::call_many`]. When it is first
-/// polled, it looks up the servers and sends the requests. It is ready when every server has
-/// replied or failed.
+/// A future that calls several servers. Created by [`GenServer::call_many`]. When first polled, the
+/// future looks up the servers and sends the requests. It completes once every call has returned a
+/// reply or failed.
 ///
 /// # Cancel safety
 /// Dropping the future cancels the calls that have not been answered.

@@ -18,7 +18,7 @@ use super::{AnyReply, Enqueued};
 ///
 /// # Errors
 /// [`CallError`] says what happened, and whether the server may have handled the request. If the
-/// request could not be queued, that error, such as [`CallError::Full`], is also returned here.
+/// request could not be queued, this future returns the reason, such as [`CallError::Full`].
 ///
 /// # Cancel safety
 /// Dropping the future cancels the call. The server skips the request if it is still queued.

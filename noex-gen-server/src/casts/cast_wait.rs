@@ -19,12 +19,13 @@ use crate::{CastError, Dest, GenServer};
 ///
 /// # Errors
 /// Fails with a [`CastError`], which contains the message, if the message was not queued. The error
-/// is [`CastError::Full`] if the [`timeout`](Self::timeout), 5 s by default, expires while the cast
-/// is waiting for room in the mailbox, for a connection, or for the next holder of a name.
+/// is [`CastError::Full`] if the [`timeout`](Self::timeout) (5 s by default) expires while the cast
+/// is waiting for room in the mailbox, for a connection, or for another process to take over the
+/// server's name.
 ///
 /// # Cancel safety
-/// Dropping the future withdraws the message. A message for another node may already have been
-/// queued, and is then still sent.
+/// Dropping the future cancels the cast. However, a message to another node is still sent if it has
+/// already been queued.
 #[must_use = "a cast that waits does nothing unless it is awaited"]
 pub struct CastWait<S: GenServer, D> {
     to: D,
@@ -50,8 +51,9 @@ impl<S: GenServer, D: Dest<S>> CastWait<S, D> {
         self
     }
 
-    /// Drops the cast if the entity has no state, instead of running `init`. This keeps a late
-    /// message from recreating a deleted entity; see [`Call::if_exists`](crate::Call::if_exists).
+    /// Discards the cast if the entity has no state, instead of creating the entity with `init`.
+    /// This keeps a late message from recreating a deleted entity; see
+    /// [`Call::if_exists`](crate::Call::if_exists).
     pub const fn if_exists(mut self) -> Self
     where
         D: EntityDest,

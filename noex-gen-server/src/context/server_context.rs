@@ -41,19 +41,19 @@ const LOG: &str = "noex_gen_server::context";
 ///
 /// | to | in memory | stored with the state |
 /// |---|---|---|
-/// | do something later | [`cast_after`] | [`schedule`]; [`alarm_at`] if one time is enough |
+/// | do something later | [`cast_after`] | [`schedule`]; [`alarm_at`] if you only need one timer |
 /// | do something regularly | [`cast_interval`] | [`repeat`] |
 /// | cancel a timer | [`cancel_timer`] | [`unschedule`], [`cancel_alarm`] |
 /// | do slow or external work | [`spawn`], [`cast_when`] | [`job`], in an entity |
 /// | notify another server | [a cast](ServerRef::cast) | [`deliver`], to a durable server |
 ///
 /// The in-memory methods work in every server, and write nothing to the store. Their timers and
-/// tasks are cancelled when the process exits, which includes moving to another node. A cast can be
-/// lost in a crash.
+/// tasks are cancelled when the process exits, including when the server moves to another node. A
+/// cast can be lost in a crash.
 ///
 /// The methods under "stored with the state" need a durable server. Their effects are part of the
-/// handler's commit, so they survive crashes, moves and deployments. Use them for work that must
-/// not be lost.
+/// handler's commit, so they survive crashes, deployments and moves between nodes. Use them for
+/// work that must not be lost.
 ///
 /// [`this`]: Self::this
 /// [`pid`]: Self::pid
@@ -205,12 +205,12 @@ impl<S: GenServer> Context<S> {
         self.process.node()
     }
 
-    /// Returns the current time, which also decides when an [alarm](Self::alarm_at) is due.
+    /// Returns the current time. The same clock determines when an [alarm](Self::alarm_at) is due.
     ///
-    /// Use this method instead of `SystemTime::now()`. It reads the node's wall clock, which can
-    /// jump and differs between nodes. In a durable server on PostgreSQL, however, the result stays
-    /// within half a second of the database's clock. In `noex::testing` clusters, it follows the
-    /// paused clock.
+    /// Use this method instead of `SystemTime::now()`. The time comes from the node's wall clock,
+    /// which can jump and can differ between nodes. In a durable server on PostgreSQL, however, the
+    /// result stays within half a second of the database's clock. In `noex::testing` clusters, it
+    /// follows the paused clock.
     ///
     /// # Examples
     /// A test can fast-forward a server that reads the time with `now`:
@@ -256,7 +256,7 @@ impl<S: GenServer> Context<S> {
     /// Returns the deadline of the current call: the time at which its caller stops waiting.
     ///
     /// # Examples
-    /// A search returns what it has found so far, just before its caller would give up:
+    /// This search server returns partial results just before the caller would time out:
     /// ```
     /// use std::time::Duration;
     ///
@@ -299,8 +299,8 @@ impl<S: GenServer> Context<S> {
         }
     }
 
-    /// Converts a result to the [`Flow`] that a handler returns: `Ok` continues, and an error stops
-    /// the server.
+    /// Converts a result to a [`Flow`] for a handler to return. `Ok` keeps the server running, and
+    /// `Err` stops it.
     ///
     /// Unlike a plain [`Flow::Stop`], this logs the error if the server has no supervisor to report
     /// it. `#[noex::server]` does the same for a cast handler that returns a `Result`.
@@ -422,7 +422,7 @@ impl<S: GenServer> Context<S> {
     /// Links the server to `pid`. If either process fails, the other exits too.
     ///
     /// # Examples
-    /// A reader that can't work without its connection, until it is told to detach:
+    /// This reader stays linked to its connection process until it is told to detach:
     /// ```
     /// use noex::prelude::*;
     ///
@@ -473,9 +473,9 @@ impl<S: GenServer> Context<S> {
     /// A server that traps exits still stops, and runs [`terminate`](GenServer::terminate), in
     /// these cases:
     ///
-    /// - Its parent exits or asks it to exit. The parent is the process that the server was linked
-    ///   to when it started.
-    /// - It loses its cluster-wide name to another process.
+    /// - The server's parent exits, or asks the server to exit. The parent is the process that the
+    ///   server was linked to when it started.
+    /// - Another process takes over the server's cluster-wide name.
     ///
     /// # Examples
     /// A manager that survives the failure of a linked worker, and can kill a worker that hangs:

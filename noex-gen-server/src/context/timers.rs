@@ -84,8 +84,8 @@ impl<S: GenServer> Context<S> {
     /// [`Info::Other`](noex_core::mailbox::Info::Other), as with OTP's `send_after`.
     ///
     /// # Examples
-    /// Unlike a cast, the message is private to the server, and need not be serializable. This quiz
-    /// awards fewer points with each second, until the time is up:
+    /// Unlike a cast, the message is private to the server, and need not be serializable. In this
+    /// quiz, the points for an answer decrease every second until time runs out:
     /// ```
     /// use std::time::Duration;
     ///
@@ -190,8 +190,8 @@ impl<S: GenServer> Context<S> {
             .post_after(self.pid(), to, delay, Box::new(message))
     }
 
-    /// Casts the result of `make` to the server itself, once every `period` (at least 1 ms). If the
-    /// server is too busy to keep up, it skips the missed ticks.
+    /// Calls `make` once every `period`, and casts the result to the server itself. The minimum
+    /// period is 1 ms. If the server is too busy to keep up, it skips the missed ticks.
     ///
     /// # Examples
     /// A rate limiter that allows one request per second:
@@ -256,7 +256,7 @@ impl<S: GenServer> Context<S> {
     }
 
     /// Cancels a timer and returns the remaining time. Returns `None` if the timer had already
-    /// delivered its message, or was cancelled before.
+    /// delivered its message, or had already been cancelled.
     ///
     /// # Examples
     /// See [`cast_after`](Self::cast_after).
@@ -293,13 +293,14 @@ impl<S: GenServer> Context<S> {
     }
 }
 
-/// Methods for the time between messages: follow-up work, and idle servers.
+/// Methods for running follow-up work between messages, and for handling idle periods.
 impl<S: GenServer> Context<S> {
     /// Passes `value` to [`handle_continue`](GenServer::handle_continue) before the next message is
-    /// handled. Several values are handled in the order in which they were passed.
+    /// handled. If you call this method several times, the values are handled in order.
     ///
     /// # Examples
-    /// The caller doesn't wait for the sorting, but no later message sees an unsorted list:
+    /// This server replies first and sorts its list afterwards. The list is still sorted before the
+    /// next message is handled:
     /// ```
     /// use noex::prelude::*;
     ///
@@ -343,11 +344,12 @@ impl<S: GenServer> Context<S> {
         self.pending_work().continue_with(Box::new(value));
     }
 
-    /// Delivers [`Info::Idle`](noex_core::mailbox::Info::Idle) when the server has handled no
-    /// message for the duration `after`. `None` disables the idle timeout.
+    /// Delivers [`Info::Idle`](noex_core::mailbox::Info::Idle) once the server has been idle for
+    /// the duration given by `after`. `None` disables the idle timeout.
     ///
-    /// As in OTP, every handled message resets the idle timeout, including timer messages.
-    /// `Info::Idle` is delivered once, and again only after another message was handled.
+    /// As in OTP, every handled message resets the idle timeout, including timer messages. After
+    /// `Info::Idle` is delivered, it is not delivered again until the server has handled another
+    /// message.
     ///
     /// If an entity type has an idle timeout, its entities stop instead of receiving `Info::Idle`.
     ///

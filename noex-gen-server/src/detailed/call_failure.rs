@@ -52,7 +52,7 @@ impl CallFailure {
         self.0.message
     }
 
-    /// Returns the server type or the protocol, as it appears in the metrics.
+    /// Returns the name of the server type or protocol, as it appears in the metrics.
     #[must_use]
     pub const fn server(&self) -> &'static str {
         self.0.server
@@ -66,10 +66,10 @@ impl CallFailure {
         self.0.address.as_deref()
     }
 
-    /// Returns the node that the call last reached or tried to reach, even if that node is down
-    /// now, or the server has moved. If the server forwarded the reply handle to another node,
-    /// returns that node. Returns `None` if there was no node to try, for example for a name
-    /// without a process.
+    /// Returns the node that the call last reached or tried to reach, even if that node has since
+    /// gone down or the server has moved elsewhere. If the server forwarded the reply handle to
+    /// another node, returns that node. Returns `None` if there was no node to try, for example
+    /// because no process was registered under the name.
     #[must_use]
     pub const fn node(&self) -> Option<&NodeId> {
         self.0.node.as_ref()

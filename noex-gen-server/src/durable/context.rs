@@ -66,10 +66,10 @@ use crate::{Context, Flow, GenServer};
 #[non_exhaustive]
 pub struct Alarm;
 
-/// Methods of durable servers. Calling them in a server that is not durable is a compile error.
+/// Methods for durable servers. Calling them in a server that is not durable is a compile error.
 impl<S: GenServer> Context<S> {
-    /// Stores the state in the middle of a handler, and sends the replies and casts that were held
-    /// back so far.
+    /// Stores the state in the middle of a handler, and sends any replies and casts that were
+    /// waiting for the commit.
     ///
     /// Call `cx.commit(self).await` before an action that can't be rolled back, such as a call.
     ///
@@ -77,8 +77,8 @@ impl<S: GenServer> Context<S> {
     /// the server exits, and the rest of the handler does not run.
     ///
     /// # Panics
-    /// Panics if the state can't be encoded, could not be loaded again, or is larger than 1 MiB, or
-    /// if the commit exceeds any other limit.
+    /// Panics if the state can't be encoded, can't be decoded again, or is larger than 1 MiB. Also
+    /// panics if the commit exceeds any other limit.
     ///
     /// # Examples
     /// Store the invoice number before it is printed, so that a crash can't issue it twice:
@@ -128,8 +128,8 @@ impl<S: GenServer> Context<S> {
         poll_fn(|cx| keeper.poll_committed(cx))
     }
 
-    /// Delivers an [`Alarm`] at `time`, or as soon after it as possible. A server has one alarm, so
-    /// this replaces any existing alarm.
+    /// Delivers an [`Alarm`] at `time`, or as soon as possible afterwards. A server has one alarm,
+    /// so this replaces any existing alarm.
     ///
     /// The alarm is stored with the state, and starts the entity if it is not running. The alarm is
     /// cleared in the same write that stores its handler's changes, so those changes take effect
@@ -138,8 +138,9 @@ impl<S: GenServer> Context<S> {
     ///
     /// A failing alarm is retried with a backoff that grows from 1 s to 5 minutes.
     ///
-    /// If many alarms are due, they fire in order of due time, and use at most half of the host's
-    /// entity `limit`. `Store::alarms` lists the alarms that are set.
+    /// If many alarms are due, the earliest ones fire first. Entities that are still handling their
+    /// alarms take up at most half of the node's entity `limit`. `Store::alarms` lists the alarms
+    /// that are set.
     ///
     /// In new code, prefer a named timer: [`schedule`](Self::schedule).
     ///
@@ -181,12 +182,12 @@ impl<S: GenServer> Context<S> {
         self.checked_keeper().alarm()
     }
 
-    /// Removes the state, the alarm and the timers from the store with the next commit, and stops
-    /// the server after the handler returns. The next time the server starts, it runs `init`.
+    /// Removes the state, the alarm and the timers from the store as part of the next commit, and
+    /// stops the server after the handler returns. The next time the server starts, it runs `init`.
     ///
-    /// Durable messages that the server has sent are still delivered. Durable messages that are
-    /// waiting for a deleted entity start it again, unless they were sent with
-    /// [`if_exists`](super::Delivery::if_exists).
+    /// Durable messages that the server has sent are still delivered. If durable messages are still
+    /// waiting to be delivered to a deleted entity, they recreate the entity, unless they were sent
+    /// with [`if_exists`](super::Delivery::if_exists).
     ///
     /// # Examples
     /// See [`Alarm`].
@@ -201,9 +202,9 @@ impl<S: GenServer> Context<S> {
     /// Returns the epoch: a number that is higher than the epoch of any earlier instance of this
     /// server on another node.
     ///
-    /// Pass the epoch to other systems as a fencing token. If a system rejects epochs below the
-    /// highest that it has seen, a stale handler that resumes after its node was paused can do no
-    /// harm there.
+    /// Pass the epoch to other systems as a fencing token. The other system should reject any epoch
+    /// lower than the highest one it has seen. This protects that system from a stale handler that
+    /// resumes after its node was paused.
     ///
     /// # Examples
     /// See [`commit`](Self::commit).

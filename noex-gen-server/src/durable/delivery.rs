@@ -24,21 +24,23 @@ impl<S: GenServer> Context<S> {
     /// a method for each `#[cast]` of the receiver.
     ///
     /// `to` is an entity such as `Account::of(7)`, or a named server such as
-    /// `Ledger::at(Global("ledger"))`. The message starts an entity, whereas a named server
-    /// receives the message once it is running. If you add [`.if_exists()`](Delivery::if_exists)
-    /// before the cast, the message does not create an entity.
+    /// `Ledger::at(Global("ledger"))`. An entity is started automatically to receive the message. A
+    /// message to a named server waits until that server is running. If you add
+    /// [`.if_exists()`](Delivery::if_exists) before the cast, the message does not create an
+    /// entity.
     ///
     /// # Delivery
-    /// The message is stored if and only if the sender's state is, and it changes the receiver's
-    /// state exactly once. Messages from one server to another keep their order. They are not
+    /// The message is stored atomically with the sender's state. Its effect on the receiver's state
+    /// is applied exactly once. Messages from one server to another keep their order. They are not
     /// ordered relative to calls and plain casts. See "Delivery guarantees" in `noex::guide`.
     ///
     /// The receiver's handler runs again if its node crashes before the handler's first commit.
     ///
     /// If the handler panics, or the message can't be decoded, the message is retried with a
     /// backoff that doubles from 1 s to 5 minutes. Later messages from the same sender wait behind
-    /// it. After 20 failures, the message is *parked*: set aside until an operator retries or
-    /// discards it. A message that aborts the program is parked after five crashes.
+    /// the failing message. After 20 failures, the message is *parked*: set aside until an operator
+    /// retries or discards it. A message whose handler aborts the program is parked after five
+    /// crashes.
     ///
     /// The number of waiting messages is unbounded, and a stuck receiver never delays a sender.
     /// Check [`backlog`](Self::backlog) to decide when to reject new work.
@@ -110,11 +112,12 @@ impl<S: GenServer> Context<S> {
         self.casts::<R::Server>(Target::Server(to.destination()))
     }
 
-    /// Counts the durable messages from this server that are waiting for `to`, up to 10,000. The
-    /// count comes from the store, so it excludes messages that are not committed yet.
+    /// Returns the number of durable messages from this server that are waiting to be delivered to
+    /// `to`. The count is capped at 10,000. It is read from the store, so it excludes messages that
+    /// are not committed yet.
     ///
     /// # Examples
-    /// A shop stops advertising while `Mailer`, another durable server, is behind:
+    /// A shop stops advertising while `Mailer`, another durable server, has a backlog:
     /// ```
     /// # use noex::prelude::*;
     /// # #[derive(Serialize, Deserialize)]
@@ -157,13 +160,13 @@ impl<S: GenServer> Context<S> {
     /// choose is handled at `due`, or as soon as possible afterwards.
     ///
     /// `due` is a [`Duration`] from now, or a [`SystemTime`]. A server can have any number of
-    /// timers. A new timer replaces the timer with the same name, even one that is already due.
-    /// [`delete_state`](Self::delete_state) removes all timers.
+    /// timers. A new timer replaces any existing timer with the same name, even if that timer is
+    /// already due. [`delete_state`](Self::delete_state) removes all timers.
     ///
     /// # Delivery
-    /// A timer starts its entity when it fires, and uses no memory until then. It changes the state
-    /// exactly once. If the handler fails, the timer is retried like a durable
-    /// [message](Self::deliver), without delaying anything else.
+    /// When a timer fires, its entity is started if necessary. The timer uses no memory until then.
+    /// The handler's changes to the state are applied exactly once. If the handler fails, the timer
+    /// is retried like a durable [message](Self::deliver), without delaying anything else.
     ///
     /// # Errors
     /// Fails in the same way as [`deliver`](Self::deliver), and also if `name` is longer than 256
@@ -240,25 +243,27 @@ impl<S: GenServer> Context<S> {
     /// Sets the recurring timer `name` as part of this handler's commit.
     ///
     /// The returned builder has a method for each `#[cast]` of this server. The cast that you
-    /// choose is handled on the schedule `every`, until you call [`unschedule`](Self::unschedule)
-    /// or [`delete_state`](Self::delete_state).
+    /// choose is handled repeatedly on the schedule given by `every`, until you call
+    /// [`unschedule`](Self::unschedule) or [`delete_state`](Self::delete_state).
     ///
-    /// If a timer with this name exists, `repeat` replaces its schedule and its cast, but keeps its
-    /// next due time if that is earlier. A server can therefore call `repeat` at every start, or in
-    /// every handler, without skipping a run. A parked timer stays parked. To restart the schedule
-    /// from now, call `unschedule` first.
+    /// If a timer with this name exists, `repeat` replaces its schedule and its cast. The timer
+    /// keeps its next due time if that is earlier than the first run of the new schedule. A server
+    /// can therefore call `repeat` at every start, or in every handler, without skipping a run. A
+    /// timer that was parked (set aside after failures) stays parked. To restart the schedule from
+    /// now, call `unschedule` first.
     ///
     /// Call `repeat` in the `#[continue_]` method, so that a new version of your program can change
-    /// the schedule. That method runs at every start, whereas `init` does not run for a stored
-    /// state.
+    /// the schedule. That method runs every time the server starts, whereas `init` is skipped when
+    /// the state is loaded from the store.
     ///
     /// # Delivery
-    /// Each run starts the entity, and changes the state exactly once. Missed runs are merged into
-    /// a single run. A run does not continue the trace of the handler that set the timer.
+    /// Each run starts the entity if necessary, and the run's changes to the state are applied
+    /// exactly once. Missed runs are merged into a single run. A run does not continue the trace of
+    /// the handler that set the timer.
     ///
     /// A failed run is retried like a durable [message](Self::deliver), but no later than the next
-    /// scheduled run. The timer is only parked if it keeps aborting the program, or if the program
-    /// can't read its schedule.
+    /// scheduled run. The timer is only parked if its handler keeps aborting the program, or if the
+    /// program can't read the timer's schedule.
     ///
     /// # Errors
     /// Fails in the same way as [`schedule`](Self::schedule).
@@ -380,9 +385,9 @@ impl From<SystemTime> for Due {
 /// `#[noex::server(durable)]` implements it.
 ///
 /// # Examples
-/// A server that is written without the macro uses [`Delivery`] directly. This clock also sets the
-/// [`protocol`](GenServer::protocol) name under which it is stored, and uses
-/// [`after_move`](GenServer::after_move) to notice that its state was loaded:
+/// A server that is written without the macro uses [`Delivery`] directly. The clock server in this
+/// example also sets the [`protocol`](GenServer::protocol) name under which its state is stored,
+/// and uses [`after_move`](GenServer::after_move) to detect that the state has been loaded:
 /// ```
 /// use std::time::Duration;
 ///
@@ -520,8 +525,9 @@ impl<'a, S: GenServer> Delivery<'a, S> {
     /// `cx.deliver(Wallet::of(user)).if_exists().deposit(5)`. This keeps a late message from
     /// recreating a deleted entity. The sender is not notified.
     ///
-    /// This has no effect on a timer, which is deleted with its state, or on a named server, which
-    /// always has a state while it runs.
+    /// This option has no effect on timers, because they are deleted together with the entity's
+    /// state. It also has no effect on messages to a named server, because a running named server
+    /// always has a state.
     pub const fn if_exists(mut self) -> Self {
         self.if_exists = matches!(self.target, Target::Server(_));
         self
@@ -589,7 +595,8 @@ impl<S> fmt::Debug for Delivery<'_, S> {
     }
 }
 
-/// An address for [`Context::deliver`], which stays valid when its server restarts.
+/// An address that can be passed to [`Context::deliver`]. The address stays valid when the server
+/// restarts.
 ///
 /// # Examples
 /// `Ledger` is a durable server that runs under a cluster-wide name.

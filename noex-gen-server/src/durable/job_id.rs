@@ -17,7 +17,7 @@ pub const JOB_QUEUES: u8 = 8;
 /// The bit in the byte of the queue that marks a [derived](JobId::derived) id.
 const DERIVED: u8 = 0x80;
 
-/// Identifies a job. It is written as 32 hexadecimal digits, and is not a secret.
+/// Identifies a job. The ID is formatted as 32 hexadecimal digits. It is not a secret.
 ///
 /// # Examples
 /// ```

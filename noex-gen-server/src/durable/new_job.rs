@@ -12,11 +12,12 @@ use crate::{Context, GenServer};
 /// Methods for background jobs. See `noex::job` for an example.
 impl<S: HasJobs> Context<S> {
     /// Enqueues a job as part of this handler's commit. The returned builder has a method for each
-    /// `#[job]` of this entity, which returns the ID of the new job.
+    /// `#[job]` of this entity. Each of these methods returns the ID of the new job.
     ///
     /// # Delivery
-    /// The job is stored if and only if the state is. It then runs on some node that hosts the
-    /// entity type until it finishes, even if the entity is deleted. See "Jobs" in `noex::guide`.
+    /// The job is stored atomically with the entity's state. It then runs on one of the nodes that
+    /// host the entity type. The job runs to completion even if the entity is deleted. See "Jobs"
+    /// in `noex::guide`.
     ///
     /// # Errors
     /// As with [`deliver`](Self::deliver): the server exits instead of committing if the arguments
@@ -30,9 +31,9 @@ impl<S: HasJobs> Context<S> {
 
     /// Cancels one of this entity's jobs as part of this handler's commit.
     ///
-    /// The job is cancelled if it has not started by the time the request reaches its queue. If the
-    /// job function is `abortable`, a running job is interrupted too. Completed work is not rolled
-    /// back.
+    /// The job is cancelled if it has not started by the time the cancellation reaches the job's
+    /// queue. If the job function is `abortable`, a running job is interrupted too. Completed work
+    /// is not rolled back.
     ///
     /// The job's `then` handler receives the outcome: either `JobError::Cancelled` or the job's
     /// result. Cancelling has no effect if the job has finished, or belongs to another entity.

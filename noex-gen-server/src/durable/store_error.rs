@@ -2,7 +2,7 @@
 
 use thiserror::Error;
 
-/// Why a store could not be opened or read, or did not accept a message.
+/// An error that occurred while opening a store, reading from it, or storing a message in it.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum StoreError {
@@ -25,7 +25,7 @@ pub enum StoreError {
     /// The store can't be used at the moment.
     #[error("store unavailable: {0}")]
     Unavailable(String),
-    /// The file is damaged, or is not a store. It was not changed.
+    /// The file is corrupt, or is not a noex store. The file was left unchanged.
     #[error("store damaged: {0}")]
     Damaged(String),
     /// A key or a message can't be encoded, or a state can't be decoded.

@@ -29,7 +29,7 @@ const LOG: &str = "noex_gen_server::start";
 /// `Group` name.
 ///
 /// # Examples
-/// A type for numbered names:
+/// A custom name type that contains a number:
 /// ```
 /// use noex::gen_server::Name;
 /// use noex::process::{LocalNode, NameError, Pid};
@@ -44,7 +44,7 @@ const LOG: &str = "noex_gen_server::start";
 /// }
 /// ```
 pub trait Name: fmt::Debug + Send + 'static {
-    /// Registers `pid`, a process of `node`, under this name.
+    /// Registers the process `pid`, which runs on `node`, under this name.
     ///
     /// # Errors
     /// Returns a [`NameError`] if the name was not registered.
@@ -62,12 +62,13 @@ pub trait Name: fmt::Debug + Send + 'static {
         None
     }
 
-    /// Waits until `holder` no longer has this name, and `node` can register it. If the holder is
-    /// about to exit, this also waits for the exit, but only for a limited time. Returns `None` for
-    /// names that are local to one node.
+    /// Returns a future that waits until the process `holder` has released this name, so that
+    /// `node` can register the name. If `holder` is about to exit, the future also waits a limited
+    /// time for it to exit. Returns `None` for names that are local to one node.
     ///
-    /// A supervisor uses this if a child's name is taken, and starts the child when the name is
-    /// free. The supervisor keeps the future until then, so the future can reserve the name.
+    /// A supervisor calls this method if a child's name is taken, and starts the child once the
+    /// name is free. The supervisor does not drop the future before then, so the future can hold a
+    /// reservation on the name.
     fn released(&self, _node: &LocalNode, _holder: Pid) -> Option<HolderChange> {
         None
     }
@@ -97,8 +98,8 @@ impl Name for &'static str {
 /// [`GenServer::start`].
 ///
 /// # Errors
-/// Returns [`StartError`] if the server did not start. Its process has exited, and its names are
-/// free again.
+/// Returns [`StartError`] if the server did not start. In that case, the server's process has
+/// exited, and its names have been released.
 ///
 /// # Cancel safety
 /// Dropping the future before it is ready kills the server.
@@ -280,16 +281,16 @@ impl<S: GenServer> Start<S> {
         self
     }
 
-    /// Makes the server a child that `parent` owns. The server is [linked](Self::link_with) to
-    /// `parent`, which must be on the same node, and never outlives it.
+    /// Makes `parent` the owner of the server. The server is [linked](Self::link_with) to `parent`,
+    /// and never outlives it. Both must be on the same node.
     ///
-    /// When the parent exits, it stops its owned children one after the other, the newest first.
-    /// Each child handles its queued messages and runs `terminate`, even if it doesn't trap exits.
-    /// This happens after the parent's own `terminate`, and before other processes learn of the
-    /// parent's exit. The same applies if the parent panics, or if its `init` fails.
+    /// When the parent exits, it stops its owned children one at a time, newest first. Each child
+    /// handles its queued messages and runs `terminate`, even if it doesn't trap exits. This
+    /// happens after the parent's own `terminate`, and before other processes learn of the parent's
+    /// exit. The same applies if the parent panics, or if its `init` fails.
     ///
     /// A child that exceeds its [`stop_timeout`](Self::stop_timeout) is killed. If the parent is
-    /// killed, so are its owned children.
+    /// killed, its owned children are killed too.
     ///
     /// # Examples
     /// A shop owns two other servers, a `Database` and a `Writer` that uses it:
@@ -329,7 +330,7 @@ impl<S: GenServer> Start<S> {
 
     /// Sets how long an [owned](Self::owned_by) child may take to handle its queued messages and
     /// run `terminate` before its parent kills it. The default is 4 s, or unlimited if the child is
-    /// a supervisor. Time spent stopping the children that the child itself owns does not count.
+    /// a supervisor. The timeout excludes the time that the child spends stopping its own children.
     ///
     /// This has no effect on a server that is not owned. For the child of a supervisor, use
     /// `ChildSpec::shutdown`.
@@ -375,7 +376,7 @@ impl<S: GenServer> Start<S> {
     /// falls behind can use up all memory.
     ///
     /// # Examples
-    /// A small mailbox tells a producer early that the server is falling behind:
+    /// With a small mailbox, a producer finds out early that the server is falling behind:
     /// ```
     /// use noex::CastError;
     /// use noex::prelude::*;

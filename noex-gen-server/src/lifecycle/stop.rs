@@ -24,11 +24,11 @@ const TIMEOUT_DEFAULT: Duration = Duration::from_secs(5);
 ///
 /// # Errors
 /// * [`CallError::NoProcess`] if the server had already exited.
-/// * [`CallError::Exited`] with the exit reason, if the server failed instead of stopping, for
-///   example because its [`terminate`](GenServer::terminate) panicked.
-/// * [`CallError::CallingSelf`] if a server stops itself. It has to return
+/// * [`CallError::Exited`] with the exit reason, if the server failed instead of stopping cleanly,
+///   for example because its [`terminate`](GenServer::terminate) panicked.
+/// * [`CallError::CallingSelf`] if a server tries to stop itself this way. Return
 ///   [`Flow::Stop`](crate::Flow::Stop) instead.
-/// * [`CallError::Timeout`] if the server has not exited within 5 s, or the time set by
+/// * [`CallError::Timeout`] if the server has not exited within 5 s, or within the time set by
 ///   [`timeout`](Self::timeout). The server can still exit later.
 ///
 /// # Examples

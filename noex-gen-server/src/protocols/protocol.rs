@@ -58,13 +58,14 @@ pub trait Protocol: 'static {
     const IS_LOCAL_PROTOCOL: bool = false;
 }
 
-/// A server that accepts the messages of the protocol `P`, by converting them to its own.
+/// A server that accepts messages of the protocol `P` by converting them to its own message types.
 ///
 /// `#[noex::server(implements(Store))]` implements this trait. Without the macro, implement it by
 /// hand, and also list the protocol in [`GenServer::protocols`].
 ///
 /// # Examples
-/// A basket accepts `Countable`, a [`Protocol`] with one call that returns a count, and no casts:
+/// In this example, a basket server accepts the `Countable` [`Protocol`]. The protocol has a single
+/// call, which returns a count, and has no casts:
 /// ```
 /// use noex::gen_server::{Accepted, Accepts, ProtocolRef};
 /// use noex::prelude::*;
@@ -143,13 +144,13 @@ pub trait Protocol: 'static {
     note = "add the protocol to `#[noex::server(implements(…))]` on the impl block of `{Self}`"
 )]
 pub trait Accepts<P: Protocol + ?Sized>: GenServer {
-    /// Converts a call of the protocol to a call of this server.
+    /// Converts a protocol call to this server's call type.
     fn wrap_call(call: P::Call) -> Self::Call;
 
-    /// Converts a cast of the protocol to a cast of this server.
+    /// Converts a protocol cast to this server's cast type.
     fn wrap_cast(cast: P::Cast) -> Self::Cast;
 
-    /// Converts a cast of this server back to a cast of the protocol, so that a
+    /// Converts one of this server's casts back to the protocol's cast type, so that a
     /// [`CastError`](crate::CastError) can return the message to its sender. Returns `None` for
     /// casts that don't belong to the protocol.
     fn unwrap_cast(cast: Self::Cast) -> Option<P::Cast>;

@@ -67,14 +67,14 @@ const LOOKUPS_MAX: usize = 16;
 /// ```
 ///
 /// # Performance
-/// A message to a server on the same node costs one indirect call. It is queued as a message of the
-/// server's own type, without encoding or boxing it.
+/// A message to a server on the same node costs one indirect call. The message is queued as the
+/// server's own message type, and is neither encoded nor boxed.
 ///
 /// A reference created from a local [`ServerRef`] points directly to the process. A reference that
-/// is created from a pid, or received in a message, looks the process up once, on creation. This
-/// costs one lookup in the node's process table for each server type in the program that accepts
-/// the protocol. If the process is not found, because it has exited or there was no
-/// [current node](LocalNode::current), each call looks it up again.
+/// is created from a pid, or received in a message, looks up the process once, when the reference
+/// is created. This takes one lookup in the node's process table for each of the program's server
+/// types that accept the protocol. The lookup fails if the process has exited, or if there is no
+/// [current node](LocalNode::current). In that case, every call repeats the lookup.
 pub struct ProtocolRef<P: Protocol + ?Sized> {
     to: Referent,
     /// The server, if it runs on this node.
@@ -117,7 +117,7 @@ pub(super) enum ProtocolAddress<P: Protocol + ?Sized> {
 }
 
 impl<P: Protocol + ?Sized> ProtocolRef<P> {
-    /// Creates a reference to the server `pid`, here or on another node. The protocol is not
+    /// Creates a reference to the server `pid`, which can be on any node. The protocol is not
     /// checked: if the server does not accept `P`, calls fail with [`CallError::WrongServer`].
     #[must_use]
     pub fn from_pid(pid: Pid) -> Self {
@@ -140,14 +140,14 @@ impl<P: Protocol + ?Sized> ProtocolRef<P> {
     }
 
     /// Creates a reference that looks up `name` for each message, so it keeps working after the
-    /// server restarts. Messages fail with [`CallError::NoProcess`] while no process has the name,
-    /// including during a move to another node.
+    /// server restarts. Messages fail with [`CallError::NoProcess`] while no process is registered
+    /// under the name, including while the server is moving to another node.
     ///
     /// The name is looked up on the sender's [current node](LocalNode::current). A reference that
     /// was created within a private node logs a warning if it is used on any other node.
     ///
-    /// If `name` is a `PartitionSupervisor`, each message goes to its least busy worker. A cast
-    /// that has to wait goes to the first worker that has room.
+    /// If `name` refers to a `PartitionSupervisor`, each message goes to that supervisor's least
+    /// busy worker. A cast that has to wait goes to the first worker that has room.
     ///
     /// The returned reference has no [`pid`](Self::pid), and is only equal to its own clones. Like
     /// a [`NodeLocal`] value, it can't be stored or sent to another node. Send the name instead.
@@ -172,7 +172,7 @@ impl<P: Protocol + ?Sized> ProtocolRef<P> {
     }
 
     /// Sends the request that `make` builds and waits for its reply. The call times out after 5 s,
-    /// unless [`ProtocolCall::timeout`] changes that.
+    /// unless you set [`ProtocolCall::timeout`].
     ///
     /// # Delivery
     /// See [`GenServer::call`](crate::GenServer::call).
@@ -278,10 +278,12 @@ impl<P: Protocol + ?Sized> ProtocolRef<P> {
         Err(CallError::NoProcess)
     }
 
-    /// Returns the process that a message would go to now, or `None` if no process has the name.
+    /// Returns the pid of the process that would currently receive a message sent through this
+    /// reference. Returns `None` if the reference follows a name and no process is registered under
+    /// that name.
     ///
-    /// This is an associated function rather than a method, so that it can't shadow a message with
-    /// the same name.
+    /// This is an associated function rather than a method, so that it can't shadow a protocol
+    /// method with the same name.
     #[must_use]
     pub fn current_pid(this: &Self) -> Option<Pid> {
         match &this.to {

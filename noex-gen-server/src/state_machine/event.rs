@@ -11,8 +11,8 @@ use super::machine::TimeoutKey;
 #[non_exhaustive]
 pub enum Event<M: GenStateMachine> {
     /// The machine has entered a state. This is the first event in each state, but only if
-    /// [`ENTER_CALLS`](GenStateMachine::ENTER_CALLS) is set. For the initial state, `from` is the
-    /// state itself.
+    /// [`ENTER_CALLS`](GenStateMachine::ENTER_CALLS) is set. When the machine enters its initial
+    /// state, `from` is that same state.
     Enter {
         /// The previous state.
         from: M::State,

@@ -10,7 +10,7 @@ use super::{Event, StateMachine, Transition};
 use crate::lifecycle::default_terminate::DefaultTerminate;
 use crate::{Context, GenServer, Start};
 
-/// The [`Context`] of a state machine: monitors, links, timers and more.
+/// The [`Context`] of a state machine, which provides monitors, links, timers and more.
 pub type StateContext<M> = Context<StateMachine<M>>;
 
 /// A state machine: a server that handles events differently in each state, like OTP's `gen_statem`
@@ -89,9 +89,9 @@ pub trait GenStateMachine: Sized + Send + 'static {
     type Args: Send + 'static;
     /// The states, usually an enum.
     type State: Eq + Clone + Debug + Send + Sync + 'static;
-    /// The calls that the machine handles, see [`GenServer::Call`].
+    /// The calls that the machine handles; see [`GenServer::Call`].
     type Call: Wire;
-    /// The casts that the machine handles, see [`GenServer::Cast`].
+    /// The casts that the machine handles; see [`GenServer::Cast`].
     type Cast: Wire;
 
     /// Whether the machine receives an [`Event::Enter`] each time it enters a state. While handling
@@ -110,7 +110,7 @@ pub trait GenStateMachine: Sized + Send + 'static {
     /// receives the error.
     ///
     /// # Examples
-    /// A machine that starts to connect as soon as it runs:
+    /// A machine that begins connecting as soon as it starts:
     /// ```
     /// use noex::prelude::*;
     /// use noex::state_machine::{Event, GenStateMachine, StateContext, Transition};
@@ -193,7 +193,7 @@ pub trait GenStateMachine: Sized + Send + 'static {
         type_name::<Self>()
     }
 
-    /// Starts a machine on the current node, see [`GenServer::start`]. To call it by name or pid,
+    /// Starts a machine on the current node; see [`GenServer::start`]. To call it by name or pid,
     /// use `StateMachine::<M>::call`.
     fn start(args: Self::Args) -> Start<StateMachine<Self>> {
         <StateMachine<Self> as GenServer>::start(args)

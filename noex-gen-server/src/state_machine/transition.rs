@@ -11,8 +11,9 @@ use super::{Event, GenStateMachine};
 /// The response of a state machine to an event: the next state, the timeouts to start or cancel,
 /// and the events to postpone or insert.
 ///
-/// As in OTP, the order of the method calls does not matter. First the state changes, then
-/// postponed events are queued again, inserted events are queued before them, and timeouts start.
+/// As in OTP, the order of the method calls does not matter. The state changes first. Next,
+/// postponed events are queued again, and inserted events are queued ahead of them. Finally, the
+/// timeouts start.
 #[must_use = "a transition has no effect unless it is returned"]
 pub struct Transition<M: GenStateMachine>(Step<M::State, Event<M>>);
 
@@ -28,8 +29,8 @@ impl<M: GenStateMachine> Transition<M> {
         Self(Step::new(Next::To(state)))
     }
 
-    /// Stays in the same state, but enters it again. The machine handles [`Event::Enter`] again if
-    /// `ENTER_CALLS` is set. This can also be the response to `Event::Enter`.
+    /// Re-enters the current state. The machine handles [`Event::Enter`] again if `ENTER_CALLS` is
+    /// set. You can also return this transition while handling `Event::Enter`.
     pub const fn repeat() -> Self {
         Self(Step::new(Next::Repeat))
     }
@@ -40,7 +41,8 @@ impl<M: GenStateMachine> Transition<M> {
     }
 
     /// Postpones `event`: it is handled again after the next change of state, before newer events.
-    /// Unlike in OTP, the event has to be passed back, because the handler owns it.
+    /// Unlike in OTP, you have to pass the event to this method, because the handler has taken
+    /// ownership of it.
     pub fn postpone(mut self, event: Event<M>) -> Self {
         self.0.postponed = Some(event);
         self
@@ -53,7 +55,8 @@ impl<M: GenStateMachine> Transition<M> {
         self
     }
 
-    /// Sends [`Event::StateTimeout`] unless the state changes within the duration `after`.
+    /// Starts a timeout that delivers [`Event::StateTimeout`] once `after` has elapsed. A state
+    /// change cancels the timeout.
     pub fn state_timeout(self, after: Duration) -> Self {
         self.set(TimeoutKey::State, Some(after))
     }
@@ -63,13 +66,14 @@ impl<M: GenStateMachine> Transition<M> {
         self.set(TimeoutKey::State, None)
     }
 
-    /// Sends [`Event::EventTimeout`] unless another event is handled within the duration `after`.
+    /// Starts a timeout that delivers [`Event::EventTimeout`] once `after` has elapsed. Handling
+    /// any other event cancels the timeout.
     pub fn event_timeout(self, after: Duration) -> Self {
         self.set(TimeoutKey::Event, Some(after))
     }
 
-    /// Sends [`Event::Timeout`] once the duration `after` has passed, in any state. Replaces a
-    /// running timeout with the same name.
+    /// Starts a named timeout that delivers [`Event::Timeout`] once `after` has elapsed, regardless
+    /// of the current state. Replaces a running timeout with the same name.
     pub fn timeout(self, name: &'static str, after: Duration) -> Self {
         self.set(TimeoutKey::Named(name), Some(after))
     }

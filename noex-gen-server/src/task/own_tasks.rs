@@ -16,12 +16,13 @@ use crate::{Context, GenServer};
 
 /// Methods for running slow work in the background.
 impl<S: GenServer> Context<S> {
-    /// Runs `work` in a task that belongs to this server, so that the server handles other messages
-    /// in the meantime. Returns the pid of the task.
+    /// Runs `work` in a task that belongs to this server, so that the server can handle other
+    /// messages in the meantime. Returns the pid of the task.
     ///
-    /// - **The task stops with the server**, even if the server stops normally or moves. The task's
-    ///   exit reason is then [`ExitReason::Shutdown`]. `work` is dropped before the server counts
-    ///   as exited, unless the server is killed. A task does not keep an idle entity running.
+    /// - **The task stops with the server**, even if the server stops normally or moves to another
+    ///   node. The task's exit reason is then [`ExitReason::Shutdown`]. `work` is dropped before
+    ///   the server is considered to have exited, unless the server is killed. A task does not keep
+    ///   an idle entity running.
     /// - **In a durable server, the task starts after the handler's changes are stored.** If they
     ///   are not stored, for example because the handler panics, `work` never runs.
     /// - **The server keeps running when the task exits**, even after a panic. To be notified, use
@@ -31,12 +32,14 @@ impl<S: GenServer> Context<S> {
     /// to the server, and send any further results to [`this`](Self::this). To await a value within
     /// the handler, use [`Task::spawn`](super::Task::spawn), which starts immediately.
     ///
-    /// A task is not stored. If work has to continue after a move or a crash, record it in the
-    /// state, and spawn it again in a `#[continue_]` method.
+    /// Tasks are not persisted. If the work must continue after the server crashes or moves to
+    /// another node, record the work in the state, and spawn the task again in a `#[continue_]`
+    /// method.
     ///
-    /// Casts from an earlier task can still be in the mailbox when the next task starts. They even
-    /// reach the server's next process if the server is an entity, or if its supervisor keeps
-    /// mailboxes. To recognize stale casts, have each task include its pid in its casts.
+    /// Casts from an earlier task can still be in the mailbox when the next task starts. If the
+    /// server is an entity, or if its supervisor keeps mailboxes across restarts, those casts can
+    /// even arrive after the server has restarted. To recognize stale casts, have each task include
+    /// its pid in its casts.
     ///
     /// # Examples
     /// The task waits for the bank and then replies, while the server stays responsive:

@@ -17,9 +17,10 @@ impl<S: GenServer> Context<S> {
     /// As with [`cast_after`](Self::cast_after), the cast is accepted even if the mailbox is full,
     /// and **is discarded if this process exits**.
     ///
-    /// The cast's handler can therefore start the next task to form a loop, and a restart or a move
-    /// can't duplicate that loop. In contrast, a cast to [`this`](Self::this) would reach the
-    /// server's next process if the server is an entity, or if its supervisor keeps mailboxes.
+    /// You can therefore build a loop by starting the next task from the cast's handler. The loop
+    /// is never duplicated when the server restarts or moves to another node. In contrast, a cast
+    /// to [`this`](Self::this) can arrive after a restart if the server is an entity, or if its
+    /// supervisor keeps mailboxes across restarts.
     ///
     /// A task that is cancelled with [`exit`](Self::exit) delivers nothing, even if it has already
     /// produced its result.

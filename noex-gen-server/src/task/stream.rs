@@ -19,8 +19,9 @@ use super::{Task, TaskRef};
 /// [`Task::async_stream`].
 ///
 /// By default, results are returned in the order of the items, so a slow task delays the results
-/// after it. Results that are ready but not yet read count towards the limit, so they can't pile
-/// up. With [`unordered`](Self::unordered), each result is returned as soon as it is ready.
+/// after it. Results that are ready but not yet read count towards the concurrency limit, so they
+/// can't pile up. With [`unordered`](Self::unordered), each result is returned as soon as it is
+/// ready.
 ///
 /// New tasks are only started while the stream is polled for the next value.
 ///
@@ -104,8 +105,8 @@ where
         self
     }
 
-    /// Starts the tasks without a link to the caller. A task that fails then only yields an error
-    /// in the stream.
+    /// Starts the tasks without a link to the caller. If a task fails, the stream yields an error,
+    /// and the caller keeps running.
     ///
     /// # Examples
     /// See [`unordered`](Self::unordered).
@@ -121,7 +122,7 @@ where
     /// Panics if there is no current node, like [`Task::spawn`].
     ///
     /// # Cancel safety
-    /// Dropping the future loses no values.
+    /// No value is lost if the future is dropped.
     pub async fn next(&mut self) -> Option<Result<W::Output, ExitReason>> {
         poll_fn(|cx| self.poll_next(cx)).await
     }
@@ -202,8 +203,8 @@ pub async fn await_many<T>(
     outcomes
 }
 
-/// Waits until all `tasks` have exited, for at most `timeout`, and returns their results. The
-/// result is `None` for tasks that are still running. These tasks can be awaited again.
+/// Waits up to `timeout` for all `tasks` to exit, and returns their results. The result is `None`
+/// for tasks that are still running. These tasks can be awaited again.
 ///
 /// # Examples
 /// ```

@@ -18,8 +18,8 @@ use super::TaskStream;
 
 /// Starts tasks: processes that compute one value and exit.
 ///
-/// Like every process, a task has a pid, and can have monitors and links and receive exit signals.
-/// Await the task's handle to get the value. Dropping the handle does not affect the task.
+/// Like every process, a task has a pid. It can be monitored and linked to, and can receive exit
+/// signals. Await the task's handle to get the value. Dropping the handle does not affect the task.
 ///
 /// # Examples
 /// ```
@@ -54,8 +54,8 @@ impl Task {
     ///
     /// The task starts immediately, even in a durable server, and continues if the caller exits
     /// normally. For slow work that outlasts a handler, use
-    /// [`Context::spawn`](crate::Context::spawn), which starts the task after the commit, and stops
-    /// it with the server.
+    /// [`Context::spawn`](crate::Context::spawn), which starts the task after the handler's changes
+    /// are committed, and stops the task when the server exits.
     ///
     /// # Panics
     /// Panics if there is no [current node](LocalNode::current), as `tokio::spawn` does outside of
@@ -142,7 +142,7 @@ struct Links {
     caller: Option<Pid>,
 }
 
-/// Waits for the value of a task.
+/// A handle to a task. Await the handle to get the task's result.
 ///
 /// # Errors
 /// Fails with the task's exit reason if the task exited without a value. If the task is linked to
@@ -197,18 +197,18 @@ impl<T: Send + 'static> TaskRef<T> {
         }
     }
 
-    /// Waits for the value for at most `timeout`. Returns `None` if the task is still running. The
-    /// task can then be awaited again.
+    /// Waits up to `timeout` for the task's result. Returns `None` if the task is still running, in
+    /// which case you can await it again.
     pub async fn yield_for(&mut self, timeout: Duration) -> Option<Result<T, ExitReason>> {
         tokio::time::timeout(timeout, self).await.ok()
     }
 
     /// Asks the task to stop, kills it if it is still running after `timeout`, and waits until it
-    /// has exited. Returns `None` if the task stopped as requested, otherwise its value or exit
-    /// reason.
+    /// has exited. Returns `None` if the task stopped as requested. Otherwise, returns the task's
+    /// value or exit reason.
     ///
-    /// A task can only be stopped or killed at an `await`. If it blocks its thread, this method
-    /// takes longer than `timeout`.
+    /// A task can only be stopped or killed at an `await`. If the task blocks its thread, this
+    /// method takes longer than `timeout`.
     ///
     /// # Cancel safety
     /// If the future is dropped before `timeout` expires, the task still receives the request to

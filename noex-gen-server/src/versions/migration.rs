@@ -8,8 +8,8 @@ use noex_core::{CallError, Wire};
 
 use super::state_codec::Digest;
 
-/// Converts the state `S` from or to an older format. `#[migrate]` generates migrations for you.
-/// Use this type directly if you implement [`GenServer`](crate::GenServer) by hand.
+/// Converts a server's state `S` to or from an older format. `#[migrate]` generates migrations for
+/// you. Use this type directly if you implement [`GenServer`](crate::GenServer) by hand.
 ///
 /// A conversion can run several times for one state, so it must have no side effects.
 ///
@@ -67,15 +67,17 @@ pub(super) struct Downgrade<S> {
 }
 
 impl<S: Wire> Migration<S> {
-    /// Decodes states of this `format` as `Old`, and converts them to `S`. The migration also
-    /// applies to lower formats that have no migration of their own.
+    /// Creates a migration that decodes states stored in the given `format` as `Old`, and converts
+    /// them to `S`. The migration also applies to older formats that have no migration of their
+    /// own.
     #[must_use]
     pub const fn from_format<Old: Wire + Into<S>>(format: u32) -> Self {
         Self::decoding::<Old>(format, |data| decode_state::<Old>(data).map(Old::into))
     }
 
-    /// Writes a state as an `Old` with this `format`, if the state round-trips unchanged. Other
-    /// states are written in the server's current format.
+    /// Creates a migration that writes the state as an `Old`, in the given `format`. The migration
+    /// only applies if converting the state to `Old` and back leaves it unchanged. Otherwise, the
+    /// state is written in the server's current format.
     #[must_use]
     pub const fn to_format<Old: Wire + for<'a> From<&'a S>>(format: u32) -> Self {
         Self::encoding(format, |state| encode_state(&Old::from(state)))

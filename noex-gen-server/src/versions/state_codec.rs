@@ -42,7 +42,8 @@ impl<T: Any + Sync + RefUnwindSafe> Erased for T {}
 pub(super) type Digest<S> = fn(&S, &RandomState) -> Option<u64>;
 
 impl<S: Wire> StateCodec<S> {
-    /// Encodes the state like a message, with its `Serialize` and `Deserialize`.
+    /// Encodes the state in the same way as a message, using the state's `Serialize` and
+    /// `Deserialize` implementations.
     pub const SERDE: Self = Self {
         encode: codec::encode_state,
         decode: codec::decode_state,
@@ -56,8 +57,8 @@ impl<S: Wire> StateCodec<S> {
         view: None,
     };
 
-    /// Like [`SERDE`](Self::SERDE), with a format number. A program rejects states that have a
-    /// higher `format`.
+    /// Like [`SERDE`](Self::SERDE), but tags the state with the version number `format`. The
+    /// program rejects any state that was written with a higher format number.
     #[must_use]
     pub const fn movable(format: u32) -> Self {
         Self {
@@ -67,8 +68,9 @@ impl<S: Wire> StateCodec<S> {
     }
 
     /// Like [`SERDE`](Self::SERDE), but also keeps the state in the node's store, under the
-    /// [protocol name](crate::GenServer::protocol) of the server. A program does not load states
-    /// that were stored with a higher `format`.
+    /// [protocol name](crate::GenServer::protocol) of the server. `format` is the version number of
+    /// the state's format. The program does not load a state that was stored with a higher format
+    /// number.
     #[must_use]
     pub const fn durable(format: u32) -> Self {
         Self {
@@ -77,12 +79,12 @@ impl<S: Wire> StateCodec<S> {
         }
     }
 
-    /// Sets the [migrations](Migration) from and to older formats.
+    /// Sets the [migrations](Migration) that convert the state to and from older formats.
     ///
     /// # Panics
     /// Panics if a migration's format is not older than the current one, if two migrations read the
-    /// same format, or if more than one migration writes an older format. In a constant, this is a
-    /// compile error.
+    /// same format, or if more than one migration writes an older format. In a const context, the
+    /// panic becomes a compile error.
     #[must_use]
     pub const fn migrations<const N: usize>(self, migrations: &'static [Migration<S>; N]) -> Self {
         let mut rest = migrations.as_slice();
@@ -126,7 +128,7 @@ impl<S: HasLog> StateCodec<S> {
     /// Enables the [log](HasLog) of a durable server: `StateCodec::durable(0).with_log()`.
     ///
     /// # Panics
-    /// Panics if the codec is not durable. In a constant, this is a compile error.
+    /// Panics if the codec is not durable. In a const context, the panic becomes a compile error.
     #[must_use]
     pub const fn with_log(mut self) -> Self {
         assert!(self.is_durable, "only a durable server has a log");
@@ -139,7 +141,7 @@ impl<S: HasView> StateCodec<S> {
     /// Enables the [view](HasView) of a durable server: `StateCodec::durable(0).with_view()`.
     ///
     /// # Panics
-    /// Panics if the codec is not durable. In a constant, this is a compile error.
+    /// Panics if the codec is not durable. In a const context, the panic becomes a compile error.
     #[must_use]
     pub const fn with_view(mut self) -> Self {
         assert!(self.is_durable, "only a durable server has a view");

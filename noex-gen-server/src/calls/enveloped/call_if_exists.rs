@@ -50,11 +50,12 @@ use crate::{Call, Dest, GenServer};
 pub struct CallIfExists<S: GenServer, R, D, F>(pub(super) WrappedCall<S, R, D, F>);
 
 impl<S: GenServer, R: Send + 'static, D, F> Call<S, R, D, F> {
-    /// Calls an entity only if it has a state. Otherwise the call returns `None`, `init` does not
-    /// run, and nothing is stored.
+    /// Calls an entity only if it already exists, that is, if it has a state. Otherwise the call
+    /// returns `None`, `init` does not run, and nothing is stored.
     ///
-    /// A durable entity has a state from its first message until it deletes the state. Any other
-    /// entity has a state while it is running or moving.
+    /// A durable entity has a state from the time it handles its first message until it deletes
+    /// that state. An entity that is not durable has a state while it is running or moving to
+    /// another node.
     ///
     /// # Panics
     /// Panics if the call has already been polled.
@@ -110,7 +111,7 @@ impl<S: GenServer, R, D, F> CallIfExists<S, R, D, F> {
         self
     }
 
-    /// See [`Call::id`]. A call that returns `None` leaves no receipt, so its ID stays unused.
+    /// See [`Call::id`]. If the call returns `None`, its ID is not recorded and can be used again.
     pub fn id(self, id: &(impl Serialize + ?Sized)) -> Self {
         Self(self.0.id(id))
     }

@@ -14,38 +14,42 @@ use crate::detailed::{CallFailure, Detailed, Explain};
 use crate::hosting::entity::EntityDest;
 use crate::{Call, Dest, GenServer};
 
-/// An idempotent call to a durable server: it changes the state once, even if the server crashes.
+/// An idempotent call to a durable server. The call changes the server's state only once, even if
+/// the server crashes.
 ///
 /// Created by [`Call::id`] and [`Call::once`]. The request is sent when the future is first polled.
 ///
 /// The server stores the reply as a *receipt* in the same commit as its state, and answers retries
-/// from that receipt. The caller's node can therefore retry automatically. After a crash, a lost
-/// connection or a full queue, it retries until the deadline. After a panic or a rejected commit,
-/// it retries twice.
+/// from that receipt. The caller's node can therefore retry automatically. If the server crashes,
+/// the connection is lost or a queue is full, the call is retried until its deadline. If the
+/// handler panics or the commit is rejected, the call is retried twice.
 ///
 /// # Delivery
-/// The state change takes effect once, as does everything else in the same commit. A handler that
-/// did not reach its commit runs again, and repeats its calls and HTTP requests. A retry can arrive
-/// after messages that the caller sent while waiting. See "Delivery guarantees" in `noex::guide`.
+/// The state change takes effect once, as does everything else in the same commit. If the handler
+/// is interrupted before it commits, it runs again, and repeats any calls and HTTP requests that it
+/// made. A retry can arrive after messages that the caller sent while waiting. See "Delivery
+/// guarantees" in `noex::guide`.
 ///
-/// The call is encoded even if the server is on the same node, and can't contain the reply handle of
-/// another call.
+/// The request is encoded even if the server is on the same node. It can't contain the reply handle
+/// of another call.
 ///
 /// # Errors
-/// - [`CallError::Timeout`] at the deadline. The call may have been executed, and can be retried
-///   with the same [`id`](Call::id). If no attempt has reached the server, the call fails with the
-///   underlying cause instead, such as [`CallError::NoHost`].
+/// - [`CallError::Timeout`] if the deadline passes. The call may have been executed, and can be
+///   retried with the same [`id`](Call::id). If no attempt has reached the server, the call fails
+///   with the underlying cause instead, such as [`CallError::NoHost`].
 /// - [`CallError::IdReused`] if the server has handled another call with this ID.
 /// - [`CallError::ReplyNotStored`] if the call was executed, but its reply is not known.
 /// - [`CallError::Codec`] if the ID is empty, or can't be serialized. The call is not sent.
 /// - [`CallError::Exited`] if the handler panics, or if its commit can't be encoded or exceeds a
-///   limit, such as 256 KiB for the reply. Nothing from that commit is stored. If the commit itself
-///   was the problem, the call is not retried, and [`retry`](CallError::retry) is `Never`.
-/// - [`CallError::Forwarded`] with the error that the handler has passed to [`ReplyTo::fail`].
-/// - [`CallError::WrongServer`] if the server runs a release of noex without call IDs.
+///   limit, such as the 256 KiB limit on the reply. Nothing from that commit is stored. If the
+///   commit itself was the problem, the call is not retried, and [`retry`](CallError::retry) is
+///   `Never`.
+/// - [`CallError::Forwarded`] if the handler passed an error to [`ReplyTo::fail`].
+/// - [`CallError::WrongServer`] if the server runs a release of noex that doesn't support call IDs.
 ///
 /// # Cancel safety
-/// Dropping the future cancels the call and its retries. The call may still be executed, once.
+/// Dropping the future cancels the call and its retries. The call may still be executed, but at
+/// most once.
 ///
 /// # Examples
 /// `Account` is a durable entity whose `deposit` call returns the new balance.
@@ -115,8 +119,8 @@ impl<S: GenServer, R: Send + 'static, D, F> Call<S, R, D, F> {
     /// Like [`id`](Self::id), but noex generates the ID. The call survives a server crash, but your
     /// program can't retry it with the same ID.
     ///
-    /// `once` is faster than `id`, because the first attempt needs no store lookup, and stores
-    /// nothing if the handler changes nothing.
+    /// `once` is faster than `id`, because the first attempt doesn't have to look up the ID in the
+    /// store. That attempt also skips the write to the store if the handler makes no changes.
     ///
     /// # Panics
     /// Panics if the call has already been polled.
@@ -137,7 +141,7 @@ impl<S: GenServer, R: Send + 'static, D, F> Call<S, R, D, F> {
     ///     Account::of(number).deposit(500).once().await
     /// }
     /// ```
-    /// A server that is not durable can't store a receipt:
+    /// A server that is not durable can't store the reply for retries, so this does not compile:
     /// ```compile_fail,E0080
     /// # use noex::prelude::*;
     /// # struct Counter;

@@ -43,19 +43,20 @@ const READ_BURST: Duration = Duration::from_millis(200);
 ///
 /// # Delivery
 /// The handler can run any number of times. The caller can miss a short-lived state, but never
-/// misses the latest state. The wait continues across moves, crashes and lost connections. It does
-/// not recreate an entity that is deleted in the meantime.
+/// misses the latest state. The call keeps waiting if the server moves to another node or crashes,
+/// or if the connection is lost. If the entity is deleted in the meantime, the call does not
+/// recreate it.
 ///
 /// # Errors
-/// Returns [`CallError::Timeout`] if no reply met the condition within 30 s, or within the chosen
-/// [`timeout`](Self::timeout). Otherwise fails like a [`CallOnce`](crate::CallOnce).
+/// Returns [`CallError::Timeout`] if no reply met the condition within 30 s, or within the time set
+/// by [`timeout`](Self::timeout). Other errors are the same as for [`CallOnce`](crate::CallOnce).
 ///
 /// If the handler takes `&mut self` or changes anything, for example by enqueuing a job, the call
 /// fails with a [`CallError::Exited`] that explains why, and nothing is stored. If the handler did
-/// run, its server is terminated, as after a panic.
+/// run, its server is terminated as if the handler had panicked.
 ///
 /// # Cancel safety
-/// Dropping the future cancels the wait, including on the server's node.
+/// Dropping the future cancels the wait, both locally and on the server's node.
 #[must_use = "a call does nothing unless it is awaited"]
 pub struct Until<'a, S: GenServer, R: Send + 'static, D> {
     to: D,
@@ -71,9 +72,10 @@ impl<S: GenServer, R: Send + 'static, D, F> Call<S, R, D, F> {
     /// Repeats this call after each of the durable server's commits, until `is_wanted` accepts the
     /// reply. The handler must take `&self`, and must be read-only.
     ///
-    /// Between commits, the wait makes no requests to the store. It also keeps an entity from
-    /// reaching its idle timeout. A host at its limit can still stop the entity to make room. The
-    /// caller then backs off for up to a second before starting the entity again.
+    /// Between commits, a waiting call does not access the store. A waiting call also prevents an
+    /// entity's idle timeout from expiring. However, a node that has reached its entity limit can
+    /// still stop the entity to make room for another. The caller then backs off for up to a second
+    /// before starting the entity again.
     ///
     /// # Panics
     /// Panics if the call has already been polled.
@@ -140,8 +142,8 @@ impl<S: GenServer, R: Send + 'static, D> Until<'_, S, R, D> {
         self
     }
 
-    /// Waits for the entity to be created, instead of creating it. Until then, the call polls with
-    /// a backoff of up to one second, and each poll costs a read from the store.
+    /// Waits for the entity to be created, instead of creating it. Until the entity exists, the
+    /// call polls for it with a backoff of up to one second. Each poll reads from the store.
     pub const fn if_exists(mut self) -> Self
     where
         D: EntityDest,

@@ -22,8 +22,8 @@ const TIMEOUT_DEFAULT: Duration = Duration::from_secs(30);
 /// `Result<Connection<T>, E>`.
 ///
 /// # Delivery
-/// The handler can run any number of times, because the request is retried across moves and
-/// crashes.
+/// The handler can run any number of times, because the request is retried if the server crashes or
+/// moves to another node.
 ///
 /// # Errors
 /// Fails with the same errors as a [`Call`](crate::Call). The default timeout is 30 s.

@@ -32,10 +32,11 @@ const PAUSE_MAX: Duration = Duration::from_secs(2);
 /// Dropping the stream disconnects from the server.
 ///
 /// # Delivery
-/// A snapshot is followed either by all later values, in order, or by another snapshot. The client
-/// gets a new snapshot after a move, a restart or a lost connection between the nodes, or if it
-/// falls far behind. The `#[connect]` handler runs again for each snapshot, so it must not start
-/// work.
+/// After a snapshot, the client receives every pushed value in order, unless a new snapshot
+/// replaces those values. The client gets a new snapshot if the server restarts or moves to another
+/// node, if the connection between the nodes is lost, or if the client falls far behind. The
+/// `#[connect]` handler runs again for each snapshot, so it must not start tasks or other
+/// background work.
 ///
 /// # Examples
 /// ```
@@ -117,16 +118,19 @@ impl<T: Wire + Clone> Connection<T> {
 
     /// Waits for the next snapshot or value. The first item is a snapshot.
     ///
-    /// Returns `None` if the server has closed the connection or refused a reconnect, or if it is a
-    /// durable entity that was deleted. [`end_reason`](Self::end_reason) then says which.
+    /// Returns `None` if the server has closed the connection or refused a reconnect, or if the
+    /// server was a durable entity and has been deleted. Call [`end_reason`](Self::end_reason) to
+    /// tell these cases apart.
     ///
     /// # Errors
-    /// An error closes the connection. If a new snapshot is needed but the server was unreachable
-    /// for 60 s, or has failed in three attempts, this returns the last attempt's error. It returns
-    /// [`CallError::NoProcess`] if the server has exited, and either was addressed by its pid, or
-    /// is not durable and was addressed with `if_exists`. It returns [`CallError::Codec`] if the
-    /// snapshot is too large or can't be decoded, and [`CallError::NoNode`] if this node has
-    /// stopped.
+    /// Any error closes the connection. This method returns:
+    ///
+    /// - The error from the last attempt to fetch a new snapshot, if the server has been
+    ///   unreachable for 60 s or has failed on three attempts.
+    /// - [`CallError::NoProcess`] if the server was addressed by its pid and has exited. The same
+    ///   applies to a non-durable server that was addressed with `if_exists`.
+    /// - [`CallError::Codec`] if the snapshot is too large or can't be decoded.
+    /// - [`CallError::NoNode`] if this node has stopped.
     ///
     /// # Cancel safety
     /// No item is lost if the future is dropped.
@@ -141,8 +145,8 @@ impl<T: Wire + Clone> Connection<T> {
         self.opening.request = request.request;
     }
 
-    /// Takes the error with which the `#[connect]` handler rejected a reconnect. Returns `None` if
-    /// no reconnect was rejected, or if `E` is not the handler's error type.
+    /// Takes the error that the `#[connect]` handler returned when it rejected a reconnect. Returns
+    /// `None` if no reconnect was rejected, or if `E` is not the handler's error type.
     pub fn take_refusal<E: Wire>(&mut self) -> Option<E> {
         let State::Ended(ended) = &mut self.state else {
             return None;

@@ -22,9 +22,10 @@ use crate::{Context, GenServer};
     note = "add a handler such as `#[connect] fn join(&self, user: String) -> Event`"
 )]
 pub trait HasConnections {
-    /// The first parameter of the handler, or `()`. Several connections can have the same label.
+    /// The label that identifies a connection. This is the type of the `#[connect]` handler's first
+    /// parameter, or `()` if there is none. Several connections can have the same label.
     type Label: Ord + Clone + Wire;
-    /// The type of the snapshot, and of the values after it.
+    /// The type of the snapshot, and of the values that are pushed afterwards.
     type Value: Wire + Clone;
 
     #[doc(hidden)]
@@ -154,8 +155,9 @@ impl<S: GenServer + HasConnections> Context<S> {
 
     /// Returns the connection labels in ascending order, without duplicates.
     ///
-    /// Connections are not part of the server's state. After a move or a restart, the list is empty
-    /// until the clients reconnect; see [`has_all_connections`](Self::has_all_connections).
+    /// Connections are not part of the server's state. After the server restarts or moves to
+    /// another node, the list is empty until the clients reconnect; see
+    /// [`has_all_connections`](Self::has_all_connections).
     ///
     /// # Examples
     /// See [`push`](Self::push).
@@ -164,13 +166,14 @@ impl<S: GenServer + HasConnections> Context<S> {
         clients(self).labels()
     }
 
-    /// Returns `false` while clients may still be reconnecting after a move or a restart. During
-    /// that time, a client that is missing from the list has not necessarily left.
+    /// Returns `false` while clients may still be reconnecting after the server has restarted or
+    /// moved to another node. During that time, a client that is missing from the connection list
+    /// has not necessarily left.
     ///
     /// The connection list counts as complete once the server has been ready for 250 ms without any
     /// client reconnecting. The `#[presence]` handler runs at that point. The server does not wait
-    /// for clients that aren't reading, can't reach it, or are backing off after several
-    /// short-lived connections.
+    /// for clients that aren't reading from their connection, can't reach the server, or are
+    /// backing off after several short-lived connections.
     ///
     /// # Examples
     /// See [`push`](Self::push).
@@ -195,8 +198,8 @@ impl<S: GenServer + HasConnections> Context<S> {
     /// Closes the connections with this label. The clients receive the values that were already
     /// pushed, followed by `None`.
     ///
-    /// A client that needs a new snapshot misses the `close`, and reconnects. To keep a client out,
-    /// also reject it in the `#[connect]` handler.
+    /// A client that needs a new snapshot at that moment doesn't notice that its connection was
+    /// closed, and reconnects. To keep a client out, also reject it in the `#[connect]` handler.
     ///
     /// # Examples
     /// See [`push`](Self::push).
@@ -213,7 +216,7 @@ impl<S: GenServer + HasConnections> Context<S> {
     }
 
     /// Like [`close`](Self::close), but for all connections. In the `#[connect]` handler, this also
-    /// closes the new connection, after its snapshot.
+    /// closes the new connection once its snapshot has been sent.
     ///
     /// # Examples
     /// See [`push`](Self::push).

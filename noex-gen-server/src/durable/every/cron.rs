@@ -23,13 +23,14 @@ impl Every {
     /// fields are restricted, a match in either field is enough. `@daily` and the like are accepted
     /// too.
     ///
-    /// A step restarts at the beginning of its field's range: in the minute field, `*/45` fires at
-    /// 0 and 45, and `*/90` fires hourly. `repeat` logs a warning if a step is larger than its
-    /// field's range.
+    /// Step values always count from the start of the field's range. In the minute field, for
+    /// example, `*/45` fires at minutes 0 and 45, and `*/90` fires hourly. `repeat` logs a warning
+    /// if a step is larger than its field's range.
     ///
-    /// Daylight saving time neither skips nor repeats a fixed hour. A time that doesn't exist fires
-    /// at the end of the gap, and a time that occurs twice fires the first time. An expression with
-    /// `*` in its hour field fires whenever the local time matches.
+    /// A schedule with a fixed hour is neither skipped nor repeated when daylight saving time
+    /// starts or ends. If the clocks jump past the scheduled time, the timer fires right after the
+    /// jump. If the scheduled time occurs twice, the timer fires at the first occurrence. An
+    /// expression with `*` in its hour field fires whenever the local time matches.
     ///
     /// # Errors
     /// Returns [`EveryError::InvalidExpression`], [`EveryError::UnknownZone`] or

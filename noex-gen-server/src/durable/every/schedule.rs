@@ -54,7 +54,7 @@ pub enum EveryError {
     /// No time zone has this name.
     #[error("{0:?} is not a time zone such as \"Europe/Prague\" or \"UTC\"")]
     UnknownZone(String),
-    /// No date matches this cron expression, as with 30 February.
+    /// No date matches this cron expression, for example because it specifies 30 February.
     #[error("the cron expression {0:?} never matches")]
     NeverMatches(String),
 }
@@ -70,9 +70,9 @@ pub(in super::super) enum Schedule {
 }
 
 impl Every {
-    /// Creates a schedule that fires one `period` after the timer was first set, and at every
-    /// multiple of `period` from then on. A late run does not delay later runs. The period is
-    /// rounded up to a millisecond.
+    /// Creates a schedule that fires one `period` after the timer was first set, and once every
+    /// `period` after that. A late run does not delay later runs. The period is rounded up to a
+    /// whole number of milliseconds.
     ///
     /// # Errors
     /// Returns [`EveryError::ZeroPeriod`] if `period` is zero.

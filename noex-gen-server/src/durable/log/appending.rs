@@ -8,7 +8,7 @@ use crate::durable::server_type::has_log;
 use crate::durable::{Change, Keeper};
 use crate::hosting::moving::cause_of;
 
-/// Methods of durable servers with a [log](HasLog).
+/// Methods for durable servers with a [log](HasLog).
 impl<S: HasLog> Context<S> {
     /// Appends an entry to the log, and returns the entry's number.
     ///
@@ -50,14 +50,14 @@ impl<S: HasLog> Context<S> {
         self.keeper_of_log().append(encoded)
     }
 
-    /// Removes the entries numbered below `first` as part of the next commit. Numbering continues
-    /// even if no entry is left. See [`append`](Self::append) for an example.
+    /// Removes the entries numbered below `first` as part of the next commit. Entry numbers are not
+    /// reset, even if the log becomes empty. See [`append`](Self::append) for an example.
     pub fn trim_log(&self, first: u64) {
         self.keeper_of_log().change(Change::TrimLog(first));
     }
 
-    /// Returns this server's log. Reads see the entries of all earlier handlers, but only see the
-    /// current handler's entries after a [`commit`](Self::commit).
+    /// Returns this server's log. Reads include all entries that earlier handlers appended. Entries
+    /// appended by the current handler only become visible after a [`commit`](Self::commit).
     ///
     /// # Examples
     /// ```

@@ -18,18 +18,18 @@ use crate::durable::StoreError;
 /// [`Log::follow`](super::Log::follow).
 ///
 /// The stream waits if the store is unavailable, or if the server does not exist yet. The stream
-/// ends when its node stops. A follower that is not polled buffers about one page (256 entries or
-/// 1 MiB), and does not slow down the server or other followers.
+/// ends when its node stops. If the stream is not polled, it buffers about one page (256 entries or
+/// 1 MiB), and does not slow down the server or other readers.
 ///
 /// # Delivery
-/// Each entry is delivered once, in order, and only after it is stored, even if the server moves or
-/// crashes. A new entry arrives right after its commit, or within about a second if the
-/// notification is lost. A deletion is reported as [`LogError::Trimmed`], even if the follower has
-/// seen all entries.
+/// Each entry is delivered once, in order, and only after it is stored, even if the server crashes
+/// or moves to another node. A new entry arrives right after its commit, or within about a second
+/// if the commit notification is lost. If the server's state is deleted, the stream yields
+/// [`LogError::Trimmed`], even if it has already yielded every entry.
 ///
 /// # Errors
-/// The stream continues after [`LogError::Trimmed`] and [`LogError::Undecodable`]. If the key can't
-/// be encoded, [`LogError::Store`] is its only item.
+/// The stream continues after [`LogError::Trimmed`] and [`LogError::Undecodable`]. If the server's
+/// key can't be encoded, the stream yields a single [`LogError::Store`] and ends.
 ///
 /// # Examples
 /// `Chat` is the entity from the [`HasLog`] example, which logs strings.

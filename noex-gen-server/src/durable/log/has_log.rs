@@ -4,8 +4,8 @@ use noex_core::Wire;
 
 use crate::GenServer;
 
-/// A durable server with a log: numbered entries that are stored in the same commits as its state,
-/// but are not part of it.
+/// A durable server with a log. The log is a sequence of numbered entries that are committed
+/// together with the server's state, but are not part of the state.
 ///
 /// `#[noex::server(durable, log = Entry)]` implements this. A server that implements `GenServer` by
 /// hand also needs [`StateCodec::with_log`](crate::StateCodec::with_log).
@@ -34,7 +34,7 @@ use crate::GenServer;
     note = "add `durable` and `log = Entry`, with the type of its entries, to #[noex::server]"
 )]
 pub trait HasLog: GenServer {
-    /// The type of the entries. Entries have no format number, so this type must be able to decode
-    /// every stored entry.
+    /// The type of the entries. Entries are stored without a format version, so this type must be
+    /// able to decode every stored entry.
     type Entry: Wire;
 }

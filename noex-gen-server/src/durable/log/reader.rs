@@ -17,8 +17,9 @@ use crate::hosting::moving::cause_of;
 /// [`Context::log`](crate::Context::log).
 ///
 /// A `Log` reads from the store, so it works on any node and does not start the server. Entries are
-/// numbered consecutively from 1. A key without a state has an empty log. If a deleted key is used
-/// again, its numbering skips one number and then continues.
+/// numbered consecutively from 1. If no state is stored for a key, its log is empty. If a key is
+/// deleted and then used again, the entry numbers continue from where they left off, with a gap of
+/// one.
 ///
 /// # Examples
 /// `Chat` is the entity from the [`HasLog`] example, which logs strings.
@@ -46,12 +47,14 @@ pub struct Log<S> {
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum LogError {
-    /// The follower's next entry is missing: the next entries were trimmed, the state was deleted,
-    /// or the follower asked for the entries after a number that does not exist yet. The log has no
-    /// entry below `first`.
+    /// The entry that a [`Follow`] stream expected next is missing.
+    ///
+    /// This happens if the entry was trimmed, or if the server's state was deleted. It also happens
+    /// if the stream was asked to start after an entry number that does not exist yet. The log has
+    /// no entries numbered below `first`.
     #[error("the log goes on at entry {first}")]
     Trimmed {
-        /// The number of the entry that the follower gets next.
+        /// The entry number at which the stream resumes.
         first: u64,
     },
     /// This program can't decode an entry. The entries before and after it can still be read.
@@ -59,7 +62,7 @@ pub enum LogError {
     Undecodable {
         /// The number of the entry.
         number: u64,
-        /// A description that names the server, the key, the number and the cause.
+        /// An error message that includes the server, the key, the entry number and the cause.
         message: String,
     },
     /// The store is not responding, or the key can't be encoded.
@@ -77,9 +80,10 @@ impl<S: HasLog> Log<S> {
         Self { source, server }
     }
 
-    /// Returns the `count` entries before `number` with their numbers, newest first. Returns fewer
-    /// entries only at the beginning of the log. Pass `u64::MAX` to get the newest page. To get the
-    /// next older page, pass the number of the last entry in the result.
+    /// Returns up to `count` entries that precede entry `number`, newest first. Each entry is
+    /// paired with its number. The result is shorter than `count` only if it reaches the beginning
+    /// of the log. Pass `u64::MAX` to get the newest page. To get the next older page, pass the
+    /// number of the last entry in the result.
     ///
     /// # Errors
     /// Returns [`LogError::Store`], or [`LogError::Undecodable`] for the first entry that can't be
@@ -92,9 +96,10 @@ impl<S: HasLog> Log<S> {
         self.read(LogPosition::Before, number, count).await
     }
 
-    /// Returns the `count` entries after `number` with their numbers, oldest first. Returns fewer
-    /// entries only at the end of the log. Pass 0 for the first page. Trimmed and deleted entries
-    /// are skipped, in which case the first number is higher than `number + 1`.
+    /// Returns up to `count` entries that follow entry `number`, oldest first. Each entry is paired
+    /// with its number. The result is shorter than `count` only if it reaches the end of the log.
+    /// Pass 0 for the first page. Trimmed and deleted entries are skipped, in which case the first
+    /// number is higher than `number + 1`.
     ///
     /// # Errors
     /// Fails with the same errors as [`before`](Self::before).
@@ -124,8 +129,9 @@ impl<S: HasLog> Log<S> {
         self.read(LogPosition::After, number, count).await
     }
 
-    /// Returns the numbers of the stored entries. The end of the range is the number of the next
-    /// entry, so `log.follow(numbers.end - 1)` yields only new ones.
+    /// Returns the range of entry numbers that are currently stored. The end of the range is the
+    /// number that the next entry will get, so `log.follow(numbers.end - 1)` yields only new
+    /// entries.
     ///
     /// # Errors
     /// Returns [`LogError::Store`].
@@ -134,8 +140,9 @@ impl<S: HasLog> Log<S> {
         Ok(page.first..page.next)
     }
 
-    /// Returns a stream of the entries after `number`: the stored ones, and then each new one. Pass
-    /// 0 for all entries. See [`Follow`].
+    /// Returns a stream of the entries after entry `number`. The stream yields the stored entries
+    /// first, and then each new entry as it is committed. Pass 0 to get all entries. See
+    /// [`Follow`].
     pub fn follow(&self, number: u64) -> Follow<S> {
         Follow::new(self.source().map(LogSource::feed), number)
     }

@@ -7,17 +7,24 @@ use super::View;
 use crate::GenServer;
 use crate::versions::contained;
 
-/// A durable server with a view: a summary of its state, which is stored as JSON in the same
-/// commits, so that queries can find the server.
+/// A durable server with a view. A view is a summary of the server's state that queries can use to
+/// find the server. It is stored as JSON in the same commit as the state.
 ///
 /// Marking a method with `#[view]` implements this trait. A server that implements `GenServer` by
 /// hand also needs [`StateCodec::with_view`](crate::StateCodec::with_view).
 ///
-/// A view is *bad* if it panics, has a map with keys that are not strings or numbers, is nested
-/// more than 100 levels deep, is larger than 256 KiB, or is rejected by an index. A commit with a
-/// bad view is not stored, and its server exits. A stored state with a bad view still loads, and
-/// has the view `null` until a change gives it a good one. The character NUL is stored as U+FFFD,
-/// because PostgreSQL does not allow it in JSON.
+/// A view is invalid in any of these cases:
+///
+/// - Computing the view panics.
+/// - The view contains a map whose keys are not strings or numbers.
+/// - The view is nested more than 100 levels deep, or is larger than 256 KiB.
+/// - An index rejects the view.
+///
+/// If the view is invalid, the commit is not stored, and the server exits. A state that is already
+/// stored still loads even if its view is invalid. The view is then `null` until a state change
+/// produces a valid view.
+///
+/// The NUL character is stored as U+FFFD, because PostgreSQL does not allow it in JSON.
 ///
 /// # Examples
 /// ```
@@ -51,7 +58,7 @@ use crate::versions::contained;
     note = "add `#[view] fn view(&self) -> Summary` to its #[noex::server(durable)] block"
 )]
 pub trait HasView: GenServer {
-    /// The key of the entity, or `String` for the name of a server.
+    /// The type of the entity's key, or `String` for a named server.
     type Key: Wire;
     /// The type of the view.
     type View: Serialize;
