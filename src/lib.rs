@@ -316,15 +316,15 @@ pub use noex_gen_server::{
 /// }
 /// ```
 ///
-/// The node reads its configuration from the environment. These are the most common variables, and
-/// [`ClusterConfig::from_env`] describes the others:
+/// The node reads its configuration from the environment. These are the most common variables. See
+/// [`ClusterConfig::from_env`] for the other cluster settings.
 ///
 /// | variable | default | meaning |
 /// |---|---|---|
 /// | `NOEX_PORT` | 4369, or a free port | the port that other nodes connect to |
 /// | `NOEX_SEEDS` | none | the nodes to join, as a comma-separated list of `host:port` |
-/// | `NOEX_NAME` | the host name | the node's name |
-/// | `NOEX_SECRET` | none | the secret that the nodes share; needed for nodes on different machines |
+/// | `NOEX_NAME` | the value of `HOSTNAME`, or `noex` | the node's name |
+/// | `NOEX_SECRET` | none | the shared secret that nodes use to authenticate each other |
 /// | `NOEX_LISTEN` | `127.0.0.1`, or `0.0.0.0` with a secret | the address to listen on |
 /// | `RUST_LOG` | `info` | the log filter |
 ///

@@ -323,8 +323,8 @@ impl Node {
     /// A task spawned with `tokio::spawn` does not inherit the current node. Use
     /// [`spawn`](crate::spawn) instead.
     ///
-    /// If you call `within` from the handler of a durable server on another node, casts made inside
-    /// `future` are sent without waiting for that handler's commit.
+    /// If you call `within` from the handler of a durable server that belongs to a different node,
+    /// casts made inside `future` are sent without waiting for that handler's commit.
     ///
     /// # Examples
     /// See [`start_private`](Self::start_private).
@@ -563,8 +563,9 @@ impl Node {
     ///    finish (5 s).
     /// 3. Release the names, and stop the application (10 s).
     /// 4. Stop the remaining servers, newest first. If time runs short, slow servers of the same
-    ///    type are stopped concurrently. Linked children get whatever time is left after the other
-    ///    servers have stopped. Servers that are still running 16 s into the shutdown are killed.
+    ///    type are stopped concurrently. The node waits for linked children only for as long as
+    ///    the other servers can spare the time. Servers that are still running 16 s into the
+    ///    shutdown are killed.
     /// 5. Hand over the remaining entities and queued messages to the nodes that stay up. An entity
     ///    that is still in a callback 15 s into the shutdown is killed, but its mailbox is
     ///    preserved. Then wait until the other nodes have received the values that were published

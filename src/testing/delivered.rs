@@ -42,7 +42,7 @@ Hours of retries take processor time, so give such a job a short `give_up_after`
 ///
 /// # Panics
 /// Panics if the current node has no store, or if messages are still pending after five minutes.
-/// The panic message lists the receiver and the error of each pending message, and explains how to
+/// The panic message lists the receivers and errors of the pending messages, and explains how to
 /// test a longer outage.
 pub async fn delivered() {
     let node = LocalNode::current()

@@ -31,7 +31,7 @@ pub enum MessageKind {
     /// The state of another node changed.
     Node,
     /// A gossip message that is broadcast to all nodes. Each node delivers it to the process
-    /// registered under the target name.
+    /// registered under the given local name.
     Flood,
     /// A timer is due.
     Timer,

@@ -109,7 +109,7 @@ pub enum Info {
     /// [`LocalNode::monitor_nodes`](crate::LocalNode::monitor_nodes).
     Node(PeerEvent),
     /// A gossip message that is broadcast to all nodes. Each node delivers it to the process
-    /// registered under the target name. The message is dropped if the mailbox is full.
+    /// registered under the given local name. The message is dropped if the mailbox is full.
     Flood {
         /// The neighbour that sent the message.
         from: Creation,

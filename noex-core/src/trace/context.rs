@@ -115,8 +115,8 @@ impl TraceContext {
     /// entries are dropped.
     ///
     /// `value` can be any string that fits into 8,192 bytes. `key` can contain ASCII letters,
-    /// digits and punctuation such as `.`, `_` and `-`. If `key` contains an unsupported character,
-    /// the entry is not set.
+    /// digits and punctuation such as `.`, `_` and `-`. If `key` is not valid, the entry is not
+    /// set.
     #[must_use]
     pub fn with_baggage(self, key: &str, value: impl AsRef<str>) -> Self {
         self.changed(|fields| fields.baggage = with_member(&fields.baggage, key, value.as_ref()))

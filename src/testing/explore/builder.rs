@@ -172,9 +172,9 @@ impl<'a> Explore<'a> {
     /// You can import it from an earlier git tag of your library, or from a module whose servers
     /// use the same `protocol` names as the new ones.
     ///
-    /// Each version runs on its own node, and the two versions swap nodes in half of the runs. The
-    /// default [faults](Self::faults) are [`Fault::COMMON`]. Even if you choose other faults,
-    /// [`Fault::Deploy`] is always included.
+    /// The nodes that run your servers alternate between the two versions. Half of the runs start
+    /// with the versions swapped. The default [faults](Self::faults) are [`Fault::COMMON`]. Even if
+    /// you choose other faults, [`Fault::Deploy`] is always included.
     ///
     /// A run fails immediately if a node can't decode a state, a cast, a timer or a job. A state
     /// with a higher `format` than the node supports therefore also fails the run, unless the state
