@@ -455,9 +455,9 @@ impl ClusterConfig {
     /// Sets how much memory can be used by messages from other nodes that are waiting in this
     /// node's mailboxes. Default: an eighth of the container's or machine's memory.
     ///
-    /// The budget is split equally among the connected nodes, but each node gets between 24 and
-    /// 256 MiB. Once a sending node has used up its part of the budget, its calls wait, and its
-    /// casts fail with [`Full`](noex_core::CallError::Full).
+    /// The budget is split equally among the nodes that have an open connection to this node, but
+    /// each of them gets between 24 and 256 MiB. Once a sending node has used up its part of the
+    /// budget, its calls wait, and its casts fail with [`Full`](noex_core::CallError::Full).
     ///
     /// # Examples
     /// See [`ClusterConfig`].

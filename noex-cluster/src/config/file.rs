@@ -39,7 +39,7 @@ impl ClusterConfig {
     /// | `heartbeat_interval` | duration | [heartbeat period](Self::heartbeat_interval) | `"5s"` |
     /// | `miss_threshold` | number | [threshold](Self::miss_threshold) for missed heartbeats | 3 |
     /// | `behind_proxy` | boolean | whether nodes use a [proxy](Self::behind_proxy) | `false` |
-    /// | `counts_in_partition` | boolean | [partition vote](Self::counts_in_partition) | `true` |
+    /// | `counts_in_partition` | boolean | [node is counted](Self::counts_in_partition) | `true` |
     /// | `observers` | number | number of nodes that [monitor](Self::observers) each node | 8 |
     /// | `join_timeout` | duration | [timeout](Self::join_timeout) for joining | `"10s"` |
     /// | `session_idle_timeout` | duration | [idle timeout](Self::session_idle_timeout) | `"5m"` |

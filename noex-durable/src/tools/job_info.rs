@@ -25,9 +25,8 @@ pub struct JobInfo {
     /// The name and the value of each stored step, oldest first. Each value is human-readable text,
     /// truncated to 4 KiB. Steps beyond the first 256 KiB may be omitted.
     pub steps: Vec<(String, String)>,
-    /// The time until which the job is safe to retry. After this time, the job's step IDs may have
-    /// expired, so a retry can repeat the side effects of the next step. `None` until the first
-    /// attempt starts.
+    /// The time after which the job's step IDs may have expired. A retry after this time can repeat
+    /// the side effects of the next step. `None` until the first attempt starts.
     pub safe_until: Option<SystemTime>,
 }
 

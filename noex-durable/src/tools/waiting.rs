@@ -155,7 +155,7 @@ impl Store {
     /// This method waits a few seconds for the receivers, and then returns how many of the selected
     /// messages are parked. Messages that were handled in the meantime are not counted.
     ///
-    /// Side effects that an aborted handler caused outside the store, such as a request to another
+    /// Side effects that an aborted handler caused outside its commit, such as a request to another
     /// service, are not rolled back.
     ///
     /// # Errors

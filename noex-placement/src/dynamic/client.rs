@@ -188,8 +188,8 @@ impl<A: Wire> DynamicChildren<A> {
     }
 
     /// Returns the error from a child's most recent crash or failed start, even if the child has
-    /// since recovered. Returns `None` if no node has recorded a failure, or if there is no such
-    /// child.
+    /// since recovered. Returns `None` if no node running the supervisor knows of a failure, or if
+    /// there is no such child.
     ///
     /// Only the node on which the child failed remembers the error, so the error is lost when that
     /// node stops. Long errors are truncated. A node that runs noex 0.1.7 reports only failed

@@ -23,8 +23,9 @@ use crate::entity::table::Table;
 /// already queued. During a network partition, each side can have a server for the same key.
 ///
 /// If an entity's state is [movable](GenServer::STATE_CODEC), the entity can move to another node
-/// when a node joins or stops gracefully. If a node crashes, the states of its entities are lost,
-/// and each entity starts again on its next use. A durable state survives both moves and crashes.
+/// with its state when a node joins or stops gracefully. If a node crashes, the states of its
+/// entities are lost, and each entity starts again on its next use. A durable state survives both
+/// moves and crashes.
 ///
 /// # Examples
 /// ```

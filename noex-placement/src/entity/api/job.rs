@@ -79,7 +79,7 @@ impl<E: Entity> Job<E> {
     ///
     /// Regardless of what the job function returns, the attempt fails if it has already used
     /// `name`, if `work` panics, or if the stored value is not a `T`. If the value can't be encoded
-    /// or is larger than 2 MiB, the job is parked. A job with `give_up_after` gives up instead. The
+    /// or is larger than 2 MiB, the job is parked (or gives up, if it has `give_up_after`). The
     /// same happens if this step would take the job over 100,000 steps or 64 MiB of step values.
     pub fn step<T, X, W, F>(
         &self,
