@@ -26,9 +26,11 @@ const RECONNECT_DELAY: Duration = Duration::from_millis(50);
 /// takes over the name. The call fails with [`CallError::Draining`] if no new holder appears before
 /// the call's deadline.
 ///
-/// While a local `Supervisor` restarts the holder, the name is briefly free, and a call fails with
+/// While a local `Supervisor` restarts the holder, the name is unregistered, and a call fails with
 /// [`CallError::NoProcess`]. Use [`wait_for_holder`](Self::wait_for_holder) to wait for the new
-/// process. A call to a child of a `DistributedSupervisor` waits for the restart by itself.
+/// process. A call to a child of a `DistributedSupervisor` waits for the restart automatically. So
+/// does a call to a worker in that child's supervision tree, if the worker's supervisor uses
+/// `keep_global_names`.
 ///
 /// # Examples
 /// ```

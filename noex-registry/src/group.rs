@@ -168,8 +168,8 @@ impl<N: AsRef<str>> Group<N> {
     /// have reached the other nodes.
     ///
     /// The wait completes when every node that is currently up has either received the changes or
-    /// gone down. After that, a message sent to the group from any of those nodes reaches the new
-    /// members.
+    /// gone down. After that, a message sent to the group from any of those nodes is also addressed
+    /// to the new members.
     ///
     /// If a node is up but unreachable, this method keeps retrying until that node responds. Use
     /// [`tokio::time::timeout`] to limit the wait. This method returns immediately outside of a

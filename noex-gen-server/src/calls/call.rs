@@ -25,9 +25,9 @@ use crate::{Dest, GenServer};
 /// # Errors
 /// [`CallError`] says what happened, and whether the server may have handled the request.
 ///
-/// If you call a server by its cluster-wide name, and the server rejects the call because its node
-/// is stopping, the call waits for another process to take over the name. The call fails with
-/// [`CallError::Draining`] only if no process does so before the timeout.
+/// If you call a server by its cluster-wide name, and the server does not handle the call because
+/// its node is stopping, the call waits for another process to take over the name. The call fails
+/// with [`CallError::Draining`] only if no process does so before the timeout.
 ///
 /// A call to an entity, or to a child of a distributed supervisor, also waits for a lost connection
 /// to recover, and fails with [`CallError::NoConnection`] if the connection does not recover in

@@ -475,7 +475,7 @@ impl<S: GenServer> Context<S> {
     ///
     /// - The server's parent exits, or asks the server to exit. The parent is the process that the
     ///   server was linked to when it started.
-    /// - Another process takes over the server's cluster-wide name.
+    /// - The server loses its cluster-wide name to another process.
     ///
     /// # Examples
     /// A manager that survives the failure of a linked worker, and can kill a worker that hangs:

@@ -138,9 +138,9 @@ impl<S: GenServer> Context<S> {
     ///
     /// A failing alarm is retried with a backoff that grows from 1 s to 5 minutes.
     ///
-    /// If many alarms are due, the earliest ones fire first. Entities that are still handling their
-    /// alarms take up at most half of the node's entity `limit`. `Store::alarms` lists the alarms
-    /// that are set.
+    /// If many alarms are due, the earliest ones fire first. Entities that are handling their
+    /// alarms take up at most half of this entity type's `limit` on the node, not counting any that
+    /// take longer than 10 s. `Store::alarms` lists the alarms that are set.
     ///
     /// In new code, prefer a named timer: [`schedule`](Self::schedule).
     ///

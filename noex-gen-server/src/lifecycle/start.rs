@@ -330,7 +330,8 @@ impl<S: GenServer> Start<S> {
 
     /// Sets how long an [owned](Self::owned_by) child may take to handle its queued messages and
     /// run `terminate` before its parent kills it. The default is 4 s, or unlimited if the child is
-    /// a supervisor. The timeout excludes the time that the child spends stopping its own children.
+    /// a supervisor. The timeout excludes the time that the child spends stopping any children that
+    /// it owns.
     ///
     /// This has no effect on a server that is not owned. For the child of a supervisor, use
     /// `ChildSpec::shutdown`.

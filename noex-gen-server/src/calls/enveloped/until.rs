@@ -73,9 +73,9 @@ impl<S: GenServer, R: Send + 'static, D, F> Call<S, R, D, F> {
     /// reply. The handler must take `&self`, and must be read-only.
     ///
     /// Between commits, a waiting call does not access the store. A waiting call also prevents an
-    /// entity's idle timeout from expiring. However, a node that has reached its entity limit can
-    /// still stop the entity to make room for another. The caller then backs off for up to a second
-    /// before starting the entity again.
+    /// entity's idle timeout from expiring. However, a node that has reached its entity or memory
+    /// limit can still stop the entity to make room for another. The caller then backs off for up
+    /// to a second before starting the entity again.
     ///
     /// # Panics
     /// Panics if the call has already been polled.

@@ -35,8 +35,8 @@ const PAUSE_MAX: Duration = Duration::from_secs(2);
 /// After a snapshot, the client receives every pushed value in order, unless a new snapshot
 /// replaces those values. The client gets a new snapshot if the server restarts or moves to another
 /// node, if the connection between the nodes is lost, or if the client falls far behind. The
-/// `#[connect]` handler runs again for each snapshot, so it must not start tasks or other
-/// background work.
+/// `#[connect]` handler runs again for each snapshot, so it must not start any work, such as a
+/// task.
 ///
 /// # Examples
 /// ```

@@ -22,8 +22,8 @@ use crate::{Context, GenServer};
     note = "add a handler such as `#[connect] fn join(&self, user: String) -> Event`"
 )]
 pub trait HasConnections {
-    /// The label that identifies a connection. This is the type of the `#[connect]` handler's first
-    /// parameter, or `()` if there is none. Several connections can have the same label.
+    /// The label of a connection. This is the type of the `#[connect]` handler's first parameter,
+    /// or `()` if there is none. Several connections can have the same label.
     type Label: Ord + Clone + Wire;
     /// The type of the snapshot, and of the values that are pushed afterwards.
     type Value: Wire + Clone;
