@@ -13,9 +13,9 @@
 //!
 //! These features are built on the core:
 //!
-//! - **Durable [entities](entity).** noex runs one server for each order, account or room, and
-//!   keeps its state in a file or in PostgreSQL. An acknowledged change survives `kill -9`. Calls,
-//!   messages and timers can take effect exactly once.
+//! - **Durable [entities](entity).** noex runs one server per entity, such as an order or a chat
+//!   room, and keeps its state in a file or in PostgreSQL. An acknowledged change survives
+//!   `kill -9`. Calls, messages and timers can take effect exactly once.
 //! - **Background [jobs](job).** A job retries external work, such as a payment. The job is stored
 //!   in the same commit as its entity's state, so you don't need a separate queue.
 //! - **Fault-injection tests.** `explore`, in [`testing`], finds the crash, delay or lost reply
@@ -30,7 +30,7 @@
 //! tokio = { version = "1", features = ["full"] }
 //! ```
 //!
-//! For tests, also enable the features that [`testing`] lists.
+//! For tests, also enable the features listed in the [`testing`] module.
 //!
 //! # A `GenServer`, called from another node
 //!

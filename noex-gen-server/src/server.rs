@@ -332,8 +332,8 @@ pub trait GenServer: Sized + Send + 'static {
     /// Describes the state as a human-readable string, for
     /// [`Inspect::state`](crate::Inspect::state).
     ///
-    /// Returns `None` by default, because a state can contain secrets. `#[noex::server(debug)]`
-    /// implements it with the `Debug` output of the state.
+    /// Returns `None` by default, because the state may contain secrets. `#[noex::server(debug)]`
+    /// implements this method using the state's `Debug` output.
     ///
     /// # Examples
     /// See [`Inspect`](crate::Inspect).

@@ -452,8 +452,8 @@ impl ClusterConfig {
         self
     }
 
-    /// Sets how much memory can be used by messages from other nodes that are waiting in this
-    /// node's mailboxes. Default: an eighth of the container's or machine's memory.
+    /// Sets how much memory messages from other nodes can use while they wait in this node's
+    /// mailboxes. Default: an eighth of the container's or machine's memory.
     ///
     /// The budget is split equally among the nodes that have an open connection to this node, but
     /// each of them gets between 24 and 256 MiB. Once a sending node has used up its part of the

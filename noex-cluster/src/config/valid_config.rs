@@ -72,8 +72,8 @@ pub struct ValidConfig {
     /// The limit, in bytes, on the total size of the replies and other signals that are queued for
     /// sending to a single node.
     pub send_queue_size_max: usize,
-    /// The amount of memory, in bytes, that can be used by messages from other nodes that are
-    /// waiting in this node's mailboxes.
+    /// The amount of memory, in bytes, that messages from other nodes can use while they wait in
+    /// this node's mailboxes.
     pub memory_budget: usize,
 }
 

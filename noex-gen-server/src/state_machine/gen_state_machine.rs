@@ -95,8 +95,8 @@ pub trait GenStateMachine: Sized + Send + 'static {
     type Cast: Wire;
 
     /// Whether the machine receives an [`Event::Enter`] each time it enters a state. While handling
-    /// this event, the machine must not change state, or postpone or insert events. If it does, it
-    /// exits with an error. It may [repeat](Transition::repeat) the event.
+    /// this event, the machine is allowed to [repeat](Transition::repeat) the event. Changing
+    /// state, postponing an event or inserting one makes the machine exit with an error.
     const ENTER_CALLS: bool = false;
 
     /// Creates the data and the initial state.

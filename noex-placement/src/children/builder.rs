@@ -221,8 +221,8 @@ impl DistributedSupervisorBuilder {
     ///   also fails if every node that runs the supervisor has a share configured (see
     ///   `Node::set_share`). After such an error, the child may have run.
     /// - During a network partition, nodes that can't reach the child remove it instead of starting
-    ///   it again. Without a store, every side of the partition does this, so children that are
-    ///   still running are stopped when the partition heals.
+    ///   it again. Without a store, each side of the partition removes the other sides' children.
+    ///   When the partition heals, those children are stopped, even though they were still running.
     /// - A node that doesn't have this option set, such as one running noex 0.1.7, starts the child
     ///   again. Only rely on the option once it is set on every node that runs the supervisor.
     ///

@@ -70,8 +70,8 @@ impl LocalNode {
         Deadlocks(self.deadlock_reports().subscribers.subscribe())
     }
 
-    /// Sets whether this node breaks a deadlock by failing one of the calls involved with
-    /// [`CallError::Deadlock`](crate::CallError::Deadlock), even if none of those calls opted in.
+    /// Sets whether this node breaks a deadlock even if none of the calls involved opted in. If so,
+    /// one of those calls fails with [`CallError::Deadlock`](crate::CallError::Deadlock).
     /// Off by default.
     pub fn fail_on_deadlock(&self, fail: bool) {
         self.deadlock_reports()
