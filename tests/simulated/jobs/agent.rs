@@ -61,6 +61,8 @@ pub(crate) struct Run {
     pub(crate) job: JobId,
     pub(crate) attempt: u32,
     pub(crate) node: String,
+    /// The process of the function's queue, if the function has a rate.
+    pub(crate) queue: Option<Pid>,
     pub(crate) began: Instant,
     pub(crate) ended: Option<Instant>,
     store: Store,
@@ -207,6 +209,15 @@ impl Drop for Place {
     }
 }
 
+fn queue_with_rate(function: Function) -> Option<Pid> {
+    let name = match function {
+        Function::Paced => "noex.job:agent/paced/0",
+        Function::Metered => "noex.job:agent/metered/0",
+        _ => return None,
+    };
+    Node::current().unwrap().registry().whereis(name)
+}
+
 /// Returns the size of the values of all steps.
 async fn follow(
     function: Function,
@@ -220,6 +231,7 @@ async fn follow(
         job: job.id(),
         attempt: job.attempt(),
         node: run_name(&Node::current().unwrap()),
+        queue: queue_with_rate(function),
         began: Instant::now(),
         ended: None,
         store: Store::current().unwrap(),

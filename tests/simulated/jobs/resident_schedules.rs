@@ -247,13 +247,19 @@ impl Schedule {
         // A function may catch up on 50 ms of its rate, and commits differ in their time.
         let gap_min = interval.saturating_sub(millis(100));
         let is_early = |pair: &[Run]| pair[1].began - pair[0].began < gap_min;
+        // A queue can leave its node and return before another attempt begins.
+        let has_moved = |pair: &[Run]| {
+            let is_new =
+                matches!((pair[0].queue, pair[1].queue), (Some(old), Some(new)) if old != new);
+            is_new || pair[0].node != pair[1].node
+        };
         for three in runs.windows(3) {
-            let has_moved_twice = three[0].node != three[1].node && three[1].node != three[2].node;
+            let has_moved_twice = three.windows(2).all(has_moved);
             let time = three[2].began - three[0].began;
             assert!(has_moved_twice || time >= gap_min, "{three:?}");
         }
         for pair in runs.windows(2).filter(|pair| is_early(pair)) {
-            assert!(self.may_repeat || pair[0].node != pair[1].node, "{pair:?}");
+            assert!(self.may_repeat || has_moved(pair), "{pair:?}");
         }
     }
 }
