@@ -302,7 +302,7 @@ check_red() {
     elif [[ $code -eq 124 || $code -eq 137 ]]; then
         # The test waits for what was promised.
         say "$id" "red: $test does not end"
-    elif grep -q "^thread '.*$test'.* has overflowed its stack" "$log/$id.red.stderr"; then
+    elif grep -q '^thread .* has overflowed its stack' "$log/$id.red.stderr"; then
         # That aborts the program before it prints a result.
         say "$id" "red: $test overflows its stack"
     elif [[ $code -eq 0 ]] && said "$test" ok "$log/$id.red"; then
