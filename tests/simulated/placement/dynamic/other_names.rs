@@ -1,5 +1,6 @@
 //! The names that a dynamic child has besides its own.
 
+use futures_util::future::join_all;
 use noex::prelude::*;
 use noex::supervisor::StartChildError;
 use test_servers::lists::{millis, secs};
@@ -31,9 +32,16 @@ fn contract_c97_a_child_answers_under_all_its_names_as_soon_as_it_has_started() 
             for node in ["a", "b", "c", CALLER] {
                 for kind in ["alias", "tree", "kept"] {
                     let id = format!("{kind} {node}{round}");
-                    let call = || async { Global(&id).url().await };
+                    // The starting node gets the names before the reply anyway, so ask all nodes.
+                    let answers_everywhere = async || {
+                        let calls = ["a", "b", "c", CALLER]
+                            .map(|from| fleet.net.run_on(from, async { Global(&id).url().await }));
+                        for reply in join_all(calls).await {
+                            assert_eq!(reply, Ok(id.clone()));
+                        }
+                    };
                     fleet.start_on(node, &id, &id).await.unwrap();
-                    assert_eq!(fleet.net.run_on(node, call()).await, Ok(id.clone()));
+                    answers_everywhere().await;
 
                     let feeds = feeds();
                     fleet
@@ -41,7 +49,7 @@ fn contract_c97_a_child_answers_under_all_its_names_as_soon_as_it_has_started() 
                         .run_on(node, feeds.restart_child(&id))
                         .await
                         .unwrap();
-                    assert_eq!(fleet.net.run_on(node, call()).await, Ok(id.clone()));
+                    answers_everywhere().await;
                 }
             }
         }
