@@ -510,7 +510,7 @@ pub trait GenServer: Sized + Send + 'static {
     /// Dropping the future cancels the calls that have not been answered.
     ///
     /// # Examples
-    /// `Shard` is a server whose `size` call returns the number that it was started with.
+    /// `Shard` is a server. Its `size` call returns the number that it was started with.
     /// ```
     /// use std::time::Duration;
     ///

@@ -132,7 +132,7 @@ impl Store {
         Ok(kinds)
     }
 
-    /// Lists up to 1,000 stored states of servers whose protocol name is `kind`. To get the next
+    /// Lists up to 1,000 stored states of servers with the protocol name `kind`. To get the next
     /// page, pass the last entry as `after`.
     ///
     /// # Errors

@@ -58,7 +58,7 @@ pub struct MessageFilter {
 }
 
 impl MessageFilter {
-    /// Selects all messages and timers for the servers whose protocol name is `kind`, including the
+    /// Selects all messages and timers for the servers with the protocol name `kind`, including the
     /// timers that are not due yet.
     pub fn new(kind: &str) -> Self {
         Self {
@@ -123,7 +123,7 @@ impl MessageFilter {
         self.sender_kind(kind)
     }
 
-    /// Keeps only the messages from the servers whose protocol name is `kind`.
+    /// Keeps only the messages from the servers with the protocol name `kind`.
     pub fn sender_kind(mut self, kind: &str) -> Self {
         self.sender_kind = Some(kind.into());
         self

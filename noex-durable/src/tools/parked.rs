@@ -45,7 +45,7 @@ pub struct ParkedMessage {
 }
 
 impl Store {
-    /// Lists up to 256 parked messages and timers for the servers whose protocol name is `kind`,
+    /// Lists up to 256 parked messages and timers for the servers with the protocol name `kind`,
     /// ordered by receiver. To get the next page, pass the last entry as `after`. An empty page
     /// marks the end. [`backlog`](Self::backlog) shows which kinds have parked messages, and
     /// [`messages`](Self::messages) also lists messages that are not parked.

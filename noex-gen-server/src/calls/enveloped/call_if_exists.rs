@@ -30,7 +30,7 @@ use crate::{Call, Dest, GenServer};
 /// Dropping the future cancels the call. The entity skips the request if it is still queued.
 ///
 /// # Examples
-/// `Wallet` is a durable entity whose `deposit` call returns the new balance.
+/// `Wallet` is a durable entity. Its `deposit` call returns the new balance.
 /// ```
 /// use noex::prelude::*;
 /// # #[derive(Serialize, Deserialize)]

@@ -52,7 +52,7 @@ use crate::{Call, Dest, GenServer};
 /// most once.
 ///
 /// # Examples
-/// `Account` is a durable entity whose `deposit` call returns the new balance.
+/// `Account` is a durable entity. Its `deposit` call returns the new balance.
 /// ```
 /// use noex::prelude::*;
 /// # #[derive(Serialize, Deserialize)]
@@ -88,7 +88,7 @@ impl<S: GenServer, R: Send + 'static, D, F> Call<S, R, D, F> {
     /// Panics if the call has already been polled.
     ///
     /// # Examples
-    /// `Account` is a durable entity whose `deposit` call returns the new balance.
+    /// `Account` is a durable entity. Its `deposit` call returns the new balance.
     /// ```
     /// use noex::prelude::*;
     /// # #[derive(Serialize, Deserialize)]
@@ -126,7 +126,7 @@ impl<S: GenServer, R: Send + 'static, D, F> Call<S, R, D, F> {
     /// Panics if the call has already been polled.
     ///
     /// # Examples
-    /// `Account` is a durable entity whose `deposit` call returns the new balance.
+    /// `Account` is a durable entity. Its `deposit` call returns the new balance.
     /// ```
     /// use noex::prelude::*;
     /// # #[derive(Serialize, Deserialize)]

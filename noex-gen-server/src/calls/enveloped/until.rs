@@ -81,7 +81,7 @@ impl<S: GenServer, R: Send + 'static, D, F> Call<S, R, D, F> {
     /// Panics if the call has already been polled.
     ///
     /// # Examples
-    /// `Import` is a durable entity whose `percent` call returns its progress.
+    /// `Import` is a durable entity. Its `percent` call returns its progress.
     /// ```
     /// use std::time::Duration;
     ///

@@ -16,7 +16,7 @@ use crate::versions::contained;
 /// A view is invalid in any of these cases:
 ///
 /// - Computing the view panics.
-/// - The view contains a map whose keys are not strings or numbers.
+/// - The view contains a map with keys other than strings or numbers.
 /// - The view is nested more than 100 levels deep, or is larger than 256 KiB.
 /// - An index rejects the view.
 ///
