@@ -7,6 +7,7 @@ use std::future::ready;
 use std::sync::Arc;
 use std::time::Duration;
 
+use noex_core::log::Escaped;
 use noex_core::process::{Contained, catch};
 use noex_core::{CallError, EventKind, ExitReason, LocalNode, NodeId, Pid, report, task};
 use noex_gen_server::{HolderChange, StartError};
@@ -119,8 +120,11 @@ impl ChildSpec {
     ///
     /// With this setting, the closure is called again immediately, with the failed node removed
     /// from the list. The start only counts as failed if the closure then picks no node, or if the
-    /// child fails to start on every node that the closure picks. On later attempts, the child
-    /// waits on [standby](crate::ChildState::Standby) until the closure picks a node again.
+    /// child fails to start on every node that the closure picks.
+    ///
+    /// If the closure picks none of the remaining nodes on a later attempt, the child waits on
+    /// [standby](crate::ChildState::Standby). Meanwhile, the excluded nodes are retried after 1 s,
+    /// and then with a delay that doubles up to `period`. These retries don't count as restarts.
     ///
     /// An excluded node becomes eligible again as soon as it restarts. A node is not excluded if
     /// the child crashes after `init`. This setting has no effect on a local child.
@@ -191,6 +195,17 @@ pub(super) struct RemoteChild {
     failed_nodes: Option<Arc<Mutex<FailedNodes>>>,
 }
 
+/// Which nodes one attempt to start a child chooses from.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Turn {
+    /// The nodes that are not avoided, or else those whose retry is due.
+    First,
+    /// Only the nodes that are not avoided, because one of them has just failed.
+    Others,
+    /// All nodes, because the retry of the avoided ones is due.
+    Retry,
+}
+
 impl RemoteChild {
     /// Starts the child on the first chosen node that accepts it.
     pub(super) async fn start(
@@ -211,12 +226,17 @@ impl RemoteChild {
         };
 
         let mut excluded = BTreeSet::new();
-        let mut last_error = None;
-        while let Some(spawner) = self.choose_spawner(&node, &excluded)? {
+        let mut failures = Vec::new();
+        let mut turn = Turn::First;
+        while let Some(spawner) = self.choose_spawner(&node, &excluded, &mut turn)? {
             match Spawner::start_child(&node, spawner.creation(), &request).await {
                 Ok(ChildReply::Started(pid)) => {
                     // The child's own `Link` is lost if the session ends right after the reply.
                     node.link(parent, pid);
+                    if let Some(failed_nodes) = &self.failed_nodes {
+                        failed_nodes.lock().started(spawner);
+                    }
+                    self.report_avoided(&node, &request, &failures);
                     return Ok(pid);
                 }
                 Ok(ChildReply::NameTaken(holder)) => {
@@ -232,7 +252,10 @@ impl RemoteChild {
                     }
                     // The period can be shorter than this attempt.
                     excluded.insert(spawner);
-                    last_error = Some(error);
+                    failures.push((spawner, error));
+                    if turn == Turn::First {
+                        turn = Turn::Others;
+                    }
                 }
                 Ok(ChildReply::Stopping)
                 | Err(
@@ -248,13 +271,23 @@ impl RemoteChild {
             }
         }
 
-        if let Some(error) = last_error {
-            return Err(FailedStart::Other(error));
+        // From here on, `failed_nodes` decides when these nodes are tried again.
+        for (spawner, _) in &failures {
+            excluded.remove(spawner);
         }
         let cause = self.why_no_node(&node);
+        let error = match (failures.pop(), &self.failed_nodes) {
+            (Some((_, error)), Some(failed_nodes)) => {
+                if !failed_nodes.lock().failed_everywhere() {
+                    return Err(FailedStart::Other(error));
+                }
+                error
+            }
+            _ => StartError::Init(ExitReason::error(&cause)),
+        };
         let chosen = self.wait_for_node(node.clone(), parent, request.id, excluded);
         Err(FailedStart::Blocked(Blocked {
-            error: StartError::Init(ExitReason::error(&cause)),
+            error,
             cause,
             retry: Box::pin(task::within(&node, chosen)),
         }))
@@ -281,13 +314,11 @@ impl RemoteChild {
         }
 
         let error = error.to_string();
-        let period = failed_nodes.lock().period;
         let host = node.last_id_of(spawner.creation());
-        let supervisor = request.parent;
-        let child = &request.id;
-        report!(
-            warn, node, EventKind::ChildFailed, %supervisor, %child, host?, %error, ?period,
-            "child failed to start: it avoids that node for this period"
+        let host = host.as_ref().map(tracing::field::display);
+        noex_core::info!(
+            supervisor = %request.parent, child = %Escaped(&request.id), host,
+            error = %Escaped(&error), "child failed to start on this host: trying the next one, if any"
         );
         failed_nodes
             .lock()
@@ -295,23 +326,70 @@ impl RemoteChild {
         true
     }
 
-    /// Returns the spawner of the node that the user's closure picks.
+    /// Warns of the nodes that have failed before another one has started the child. If all nodes
+    /// fail, the cause is probably not theirs, and the supervisor reports a single failure.
+    fn report_avoided(
+        &self,
+        node: &LocalNode,
+        request: &ChildRequest,
+        failures: &[(Pid, StartError)],
+    ) {
+        let Some(failed_nodes) = &self.failed_nodes else {
+            return;
+        };
+        let period = failed_nodes.lock().period;
+        let supervisor = request.parent;
+        let child = &request.id;
+        for (spawner, error) in failures {
+            let host = node.last_id_of(spawner.creation());
+            report!(
+                warn, node, EventKind::ChildFailed, %supervisor, %child, host?, %error, ?period,
+                "child failed to start: it avoids that node for this period"
+            );
+        }
+    }
+
+    /// Returns the spawner of the node that the user's closure picks. The closure only gets the
+    /// avoided nodes if it picks none of the others, and their retry is due.
     fn choose_spawner(
         &self,
         node: &LocalNode,
         excluded: &BTreeSet<Pid>,
+        turn: &mut Turn,
     ) -> Result<Option<Pid>, FailedStart> {
         let mut spawners = self.spawners(node);
         spawners.retain(|_, spawner| !excluded.contains(spawner));
-        if let Some(failed_nodes) = &self.failed_nodes {
-            let mut failed_nodes = failed_nodes.lock();
-            failed_nodes.expire(Instant::now().into_std());
-            spawners.retain(|_, spawner| !failed_nodes.contains(*spawner));
+        let Some(failed_nodes) = &self.failed_nodes else {
+            return self.choose_among(spawners);
+        };
+        if *turn == Turn::Retry {
+            return self.choose_among(spawners);
         }
+
+        let now = Instant::now().into_std();
+        let mut others = spawners.clone();
+        let mut avoided = failed_nodes.lock();
+        avoided.expire(now);
+        others.retain(|_, spawner| !avoided.contains(*spawner));
+        drop(avoided);
+        if let Some(spawner) = self.choose_among(others)? {
+            return Ok(Some(spawner));
+        }
+
+        if *turn == Turn::First && failed_nodes.lock().stand_by(now) {
+            *turn = Turn::Retry;
+            return self.choose_among(spawners);
+        }
+        Ok(None)
+    }
+
+    fn choose_among(
+        &self,
+        mut spawners: BTreeMap<NodeId, Pid>,
+    ) -> Result<Option<Pid>, FailedStart> {
         if spawners.is_empty() {
             return Ok(None);
         }
-
         let nodes: Vec<NodeId> = spawners.keys().cloned().collect();
         match catch(|| (self.choose)(&nodes)) {
             Ok(chosen) => Ok(chosen.and_then(|id| spawners.remove(&id))),
@@ -359,12 +437,19 @@ impl RemoteChild {
                 excluded.clear();
             }
             // If the closure panics, the next start reports that.
-            if !matches!(self.choose_spawner(&node, &excluded), Ok(None)) {
+            let chosen = self.choose_spawner(&node, &excluded, &mut Turn::First);
+            if !matches!(chosen, Ok(None)) {
                 return;
             }
 
             if !has_warned && began.elapsed() >= WARNING_DELAY {
                 has_warned = true;
+                // Each retry begins a new wait, but one warning covers all of them.
+                if let Some(failed_nodes) = &self.failed_nodes
+                    && !failed_nodes.lock().take_warning()
+                {
+                    continue;
+                }
                 report!(
                     warn, node, EventKind::ChildFailed, %supervisor, %child,
                     protocol = self.protocol, cause = self.why_no_node(&node),

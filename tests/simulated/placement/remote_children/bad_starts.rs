@@ -3,13 +3,14 @@
 use noex::prelude::*;
 use noex::supervisor::ChildState;
 use noex::testing::{TestCluster, cluster};
+use noex_core::EventKind;
 use noex_supervisor::parts::{down_children, slow_starts};
 use test_servers::lists::secs;
-use tokio::time::sleep;
+use tokio::time::{Duration, Instant, sleep, timeout};
 
 use super::stage::{
-    Defect, ERROR, HOUR, Impatient, START_TIMEOUT, alive, end, local, pass_time, prefer, remote,
-    repair_nodes, script, set_defect, start,
+    Defect, ERROR, HOUR, Impatient, START_TIMEOUT, Stage, alive, end, local, pass_time, prefer,
+    remote, repair_nodes, script, set_defect, start,
 };
 
 fn avoiding(nodes: &'static str) -> ChildSpec {
@@ -79,6 +80,45 @@ async fn a_child_that_fails_on_all_its_nodes_is_down_until_one_of_them_works() {
     net.restart("c").await;
     sleep(secs(10)).await;
     assert_eq!(alive(), "x@c");
+}
+
+/// Returns the seconds after which a child runs again, if its `init` fails on all nodes for
+/// `outage`, and how many failures its supervisor's node has reported.
+async fn return_after(outage: Duration) -> (u64, u64) {
+    let net = cluster(6).await;
+    let child = remote(script("x"), "bcdef").avoid_failed_nodes(secs(60));
+    // The crash and the first failure on all nodes use up this limit.
+    start(&net, Supervisor::builder().intensity(2, HOUR).child(child)).await;
+    for node in ["b", "c", "d", "e", "f"] {
+        set_defect(node, Defect::Fails);
+    }
+    let began = Instant::now();
+    let crash = async { Stage::cast(Global("x"), ExitReason::error("a crash on purpose")) };
+    net.run_on("a", crash).await.unwrap();
+    sleep(outage).await;
+
+    repair_nodes();
+    let holder = timeout(secs(70), Global("x").wait_for_holder());
+    net.run_on("a", holder).await.unwrap().unwrap();
+    let seconds = began.elapsed().as_secs();
+    sleep(secs(1)).await;
+    assert_eq!(alive(), "x@b");
+    let failures = net.node("a").local().event_count(EventKind::ChildFailed);
+    (seconds, failures)
+}
+
+#[tokio::test(start_paused = true)]
+async fn contract_c96_a_child_that_avoids_all_nodes_is_back_soon_after_a_short_outage() {
+    assert_eq!(return_after(secs(1)).await, (1, 1));
+}
+
+#[tokio::test(start_paused = true)]
+async fn contract_c96_the_retries_of_avoided_nodes_back_off_and_are_not_counted() {
+    // The delays are 1, 2, 4, 8, 16 and 32 s, and then a minute each. The second event is the
+    // warning that the child has no node.
+    let (seconds, failures) = return_after(secs(640)).await;
+    assert!((663..=668).contains(&seconds), "{seconds}");
+    assert_eq!(failures, 2);
 }
 
 #[tokio::test(start_paused = true)]
