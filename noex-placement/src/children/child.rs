@@ -32,8 +32,9 @@ pub(super) struct Child {
     pub(super) taken: Option<Box<TakenName>>,
     /// Dropping it ends the wait of a start for a name, or for its claim in the store.
     pub(super) claiming: Option<oneshot::Sender<()>>,
-    /// The worker because of which this host has last given up the child, and when.
-    pub(super) failing_worker: Option<Box<(String, Instant)>>,
+    /// When this host has tried to give the child away because of a worker, if the child has not
+    /// started here since.
+    pub(super) given_up_at: Option<Instant>,
 }
 
 impl Child {
@@ -47,7 +48,7 @@ impl Child {
             has_no_parcel: false,
             taken: None,
             claiming: None,
-            failing_worker: None,
+            given_up_at: None,
         }
     }
 

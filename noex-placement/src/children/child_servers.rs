@@ -45,6 +45,8 @@ pub(super) struct Children {
     moves_all: bool,
     /// See [`DistributedSupervisorBuilder::move_after`].
     pub(super) move_after: Option<u32>,
+    /// See [`DistributedSupervisorBuilder::ignore_nested_workers`].
+    pub(super) ignores_nested_workers: bool,
     pub(super) workers: Option<Workers>,
     /// See [`DistributedSupervisorBuilder::list_name`].
     list_name: Option<Arc<str>>,
@@ -125,6 +127,7 @@ impl Children {
             outages: Outages::new(host, Some(Arc::clone(&builder.name))),
             supervisor: builder.name,
             move_after: builder.move_after,
+            ignores_nested_workers: builder.ignores_nested_workers,
             moves_all: builder.moves_all,
             workers: builder.workers,
             residences,
@@ -284,7 +287,8 @@ impl Servers for Children {
                 return Box::pin(ready(None));
             }
         };
-        let packed = local.pack(&self.node, state);
+        let tried = local.subtree.tried_nodes(&self.node);
+        let packed = local.pack(&self.node, state, tried);
         if local.subtree.plain_name().is_none() {
             return Box::pin(ready(packed));
         }

@@ -46,6 +46,9 @@ struct Parcel {
     /// The mailboxes of the workers below the child, by their kept names.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     workers: BTreeMap<Arc<str>, Vec<Carried>>,
+    /// The nodes that the child has left since one of its workers went down.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    tried: Vec<Creation>,
 }
 
 /// A decoded [`Parcel`].
@@ -57,6 +60,7 @@ pub(super) struct Arrival {
     pub(super) undecoded: Option<Bytes>,
     mail: Vec<Mail>,
     workers: BTreeMap<Arc<str>, Vec<Mail>>,
+    tried: Vec<Creation>,
 }
 
 impl Arrival {
@@ -85,6 +89,7 @@ impl Arrival {
         let mut arrival = Self {
             from: Some(parcel.from),
             undecoded: parcel.state,
+            tried: parcel.tried,
             ..Self::default()
         };
 
@@ -112,8 +117,10 @@ impl Arrival {
             state,
             mail,
             workers,
+            tried,
             undecoded: _,
         } = self;
+        subtree.continue_tour(node, tried);
         if let Some(from) = from {
             let all = mail.iter().chain(workers.values().flatten());
             for message in all.filter_map(Mail::to_message) {
@@ -161,10 +168,16 @@ impl LocalChild {
         bytes
     }
 
-    pub(super) fn pack(&mut self, node: &LocalNode, state: Option<Bytes>) -> Option<Bytes> {
+    pub(super) fn pack(
+        &mut self,
+        node: &LocalNode,
+        state: Option<Bytes>,
+        tried: Vec<Creation>,
+    ) -> Option<Bytes> {
         self.is_packed = true;
         let seats = self.subtree.seats();
-        if state.is_none() && seats.is_empty() && self.seat.lock().mail.is_empty() {
+        let has_mail = !seats.is_empty() || !self.seat.lock().mail.is_empty();
+        if state.is_none() && !has_mail && tried.is_empty() {
             return Some(Bytes::new());
         }
 
@@ -195,6 +208,7 @@ impl LocalChild {
             state,
             mail,
             workers,
+            tried,
         })
         .ok()
     }
@@ -267,7 +281,8 @@ impl LocalChild {
             None
         });
         self.fail(node, &CallError::Draining, |mail| !mail.is_cast());
-        if let Some(parcel) = self.pack(node, state)
+        // A parcel with only a tour would be reported as a lost state if no caretaker takes it.
+        if let Some(parcel) = self.pack(node, state, Vec::new())
             && !parcel.is_empty()
         {
             kept_on(node).keep(node, Key::of(&id), parcel);

@@ -133,7 +133,8 @@ impl Children {
                     worker, failures,
                     "worker keeps failing to start: its tree moves to another node, if one can run it"
                 );
-                child.failing_worker = Some(Box::new((worker, Instant::now())));
+                child.given_up_at = Some(Instant::now());
+                child.local().subtree.begin_tour();
                 let item = Arc::clone(item);
                 self.inputs
                     .push_back(plan::Input::WorkerKeepsFailing { item });

@@ -12,9 +12,7 @@ use noex_gen_server::StartError;
 use noex_gen_server::ending::Seat;
 use noex_gen_server::task::Task;
 use noex_registry::{Item, NameKeeper};
-use noex_supervisor::parts::{
-    FailedStart, PlacedSpec, Root, STREAK_MEMORY, Subtree, TakenName, watch_start,
-};
+use noex_supervisor::parts::{FailedStart, PlacedSpec, Root, Subtree, TakenName, watch_start};
 use tokio::sync::oneshot;
 use tokio::time::timeout;
 
@@ -140,15 +138,16 @@ impl Children {
         child.seat_arrival(&self.node);
         let spec = child.spec.clone();
         let is_dynamic = child.listed.is_some();
-        let failing_worker = child.failing_worker.as_deref().cloned();
+        let given_up_at = child.given_up_at.take();
         let local = child.local();
         let keeper = NameKeeper::new(&self.node, item);
         local.subtree.prepare_start(&keeper);
-        // If the tree comes back so soon, the worker probably fails on every node.
-        if let Some((worker, given_up_at)) = failing_worker {
-            local.subtree.excuse(worker, given_up_at + STREAK_MEMORY);
+        if let Some(given_up_at) = given_up_at {
+            local.subtree.came_back(given_up_at.into_std());
         }
-        if let Some(limit) = self.move_after {
+        if let Some(limit) = self.move_after
+            && !self.ignores_nested_workers
+        {
             watch_workers(&local.subtree, self.host, limit);
         }
         let root = Root::new(local.subtree.clone(), keeper);
@@ -222,9 +221,9 @@ impl Children {
     }
 }
 
-/// Tells `host` when a worker below a child has failed `limit` times in a row.
+/// Tells `host` when a worker below a child is down, and has failed `limit` times in a row.
 fn watch_workers(subtree: &Subtree, host: Pid, limit: u32) {
-    subtree.on_failed_restart(move |node, root, worker, failures| {
+    subtree.on_worker_down(move |node, root, worker, failures| {
         if failures >= limit {
             let worker = worker.to_owned();
             Event::InputFor(root, Input::WorkerKeepsFailing { worker, failures }).post(node, host);

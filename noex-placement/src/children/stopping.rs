@@ -41,6 +41,13 @@ impl Children {
         }
         if let Some(local) = &child.local {
             local.subtree.leave(Some(BACKLOG_NESTED));
+            if local.subtree.is_setting_out() {
+                noex_core::info!(
+                    target: LOG, item = %Escaped(item),
+                    "tree tries other nodes because a worker is down: each move restarts its other \
+                     workers, which lose their state; `ignore_nested_workers` prevents these moves"
+                );
+            }
             if let Some(name) = local.subtree.plain_name() {
                 noex_core::info!(
                     target: LOG, item = %Escaped(item), name = %Escaped(&name),

@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 /// A run of this length ends a streak.
-const GOOD_RUN: Duration = Duration::from_secs(5);
+pub(crate) const GOOD_RUN: Duration = Duration::from_secs(5);
 
 /// A shorter run does not interrupt an outage.
 const USEFUL_RUN: Duration = Duration::from_secs(1);

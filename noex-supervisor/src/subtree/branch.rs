@@ -9,6 +9,7 @@ use noex_registry::NameKeeper;
 use parking_lot::{Mutex, RwLock};
 
 use super::Subtree;
+use crate::Strategy;
 
 /// A distributed child, or a supervisor below it. Its descendants find it until it is dropped.
 #[derive(Debug)]
@@ -86,21 +87,31 @@ impl Branch {
         false
     }
 
-    /// Tells the host that a `child` of this supervisor has failed to start in a restart. Slow
+    /// Tells the host that a `child` of this supervisor is down, and has failed to start again. Slow
     /// failures never reach the restart limit, so the host would not learn of them otherwise.
-    pub(crate) fn restart_failed(&self, node: &LocalNode, child: &str, failures: u32) {
+    pub(crate) fn worker_down(&self, node: &LocalNode, child: &str, failures: u32) {
         let root = *self.line.last().expect("it has its own process");
-        self.subtree.restart_failed(node, root, child, failures);
+        self.subtree.worker_down(node, root, child, failures);
     }
 
-    /// Returns `true` if the tree has already left this node because of `child`, and has come back.
-    pub(crate) fn is_excused(&self, child: &str) -> bool {
-        self.subtree.is_excused(child)
+    /// Records whether this supervisor runs all the children that it should.
+    pub(crate) fn set_complete(&self, node: &LocalNode, is_complete: bool) {
+        self.subtree
+            .set_complete(node, &self.keeper, self.line[0], is_complete);
     }
 
-    /// Returns `true` if the distributed child stops to leave this node.
-    pub(crate) fn is_leaving(&self) -> bool {
-        self.subtree.is_leaving()
+    /// Returns `true` if this supervisor should start although a child fails to, because the tree
+    /// is on a [tour](super::tour).
+    pub(crate) fn excuses_failed_start(&self, strategy: Strategy) -> bool {
+        let is_root = self.line.len() == 1;
+        self.subtree
+            .excuses_failed_start(is_root && strategy == Strategy::OneForAll)
+    }
+
+    /// Returns `true` if the distributed child stops to leave this node, and the states of its
+    /// workers should be logged as lost. A tour only logs that for its first move.
+    pub(crate) fn leaves_states_behind(&self) -> bool {
+        self.subtree.is_leaving() && !self.subtree.is_visiting()
     }
 
     /// Logs that the state of a movable `child` of this supervisor stays behind.

@@ -1,7 +1,6 @@
 //! `Subtree`: the global names below a distributed child, and the messages that wait for them.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt;
 use std::mem;
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,15 +12,18 @@ use noex_registry::NameKeeper;
 use parking_lot::Mutex;
 use tokio::time::{Instant, timeout_at};
 
+use super::failing::{OnWorkerDown, now};
+use super::tour::Tour;
+
 /// How long workers have to exit after their supervisor was killed.
 const ORPHAN_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// What the host of a distributed child shares with the supervisors below that child.
 #[derive(Debug, Clone, Default)]
-pub struct Subtree(Arc<Mutex<State>>);
+pub struct Subtree(pub(super) Arc<Mutex<State>>);
 
 #[derive(Debug, Default)]
-struct State {
+pub(super) struct State {
     names: BTreeMap<Arc<str>, KeptName>,
     /// The names for which no running supervisor has a child.
     unused: BTreeSet<Arc<str>>,
@@ -30,20 +32,11 @@ struct State {
     is_leaving: bool,
     /// When stopping workers leave the rest of their messages to the next node.
     backlog_deadline: Option<Instant>,
-    on_failed_restart: Option<OnFailedRestart>,
-    /// A worker whose failures neither stop nor move the tree, and until when.
-    excused: Option<(String, Instant)>,
-}
-
-/// Gets the process of the distributed child, the id of a worker, and its consecutive failures.
-type FailedRestart = dyn Fn(&LocalNode, Pid, &str, u32) + Send + Sync;
-
-struct OnFailedRestart(Arc<FailedRestart>);
-
-impl fmt::Debug for OnFailedRestart {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("OnFailedRestart")
-    }
+    /// The process of the distributed child, until its workers have had the chance to take the
+    /// names that it has started with.
+    new_root: Option<Pid>,
+    pub(super) tour: Tour,
+    pub(super) on_worker_down: Option<OnWorkerDown>,
 }
 
 #[derive(Debug, Default)]
@@ -70,29 +63,20 @@ impl Subtree {
         state.is_leaving = false;
         state.plain_name = None;
         state.backlog_deadline = None;
+        state.new_root = None;
+        state.tour.starting(now());
         let names = state.names.keys().cloned().collect();
         drop(state);
         keeper.claim(names);
     }
 
-    /// Calls `notify` when a worker fails to start in a restart, with the process of the distributed
-    /// child, the worker's id, and the number of its consecutive failures.
-    pub fn on_failed_restart(
-        &self,
-        notify: impl Fn(&LocalNode, Pid, &str, u32) + Send + Sync + 'static,
-    ) {
-        self.0.lock().on_failed_restart = Some(OnFailedRestart(Arc::new(notify)));
-    }
-
-    /// Until then, the tree starts even if `worker` doesn't, and the worker's failed restarts are not
-    /// passed on.
-    pub fn excuse(&self, worker: String, until: Instant) {
-        self.0.lock().excused = Some((worker, until));
-    }
-
-    /// Retires the names that no worker has taken while the distributed child started as `root`.
+    /// Records that the distributed child has started as `root`.
     pub fn started(&self, node: &LocalNode, keeper: &NameKeeper, root: Pid) {
-        self.retire_unused(node, keeper, &|line| !line.contains(&root));
+        let mut state = self.0.lock();
+        state.tour.started(now());
+        state.new_root = Some(root);
+        drop(state);
+        self.retire_untaken(node, keeper);
     }
 
     /// Retires all names, because the distributed child is not restarted.
@@ -235,21 +219,21 @@ impl Subtree {
         orphans
     }
 
-    pub(super) fn restart_failed(&self, node: &LocalNode, root: Pid, worker: &str, failures: u32) {
-        if self.is_excused(worker) {
-            return;
-        }
-        let notify = match &self.0.lock().on_failed_restart {
-            Some(OnFailedRestart(notify)) => Arc::clone(notify),
-            None => return,
-        };
-        notify(node, root, worker, failures);
-    }
-
-    pub(super) fn is_excused(&self, worker: &str) -> bool {
-        let state = self.0.lock();
-        let excused = state.excused.as_ref();
-        excused.is_some_and(|(id, until)| id == worker && Instant::now() < *until)
+    /// Records whether `supervisor` runs all the children that it should.
+    pub(super) fn set_complete(
+        &self,
+        node: &LocalNode,
+        keeper: &NameKeeper,
+        supervisor: Pid,
+        is_complete: bool,
+    ) {
+        let is_alive = |pid| node.is_alive(pid);
+        let mut state = self.0.lock();
+        state
+            .tour
+            .set_complete(supervisor, is_complete, is_alive, now());
+        drop(state);
+        self.retire_untaken(node, keeper);
     }
 
     pub(super) fn is_leaving(&self) -> bool {
@@ -258,6 +242,20 @@ impl Subtree {
 
     pub(super) fn backlog_deadline(&self) -> Option<Instant> {
         self.0.lock().backlog_deadline
+    }
+
+    /// Retires the names that no worker has taken since the distributed child began to start. In a
+    /// tour, this waits for the workers that come after a failing one.
+    fn retire_untaken(&self, node: &LocalNode, keeper: &NameKeeper) {
+        let mut state = self.0.lock();
+        if state.tour.lacks_workers() {
+            return;
+        }
+        let Some(root) = state.new_root.take() else {
+            return;
+        };
+        drop(state);
+        self.retire_unused(node, keeper, &|line| !line.contains(&root));
     }
 
     fn remove(&self, name: &str) -> Vec<Mail> {

@@ -65,11 +65,7 @@ impl Machine {
                 }
             }
             Input::StartFailed(error) => self.start_failed(error, now),
-            Input::StartPostponed => {
-                if let Some(Step::Start(id)) = self.in_flight.take() {
-                    self.postpone(id, now);
-                }
-            }
+            Input::StartExcused => self.start_excused(now),
             Input::Stopped => self.stopped(),
             Input::DrainFailed(reason) => self.drain_failed(&reason, now),
             Input::Exited { pid, reason } => self.exited(pid, &reason, now),
@@ -217,6 +213,7 @@ impl Machine {
             child.is_taking_over = false;
             child.has_free_restart = false;
             child.predates_last_loss = false;
+            child.is_excused = false;
             child.has_mailbox = self.rules.keeps_mailboxes;
             child.spec.started();
         }
@@ -280,6 +277,7 @@ impl Machine {
             Work::Starting => {
                 self.end(giving_up::not_started(&id, &error));
             }
+            Work::Restarting(_) if self.is_temporary(&id) => self.child_finished(&id),
             Work::Restarting(first) => {
                 let first = Arc::clone(first);
                 if first != id && self.state(&first) == Some(ChildState::Restarting) {
@@ -289,11 +287,7 @@ impl Machine {
                 }
                 self.steps.clear();
                 self.work = Work::Idle;
-                if self.is_temporary(&id) {
-                    self.child_finished(&id);
-                } else {
-                    self.postpone(id, now);
-                }
+                self.postpone(id, now);
             }
             Work::Requested(request) => {
                 if *request == Request::Start {
@@ -434,7 +428,7 @@ impl Machine {
         }
     }
 
-    fn is_temporary(&self, id: &str) -> bool {
+    pub(super) fn is_temporary(&self, id: &str) -> bool {
         self.children
             .find(id)
             .is_some_and(|child| child.spec.restart == Restart::Temporary)
@@ -443,7 +437,7 @@ impl Machine {
     /// Schedules a restart for later. This is needed if a restart delay applies, if the previous
     /// attempt has failed, or if other work is in progress. Restarts that are already due run
     /// first.
-    fn postpone(&mut self, id: ChildId, now: Instant) {
+    pub(super) fn postpone(&mut self, id: ChildId, now: Instant) {
         self.children.set_state(&id, ChildState::Restarting);
         let Some(child) = self.children.find_mut(&id) else {
             return;
@@ -466,8 +460,10 @@ impl Machine {
         };
         let id_of = |child: &&Child| Arc::clone(&child.spec.id);
         let running = |child: &&&Child| child.state.pid().is_some();
-        let starts = |child: &&&Child| {
-            child.spec.restart != Restart::Temporary && child.state != ChildState::Standby
+        let starts = |child: &&&Child| match child.spec.restart {
+            // A temporary child is only listed as stopped if it has waited for an excused one.
+            Restart::Temporary => child.state == ChildState::Stopped,
+            Restart::Permanent | Restart::Transient => child.state != ChildState::Standby,
         };
         let stops = affected.iter().rev().filter(running).map(id_of);
         let starts = affected.iter().filter(starts).map(id_of);
@@ -602,8 +598,8 @@ pub(super) enum Input {
     NameReleased(ChildId),
     /// The start in progress has failed.
     StartFailed(StartError),
-    /// The start in progress has failed. The later children start, and this one is restarted.
-    StartPostponed,
+    /// The start in progress has failed, but the supervisor [starts anyway](super::excused).
+    StartExcused,
     /// The stop in progress is complete.
     Stopped,
     /// The stop in progress is complete, but the child has failed with this reason. It has left

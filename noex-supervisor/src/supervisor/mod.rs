@@ -9,6 +9,7 @@ mod machine;
 mod lost_node;
 mod giving_up;
 mod nested_start;
+mod excused;
 mod kept_child;
 mod notices;
 mod shell;

@@ -30,13 +30,13 @@ use super::lost_node::LossWindow;
 use super::machine::{AfterExit, Input, Machine, Output, SupervisorKind, WaitingMail, Work};
 use super::notices::{ChildNotice, Notices};
 use super::taken_name::{FailedStart, TakenName};
+use crate::Shutdown;
 use crate::machine_timer::{MachineTimer, Tick};
 use crate::outages::{Failure, Outages, SLOW_START, watch_start};
 use crate::root_failure::gave_up;
 use crate::stop_child::{stop_child, stop_children_with};
 use crate::subtree::{Branch, NestedStart, Worker};
 use crate::tasks::Tasks;
-use crate::{Shutdown, Strategy};
 
 /// The process of a supervisor. It runs the supervisor's machine, and performs the outputs.
 #[derive(Debug)]
@@ -213,6 +213,9 @@ impl Shell {
         let mut outcome = Outcome::default();
         // The starts and stops that have to wait, the innermost last.
         let mut waiting: Vec<Waiting> = Vec::new();
+        if matches!(self.machine.work, Work::Restarting(_)) {
+            self.set_complete(false);
+        }
         loop {
             let Some(output) = self.machine.poll_output() else {
                 self.end_reservations();
@@ -295,6 +298,9 @@ impl Shell {
             self.kept.values_mut().for_each(KeptChild::stop_watching);
         }
         self.timer.set(self.machine.poll_timeout());
+        if self.machine.work == Work::Idle {
+            self.set_complete(self.machine.poll_timeout().is_none());
+        }
         self.retire_unused_names();
         outcome
     }
@@ -530,6 +536,15 @@ impl Shell {
         }
     }
 
+    /// Tells the enclosing distributed child whether no child of this supervisor awaits a restart.
+    fn set_complete(&self, is_complete: bool) {
+        if let Some(branch) = &self.branch
+            && self.machine.rules.kind == SupervisorKind::Static
+        {
+            branch.set_complete(&self.node, is_complete);
+        }
+    }
+
     /// Gives up the global names that ended supervisors have left, unless a restart is due.
     fn retire_unused_names(&self) {
         if let Some(branch) = &self.branch
@@ -545,7 +560,7 @@ impl Shell {
     /// Logs the movable children once, if this supervisor ends because its tree leaves the node.
     fn report_lost_states(&mut self) {
         let Some(branch) = &self.branch else { return };
-        if self.has_reported_states || !branch.is_leaving() {
+        if self.has_reported_states || !branch.leaves_states_behind() {
             return;
         }
         self.has_reported_states = true;
@@ -588,8 +603,9 @@ impl Shell {
                 && matches!(self.machine.work, Work::Restarting(_))
                 && let Some(found) = self.children().find(child)
                 && !found.spec.is_remote()
+                && self.outages.is_down(child)
             {
-                branch.restart_failed(&self.node, child, failures);
+                branch.worker_down(&self.node, child, failures);
             }
         }
     }
@@ -644,8 +660,11 @@ impl Shell {
                 Input::StartFailed(error)
             }
             Err(FailedStart::Other(error)) => {
-                let is_postponed = self.can_start_without(child);
-                let next = if is_postponed {
+                let is_excused = self.excuses_failed_start();
+                let is_restart = is_excused || matches!(self.machine.work, Work::Restarting(_));
+                let next = if is_restart && self.machine.is_temporary(child) {
+                    "not restarting it"
+                } else if is_excused {
                     "trying again"
                 } else {
                     self.machine.work.after_failed_start()
@@ -655,8 +674,8 @@ impl Shell {
                     error = error.to_string(),
                     "child failed to start: {next}"
                 );
-                if is_postponed {
-                    Input::StartPostponed
+                if is_excused {
+                    Input::StartExcused
                 } else {
                     Input::StartFailed(error)
                 }
@@ -664,13 +683,13 @@ impl Shell {
         }
     }
 
-    /// Returns `true` if this supervisor is starting, and its other children ran without `child`
-    /// before the tree left this node in vain.
-    fn can_start_without(&self, child: &str) -> bool {
-        let is_excused = |branch: &Arc<Branch>| branch.is_excused(child);
+    /// Returns `true` if this supervisor is starting, and should do so without a child that fails.
+    fn excuses_failed_start(&self) -> bool {
+        let Some(branch) = &self.branch else {
+            return false;
+        };
         self.machine.work == Work::Starting
-            && self.machine.rules.strategy == Strategy::OneForOne
-            && self.branch.as_ref().is_some_and(is_excused)
+            && branch.excuses_failed_start(self.machine.rules.strategy)
     }
 }
 

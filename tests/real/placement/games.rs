@@ -238,6 +238,46 @@ async fn contract_c96_a_tree_leaves_a_process_in_which_its_worker_fails_slowly()
 }
 
 #[tokio::test]
+#[ignore = "takes long: the tree waits on each node"]
+async fn contract_c96_a_tree_whose_worker_fails_in_every_process_comes_back_and_stays() {
+    let program = example("test_store_node");
+    tour(&program, &[&program, &program]).await;
+}
+
+/// Starts a tree on a host that runs `first`, and then breaks its worker on all hosts.
+pub(crate) async fn tour(first: &Path, others: &[&Path]) {
+    let mut arena = Arena::new(first);
+    let home = arena.join(first, PLAIN);
+    assert_eq!(arena.start("patient"), home);
+    let others = Vec::from_iter(others.iter().map(|program| arena.join(program, PLAIN)));
+    for host in arena.hosts.values() {
+        ask(host, "break 0");
+    }
+    arena.ask("crash patient");
+
+    let starts = |host: &String| arena.hosts[host].output().lines_with(&["started"]).len();
+    eventually_within(TIMEOUT, "the tree tries each host", async || {
+        others.iter().all(|host| starts(host) > 0)
+    })
+    .await;
+    // The worker fails for longer than it did before the first move.
+    let before = starts(&home);
+    eventually_within(TIMEOUT, "the tree stays", async || {
+        starts(&home) >= before + 6
+    })
+    .await;
+    for host in &others {
+        assert!(starts(host) <= 4, "{host}");
+    }
+
+    ask(&arena.hosts[&home], "break");
+    eventually_within(TIMEOUT, "the worker recovers", async || {
+        arena.ask("place patient") == home
+    })
+    .await;
+}
+
+#[tokio::test]
 #[ignore = "takes long: a node is frozen for some seconds"]
 async fn contract_c96_a_frozen_process_reorders_no_cast() {
     let program = example("test_store_node");

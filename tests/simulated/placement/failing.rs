@@ -306,19 +306,18 @@ async fn crash_worker_beside(
 
 #[tokio::test(start_paused = true)]
 async fn contract_c96_a_tree_moves_however_slowly_its_worker_fails_to_start() {
-    for (health, timeout, delay) in [
-        (Health::Fails(secs(2)), None, secs(0)),
-        (Health::Slow(secs(9_999)), Some(secs(3)), secs(0)),
-        (BROKEN, None, secs(1)),
+    // The last number is that of the attempts until the worker has failed for 5 s. Without a delay,
+    // one more attempt begins before the move does.
+    for (health, timeout, delay, attempts) in [
+        (Health::Fails(secs(2)), None, secs(0), 4 + 1),
+        (Health::Slow(secs(9_999)), Some(secs(3)), secs(0), 3 + 1),
+        (BROKEN, None, secs(1), 5),
     ] {
         let (net, ward) = crash_worker(health, timeout, delay).await;
         sleep(secs(20)).await;
-        let starts = ward.take_starts();
-        // One more attempt can begin before the move does.
-        assert!(
-            starts.len() <= 5 && starts.last().unwrap() == "b",
-            "{starts:?}"
-        );
+        let mut expected = vec!["a"; attempts];
+        expected.push("b");
+        assert_eq!(ward.take_starts(), expected, "{health:?}");
         let call = async { Global("worker").node_name().await };
         assert_eq!(net.run_on("a", call).await.unwrap(), "b");
         assert_eq!(down(&net, &["a", "b"]), [""; 0]);

@@ -19,6 +19,7 @@
 mod supervisors;
 mod full_mailbox;
 mod failing;
+mod tours;
 mod singleton;
 mod nested;
 mod asking;
