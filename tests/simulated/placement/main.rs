@@ -26,6 +26,7 @@ mod asking;
 mod remote_start;
 mod remote_children;
 mod tree_schedules;
+mod options;
 mod dynamic;
 mod ended_names;
 mod dynamic_basics;

@@ -35,7 +35,7 @@ const PARTS: [Part; 4] = [
         targets: "--test placement --test publishing --test presence --test connections",
         // The skipped modules simulate the most time.
         filters: "contract_ --skip schedules:: --skip dynamic::bystanders:: \
-                  --skip dynamic::partitions:: --skip dynamic::failures::",
+                  --skip dynamic::partitions:: --skip dynamic::failures:: --skip options::",
     },
     Part {
         title: "the main promises of jobs and of handovers, on simulated nodes",

@@ -1,0 +1,160 @@
+//! The prices of options: each harm that is accepted, with the guide's sentence that states it.
+
+use std::fs;
+
+use noex::supervisor::Strategy;
+use test_servers::lists::{millis, secs};
+
+use super::harm::Harm;
+use super::program::{AVOIDED_FOR, HOSTS, Kind, Program, RESTART_DELAY, Setting};
+use super::run::{Fate, Fault};
+
+/// A harm that `program` would have been spared without `option`.
+#[derive(Debug)]
+pub(super) struct Case<'a> {
+    pub(super) option: Setting,
+    pub(super) program: &'a Program,
+    pub(super) fault: Fault,
+    pub(super) child: Option<&'a Fate>,
+    pub(super) harm: Harm,
+    /// Whether a supervisor has only given up in the run without the option.
+    pub(super) has_saved_supervisor: bool,
+}
+
+impl Case<'_> {
+    pub(super) fn is_stated(&self) -> bool {
+        PRICES.iter().any(|price| (price.covers)(self))
+    }
+
+    /// Returns `true` if the option makes a tree try all nodes.
+    fn is_tour(&self) -> bool {
+        self.option == Setting::MoveAfter
+            && self.program.kind == Kind::Tree
+            && !self.program.has(Setting::IgnoreNestedWorkers)
+            && matches!(self.fault, Fault::DatabaseDown(seconds) if seconds >= 5)
+    }
+}
+
+struct Price {
+    page: &'static str,
+    sentence: &'static str,
+    covers: fn(&Case<'_>) -> bool,
+}
+
+const PRICES: &[Price] = &[
+    Price {
+        page: "distributed-supervision.md",
+        sentence: "Each move restarts the healthy workers, so they lose any state that is not durable.",
+        covers: |case| {
+            case.is_tour()
+                && match case.harm {
+                    Harm::LostStates(more) => more <= HOSTS.len(),
+                    Harm::Alert(name) => name == "NoexStateLost",
+                    _ => false,
+                }
+        },
+    },
+    Price {
+        page: "distributed-supervision.md",
+        sentence: "They are away while the tree stops and starts, which includes any failing `init` \
+                   that comes before theirs.",
+        covers: |case| {
+            // The attempt that the move waits for, and one start of each writer.
+            let mut one_move = 3 * case.program.connect_timeout() + millis(100);
+            if case.program.strategy() == Strategy::OneForAll {
+                // The backoff of the three failures.
+                one_move += millis(700);
+            }
+            case.is_tour()
+                && matches!(case.harm, Harm::Away(longer) if longer <= one_move * HOSTS.len() as u32)
+        },
+    },
+    Price {
+        page: "distributed-supervision.md",
+        sentence: "Each node has its own backoff, so a child that fails on all nodes is started more \
+                   often than without the option, which can fire `NoexChildrenRestart`.",
+        covers: |case| {
+            case.option == Setting::MoveAfter
+                && matches!(case.fault, Fault::DatabaseDown(_))
+                && matches!(case.harm, Harm::Alert("NoexChildrenRestart"))
+        },
+    },
+    Price {
+        page: "distributed-supervision.md",
+        sentence: "a child that has been failing for 5 s is [reported as down]",
+        // The children of a supervisor that has given up are not down, but gone.
+        covers: |case| {
+            case.has_saved_supervisor && matches!(case.harm, Harm::Alert("NoexChildDown"))
+        },
+    },
+    Price {
+        page: "supervision.md",
+        sentence: "A restart can therefore come up to `max` later than it would have been possible, \
+                   also for the siblings that the strategy restarts with the child.",
+        covers: |case| {
+            case.option == Setting::RestartDelay
+                && case
+                    .harm
+                    .delay()
+                    .is_some_and(|delay| delay <= RESTART_DELAY.max)
+        },
+    },
+    Price {
+        page: "trees-across-nodes.md",
+        sentence: "The nodes are tried one after another, so if `init` fails slowly on all of them, \
+                   each attempt keeps the supervisor waiting for that much longer.",
+        covers: |case| {
+            let other_nodes = case.program.connect_timeout() * (HOSTS.len() as u32 - 1);
+            case.option == Setting::AvoidFailedNodes
+                && matches!(case.fault, Fault::DatabaseDown(_))
+                && case.harm.delay().is_some_and(|delay| delay <= other_nodes)
+        },
+    },
+    Price {
+        page: "trees-across-nodes.md",
+        sentence: "So after an outage of all nodes, the child can stay down for about as long again, \
+                   but no longer than the period.",
+        covers: |case| {
+            let Fault::DatabaseDown(seconds) = case.fault else {
+                return false;
+            };
+            let limit = secs(seconds).min(AVOIDED_FOR);
+            case.option == Setting::AvoidFailedNodes
+                && matches!(case.harm, Harm::Late(by) if by <= limit)
+        },
+    },
+    Price {
+        page: "distributed-supervision.md",
+        sentence: "They start over from `init` on the new node.",
+        // `at_most_once` keeps the tasks in place, so rebalancing moves other children instead.
+        covers: |case| {
+            case.program.has(Setting::Rebalance)
+                && matches!(case.option, Setting::Rebalance | Setting::AtMostOnce)
+                && matches!(case.fault, Fault::CutOff { .. })
+                && matches!(case.harm, Harm::LostStates(1))
+        },
+    },
+    Price {
+        page: "children-at-run-time.md",
+        sentence: "The child keeps running if it is on the side that continues, and is removed \
+                   otherwise.",
+        covers: |case| {
+            case.option == Setting::AtMostOnce
+                && case.fault == Fault::CutOff { has_store: true }
+                && matches!(case.harm, Harm::Away(_))
+                && case
+                    .child
+                    .is_some_and(|child| child.was_cut_off && child.id.starts_with("task"))
+        },
+    },
+];
+
+#[test]
+fn the_guide_states_each_price() {
+    for Price { page, sentence, .. } in PRICES {
+        let path = format!("{}/../docs/guide/{page}", env!("CARGO_MANIFEST_DIR"));
+        let text = fs::read_to_string(path).unwrap();
+        let text = Vec::from_iter(text.split_whitespace()).join(" ");
+        assert!(text.contains(sentence), "{page}: {sentence}");
+    }
+}
