@@ -254,6 +254,8 @@ kinds! {
     /// A server has no handler for a linked process's failure, or for a message from one of its own
     /// timers.
     InfoUnhandled = "info_unhandled",
+    /// Another database server was promoted, but this node still writes to the earlier primary.
+    NewerPrimary = "newer_primary",
 }
 
 /// An event that occurred on a node.
