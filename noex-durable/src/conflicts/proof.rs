@@ -16,8 +16,7 @@ pub(super) struct LeaseReport {
     pub(super) live: Vec<LeaseId>,
     /// Some leases that were renewed before that.
     pub(super) earlier: Vec<LeaseId>,
-    /// `None` if the node has never renewed a lease in a database, or runs release 0.1.7.
-    #[serde(default)]
+    /// `None` if the node has never renewed a lease in a database.
     pub(super) location: Option<Location>,
 }
 
