@@ -64,21 +64,30 @@ impl Conflict {
     }
 
     /// Says why a node can't choose, and what to do.
-    pub(super) fn explain(&self, address: &Address) -> String {
-        let servers = self.describe(address);
+    pub(super) fn explain(
+        &self,
+        address: &Address,
+        precedes: impl Fn(&Server, &Server) -> bool,
+    ) -> String {
+        let servers = self.describe(address, precedes);
         format!("several servers accept writes to this store: {servers}; {REMEDY}")
     }
 
-    /// Lists the servers, with what an operator needs in order to choose one.
-    pub(super) fn describe(&self, address: &Address) -> String {
+    /// Lists the servers, with what an operator needs in order to choose one. `precedes` says whether
+    /// its first argument became a primary before the second.
+    pub(super) fn describe(
+        &self,
+        address: &Address,
+        precedes: impl Fn(&Server, &Server) -> bool,
+    ) -> String {
         let mut parts = Vec::new();
         for (server, activity) in self.servers.iter().zip(&self.activities) {
             let usage = match activity {
                 LeaseActivity::Idle => "no node uses it",
                 LeaseActivity::Renewed { .. } => "nodes use it",
             };
-            let is_latest = self.servers.iter().any(|other| other.precedes(server))
-                && !self.servers.iter().any(|other| server.precedes(other));
+            let is_latest = self.servers.iter().any(|other| precedes(other, server))
+                && !self.servers.iter().any(|other| precedes(server, other));
             let promotion = if is_latest { ", promoted last" } else { "" };
             let host = address.host_name(server.host);
             parts.push(format!("{host} ({usage}{promotion})"));
@@ -110,7 +119,10 @@ pub(super) async fn keep_only(mut connections: Vec<Connection>, position: usize)
     kept
 }
 
-async fn read_leases(connection: &Connection, tables: &Tables) -> Result<Beats, BackendError> {
+pub(super) async fn read_leases(
+    connection: &Connection,
+    tables: &Tables,
+) -> Result<Beats, BackendError> {
     let rows = connection
         .query(tables, &LEASES, &[], LOGIN_TIME_MAX)
         .await?;

@@ -10,7 +10,7 @@ use noex_durable::backend::BackendError;
 use parking_lot::Mutex;
 use tokio::runtime::Handle;
 use tokio::task::JoinHandle;
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 use tokio_postgres::error::SqlState;
 use tokio_postgres::types::{FromSql, ToSql, Type};
 use tokio_postgres::{AsyncMessage, Client, Error, Row};
@@ -30,6 +30,10 @@ use crate::schema::Schema;
 
 const CLOSE_TIMEOUT: Duration = Duration::from_millis(100);
 
+/// How often a failed reading of the lineage is repeated, and the pause before each repetition.
+const LINEAGE_RETRIES: usize = 2;
+const LINEAGE_RETRY_DELAY: Duration = Duration::from_millis(50);
+
 /// The error of [`Connection::store`] for tables without their data.
 pub(crate) const NO_ROW: &str = "`noex_store` has no row, as after a schema-only dump";
 
@@ -39,6 +43,8 @@ pub(crate) struct Connection {
     prepared: Mutex<BTreeMap<Box<str>, tokio_postgres::Statement>>,
     driver: Driver,
     pub(crate) server: Server,
+    /// Why the server has not told its lineage.
+    pub(crate) lineage_error: Option<String>,
     /// If this is set, each statement can run in another session, which other clients use too.
     pub(crate) is_pooled: bool,
     /// This is set if statements are prepared behind a pooler.
@@ -136,6 +142,7 @@ impl Connection {
                 id,
                 lineage: None,
             },
+            lineage_error: None,
             is_pooled,
             prelude: None,
             has_row_security: field(&row, 3)?,
@@ -155,9 +162,18 @@ impl Connection {
         }
     }
 
-    /// Reads the [`Lineage`] of the server.
+    /// Reads the [`Lineage`] of the server, or else sets `lineage_error`.
     pub(crate) async fn with_lineage(mut self) -> Result<Self, BackendError> {
-        match self.client.query_typed_opt(LINEAGE, &[]).await {
+        let mut answer = self.client.query_typed_opt(LINEAGE, &[]).await;
+        for _ in 0..LINEAGE_RETRIES {
+            // For example, the server may have read its control file while that was being written.
+            if answer.as_ref().is_err_and(may_be_unsupported) {
+                sleep(LINEAGE_RETRY_DELAY).await;
+                answer = self.client.query_typed_opt(LINEAGE, &[]).await;
+            }
+        }
+
+        match answer {
             Ok(Some(row)) => {
                 self.server.lineage = Some(Lineage {
                     system: field(&row, 0)?,
@@ -165,14 +181,10 @@ impl Connection {
                 });
             }
             Ok(None) => {}
-            // These classes are passing errors: of the connection, a resource, or a cancellation.
-            Err(error) => match error.code().map(SqlState::code) {
-                Some(code)
-                    if !["08", "53", "57"]
-                        .iter()
-                        .any(|class| code.starts_with(class)) => {}
-                Some(_) | None => return Err(unavailable(&error)),
-            },
+            Err(error) if may_be_unsupported(&error) => {
+                self.lineage_error = Some(errors::describe(&error));
+            }
+            Err(error) => return Err(unavailable(&error)),
         }
         Ok(self)
     }
@@ -522,6 +534,15 @@ pub(crate) async fn within<T>(
     timeout(limit, request)
         .await
         .map_err(|_elapsed| no_answer(limit))?
+}
+
+/// Returns `false` for the errors of an outage: of the connection, a resource, or a cancellation.
+fn may_be_unsupported(error: &Error) -> bool {
+    let Some(state) = error.code() else {
+        return false;
+    };
+    let is_in = |class: &&str| state.code().starts_with(class);
+    !["08", "53", "57"].iter().any(is_in)
 }
 
 fn field<'a, T: FromSql<'a>>(row: &'a Row, index: usize) -> Result<T, BackendError> {

@@ -1,21 +1,26 @@
 //! `Database`: what the channels of a store share, including which server is the primary.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use noex_durable::backend::BackendError;
+use noex_core::report;
+use noex_durable::backend::{BackendError, Beat};
 use parking_lot::Mutex;
 use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, timeout};
 
-use super::conflict::{Conflict, keep_only, one_for_each_server};
+use super::conflict::{Conflict, keep_only, one_for_each_server, read_leases};
 use super::connection::{Connection, Tables};
-use super::lineage::{Lineage, Server};
+use super::host_history::HostHistory;
+use super::lineage::Server;
+use super::probe;
 use super::timeouts::LOGIN_TIME_MAX;
 use crate::postgres::endpoint::address::Address;
 use crate::postgres::endpoint::login::{Cause, LoginError};
 use crate::postgres::statements::sql;
+
+const LOG_TARGET: &str = "noex_store::postgres::database";
 
 /// How long a new connection for states waits until its server has renewed the lease.
 const PRIMARY_TIMEOUT: Duration = Duration::from_secs(2);
@@ -30,19 +35,12 @@ pub(crate) struct Database {
     pub(crate) tables: Tables,
     /// The last server that has committed a change of this node's lease.
     primary: watch::Sender<Server>,
-    past: Mutex<Past>,
+    /// When the primary has last committed a change of the lease.
+    renewed: Mutex<Instant>,
+    pub(super) history: Mutex<HostHistory>,
+    has_warned_of_lineage: AtomicBool,
     /// Tells the pool that its connections may be in the way of a main one.
     pub(crate) needs_room: Notify,
-}
-
-#[derive(Debug)]
-struct Past {
-    /// When the primary has last committed a change of the lease.
-    renewed: Instant,
-    /// The lineages of the servers that were the primary.
-    used: Vec<Lineage>,
-    /// The IDs of the servers that other nodes have used while this node has used its primary.
-    rivals: BTreeSet<i64>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -54,18 +52,19 @@ pub(crate) enum Role {
 }
 
 impl Database {
-    pub(crate) fn new(address: Address, tables: Tables, primary: Server) -> Self {
-        Self {
+    /// `first` is the connection for leases, on which the lineage was read.
+    pub(crate) fn new(address: Address, tables: Tables, first: &Connection) -> Self {
+        let database = Self {
+            history: Mutex::new(HostHistory::new(address.hosts(), first.server)),
             address,
             tables,
-            primary: watch::Sender::new(primary),
-            past: Mutex::new(Past {
-                renewed: Instant::now(),
-                used: Vec::from_iter(primary.lineage),
-                rivals: BTreeSet::new(),
-            }),
+            primary: watch::Sender::new(first.server),
+            renewed: Mutex::new(Instant::now()),
+            has_warned_of_lineage: AtomicBool::new(false),
             needs_room: Notify::new(),
-        }
+        };
+        database.warn_of_missing_lineage(first);
+        database
     }
 
     pub(crate) fn primary(&self) -> Server {
@@ -73,23 +72,16 @@ impl Database {
     }
 
     pub(super) fn set_primary(&self, server: Server) {
-        let mut past = self.past.lock();
-        past.renewed = Instant::now();
-        past.rivals.remove(&server.id);
-        if let Some(lineage) = server.lineage
-            && !past.used.contains(&lineage)
-        {
-            past.used.push(lineage);
-        }
-        drop(past);
+        *self.renewed.lock() = Instant::now();
+        self.history.lock().handle_primary(server);
 
         let replace = |primary: &mut Server| std::mem::replace(primary, server).id != server.id;
         self.primary.send_if_modified(replace);
     }
 
-    /// Records that other nodes use `server` beside this node's primary, as a restore drill does.
-    pub(super) fn add_rival(&self, server: &Server) {
-        self.past.lock().rivals.insert(server.id);
+    /// Records that the primary has begun or renewed the lease.
+    pub(crate) fn handle_renewal(&self, renewal: Beat) {
+        self.history.lock().handle_renewal(renewal);
     }
 
     pub(super) async fn primary_is(&self, is_wanted: impl Fn(i64) -> bool) {
@@ -100,7 +92,7 @@ impl Database {
 
     /// Returns `true` if `server` has renewed the lease a moment ago.
     pub(super) fn has_just_renewed(&self, server: &Server) -> bool {
-        server.id == self.primary().id && self.past.lock().renewed.elapsed() < BRIEF_OUTAGE
+        server.id == self.primary().id && self.renewed.lock().elapsed() < BRIEF_OUTAGE
     }
 
     /// Connects to one host, if it has this store and can be the primary.
@@ -109,28 +101,50 @@ impl Database {
         host: usize,
         role: Role,
     ) -> Result<Connection, LoginError> {
-        let connection = self.open(host).await?;
         match role {
             Role::Leases => {
-                let connection = connection.with_lineage().await?;
-                self.check_not_superseded(&connection.server)?;
+                let connection = self.examine(host).await?;
+                if !self.history.lock().admit(&connection.server) {
+                    return Err(self.refusal(host));
+                }
                 if self.address.hosts() > 1 {
                     self.confirm(&connection).await?;
                 }
                 Ok(connection)
             }
             Role::States => {
-                let renewed = self.primary_is(|id| id == connection.server.id);
-                timeout(PRIMARY_TIMEOUT, renewed)
-                    .await
-                    .map_err(|_elapsed| {
-                        BackendError::Unavailable(
-                            "this server has not renewed the lease yet".into(),
-                        )
-                    })?;
+                let connection = self.open(host).await?;
+                self.wait_for_renewal(&connection.server).await?;
                 Ok(connection.with_short_waits().await?)
             }
         }
+    }
+
+    /// Like [`open`](Self::open), but also reads the lineage, and adds what it finds to the history.
+    pub(super) async fn examine(&self, host: usize) -> Result<Connection, LoginError> {
+        let connection = match self.open(host).await {
+            Ok(connection) => connection.with_lineage().await?,
+            Err(error) => {
+                let is_news = self.history.lock().would_learn_from_standby(host);
+                if error.cause == Cause::ReadOnly
+                    && is_news
+                    && probe::is_standby(&self.address, host).await
+                {
+                    self.history.lock().handle_standby(host);
+                }
+                return Err(error);
+            }
+        };
+        self.warn_of_missing_lineage(&connection);
+
+        let server = &connection.server;
+        if server.id == self.primary().id {
+            self.history.lock().handle_alias(host);
+        } else if self.history.lock().is_as_left(server) {
+            let leases = read_leases(&connection, &self.tables).await?;
+            self.history.lock().handle_leases(server, &leases);
+        }
+        Ok(connection)
     }
 
     /// Logs in at one host, if it has this store.
@@ -166,14 +180,10 @@ impl Database {
         let connections = one_for_each_server(connections).await;
         let is_current = |connection: &Connection| connection.server.id == self.primary().id;
         let current = connections.iter().position(is_current);
-        let is_rival =
-            |connection: &Connection| self.past.lock().rivals.contains(&connection.server.id);
+        let is_rival = |connection: &Connection| self.history.lock().is_rival(&connection.server);
 
         // The leases of a known rival say nothing about a failover. The primary may have restarted.
-        let primary = self.primary();
-        let is_own = |connection: &Connection| {
-            connection.server.host == primary.host && connection.server.lineage == primary.lineage
-        };
+        let is_own = |connection: &Connection| self.history.lock().is_primary(&connection.server);
         if connections.iter().any(is_rival)
             && let Some(own) = current.or_else(|| connections.iter().position(is_own))
         {
@@ -187,7 +197,9 @@ impl Database {
                 let conflict = Conflict::observe(&connections, &self.tables).await?;
                 // If all nodes have lost their connections at once, no lease is renewed anywhere.
                 let Some(position) = conflict.only_used().or(current) else {
-                    return Err(BackendError::Unavailable(conflict.explain(&self.address)));
+                    let precedes = |one: &_, other: &_| self.history.lock().precedes(one, other);
+                    let explanation = conflict.explain(&self.address, precedes);
+                    return Err(BackendError::Unavailable(explanation));
                 };
                 position
             }
@@ -195,17 +207,43 @@ impl Database {
         Ok(keep_only(connections, position).await)
     }
 
-    fn check_not_superseded(&self, server: &Server) -> Result<(), LoginError> {
-        if !server.is_superseded(&self.primary(), &self.past.lock().used) {
+    /// Fails for a former primary with the same error as the lease does, because `noex status` only
+    /// shows the latest error.
+    async fn wait_for_renewal(&self, server: &Server) -> Result<(), LoginError> {
+        let is_former = || self.history.lock().is_former(server);
+        let renewed = self.primary_is(|id| id == server.id);
+        if !is_former() && timeout(PRIMARY_TIMEOUT, renewed).await.is_ok() {
             return Ok(());
         }
-        let host = self.address.host_name(server.host);
-        Err(LoginError::new(
+        if is_former() {
+            return Err(self.refusal(server.host));
+        }
+        Err(BackendError::Unavailable("this server has not renewed the lease yet".into()).into())
+    }
+
+    fn refusal(&self, host: usize) -> LoginError {
+        let host = self.address.host_name(host);
+        LoginError::new(
             Cause::Other,
             format!(
-                "{host} is a former primary, and lacks the changes since the failover; if it is \
-                 meant to be the primary again, restart this node"
+                "{host} is a former primary, an older snapshot, or the old side of a blue/green \
+                 switch, and lacks the changes since the failover; if it is meant to be the \
+                 primary, stop all nodes first, and then start them again"
             ),
-        ))
+        )
+    }
+
+    fn warn_of_missing_lineage(&self, connection: &Connection) {
+        if let Some(error) = &connection.lineage_error
+            && !self.has_warned_of_lineage.swap(true, Ordering::Relaxed)
+        {
+            report!(
+                target: LOG_TARGET, warn, EventKind::UnsafeSetting,
+                host = %self.address.host_name(connection.server.host), %error,
+                "the database does not tell its timeline, so the protection against a former \
+                 primary is off; after a failover, keep the former primary from starting, or let \
+                 this user call pg_control_system, pg_current_wal_lsn and pg_walfile_name"
+            );
+        }
     }
 }

@@ -1,4 +1,6 @@
-//! Pure: `Lineage`, which tells a former primary from the server that has replaced it.
+//! Pure: `Lineage`, which usually tells a former primary from the server that has replaced it.
+
+use std::cmp::Ordering;
 
 /// Returns the system identifier and the current timeline of a server that accepts writes.
 ///
@@ -13,7 +15,8 @@ pub(super) const LINEAGE: &str = "
 pub(crate) struct Lineage {
     /// A primary shares this with its standbys and its physical backups.
     pub(super) system: i64,
-    /// Each promotion of a standby begins a higher one.
+    /// A promotion begins a timeline above all that the standby knows of. If the standby has missed
+    /// an earlier promotion, the new timeline can be the same as that one's, or lower.
     pub(super) timeline: i64,
 }
 
@@ -29,68 +32,18 @@ pub(crate) struct Server {
 }
 
 impl Server {
-    /// Returns `true` if `other` has the same origin, and was promoted later.
+    /// Returns `true` if `other` has the same origin, and a higher timeline.
     pub(super) fn precedes(&self, other: &Self) -> bool {
-        match (self.lineage, other.lineage) {
-            (Some(ours), Some(theirs)) => {
-                ours.system == theirs.system && ours.timeline < theirs.timeline
-            }
-            (None, _) | (_, None) => false,
+        self.compare_timelines(other) == Some(Ordering::Less)
+    }
+
+    /// Returns `None` unless both servers are known to have the same origin.
+    pub(super) fn compare_timelines(&self, other: &Self) -> Option<Ordering> {
+        let ours = self.lineage?;
+        let theirs = other.lineage?;
+        if ours.system != theirs.system {
+            return None;
         }
-    }
-
-    /// Returns `true` if a node must not go from `current` to this server. `used` has the lineages
-    /// of the servers on which the node has had a lease.
-    ///
-    /// An earlier timeline that the node never used can appear at the same host if a backup is
-    /// restored there. The node follows that, as it follows any other restore.
-    pub(super) fn is_superseded(&self, current: &Self, used: &[Lineage]) -> bool {
-        let was_used = self.lineage.is_some_and(|lineage| used.contains(&lineage));
-        self.precedes(current) && (self.host != current.host || was_used)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn server(host: usize, system: i64, timeline: i64) -> Server {
-        let lineage = Some(Lineage { system, timeline });
-        Server {
-            host,
-            id: 0,
-            lineage,
-        }
-    }
-
-    #[test]
-    fn an_earlier_timeline_at_another_host_is_superseded() {
-        assert!(server(0, 7, 1).is_superseded(&server(1, 7, 2), &[]));
-    }
-
-    #[test]
-    fn a_restart_a_failover_and_another_system_are_followed() {
-        let current = server(1, 7, 2);
-        for next in [server(1, 7, 2), server(0, 7, 3), server(0, 8, 1)] {
-            assert!(!next.is_superseded(&current, &[]), "{next:?}");
-        }
-    }
-
-    #[test]
-    fn an_earlier_timeline_at_the_same_host_is_only_superseded_if_the_node_has_left_it() {
-        let current = server(0, 7, 2);
-        let earlier = server(0, 7, 1);
-        assert!(!earlier.is_superseded(&current, &[]));
-        assert!(earlier.is_superseded(&current, &[earlier.lineage.unwrap()]));
-    }
-
-    #[test]
-    fn a_server_without_a_lineage_is_followed() {
-        let unknown = Server {
-            lineage: None,
-            ..server(0, 7, 1)
-        };
-        assert!(!unknown.is_superseded(&server(1, 7, 2), &[]));
-        assert!(!server(1, 7, 1).is_superseded(&unknown, &[]));
+        Some(ours.timeline.cmp(&theirs.timeline))
     }
 }

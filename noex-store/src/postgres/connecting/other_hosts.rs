@@ -7,7 +7,7 @@ use noex_core::node::Vitals;
 use noex_core::{report, task};
 use tokio::runtime::Handle;
 use tokio::task::JoinHandle;
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 use super::channel::Channel;
 use super::conflict::{Conflict, REMEDY};
@@ -25,6 +25,9 @@ const RETRY_DELAY: Duration = Duration::from_secs(1);
 /// The longest pause between two checks.
 const CHECK_INTERVAL: Duration = Duration::from_secs(10);
 
+/// How often a successor is reported again. `noex status` shows an event for two minutes.
+const REPORT_INTERVAL: Duration = Duration::from_mins(1);
+
 /// One host of the address.
 struct Host {
     database: Arc<Database>,
@@ -34,6 +37,8 @@ struct Host {
     is_ruled_out: bool,
     /// What was last logged about the host.
     reported: Option<String>,
+    /// When the host was last reported as the successor of this node's primary.
+    reported_successor: Option<Instant>,
 }
 
 /// Starts a task for each host, if there are several.
@@ -59,6 +64,7 @@ async fn keep_checking(database: Arc<Database>, leases: Arc<Channel>, index: usi
         index,
         is_ruled_out: false,
         reported: None,
+        reported_successor: None,
     };
     let mut pause = RETRY_DELAY;
     loop {
@@ -77,13 +83,15 @@ impl Host {
         let Some(theirs) = self.open_second_primary().await? else {
             self.is_ruled_out = true;
             self.reported = None;
+            self.reported_successor = None;
             return Ok(());
         };
         let other = theirs.server;
         let primary = self.database.primary();
         let ours = self.database.open(primary.host).await?;
         let ours = ours.with_lineage().await?;
-        if ours.server.id != primary.id {
+        // In a switchover, the node may have moved to the other server since the check began.
+        if ours.server.id != primary.id || other.id == primary.id {
             return Err(LoginError::new(Cause::Other, "the primary has changed"));
         }
 
@@ -100,8 +108,10 @@ impl Host {
                 "this node's lease is not renewed",
             ));
         }
-        let servers = conflict.describe(&self.database.address);
-        let may_have_missed_it = primary.precedes(&other) && !self.is_ruled_out;
+        let precedes = |one: &_, other: &_| self.database.history.lock().precedes(one, other);
+        let servers = conflict.describe(&self.database.address, precedes);
+        let may_have_missed_it =
+            primary.precedes(&other) && precedes(&primary, &other) && !self.is_ruled_out;
 
         // If nodes have used that server for longer, the start would have chosen it.
         if may_have_missed_it && there > here {
@@ -117,15 +127,35 @@ impl Host {
         }
 
         let is_used = there != LeaseActivity::Idle;
-        if is_used {
-            self.is_ruled_out = true;
-            self.database.add_rival(&other);
+        self.is_ruled_out |= is_used;
+        let is_successor = {
+            let mut history = self.database.history.lock();
+            history.handle_second_primary(&other, is_used);
+            history.is_successor(&other)
+        };
+        if is_successor {
+            self.report_successor(&servers);
         }
         if self.reported.as_ref() != Some(&servers) {
-            report_conflict(&servers, is_used, may_have_missed_it);
+            if may_have_missed_it || !is_successor {
+                report_conflict(&servers, is_used, may_have_missed_it);
+            }
             self.reported = Some(servers);
         }
         Ok(())
+    }
+
+    fn report_successor(&mut self, servers: &str) {
+        let is_recent = |at: Instant| at.elapsed() < REPORT_INTERVAL;
+        if self.reported_successor.is_some_and(is_recent) {
+            return;
+        }
+        self.reported_successor = Some(Instant::now());
+        report!(
+            target: LOG_TARGET, error, EventKind::NewerPrimary, servers,
+            "another database server was promoted, but this node still writes to the earlier \
+             primary, whose changes are lost if it is rewound; {REMEDY}"
+        );
     }
 
     /// Returns `None` if the host leads to this node's primary or to a standby.
@@ -134,7 +164,7 @@ impl Host {
         if database.primary().host == self.index {
             return Ok(None);
         }
-        let connection = match database.open(self.index).await {
+        let connection = match database.examine(self.index).await {
             Ok(connection) => connection,
             Err(error) if error.cause == Cause::ReadOnly => return Ok(None),
             Err(error) => return Err(error),
@@ -144,7 +174,7 @@ impl Host {
             return Ok(None);
         }
         database.confirm(&connection).await?;
-        Ok(Some(connection.with_lineage().await?))
+        Ok(Some(connection))
     }
 }
 

@@ -79,7 +79,7 @@ pub(crate) async fn find_primary(
                 position = used;
                 None
             }
-            None if connections.len() > 1 => Some(conflict.explain(address)),
+            None if connections.len() > 1 => Some(conflict.explain(address, Server::precedes)),
             None if absent_successor.is_some() => absent_successor,
             None if conflict.has_leases => full_host,
             // All nodes have stopped gracefully here, so this was their primary until the end.
@@ -194,7 +194,8 @@ fn full_host(
             let full = address.host_name(host);
             return Some(format!(
                 "no node uses {name}, and {full} may be the primary, but has no free connection \
-                 ({text}); raise its limit, or remove it from the address"
+                 ({text}); raise its limit, or, if it is a read replica, remove this host from the \
+                 address, which ends the wait"
             ));
         }
     }

@@ -1,4 +1,4 @@
-//! Looks for a store at an address, and changes nothing.
+//! Looks for a store or a standby at an address, and changes nothing.
 
 use std::time::Duration;
 
@@ -21,6 +21,8 @@ const OTHER_STORES: &str = "
         AND (current_database() <> $1 OR oid IS DISTINCT FROM to_regclass('noex_store'))";
 
 const DATABASE: &str = "SELECT datname::text FROM pg_database WHERE datname = $1";
+
+const STANDBY: &str = "SELECT 'standby' WHERE pg_is_in_recovery()";
 
 /// What is at a place. If its hosts disagree, the last variant wins.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
@@ -56,6 +58,14 @@ pub(super) async fn is_ruled_out(locked: &Address, current: &Address) -> bool {
         }
         found => found == Found::Nothing,
     }
+}
+
+/// Returns `true` if the server at `host` is in recovery. A former primary that was only made
+/// read-only refuses a login in the same way, but needs no promotion to accept writes again.
+pub(super) async fn is_standby(address: &Address, host: usize) -> bool {
+    let address = address.with_any_session();
+    let answer = Box::pin(ask_host(&address, host, CONNECT_TIMEOUT, STANDBY, None)).await;
+    matches!(answer, Found::Store(_))
 }
 
 /// Runs a query on each host. The text in its first row is returned as [`Found::Store`].

@@ -153,6 +153,13 @@ impl Address {
         address
     }
 
+    /// Returns an address that also logs in at servers that accept no writes.
+    pub(crate) fn with_any_session(&self) -> Self {
+        let mut address = self.clone();
+        address.config.target_session_attrs(TargetSessionAttrs::Any);
+        address
+    }
+
     pub(crate) fn has_hosts_of(&self, other: &Self) -> bool {
         self.hosts == other.hosts
     }

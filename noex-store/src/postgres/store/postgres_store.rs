@@ -74,6 +74,7 @@ pub(crate) struct PostgresStore {
     /// Whether it had the current schema when it was opened.
     pub(crate) is_migrated: bool,
     narrow_encoding: Option<String>,
+    database: Arc<Database>,
     leases: Arc<Channel>,
     writes: Arc<Channel>,
     reads: Arc<Channel>,
@@ -142,7 +143,7 @@ impl PostgresStore {
         let (writes, reads) =
             tokio::try_join!(writes.with_short_waits(), reads.with_short_waits())?;
         let id = tables.id;
-        let database = Arc::new(Database::new(address.clone(), tables, leases.server));
+        let database = Arc::new(Database::new(address.clone(), tables, &leases));
         let channel = |first, role, timeout| Channel::new(first, role, &database, timeout);
         let [writes, reads, scans] = [Some(writes), Some(reads), None]
             .map(|first| Arc::new(channel(first, Role::States, REQUEST_TIMEOUT)));
@@ -193,6 +194,7 @@ impl PostgresStore {
             lease_thread,
             clock: Mutex::default(),
             locator: Locator::new(&database),
+            database,
         }))
     }
 
@@ -289,6 +291,7 @@ impl Backend for PostgresStore {
                 .await?;
             let row = rows.first().ok_or(BackendError::LeaseLost)?;
             *self.history.lock() = History::new(lease, renewal_of(row));
+            self.database.handle_renewal(beat_of(row));
             self.auxiliary.handle_new_lease();
             Ok(lease)
         })
@@ -315,6 +318,7 @@ impl Backend for PostgresStore {
                 return Err(explain(&self.leases, &self.history, &fence).await);
             };
             self.history.lock().handle_renewal(&fence, renewal_of(own));
+            self.database.handle_renewal(beat_of(own));
             self.locator.handle_renewal(beat_of(own), own.get(4));
             Ok(column(&rows, beat_of))
         })
