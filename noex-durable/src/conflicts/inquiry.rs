@@ -4,20 +4,24 @@ use std::future::pending;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use noex_core::{CallError, Creation, LocalNode};
+use noex_core::{CallError, Creation, EventKind, LocalNode, report};
 use serde::{Deserialize, Serialize};
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
+use super::comparison::LOG;
 use super::other_stores::{OtherNode, OtherStore};
 use super::proof::{LeasePair, LeaseReport, Proof, Verdict};
 use super::{Conflicts, lockout, roster};
-use crate::backend::LeaseId;
+use crate::backend::{LeaseId, Location};
 use crate::leases::Lease;
 
 const RETRY_DELAY: Duration = Duration::from_millis(200);
 
 /// The pause between two rounds with a node that has a copy. Its address may be corrected.
 const COPY_DELAY: Duration = Duration::from_secs(5);
+
+/// How long the other node may take to reconnect to a new server, before the wait is explained.
+const EXPLANATION_DELAY: Duration = Duration::from_secs(5);
 
 /// How many live leases a report names. Any one of them is enough to relate two stores.
 const REPORTED_MAX: usize = 64;
@@ -38,6 +42,9 @@ pub(super) struct Inquiry {
     node: LocalNode,
     other: Creation,
     proof: Proof,
+    /// Since when the other node has not used the server of this node, although it has its address.
+    avoids_server_since: Option<Instant>,
+    has_explained: bool,
 }
 
 /// What follows a round.
@@ -54,6 +61,8 @@ impl Inquiry {
             node: node.clone(),
             other,
             proof: Proof::default(),
+            avoids_server_since: None,
+            has_explained: false,
         }
     }
 
@@ -118,6 +127,7 @@ impl Inquiry {
             return self.handle_verdict(verdict);
         }
         self.compare_memories(&report);
+        self.explain_wait(&report);
         Next::Pause(RETRY_DELAY)
     }
 
@@ -177,17 +187,36 @@ impl Inquiry {
         }
     }
 
+    /// Logs once that the `other` node seems to refuse this database, if no proof can come for that.
+    fn explain_wait(&mut self, other: &LeaseReport) {
+        let own = self.conflicts.lease_report();
+        let is_unproven = self.conflicts.others.node(self.other).store == OtherStore::Unproven;
+        let may_refuse = current_and_last(&own, other)
+            .is_some_and(|(current, last)| lockout::may_refuse_server(current, last));
+        if !is_unproven || !may_refuse {
+            self.avoids_server_since = None;
+            return;
+        }
+
+        let since = *self.avoids_server_since.get_or_insert_with(Instant::now);
+        if since.elapsed() >= EXPLANATION_DELAY && !self.has_explained {
+            self.has_explained = true;
+            let other = self.node.node_of(self.other);
+            report!(
+                target: LOG, warn, self.node, EventKind::ClaimTaken, other?,
+                "durable servers wait for a node that has this database address, but does not use \
+                 the server that is there now; a running node refuses a former primary, an older \
+                 snapshot, or the old side of a blue/green switch; if this server is meant to be \
+                 the primary, stop all nodes that log store_unavailable"
+            );
+        }
+    }
+
     /// Returns `true` if this node renews its lease where the other node has stopped doing so.
     fn is_at_last_location(&self, own: &LeaseReport, other: &LeaseReport) -> bool {
-        let Some(current) = &own.location else {
+        let Some((current, last)) = current_and_last(own, other) else {
             return false;
         };
-        let Some(last) = &other.location else {
-            return false;
-        };
-        if own.own != Some(current.renewal.lease) || other.own.is_some() {
-            return false;
-        }
         let renewed = &self.conflicts.leases.connection.renewed;
         let has_last_renewal = renewed.lock().has_found(last.renewal);
         lockout::is_same_store(current, last, has_last_renewal)
@@ -265,4 +294,18 @@ impl Conflicts {
             location,
         }
     }
+}
+
+/// Returns where this node renews its lease, and where the `other` node has stopped doing so. Returns
+/// `None` unless only this node has a lease.
+fn current_and_last<'a>(
+    own: &'a LeaseReport,
+    other: &'a LeaseReport,
+) -> Option<(&'a Location, &'a Location)> {
+    let current = own.location.as_ref()?;
+    let last = other.location.as_ref()?;
+    if own.own != Some(current.renewal.lease) || other.own.is_some() {
+        return None;
+    }
+    Some((current, last))
 }

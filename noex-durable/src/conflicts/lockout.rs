@@ -12,6 +12,16 @@ pub(super) fn is_same_store(own: &Location, last: &Location, has_last_renewal: b
     is_same_run || is_locked_out(last, own) && has_last_renewal
 }
 
+/// Returns `true` if a node without a lease, which has used `last`, has the address of `own` and can
+/// log in there, but has never used the server that is there now. It may take that server for a
+/// former primary.
+pub(super) fn may_refuse_server(own: &Location, last: &Location) -> bool {
+    has_same_names(own, last)
+        && own.hosts == last.hosts
+        && own.server_start != last.server_start
+        && !is_locked_out(last, own)
+}
+
 /// What a node that is locked out has learned about its database from other nodes.
 ///
 /// The first new node removes the expired leases, and with them the last renewals. Later nodes can
@@ -129,6 +139,16 @@ mod tests {
         for own in [other_database, other_schema] {
             assert!(!is_same_store(&own, &refused_by(HOST), true));
         }
+    }
+
+    #[test]
+    fn only_a_node_with_this_address_that_can_log_in_may_be_refusing_a_new_server() {
+        assert!(may_refuse_server(&at_start(2), &at_start(1)));
+        assert!(!may_refuse_server(&at_start(1), &at_start(1)));
+        assert!(!may_refuse_server(&at_start(2), &refused_by(HOST)));
+        let mut drill = at_start(2);
+        drill.hosts = ["drill:5432/shop".into()].into();
+        assert!(!may_refuse_server(&drill, &at_start(1)));
     }
 
     #[test]
