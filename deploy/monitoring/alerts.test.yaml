@@ -299,6 +299,18 @@ tests:
       - { eval_time: 10m, expr: 'count(ALERTS{alertname="NoexStoreTrouble"})', exp_samples: [] }
       - { eval_time: 11m, expr: 'count(ALERTS{alertname="NoexStoreTrouble",alertstate="firing"})', exp_samples: [{ value: 1 }] }
 
+  # A former primary comes back in minute 3. From minute 11 to 15, the node writes beside a promoted standby.
+  - interval: 1m
+    input_series:
+      - { series: 'noex_uptime_seconds{job="shop",instance="a"}', values: 9000+60x30 }
+      - { series: 'noex_events_total{job="shop",instance="a",event="unsafe_setting"}', values: 0x2 1x27 }
+      - { series: 'noex_events_total{job="shop",instance="a",event="newer_primary"}', values: 0x10 1+1x4 5x14 }
+    promql_expr_test:
+      - { eval_time: 10m, expr: 'count(ALERTS{alertname="NoexNewerPrimary"})', exp_samples: [] }
+      - { eval_time: 11m, expr: 'count(ALERTS{alertname="NoexNewerPrimary",alertstate="firing"})', exp_samples: [{ value: 1 }] }
+      - { eval_time: 15m, expr: 'count(ALERTS)', exp_samples: [{ value: 1 }] }
+      - { eval_time: 26m, expr: ALERTS, exp_samples: [] }
+
   # These events happen twice, and then often.
   - interval: 1m
     input_series:

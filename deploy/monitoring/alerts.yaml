@@ -278,6 +278,14 @@ groups:
           summary: '{{ $labels.instance }} reports {{ $labels.event }}'
           runbook: docs/guide/troubleshooting.md#durable-servers-dont-answer
 
+      # A node repeats the event about once a minute, for as long as both servers accept writes.
+      - alert: NoexNewerPrimary
+        expr: noex:recent_events{event="newer_primary"} > 0
+        labels: { severity: critical }
+        annotations:
+          summary: '{{ $labels.instance }} still writes to its database server, although another one was promoted'
+          runbook: docs/guide/troubleshooting.md#another-server-was-promoted
+
       # Each node reports the messages of the whole store, so these rules take the maximum, not the sum.
       # A node of a release without jobs reports jobs as messages.
       # `noex store delete` and `discard` park what they remove, for some seconds.

@@ -413,6 +413,7 @@ fn of_event(event: &EventRow, recent: &[EventRow]) -> Option<Problem> {
         EventKind::StoreWentBack => "The store went back in time",
         EventKind::ClockSkew if event.fields.contains_key("setback") => "Timers may be late",
         EventKind::WrongStore => "Two nodes have different stores",
+        EventKind::NewerPrimary => "Nodes may be writing to a former primary",
         EventKind::StateNotStored => "A commit was not stored",
         EventKind::NameConflict => "Two processes had the same name",
         EventKind::EntityUnavailable => "Entities were unavailable",
@@ -429,6 +430,9 @@ fn of_event(event: &EventRow, recent: &[EventRow]) -> Option<Problem> {
     }
     if event.kind == EventKind::StateNeedsCanary {
         text = format!("{text}: {}", event.field("reason"));
+    }
+    if event.kind == EventKind::NewerPrimary {
+        text = format!("{text}: {}", event.field("servers"));
     }
     if event.kind == EventKind::SupervisorGaveUp {
         let reason = event.field("reason").trim_start_matches("shutdown: ");
