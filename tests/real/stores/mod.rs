@@ -30,6 +30,7 @@ mod handover;
 mod slow;
 mod ticking;
 mod two_primaries;
+mod promotions;
 mod halls;
 mod memory_limit;
 mod large_values;

@@ -13,14 +13,14 @@ use crate::stores::bank::{Bank, Order};
 use crate::stores::copies::{STARTED, add_to_all};
 
 const AMBIGUOUS: &str = "several servers accept writes to this store";
-const SECOND: &str = "a second server accepts writes";
-const FORMER: &str = "is a former primary";
+pub(super) const SECOND: &str = "a second server accepts writes";
+pub(super) const FORMER: &str = "is a former primary";
 
 /// Changes whenever a node begins or renews a lease, or stores anything.
-const CONTENTS: &str = "SELECT (SELECT array_agg((id, beat) ORDER BY id) FROM noex_lease), \
+pub(super) const CONTENTS: &str = "SELECT (SELECT array_agg((id, beat) ORDER BY id) FROM noex_lease), \
     (SELECT sum(version) FROM noex_state)";
 
-fn url_of(ports: &[u16]) -> String {
+pub(super) fn url_of(ports: &[u16]) -> String {
     let hosts = Vec::from_iter(ports.iter().map(|port| format!("127.0.0.1:{port}")));
     format!("postgres://admin@{}/postgres", hosts.join(","))
 }
