@@ -25,6 +25,7 @@ mod next_service;
 mod web_server;
 mod logging;
 mod health;
+mod polling;
 mod own_subscriber;
 
 fn main() -> std::process::ExitCode {
@@ -39,6 +40,7 @@ fn main() -> std::process::ExitCode {
         "own_tasks" => own_tasks::main(),
         "user_panics" => user_panics::main(),
         "batch" => batch::main(),
+        "polling" => polling::main(),
         "shop" => shop::main(),
         "joiner" => joiner::main(),
         "failing" => failing::main(),

@@ -29,6 +29,10 @@ pub(super) const CLAIMED: u8 = 4;
 /// A flag of [`Header::pressure`]: a copy of [`State::closed`].
 pub(super) const CLOSED: u8 = 8;
 
+/// A flag of [`Header::pressure`]: a stopping node watches whether the process makes progress. Like
+/// any other flag, it makes the receiver update [`Header::taken`] for each item.
+const WATCHED: u8 = 16;
+
 /// The two parts of a mailbox, with the items `Q`.
 pub(crate) struct Shared<'a, Q: ?Sized> {
     pub(crate) header: &'a Header,
@@ -55,7 +59,8 @@ pub(crate) struct Header {
     pub(super) capacity: u32,
     /// Flags of the pending control requests.
     pub(super) control_flags: AtomicU8,
-    /// The flags [`ROOM_WANTED`], [`BEHIND`], [`CLAIMED`] and [`CLOSED`]. Written under the lock.
+    /// The flags [`ROOM_WANTED`], [`BEHIND`], [`CLAIMED`], [`CLOSED`] and [`WATCHED`]. Written under
+    /// the lock.
     pub(super) pressure: AtomicU8,
     /// The kind of the last message that the process took.
     pub(crate) last_kind: LastKind,
@@ -117,6 +122,13 @@ impl AnyMailbox<'_> {
             handled: header.handled(&locked.state),
             skipped_calls: extras.map(|extras| extras.skipped).unwrap_or_default(),
         }
+    }
+
+    /// Returns a count that from now on changes with each item that the process takes.
+    pub(crate) fn watch_progress(&self) -> u64 {
+        let locked = self.locked.lock();
+        self.header.pressure.fetch_or(WATCHED, Ordering::Relaxed);
+        self.header.handled(&locked.state)
     }
 
     pub(crate) fn is_closed(&self) -> bool {

@@ -17,6 +17,7 @@ use tokio::time::Instant;
 use super::dropped_casts::DroppedCasts;
 use super::exit_hook::{EndCounter, ExitHook};
 use super::handles::{NodeHandle, ThreadHandles};
+use super::hang_watch::HangWatch;
 use super::keyed_table::KeyedTables;
 use super::lease::Lease;
 use super::leftovers::Leftovers;
@@ -105,6 +106,7 @@ pub(super) struct Inner {
     pub(super) draining: AtomicBool,
     pub(super) began_draining: tokio::sync::Notify,
     pub(super) is_stopping_processes: AtomicBool,
+    pub(super) hang_watch: Mutex<HangWatch>,
     /// How many processes were killed because they did not stop in time.
     pub(super) overdue_kills: AtomicU64,
     pub(super) lease: Lease,
@@ -199,6 +201,7 @@ impl LocalNode {
             draining: AtomicBool::new(false),
             began_draining: tokio::sync::Notify::new(),
             is_stopping_processes: AtomicBool::new(false),
+            hang_watch: Mutex::default(),
             overdue_kills: AtomicU64::new(0),
             lease: Lease::new(),
             clock_watch: ClockWatch::default(),

@@ -7,6 +7,8 @@ mod dropped_casts;
 mod exit_hook;
 mod flood_handler;
 mod handles;
+mod hang_watch;
+mod hangs;
 mod keyed_table;
 mod lease;
 mod leftovers;

@@ -1,7 +1,7 @@
 //! The servers that are still stopping after their parent has exited, while their node stops.
 //!
 //! A linked child that traps exits only learns of its parent's exit after its queued messages. The
-//! node gives it the time that its other servers don't need.
+//! node gives it the time that its other servers don't need, unless it hangs.
 
 use std::time::Duration;
 
@@ -18,7 +18,7 @@ use crate::report;
 impl LocalNode {
     /// Waits for the servers that stop because their parent has exited, and then for their children.
     /// Kills those of a generation that have not ended after `each`, and all that are left after
-    /// `total`.
+    /// `total`. For a server that stays in one handler, earlier waits count towards `each`.
     ///
     /// These kills are not [overdue kills](Self::overdue_kills), so they don't change the exit code.
     ///
@@ -34,22 +34,28 @@ impl LocalNode {
             }
 
             let stop_by = deadline.min(deadline_after(Instant::now(), each));
-            let overdue = self.still_running_at(stop_by, orphans).await;
-            let is_over = Instant::now() >= deadline;
+            self.wait_unless_hanging(&orphans, each, stop_by).await;
+            self.look_for_hangs(&orphans, each);
+
+            let now = Instant::now();
+            let mut overdue = orphans;
+            overdue.retain(|pid| self.is_alive(*pid) && (now >= stop_by || self.is_stuck(*pid)));
+            let mut descendants = Vec::new();
             for pid in &overdue {
-                if is_over {
-                    for descendant in self.linked_servers(*pid) {
-                        self.kill_orphan(descendant);
-                    }
-                }
-                self.kill_orphan(*pid);
+                descendants.extend(self.linked_servers(*pid));
             }
-            if is_over {
+            if now >= deadline {
+                for pid in descendants.into_iter().chain(overdue) {
+                    self.kill_orphan(pid);
+                }
                 return;
             }
 
-            let yield_by = deadline.min(Instant::now() + Self::KILL_TIMEOUT);
-            let _blocked = self.still_running_at(yield_by, overdue).await;
+            // The other descendants are the next generation. The parents end first, so that a
+            // supervisor between the two stops instead of restarting its worker.
+            self.kill_orphans(overdue, deadline).await;
+            descendants.retain(|pid| self.is_in_long_handler(*pid));
+            self.kill_orphans(descendants, deadline).await;
         }
     }
 
@@ -103,7 +109,7 @@ impl LocalNode {
         line.any(|process| self.stops_after_parent(&*process))
     }
 
-    fn stops_after_parent(&self, process: &dyn AnyProcess) -> bool {
+    pub(super) fn stops_after_parent(&self, process: &dyn AnyProcess) -> bool {
         let Some(parent) = process.parent() else {
             return false;
         };
@@ -113,6 +119,15 @@ impl LocalNode {
         // The parent leaves the table of processes just before it sends its exit signals.
         let is_signal_due = process.relations().lock().is_linked_to(parent);
         is_signal_due || process.mailbox().has_lost_parent()
+    }
+
+    /// Kills these servers, and waits briefly until they have ended.
+    async fn kill_orphans(&self, pids: Vec<Pid>, deadline: Instant) {
+        for pid in &pids {
+            self.kill_orphan(*pid);
+        }
+        let yield_by = deadline.min(Instant::now() + Self::KILL_TIMEOUT);
+        let _blocked = self.still_running_at(yield_by, pids).await;
     }
 
     fn kill_orphan(&self, pid: Pid) {
@@ -129,6 +144,6 @@ impl LocalNode {
     }
 }
 
-fn is_server(process: &dyn AnyProcess) -> bool {
+pub(super) fn is_server(process: &dyn AnyProcess) -> bool {
     process.origin().process_type().server_type().is_some()
 }

@@ -133,7 +133,8 @@ impl LocalNode {
             if !children.is_empty() {
                 let began = Instant::now();
                 let limit = order.time_for_children(each, deadline - began);
-                let _still_stopping = self.still_running_at(began + limit, children).await;
+                self.wait_unless_hanging(&children, each, began + limit)
+                    .await;
                 order.record_children(began.elapsed());
             }
             children = self.linked_servers(root.pid);
@@ -172,7 +173,7 @@ impl LocalNode {
 
         if killed.is_empty() {
             let stop_by = deadline.min(Instant::now() + each);
-            let _in_time = timeout_at(stop_by, self.linked_processes_ended()).await;
+            self.wait_for_exiting(each, stop_by).await;
         }
 
         let left = order.into_left();
@@ -242,17 +243,15 @@ impl LocalNode {
 
     /// Waits for the processes that an exit signal ends, because a thread may still be dropping
     /// their state. Each of them can pass the signal on.
-    async fn linked_processes_ended(&self) {
+    async fn wait_for_exiting(&self, each: Duration, deadline: Instant) {
         let me = current_pid();
-        loop {
+        while Instant::now() < deadline {
             let mut exiting = self.processes();
-            exiting.retain(|pid| Some(*pid) != me && self.is_exiting(*pid));
+            exiting.retain(|pid| Some(*pid) != me && self.is_exiting(*pid) && !self.is_stuck(*pid));
             if exiting.is_empty() {
                 return;
             }
-            for pid in exiting {
-                self.ended(pid).await;
-            }
+            self.wait_unless_hanging(&exiting, each, deadline).await;
         }
     }
 

@@ -1,6 +1,6 @@
 //! `NOEX_STOP_TIMEOUT`, with `tests/programs/batch.rs`.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use noex_testkit::{Process, TIMEOUT};
 use rustix::process::Signal;
@@ -57,7 +57,7 @@ fn contract_c98_after_a_signal_a_linked_child_handles_its_mailbox() {
 }
 
 #[test]
-#[ignore = "waits 5 s for a child that does not stop in time"]
+#[ignore = "waits 15 s for a child with a long backlog"]
 fn contract_c98_killing_a_linked_child_is_logged_and_does_not_change_the_exit_code() {
     let strict = plan(1_000, "linked", "0").variable("NOEX_STOP_TIMEOUT", "0s");
     let mut process = start(strict, "linked");
@@ -67,6 +67,36 @@ fn contract_c98_killing_a_linked_child_is_logged_and_does_not_change_the_exit_co
         log.contains("did not stop in time after its parent"),
         "{log}"
     );
+}
+
+#[test]
+#[ignore = "waits 7 s for children that hang"]
+fn contract_c98_a_program_with_a_linked_child_in_a_long_poll_exits_after_5_s() {
+    let kinds = ["child", "return", "generations", "blocking"];
+    let mut cases = Vec::from(kinds.map(|kind| (kind, 0)));
+    cases.push(("child", 2));
+
+    std::thread::scope(|scope| {
+        for (kind, extra) in cases {
+            scope.spawn(move || {
+                let plan = Plan::new("polling").program("polling").arguments(&[kind]);
+                let mut began = Instant::now();
+                let mut process = plan
+                    .variable("NOEX_STOP_TIMEOUT", &format!("{extra}s"))
+                    .spawn();
+                assert_eq!(process.read_line(TIMEOUT).as_deref(), Some("polling"));
+                if kind != "return" {
+                    began = Instant::now();
+                    process.signal(Signal::TERM);
+                }
+                assert!(process.wait_within(TIMEOUT).success(), "{kind}");
+
+                let taken = began.elapsed();
+                println!("{kind}, with {extra} s more: {taken:?}");
+                assert!((5 + extra..9 + extra).contains(&taken.as_secs()), "{kind}");
+            });
+        }
+    });
 }
 
 #[test]

@@ -5,5 +5,6 @@ mod owned;
 mod callbacks;
 mod held;
 mod linked;
+mod hanging;
 mod unhandled;
 mod random_trees;
