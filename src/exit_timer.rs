@@ -12,8 +12,10 @@ use noex_core::stop_budget::{SECOND_SIGNAL_TIMEOUT, StopBudget};
 use noex_supervisor::RootFailure;
 use tokio::runtime::Builder;
 use tokio::sync::{SetOnce, oneshot};
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
+#[cfg(feature = "logging")]
+use crate::logging::flush_overflow;
 use crate::shutdown_request::requested_of_program;
 use crate::stderr;
 use crate::stop_times::StopTimes;
@@ -27,6 +29,13 @@ const LAST_LINE_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// How long a log line may take once the program is overdue, and how often that is checked.
 const OVERDUE_LINE_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// How long after a request to stop the program may still wait for a slow reader of its log. The
+/// last flush adds a second, and `docker stop` allows ten.
+const OVERFLOW_END: Duration = Duration::from_secs(4);
+
+/// When a signal, a request or a failure has begun the shutdown.
+static REQUESTED_AT: OnceLock<Instant> = OnceLock::new();
 
 static MAIN_ENDED: SetOnce<()> = SetOnce::const_new();
 
@@ -58,6 +67,7 @@ pub(crate) fn start(
             () = requested_of_program() => {}
             () = root_failure.happened() => {}
         }
+        REQUESTED_AT.get_or_init(Instant::now);
         stderr::begin_exit();
         let limit = budget.after_jobs(times.jobs).program_end();
         tokio::select! {
@@ -119,6 +129,20 @@ impl Drop for ExitGuard {
     }
 }
 
+/// Like [`ExitGuard`], for the end of the program, which also waits for a slow reader of the log.
+pub(crate) struct LastLinesGuard;
+
+impl Drop for LastLinesGuard {
+    fn drop(&mut self) {
+        handle_main_ended();
+        flush_overflow(|| {
+            let requested_at = REQUESTED_AT.get();
+            requested_at.is_none_or(|time| time.elapsed() < OVERFLOW_END)
+        });
+        flush_queue();
+    }
+}
+
 #[expect(clippy::exit, reason = "`main` may be blocked and unable to return")]
 fn force_exit(limit: Duration, code: i32) -> ! {
     // The subscriber may be what blocks the program, so this thread never calls it.
@@ -152,3 +176,6 @@ fn flush_queue() {
 
 #[cfg(not(feature = "logging"))]
 const fn flush_queue() {}
+
+#[cfg(not(feature = "logging"))]
+fn flush_overflow(_has_time: impl Fn() -> bool) {}

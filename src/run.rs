@@ -18,7 +18,7 @@ use tokio::runtime::{Builder, Runtime};
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, timeout, timeout_at};
 
-use crate::exit_timer::{self, ExitGuard};
+use crate::exit_timer::{self, ExitGuard, LastLinesGuard};
 #[cfg(feature = "logging")]
 use crate::logging::{init as init_logging, log_panics};
 use crate::stop_times::StopTimes;
@@ -91,7 +91,7 @@ fn run_with<G, E: Display, F: Future<Output: Termination>>(
     logging: impl FnOnce() -> Result<G, E>,
     body: impl FnOnce() -> F,
 ) -> ExitCode {
-    let _last_lines = ExitGuard;
+    let _last_lines = LastLinesGuard;
     let node = Arc::new(OnceLock::new());
     if let Some(code) = store_check::run_if_requested() {
         return code;

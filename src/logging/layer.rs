@@ -28,10 +28,10 @@ use super::sink::Sink;
 /// fields.
 ///
 /// Logging blocks while the standard error buffer is full. If standard error is in non-blocking
-/// mode, the line is dropped instead, unless `NOEX_LOG_OVERFLOW=block` is set. If
-/// `NOEX_LOG_OVERFLOW=drop` is set, a separate thread writes the lines, and any line that doesn't
-/// fit in the thread's queue is dropped; see [`flush`](super::flush). In both cases, dropped lines
-/// are counted.
+/// mode, lines that don't fit are queued for a separate thread instead, unless
+/// `NOEX_LOG_OVERFLOW=block` is set. If `NOEX_LOG_OVERFLOW=drop` is set, that thread writes all
+/// lines. In both cases, any line that doesn't fit in the queue is dropped and counted; see also
+/// [`flush`](super::flush).
 ///
 /// Each event is written on a single line. The exception is a backtrace, which follows the event on
 /// separate lines, each prefixed with `|`. If an entity starts a task, the lines logged by that

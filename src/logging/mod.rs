@@ -16,4 +16,5 @@ pub use layer::layer;
 pub use panic_hook::log_panics;
 pub use queue::flush;
 
+pub(crate) use queue::flush_overflow;
 pub(crate) use set_up::init;

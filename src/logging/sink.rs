@@ -4,18 +4,19 @@ use std::io::{self, Write};
 
 use noex_core::log::OUTPUT;
 
-use super::queue::Queue;
+use super::queue::QUEUE;
 use super::set_up::variable;
 use crate::stderr;
 
 /// Takes one whole line with each write.
 #[derive(Clone, Copy)]
 pub(super) enum Sink {
-    /// Waits for room, unless standard error is in non-blocking mode.
+    /// Waits for room. If standard error is in non-blocking mode, queues what doesn't fit instead.
     Plain,
     /// Always waits for room.
     Blocking,
-    Dropping(&'static Queue),
+    /// Queues every line.
+    Dropping,
 }
 
 impl Sink {
@@ -23,10 +24,8 @@ impl Sink {
         let overflow = variable("NOEX_LOG_OVERFLOW").unwrap_or_default();
         if overflow.eq_ignore_ascii_case("block") {
             Self::Blocking
-        } else if overflow.eq_ignore_ascii_case("drop")
-            && let Some(queue) = Queue::start()
-        {
-            Self::Dropping(queue)
+        } else if overflow.eq_ignore_ascii_case("drop") && QUEUE.start() {
+            Self::Dropping
         } else {
             Self::Plain
         }
@@ -35,15 +34,18 @@ impl Sink {
 
 impl Write for Sink {
     fn write(&mut self, line: &[u8]) -> io::Result<usize> {
-        let write = match self {
-            Self::Plain => stderr::write_line_unless_refused,
-            Self::Blocking => stderr::write_line,
-            Self::Dropping(queue) => {
-                queue.push(line);
-                return Ok(line.len());
+        let written = match self {
+            // The mode may have changed, but no line may overtake the queued ones.
+            Self::Plain if stderr::is_non_blocking() || QUEUE.is_busy() => {
+                OUTPUT.track(|| QUEUE.write_or_push(line))
+            }
+            Self::Plain | Self::Blocking => OUTPUT.track(|| stderr::write_line(line)),
+            Self::Dropping => {
+                QUEUE.push(line);
+                Ok(())
             }
         };
-        if OUTPUT.track(|| write(line)).is_err() {
+        if written.is_err() {
             OUTPUT.count_dropped();
         }
         Ok(line.len())

@@ -11,6 +11,9 @@ use portable as system;
 #[cfg(unix)]
 use unix as system;
 
-#[cfg(feature = "logging")]
-pub(crate) use writing::write_line_unless_refused;
 pub(crate) use writing::{begin_exit, is_stalled, muted_if_stalled, write_line};
+#[cfg(feature = "logging")]
+pub(crate) use {
+    system::is_non_blocking,
+    writing::{finish_line, write_what_fits},
+};

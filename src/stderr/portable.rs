@@ -11,8 +11,7 @@ pub(super) const fn has_room(_timeout: Duration) -> bool {
     true
 }
 
-#[cfg(feature = "logging")]
-pub(super) const fn is_non_blocking() -> bool {
+pub(crate) const fn is_non_blocking() -> bool {
     false
 }
 

@@ -7,6 +7,7 @@ use std::sync::LazyLock;
 use std::time::Duration;
 
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
+use rustix::fs::{OFlags, fcntl_getfl};
 use rustix::io::Errno;
 use rustix::stdio::dup2_stderr;
 
@@ -37,9 +38,7 @@ pub(super) fn has_room(timeout: Duration) -> bool {
 }
 
 /// Another process that shares standard error can change the mode at any time.
-#[cfg(feature = "logging")]
-pub(super) fn is_non_blocking() -> bool {
-    use rustix::fs::{OFlags, fcntl_getfl};
+pub(crate) fn is_non_blocking() -> bool {
     fcntl_getfl(stderr()).is_ok_and(|flags| flags.contains(OFlags::NONBLOCK))
 }
 

@@ -1,7 +1,7 @@
 //! Writes that wait for a stalled reader only until the program begins to exit.
 
 use std::io::{self, ErrorKind, StderrLock, Write, stderr};
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -21,13 +21,8 @@ static IS_STALLED: AtomicBool = AtomicBool::new(false);
 /// Whether only the beginning of the last line was written.
 static IS_WITHIN_LINE: AtomicBool = AtomicBool::new(false);
 
-/// What a write does while standard error has no room.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum WhenFull {
-    Wait,
-    #[cfg(feature = "logging")]
-    Fail,
-}
+/// The number of successful writes. It shows that the reader makes room which other threads take.
+static WRITES: AtomicUsize = AtomicUsize::new(0);
 
 /// From now on, no line waits for a stalled reader. That includes the lines that already wait.
 pub(crate) fn begin_exit() {
@@ -36,17 +31,36 @@ pub(crate) fn begin_exit() {
 
 /// Writes a line, which includes its line break.
 pub(crate) fn write_line(line: &[u8]) -> io::Result<()> {
-    write_line_with(line, WhenFull::Wait)
+    let mut stderr = lock_with_room()?;
+    if IS_WITHIN_LINE.load(Ordering::Relaxed) {
+        write_all(&mut stderr, b"\n")?;
+    }
+    write_all(&mut stderr, line)
 }
 
-/// Like [`write_line`], but fails if standard error is full and in non-blocking mode.
+/// Writes as much of a line as standard error takes in non-blocking mode. Returns the rest.
 #[cfg(feature = "logging")]
-pub(crate) fn write_line_unless_refused(line: &[u8]) -> io::Result<()> {
-    if system::is_non_blocking() {
-        write_line_with(line, WhenFull::Fail)
-    } else {
-        write_line(line)
+pub(crate) fn write_what_fits<'a>(
+    stderr: &mut StderrLock<'_>,
+    line: &'a [u8],
+) -> io::Result<&'a [u8]> {
+    if IS_WITHIN_LINE.load(Ordering::Relaxed) && write_once(stderr, b"\n")? == 0 {
+        return Ok(line);
     }
+    let mut rest = line;
+    while !rest.is_empty() {
+        match write_once(stderr, rest)? {
+            0 => break,
+            written => rest = &rest[written..],
+        }
+    }
+    Ok(rest)
+}
+
+/// Writes the rest of a line that [`write_what_fits`] has begun.
+#[cfg(feature = "logging")]
+pub(crate) fn finish_line(rest: &[u8]) -> io::Result<()> {
+    write_all(&mut lock_with_room()?, rest)
 }
 
 /// Returns `true` if the program exits, and the reader makes no room within [`STALL_TIME`].
@@ -56,51 +70,62 @@ pub(crate) fn is_stalled() -> bool {
 
 /// Runs `print`, which uses standard error directly, in a program that exits.
 pub(crate) fn muted_if_stalled<T>(print: impl FnOnce() -> T) -> T {
+    // The log's own thread must not take the room, or `print` would fail in this mode.
+    let _turn = if system::is_non_blocking() {
+        Some(stderr().lock())
+    } else {
+        None
+    };
     match wait_for_room() {
         Ok(()) => print(),
         Err(_stalled) => system::muted(print),
     }
 }
 
-fn write_line_with(line: &[u8], when_full: WhenFull) -> io::Result<()> {
+fn lock_with_room() -> io::Result<StderrLock<'static>> {
     // If there is no room, an `eprintln!` may be blocked while it holds the lock.
-    if when_full == WhenFull::Wait {
-        wait_for_room()?;
-    }
-    let mut stderr = stderr().lock();
-    if IS_WITHIN_LINE.load(Ordering::Relaxed) {
-        write_all(&mut stderr, b"\n", when_full)?;
-    }
-    write_all(&mut stderr, line, when_full)
+    wait_for_room()?;
+    Ok(stderr().lock())
 }
 
-fn write_all(stderr: &mut StderrLock<'_>, mut rest: &[u8], when_full: WhenFull) -> io::Result<()> {
-    let waits = when_full == WhenFull::Wait;
+fn write_all(stderr: &mut StderrLock<'_>, mut rest: &[u8]) -> io::Result<()> {
     while !rest.is_empty() {
-        if waits {
-            wait_for_room()?;
-        }
-        let size = rest.len().min(system::write_size_max());
-        match stderr.write(&rest[..size]) {
-            Ok(0) => return Err(ErrorKind::WriteZero.into()),
-            Ok(written) => {
-                IS_WITHIN_LINE.store(rest[written - 1] != b'\n', Ordering::Relaxed);
-                rest = &rest[written..];
-            }
-            Err(error) if error.kind() == ErrorKind::Interrupted => {}
-            // Another writer has taken the room.
-            Err(error) if error.kind() == ErrorKind::WouldBlock && waits => {}
-            Err(error) => return Err(error),
-        }
+        wait_for_room()?;
+        // Nothing is written if another writer has taken the room.
+        rest = &rest[write_once(stderr, rest)?..];
     }
     Ok(())
 }
 
+/// Writes the beginning of `bytes`, and returns its length. That is 0 if the write would block.
+fn write_once(stderr: &mut StderrLock<'_>, bytes: &[u8]) -> io::Result<usize> {
+    let size = bytes.len().min(system::write_size_max());
+    loop {
+        match stderr.write(&bytes[..size]) {
+            Ok(0) => return Err(ErrorKind::WriteZero.into()),
+            Ok(written) => {
+                IS_WITHIN_LINE.store(bytes[written - 1] != b'\n', Ordering::Relaxed);
+                WRITES.fetch_add(1, Ordering::Relaxed);
+                return Ok(written);
+            }
+            Err(error) if error.kind() == ErrorKind::Interrupted => {}
+            Err(error) if error.kind() == ErrorKind::WouldBlock => return Ok(0),
+            Err(error) => return Err(error),
+        }
+    }
+}
+
 #[expect(clippy::disallowed_methods, reason = "a thread blocks in real time")]
 fn wait_for_room() -> io::Result<()> {
-    let began = Instant::now();
+    let mut began = Instant::now();
+    let mut writes = WRITES.load(Ordering::Relaxed);
     let mut timeout = Duration::ZERO;
     while !system::has_room(timeout) {
+        let writes_now = WRITES.load(Ordering::Relaxed);
+        if writes_now != writes {
+            writes = writes_now;
+            began = Instant::now();
+        }
         if began.elapsed() >= STALL_TIME {
             IS_STALLED.store(true, Ordering::Relaxed);
         }

@@ -106,6 +106,7 @@ async fn run() -> Outcome {
     println!("{}", listener.local_addr()?.port());
     drop(noex::spawn(axum::serve(listener, routes).into_future()));
 
+    let mut bursts = 0;
     while let Some(command) = commands.recv().await {
         match command.as_str() {
             "return" => break,
@@ -121,6 +122,10 @@ async fn run() -> Outcome {
                 for number in 0..500 {
                     tracing::info!(text, number, "flood");
                 }
+            }
+            other if let Some(lines) = other.strip_prefix("burst ") => {
+                burst(bursts, lines.parse()?);
+                bursts += 1;
             }
             "log in thread" => drop(thread::spawn(|| tracing::info!("in a thread"))),
             "log in task" => drop(noex::spawn(async { tracing::info!("in a task") })),
@@ -142,6 +147,19 @@ async fn run() -> Outcome {
         println!("done");
     }
     Ok(())
+}
+
+/// Logs `lines` on each of four threads. The numbers continue those of `earlier` equal bursts.
+fn burst(earlier: usize, lines: usize) {
+    thread::scope(|scope| {
+        for thread in 0..4 {
+            scope.spawn(move || {
+                for number in earlier * lines..(earlier + 1) * lines {
+                    tracing::info!(target: "burst", "<{thread} {number}>");
+                }
+            });
+        }
+    });
 }
 
 fn block(runtime: &Handle) {

@@ -229,16 +229,17 @@ fn by_default_a_slow_reader_gets_every_line() {
 
 #[test]
 fn a_full_pipe_in_non_blocking_mode_blocks_nothing_and_its_lines_are_counted() {
-    let (node, mut pipe) = Patient::with_stalled_log(node("a").log("test_node=info"));
+    let command = node("a").log("test_node=info,noex::logging=warn");
+    let (node, mut pipe) = Patient::with_stalled_log(command);
     node.perform("unblock stderr");
     node.perform("flood");
-    assert_eq!(node.dropped_lines(), FLOOD);
+    let dropped = node.dropped_lines();
+    let queued = FLOOD - dropped;
+    assert!(dropped > 0 && queued >= 200, "{dropped}");
 
-    // One of these lines only fits in part, and must not be joined to the next one.
-    pipe.read();
-    node.perform("flood");
-    let whole = pipe.read().matches(" number=").count();
-    assert_eq!(whole + node.dropped_lines(), 2 * FLOOD);
+    let warning = format!("dropped={dropped} event=log_lines_dropped\n");
+    block_until(TIMEOUT, &warning, || pipe.read().ends_with(&warning));
+    assert_eq!(pipe.read().matches(&"x".repeat(10_000)).count(), queued);
     node.perform("note");
     block_until(TIMEOUT, "the note", || pipe.read().ends_with("noted\n"));
     assert!(!pipe.read().lines().last().unwrap().contains("flood"));

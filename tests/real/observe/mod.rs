@@ -13,6 +13,7 @@ mod publishing;
 mod connections;
 mod logging;
 mod health;
+mod non_blocking_log;
 mod full_disk;
 mod alerts;
 pub(crate) mod prometheus;
