@@ -26,7 +26,9 @@ pub(super) struct HostHistory {
 #[derive(Debug, Clone, Copy, Default)]
 struct Host {
     departure: Option<Departure>,
-    standby: Standby,
+    /// Whether the host has been in recovery since the node's last failover. An older sighting
+    /// would not show whether its promotion came before or after that of the node's primary.
+    was_standby: bool,
     /// The ID of a server at this host that is known to be a former primary.
     former: Option<i64>,
 }
@@ -36,20 +38,6 @@ struct Host {
 struct Departure {
     lineage: Lineage,
     lease: LeaseId,
-}
-
-/// Whether a host has been a standby.
-///
-/// ```text
-///   NotSeen ──► Seen ⇄ Promoted ──► NotSeen, at the node's next failover
-/// ```
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-enum Standby {
-    #[default]
-    NotSeen,
-    Seen,
-    /// The host has since accepted writes beside the node's primary.
-    Promoted,
 }
 
 impl HostHistory {
@@ -94,20 +82,13 @@ impl HostHistory {
     /// Records that the server at `host` is in recovery.
     pub(super) fn handle_standby(&mut self, host: usize) {
         if self.would_learn_from_standby(host) {
-            self.hosts[host].standby = Standby::Seen;
+            self.hosts[host].was_standby = true;
         }
     }
 
-    /// Records that `server` accepts writes beside the primary, and whether other nodes use it, as
-    /// in a restore drill.
-    pub(super) fn handle_second_primary(&mut self, server: &Server, is_used: bool) {
-        let host = &mut self.hosts[server.host];
-        if host.standby == Standby::Seen {
-            host.standby = Standby::Promoted;
-        }
-        if is_used {
-            self.rivals.insert(server.id);
-        }
+    /// Records that other nodes use `server` beside the primary, as in a restore drill.
+    pub(super) fn handle_rival(&mut self, server: &Server) {
+        self.rivals.insert(server.id);
     }
 
     /// Takes the `leases` of a server that [`is_as_left`](Self::is_as_left).
@@ -169,7 +150,7 @@ impl HostHistory {
     /// Returns `true` if it would be news that `host` is a standby. At the node's own host it means
     /// nothing, because one name can have the addresses of several servers.
     pub(super) fn would_learn_from_standby(&self, host: usize) -> bool {
-        host != self.primary.host && self.hosts[host].standby != Standby::Seen
+        host != self.primary.host && !self.hosts[host].was_standby
     }
 
     /// Returns `true` if `server` seems to have replaced the primary, and is not that of a drill.
@@ -188,9 +169,7 @@ impl HostHistory {
 
     fn handle_failover(&mut self) {
         for host in &mut self.hosts {
-            if host.standby == Standby::Promoted {
-                host.standby = Standby::NotSeen;
-            }
+            host.was_standby = false;
         }
         if let Some(lineage) = self.primary.lineage
             && let Some(Beat { lease, .. }) = self.last_renewal
@@ -209,7 +188,7 @@ impl HostHistory {
         }
 
         let is_as_left = self.is_as_left(server);
-        let was_standby = self.hosts[server.host].standby != Standby::NotSeen;
+        let was_standby = self.hosts[server.host].was_standby;
         match server.compare_timelines(&self.primary)? {
             // A standby can also be restarted as a primary, which begins no timeline.
             Ordering::Less if is_as_left || !was_standby => Some(Ordering::Less),
@@ -286,9 +265,9 @@ mod tests {
         assert!(!on(server(B, 3, 1)).admit(&server(C, 2, 2)));
 
         let mut history = on(server(A, 1, 1));
-        history.handle_standby(C);
         renew(&mut history, server(B, 2, 2), 1, 11);
         renew(&mut history, server(B, 3, 3), 1, 12);
+        history.handle_standby(C);
         assert!(history.admit(&server(C, 2, 4)));
     }
 
@@ -313,7 +292,7 @@ mod tests {
     fn a_standby_that_was_promoted_before_the_last_failover_is_refused() {
         let mut history = on(server(A, 1, 1));
         history.handle_standby(C);
-        history.handle_second_primary(&server(C, 2, 2), false);
+        // C is promoted and dies, without the node having seen either.
         renew(&mut history, server(B, 3, 3), 1, 11);
         assert!(!history.is_successor(&server(C, 2, 4)));
         assert!(!history.admit(&server(C, 2, 4)));
@@ -389,12 +368,10 @@ mod tests {
             let promoted = server(C, timeline, 2);
             let mut history = on(own);
             history.handle_standby(C);
-            history.handle_second_primary(&promoted, false);
             assert!(history.is_successor(&promoted));
             assert!(history.precedes(&own, &promoted) && !history.precedes(&promoted, &own));
 
-            history.handle_second_primary(&promoted, true);
-            history.handle_second_primary(&promoted, false);
+            history.handle_rival(&promoted);
             assert!(!history.is_successor(&promoted));
         }
     }

@@ -7,7 +7,7 @@ use noex_core::node::Vitals;
 use noex_core::{report, task};
 use tokio::runtime::Handle;
 use tokio::task::JoinHandle;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, timeout};
 
 use super::channel::Channel;
 use super::conflict::{Conflict, REMEDY};
@@ -68,13 +68,16 @@ async fn keep_checking(database: Arc<Database>, leases: Arc<Channel>, index: usi
     };
     let mut pause = RETRY_DELAY;
     loop {
+        let primary = host.database.primary();
         // Errors are not logged: a standby may be down for a long time, and nodes don't need it.
         pause = match timeout(LOGIN_TIME_MAX, Box::pin(host.check())).await {
             Ok(Ok(())) => CHECK_INTERVAL,
             Ok(Err(error)) if error.cause != Cause::Unreachable => CHECK_INTERVAL.min(pause * 2),
             Ok(Err(_)) | Err(_) => RETRY_DELAY,
         };
-        sleep(pause).await;
+        // After a failover, the node must soon learn which hosts are still standbys.
+        let failover = host.database.primary_is(|id| id != primary.id);
+        let _has_failed_over = timeout(pause, failover).await;
     }
 }
 
@@ -130,7 +133,9 @@ impl Host {
         self.is_ruled_out |= is_used;
         let is_successor = {
             let mut history = self.database.history.lock();
-            history.handle_second_primary(&other, is_used);
+            if is_used {
+                history.handle_rival(&other);
+            }
             history.is_successor(&other)
         };
         if is_successor {
