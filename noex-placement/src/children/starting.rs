@@ -295,9 +295,9 @@ impl Starting {
         let logged = self.log_if_slow(&mut start);
         let supervisor = Some(&*self.supervisor);
         let watched = watch_start(node, self.host, supervisor, self.spec.id(), logged);
-        let outcome = match timeout(init_timeout(slow_inits), watched).await {
-            Ok(result) => StartOutcome::from(result),
-            Err(_elapsed) => match new_process() {
+        let outcome = match self.within_init_timeout(slow_inits, watched).await {
+            Some(result) => StartOutcome::from(result),
+            None => match new_process() {
                 Some(pid) => {
                     node.end_process(pid, ExitReason::Killed);
                     StartOutcome::TimedOut
@@ -320,6 +320,28 @@ impl Starting {
             }
         }
         outcome
+    }
+
+    /// Waits for `start`, or returns `None` if it takes too long.
+    ///
+    /// The workers that fail in a tree on a tour must not get their healthy siblings killed. A
+    /// connection often times out after just as long as an `init`, and the retry of an earlier
+    /// worker can come on top. So such a tree gets four times as long, and gets that time again
+    /// whenever it has got past a failing worker.
+    async fn within_init_timeout<F: Future>(&self, slow_inits: u32, start: F) -> Option<F::Output> {
+        let mut limit = init_timeout(slow_inits);
+        if self.subtree.excuses_workers() {
+            limit = limit.saturating_mul(4);
+        }
+        let mut start = pin!(start);
+        loop {
+            if let Ok(result) = timeout(limit, &mut start).await {
+                return Some(result);
+            }
+            if !self.subtree.take_excused_start() {
+                return None;
+            }
+        }
     }
 
     /// Waits for `start`, and names a dynamic child that keeps its caller waiting.

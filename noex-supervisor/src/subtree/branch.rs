@@ -108,10 +108,15 @@ impl Branch {
             .excuses_failed_start(is_root && strategy == Strategy::OneForAll)
     }
 
+    /// Tells the host that the start of the tree has got past a child that has failed.
+    pub(crate) fn note_excused_start(&self) {
+        self.subtree.0.lock().tour.note_excused_start();
+    }
+
     /// Returns `true` if the distributed child stops to leave this node, and the states of its
     /// workers should be logged as lost. A tour only logs that for its first move.
     pub(crate) fn leaves_states_behind(&self) -> bool {
-        self.subtree.is_leaving() && !self.subtree.is_visiting()
+        self.subtree.is_leaving() && !self.subtree.is_moving_on()
     }
 
     /// Logs that the state of a movable `child` of this supervisor stays behind.

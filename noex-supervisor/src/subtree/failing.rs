@@ -51,6 +51,18 @@ impl Subtree {
         self.0.lock().tour.is_setting_out(now())
     }
 
+    /// Returns `true` if the tree is starting, and does so without the workers that fail.
+    #[must_use]
+    pub fn excuses_workers(&self) -> bool {
+        self.0.lock().tour.excuses_failed_start(false)
+    }
+
+    /// Returns `true` if the start of the tree has got past a failing worker since the last call.
+    #[must_use]
+    pub fn take_excused_start(&self) -> bool {
+        self.0.lock().tour.take_excused_start()
+    }
+
     /// Returns what the next node passes to [`Self::continue_tour`].
     #[must_use]
     pub fn tried_nodes(&self, node: &LocalNode) -> Vec<Creation> {
@@ -72,8 +84,8 @@ impl Subtree {
         self.0.lock().tour.excuses_failed_start(runs_as_a_whole)
     }
 
-    pub(super) fn is_visiting(&self) -> bool {
-        self.0.lock().tour.is_visiting(now())
+    pub(super) fn is_moving_on(&self) -> bool {
+        self.0.lock().tour.is_moving_on(now())
     }
 }
 

@@ -25,7 +25,10 @@ pub(super) struct Tour {
     phase: Phase,
     /// The nodes that the tree has left during this tour.
     tried: Vec<Creation>,
+    /// Whether a worker that is down has asked for a move since the tree started.
+    has_asked_to_move: bool,
     is_starting: bool,
+    has_excused_start: bool,
     /// The supervisors that have yet to restart a child.
     incomplete: BTreeSet<Pid>,
     /// Since when the tree has been running with all its workers.
@@ -49,6 +52,7 @@ impl Tour {
             self.phase = Phase::Trying;
             self.tried.clear();
         }
+        self.has_asked_to_move = true;
         self.complete_since = None;
     }
 
@@ -81,9 +85,19 @@ impl Tour {
 
     pub(super) fn starting(&mut self, now: Instant) {
         self.end_if_recovered(now);
+        self.has_asked_to_move = false;
         self.is_starting = true;
+        self.has_excused_start = false;
         self.incomplete.clear();
         self.complete_since = None;
+    }
+
+    pub(super) const fn note_excused_start(&mut self) {
+        self.has_excused_start = true;
+    }
+
+    pub(super) const fn take_excused_start(&mut self) -> bool {
+        std::mem::replace(&mut self.has_excused_start, false)
     }
 
     pub(super) fn started(&mut self, now: Instant) {
@@ -131,9 +145,9 @@ impl Tour {
         matches!(self.phase(now), Phase::Resting { until } if now < until)
     }
 
-    /// Returns `true` if the tree is only here to try this node.
-    pub(super) fn is_visiting(&self, now: Instant) -> bool {
-        self.phase(now) == Phase::Trying && !self.tried.is_empty()
+    /// Returns `true` if the next move is a later one of a tour.
+    pub(super) fn is_moving_on(&self, now: Instant) -> bool {
+        self.has_asked_to_move && self.phase(now) == Phase::Trying && !self.tried.is_empty()
     }
 
     /// Returns `true` if the next move is the first of a tour.
@@ -231,11 +245,19 @@ mod tests {
     fn an_earlier_tour_from_this_node_does_not_cut_a_new_one_short() {
         let (mut tour, now) = on_b(vec![A]);
         tour.came_back(now, now);
-        assert!(tour.is_visiting(now));
+        assert!(!tour.is_resting(now));
 
         let (mut tour, now) = on_b(Vec::new());
         tour.came_back(now, now);
         assert!(tour.is_resting(now));
+    }
+
+    #[test]
+    fn a_move_only_belongs_to_the_tour_if_a_worker_has_asked_for_it() {
+        let (mut tour, now) = on_b(vec![A]);
+        assert!(!tour.is_moving_on(now));
+        tour.begin(now);
+        assert!(tour.is_moving_on(now));
     }
 
     #[test]

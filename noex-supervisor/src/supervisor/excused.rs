@@ -5,6 +5,7 @@
 //! move, all failing children retry together and with their shortest delay, so they could reach a
 //! limit that they stayed below before.
 
+use std::mem;
 use std::time::{Duration, Instant};
 
 use super::machine::{Machine, Step};
@@ -18,17 +19,38 @@ impl Machine {
         let Some(Step::Start(id)) = self.in_flight.take() else {
             return;
         };
-        if self.is_temporary(&id) {
+        self.excuse(&id);
+        if !self.retries_start(&id) {
             return self.child_finished(&id);
         }
 
         if self.rules.strategy != Strategy::OneForOne {
             // The later children start with the restart of this one.
-            self.steps.clear();
+            for step in mem::take(&mut self.steps) {
+                if let Step::Start(later) = step {
+                    self.excuse(&later);
+                }
+            }
         }
-        if let Some(child) = self.children.find_mut(&id) {
+        self.retry_start(id, now);
+    }
+
+    /// Returns `true` if a child is started again after a failed start. A temporary child only is if
+    /// it is excused, because it has yet to run.
+    pub(super) fn retries_start(&self, id: &str) -> bool {
+        let Some(child) = self.children.find(id) else {
+            return false;
+        };
+        if child.is_excused {
+            !child.spec.is_single_use
+        } else {
+            !self.is_temporary(id)
+        }
+    }
+
+    fn excuse(&mut self, id: &str) {
+        if let Some(child) = self.children.find_mut(id) {
             child.is_excused = true;
         }
-        self.postpone(id, now);
     }
 }

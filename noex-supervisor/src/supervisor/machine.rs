@@ -277,7 +277,7 @@ impl Machine {
             Work::Starting => {
                 self.end(giving_up::not_started(&id, &error));
             }
-            Work::Restarting(_) if self.is_temporary(&id) => self.child_finished(&id),
+            Work::Restarting(_) if !self.retries_start(&id) => self.child_finished(&id),
             Work::Restarting(first) => {
                 let first = Arc::clone(first);
                 if first != id && self.state(&first) == Some(ChildState::Restarting) {
@@ -287,7 +287,7 @@ impl Machine {
                 }
                 self.steps.clear();
                 self.work = Work::Idle;
-                self.postpone(id, now);
+                self.retry_start(id, now);
             }
             Work::Requested(request) => {
                 if *request == Request::Start {
@@ -300,6 +300,14 @@ impl Machine {
             }
             Work::Idle | Work::Ending(_) | Work::Ended => self.close_mailbox(&id),
         }
+    }
+
+    pub(super) fn retry_start(&mut self, id: ChildId, now: Instant) {
+        // The mailbox of a temporary child ends with its process.
+        if self.is_temporary(&id) {
+            self.close_mailbox(&id);
+        }
+        self.postpone(id, now);
     }
 
     fn stopped(&mut self) {
@@ -437,7 +445,7 @@ impl Machine {
     /// Schedules a restart for later. This is needed if a restart delay applies, if the previous
     /// attempt has failed, or if other work is in progress. Restarts that are already due run
     /// first.
-    pub(super) fn postpone(&mut self, id: ChildId, now: Instant) {
+    fn postpone(&mut self, id: ChildId, now: Instant) {
         self.children.set_state(&id, ChildState::Restarting);
         let Some(child) = self.children.find_mut(&id) else {
             return;
@@ -460,10 +468,9 @@ impl Machine {
         };
         let id_of = |child: &&Child| Arc::clone(&child.spec.id);
         let running = |child: &&&Child| child.state.pid().is_some();
-        let starts = |child: &&&Child| match child.spec.restart {
-            // A temporary child is only listed as stopped if it has waited for an excused one.
-            Restart::Temporary => child.state == ChildState::Stopped,
-            Restart::Permanent | Restart::Transient => child.state != ChildState::Standby,
+        let starts = |child: &&&Child| {
+            (child.spec.restart != Restart::Temporary || child.is_excused)
+                && child.state != ChildState::Standby
         };
         let stops = affected.iter().rev().filter(running).map(id_of);
         let starts = affected.iter().filter(starts).map(id_of);

@@ -661,8 +661,8 @@ impl Shell {
             }
             Err(FailedStart::Other(error)) => {
                 let is_excused = self.excuses_failed_start();
-                let is_restart = is_excused || matches!(self.machine.work, Work::Restarting(_));
-                let next = if is_restart && self.machine.is_temporary(child) {
+                let next = if self.is_removed_after_failed_start(child, is_excused) {
+                    self.outages.forget(child);
                     "not restarting it"
                 } else if is_excused {
                     "trying again"
@@ -675,12 +675,24 @@ impl Shell {
                     "child failed to start: {next}"
                 );
                 if is_excused {
+                    if let Some(branch) = &self.branch {
+                        branch.note_excused_start();
+                    }
                     Input::StartExcused
                 } else {
                     Input::StartFailed(error)
                 }
             }
         }
+    }
+
+    /// Returns `true` if the supervisor goes on without a child whose start has just failed.
+    fn is_removed_after_failed_start(&self, child: &str, is_excused: bool) -> bool {
+        if is_excused {
+            let found = self.children().find(child);
+            return found.is_some_and(|found| found.spec.is_single_use);
+        }
+        matches!(self.machine.work, Work::Restarting(_)) && !self.machine.retries_start(child)
     }
 
     /// Returns `true` if this supervisor is starting, and should do so without a child that fails.

@@ -208,7 +208,6 @@ async fn contract_c96_later_siblings_wait_for_a_failing_worker_and_keep_their_ca
     let workers = [
         shop.cache(),
         shop.writer("one"),
-        shop.writer("optional").restart(Restart::Temporary),
         worker("once", &once).restart(Restart::Temporary),
         worker("later", &later),
     ];
@@ -235,6 +234,56 @@ async fn contract_c96_later_siblings_wait_for_a_failing_worker_and_keep_their_ca
     assert_eq!(once.take_starts(), ["a"]);
     assert_eq!(later.notes(), Vec::from_iter(0..40));
     assert_eq!(shop.database.notes(), Vec::from_iter(0..40));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_temporary_worker_that_needs_the_database_returns_with_it() {
+    for strategy in [Strategy::OneForOne, Strategy::RestForOne] {
+        let shop = Shop::new().await;
+        let job = shop.writer("job").restart(Restart::Temporary);
+        let tree = supervisor().strategy(strategy);
+        shop.host(tree.children([shop.cache(), job, shop.writer("one")]))
+            .await;
+        shop.lose_database(&NODES, &["one"]).await;
+        shop.use_cache(secs(40)).await;
+        shop.assert_one_tour();
+
+        shop.restore_database();
+        sleep(secs(9)).await;
+        assert_eq!(shop.place("job").await, "a", "{strategy:?}");
+        assert_eq!(shop.place("one").await, "a", "{strategy:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_worker_that_can_only_be_tried_once_does_not_hold_up_later_ones() {
+    let shop = Shop::new().await;
+    let cache = shop.cache();
+    let writer = shop.writer("one");
+    let database = shop.database.shared();
+    let tree = ChildSpec::supervisor("tree", move || {
+        let job = ChildSpec::temporary("job", Fragile::start(Arc::clone(&database)));
+        let tree = supervisor().strategy(Strategy::RestForOne);
+        tree.children([job, cache.clone(), writer.clone()]).start()
+    });
+    let trees = DistributedSupervisor::builder("all").child(tree);
+    shop.host_with(trees.move_after(3)).await;
+    shop.lose_database(&NODES, &["one"]).await;
+    shop.use_cache(secs(40)).await;
+    shop.assert_one_tour();
+    assert_eq!(down(&shop.net, &NODES), ["one"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn writers_that_time_out_slowly_do_not_get_the_tree_killed_while_it_starts() {
+    let shop = Shop::new().await;
+    let writers = ["one", "two", "three"].map(|id| shop.writer(id));
+    shop.host(supervisor().child(shop.cache()).children(writers))
+        .await;
+    shop.lose_database(&NODES, &["one"]).await;
+    shop.database.set(&NODES, Health::Fails(secs(31)));
+    sleep(secs(1_500)).await;
+    shop.assert_one_tour();
 }
 
 #[tokio::test(start_paused = true)]
