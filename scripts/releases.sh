@@ -246,8 +246,17 @@ is_program_unchanged() {
     elif [[ $path == */main.rs ]]; then
         is_same_code "$source/${path%/*}" "$tree/${path%/*}"
     else
-        has_same_file "$source/$path"
+        is_test_unchanged "$source/$path"
     fi
+}
+
+# Compares a test of a release, and the files that it includes, with the working tree.
+is_test_unchanged() {
+    local included
+    has_same_file "$1" || return 1
+    while read -r included; do
+        has_same_file "${1%/*}/$included" || return 1
+    done < <(grep -oP '^include!\("\K[^"]+' "$1")
 }
 
 # Runs the doc tests of the package, without the pages whose code is the same in the working tree.
