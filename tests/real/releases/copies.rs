@@ -2,12 +2,13 @@
 
 use std::fs;
 
+use noex_testkit::{PostgresServer, free_port};
 use rustix::process::Signal;
-use test_stores::wait::eventually;
+use test_stores::wait::{TIMEOUT, eventually};
 
 use super::cluster::Cluster;
 use super::program::{Program, Release};
-use crate::stores::copies::{UNCONFIRMED, restored_dump};
+use crate::stores::copies::restored_dump;
 
 const DURABLE_KINDS: [&str; 2] = ["durable", "named"];
 
@@ -61,13 +62,14 @@ async fn a_node_of_the_latest_release_on_a_copy_withdraws_from_a_current_cluster
     assert_drill_withdraws(&Program::current(), &Release::latest().program()).await;
 }
 
-/// Release 0.1.7 does not report where it has renewed its lease.
-#[tokio::test]
-#[ignore = "needs PostgreSQL and the node of the latest release"]
-async fn a_new_node_waits_beside_hosts_of_the_latest_release_that_are_locked_out() {
-    let old = Release::latest().program();
-    let mut cluster = Cluster::start([&old; 3]).await;
-    let database = &mut cluster.database;
+/// The old host reports where it has renewed its lease, which proves that the store is the same.
+async fn assert_takes_over_in_a_lockout(old: &Program, new: &Program) {
+    let mut database = PostgresServer::new().await;
+    let port = free_port();
+    let host = old.node("old", "write stay").port(port);
+    let host = host.store(&database.url()).spawn();
+    assert_eq!(host.read_line(TIMEOUT).unwrap(), "written");
+
     database.execute("CREATE USER next SUPERUSER").await;
     let rules = "host all next all trust";
     fs::write(database.folder().join("pg_hba.conf"), rules).unwrap();
@@ -75,11 +77,26 @@ async fn a_new_node_waits_beside_hosts_of_the_latest_release_that_are_locked_out
     database.start(&[]).await;
 
     let url = database.url().replace("admin", "next");
-    let seeds = [cluster.runs[0].port];
-    let new = cluster.start_on_store("new", &Program::current(), &url, &seeds);
-    eventually("the node waits", async || {
-        cluster.log(new).contains(UNCONFIRMED)
-    })
-    .await;
-    assert!(!cluster.log(new).contains("wrong_store"));
+    let next = new.node("new", "take-over stay").seed_ports([port]);
+    let next = next.store(&url).spawn();
+    assert_eq!(next.read_line(TIMEOUT).unwrap(), "written");
+    assert!(!host.has_ended());
+    for node in [&host, &next] {
+        let log = node.log().text();
+        assert!(log.contains("node up"), "{log}");
+        assert!(!log.contains("node down"), "{log}");
+        assert!(!log.contains("wrong_store"), "{log}");
+    }
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL and the node of the latest release"]
+async fn contract_c95_a_new_node_serves_beside_a_host_of_the_latest_release_that_is_locked_out() {
+    assert_takes_over_in_a_lockout(&Release::latest().program(), &Program::current()).await;
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL and the node of the latest release"]
+async fn a_node_of_the_latest_release_serves_beside_a_current_host_that_is_locked_out() {
+    assert_takes_over_in_a_lockout(&Program::current(), &Release::latest().program()).await;
 }

@@ -6,7 +6,7 @@ use std::sync::Mutex;
 use std::time::Duration;
 
 use noex::prelude::*;
-use noex::supervisor::{DistributedSupervisorBuilder, RestartDelay};
+use noex::supervisor::RestartDelay;
 use rustix::process::{Resource, Rlimit, setrlimit};
 use tokio::sync::mpsc;
 use tokio::time::sleep;
@@ -15,19 +15,6 @@ type Outcome<T = ()> = Result<T, Box<dyn Error>>;
 
 /// What each `init` on this node does.
 static FAULT: Mutex<String> = Mutex::new(String::new());
-
-/// Stands in for the options in the releases that lack them. An inherent method takes precedence.
-trait WithoutOptions: Sized {
-    fn detect_late_aborts(self) -> Self {
-        self
-    }
-
-    fn at_most_once(self) -> Self {
-        self
-    }
-}
-
-impl WithoutOptions for DistributedSupervisorBuilder {}
 
 struct Game;
 
@@ -115,10 +102,7 @@ pub(crate) async fn run(task: &str) -> Outcome {
     let games = DistributedSupervisor::dynamic("games", describe).move_after(3);
     match task {
         "games-client" => {}
-        "games-host" => {
-            let games = WithoutOptions::at_most_once(WithoutOptions::detect_late_aborts(games));
-            games.start().await?;
-        }
+        "games-host" => drop(games.start().await?),
         "games-careful-host" => drop(games.detect_late_aborts().at_most_once().start().await?),
         other => return Err(format!("there is no task `{other}`").into()),
     }

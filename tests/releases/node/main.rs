@@ -57,6 +57,7 @@ pub(crate) async fn main() -> Result<(), Box<dyn Error>> {
                 stored::check_servers().await?;
             }
             "read-again" => stored::check_servers().await?,
+            "take-over" => stored::take_over().await?,
             "write-jobs" => jobs::write().await?,
             "use-jobs" => jobs::check().await?,
             "long-job-begin" => jobs::begin_long().await?,

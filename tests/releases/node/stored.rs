@@ -236,3 +236,18 @@ pub(crate) async fn check_servers() -> Outcome {
     assert_eq!(deleted.get().timeout(TIMEOUT).await?, (None, 0, None));
     Ok(deleted.delete().await?)
 }
+
+/// Changes a state of `write`, whose node still runs but can't use the store. A call that reaches
+/// that node fails, and is repeated.
+pub(crate) async fn take_over() -> Outcome {
+    ByNumber::host(()).await?;
+    let changed = Value::new("changed");
+    let mut tries = tokio::time::interval(Duration::from_millis(100));
+    loop {
+        tries.tick().await;
+        if let Ok(old) = ByNumber::of(0_i64).replace(changed.clone()).await {
+            assert!(old == Some(value_of(&0)) || old == Some(changed), "{old:?}");
+            return Ok(());
+        }
+    }
+}

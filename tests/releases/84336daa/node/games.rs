@@ -1,4 +1,4 @@
-//! A distributed supervisor of release 0.1.6 has no dynamic children.
+//! Release 0.1.7 has neither `detect_late_aborts` nor `at_most_once`.
 
 use std::error::Error;
 
