@@ -5,7 +5,7 @@ use test_stores::wait::eventually;
 use super::cluster::Cluster;
 use super::program::{Program, Release};
 
-const REFUSAL: &str = "upgrade all nodes to 0.1.7 first";
+const REFUSAL: &str = "upgrade all nodes to 0.1.8 first";
 
 /// Waits for the refusal in the log of a run, and checks that the old node has not joined.
 async fn assert_refuses(cluster: &Cluster, run: usize) {

@@ -117,7 +117,7 @@ mod tests {
             purpose: Purpose::Lane { session: 3 },
             versions,
             handshakes: (1, 1),
-            capabilities: 127,
+            capabilities: 255,
             uptime: Duration::from_millis(1500),
             process_count: 7,
             keep_alive: Some(Duration::from_secs(5)),
@@ -169,7 +169,8 @@ mod tests {
         assert_eq!(agree(15), Err(HandshakeError::TooOld));
         assert_eq!(agree(31), Err(HandshakeError::TooOld));
         assert_eq!(agree(63), Err(HandshakeError::TooOld));
-        assert_eq!(agree(127), Ok(1));
+        assert_eq!(agree(127), Err(HandshakeError::TooOld));
+        assert_eq!(agree(255), Ok(1));
     }
 
     #[test]

@@ -31,8 +31,11 @@ const SINCE_0_1_6: u64 = 32;
 /// The capability bit of release 0.1.7 and later ones.
 const SINCE_0_1_7: u64 = 64;
 
-/// The capability bit of release 0.1.8 and later ones, by which the next release can refuse 0.1.7.
+/// The capability bit of release 0.1.8 and later ones.
 const SINCE_0_1_8: u64 = 128;
+
+/// The capability bit of release 0.1.9 and later ones, by which the next release can refuse 0.1.8.
+const SINCE_0_1_9: u64 = 256;
 
 /// The capabilities of the previous release. A peer that lacks one is refused.
 pub(super) const REQUIRED: u64 = FLOW_CONTROL
@@ -41,7 +44,8 @@ pub(super) const REQUIRED: u64 = FLOW_CONTROL
     | SINCE_0_1_4
     | SINCE_0_1_5
     | SINCE_0_1_6
-    | SINCE_0_1_7;
+    | SINCE_0_1_7
+    | SINCE_0_1_8;
 
 /// The protocol versions and features that a node supports. A range consists of its lowest and its
 /// highest version.
@@ -81,7 +85,7 @@ impl SupportedVersions {
     pub(crate) const CURRENT: Self = Self {
         handshakes: HANDSHAKES,
         wires: WIRES,
-        capabilities: REQUIRED | SINCE_0_1_8,
+        capabilities: REQUIRED | SINCE_0_1_9,
         unknown_frame_kind: None,
     };
 
