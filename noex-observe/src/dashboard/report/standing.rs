@@ -19,8 +19,6 @@ pub(crate) struct Standing {
     pub(crate) work: Work,
     /// Since when each window has had a failure.
     pub(crate) failing_since: Option<Millis>,
-    /// Always `true`. Only release 0.1.7 reads it, and compares no missed calls without it.
-    pub(crate) counts_missed_calls: bool,
 }
 
 /// What still counts against a release after one of its nodes has gone down.

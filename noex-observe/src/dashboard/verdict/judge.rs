@@ -215,7 +215,6 @@ impl Judge {
             share,
             has_start_share: !self.has_had_keys && !recording.has_set_share.load(Relaxed),
             work: self.work.advance(total, node.uptime()),
-            counts_missed_calls: true,
             ..Standing::default()
         };
         for holding in report.holdings.iter() {
