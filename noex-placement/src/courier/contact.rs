@@ -21,10 +21,6 @@ use super::{Answer, Carried, Contact, Control, Courier, Held, Key, Request, Way}
 /// The maximum size of a chunk of control messages. A session writes it in one piece.
 const CHUNK_SIZE_MAX: usize = 30 << 10;
 
-/// The version of this courier, which its chunks carry as their protocol. Only release 0.1.7 reads
-/// it: a parcel for a courier that sends 0 lacks the mailboxes of nested workers.
-const VERSION: u64 = 1;
-
 impl Courier {
     /// Returns the contact with `peer`. If it is unknown, begins to find out.
     pub(crate) fn contact_or_greet(&self, node: &LocalNode, peer: Creation) -> Contact {
@@ -178,7 +174,7 @@ impl Courier {
         let size = (router.message_size_max() / 2).clamp(1, CHUNK_SIZE_MAX);
         while let Some(chunk) = channel.next_chunk(size) {
             let size = chunk.len();
-            let mut message = Encoded::new(None, VERSION, None, Vec::new(), Bytes::from(chunk));
+            let mut message = Encoded::new(None, 0, None, Vec::new(), Bytes::from(chunk));
             message.flow.order = Order::Confirmation;
             router.route_message(&to, message)?;
             channel.chunk_sent(size);

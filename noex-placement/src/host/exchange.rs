@@ -65,7 +65,6 @@ impl DistributedSupervisor {
             host,
             stalled_lease,
             all_slots,
-            keeps_names: _,
             is_dynamic,
             content,
         } = message;
@@ -199,7 +198,6 @@ impl DistributedSupervisor {
                 _ => None,
             },
             all_slots,
-            keeps_names: !self.placement.settings.has_slots,
             is_dynamic: self.servers.is_dynamic(),
             content,
         };

@@ -23,10 +23,6 @@ pub struct HostMessage {
     /// Replaces `Store` and `Items` for a host of entities. The content is then an empty `Pull`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) all_slots: Option<AllSlots>,
-    /// Whether the sender takes the names of workers in a parcel. Only hosts of children do, and
-    /// only release 0.1.7 reads this field.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub(super) keeps_names: bool,
     /// Whether the sender has a dynamic list. Its `Items` are then empty, so that a host with a fixed
     /// list offers it nothing.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
