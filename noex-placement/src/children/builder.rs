@@ -247,8 +247,8 @@ impl DistributedSupervisorBuilder {
     /// - During a network partition, nodes that can't reach the child remove it instead of starting
     ///   it again. Without a store, each side of the partition removes the other sides' children.
     ///   When the partition heals, those children are stopped, even though they were still running.
-    /// - A node that doesn't have this option set, such as one running noex 0.1.7, starts the child
-    ///   again. Only rely on the option once it is set on every node that runs the supervisor.
+    /// - A node that doesn't have this option set starts the child again. Only rely on the option
+    ///   once it is set on every node that runs the supervisor.
     ///
     /// # Examples
     /// An import that must not be repeated if its node crashes:

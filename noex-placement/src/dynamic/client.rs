@@ -192,8 +192,7 @@ impl<A: Wire> DynamicChildren<A> {
     /// there is no such child.
     ///
     /// Only the node on which the child failed remembers the error, so the error is lost when that
-    /// node stops. Long errors are truncated. A node that runs noex 0.1.7 reports only failed
-    /// starts, and forgets them once the child is running again.
+    /// node stops. Long errors are truncated.
     ///
     /// A [delayed](crate::DynamicChildState::Delayed) start also counts as a failure. If you call
     /// this method after `start_child` has timed out, the child is kept even if its first `init`

@@ -55,8 +55,7 @@ pub(crate) struct Listing {
     pub(super) children: Vec<DynamicChildInfo>,
     /// The first page that is not included.
     pub(super) next: usize,
-    /// The number of children on all pages. Release 0.1.7 doesn't send it.
-    #[serde(default)]
+    /// The number of children on all pages, unless the list may be incomplete.
     pub(super) total: Option<usize>,
 }
 
@@ -106,8 +105,7 @@ pub(crate) struct Pages {
     pub(super) pages: Vec<Page>,
     /// Whether the replica has followed another coordinator until now.
     pub(super) has_switched: bool,
-    /// Whether the replica understands `LastError` and `SlowStarts`. One of release 0.1.7 doesn't,
-    /// and would log a warning for each.
+    /// Always `true`. Only release 0.1.8 reads it, and otherwise asks for no errors or slow starts.
     #[serde(default)]
     pub(super) reports_trouble: bool,
 }

@@ -165,7 +165,7 @@ impl Operation {
         {
             return Ok(total);
         }
-        // The coordinator is not ready, or runs release 0.1.7.
+        // The coordinator is not ready.
         Ok(self.list().await?.len())
     }
 
@@ -194,17 +194,8 @@ impl Operation {
         let (Some(_), replicas) = self.find(&id, Request::Find).await? else {
             return Ok(None);
         };
-        let hosts = ProbedReplicas::probe(replicas, self.time_left()).await;
-        if hosts.has_timeout {
-            return Err(CallError::Timeout);
-        }
-        // A host of release 0.1.7 only knows the error of a start that is being retried.
-        if let LocalState::Failed(failed) = self.ask(hosts.older, &id, Question::State).await {
-            return Ok(Some(failed.error.to_string()));
-        }
-
         let make = move |reply| ReplicaCall::LastError(id, reply);
-        let outcome = Replica::call_many(hosts.reporting, make)
+        let outcome = Replica::call_many(replicas, make)
             .timeout(self.time_left())
             .await;
         if outcome.failures.iter().any(|(_, error)| is_timeout(error)) {
@@ -215,8 +206,7 @@ impl Operation {
     }
 
     pub(super) async fn slow_starts(self) -> BTreeMap<ChildId, Duration> {
-        let hosts = ProbedReplicas::probe(self.replicas(), HOST_TIMEOUT).await;
-        let outcome = Replica::call_many(hosts.reporting, ReplicaCall::SlowStarts)
+        let outcome = Replica::call_many(self.replicas(), ReplicaCall::SlowStarts)
             .timeout(HOST_TIMEOUT)
             .await;
         let replies = outcome.replies.into_iter();
@@ -355,34 +345,6 @@ impl Operation {
 
     fn is_valid(&self, id: &str) -> bool {
         !id.is_empty() && self.supervisor.len() + "/".len() + id.len() <= NAME_SIZE_MAX
-    }
-}
-
-/// The replicas that have answered, by what they can be asked.
-#[derive(Default)]
-struct ProbedReplicas {
-    reporting: Vec<Pid>,
-    /// Those of release 0.1.7.
-    older: Vec<Pid>,
-    has_timeout: bool,
-}
-
-impl ProbedReplicas {
-    async fn probe(replicas: Vec<Pid>, limit: Duration) -> Self {
-        let no_pages = |reply| ReplicaCall::Read(PAGES, None, reply);
-        let outcome = Replica::call_many(replicas, no_pages).timeout(limit).await;
-        let mut hosts = Self {
-            has_timeout: outcome.failures.iter().any(|(_, error)| is_timeout(error)),
-            ..Self::default()
-        };
-        for (replica, pages) in outcome.replies {
-            if pages.reports_trouble {
-                hosts.reporting.push(replica);
-            } else {
-                hosts.older.push(replica);
-            }
-        }
-        hosts
     }
 }
 
