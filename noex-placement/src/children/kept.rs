@@ -2,15 +2,22 @@
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
 
 use bytes::Bytes;
-use noex_core::{Creation, EventKind, LocalNode, report, task};
+use noex_core::codec::decode_value;
+use noex_core::{Creation, EventKind, LocalNode, Pid, report, task};
 use noex_registry::Registry;
 use parking_lot::Mutex;
+use serde::Deserialize;
+use tokio::time::sleep;
 
 use super::table::{courier_of, kept_on};
-use crate::courier::{Answer, Control, Courier, Key, KeyMessage, Request, SLOTS, ask};
+use crate::courier::{Answer, Contact, Control, Courier, Key, KeyMessage, Request, SLOTS, ask};
 use crate::log_target::CHILDREN as LOG;
+
+/// How soon a holder is checked again if it was not found to be running.
+const RECHECK_DELAY: Duration = Duration::from_millis(200);
 
 /// The encoded parcels that this node keeps for the next hosts of their children.
 #[derive(Default)]
@@ -30,16 +37,22 @@ struct FinishedRound {
     keepers: BTreeMap<Key, Creation>,
 }
 
+/// The part of a parcel that a caretaker reads.
+#[derive(Deserialize)]
+struct Sender {
+    from: Creation,
+}
+
 impl Kept {
     /// Keeps the parcel of a child.
     pub(super) fn keep(&self, node: &LocalNode, child: Key, parcel: Bytes) {
-        self.parcels.lock().insert(child.clone(), parcel);
+        self.parcels.lock().insert(child.clone(), parcel.clone());
         courier_of(node).visit_soon(node, child.clone());
         let own = node.clone();
         // After a panic, the parcel stays until its child takes it.
         drop(task::spawn(node, async move {
             tokio::select! {
-                () = drop_if_outdated(&own, child) => {}
+                () = drop_if_outdated(&own, child, parcel) => {}
                 () = courier_of(&own).abandoned() => {}
             }
         }));
@@ -47,6 +60,20 @@ impl Kept {
 
     pub(super) fn take(&self, child: &Key) -> Option<Bytes> {
         self.parcels.lock().remove(child)
+    }
+
+    /// Drops this parcel, but not a later one of its child. Returns `true` if it was still here.
+    fn discard(&self, child: &Key, parcel: &Bytes) -> bool {
+        let mut kept = self.parcels.lock();
+        if !is_same(kept.get(child), parcel) {
+            return false;
+        }
+        kept.remove(child);
+        true
+    }
+
+    fn has(&self, child: &Key, parcel: &Bytes) -> bool {
+        is_same(self.parcels.lock().get(child), parcel)
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -107,30 +134,78 @@ pub(super) fn report_dropped(node: &LocalNode, children: usize) {
 }
 
 /// Watches the holders of a child for as long as its parcel is here. Drops the parcel if the child
-/// ends permanently.
-async fn drop_if_outdated(node: &LocalNode, child: Key) {
+/// ends permanently, or runs without it, so that no later start gets an outdated state.
+async fn drop_if_outdated(node: &LocalNode, child: Key, parcel: Bytes) {
     let Some(registry) = Registry::of(node) else {
         return;
     };
     let Ok(name) = str::from_utf8(&child.key.0) else {
         return;
     };
-    let kept = kept_on(node);
-    let mut last = None;
-    while kept.parcels.lock().contains_key(&child) {
-        registry.holder_change(name, last).await;
-        if registry.is_finished(name) {
-            break;
-        }
-        last = registry.whereis(name);
-    }
-    if kept.take(&child).is_none() {
+    let Ok(Sender { from }) = decode_value(&parcel) else {
+        // The next host reports that it can't decode the parcel.
         return;
+    };
+
+    let kept = kept_on(node);
+    let mut ignored = None;
+    while kept.has(&child, &parcel) {
+        registry.holder_change(name, ignored).await;
+        if registry.is_finished(name) {
+            if kept.discard(&child, &parcel) {
+                report!(
+                    target: LOG, warn, node, EventKind::StateLost, %name,
+                    "state and casts dropped: their child has finished or was terminated"
+                );
+            }
+            return;
+        }
+
+        let Some(holder) = registry.whereis(name) else {
+            continue;
+        };
+        // If the sender's host was killed, the child's last process may still be stopping.
+        if holder.creation() == from {
+            ignored = Some(holder);
+            continue;
+        }
+
+        // A start takes the parcel before its process has the name. But the registry of this node
+        // may still show an earlier process, so the holder's own node is asked.
+        if kept.has(&child, &parcel)
+            && is_running(node, holder).await
+            && kept.discard(&child, &parcel)
+        {
+            report!(
+                target: LOG, warn, node, EventKind::StateLost, %name,
+                "state and casts dropped: their child has started again without them"
+            );
+            return;
+        }
+        sleep(RECHECK_DELAY).await;
     }
-    report!(
-        target: LOG, warn, node, EventKind::StateLost, %name,
-        "state and casts dropped: their child has started again without them"
-    );
+}
+
+/// Returns `true` if the node of a process answers, and has not reported the exit of the process.
+async fn is_running(node: &LocalNode, pid: Pid) -> bool {
+    let peer = pid.creation();
+    if peer == node.creation() {
+        return node.is_alive(pid);
+    }
+    let courier = courier_of(node);
+    if courier.contact(node, peer).await != Contact::Open {
+        return false;
+    }
+    let ended = node.ended(pid);
+    tokio::select! {
+        biased;
+        _ = ended => false,
+        answer = courier.request(node, peer, Request::Flush) => answer.is_some(),
+    }
+}
+
+fn is_same(kept: Option<&Bytes>, parcel: &Bytes) -> bool {
+    kept.is_some_and(|kept| kept.as_ptr() == parcel.as_ptr())
 }
 
 /// Returns the parcel of a child that this node has claimed, if any member keeps one.

@@ -21,6 +21,7 @@ mod full_mailbox;
 mod failing;
 mod tours;
 mod singleton;
+mod outdated_state;
 mod nested;
 mod asking;
 mod remote_start;
