@@ -140,6 +140,12 @@ impl Registry {
         self.handle_now(Input::SetLosses { item, losses });
     }
 
+    /// Records that no other host will start an item again, if this node owns it.
+    #[doc(hidden)]
+    pub fn set_runs_once(&self, item: Arc<str>) {
+        self.handle_now(Input::SetRunsOnce { item });
+    }
+
     /// Returns `true` if `name` belongs to an item, and its server has ended and is not restarted.
     #[doc(hidden)]
     #[must_use]

@@ -340,7 +340,8 @@ impl Registry {
     }
 
     /// Waits until a running process other than `except` owns the name.
-    pub(crate) async fn wait_for_holder(&self, name: &str, except: Option<Pid>) -> Pid {
+    #[doc(hidden)]
+    pub async fn wait_for_holder(&self, name: &str, except: Option<Pid>) -> Pid {
         let is_running = |holder: &Pid| {
             let node = self.node.upgrade();
             holder.creation() != self.creation || node.is_some_and(|node| node.is_alive(*holder))

@@ -79,6 +79,8 @@ pub(super) enum Event {
     EndOfProbation,
     /// A child has run under this claim for so long that it forgets its lost nodes.
     Cleared(ItemId, ClaimHistory),
+    /// A child that this host has presumed to have ended runs on another host.
+    RunsElsewhere(ItemId),
     /// The supervisor of the coordinator and the replica have started.
     HelpersStarted(Vec<Pid>),
 }

@@ -18,7 +18,7 @@ use tokio::time::timeout;
 use super::builder::DistributedSupervisorBuilder;
 use super::child::{Child, Event};
 use super::child_servers::Children;
-use super::event::Input;
+use super::event::{Gate, Input};
 use super::factory::Factory;
 use super::late_aborts::Record;
 use super::machine::{Listing, State};
@@ -66,6 +66,11 @@ pub(super) struct ListedChild {
     /// The host that the coordinator has chosen for the first start, until this host makes that
     /// start. It is `None` if this host has learned of the child from a copy of the list.
     pub(super) first_host: Option<Creation>,
+    /// Whether the child runs at most once, and this host can't tell if it still runs on its first
+    /// host. Without a store, nothing stops a host that is cut off.
+    may_run_elsewhere: bool,
+    /// Whether the child runs at most once and has started, according to a claim or the list.
+    pub(super) has_run_once: bool,
     pub(super) suspicion: Suspicion,
     pub(super) record: Record,
     /// Why its last start on this host has failed.
@@ -88,6 +93,7 @@ impl ListedChild {
             id: Arc::clone(&self.id),
             tag: self.entry.tag,
             subject,
+            is_presumed: self.may_run_elsewhere,
         }
     }
 
@@ -131,7 +137,12 @@ impl Children {
     }
 
     pub(super) fn permission(&self, item: &str) -> Option<Permission> {
-        let note = self.listed_child(item)?.note(Subject::Ready);
+        let child = self.listed_child(item)?;
+        // Nothing starts, and the claim must not wait for the coordinator. See `report_finished`.
+        if child.may_run_elsewhere {
+            return None;
+        }
+        let note = child.note(Subject::Ready);
         let notes = Arc::clone(&self.listed.notes);
         Some(Permission { notes, note })
     }
@@ -165,6 +176,12 @@ impl Children {
     pub(super) fn handle_update(&mut self, update: Update) {
         match update {
             Update::Entry(id, entry, host) => self.entry_changed(id, entry, host),
+            Update::Returned(id) => {
+                let item = item_of(&self.supervisor, &id);
+                if let Some(child) = listed_mut(&mut self.children, &item) {
+                    child.has_run_once = true;
+                }
+            }
             Update::Question(id, question, reply) => {
                 let item = item_of(&self.supervisor, &id);
                 // The child already answers calls, so it must not count as starting. But a caller
@@ -182,6 +199,17 @@ impl Children {
                     Question::AwaitExit => self.await_exit(&item, reply),
                 }
             }
+        }
+    }
+
+    /// Records what the gate of its next start says about a child that runs at most once.
+    pub(super) fn record_gate(&mut self, item: &ItemId, gate: Gate) {
+        let Some(child) = listed_mut(&mut self.children, item) else {
+            return;
+        };
+        child.may_run_elsewhere = matches!(gate, Gate::Spent) && self.store.is_none();
+        if let Gate::Once = gate {
+            self.registry.set_runs_once(Arc::clone(item));
         }
     }
 
@@ -230,9 +258,34 @@ impl Children {
             repeated.await;
         });
 
-        self.registry.finish_item(Arc::clone(item));
+        if child.may_run_elsewhere {
+            // If a partition healed now, the claim could win and stop the child. Retired, it loses.
+            NameKeeper::new(&self.node, item).retire_item(&self.node, self.host);
+            let node = self.node.clone();
+            let host = self.host;
+            let registry = Arc::clone(&self.registry);
+            let item = Arc::clone(item);
+            child.task.spawn(async move {
+                registry.wait_for_holder(&item, None).await;
+                Event::RunsElsewhere(item).post(&node, host);
+            });
+        } else {
+            self.registry.finish_item(Arc::clone(item));
+        }
         let item = Arc::clone(item);
         self.inputs.push_back(plan::Input::Removed { item });
+    }
+
+    /// Stops asking for the removal of a child that has turned out to run, and follows it anew.
+    pub(super) fn runs_elsewhere(&mut self, item: &ItemId) {
+        if let Some(child) = self.children.get_mut(item)
+            && child.machine.listing() == Listing::Finished
+            && let Some(listed) = &mut child.listed
+            && listed.may_run_elsewhere
+        {
+            listed.successor = Some((listed.entry.clone(), None));
+            self.handle(item, Input::Remove);
+        }
     }
 
     /// Forgets a removed child after its processes have exited.
@@ -291,6 +344,8 @@ impl Children {
             entry,
             is_new: first_host.is_some(),
             first_host,
+            may_run_elsewhere: false,
+            has_run_once: false,
             suspicion: Suspicion::default(),
             record: Record::default(),
             failed: None,

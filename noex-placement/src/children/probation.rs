@@ -63,6 +63,7 @@ impl Children {
             && holder.node != self.node.creation()
         {
             child.is_new = false;
+            child.has_run_once |= holder.runs_once;
             child.suspicion.observe(holder.probation);
             if self.listed.detects_late_aborts {
                 child.record.observe(holder);
@@ -126,7 +127,10 @@ impl Children {
             return None;
         }
 
-        let is_last_host = !has_other_host(&self.node, self.host, &self.supervisor);
+        // This host will only remove a child that has run once. If that child still runs beyond a
+        // partition, the claim of a delayed start could stop it.
+        let is_spent = self.listed.is_at_most_once && child.has_run_once;
+        let is_last_host = !is_spent && !has_other_host(&self.node, self.host, &self.supervisor);
         let random = FixedState::default().hash_one((item, self.host, crashes));
         if let Some(delay) = child.record.delay(is_last_host, random) {
             return Some(delay);

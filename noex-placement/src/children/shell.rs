@@ -41,6 +41,7 @@ impl Children {
             Event::Started(item, outcome) => self.started(&item, outcome),
             Event::EndOfProbation => self.end_probations(),
             Event::Cleared(item, claim) => self.clear_losses(item, claim),
+            Event::RunsElsewhere(item) => self.runs_elsewhere(&item),
             Event::HelpersStarted(helpers) => self.listed.helpers = helpers,
         }
     }

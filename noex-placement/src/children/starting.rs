@@ -43,6 +43,7 @@ impl Children {
                 self.gate_of(item)
             }
         };
+        self.record_gate(item, gate);
         self.handle(item, Input::Start(gate));
     }
 

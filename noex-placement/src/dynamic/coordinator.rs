@@ -51,7 +51,7 @@ pub(crate) struct Coordinator {
     /// The requests for the next round.
     requests: Vec<Queued>,
     /// The entries that the next round removes.
-    ended: BTreeSet<(ChildId, Tag)>,
+    ended: BTreeMap<(ChildId, Tag), End>,
     /// The changes of the round in progress.
     changes: Vec<Change>,
     /// The answers that wait until all replicas are current.
@@ -77,6 +77,14 @@ struct FirstStart {
     reply: ReplyTo<Answer>,
     failures: usize,
     deadline: Option<Instant>,
+}
+
+/// How a host has learned that a child has ended.
+#[derive(Clone, Copy)]
+enum End {
+    Certain,
+    /// This host can't reach the one that has started the child, and has no store to fence it.
+    PresumedBy(Creation),
 }
 
 /// Posted by the coordinator to itself, so that the calls in its mailbox share one round.
@@ -108,8 +116,11 @@ impl Coordinator {
     async fn run_round(&mut self) -> Result<(), ExitReason> {
         self.merge_outdated().await?;
 
-        for (id, tag) in take(&mut self.ended) {
-            self.remove(&id, Some(tag));
+        for ((id, tag), end) in take(&mut self.ended) {
+            match end {
+                End::Certain => self.remove(&id, Some(tag)),
+                End::PresumedBy(host) => self.hide(id, tag, host),
+            }
         }
         let are_current = self.followers.are_current();
         for queued in take(&mut self.requests) {
@@ -207,6 +218,9 @@ impl Coordinator {
         self.last_tag.count += 1;
         let tag = self.last_tag;
         let entry = Entry { tag, args };
+        // A hidden child with this id must not come back beside the new one.
+        self.remove(&id, None);
+        self.make_room(&id, &entry);
         if !self.has_room(&id, &entry) {
             let error = StartChildError::MaxChildren(self.list.len());
             return reply.send(Answer::Started(Err(error)));
@@ -221,6 +235,17 @@ impl Coordinator {
         self.first_starts.insert(Arc::clone(&id), start);
         let host = self.next_host();
         self.change(Change::Add { id, entry, host });
+    }
+
+    /// Removes the hidden entries if the new one does not fit. Each crash leaves some behind.
+    fn make_room(&mut self, id: &str, entry: &Entry) {
+        let limit = part_size(&self.node);
+        if self.list.has_room(id, entry) && self.list.has_room_in_page(id, entry, limit) {
+            return;
+        }
+        for (id, tag) in self.list.all_hidden() {
+            self.remove(&id, Some(tag));
+        }
     }
 
     fn has_room(&self, id: &str, entry: &Entry) -> bool {
@@ -239,17 +264,35 @@ impl Coordinator {
         false
     }
 
-    /// Removes all entries of an id, or `only` the one with this tag.
+    /// Removes all entries of an id, hidden or not, or `only` the one with this tag.
     fn remove(&mut self, id: &ChildId, only: Option<Tag>) {
-        let mut tags = Vec::from_iter(self.list.entries(id).iter().map(|entry| entry.tag));
+        let mut tags = self.list.tags(id);
         tags.retain(|tag| only.is_none_or(|only| only == *tag));
         // The running entry goes last, so that no other one starts in between.
         for tag in tags.into_iter().rev() {
             self.fail_first_start(id, tag, StartError::Init(ExitReason::Shutdown).into());
-            let id = Arc::clone(id);
-            let at = self.node.wall_clock();
-            self.change(Change::Remove { id, tag, at });
+            self.change(Change::Remove {
+                id: Arc::clone(id),
+                tag,
+                at: self.node.wall_clock(),
+                hides: false,
+            });
         }
+    }
+
+    /// Hides a child that `host` presumes to have ended.
+    fn hide(&mut self, id: ChildId, tag: Tag, host: Creation) {
+        // The note can be older than the end of a partition. If it stays true, its host repeats it.
+        let holder = self.registry.item_holder(&item_of(&self.supervisor, &id));
+        if holder.is_some_and(|holder| holder.node != host) {
+            return;
+        }
+        self.change(Change::Remove {
+            id,
+            tag,
+            at: self.node.wall_clock(),
+            hides: true,
+        });
     }
 
     fn change(&mut self, change: Change) {
@@ -257,7 +300,18 @@ impl Coordinator {
         self.changes.push(change);
     }
 
-    fn handle_note(&mut self, Note { id, tag, subject }: Note) {
+    fn handle_note(&mut self, host: Creation, note: Note) {
+        let Note {
+            id,
+            tag,
+            subject,
+            is_presumed,
+        } = note;
+        let end = if is_presumed {
+            End::PresumedBy(host)
+        } else {
+            End::Certain
+        };
         match subject {
             Subject::Ready => {}
             Subject::Started(pid) => {
@@ -271,16 +325,16 @@ impl Coordinator {
                     self.answers.push((reply, answer));
                 }
             }
-            Subject::Failed(failed) => self.start_failed(id, tag, failed),
+            Subject::Failed(failed) => self.start_failed(id, tag, failed, end),
             Subject::Finished => {
                 self.fail_first_start(&id, tag, StartChildError::Ignored);
-                self.ended.insert((id, tag));
+                self.record_end(id, tag, end);
             }
         }
     }
 
     /// Removes a child that has never run, unless it has yet to try other hosts.
-    fn start_failed(&mut self, id: ChildId, tag: Tag, failed: Failed) {
+    fn start_failed(&mut self, id: ChildId, tag: Tag, failed: Failed, end: End) {
         let start = match self.first_starts.get_mut(&id) {
             Some(start) if start.tag == tag => start,
             Some(_) | None => return,
@@ -294,7 +348,14 @@ impl Coordinator {
                 error => error.into(),
             };
             self.fail_first_start(&id, tag, error);
-            self.ended.insert((id, tag));
+            self.record_end(id, tag, end);
+        }
+    }
+
+    fn record_end(&mut self, id: ChildId, tag: Tag, end: End) {
+        let known = self.ended.entry((id, tag)).or_insert(end);
+        if let End::Certain = end {
+            *known = end;
         }
     }
 
@@ -424,7 +485,7 @@ impl GenServer for Coordinator {
             stored,
             last_tag: Tag { run, count: 0 },
             requests: Vec::new(),
-            ended: BTreeSet::new(),
+            ended: BTreeMap::new(),
             changes: Vec::new(),
             answers: Vec::new(),
             first_starts: BTreeMap::new(),
@@ -454,10 +515,10 @@ impl GenServer for Coordinator {
                 let is_certain = self.followers.are_merged() && self.followers.is_current(host);
                 let mut verdicts = Vec::new();
                 for note in notes {
-                    let has_ended = self.ended.contains(&(Arc::clone(&note.id), note.tag));
+                    let has_ended = self.ended.contains_key(&(Arc::clone(&note.id), note.tag));
                     verdicts
                         .push(is_certain && !has_ended && self.list.should_run(&note.id, note.tag));
-                    self.handle_note(note);
+                    self.handle_note(host, note);
                 }
                 reply.send(verdicts);
             }

@@ -16,7 +16,7 @@ pub(super) const PAGES: usize = 64;
 const LIST_SIZE_MAX: usize = 4 << 20;
 
 /// The size of a [`Change::Remove`] without its id, at most.
-const REMOVAL_OVERHEAD: usize = 96;
+const REMOVAL_OVERHEAD: usize = 104;
 
 /// A change of a list. Repeating it has no effect.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -32,6 +32,9 @@ pub(crate) enum Change {
         tag: Tag,
         /// The time since the Unix epoch.
         at: Duration,
+        /// Whether the entry is only hidden. Release 0.1.8 ignores this, and removes it.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        hides: bool,
     },
     Merge {
         number: usize,
@@ -85,9 +88,13 @@ impl List {
                 page.add(id, entry);
                 id
             }
-            Change::Remove { id, tag, at } => {
+            Change::Remove { id, tag, at, hides } => {
                 *size -= page.size_of(id);
-                page.remove(id, *tag, *at);
+                if *hides {
+                    page.hide(id, *tag, *at);
+                } else {
+                    page.remove(id, *tag, *at);
+                }
                 id
             }
             Change::Merge { page: other, .. } => {
@@ -147,6 +154,29 @@ impl List {
     /// Returns the entries of an id. The first one runs.
     pub(super) fn entries(&self, id: &str) -> &[Entry] {
         self.pages[page_of(id)].entries(id)
+    }
+
+    /// Returns the tags of the entries of an id, and then those of its hidden ones.
+    pub(super) fn tags(&self, id: &str) -> Vec<Tag> {
+        let page = &self.pages[page_of(id)];
+        let listed = page.entries(id).iter().map(|entry| entry.tag);
+        listed.chain(page.hidden(id)).collect()
+    }
+
+    pub(super) fn all_hidden(&self) -> Vec<(ChildId, Tag)> {
+        let hidden = self.pages.iter().flat_map(Page::all_hidden);
+        hidden.map(|(id, tag)| (Arc::clone(id), tag)).collect()
+    }
+
+    /// Returns the tags of the hidden entries that a change could list again.
+    pub(super) fn hidden_before(&self, change: &Change) -> BTreeSet<Tag> {
+        if let Change::Merge { number, .. } = change
+            && let Some(page) = self.pages.get(*number)
+        {
+            page.all_hidden().map(|(_, tag)| tag).collect()
+        } else {
+            BTreeSet::new()
+        }
     }
 
     pub(super) fn should_run(&self, id: &str, tag: Tag) -> bool {

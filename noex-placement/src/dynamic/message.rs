@@ -65,6 +65,10 @@ pub(crate) struct Note {
     pub(crate) id: ChildId,
     pub(crate) tag: Tag,
     pub(crate) subject: Subject,
+    /// Whether the host only presumes that the child has ended: the child runs at most once, and
+    /// its own host is out of reach. Release 0.1.8 ignores this.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_presumed: bool,
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize)]

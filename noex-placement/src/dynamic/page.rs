@@ -1,7 +1,12 @@
 //! Pure: `Page`, a part of the list that is stored, sent and merged on its own.
 //!
 //! It is the observed-remove set without tombstones of Bieniusa et al., "An Optimized Conflict-free
-//! Replicated Set" (2012). Unlike in the paper, the counters of old runs expire.
+//! Replicated Set" (2012). Unlike in the paper, the counters of old runs expire, and an entry can
+//! be hidden. If two copies disagree about an entry, a merge keeps the later state in this order:
+//!
+//! ```text
+//!   unseen < hidden < listed < removed
+//! ```
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -51,6 +56,10 @@ pub(crate) struct Page {
     /// their tags, and the first one runs.
     children: BTreeMap<ChildId, Vec<Entry>>,
     runs: BTreeMap<u64, Run>,
+    /// The children that run at most once, and may still run on a host that is cut off. Release
+    /// 0.1.8 ignores this field, and so takes them for removed.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    hidden: BTreeMap<ChildId, BTreeSet<Tag>>,
 }
 
 /// What a page has seen of one run of a coordinator.
@@ -79,30 +88,46 @@ impl Page {
                 self.children.remove(id);
             }
         }
+        self.forget_hidden(id, tag);
         if let Some(run) = self.runs.get_mut(&tag.run) {
             run.removed_at = run.removed_at.max(wall.as_secs());
         }
     }
 
-    /// Merges another copy. An entry is dropped if either copy has seen it, but no longer has it.
+    /// Removes an entry until a merge with a copy that still lists it.
+    pub(super) fn hide(&mut self, id: &ChildId, tag: Tag, wall: Duration) {
+        if self.has(id, tag) {
+            self.remove(id, tag, wall);
+            self.hidden.entry(Arc::clone(id)).or_default().insert(tag);
+        }
+    }
+
+    /// Merges another copy. An entry is dropped if either copy has removed it.
     /// Returns the ids of the changed entries.
     pub(super) fn merge(&mut self, other: &Self, wall: Duration) -> BTreeSet<ChildId> {
         let mut changed = BTreeSet::new();
         for (id, entries) in &mut self.children {
             let before = entries.len();
-            entries.retain(|entry| !other.has_seen(entry.tag) || other.has(id, entry.tag));
+            entries.retain(|entry| !other.has_removed(id, entry.tag));
             if entries.len() != before {
                 changed.insert(Arc::clone(id));
             }
         }
         self.children.retain(|_, entries| !entries.is_empty());
+        self.retain_hidden(|id, tag| !other.has_removed(id, tag));
 
         for (id, entries) in &other.children {
             for entry in entries {
-                if !self.has_seen(entry.tag) {
+                if !self.has_seen(entry.tag) || self.is_hidden(id, entry.tag) {
+                    self.forget_hidden(id, entry.tag);
                     self.insert(id, entry);
                     changed.insert(Arc::clone(id));
                 }
+            }
+        }
+        for (id, tag) in other.all_hidden() {
+            if !self.has_seen(tag) {
+                self.hidden.entry(Arc::clone(id)).or_default().insert(tag);
             }
         }
 
@@ -134,6 +159,16 @@ impl Page {
         self.entries(id).iter().any(|entry| entry.tag == tag)
     }
 
+    pub(super) fn hidden(&self, id: &str) -> impl Iterator<Item = Tag> {
+        self.hidden.get(id).into_iter().flatten().copied()
+    }
+
+    pub(super) fn all_hidden(&self) -> impl Iterator<Item = (&ChildId, Tag)> {
+        self.hidden
+            .iter()
+            .flat_map(|(id, tags)| tags.iter().map(move |tag| (id, *tag)))
+    }
+
     pub(super) fn ids(&self) -> impl Iterator<Item = &ChildId> {
         self.children.keys()
     }
@@ -143,16 +178,20 @@ impl Page {
     }
 
     pub(super) fn size_of(&self, id: &str) -> usize {
-        self.entries(id).iter().map(|entry| entry.size(id)).sum()
+        let listed: usize = self.entries(id).iter().map(|entry| entry.size(id)).sum();
+        listed + self.hidden(id).count() * (id.len() + ENTRY_OVERHEAD)
     }
 
-    /// Returns the size of all entries.
+    /// Returns the size of all entries, including the hidden ones.
     pub(super) fn size(&self) -> usize {
         let mut size = 0;
         for (id, entries) in &self.children {
             for entry in entries {
                 size += entry.size(id);
             }
+        }
+        for (id, _) in self.all_hidden() {
+            size += id.len() + ENTRY_OVERHEAD;
         }
         size
     }
@@ -166,6 +205,30 @@ impl Page {
         self.runs
             .get(&tag.run)
             .is_some_and(|run| tag.count <= run.count)
+    }
+
+    fn has_removed(&self, id: &str, tag: Tag) -> bool {
+        self.has_seen(tag) && !self.has(id, tag) && !self.is_hidden(id, tag)
+    }
+
+    fn is_hidden(&self, id: &str, tag: Tag) -> bool {
+        self.hidden.get(id).is_some_and(|tags| tags.contains(&tag))
+    }
+
+    fn forget_hidden(&mut self, id: &str, tag: Tag) {
+        if let Some(tags) = self.hidden.get_mut(id) {
+            tags.remove(&tag);
+            if tags.is_empty() {
+                self.hidden.remove(id);
+            }
+        }
+    }
+
+    fn retain_hidden(&mut self, stays: impl Fn(&str, Tag) -> bool) {
+        for (id, tags) in &mut self.hidden {
+            tags.retain(|tag| stays(id, *tag));
+        }
+        self.hidden.retain(|_, tags| !tags.is_empty());
     }
 
     fn insert(&mut self, id: &ChildId, entry: &Entry) {
@@ -185,5 +248,8 @@ impl Page {
         let limit = wall.saturating_sub(RUN_MEMORY).as_secs();
         self.runs
             .retain(|number, run| in_use.contains(number) || run.removed_at >= limit);
+
+        let known: BTreeSet<u64> = self.runs.keys().copied().collect();
+        self.retain_hidden(|_, tag| known.contains(&tag.run));
     }
 }

@@ -1,6 +1,7 @@
 //! `Replica`: the copy of the list on one host. It is a process of its own, so that it also answers
 //! while its host is starting or busy.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use noex_core::mailbox::Info;
@@ -37,6 +38,8 @@ pub(crate) struct Replica {
 pub(crate) enum Update {
     /// The entry that should run now. If it is new, also the host that should claim it.
     Entry(ChildId, Option<Entry>, Option<Creation>),
+    /// The entry of the previous update was hidden until now, so its child runs at most once.
+    Returned(ChildId),
     Question(ChildId, Question, ReplyTo<LocalState>),
 }
 
@@ -102,9 +105,14 @@ impl Replica {
                 Change::Add { host, .. } => *host,
                 Change::Remove { .. } | Change::Merge { .. } => None,
             };
+            let hidden = self.list.hidden_before(change);
             for id in self.list.apply(change, wall) {
                 let entry = self.list.entries(&id).first().cloned();
-                updates.push(Update::Entry(id, entry, first_host));
+                let has_returned = entry.as_ref().is_some_and(|new| hidden.contains(&new.tag));
+                updates.push(Update::Entry(Arc::clone(&id), entry, first_host));
+                if has_returned {
+                    updates.push(Update::Returned(id));
+                }
             }
         }
         if updates.is_empty() {

@@ -1,9 +1,11 @@
 //! Tests of the list, and of the backoff after a crash.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use noex_core::codec::{decode_value, encode_value};
 use noex_registry::Probation;
+use serde::{Deserialize, Serialize};
 
 use super::list::{Change, List, PAGES};
 use super::page::{Entry, Page, Tag};
@@ -31,16 +33,22 @@ fn add(list: &mut List, id: &str, entry: Entry) -> usize {
 }
 
 fn remove(list: &mut List, id: &str) {
-    let tags = Vec::from_iter(list.entries(id).iter().map(|entry| entry.tag));
-    for tag in tags {
-        list.apply(
-            &Change::Remove {
-                id: id.into(),
-                tag,
-                at: NOW,
-            },
-            NOW,
-        );
+    end(list, id, false);
+}
+
+fn hide(list: &mut List, id: &str) {
+    end(list, id, true);
+}
+
+fn end(list: &mut List, id: &str, hides: bool) {
+    for tag in list.tags(id) {
+        let change = Change::Remove {
+            id: id.into(),
+            tag,
+            at: NOW,
+            hides,
+        };
+        list.apply(&change, NOW);
     }
 }
 
@@ -93,6 +101,77 @@ fn an_id_of_two_sides_outlives_the_termination_on_one() {
         merged(&[&both, &left, &right]).entries("a"),
         [entry(2, 1, 0)]
     );
+}
+
+#[test]
+fn a_merge_keeps_the_later_of_unseen_hidden_listed_and_removed() {
+    let unseen = List::new();
+    let mut listed = List::new();
+    add(&mut listed, "a", entry(1, 1, 5));
+    let mut hidden = listed.clone();
+    hide(&mut hidden, "a");
+    let mut removed = hidden.clone();
+    remove(&mut removed, "a");
+    assert_eq!(hidden.len(), 0);
+
+    let state = |list: &List| (list.entries("a").to_vec(), list.tags("a"));
+    let order = [&unseen, &hidden, &listed, &removed];
+    for one in 0..4 {
+        for other in 0..4 {
+            for third in 0..4 {
+                let all = merged(&[order[one], order[other], order[third]]);
+                let latest = order[one.max(other).max(third)];
+                assert_eq!(state(&all), state(latest), "{one}, {other}, {third}");
+            }
+        }
+    }
+}
+
+#[test]
+fn a_hidden_entry_is_forgotten_with_its_run() {
+    let mut list = List::new();
+    add(&mut list, "a", entry(1, 1, 0));
+    hide(&mut list, "a");
+    list.merge(pages(&List::new()), NOW + 29 * DAY);
+    assert_eq!(list.all_hidden().len(), 1);
+    list.merge(pages(&List::new()), NOW + 31 * DAY);
+    assert_eq!(list, List::new());
+}
+
+#[test]
+fn release_0_1_8_takes_a_hidden_entry_for_removed() {
+    #[derive(Serialize, Deserialize)]
+    struct OldPage {
+        children: BTreeMap<String, Vec<Entry>>,
+        runs: BTreeMap<u64, BTreeMap<String, u64>>,
+    }
+
+    #[derive(Serialize, Deserialize)]
+    enum OldChange {
+        Remove { id: String, tag: Tag, at: Duration },
+    }
+
+    let mut listed = List::new();
+    let number = add(&mut listed, "a", entry(1, 1, 0));
+    let hiding = Change::Remove {
+        id: "a".into(),
+        tag: Tag { run: 1, count: 1 },
+        at: NOW,
+        hides: true,
+    };
+    let mut hidden = listed.clone();
+    hidden.apply(&hiding, NOW);
+
+    let old: OldPage = decode_value(&encode_value(hidden.page(number)).unwrap()).unwrap();
+    let page = decode_value(&encode_value(&old).unwrap()).unwrap();
+    let merge = Change::Merge { number, page };
+    let old: OldChange = decode_value(&encode_value(&hiding).unwrap()).unwrap();
+    let removal = decode_value(&encode_value(&old).unwrap()).unwrap();
+    for change in [merge, removal] {
+        let mut list = listed.clone();
+        list.apply(&change, NOW);
+        assert_eq!(list.tags("a"), []);
+    }
 }
 
 #[test]

@@ -138,6 +138,9 @@ pub(crate) struct Claim {
     pub(crate) probation: Probation,
     #[serde(default, skip_serializing_if = "Losses::is_none")]
     pub(crate) losses: Losses,
+    /// Whether the item is a dynamic child that no other host will start again.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) runs_once: bool,
 }
 
 impl Claim {
@@ -151,6 +154,7 @@ impl Claim {
             is_tentative: false,
             probation: Probation::New,
             losses: Losses::NONE,
+            runs_once: false,
         }
     }
 
@@ -173,6 +177,7 @@ impl Claim {
             is_tentative: false,
             probation: Probation::New,
             losses: Losses::NONE,
+            runs_once: false,
         }
     }
 
@@ -216,6 +221,15 @@ impl Claim {
 
     pub(crate) const fn with_losses(self, losses: Losses) -> Self {
         Self { losses, ..self }
+    }
+
+    /// A child that never starts again can't abort a second node, so it needs no probation.
+    pub(crate) const fn running_once(self) -> Self {
+        Self {
+            runs_once: true,
+            probation: Probation::Passed,
+            ..self
+        }
     }
 
     pub(crate) const fn tentative(self, is_tentative: bool) -> Self {

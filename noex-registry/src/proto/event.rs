@@ -91,6 +91,8 @@ pub(crate) enum Input {
     FinishItem { item: Arc<str> },
     /// Set the losses of an item, if this node owns it.
     SetLosses { item: Arc<str>, losses: Losses },
+    /// No other host will start this item again, if this node owns it.
+    SetRunsOnce { item: Arc<str> },
     /// Set the probation of those of the items that this node owns.
     SetProbation {
         items: Vec<Arc<str>>,

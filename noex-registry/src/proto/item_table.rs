@@ -29,6 +29,9 @@ pub struct ItemHolder {
     /// The nodes that were recently lost while they ran a dynamic child.
     #[doc(hidden)]
     pub losses: Losses,
+    /// Whether the item is a dynamic child that no other host will start again.
+    #[doc(hidden)]
+    pub runs_once: bool,
 }
 
 impl ItemHolder {
@@ -42,6 +45,7 @@ impl ItemHolder {
             is_finished: false,
             probation: Probation::New,
             losses: Losses::NONE,
+            runs_once: false,
         }
     }
 }

@@ -148,6 +148,12 @@ impl Machine {
         }
     }
 
+    pub(super) fn set_runs_once(&mut self, item: Arc<str>) {
+        if self.items.is_local(&item) {
+            self.change_item_claim(item, Claim::running_once);
+        }
+    }
+
     /// Returns the names that [`Self::retire_item`] would retire.
     pub(crate) fn names_to_retire(&self, item: &Arc<str>) -> Vec<Arc<str>> {
         if self.items.is_local(item) || self.table.winner(item).is_none() {
@@ -270,6 +276,7 @@ impl Machine {
             is_finished: claim.is_finished,
             probation: claim.probation,
             losses: claim.losses,
+            runs_once: claim.runs_once,
         });
         self.items.set_holder(name, holder).is_some()
     }

@@ -153,6 +153,7 @@ impl Machine {
             Input::RunItem { item, pid } => self.run_item(item, pid),
             Input::FinishItem { item } => self.finish_item(&item),
             Input::SetLosses { item, losses } => self.set_losses(item, losses),
+            Input::SetRunsOnce { item } => self.set_runs_once(item),
             Input::SetProbation { items, probation } => self.set_probation(items, probation),
             Input::RetireItem { item, host } => self.retire_item(&item, host, now),
             Input::KeptNames {

@@ -41,7 +41,7 @@ impl Arena {
         Self::with_interval(client, INTERVAL)
     }
 
-    fn with_interval(client: &Path, interval: Duration) -> Self {
+    pub(crate) fn with_interval(client: &Path, interval: Duration) -> Self {
         let port = free_port();
         let http_port = free_port();
         let client = node(client, "client", "games-client", interval)

@@ -1,13 +1,17 @@
 //! The lists of dynamic children that releases have stored, and dynamic children in an upgrade.
 //! The nodes run `tests/releases/node/dynamic_children.rs`.
 
+use std::time::Duration;
+
 use noex::prelude::*;
 use noex_testkit::{PostgresServer, eventually_within, free_port};
+use rustix::process::Signal;
 use tempfile::TempDir;
 use test_stores::wait::TIMEOUT;
 
 use super::program::{Program, Release};
 use crate::cli::program::{copy, file_url};
+use crate::placement::games::{self, Arena, CAREFUL};
 
 const WRITE: &str = "dynamic-children-host dynamic-children-write";
 const USE: &str = "dynamic-children-host dynamic-children-use";
@@ -111,4 +115,36 @@ async fn contract_c97_the_children_of_the_latest_release_can_be_looked_up_and_co
     assert_eq!(feeds.last_error("replaced").await, Ok(None));
     assert!(feeds.slow_starts().await.is_empty());
     assert_eq!(host.output().lines_with(&["WARN", "decode"]), [""; 0]);
+}
+
+/// Each of two hosts runs a task. The second one is paused until the first has removed its task.
+#[tokio::test]
+#[ignore = "takes long, and needs the latest release: `scripts/releases.sh node`"]
+async fn a_task_outlasts_a_pause_unless_the_latest_release_has_removed_it() {
+    let old = Release::latest().program().path;
+    let new = Program::current().path;
+    for (first, second, remaining) in [(&new, &new, 2), (&new, &old, 2), (&old, &new, 1)] {
+        let mut arena = Arena::with_interval(&old, Duration::from_secs(1));
+        arena.join(first, CAREFUL);
+        let paused = arena.join(second, CAREFUL);
+        let tasks = ["task0", "task1"];
+        for task in tasks {
+            assert_eq!(arena.ask(&format!("add {task}")), "done");
+        }
+
+        arena.host(&paused).signal(Signal::STOP);
+        arena.all_run(1).await;
+        arena.host(&paused).signal(Signal::CONT);
+
+        // The coordinator only chooses a host whose list it has merged.
+        let mut started = 0;
+        eventually_within(games::TIMEOUT, "the host is back", async || {
+            started += 1;
+            arena.start(&format!("game{started}")) == paused
+        })
+        .await;
+        arena.all_run(started + remaining).await;
+        assert_eq!(tasks.map(|task| arena.starts_of(task)), [1, 1]);
+        assert_eq!(arena.logged("decode"), [""; 0]);
+    }
 }

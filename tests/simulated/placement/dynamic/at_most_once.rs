@@ -11,7 +11,7 @@ use super::feed::{ERROR, Manner, alive, copies_of, feed, set_manner};
 use super::fleet::{FAILOVER, Fleet, HOSTS, Storage, feeds, ids, simulate, with_and_without_store};
 
 /// All children are temporary, except for `permanent`.
-fn temporary() -> DistributedSupervisorBuilder {
+pub(super) fn temporary() -> DistributedSupervisorBuilder {
     DistributedSupervisor::dynamic("feeds", |id, url: String| match id {
         "permanent" => feed(id, url),
         _ => feed(id, url).restart(Restart::Temporary),
@@ -23,12 +23,12 @@ async fn fleet(storage: Storage) -> Fleet {
 }
 
 /// Returns the ids of the running children that are not on `host`.
-fn beside(host: &str) -> Vec<String> {
+pub(super) fn beside(host: &str) -> Vec<String> {
     let others = alive().into_iter().filter(|copy| copy.node != host);
     others.map(|copy| copy.id).collect()
 }
 
-fn assert_each_ran_once(ids: &[String]) {
+pub(super) fn assert_each_ran_once(ids: &[String]) {
     for id in ids {
         assert_eq!(copies_of(id).len(), 1, "{id}");
     }
@@ -101,8 +101,7 @@ fn contract_c97_no_partition_repeats_a_child_that_runs_at_most_once() {
         sleep(FAILOVER).await;
         match storage {
             Storage::Shared => fleet.assert_runs(&larger_side).await,
-            // Each side has removed the children of the other one.
-            Storage::None => fleet.assert_runs(&[""; 0]).await,
+            Storage::None => fleet.assert_runs(&ids).await,
         }
         assert_each_ran_once(&ids);
     });

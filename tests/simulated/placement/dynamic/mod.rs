@@ -9,6 +9,7 @@ mod kinds;
 mod failures;
 mod aborts;
 mod at_most_once;
+mod cut_off;
 mod other_names;
 mod cast_order;
 mod limits;
