@@ -282,7 +282,7 @@ async fn writers_that_time_out_slowly_do_not_get_the_tree_killed_while_it_starts
         .await;
     shop.lose_database(&NODES, &["one"]).await;
     shop.database.set(&NODES, Health::Fails(secs(31)));
-    sleep(secs(1_500)).await;
+    sleep(secs(900)).await;
     shop.assert_one_tour();
 }
 
