@@ -31,11 +31,7 @@ pub(crate) fn begin_exit() {
 
 /// Writes a line, which includes its line break.
 pub(crate) fn write_line(line: &[u8]) -> io::Result<()> {
-    let mut stderr = lock_with_room()?;
-    if IS_WITHIN_LINE.load(Ordering::Relaxed) {
-        write_all(&mut stderr, b"\n")?;
-    }
-    write_all(&mut stderr, line)
+    write_in_one_piece(line, Begins::Line)
 }
 
 /// Writes as much of a line as standard error takes in non-blocking mode. Returns the rest.
@@ -60,7 +56,7 @@ pub(crate) fn write_what_fits<'a>(
 /// Writes the rest of a line that [`write_what_fits`] has begun.
 #[cfg(feature = "logging")]
 pub(crate) fn finish_line(rest: &[u8]) -> io::Result<()> {
-    write_all(&mut lock_with_room()?, rest)
+    write_in_one_piece(rest, Begins::WithinLine)
 }
 
 /// Returns `true` if the program exits, and the reader makes no room within [`STALL_TIME`].
@@ -82,19 +78,62 @@ pub(crate) fn muted_if_stalled<T>(print: impl FnOnce() -> T) -> T {
     }
 }
 
-fn lock_with_room() -> io::Result<StderrLock<'static>> {
-    // If there is no room, an `eprintln!` may be blocked while it holds the lock.
-    wait_for_room()?;
-    Ok(stderr().lock())
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Begins {
+    Line,
+    #[cfg(feature = "logging")]
+    WithinLine,
+}
+
+/// Waits without the lock until the first bytes fit, and then keeps the lock.
+fn write_in_one_piece(bytes: &[u8], begins: Begins) -> io::Result<()> {
+    let (mut stderr, written) = retry(|timeout| {
+        // If there is no room, an `eprintln!` may be blocked while it holds the lock.
+        if !may_write(timeout) {
+            return Ok(None);
+        }
+        let mut stderr = stderr().lock();
+        if begins == Begins::Line && IS_WITHIN_LINE.load(Ordering::Relaxed) {
+            write_all(&mut stderr, b"\n")?;
+        }
+        match write_some(&mut stderr, bytes, Duration::ZERO)? {
+            Some(written) => Ok(Some((stderr, written))),
+            None => Ok(None),
+        }
+    })?;
+    write_all(&mut stderr, &bytes[written..])
 }
 
 fn write_all(stderr: &mut StderrLock<'_>, mut rest: &[u8]) -> io::Result<()> {
     while !rest.is_empty() {
-        wait_for_room()?;
-        // Nothing is written if another writer has taken the room.
-        rest = &rest[write_once(stderr, rest)?..];
+        let written = retry(|timeout| write_some(stderr, rest, timeout))?;
+        rest = &rest[written..];
     }
     Ok(())
+}
+
+/// Waits up to `timeout` for room, and writes the beginning of `bytes`. Returns `None` if there is no
+/// room, or if another writer has taken it.
+fn write_some(
+    stderr: &mut StderrLock<'_>,
+    bytes: &[u8],
+    timeout: Duration,
+) -> io::Result<Option<usize>> {
+    if !may_write(timeout) {
+        return Ok(None);
+    }
+    match write_once(stderr, bytes)? {
+        0 => Ok(None),
+        written => Ok(Some(written)),
+    }
+}
+
+/// Waits up to `timeout` for room. Returns `true` if a write would not block.
+///
+/// A socket only reports room when most of its buffer is free, which a slow reader can take seconds
+/// to achieve. So in non-blocking mode, only a write shows whether the reader has stalled.
+fn may_write(timeout: Duration) -> bool {
+    system::has_room(timeout) || system::is_non_blocking()
 }
 
 /// Writes the beginning of `bytes`, and returns its length. That is 0 if the write would block.
@@ -115,12 +154,22 @@ fn write_once(stderr: &mut StderrLock<'_>, bytes: &[u8]) -> io::Result<usize> {
     }
 }
 
-#[expect(clippy::disallowed_methods, reason = "a thread blocks in real time")]
 fn wait_for_room() -> io::Result<()> {
+    retry(|timeout| Ok(system::has_room(timeout).then_some(())))
+}
+
+/// Repeats an attempt, which may wait for the time that it gets, until it has a result. Fails if the
+/// reader has stalled and the program exits.
+#[expect(clippy::disallowed_methods, reason = "a thread blocks in real time")]
+fn retry<T>(mut attempt: impl FnMut(Duration) -> io::Result<Option<T>>) -> io::Result<T> {
     let mut began = Instant::now();
     let mut writes = WRITES.load(Ordering::Relaxed);
     let mut timeout = Duration::ZERO;
-    while !system::has_room(timeout) {
+    loop {
+        if let Some(result) = attempt(timeout)? {
+            IS_STALLED.store(false, Ordering::Relaxed);
+            return Ok(result);
+        }
         let writes_now = WRITES.load(Ordering::Relaxed);
         if writes_now != writes {
             writes = writes_now;
@@ -134,8 +183,6 @@ fn wait_for_room() -> io::Result<()> {
         }
         timeout = CHECK_INTERVAL;
     }
-    IS_STALLED.store(false, Ordering::Relaxed);
-    Ok(())
 }
 
 fn is_exiting() -> bool {

@@ -174,6 +174,18 @@ fn contract_c71_a_slow_reader_gets_a_whole_burst_and_the_error_of_main() {
     assert!(log.contains("\nError: \"main has an error\"\n"));
 }
 
+/// At this speed, the socket doesn't report any room for seconds.
+#[test]
+#[ignore = "takes long: the reader is very slow"]
+fn a_very_slow_reader_of_a_socket_does_not_count_as_stalled_at_the_exit() {
+    let (mut process, reader) = start(Channel::socket(), "text");
+    let log = read(reader, Duration::from_millis(600));
+    burst(&process, 600);
+    process.write("return\n").unwrap();
+    assert!(process.wait_within(3 * TIMEOUT).success());
+    assert_eq!(count_in_order(&log.join().unwrap()), 600);
+}
+
 #[test]
 #[ignore = "waits 5 s for a slow reader"]
 fn after_a_signal_a_slow_reader_only_delays_the_exit_briefly() {
