@@ -11,6 +11,10 @@ use crate::id::Pid;
 /// How often a node that waits for linked servers looks at them.
 pub(super) const LOOK_INTERVAL: Duration = Duration::from_millis(100);
 
+/// The least time between the exit of a parent and the kill of its child, because that exit may be
+/// just what ends the child's long handler.
+const ORPHAN_TIME_MIN: Duration = Duration::from_secs(1);
+
 /// What a linked server is doing at one moment.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Reading {
@@ -92,6 +96,12 @@ impl HangWatch {
         self.servers
             .get(&pid)
             .is_some_and(|server| server.is_in_long_handler)
+    }
+
+    /// Returns the earliest time at which all of these orphans may be killed.
+    pub(super) fn earliest_kill(&self, orphans: &[Pid]) -> Option<Instant> {
+        let orphan_since = |pid| self.servers.get(pid)?.orphan_since;
+        Some(orphans.iter().filter_map(orphan_since).max()? + ORPHAN_TIME_MIN)
     }
 
     /// Returns `true` if `pid` is an orphan that is not worth waiting for. The first one to hang

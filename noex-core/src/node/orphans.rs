@@ -35,6 +35,11 @@ impl LocalNode {
 
             let stop_by = deadline.min(deadline_after(Instant::now(), each));
             self.wait_unless_hanging(&orphans, each, stop_by).await;
+            let earliest_kill = self.inner().hang_watch.lock().earliest_kill(&orphans);
+            if let Some(earliest_kill) = earliest_kill {
+                let until = stop_by.min(Instant::from_std(earliest_kill));
+                let _still_running = self.still_running_at(until, orphans.clone()).await;
+            }
             self.look_for_hangs(&orphans, each);
 
             let now = Instant::now();

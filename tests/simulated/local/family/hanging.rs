@@ -77,9 +77,24 @@ async fn the_children_of_several_parents_hang_at_the_same_time() {
             }
         }
 
-        stop_in(&node, SECOND * 5 + MILLISECOND * 10 * parents).await;
-        assert_eq!(journal.names(Event::Dropped).len(), 11 * parents as usize);
+        stop_in(&node, SECOND * 6).await;
+        assert_eq!(journal.names(Event::Dropped).len(), 11 * parents);
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_long_handler_that_ends_soon_after_its_parent_outlasts_the_hang_of_another_child() {
+    let node = Node::start_local().await;
+    let journal = Journal::default();
+    let older = Plan::new("older").with([Plan::linked("slow").stops_in(SECOND * 2)]);
+    older.start(&journal).await.unwrap();
+    let newer = Plan::new("newer").with([Plan::linked("hanging")]);
+    newer.start(&journal).await.unwrap();
+    poll("hanging");
+    Member::at("slow").work(MILLISECOND * 5_800).unwrap();
+
+    stop_in(&node, MILLISECOND * 7_800).await;
+    assert_eq!(journal.names(Event::Terminated), ["newer", "older", "slow"]);
 }
 
 #[tokio::test(start_paused = true)]
