@@ -24,7 +24,7 @@ use tokio::time::Instant;
 
 use super::followers::Followers;
 use super::info::DynamicChildInfo;
-use super::list::{Change, List};
+use super::list::{Change, List, page_of};
 use super::message::{Answer, CoordinatorCall, Failed, Listing, Note, Request, Subject, part_size};
 use super::names::{COORDINATOR_ID, helper_name, item_of};
 use super::page::{ChildId, Entry, Tag};
@@ -237,13 +237,17 @@ impl Coordinator {
         self.change(Change::Add { id, entry, host });
     }
 
-    /// Removes the hidden entries if the new one does not fit. Each crash leaves some behind.
+    /// Removes the hidden entries that are in the way of a new one. Each crash leaves some behind.
     fn make_room(&mut self, id: &str, entry: &Entry) {
         let limit = part_size(&self.node);
-        if self.list.has_room(id, entry) && self.list.has_room_in_page(id, entry, limit) {
-            return;
+        let mut hidden = Vec::new();
+        if !self.list.has_room(id, entry) {
+            hidden = self.list.all_hidden();
+        } else if !self.list.has_room_in_page(id, entry, limit) {
+            hidden = self.list.all_hidden();
+            hidden.retain(|(other, _)| page_of(other) == page_of(id));
         }
-        for (id, tag) in self.list.all_hidden() {
+        for (id, tag) in hidden {
             self.remove(&id, Some(tag));
         }
     }

@@ -216,7 +216,7 @@ pub(super) fn count_for(limit: usize, sizes: impl Iterator<Item = usize>) -> usi
     count
 }
 
-fn page_of(id: &str) -> usize {
+pub(super) fn page_of(id: &str) -> usize {
     // The FNV-1a hash of the id. It is part of the stored format.
     let mut hash: u32 = 0x811c_9dc5;
     for byte in id.bytes() {
