@@ -233,7 +233,8 @@ async fn contract_c96_a_tree_leaves_a_process_in_which_its_worker_fails_slowly()
         })
         .await;
         println!("measured: {id} has moved after {:?}", crash.elapsed());
-        assert!(arena.starts_of(id) <= 6);
+        // The first start, four failures until 5 s have passed, one during the move, and the last.
+        assert!(arena.starts_of(id) <= 7);
     }
 }
 
