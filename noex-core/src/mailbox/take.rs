@@ -76,6 +76,35 @@ impl<M> Mailbox<M> {
         Poll::Ready(())
     }
 
+    /// Moves all queued items to `batch`, and makes the next push wake the task of `cx`. The items
+    /// keep their places in the mailbox, like the `held` ones that the receiver has taken before.
+    pub(crate) fn take_held(&self, held: usize, batch: &mut Batch<M>, cx: &Context<'_>) {
+        let mut locked = self.locked.lock();
+        let Locked { state, items } = &mut *locked;
+        let count = items.len();
+        items.move_to(batch);
+        items.rest.shrink_above(KEPT_MAX);
+        state.received += count as u64;
+        self.header.sleep(state, held + count, cx);
+    }
+
+    /// Frees the places of the items from [`Inbox::take_held`](crate::process::Inbox::take_held),
+    /// except for the `held` ones that the receiver still has.
+    #[doc(hidden)]
+    pub fn release_held(&self, held: usize) {
+        self.as_any().release_held(held);
+    }
+
+    /// Returns the number of senders that wait for room.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn waiting_senders(&self) -> usize {
+        match self.locked.lock().state.existing_extras() {
+            Some(extras) => extras.senders.len(),
+            None => 0,
+        }
+    }
+
     /// Removes the first item that `is_wanted`, which runs under the lock of the mailbox.
     #[doc(hidden)]
     pub fn take_first(
@@ -141,6 +170,13 @@ impl<M> Mailbox<M> {
     }
 }
 
+impl<M> Batch<M> {
+    /// Frees the buffer if it is empty, and larger than a mailbox keeps.
+    pub(crate) fn shrink_if_large(&mut self) {
+        self.shrink_above(KEPT_MAX);
+    }
+}
+
 impl AnyMailbox<'_> {
     /// Records that `left` items remain in the batch, and wakes a sender that waits for room.
     #[inline]
@@ -164,6 +200,20 @@ impl AnyMailbox<'_> {
         if pressure & ROOM_WANTED != 0 {
             self.wake_one_sender();
         }
+    }
+
+    fn release_held(&self, held: usize) {
+        let header = &self.header;
+        let locked = self.locked.lock();
+        // The items that a stopping receiver has taken all at once were never counted.
+        let taken = header.taken.load(Ordering::Relaxed) as usize;
+        header.publish_batch_len(held.min(taken));
+        let room = match header.waiting(locked.items.len()) {
+            // A woken sender may have been cancelled, and no later release would wake the others.
+            0 => usize::MAX,
+            waiting => (header.capacity as usize).saturating_sub(waiting),
+        };
+        self.wake_senders(locked, room);
     }
 
     #[cold]

@@ -195,6 +195,38 @@ impl<M: Send + 'static> Inbox<M> {
         next
     }
 
+    /// Passes all queued items to `take`, unless the process is suspended or must exit. The next
+    /// item wakes the task of `cx`.
+    ///
+    /// The items count towards the capacity of the mailbox until `Mailbox::release_held` is called.
+    /// `held` is the number of earlier items that still count.
+    #[doc(hidden)]
+    pub fn take_held(
+        &mut self,
+        process: &Process<M>,
+        held: usize,
+        cx: &Context<'_>,
+        mut take: impl FnMut(Incoming<M>),
+    ) {
+        let mailbox = process.mailbox();
+        loop {
+            match poll_control(&process.header, &mailbox.as_any(), held, cx) {
+                // The sender learns that the process does not show its state.
+                Poll::Ready(Some(request)) => drop(request),
+                Poll::Ready(None) => break,
+                Poll::Pending => return,
+            }
+        }
+
+        mailbox.take_held(held, &mut self.batch, cx);
+        while let Some(item) = self.batch.pop_front() {
+            mailbox.header().release(item.view());
+            trace(process, &item);
+            take(item);
+        }
+        self.batch.shrink_if_large();
+    }
+
     /// Frees unused memory of the inbox and of the mailbox of `process`. Useful before a long wait.
     pub fn shrink(&mut self, process: &Process<M>) {
         self.batch.shrink();
