@@ -131,6 +131,10 @@ pub trait GenServer: Sized + Send + 'static {
     #[doc(hidden)]
     const IS_LOCAL: bool = false;
 
+    /// `false` if [`protocols`](Self::protocols) is known to be empty.
+    #[doc(hidden)]
+    const __MAY_HAVE_PROTOCOLS: bool = true;
+
     /// Whether the server may have casts. The store is not scanned for the messages of others.
     #[doc(hidden)]
     const HAS_CASTS: bool = true;

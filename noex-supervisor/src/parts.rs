@@ -1,5 +1,5 @@
-//! The building blocks that `noex-placement` uses for its distributed supervisor. `noex` does not
-//! re-export them.
+//! The building blocks that `noex-placement` uses for its distributed supervisor, and the figures
+//! that `noex-observe` reads. `noex` does not re-export them.
 
 pub use crate::exit_causes::{ExitCause, ExitCauses};
 pub use crate::machine_timer::{MachineTimer, Tick};
@@ -9,6 +9,7 @@ pub use crate::schedule::Schedule;
 pub use crate::stop_child::{stop_child_with, stop_children};
 pub use crate::subtree::{Root, Subtree};
 pub use crate::supervisor::child_spec::{Movable, PlacedSpec};
+pub use crate::supervisor::pool_backlog::{PoolBacklog, pool_backlogs};
 pub use crate::supervisor::remote_child::Blocked;
 pub use crate::supervisor::taken_name::{FailedStart, TakenName};
 pub use crate::tasks::Tasks;

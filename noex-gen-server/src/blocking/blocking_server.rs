@@ -75,6 +75,8 @@ pub trait BlockingServer: Sized + 'static {
     #[doc(hidden)]
     const IS_LOCAL: bool = false;
     #[doc(hidden)]
+    const __MAY_HAVE_PROTOCOLS: bool = true;
+    #[doc(hidden)]
     const MUTATING_CALLS: &'static [&'static str] = &[];
     #[doc(hidden)]
     const HAS_TERMINATE: bool = false;

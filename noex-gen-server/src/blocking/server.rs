@@ -60,6 +60,7 @@ impl<B: BlockingServer> GenServer for OnThread<B> {
     type Cast = B::Cast;
 
     const IS_LOCAL: bool = B::IS_LOCAL;
+    const __MAY_HAVE_PROTOCOLS: bool = B::__MAY_HAVE_PROTOCOLS;
     const MUTATING_CALLS: &'static [&'static str] = B::MUTATING_CALLS;
     const HAS_TERMINATE: bool = B::HAS_TERMINATE;
     const IMPLEMENTS_TERMINATE: bool = B::HAS_TERMINATE;

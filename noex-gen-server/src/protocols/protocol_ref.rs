@@ -147,7 +147,9 @@ impl<P: Protocol + ?Sized> ProtocolRef<P> {
     /// was created within a private node logs a warning if it is used on any other node.
     ///
     /// If `name` refers to a `PartitionSupervisor`, each message goes to that supervisor's least
-    /// busy worker. A cast that has to wait goes to the first worker that has room.
+    /// busy worker. A cast that has to wait goes to the first worker that has room. If `name` is
+    /// the supervisor's `next_free()`, each message waits in the pool's queue for the next free
+    /// worker.
     ///
     /// The returned reference has no [`pid`](Self::pid), and is only equal to its own clones. Like
     /// a [`NodeLocal`] value, it can't be stored or sent to another node. Send the name instead.

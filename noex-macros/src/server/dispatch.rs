@@ -470,7 +470,7 @@ fn protocol(server: &Server) -> Option<TokenStream> {
 
 fn protocols(server: &Server) -> TokenStream {
     if server.arguments.implements.is_empty() {
-        return TokenStream::new();
+        return quote! { const __MAY_HAVE_PROTOCOLS: ::core::primitive::bool = false; };
     }
     let accepted = server.arguments.implements.iter().map(
         |path| quote_spanned! { path.span()=> __noex::gen_server::Accepted::of::<dyn #path>() },

@@ -19,6 +19,7 @@ mod dynamic;
 mod partition;
 mod next_free;
 mod pool_queue;
+pub(crate) mod pool_backlog;
 mod task_supervisor;
 
 #[cfg(test)]

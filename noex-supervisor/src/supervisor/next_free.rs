@@ -1,13 +1,16 @@
 //! `NextFree`: the address of the next free worker of a pool.
 
+use std::any::TypeId;
+use std::collections::BTreeMap;
 use std::future::ready;
+use std::num::NonZeroUsize;
 use std::sync::Arc;
 use std::time::Duration;
 
 use noex_core::process::SpawnOptions;
 use noex_core::{CallError, ExitReason, LocalNode, NodeLocal, Pid, effects, trace};
 use noex_gen_server::detailed::Addressee;
-use noex_gen_server::{Address, Dest, GenServer, QueuedCall};
+use noex_gen_server::{Address, Dest, GenServer, QueuedCall, Whereis};
 use parking_lot::Mutex;
 
 use super::child_spec::ChildSpec;
@@ -18,6 +21,14 @@ use crate::Restart;
 
 /// Locked while a queue is started, so that a pool gets only one.
 static STARTING: Mutex<()> = Mutex::new(());
+
+/// Functions that start a queue, one for each type of workers that may accept a protocol. A
+/// protocol's reference doesn't know this type, so it tries all of them. They depend only on the
+/// types in the program, so all nodes share them, and none is ever removed.
+static STARTERS: Mutex<BTreeMap<TypeId, Starter>> = Mutex::new(BTreeMap::new());
+
+/// Returns the pid of the queue. Fails with `WrongServer` if the workers have another type.
+type Starter = fn(&NextFree) -> Result<Pid, CallError>;
 
 /// An address that routes each call or cast to the next free worker of a pool on this node. Created
 /// by [`PartitionSupervisor::next_free`](crate::PartitionSupervisor::next_free).
@@ -31,8 +42,9 @@ static STARTING: Mutex<()> = Mutex::new(());
 /// - A call that times out in the queue fails with [`CallError::Full`], which tells the caller that
 ///   the call did not run. After such a timeout, and until the pool catches up, calls that are too
 ///   close to their deadline to get a reply also fail with this error. A cancelled call is skipped.
-/// - The queue holds 65,536 messages, and the mailbox of the queue's process holds another 65,536.
-///   When both are full, the address behaves like a server with a full mailbox.
+/// - The queue holds 131,072 messages, unless you set a
+///   [`queue_capacity`](crate::PartitionSupervisor::queue_capacity). When the queue is full, the
+///   address behaves like a server with a full mailbox.
 /// - When the pool stops, the workers first handle the queued messages, within the supervisor's
 ///   [shutdown timeout](super::SupervisorBuilder::shutdown). If
 ///   [`keep_mailboxes`](super::SupervisorBuilder::keep_mailboxes) is enabled, any remaining
@@ -72,11 +84,32 @@ static STARTING: Mutex<()> = Mutex::new(());
 pub struct NextFree {
     queue: Arc<str>,
     workers: Arc<[Arc<str>]>,
+    capacity: Option<NonZeroUsize>,
 }
 
 impl NextFree {
-    pub(super) const fn new(queue: Arc<str>, workers: Arc<[Arc<str>]>) -> Self {
-        Self { queue, workers }
+    pub(super) const fn new(
+        queue: Arc<str>,
+        workers: Arc<[Arc<str>]>,
+        capacity: Option<NonZeroUsize>,
+    ) -> Self {
+        Self {
+            queue,
+            workers,
+            capacity,
+        }
+    }
+
+    /// Lets the references of protocols start the queues of pools with workers of type `S`.
+    pub(super) fn register<S: GenServer>() {
+        // The condition is a constant, so the queue's code is not generated for other workers.
+        if S::__MAY_HAVE_PROTOCOLS {
+            let starter: Starter = |address| match address.start_queue::<S>()? {
+                Address::Local(queue) => Ok(queue.pid()),
+                _never_for_a_local_name => Err(CallError::NoProcess),
+            };
+            STARTERS.lock().insert(TypeId::of::<S>(), starter);
+        }
     }
 
     /// Starts the queue. Only an address knows the type of the workers' messages, so the supervisor
@@ -91,10 +124,15 @@ impl NextFree {
         }
 
         let supervisor = self.supervisor::<S>()?;
-        let queue = node.spawn(SpawnOptions::default().link(supervisor), |receiver| {
+        let mut options = SpawnOptions::default().link(supervisor);
+        if let Some(capacity) = self.capacity {
+            options = options.capacity(capacity);
+        }
+        let queue = node.spawn(options, |receiver| {
             node.trap_exit(receiver.pid(), true);
             let adoption = self.add_child(&node, supervisor, receiver.pid());
-            let queue = PoolQueue::<S>::new(receiver, &self.queue, &self.workers);
+            let is_mailbox = self.capacity.is_some();
+            let queue = PoolQueue::<S>::new(receiver, &self.queue, &self.workers, is_mailbox);
             async move {
                 // Dropping the call would cancel it. It only fails if the supervisor is exiting, and
                 // the link then stops the queue.
@@ -160,5 +198,27 @@ impl<S: GenServer> Dest<S> for NextFree {
 
     fn addressee(&self) -> Addressee {
         Dest::<S>::addressee(&*self.queue)
+    }
+}
+
+/// Makes the queue the target of a protocol's reference, as in `SinkRef::at(pool.next_free())`.
+impl Whereis for NextFree {
+    /// Returns the pid of the queue, and starts the queue if necessary. If the workers accept no
+    /// protocol, this may be a worker instead, so that a message fails with
+    /// [`CallError::WrongServer`].
+    fn whereis(&self, node: &LocalNode) -> Option<Pid> {
+        if let Some(queue) = node.whereis(&self.queue) {
+            return Some(queue);
+        }
+
+        let _current = node.enter();
+        let starters = Vec::from_iter(STARTERS.lock().values().copied());
+        for start in starters {
+            match start(self) {
+                Err(CallError::WrongServer) => {}
+                started => return started.ok(),
+            }
+        }
+        self.workers.iter().find_map(|name| node.whereis(name))
     }
 }

@@ -64,6 +64,7 @@ pub struct PartitionSupervisor {
     partitions: Arc<[Arc<str>]>,
     /// The local name of the queue behind [`next_free`](Self::next_free).
     queue: Arc<str>,
+    queue_capacity: Option<NonZeroUsize>,
 }
 
 impl PartitionSupervisor {
@@ -80,7 +81,26 @@ impl PartitionSupervisor {
     /// same number.
     #[must_use]
     pub fn partitions(self, count: NonZeroUsize) -> Self {
-        Self::with(self.name, count)
+        Self {
+            queue_capacity: self.queue_capacity,
+            ..Self::with(self.name, count)
+        }
+    }
+
+    /// Sets how many messages can wait in the queue of [`next_free`](Self::next_free), in addition
+    /// to the one that each partition is handling. The default is 131,072, whatever the capacity of
+    /// the partitions' own mailboxes is.
+    ///
+    /// The queue then works like a mailbox of this size. While it is full, a cast fails, and a call
+    /// or a `cast_wait` waits. It also counts as a mailbox of the partitions' server type in
+    /// metrics, warnings and alerts.
+    ///
+    /// The first message starts the queue, so all code that calls `next_free` must use the same
+    /// capacity.
+    #[must_use]
+    pub const fn queue_capacity(mut self, capacity: NonZeroUsize) -> Self {
+        self.queue_capacity = Some(capacity);
+        self
     }
 
     fn with(name: Arc<str>, count: NonZeroUsize) -> Self {
@@ -91,6 +111,7 @@ impl PartitionSupervisor {
             name,
             partitions,
             queue,
+            queue_capacity: None,
         }
     }
 
@@ -139,6 +160,7 @@ impl PartitionSupervisor {
         &self,
         start: impl Fn(usize) -> Start<S> + Send + Sync + 'static,
     ) -> impl Iterator<Item = ChildSpec> {
+        NextFree::register::<S>();
         let start = Arc::new(start);
         self.partitions
             .iter()
@@ -183,7 +205,8 @@ impl PartitionSupervisor {
     /// See [`NextFree`].
     #[must_use]
     pub fn next_free(&self) -> NextFree {
-        NextFree::new(Arc::clone(&self.queue), Arc::clone(&self.partitions))
+        let workers = Arc::clone(&self.partitions);
+        NextFree::new(Arc::clone(&self.queue), workers, self.queue_capacity)
     }
 
     /// Returns all partitions, ordered by number.

@@ -14,11 +14,14 @@ use noex_core::call::{CallGuard, SkipReason};
 use noex_core::inspect::Status;
 use noex_core::mailbox::{CAPACITY_DEFAULT, Incoming, Info, PoolLag, PushError};
 use noex_core::process::{Inbox, Process, Receiver, drop_contained, refuse};
-use noex_core::{CallError, EventKind, ExitReason, report};
+use noex_core::{CallError, EventKind, ExitReason, report, server_name};
 use noex_gen_server::{GenServer, Request};
 use tokio::time::{Sleep, sleep};
 
-/// The number of waiting messages at which further ones stay in the mailbox.
+use super::pool_backlog::BacklogGauge;
+
+/// The number of waiting messages at which further ones stay in the mailbox, unless the queue has a
+/// capacity.
 const WAITING_MAX: usize = CAPACITY_DEFAULT.get();
 
 /// How often the queue looks for a worker that is being restarted, while messages wait.
@@ -33,6 +36,12 @@ pub(super) struct PoolQueue<S: GenServer> {
     process: Arc<Process<Request<S>>>,
     inbox: Inbox<Request<S>>,
     waiting: VecDeque<Message<S>>,
+    /// Whether the waiting messages keep their places in the mailbox, whose capacity is then that
+    /// of the whole queue.
+    is_mailbox: bool,
+    /// The senders that waited for room when messages were last taken. Only set if `is_mailbox`.
+    senders: usize,
+    gauge: BacklogGauge,
     workers: Vec<Worker<S>>,
     /// The worker that is asked first, so that free workers take turns.
     next: usize,
@@ -55,8 +64,15 @@ impl<S: GenServer> PoolQueue<S> {
         receiver: Receiver<Request<S>>,
         name: &Arc<str>,
         workers: &[Arc<str>],
+        is_mailbox: bool,
     ) -> Self {
         let (process, inbox) = receiver.into_parts();
+        let gauge = BacklogGauge::new(
+            process.node(),
+            process.pid(),
+            server_name::<S>(),
+            is_mailbox,
+        );
         let worker = |name: &Arc<str>| Worker {
             name: Arc::clone(name),
             process: None,
@@ -67,6 +83,9 @@ impl<S: GenServer> PoolQueue<S> {
             process,
             inbox,
             waiting: VecDeque::new(),
+            is_mailbox,
+            senders: 0,
+            gauge,
             workers: workers.iter().map(worker).collect(),
             next: 0,
             lag: PoolLag::default(),
@@ -80,28 +99,36 @@ impl<S: GenServer> PoolQueue<S> {
     }
 
     fn poll(&mut self, cx: &mut Context<'_>) -> Poll<ExitReason> {
-        loop {
-            let is_inbox_empty = self.receive(cx);
+        if self.is_mailbox {
+            self.receive_held(cx);
             self.hand_out(cx);
-            if is_inbox_empty || self.waiting.len() >= WAITING_MAX {
-                break;
+            self.process.mailbox().release_held(self.waiting.len());
+        } else {
+            loop {
+                let is_inbox_empty = self.receive(cx);
+                self.hand_out(cx);
+                if is_inbox_empty || self.waiting.len() >= WAITING_MAX {
+                    break;
+                }
             }
         }
+        self.gauge.set_taken(self.waiting.len());
+
         if self.waiting.is_empty() && self.stop.is_none() {
             self.restart_check = None;
             self.waiting.shrink_to(4 * self.workers.len() + 256);
             return Poll::Pending;
         }
 
-        let is_full = self.waiting.len() >= WAITING_MAX;
-        if is_full && !self.has_running_worker() && self.has_unread_stop() {
+        let leaves_unread = !self.is_mailbox && self.waiting.len() >= WAITING_MAX;
+        if leaves_unread && !self.has_running_worker() && self.has_unread_stop() {
             // The request waits behind messages that no worker will make room for.
             self.begin_stop(ExitReason::Shutdown);
         }
         if let Some(reason) = self.stop.clone() {
             return self.poll_stopped(cx).map(|()| reason);
         }
-        if is_full || self.workers.iter().any(|worker| worker.process.is_none()) {
+        if leaves_unread || self.workers.iter().any(|worker| worker.process.is_none()) {
             self.check_again_later(cx);
         }
         Poll::Pending
@@ -145,24 +172,28 @@ impl<S: GenServer> PoolQueue<S> {
             {
                 return true;
             }
-            match next {
-                Some(Incoming::Info(info)) => match *info {
-                    Info::Stop(reason) => self.begin_stop(reason),
-                    Info::Exit(exit) => self.begin_stop(exit.reason),
-                    _has_no_handler => {}
-                },
-                Some(message) => self.add(message),
-                None => {}
+            if let Some(item) = next
+                && let Some(reason) = add(&mut self.waiting, item)
+            {
+                self.begin_stop(reason);
             }
         }
         false
     }
 
-    fn add(&mut self, message: Message<S>) {
-        if let Some(guard) = guard_of(&message) {
-            guard.note_unassigned();
+    /// Takes all messages out of the mailbox, without making room for others.
+    fn receive_held(&mut self, cx: &Context<'_>) {
+        self.senders = self.process.mailbox().waiting_senders();
+        let mut stop = None;
+        let held = self.waiting.len();
+        self.inbox.take_held(&self.process, held, cx, |item| {
+            if let Some(reason) = add(&mut self.waiting, item) {
+                stop.get_or_insert(reason);
+            }
+        });
+        if let Some(reason) = stop {
+            self.begin_stop(reason);
         }
-        self.waiting.push_back(message);
     }
 
     /// Refuses further messages, and takes over all that were accepted.
@@ -170,9 +201,7 @@ impl<S: GenServer> PoolQueue<S> {
     fn begin_stop(&mut self, reason: ExitReason) {
         self.stop.get_or_insert(reason);
         for item in self.inbox.take_all(&self.process) {
-            if !matches!(item, Incoming::Info(_)) {
-                self.add(item);
-            }
+            let _later_stop = add(&mut self.waiting, item);
         }
     }
 
@@ -204,8 +233,8 @@ impl<S: GenServer> PoolQueue<S> {
             self.note_skipped(guard, why);
             refuse(self.waiting.pop_front(), true, &CallError::Full);
         }
-        self.lag
-            .end_if_over(self.process.node(), self.waiting.len());
+        let backlog = self.backlog();
+        self.lag.end_if_over(self.process.node(), backlog);
     }
 
     /// Gives the oldest message that is still wanted to a free worker.
@@ -252,8 +281,8 @@ impl<S: GenServer> PoolQueue<S> {
             self.note_skipped(call, why);
             return false;
         }
-        let waiting = self.waiting.len();
-        self.lag.admit(self.process.node(), call, index, waiting)
+        let backlog = self.backlog();
+        self.lag.admit(self.process.node(), call, index, backlog)
     }
 
     #[cold]
@@ -276,6 +305,12 @@ impl<S: GenServer> PoolQueue<S> {
             }
         }
         Poll::Ready(())
+    }
+
+    /// Returns the number of messages that wait in the queue, or for room in it. A small queue is
+    /// often empty for a moment, even in an overload.
+    fn backlog(&self) -> usize {
+        self.waiting.len() + self.senders
     }
 
     /// A kept mailbox belongs to a suspended process until its worker is restarted.
@@ -390,6 +425,23 @@ impl<S: GenServer> Worker<S> {
         let found = successor.or_else(|| node.find(node.whereis(&self.name)?).ok());
         self.process = found.filter(|next: &Arc<Process<_>>| !next.mailbox().is_sealed());
     }
+}
+
+/// Adds a call or a cast to the `waiting` messages. Returns the reason if `item` is a request to
+/// stop.
+fn add<S: GenServer>(waiting: &mut VecDeque<Message<S>>, item: Message<S>) -> Option<ExitReason> {
+    if let Incoming::Info(info) = item {
+        return match *info {
+            Info::Stop(reason) => Some(reason),
+            Info::Exit(exit) => Some(exit.reason),
+            _has_no_handler => None,
+        };
+    }
+    if let Some(guard) = guard_of(&item) {
+        guard.note_unassigned();
+    }
+    waiting.push_back(item);
+    None
 }
 
 fn guard_of<S: GenServer>(message: &Message<S>) -> Option<CallGuard> {

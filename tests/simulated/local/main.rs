@@ -12,6 +12,7 @@ mod adapted;
 mod queued_calls;
 mod pools;
 mod next_free;
+mod pool_capacity;
 mod kept_mailboxes;
 mod restarts;
 mod singletons;
