@@ -53,3 +53,7 @@ export const moment = (at, now) =>
   new Date(at).toDateString() === new Date(now).toDateString()
     ? time(at)
     : `${day(at)}, ${time(at)}`;
+
+// Describes the backlog of a process that is the queue of a pool. Returns null for other processes.
+export const poolBacklog = (process) =>
+  process?.pool_queue == null ? null : `${count(process.pool_queue)} waiting for a free worker`;

@@ -443,6 +443,16 @@ fn processes(out: &mut Exposition, state: &State) {
         "Old messages that were dropped to make room for new ones.",
         |totals| totals.dropped,
     );
+
+    out.metric(
+        "noex_pool_queue_messages",
+        "Messages that wait for the next free worker of a pool.",
+    );
+    for (server, totals) in &*servers {
+        if let Some(queued) = totals.pool_queued {
+            out.sample(&[("server", server)], queued);
+        }
+    }
 }
 
 fn calls(out: &mut Exposition) {

@@ -56,6 +56,8 @@ pub(crate) struct ServerTotals {
     pub(crate) full_mailboxes: u64,
     pub(crate) slow_handlers: u64,
     pub(crate) overloaded: u64,
+    /// The messages in the queues of pools with workers of this type. `None` if no queue runs.
+    pub(crate) pool_queued: Option<u64>,
     /// The number of messages dropped from full mailboxes, including those of ended processes.
     pub(crate) dropped: u64,
 }

@@ -13,6 +13,7 @@ use noex_gen_server::call_stats;
 use noex_gen_server::ending::is_internal;
 use noex_gen_server::versions::{Catalog, CatalogEntry};
 use noex_placement::share_of;
+use noex_supervisor::parts::{PoolBacklog, pool_backlogs};
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::backlog;
@@ -117,6 +118,13 @@ impl Scanner {
         let previous = Arc::clone(&self.census);
         let mut census = previous.next(node.uptime());
         let catalog = Catalog::entries(node);
+        let pools = pool_backlogs(node);
+        for (pid, pool) in &pools {
+            census.add_pool_queue(*pid, pool.len);
+            let totals = self.totals.entry(pool.worker.into()).or_default();
+            *totals.pool_queued.get_or_insert(0) += pool.len as u64;
+        }
+
         for process in processes::all(node) {
             let ProcessSummary { pid, mailbox, .. } = process;
             // Only servers are checked for slow handlers. Other processes, such as tasks, may run
@@ -148,8 +156,12 @@ impl Scanner {
                 self.work.entity_messages += mailbox.handled;
             }
 
-            let totals = self.totals.entry(server_type(&process)).or_default();
-            totals.processes += 1;
+            self.totals
+                .entry(server_type(&process))
+                .or_default()
+                .processes += 1;
+            let server = mailbox_owner(&process, pools.get(&pid));
+            let totals = self.totals.entry(server.clone()).or_default();
             totals.queued += mailbox.len as u64;
             totals.queued_max = totals.queued_max.max(mailbox.len as u64);
             totals.high_water = totals.high_water.max(mailbox.high_water as u64);
@@ -160,7 +172,7 @@ impl Scanner {
 
             if history != History::default() {
                 self.histories.insert(pid, history);
-                self.report(node, &process, history);
+                self.report(node, &process, &server, history);
             }
         }
 
@@ -191,9 +203,14 @@ impl Scanner {
         }
     }
 
-    fn report(&mut self, node: &LocalNode, process: &ProcessSummary, history: History) {
+    fn report(
+        &mut self,
+        node: &LocalNode,
+        process: &ProcessSummary,
+        server: &ServerType,
+        history: History,
+    ) {
         let pid = process.pid;
-        let server = server_type(process);
         let queued = process.mailbox.len;
         let capacity = process.mailbox.capacity;
         let mut is_due = |kind| self.limiter.is_due(kind, server.clone(), now());
@@ -205,7 +222,7 @@ impl Scanner {
             let handling = process.last_message;
             let busy_for = history.busy_for;
             let key = key();
-            let advice = if is_internal(&server) {
+            let advice = if is_internal(server) {
                 "it is a part of noex, and waits for a server that is slow to start, stop or move, \
                  or for the store"
             } else {
@@ -233,7 +250,7 @@ impl Scanner {
         }
 
         // The mailbox of an overloaded server is long, which needs no further line.
-        let is_growing = history.grows_unusually(&server) && !history.is_overloaded();
+        let is_growing = history.grows_unusually(server) && !history.is_overloaded();
         if history.is_full() && is_due(EventKind::MailboxFull) {
             let name = name();
             let key = key();
@@ -261,6 +278,15 @@ fn may_need_store(node: &LocalNode, process: &ProcessSummary, catalog: &[Catalog
     let server = server_type(process);
     let is_storable = |entry: &CatalogEntry| entry.server == server && entry.format.is_some();
     node.has_key(process.pid) || is_internal(&server) || catalog.iter().any(is_storable)
+}
+
+/// Returns the server type under which the mailbox of `process` is reported. The queue of a pool
+/// that has a capacity counts as a mailbox of the workers.
+fn mailbox_owner(process: &ProcessSummary, pool: Option<&PoolBacklog>) -> ServerType {
+    match pool {
+        Some(pool) if pool.is_mailbox => pool.worker.into(),
+        Some(_) | None => server_type(process),
+    }
 }
 
 fn server_type(process: &ProcessSummary) -> ServerType {

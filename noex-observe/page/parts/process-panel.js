@@ -70,6 +70,7 @@ function Past({ pid }) {
 function Summary({ process, node, connections, children }) {
   const { pid, name, server, mailbox, capacity } = process;
   const facts = {
+    ...(process.pool_queue != null && { 'Pool queue': count(process.pool_queue) }),
     Mailbox: count(mailbox),
     'Messages/s': rate(process.rate),
     Memory: bytes(process.memory),
@@ -93,7 +94,8 @@ function Summary({ process, node, connections, children }) {
     </div>`;
 }
 
-function Activity({ status, called, called_nodes }) {
+function Activity({ process, status, called, called_nodes }) {
+  if (status === 'Waiting' && process.pool_queue > 0) return 'Waits for a free worker.';
   if (called.total === 0 && called_nodes.length === 0) return STATUSES[status];
   const nodes = called_nodes.map((id) => html`the node <${NodeLink} id=${id} />`);
   return html`Waits for a reply from ${commas([...links(called), ...nodes])}.`;

@@ -2,7 +2,7 @@
 // processes.
 
 import { listedNodes, matches, processLevel, sum, usePage, useQuery } from '../data.js';
-import { SECOND, bytes, count, rate, span } from '../format.js';
+import { SECOND, bytes, count, poolBacklog, rate, span } from '../format.js';
 import { html } from '../html.js';
 import { useRef } from '../render.js';
 import { go, toProcess } from '../route.js';
@@ -27,9 +27,9 @@ export function Processes() {
   const { route } = usePage();
   const { rows, total } = useRows();
   const sort = (COLUMNS.find(({ name }) => name === route.sort) ?? COLUMNS[0]).name;
-  rows.sort((a, b) => b[sort] - a[sort] || b.rate - a.rate);
+  rows.sort((a, b) => rank(b, sort) - rank(a, sort) || b.rate - a.rate);
   const [body, shown] = useSteadyRows(rows);
-  const top = rows[0]?.[sort];
+  const top = rows[0] && rank(rows[0], sort);
   return html`
     <div class="toolbar">
       <${Filter} label="Name, key, type or pid" /><${NodeChoice} />
@@ -62,6 +62,10 @@ export function Processes() {
       ${shown.length === 0 && html`<${Empty} title="No process found" />`}
     </div>`;
 }
+
+// Returns the value by which a row is sorted. A pool's queue ranks among the mailboxes with its
+// whole backlog.
+const rank = (row, sort) => (sort === 'mailbox' ? (row.pool_queue ?? row.mailbox) : row[sort]);
 
 // Returns the rows and their total number. In the live view, the nodes apply the filter to all
 // their processes. For a past time, only the recorded processes are filtered.
@@ -106,11 +110,11 @@ function Row({ row, sort, top }) {
     <tr class="${processLevel(row)} ${isOpen && 'open'}" data-pid=${row.pid}>
       <td>
         <${Link} to=${toProcess(row.pid)} data-row>${row.name ?? row.pid}<//>
-        <small>${row.server}</small>
+        <small>${row.server ?? poolBacklog(row)}</small>
         ${row.trouble && html`<span class="pill">${row.trouble}</span>`}
       </td>
       <td class="soft">${row.node.name}</td>
-      <td class="wide"><${Bar} share=${row[sort] / top} /></td>
+      <td class="wide"><${Bar} share=${rank(row, sort) / top} /></td>
       ${COLUMNS.map(
         ({ name, format }) => html`
         <td class="number ${name === sort ? 'toned' : 'soft medium'}">${format(row[name])}</td>`,

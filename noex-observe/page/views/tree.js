@@ -1,7 +1,7 @@
 // The supervision trees of each node, with their restarts.
 
 import { listedNodes, matches, processLevel, usePage } from '../data.js';
-import { count, plural, rate, span, time } from '../format.js';
+import { count, plural, poolBacklog, rate, span, time } from '../format.js';
 import { html } from '../html.js';
 import { useState } from '../render.js';
 import { toNode, toProcess } from '../route.js';
@@ -135,7 +135,7 @@ function Row({ onTerminate, ...row }) {
         ${to ? html`<${Link} to=${to} data-row>${name}<//>` : html`<span>${name}</span>`}
         ${depth > 0 && html`<span class="hidden">, below ${row.parent.name},</span>`}
         <small>
-          ${process?.server}${isPartial && ` · ${listed}${plural(size, 'child', 'children')}`}
+          ${process?.server ?? poolBacklog(process)}${isPartial && ` · ${listed}${plural(size, 'child', 'children')}`}
         </small>
         ${row.node && html`<small>on ${row.node}</small>`}
         ${process?.trouble && html`<span class="pill">${process.trouble}</span>`}

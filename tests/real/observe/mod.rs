@@ -10,6 +10,7 @@ mod dashboard_versions;
 mod overload;
 mod store_trouble;
 mod publishing;
+mod pools;
 mod connections;
 mod logging;
 mod health;

@@ -37,6 +37,8 @@ pub(crate) struct Census {
     pub(crate) forest: Forest,
     pub(crate) message_rate: f32,
     pub(crate) longest_mailbox: usize,
+    /// The number of messages that wait in each pool's queue, by the pid of the queue.
+    pool_queues: BTreeMap<Pid, usize>,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -76,6 +78,9 @@ pub(crate) struct Process {
     pub(crate) server: Option<String>,
     pub(crate) mailbox: usize,
     pub(crate) capacity: Option<usize>,
+    /// If the process is the queue of a pool, the number of messages that wait for a free worker.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pool_queue: Option<usize>,
     pub(crate) rate: f32,
     memory: usize,
     age: Millis,
@@ -112,6 +117,13 @@ impl Census {
         }
     }
 
+    /// Returns the length of a process's mailbox, or the whole backlog if it is the queue of a
+    /// pool.
+    pub(crate) fn waiting(&self, process: &ProcessSummary) -> usize {
+        let backlog = self.pool_queues.get(&process.pid);
+        backlog.copied().unwrap_or(process.mailbox.len)
+    }
+
     pub(crate) fn describe(&self, process: &ProcessSummary, names: &Names) -> Process {
         Process {
             pid: process.pid.to_string(),
@@ -119,6 +131,7 @@ impl Census {
             server: process.server.as_deref().map(short_type),
             mailbox: process.mailbox.len,
             capacity: process.mailbox.capacity,
+            pool_queue: self.pool_queues.get(&process.pid).copied(),
             rate: self.rate(process.pid),
             memory: process.memory,
             age: millis(process.uptime),
@@ -139,6 +152,11 @@ pub(crate) struct CensusBuilder<'a> {
 }
 
 impl CensusBuilder<'_> {
+    /// Records the backlog of a pool's queue. Must be called before the process is added.
+    pub(crate) fn add_pool_queue(&mut self, pid: Pid, len: usize) {
+        self.census.pool_queues.insert(pid, len);
+    }
+
     /// Adds a process to the census. Processes must be added in pid order.
     pub(crate) fn add(&mut self, process: &ProcessSummary, history: History) {
         let rate = self.count(process.pid.serial(), process.mailbox.handled as u32);
@@ -170,7 +188,8 @@ impl CensusBuilder<'_> {
         census.message_rate += rate;
         census.waiting_for_store += usize::from(history.waits_for_store());
         census.longest_mailbox = census.longest_mailbox.max(process.mailbox.len);
-        census.top.add(process, rate);
+        let waiting = census.waiting(process);
+        census.top.add(process, waiting, rate);
         census.forest.add(process);
     }
 
@@ -230,18 +249,18 @@ impl CensusBuilder<'_> {
     }
 }
 
-/// The top processes by mailbox length, message rate, memory and age, with one heap for each.
+/// The top processes by waiting messages, message rate, memory and age, with one heap for each.
 #[derive(Debug, Default)]
 pub(crate) struct Top {
     heaps: [BinaryHeap<(Reverse<u64>, Pid)>; 4],
 }
 
 impl Top {
-    pub(crate) fn add(&mut self, process: &ProcessSummary, rate: f32) {
+    pub(crate) fn add(&mut self, process: &ProcessSummary, waiting: usize, rate: f32) {
         // Positive floats sort in the same order as their bit patterns. The age ranking gives every
         // process the value 0: ties are broken by pid, and pids are in start order.
         let values = [
-            process.mailbox.len as u64,
+            waiting as u64,
             rate.to_bits().into(),
             process.memory as u64,
             0,

@@ -238,7 +238,8 @@ impl Scan<'_> {
             if *server.or_insert_with_key(|server| matches(&short_type(server)))
                 || named.contains(&process.pid)
             {
-                top.add(&process, self.census.rate(process.pid));
+                let waiting = self.census.waiting(&process);
+                top.add(&process, waiting, self.census.rate(process.pid));
                 total += 1;
             }
         }
