@@ -4,12 +4,15 @@ use std::fmt;
 use std::ops::Deref;
 use std::sync::Arc;
 
-use noex_core::{ExitReason, LocalNode, Pid, Signal, Target, effects};
+use noex_core::process::Process;
+use noex_core::{CallError, ExitReason, LocalNode, Pid, Signal, Target, effects};
 
-use crate::{GenServer, ServerRef};
+use crate::detailed::Addressee;
+use crate::{Address, Dest, GenServer, Request, ServerRef};
 
 /// A reference that stops its server when the last of its clones is dropped. It dereferences to a
-/// [`ServerRef`], but clones of that `ServerRef` don't keep the server running.
+/// [`ServerRef`], but clones of that `ServerRef` don't keep the server running. It is also an
+/// [address](Dest), so an [`Adapted`](crate::Adapted) reference can own its server.
 ///
 /// The effect is the same as calling [`stop`](ServerRef::stop): the server handles its queued
 /// messages, runs `terminate`, and exits with [`ExitReason::Normal`]. Dropping does not wait for
@@ -56,6 +59,24 @@ impl<S: GenServer> Deref for StopOnDrop<S> {
 
     fn deref(&self) -> &ServerRef<S> {
         &self.server
+    }
+}
+
+impl<S: GenServer> Dest<S> for StopOnDrop<S> {
+    fn resolve(&self) -> Result<Address<S>, CallError> {
+        self.server.resolve()
+    }
+
+    fn as_local(&self) -> Option<&Arc<Process<Request<S>>>> {
+        self.server.as_local()
+    }
+
+    fn addressee(&self) -> Addressee {
+        self.server.addressee()
+    }
+
+    fn is_process(&self) -> bool {
+        true
     }
 }
 

@@ -11,6 +11,7 @@ use noex_core::{CallError, NodeLocal, ReplyTo, Wire};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use tokio::time::Instant;
 
+use super::destination::{Destination, RemoteWatch};
 use crate::calls::{CallOptions, QueuedCall, SentCall};
 use crate::detailed::{CallFailure, Detailed, Explain};
 use crate::{Call, Dest, GenServer};
@@ -61,6 +62,7 @@ impl<M: Send + 'static, R: Send + 'static> AdaptedCaller<M, R> {
             convert,
             unwrap: |reply| reply,
             queued: QueuedCall::new,
+            watch: RemoteWatch::default(),
             server: PhantomData::<fn() -> S>,
         }))
     }
@@ -78,6 +80,7 @@ impl<M: Send + 'static, R: Send + 'static> AdaptedCaller<M, R> {
             convert,
             unwrap: |NodeLocal(reply)| reply,
             queued: QueuedCall::local,
+            watch: RemoteWatch::default(),
             server: PhantomData::<fn() -> S>,
         }))
     }
@@ -94,6 +97,20 @@ impl<M: Send + 'static, R: Send + 'static> AdaptedCaller<M, R> {
             request: Some(request),
             started: None,
         }
+    }
+
+    /// Returns `true` if both references currently lead to the same server; see
+    /// [`Adapted::is_same_server`](crate::Adapted::is_same_server).
+    #[must_use]
+    pub fn is_same_server<N, Q>(&self, other: &AdaptedCaller<N, Q>) -> bool {
+        self.0.destination().is_same(&other.0.destination())
+    }
+
+    /// Returns `true` if the server has exited, and the reference can't reach a successor; see
+    /// [`Adapted::has_ended`](crate::Adapted::has_ended).
+    #[must_use]
+    pub fn has_ended(&self) -> bool {
+        self.0.destination().has_ended(self.0.watch())
     }
 }
 
@@ -209,6 +226,10 @@ impl<M, R> fmt::Debug for AdaptedCall<'_, M, R> {
 
 /// A [`Converting`], independent of the type of its server.
 trait CallTarget<M, R>: Send + Sync {
+    fn destination(&self) -> Destination;
+
+    fn watch(&self) -> &RemoteWatch;
+
     fn call(&self, request: M, options: CallOptions) -> Box<dyn AnyCall<R> + '_>;
 
     fn enqueue(&self, request: M, options: CallOptions) -> QueuedCall<R>;
@@ -220,6 +241,7 @@ struct Converting<S, D, F, W, R> {
     convert: F,
     unwrap: fn(W) -> R,
     queued: fn(SentCall<W>) -> QueuedCall<R>,
+    watch: RemoteWatch,
     server: PhantomData<fn() -> S>,
 }
 
@@ -232,6 +254,14 @@ where
     W: Wire,
     R: 'static,
 {
+    fn destination(&self) -> Destination {
+        Destination::of(&self.to)
+    }
+
+    fn watch(&self) -> &RemoteWatch {
+        &self.watch
+    }
+
     fn call(&self, request: M, options: CallOptions) -> Box<dyn AnyCall<R> + '_> {
         let make = move |reply| (self.convert)(request, reply);
         Box::new(Unwrapping {

@@ -10,6 +10,7 @@ use std::time::Duration;
 use noex_core::NodeLocal;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
+use super::destination::{Destination, RemoteWatch};
 use crate::casts::TIMEOUT_DEFAULT;
 use crate::durable::BoxFuture;
 use crate::{CastError, Dest, GenServer};
@@ -56,8 +57,9 @@ impl<M> Adapted<M> {
     /// Creates a reference that converts each message with `convert`, and casts the result to `to`.
     ///
     /// `to` is any address that can be stored, such as a [`ServerRef`](crate::ServerRef), an
-    /// entity, or `Counter::at("counter")`. A name is looked up for each message. `convert` runs in
-    /// the sender, once for each message.
+    /// entity, or `Counter::at("counter")`. A name is looked up for each message. With a
+    /// [`StopOnDrop`](crate::StopOnDrop), the adapted reference and its clones keep the server
+    /// running. `convert` runs in the sender, once for each message.
     pub fn new<S: GenServer>(
         to: impl Dest<S> + Send + Sync + 'static,
         convert: impl Fn(M) -> S::Cast + Send + Sync + 'static,
@@ -65,6 +67,7 @@ impl<M> Adapted<M> {
         Self(Arc::new(Converting {
             to,
             convert,
+            watch: RemoteWatch::default(),
             server: PhantomData::<fn() -> S>,
         }))
     }
@@ -91,6 +94,29 @@ impl<M> Adapted<M> {
             message: Some(message),
             waiting: None,
         }
+    }
+
+    /// Returns `true` if both references currently lead to the same server. Their functions are not
+    /// compared, and no entity is started.
+    ///
+    /// That is the case if both have the same name, even while no server holds that name, or the
+    /// same entity key. It is also the case if their pids or names lead to the same process. The
+    /// key of an entity is never the same as a pid.
+    #[must_use]
+    pub fn is_same_server<N>(&self, other: &Adapted<N>) -> bool {
+        self.0.destination().is_same(&other.0.destination())
+    }
+
+    /// Returns `true` if the reference leads to one particular process, and that process has
+    /// exited. A reference to a name or an entity never ends, because it also reaches the next
+    /// process.
+    ///
+    /// If the server is on another node, the first call of this method begins to monitor the
+    /// server, and later calls see the result. As for any monitor, a lost connection counts as an
+    /// exit.
+    #[must_use]
+    pub fn has_ended(&self) -> bool {
+        self.0.destination().has_ended(self.0.watch())
     }
 }
 
@@ -168,6 +194,10 @@ impl<M> fmt::Debug for AdaptedCastWait<'_, M> {
 
 /// A [`Converting`], independent of the type of its server.
 trait CastTarget<M>: Send + Sync {
+    fn destination(&self) -> Destination;
+
+    fn watch(&self) -> &RemoteWatch;
+
     fn cast(&self, message: M) -> Result<(), CastError<()>>;
 
     /// Makes the first attempt. Only a cast that has to wait is boxed, and put into `waiting`.
@@ -183,6 +213,7 @@ trait CastTarget<M>: Send + Sync {
 struct Converting<S, D, F> {
     to: D,
     convert: F,
+    watch: RemoteWatch,
     server: PhantomData<fn() -> S>,
 }
 
@@ -192,6 +223,14 @@ where
     D: Dest<S> + Send + Sync,
     F: Fn(M) -> S::Cast + Send + Sync,
 {
+    fn destination(&self) -> Destination {
+        Destination::of(&self.to)
+    }
+
+    fn watch(&self) -> &RemoteWatch {
+        &self.watch
+    }
+
     fn cast(&self, message: M) -> Result<(), CastError<()>> {
         S::cast(&self.to, (self.convert)(message)).map_err(without_message)
     }

@@ -5,6 +5,7 @@
 
 mod cast;
 mod call;
+mod destination;
 
 pub use call::{AdaptedCall, AdaptedCaller};
 pub use cast::{Adapted, AdaptedCastWait};

@@ -5,7 +5,7 @@ use std::fmt;
 use noex_core::{Creation, LocalNode, NodeId, Pid};
 
 /// What an address says about its server. Finding it out starts no server.
-#[derive(Debug, Default)]
+#[derive(Debug, Default, PartialEq, Eq)]
 pub struct Addressee {
     pub(crate) address: Option<String>,
     /// The node to which a call would go now.

@@ -4,7 +4,7 @@ use std::num::NonZeroUsize;
 use std::time::Duration;
 
 use noex::CastError;
-use noex::gen_server::{Adapted, AdaptedCaller, NodeLocal};
+use noex::gen_server::{Adapted, AdaptedCaller, NodeLocal, StopOnDrop};
 use noex::prelude::*;
 use noex::testing::cluster;
 use serde::{Deserialize, Serialize};
@@ -122,6 +122,114 @@ async fn an_adapted_name_reaches_the_next_holder() {
         assert_eq!(joined.call(' ').await.unwrap(), number.to_string());
         text.stop().await.unwrap();
     }
+}
+
+fn numbers_for(to: impl noex::gen_server::Dest<Text> + Send + Sync + 'static) -> Adapted<u32> {
+    Adapted::new(to, word)
+}
+
+#[tokio::test(start_paused = true)]
+async fn contract_c98_adapted_references_tell_whether_they_lead_to_one_server() {
+    let _node = Node::start_local().await;
+    let named = numbers_for("text");
+    let global = numbers_for(Global("text"));
+    assert!(named.is_same_server(&numbers_for(Text::at("text".to_owned()))));
+    assert!(global.is_same_server(&numbers_for(Global("text"))));
+    assert!(!named.is_same_server(&global));
+    assert!(!named.is_same_server(&numbers_for("other")));
+
+    let text = Text::start(Duration::ZERO).name("text").await.unwrap();
+    let other = Text::start(Duration::ZERO).name(Global("text"));
+    let other = numbers_for(other.await.unwrap());
+    let direct = Adapted::new(text.clone(), |Frame(number)| word(number));
+    assert!(direct.is_same_server(&numbers_for(text.pid())));
+    assert!(direct.is_same_server(&named));
+    assert!(!direct.is_same_server(&other));
+    assert!(global.is_same_server(&other));
+    let joined = AdaptedCaller::new(text.clone(), join);
+    assert!(joined.is_same_server(&AdaptedCaller::new(Text::at("text"), join)));
+
+    text.stop().await.unwrap();
+    Text::start(Duration::ZERO).name("text").await.unwrap();
+    assert!(!direct.is_same_server(&named));
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_adapted_process_ends_but_an_adapted_name_does_not() {
+    let _node = Node::start_local().await;
+    let text = Text::start(Duration::ZERO).name("text").await.unwrap();
+    let adapted = [
+        numbers_for(text.clone()),
+        numbers_for(text.pid()),
+        numbers_for("text"),
+    ];
+    let joined = AdaptedCaller::new(text.clone(), join);
+    assert_eq!(adapted.each_ref().map(Adapted::has_ended), [false; 3]);
+    assert!(!joined.has_ended());
+
+    text.stop().await.unwrap();
+    let ended = adapted.each_ref().map(Adapted::has_ended);
+    assert_eq!(ended, [true, true, false]);
+    assert!(joined.has_ended());
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_adapted_reference_learns_that_a_server_of_another_node_has_ended() {
+    let net = cluster(2).await;
+    let text = net.run_on("a", Text::start(Duration::ZERO)).await.unwrap();
+    let on_b = async {
+        let numbers = numbers_for(text.clone());
+        assert!(!numbers.has_ended());
+        sleep(SECOND).await;
+        assert!(!numbers.has_ended());
+        assert!(numbers.is_same_server(&numbers_for(text.pid())));
+
+        text.stop().await.unwrap();
+        sleep(SECOND).await;
+        assert!(numbers.has_ended());
+        assert!(numbers.clone().has_ended());
+    };
+    net.run_on("b", on_b).await;
+}
+
+struct Tally;
+
+#[noex::server(entity)]
+impl Tally {
+    fn init(_number: u32) -> Self {
+        Self
+    }
+
+    #[cast]
+    fn count(&self) {}
+}
+
+#[tokio::test(start_paused = true)]
+async fn adapted_entities_are_compared_without_starting_them() {
+    let node = Node::start_local().await;
+    Tally::host(()).await.unwrap();
+    sleep(SECOND).await;
+    let processes = node.local().process_count();
+    let tally = |number: u32| Adapted::new(Tally::of(number), |()| TallyCast::Count);
+    assert!(tally(1).is_same_server(&tally(1)));
+    assert!(!tally(1).is_same_server(&tally(2)));
+    assert!(!tally(1).has_ended());
+    assert_eq!(node.local().process_count(), processes);
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_adapted_owner_keeps_its_server_running() {
+    let _node = Node::start_local().await;
+    let text = Text::start(Duration::ZERO).await.unwrap();
+    let owner = StopOnDrop::new(text.clone());
+    let numbers = numbers_for(owner.clone());
+    let joined = AdaptedCaller::new(owner, join);
+    numbers.cast(1).unwrap();
+    drop(numbers);
+    assert_eq!(joined.call(' ').await.unwrap(), "1");
+
+    drop(joined);
+    assert_eq!(text.ended().await, ExitReason::Normal);
 }
 
 #[tokio::test(start_paused = true)]
