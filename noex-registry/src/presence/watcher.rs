@@ -67,6 +67,7 @@ impl<N: AsRef<str>> Group<N> {
 /// have changed since the previous item, sorted by pid. A value of `None` means that the member is
 /// gone, or that its value is no longer a `T`. Changes are not queued, so a slow watcher skips
 /// intermediate values. The stream ends when its node stops.
+#[must_use = "the watcher stops when this is dropped: keep it in a variable"]
 pub struct PresenceWatcher<T> {
     registry: Arc<Registry>,
     group: Arc<str>,

@@ -78,6 +78,7 @@ noex_core::exit_reason_from!(Missed);
 /// A [`Stream`] of the values that are published to a group. Created by [`Group::listen`].
 ///
 /// A slow listener does not delay other listeners. The stream only ends when its node stops.
+#[must_use = "the listener unsubscribes when this is dropped: keep it in a variable"]
 pub struct Listener<T> {
     reader: Reader,
     value: PhantomData<fn() -> T>,

@@ -73,6 +73,7 @@ impl<N: AsRef<str>> Group<N> {
 /// The stream ends when its node stops. It also ends if 256 unread values have accumulated and you
 /// don't read any of them for one second.
 #[derive(Debug)]
+#[must_use = "the subscription ends when this is dropped: keep it in a variable"]
 pub struct Subscription<T> {
     node: LocalNode,
     pid: Pid,

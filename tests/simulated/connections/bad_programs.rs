@@ -99,12 +99,12 @@ async fn a_snapshot_or_a_value_that_only_fits_on_its_own_node_is_logged() {
     Room::host(()).await.unwrap();
     let node = net.node("a").local().clone();
     let room = Room::of(1_u32);
-    join(1, 1).await;
+    drop(join(1, 1).await);
     assert_eq!(node.event_count(EventKind::BadMessage), 0);
 
     let size = node.router().message_size_max() + 1;
     room.set_door(Door::Returns(size)).await.unwrap();
-    room.join(2).await.unwrap().unwrap();
+    drop(room.join(2).await.unwrap().unwrap());
     assert_eq!(node.event_count(EventKind::BadMessage), 1);
 
     room.set_door(Door::Open).await.unwrap();
@@ -241,7 +241,7 @@ async fn clients_that_stop_polling_during_a_reconnect_delay_no_others() {
     for events in &mut clients {
         assert!(timeout(SECOND / 10, events.recv()).await.is_err());
     }
-    join(1, 20).await;
+    drop(join(1, 20).await);
 }
 
 #[tokio::test(start_paused = true)]
@@ -267,7 +267,7 @@ async fn requests_that_are_no_longer_polled_give_up_their_turns() {
     for request in &mut parked {
         assert!(request.now_or_never().is_none());
     }
-    join(1, 20).await;
+    drop(join(1, 20).await);
 }
 
 #[tokio::test(start_paused = true)]

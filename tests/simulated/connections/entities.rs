@@ -76,7 +76,7 @@ async fn contract_c90_a_host_at_its_limit_keeps_the_entities_with_clients() {
     let third = Room::of(3_u32).join(1).timeout(5 * SECOND).await;
     assert_eq!(third.err(), Some(CallError::TooManyEntities));
     drop(second);
-    join(3, 1).await;
+    drop(join(3, 1).await);
     assert!(is_silent(&mut first).await);
     let lists = Room::of(2_u32).lists().await.unwrap();
     assert_eq!(lists, [vec![1], vec![]], "it has not seen its client leave");

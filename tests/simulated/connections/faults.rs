@@ -55,7 +55,7 @@ async fn contract_c90_recv_fails_after_a_minute_without_a_host() {
 /// Returns the receiver that a first connection to room 1 starts on "a".
 async fn start_receiver(net: &TestCluster) -> Pid {
     Room::of(1_u32).listed().await.unwrap();
-    join(1, 0).await;
+    drop(join(1, 0).await);
     sleep(SECOND).await;
     *net.node("a").local().processes().last().unwrap()
 }

@@ -211,9 +211,8 @@ async fn a_frozen_node_delays_only_the_first_member_until_it_has_answered() {
     for value in 0..12 {
         members.push(enter(&net, "a", value).await);
         assert_eq!(values(&net, "c").await.len(), members.len());
-        net.run_on("a", Group("news").subscribe::<u32>())
-            .await
-            .unwrap();
+        let subscribed = net.run_on("a", Group("news").subscribe::<u32>()).await;
+        drop(subscribed.unwrap());
     }
     assert!(began.elapsed() < Duration::from_secs(1));
 

@@ -128,7 +128,7 @@ async fn contract_c87_a_frozen_node_delays_only_the_first_listener_and_reports_t
     net.freeze("a", SECOND);
     let start = Instant::now();
     let mut listener = listen::<i32>(&net, "b").await;
-    listen::<i32>(&net, "b").await;
+    drop(listen::<i32>(&net, "b").await);
     assert_eq!(start.elapsed(), SECOND / 2);
     assert_eq!(read_all(&mut listener).await, [Err(Missed)]);
 }
@@ -226,7 +226,7 @@ async fn a_frozen_node_is_not_waited_for_again_until_it_has_answered() {
     let start = Instant::now();
     for number in 0..10 {
         let group = Group(number.to_string());
-        net.run_on("b", group.listen::<i32>()).await.unwrap();
+        drop(net.run_on("b", group.listen::<i32>()).await.unwrap());
     }
     assert!(start.elapsed() < SECOND);
 

@@ -73,6 +73,7 @@ const PAUSE_MAX: Duration = Duration::from_secs(2);
 /// # Ok(())
 /// # }
 /// ```
+#[must_use = "the client disconnects when this is dropped: keep it in a variable"]
 pub struct Connection<T> {
     opening: Opening<T>,
     state: State<T>,
