@@ -611,7 +611,7 @@ pub use noex_macros::protocol;
 ///
 /// - `local`: messages never leave this node, so they can contain anything that is `Send`. Sending
 ///   one to another node fails with [`CallError::LocalOnly`]. A handler that replies later takes a
-///   `ReplyTo<NodeLocal<R>>`. If only one field has to stay on the node, wrap that field in
+///   `LocalReplyTo<R>`. If only one field has to stay on the node, wrap that field in
 ///   [`NodeLocal`] instead of using `local`.
 /// - `blocking`: runs the server on [a dedicated thread](blocking::BlockingServer). The handlers
 ///   are synchronous, and the state does not have to be `Send`. References to the server have the

@@ -1,4 +1,4 @@
-//! `LocalReplyTo` and `CallLocal`: both ends of a hand-written call whose reply stays on its node.
+//! `LocalReplyTo` and `CallLocal`: both ends of a call whose reply stays on its node.
 
 use std::fmt;
 
@@ -14,6 +14,9 @@ use crate::private::{refuse_decode, refuse_encode};
 /// Put this handle in a [`LocalMessage`](crate::gen_server::LocalMessage), and make the call with
 /// [`call_local`](CallLocal::call_local). Sending a message that contains this handle to another
 /// node fails with [`CallError::LocalOnly`].
+///
+/// With [`#[noex::server]`](macro@crate::server), a `#[call]` handler takes this handle instead of
+/// returning a value.
 ///
 /// # Examples
 /// You can also make the call with a function that provides a `ReplyTo`, such as
@@ -70,6 +73,12 @@ impl<R: Send + 'static> LocalReplyTo<R> {
 impl<R: Send + 'static> From<ReplyTo<NodeLocal<R>>> for LocalReplyTo<R> {
     fn from(reply: ReplyTo<NodeLocal<R>>) -> Self {
         Self(reply)
+    }
+}
+
+impl<R: Send + 'static> From<LocalReplyTo<R>> for ReplyTo<NodeLocal<R>> {
+    fn from(reply: LocalReplyTo<R>) -> Self {
+        reply.0
     }
 }
 

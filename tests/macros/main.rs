@@ -14,6 +14,8 @@ mod info;
 mod life;
 mod like_derived;
 mod local;
+mod local_replies;
+mod must_use;
 mod old_names;
 mod own_methods;
 mod own_names;

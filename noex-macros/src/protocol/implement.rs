@@ -183,11 +183,16 @@ impl Parts {
                     .collect();
                 let replies = reply_type(handler, self.server.arguments.local).map(|ty| {
                     let reply = with_span(&reply, ty.span());
+                    if message.outcome.has_local_handle() {
+                        return quote_spanned! { ty.span()=>
+                            ::core::convert::Into::<__noex::ReplyTo<#ty>>::into(#reply)
+                        };
+                    }
                     quote_spanned! { ty.span()=> __noex::__private::same_reply::<_, #ty>(#reply) }
                 });
 
                 let pattern = message.message(&given, &names, &reply);
-                let wrapped = handler.message(&own, &inputs, &replies);
+                let wrapped = handler.built_message(&own, &inputs, &replies);
                 quote! { #pattern => #wrapped }
             },
         );

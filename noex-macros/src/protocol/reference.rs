@@ -90,7 +90,7 @@ fn method(declaration: &Declaration, handler: &Handler) -> TokenStream {
         };
     };
 
-    let message = handler.message(&calls, &names, &handle);
+    let message = handler.built_message(&calls, &names, &handle);
     let call = quote! { self.0.call(move |#handle| #message) };
     let make = quote! {
         impl ::core::ops::FnOnce(__noex::ReplyTo<#reply>) -> #calls #types + ::core::marker::Send

@@ -74,7 +74,7 @@ fn method(server: &Server, handler: &Handler) -> TokenStream {
     let names: Vec<_> = handler.caller_inputs().map(|input| &input.name).collect();
     let given = handler.caller_inputs().map(|input| &input.ty);
     let head = quote! { #docs fn #name(&self, #(#names: #given),*) };
-    let message = handler.message(&enumeration, &names, &handle);
+    let message = handler.built_message(&enumeration, &names, &handle);
 
     match (handler.kind, reply_type(handler, server.arguments.local)) {
         (Kind::Call, Some(reply)) => {

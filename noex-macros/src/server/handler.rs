@@ -191,6 +191,20 @@ impl Handler {
         self.fill(enumeration, &values)
     }
 
+    /// Like [`message`](Self::message), but always an expression, in which `reply` is a `ReplyTo`.
+    pub(crate) fn built_message(
+        &self,
+        enumeration: &impl ToTokens,
+        given: &[impl ToTokens],
+        reply: &impl ToTokens,
+    ) -> TokenStream {
+        if self.outcome.has_local_handle() {
+            let converted = quote! { ::core::convert::From::from(#reply) };
+            return self.message(enumeration, given, &converted);
+        }
+        self.message(enumeration, given, reply)
+    }
+
     /// Returns the variant as an expression or a pattern, with a value for each of its fields.
     pub(crate) fn fill(&self, ty: &impl ToTokens, values: &[impl ToTokens]) -> TokenStream {
         let variant = &self.variant;

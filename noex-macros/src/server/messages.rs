@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use proc_macro2::{Ident, TokenStream};
 use quote::{ToTokens, quote, quote_spanned};
 use syn::spanned::Spanned;
-use syn::{Error, Generics};
+use syn::{Error, Generics, Type};
 
 use super::block::Server;
 use super::flow::unless_flow;
@@ -45,9 +45,10 @@ pub(crate) fn reply_type(handler: &Handler, local: bool) -> Option<TokenStream> 
     })
 }
 
-/// Returns `true` if generated code wraps the reply of the handler in `NodeLocal`.
+/// Returns `true` if generated code or a `LocalReplyTo` wraps the reply in `NodeLocal`.
 pub(crate) fn has_wrapped_reply(handler: &Handler, local: bool) -> bool {
-    local && handler.role.is_none() && handler.added_reply_field().is_some()
+    let is_returned = handler.role.is_none() && handler.added_reply_field().is_some();
+    (local && is_returned) || handler.outcome.has_local_handle()
 }
 
 fn message_enum(server: &Server, kind: Kind, doc: &str) -> TokenStream {
@@ -187,10 +188,15 @@ pub(crate) fn checks(handlers: &[Handler], generics: &Generics) -> TokenStream {
         let inputs = handler
             .caller_inputs()
             .map(|input| (input.ty.span(), input.ty.to_token_stream()));
-        let reply = handler.outcome.reply().map(|ty| match handler.outcome {
-            Outcome::Reply(_) => (ty.span(), unless_flow(ty, generics)),
-            _ => (ty.span(), ty.to_token_stream()),
-        });
+        let is_sent = |_: &&Type| !handler.outcome.has_local_handle();
+        let reply = handler
+            .outcome
+            .reply()
+            .filter(is_sent)
+            .map(|ty| match handler.outcome {
+                Outcome::Reply(_) => (ty.span(), unless_flow(ty, generics)),
+                _ => (ty.span(), ty.to_token_stream()),
+            });
         let types = inputs.chain(reply);
         types.map(|(span, ty)| quote_spanned! { span=> __noex::__private::is_message::<#ty>(); })
     });

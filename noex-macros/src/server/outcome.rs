@@ -6,7 +6,9 @@ use syn::{Error, ReturnType, Signature, Type, parse2};
 
 use super::flow;
 use super::handler::{Inputs, Kind};
-use super::owned_type::{self, Usage, is_flow, is_result, replace_self_type, reply_to_argument};
+use super::owned_type::{
+    self, Usage, is_flow, is_result, local_reply_to_argument, replace_self_type, reply_to_argument,
+};
 
 /// The result of a handler. In its types, `Self` is replaced with the type of the server.
 pub(crate) enum Outcome {
@@ -27,6 +29,8 @@ pub(crate) enum Outcome {
         field: Ident,
         reply: Type,
         gives_flow: bool,
+        /// Whether the handle is a `LocalReplyTo`.
+        is_local: bool,
     },
 }
 
@@ -64,6 +68,11 @@ impl Outcome {
         }
     }
 
+    /// Returns `true` if the handler replies through a `LocalReplyTo`.
+    pub(crate) const fn has_local_handle(&self) -> bool {
+        matches!(self, Self::DeferredReply { is_local: true, .. })
+    }
+
     fn of_call(
         inputs: &Inputs<'_>,
         output: Option<&Type>,
@@ -86,8 +95,26 @@ impl Outcome {
                     field: input.name.clone(),
                     reply: replace_self_type(reply, server)?,
                     gives_flow: output.is_some(),
+                    is_local: false,
                 }),
             };
+        }
+
+        // A call that has a return value, or several of these handles, only passes them on.
+        let mut local_handles = inputs
+            .named
+            .iter()
+            .filter_map(|input| local_reply_to_argument(&input.ty).map(|reply| (input, reply)));
+        if output.is_none_or(is_flow)
+            && let Some((input, reply)) = local_handles.next()
+            && local_handles.next().is_none()
+        {
+            return Ok(Self::DeferredReply {
+                field: input.name.clone(),
+                reply: replace_self_type(reply, server)?,
+                gives_flow: output.is_some(),
+                is_local: true,
+            });
         }
 
         let Some(output) = output else {

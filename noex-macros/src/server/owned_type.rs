@@ -152,6 +152,14 @@ pub(crate) fn reply_to_argument(ty: &Type) -> Option<&Type> {
     }
 }
 
+/// Returns `R` if the type is `LocalReplyTo<R>`.
+pub(crate) fn local_reply_to_argument(ty: &Type) -> Option<&Type> {
+    match last_segment(ty)? {
+        (name, types) if name == "LocalReplyTo" => types.first().copied(),
+        _ => None,
+    }
+}
+
 /// Returns `true` if the type is `&mut Context<…>`. A `&'static Context` is a type of the user.
 pub(crate) fn is_context(ty: &Type) -> bool {
     let Type::Reference(reference) = ty else {

@@ -1,0 +1,26 @@
+//! The compiler warns if a value is discarded whose drop disconnects it.
+
+#![deny(unfulfilled_lint_expectations)]
+
+use noex::Connection;
+use noex::registry::{Listener, PresenceWatcher, Subscription};
+
+#[test]
+fn a_discarded_connection_listener_watcher_or_subscription_is_a_warning() {
+    #[expect(unused_must_use, reason = "this warning is tested")]
+    let _: fn(fn() -> Connection<u8>) = |open| {
+        open();
+    };
+    #[expect(unused_must_use, reason = "this warning is tested")]
+    let _: fn(fn() -> Listener<u8>) = |open| {
+        open();
+    };
+    #[expect(unused_must_use, reason = "this warning is tested")]
+    let _: fn(fn() -> PresenceWatcher<u8>) = |open| {
+        open();
+    };
+    #[expect(unused_must_use, reason = "this warning is tested")]
+    let _: fn(fn() -> Subscription<u8>) = |open| {
+        open();
+    };
+}
