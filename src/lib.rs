@@ -908,6 +908,7 @@ pub mod prelude {
     pub use crate::cluster::{ClusterConfig, ClusterEvent, Events, Secret, Status};
     #[cfg(feature = "entities")]
     pub use crate::entity::{Entity, EntityRef};
+    pub use crate::gen_server::LocalMessage;
     #[doc(hidden)]
     pub use crate::private::{CastHints as _, InPrelude as _};
     pub use crate::process::{Down, Exit, NodeDownReason, NodeId, Pid};

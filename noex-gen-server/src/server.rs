@@ -86,6 +86,12 @@ use crate::{
 /// # Ok(())
 /// # }
 /// ```
+#[diagnostic::on_unimplemented(
+    message = "`{Self}` is not a `GenServer`",
+    label = "if `{Self}` is a blocking server, write `OnThread<{Self}>` instead",
+    note = "a reference to a blocking server is a `ServerRef<noex::blocking::OnThread<{Self}>>`",
+    note = "any other server needs `#[noex::server]` on its impl block, or `impl GenServer`"
+)]
 // If a callback has the wrong return type, the compiler quotes the line here with its comment.
 pub trait GenServer: Sized + Send + 'static {
     /// The arguments of [`init`](Self::init).

@@ -41,3 +41,12 @@ async fn servers_and_all_supervisors_can_be_called_with_the_prelude_alone() {
     assert!(distributed.which_children().await.unwrap().is_empty());
     node.stop().await;
 }
+
+#[test]
+fn the_prelude_has_the_derive_for_local_messages() {
+    #[derive(LocalMessage)]
+    struct Tick;
+
+    fn is_message(_: impl noex::Wire) {}
+    is_message(Tick);
+}

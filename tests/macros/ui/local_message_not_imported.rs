@@ -1,0 +1,6 @@
+//! A derive without its import.
+
+#[derive(LocalMessage)]
+struct Tick;
+
+fn main() {}
