@@ -69,7 +69,8 @@ impl Price {
 
     #[call]
     fn milk_price(&self, reply: ReplyTo<u64>, cx: &mut Context<Self>) {
-        let answer = Price::at("milk").get().deadline(cx.deadline()).enqueue();
+        let milk = Price::at("milk");
+        let answer = milk.get().timeout(Duration::MAX).deadline(cx.deadline()).enqueue();
         cx.spawn(async move {
             match answer.await {
                 Ok(cents) => reply.send(cents),
@@ -116,8 +117,10 @@ impl Price {
 
     #[call]
     fn add_client(&mut self, client: Pid, cx: &mut Context<Self>) {
-        cx.monitor(client);
-        self.clients.push(client);
+        if !self.clients.contains(&client) {
+            cx.monitor(client);
+            self.clients.push(client);
+        }
     }
 
     #[info]
@@ -162,6 +165,33 @@ impl Printer {
     #[call]
     async fn print(&self, make_line: Box<dyn FnOnce() -> String + Send>) -> anyhow::Result<()> {
         Ok(self.lines.send(make_line()).await?)
+    }
+}
+
+struct Ticker {
+    subscribers: Vec<Adapted<u64>>,
+}
+
+#[noex::server(local)]
+impl Ticker {
+    fn init() -> Self {
+        Self { subscribers: Vec::new() }
+    }
+
+    #[cast]
+    fn subscribe(&mut self, subscriber: Adapted<u64>) {
+        self.subscribers.retain(|known| !known.is_same_server(&subscriber));
+        self.subscribers.push(subscriber);
+    }
+
+    #[cast]
+    fn publish(&mut self, cents: u64) {
+        self.subscribers.retain(|subscriber| !subscriber.has_ended());
+        for subscriber in &self.subscribers {
+            if let Err(error) = subscriber.cast(cents) {
+                println!("a subscriber misses a price: {error}");
+            }
+        }
     }
 }
 
@@ -265,6 +295,21 @@ async fn ordered_calls() -> anyhow::Result<()> {
     Ok(())
 }
 
+/// A forwarded call has the time of its caller, which can be more than the default timeout.
+async fn slow_forwarding(node: &Node) -> anyhow::Result<()> {
+    let price = Price::start(100).await?;
+    let milk = node.local().whereis("milk").expect("it runs");
+    node.local().suspend(milk);
+    let patient = price.milk_price().timeout(Duration::from_secs(60)).enqueue();
+    let hasty = price.milk_price().timeout(Duration::from_secs(10)).enqueue();
+    tokio::time::sleep(Duration::from_secs(50)).await;
+    node.local().resume(milk);
+
+    assert_eq!(patient.await, Ok(0));
+    assert!(hasty.await.is_err());
+    Ok(())
+}
+
 async fn adapted() -> anyhow::Result<()> {
     let price = Price::start(100).await?;
 
@@ -279,8 +324,34 @@ async fn adapted() -> anyhow::Result<()> {
     Ok(())
 }
 
+async fn subscribers() -> anyhow::Result<()> {
+    let ticker = Ticker::start(()).await?;
+    let mut price = Price::start(0).name("subscriber").await?;
+    for _restart in 0..3 {
+        price.stop().await?;
+        price = Price::start(0).name("subscriber").await?;
+        ticker.subscribe(Adapted::new(Price::at("subscriber"), |cents| PriceCast::Set { cents }))?;
+    }
+    ticker.publish(7)?;
+    tokio::time::sleep(Duration::from_secs(1)).await;
+    assert_eq!(price.inspect().info().expect("it runs").mailbox.handled, 1);
+    Ok(())
+}
+
+async fn limited_pool() -> anyhow::Result<()> {
+    const WAITING: NonZeroUsize = NonZeroUsize::new(100).unwrap();
+    let pool = PartitionSupervisor::new("pricing").queue_capacity(WAITING);
+    pool.builder(|_index| Price::start(100)).start().await?;
+
+    let workers = Price::at(pool.next_free());
+    for cents in 0..1_000 {
+        noex::cast_wait(&workers).set(cents).await?; // waits while 100 items are queued
+    }
+    Ok(())
+}
+
 async fn supervisors() -> anyhow::Result<()> {
-    let pool = PartitionSupervisor::new("workers");
+    let pool = PartitionSupervisor::new("workers").queue_capacity(1_000.try_into()?);
     pool.builder(|_index| Price::start(100))
         .keep_mailboxes()
         .intensity(1_000, Duration::from_secs(5)) // each bad item is a restart
@@ -332,12 +403,15 @@ async fn print_lost_nodes(node: &Node) -> anyhow::Result<()> {
 
 #[tokio::main(flavor = "current_thread", start_paused = true)]
 async fn main() -> anyhow::Result<()> {
-    let _node = Node::start_local().await;
+    let node = Node::start_local().await;
     start_and_stop().await?;
     full_mailbox().await?;
     calls().await?;
     names().await?;
     ordered_calls().await?;
+    slow_forwarding(&node).await?;
     adapted().await?;
+    subscribers().await?;
+    limited_pool().await?;
     supervisors().await
 }
