@@ -562,7 +562,8 @@ pub use noex_macros::protocol;
 ///   `Self` or a `Result`. The error can be an [`ExitReason`] or any type that implements
 ///   `Display`.
 /// - `#[call]` handles a request. The handler returns either the reply or `(reply, Flow)`. To reply
-///   later, take a [`ReplyTo`] parameter instead.
+///   later, take a [`ReplyTo`] parameter instead. To reply through a
+///   [`LocalReplyTo`](gen_server::LocalReplyTo), also write `#[call(reply_later)]`.
 /// - `#[cast]` handles a message that needs no reply.
 /// - `#[info]` handles a notification. The parameter's type selects which notifications the handler
 ///   receives: [`Down`], [`Exit`], [`PeerEvent`], or your own type, posted as [`Info::Other`]. A

@@ -15,8 +15,8 @@ use crate::private::{refuse_decode, refuse_encode};
 /// [`call_local`](CallLocal::call_local). Sending a message that contains this handle to another
 /// node fails with [`CallError::LocalOnly`].
 ///
-/// With [`#[noex::server]`](macro@crate::server), a `#[call]` handler takes this handle instead of
-/// returning a value.
+/// With [`#[noex::server]`](macro@crate::server), a `#[call(reply_later)]` handler takes this handle
+/// instead of returning a value.
 ///
 /// # Examples
 /// You can also make the call with a function that provides a `ReplyTo`, such as

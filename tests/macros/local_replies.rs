@@ -10,7 +10,7 @@ trait Clock {
     #[call]
     fn now(&self) -> Instant;
 
-    #[call]
+    #[call(reply_later)]
     fn later(&self, reply: LocalReplyTo<Instant>);
 }
 
@@ -23,17 +23,17 @@ impl Tower {
         Self(Vec::new())
     }
 
-    #[call]
+    #[call(reply_later)]
     fn now(&mut self, reply: LocalReplyTo<Instant>) {
         self.0.push(reply);
     }
 
-    #[call]
+    #[call(reply_later)]
     fn later(&mut self, answer: LocalReplyTo<Instant>) {
         self.0.push(answer);
     }
 
-    #[call]
+    #[call(reply_later)]
     fn last(&self, reply: LocalReplyTo<Instant>, time: Instant) -> Flow {
         reply.send(time);
         Flow::Stop(ExitReason::Normal)
@@ -52,9 +52,8 @@ impl Tower {
     }
 
     #[call]
-    fn take_over_and_count(&mut self, reply: LocalReplyTo<Instant>) -> usize {
+    fn take_over_and_confirm(&mut self, reply: LocalReplyTo<Instant>) {
         self.0.push(reply);
-        self.0.len()
     }
 }
 
@@ -67,15 +66,15 @@ impl Porter {
         Self(tower)
     }
 
-    #[call]
+    #[call(reply_later)]
     fn by_cast(&self, reply: LocalReplyTo<Instant>) {
         self.0.take_over(reply).expect("queued");
     }
 
-    #[call]
+    #[call(reply_later)]
     async fn by_call(&self, time: u64, reply: LocalReplyTo<Instant>) {
         assert_eq!(time, 12);
-        assert_eq!(self.0.take_over_and_count(reply).await, Ok(2));
+        assert_eq!(self.0.take_over_and_confirm(reply).await, Ok(()));
     }
 
     #[call]
@@ -124,7 +123,7 @@ async fn a_handler_replies_later_through_a_local_handle() {
 }
 
 #[tokio::test]
-async fn a_local_handle_is_an_ordinary_parameter_of_a_cast_or_of_a_call_with_a_result() {
+async fn a_local_handle_is_an_ordinary_parameter_of_a_cast_or_of_a_plain_call() {
     let _node = Node::start_local().await;
     let time = Instant::now();
     let tower = Tower::start(()).await.expect("it starts");

@@ -77,7 +77,9 @@ impl Handler {
                         attributes, and call this method from a second handler";
             return Err(Error::new_spanned(second, hint));
         }
-        if !matches!(marker.meta, Meta::Path(_)) && !connections::is_connect(marker) {
+        let replies_later = is_reply_later(marker);
+        let has_arguments = !matches!(marker.meta, Meta::Path(_));
+        if has_arguments && !replies_later && !connections::is_connect(marker) {
             let hint = "this attribute takes no arguments: write it without parentheses; options \
                         belong in `#[noex::server(…)]`";
             return Err(Error::new_spanned(&marker.meta, hint));
@@ -96,7 +98,10 @@ impl Handler {
         let usage = if local { Usage::Local } else { Usage::Message };
         check_inputs(&inputs, signature, kind, usage)?;
 
-        let outcome = Outcome::read(&inputs, signature, kind, server)?;
+        let mut outcome = Outcome::read(&inputs, signature, kind, server)?;
+        if replies_later && !matches!(outcome, Outcome::DeferredReply { .. }) {
+            outcome = Outcome::with_local_handle(&inputs, signature, server)?;
+        }
         let mut named = inputs.named;
         let serde = read_serde(attrs, &mut named, kind, server)?;
         if kind == Kind::Terminate {
@@ -265,6 +270,12 @@ fn read_serde(
     }
     serde_attributes::check_distinct(inputs.iter().map(|input| input.serde.names(&input.name)))?;
     SerdeAttributes::of_handler(attrs)
+}
+
+/// Returns `true` for `#[call(reply_later)]`.
+fn is_reply_later(marker: &Attribute) -> bool {
+    let argument = marker.parse_args::<Ident>();
+    marker.path().is_ident("call") && argument.is_ok_and(|name| name == "reply_later")
 }
 
 fn check_receiver(inputs: &Inputs<'_>, signature: &Signature, kind: Kind) -> syn::Result<()> {

@@ -41,10 +41,7 @@ impl Outcome {
         kind: Kind,
         server: &Type,
     ) -> syn::Result<Self> {
-        let output = match &signature.output {
-            ReturnType::Type(_, output) if !is_unit(output) => Some(&**output),
-            ReturnType::Type(..) | ReturnType::Default => None,
-        };
+        let output = output_of(signature);
         match kind {
             Kind::Call => Self::of_call(inputs, output, signature, server),
             Kind::Cast | Kind::Info | Kind::Continue | Kind::Terminate => match output {
@@ -56,6 +53,34 @@ impl Outcome {
                 Some(output) => Err(Error::new_spanned(output, without_reply(kind))),
             },
         }
+    }
+
+    /// Reads a call that replies through its `LocalReplyTo`. That needs `#[call(reply_later)]`,
+    /// because such a parameter is otherwise the handle of another call, which this one passes on.
+    pub(crate) fn with_local_handle(
+        inputs: &Inputs<'_>,
+        signature: &Signature,
+        server: &Type,
+    ) -> syn::Result<Self> {
+        let output = output_of(signature);
+        let mut handles = inputs
+            .named
+            .iter()
+            .filter_map(|input| local_reply_to_argument(&input.ty).map(|reply| (input, reply)));
+        if output.is_none_or(is_flow)
+            && let Some((input, reply)) = handles.next()
+            && handles.next().is_none()
+        {
+            return Ok(Self::DeferredReply {
+                field: input.name.clone(),
+                reply: replace_self_type(reply, server)?,
+                gives_flow: output.is_some(),
+                is_local: true,
+            });
+        }
+        let hint = "a call with `reply_later` takes exactly one `LocalReplyTo<T>`, and returns \
+                    nothing or `Flow`";
+        Err(Error::new_spanned(&signature.ident, hint))
     }
 
     /// Returns the type of the reply.
@@ -100,23 +125,6 @@ impl Outcome {
             };
         }
 
-        // A call that has a return value, or several of these handles, only passes them on.
-        let mut local_handles = inputs
-            .named
-            .iter()
-            .filter_map(|input| local_reply_to_argument(&input.ty).map(|reply| (input, reply)));
-        if output.is_none_or(is_flow)
-            && let Some((input, reply)) = local_handles.next()
-            && local_handles.next().is_none()
-        {
-            return Ok(Self::DeferredReply {
-                field: input.name.clone(),
-                reply: replace_self_type(reply, server)?,
-                gives_flow: output.is_some(),
-                is_local: true,
-            });
-        }
-
         let Some(output) = output else {
             // If a protocol requires a reply of another type, the compiler reports the error at the
             // span of `()`. Use the span of the handler's name, because there is no return type.
@@ -134,6 +142,13 @@ impl Outcome {
             }
             _ => Ok(Self::Reply(replace_self_type(output, server)?)),
         }
+    }
+}
+
+fn output_of(signature: &Signature) -> Option<&Type> {
+    match &signature.output {
+        ReturnType::Type(_, output) if !is_unit(output) => Some(&**output),
+        ReturnType::Type(..) | ReturnType::Default => None,
     }
 }
 
