@@ -32,6 +32,14 @@ impl Harm {
 
 /// Returns each harm, with the child that it has hit, if any.
 pub(super) fn harms<'a>(with: &'a Outcome, without: &Outcome) -> Vec<(Option<&'a Fate>, Harm)> {
+    // The children of a supervisor that has given up all wait for the backoff of the failed ones.
+    let mut phase = Duration::ZERO;
+    if without.has_given_up {
+        for failed in without.children.values().filter(|fate| fate.has_failed) {
+            phase = phase.max(failed.backoff - failed.late);
+        }
+    }
+
     let mut harms = Vec::new();
     for (id, fate) in &with.children {
         let plain = &without.children[id];
@@ -52,7 +60,7 @@ pub(super) fn harms<'a>(with: &'a Outcome, without: &Outcome) -> Vec<(Option<&'a
             let more = fate.lost_states - plain.lost_states;
             harms.push((Some(fate), Harm::LostStates(more)));
         }
-        if fate.away > plain.away + SLACK {
+        if fate.away > plain.away + phase + SLACK {
             harms.push((Some(fate), Harm::Away(fate.away - plain.away)));
         }
     }

@@ -28,7 +28,9 @@ impl Case<'_> {
 
     /// Returns `true` if the option makes a tree try all nodes.
     fn is_tour(&self) -> bool {
-        self.option == Setting::MoveAfter
+        // Without a restart delay, the tree gives up before it tries any node in this way.
+        matches!(self.option, Setting::MoveAfter | Setting::RestartDelay)
+            && self.program.has(Setting::MoveAfter)
             && self.program.kind == Kind::Tree
             && !self.program.has(Setting::IgnoreNestedWorkers)
             && matches!(self.fault, Fault::DatabaseDown(seconds) if seconds >= 5)
@@ -126,12 +128,14 @@ const PRICES: &[Price] = &[
     Price {
         page: "distributed-supervision.md",
         sentence: "They start over from `init` on the new node.",
-        // `at_most_once` keeps the tasks in place, so rebalancing moves other children instead.
+        // `at_most_once` keeps the tasks in place, so rebalancing moves other children instead. The
+        // removal of a task can cause a second round.
         covers: |case| {
+            let rounds = 1 + usize::from(case.program.has(Setting::AtMostOnce));
             case.program.has(Setting::Rebalance)
                 && matches!(case.option, Setting::Rebalance | Setting::AtMostOnce)
                 && matches!(case.fault, Fault::CutOff { .. })
-                && matches!(case.harm, Harm::LostStates(1))
+                && matches!(case.harm, Harm::LostStates(more) if more <= rounds)
         },
     },
     Price {
