@@ -104,7 +104,7 @@ impl Watch {
 #[tokio::test]
 async fn a_handler_replies_later_through_a_local_handle() {
     let _node = Node::start_local().await;
-    let time = Instant::now();
+    let time = tokio::time::Instant::now().into_std();
     let tower = Tower::start(()).await.expect("it starts");
     let clock = ClockRef::from(&tower);
     let calls = [
@@ -125,7 +125,7 @@ async fn a_handler_replies_later_through_a_local_handle() {
 #[tokio::test]
 async fn a_local_handle_is_an_ordinary_parameter_of_a_cast_or_of_a_plain_call() {
     let _node = Node::start_local().await;
-    let time = Instant::now();
+    let time = tokio::time::Instant::now().into_std();
     let tower = Tower::start(()).await.expect("it starts");
     let porter = Porter::start(tower.clone()).await.expect("it starts");
     let calls = [porter.by_cast().enqueue(), porter.by_call(12).enqueue()];

@@ -114,8 +114,8 @@ const PRICES: &[Price] = &[
     },
     Price {
         page: "trees-across-nodes.md",
-        sentence: "So after an outage of all nodes, the child can stay down for about as long again, \
-                   but no longer than the period.",
+        sentence: "So when an outage of all nodes ends, the child can stay down for about as long as \
+                   the outage has lasted, but no longer than the period.",
         covers: |case| {
             let Fault::DatabaseDown(seconds) = case.fault else {
                 return false;
