@@ -248,14 +248,16 @@ kinds! {
     StateNeedsCanary = "state_needs_canary",
     /// Log lines were dropped, because standard error did not accept them in time.
     LogLinesDropped = "log_lines_dropped",
-    /// A hand-written server stopped without running its `terminate` callback, because the server
-    /// doesn't trap exits.
+    /// A server did not run its `terminate` callback to the end. Either it is hand-written and doesn't
+    /// trap exits, or it is an owned child that was killed with its parent.
     TerminateSkipped = "terminate_skipped",
     /// A server has no handler for a linked process's failure, or for a message from one of its own
     /// timers.
     InfoUnhandled = "info_unhandled",
     /// Another database server was promoted, but this node still writes to the earlier primary.
     NewerPrimary = "newer_primary",
+    /// A server exited abnormally, and no supervisor, host or `Exit` handler took the exit.
+    ExitUnhandled = "exit_unhandled",
 }
 
 /// An event that occurred on a node.

@@ -91,7 +91,7 @@ pub use id::{CallRef, Creation, MonitorRef, NodeId, NodeIdError, Pid, TimerRef};
 pub use node::{LocalNode, NameError, NodeDownReason, Peer, PeerEvent, WeakNode};
 pub use process::current_pid;
 pub use router::{NoRouter, RouteError, Router};
-pub use server_name::server_name;
+pub use server_name::{is_internal, server_name};
 pub use share::{Share, ShareError};
 pub use signal::{Encoded, Signal, Target};
 #[doc(inline)]

@@ -25,6 +25,22 @@ pub fn server_name<S: ?Sized>() -> &'static str {
     released_path(type_name::<S>())
 }
 
+/// Returns `true` for a server of noex that runs no code of the user, so that its casts are not
+/// those of a program. The server of a dropped subscription, for example, ends with unread values.
+#[doc(hidden)]
+#[must_use]
+pub fn is_internal(server: &str) -> bool {
+    const MODULES: [&str; 6] = [
+        "noex_registry::",
+        "noex_durable::",
+        "noex_gen_server::store::",
+        "noex_supervisor::",
+        "noex_placement::",
+        "noex_observe::",
+    ];
+    MODULES.iter().any(|module| server.starts_with(module))
+}
+
 fn released_path(path: &'static str) -> &'static str {
     for (current, released) in MOVED {
         if current == path {

@@ -3,18 +3,20 @@
 use std::collections::VecDeque;
 use std::task::{Context, Poll, Waker};
 
+use tokio::time::Instant;
+
 use super::claim::Claims;
 use super::congestion::Congestion;
 use super::overload::Behind;
 use super::pool_worker::PoolWorker;
 use super::senders::Senders;
 use super::shared::{Header, ROOM_WANTED};
-use super::{AnyMailbox, Info};
+use super::{AnyMailbox, Exit, Info};
 use crate::call::{ReplyTo, SkipReason, SkippedCalls};
 use crate::exit::ExitReason;
 use crate::id::Pid;
 use crate::inspect::TracedMessage;
-use crate::process::{KeptMailbox, OwnedChild, wake};
+use crate::process::{ExitNotes, Failure, KeptMailbox, OwnedChild, wake};
 use crate::sync::{AtomicU8, Ordering};
 
 /// Control flag: the process must exit.
@@ -72,6 +74,17 @@ pub(super) struct Control {
     extras: Option<Box<MailboxExtras>>,
 }
 
+/// An exit signal that ends the process that receives it.
+#[derive(Debug)]
+pub(crate) struct EndingSignal {
+    pub(crate) reason: ExitReason,
+    /// Whether the owned children of the process are killed too.
+    pub(crate) is_kill: bool,
+    pub(crate) is_linked: bool,
+    /// The failure behind the signal, unless it comes from the parent, which reports its own exit.
+    pub(crate) failure: Option<Failure>,
+}
+
 /// Reply handles to which the exit reason of a process is sent. There is usually only one.
 #[derive(Debug, Default)]
 pub(crate) struct Observers {
@@ -111,6 +124,7 @@ pub(super) struct MailboxExtras {
     owned: Vec<OwnedChild>,
     /// Whether the process is exiting, and has begun to stop those children.
     is_stopping_owned: bool,
+    exit_notes: Option<Box<ExitNotes>>,
 }
 
 impl Observers {
@@ -427,19 +441,46 @@ impl AnyMailbox<'_> {
     }
 
     /// Makes the process exit before it handles another message. If there are several requests, the
-    /// reason of the first one is kept.
+    /// reason of the first one is kept. A kill also ends the grace time of an overdue owner.
     pub(crate) fn request_exit(&self, reason: ExitReason) {
         let is_kill = reason == ExitReason::Killed;
-        self.add_exit_request(reason, is_kill);
+        self.add_exit_request(reason, is_kill, |control, _| {
+            if is_kill
+                && let Some(extras) = control.existing_extras_mut()
+                && let Some(notes) = &mut extras.exit_notes
+                && let Some(overdue) = &mut notes.overdue
+            {
+                overdue.grace_end = None;
+            }
+        });
     }
 
-    /// Like [`request_exit`](Self::request_exit), but the process stops its owned children gracefully,
-    /// whatever the reason is.
-    pub(crate) fn request_exit_without_kill(&self, reason: ExitReason) {
-        self.add_exit_request(reason, false);
+    /// Makes the process exit because of a signal that it does not trap. Returns `true` if the
+    /// process is now responsible for the failure in `signal`.
+    pub(crate) fn end_by_signal(&self, signal: EndingSignal) -> bool {
+        let EndingSignal {
+            reason,
+            is_kill,
+            is_linked,
+            failure,
+        } = signal;
+        let mut is_taken = false;
+        self.add_exit_request(reason.clone(), is_kill, |control, is_first| {
+            if is_first && is_linked && !reason.is_orderly() {
+                let notes = control.extras().exit_notes.get_or_insert_default();
+                is_taken = notes.handle_signal(&reason, failure);
+            }
+        });
+        is_taken
     }
 
-    fn add_exit_request(&self, reason: ExitReason, is_kill: bool) {
+    /// `note` runs under the same lock, and is told whether this request decides the exit reason.
+    fn add_exit_request(
+        &self,
+        reason: ExitReason,
+        is_kill: bool,
+        note: impl FnOnce(&mut Control, bool),
+    ) {
         let mut locked = self.locked.lock();
         if locked.state.ended {
             return;
@@ -447,11 +488,48 @@ impl AnyMailbox<'_> {
         let is_open = !locked.state.closed;
         let control = locked.state.control();
         control.is_killed |= is_kill;
+        note(control, is_open && !self.header.is_exiting());
         if is_open {
             control.exit.get_or_insert(reason);
             self.header.control_flags.fetch_or(EXIT, Ordering::Release);
         }
         self.wake(locked);
+    }
+
+    /// Queues a trapped exit signal. Returns `false` if the process may no longer see it.
+    pub(crate) fn push_exit(&self, exit: Exit) -> bool {
+        self.push_info(Info::Exit(exit)) && !self.is_sealed()
+    }
+
+    /// Changes the notes about the exit of the process, unless it has ended.
+    pub(crate) fn change_exit_notes(&self, change: impl FnOnce(&mut ExitNotes)) {
+        let mut locked = self.locked.lock();
+        if !locked.state.ended {
+            change(locked.state.extras().exit_notes.get_or_insert_default());
+        }
+    }
+
+    /// Returns the default value if there are no notes.
+    pub(crate) fn read_exit_notes<R: Default>(&self, read: impl FnOnce(&ExitNotes) -> R) -> R {
+        self.with_extras(|extras| extras.exit_notes.as_deref().map(read).unwrap_or_default())
+    }
+
+    pub(crate) fn is_terminating_owner(&self) -> bool {
+        self.read_exit_notes(|notes| notes.is_terminating_owner)
+    }
+
+    /// Returns until when an overdue owner may still stop its children.
+    pub(crate) fn grace_end(&self) -> Option<Instant> {
+        self.read_exit_notes(|notes| notes.overdue?.grace_end)
+    }
+
+    /// Waits until a kill takes the grace time away.
+    pub(crate) fn poll_grace_lost(&self, cx: &Context<'_>) -> Poll<()> {
+        self.with_control(|control, _| control.receiver = Some(cx.waker().clone()));
+        match self.grace_end() {
+            Some(_) => Poll::Pending,
+            None => Poll::Ready(()),
+        }
     }
 
     pub(crate) fn is_killed(&self) -> bool {

@@ -47,5 +47,7 @@ pub use queue::Overflow;
 pub use queue::{CAPACITY_DEFAULT, Mailbox, PushError};
 
 pub(crate) use batch::Batch;
-pub(crate) use control::{EXIT, LEASED, MARKED, SUSPENDED, UNANSWERED, UNBOUND, URGENT};
+pub(crate) use control::{
+    EXIT, EndingSignal, LEASED, MARKED, SUSPENDED, UNANSWERED, UNBOUND, URGENT,
+};
 pub(crate) use shared::AnyMailbox;

@@ -13,8 +13,10 @@ use super::{LocalNode, WeakNode};
 use crate::call::{CallError, Inbound};
 use crate::exit::ExitReason;
 use crate::id::{Creation, KeyedId, MonitorRef, Pid};
-use crate::mailbox::{CAPACITY_DEFAULT, Down, Exit, Info, LEASED, Overload, PushError};
-use crate::process::{AnyProcess, ExitEffect};
+use crate::mailbox::{
+    CAPACITY_DEFAULT, Down, EndingSignal, Exit, Info, LEASED, Overload, PushError,
+};
+use crate::process::{AnyProcess, ExitEffect, Failure};
 use crate::signal::{Encoded, Signal, Target};
 use crate::{EventKind, report};
 
@@ -306,8 +308,20 @@ impl LocalNode {
 
     /// Delivers an exit signal to the process `to`.
     pub(super) fn exit_signal(&self, to: Pid, from: Pid, reason: ExitReason, linked: bool) {
+        self.exit_signal_with(to, Exit::new(from, reason), linked, None);
+    }
+
+    /// Like [`exit_signal`](Self::exit_signal). Returns `true` if `to` takes the exit: it gets it as
+    /// a message, or ends and passes `failure` on.
+    pub(super) fn exit_signal_with(
+        &self,
+        to: Pid,
+        Exit { from, reason }: Exit,
+        linked: bool,
+        failure: Option<&Failure>,
+    ) -> bool {
         let Some(process) = self.process(to) else {
-            return;
+            return false;
         };
         let is_from_parent = linked && process.parent() == Some(from);
         let mut relations = process.relations().lock();
@@ -319,7 +333,7 @@ impl LocalNode {
         drop(relations);
 
         match effect {
-            ExitEffect::None => {}
+            ExitEffect::None => false,
             // A server that has lost its name to a replacement must stop before it handles its
             // queued messages, so this signal bypasses the queue.
             ExitEffect::Notify
@@ -327,18 +341,34 @@ impl LocalNode {
                     && matches!(reason, ExitReason::NameConflict(_))
                     && process.control_flags() & LEASED != 0 =>
             {
-                process.post_urgent(Info::Exit(Exit::new(from, reason)));
+                process.post_urgent(Info::Exit(Exit::new(from, reason)))
             }
-            ExitEffect::Notify => {
+            ExitEffect::Notify if is_from_parent => {
+                if !reason.is_orderly() {
+                    let mailbox = process.mailbox();
+                    mailbox.change_exit_notes(|notes| notes.explain(&reason));
+                }
                 process.post(Info::Exit(Exit::new(from, reason)));
+                false
             }
-            // The kill of one owned child must not kill its siblings.
-            ExitEffect::End(ExitReason::Killed) if linked && process.mailbox().owns(from) => {
-                process
-                    .mailbox()
-                    .request_exit_without_kill(ExitReason::Killed);
+            ExitEffect::Notify => process.mailbox().push_exit(Exit::new(from, reason)),
+            ExitEffect::End(reason) => {
+                // The kill of one owned child must not kill its siblings.
+                let is_kill =
+                    reason == ExitReason::Killed && !(linked && process.mailbox().owns(from));
+                let cause = match failure {
+                    Some(failure) => Some(failure.clone()),
+                    None if is_from_parent => None,
+                    None => Some(Failure::of_pid(from, reason.clone())),
+                };
+                let is_taken = process.mailbox().end_by_signal(EndingSignal {
+                    reason,
+                    is_kill,
+                    is_linked: linked,
+                    failure: cause,
+                });
+                is_taken && failure.is_some()
             }
-            ExitEffect::End(reason) => process.mailbox().request_exit(reason),
         }
     }
 

@@ -41,7 +41,7 @@ use crate::flow::Waiting;
 use crate::id::{Creation, NodeId, Pid};
 use crate::inspect::trace_ended;
 use crate::process::{
-    AnyProcess, EnterGuard, FindError, Process, bind_thread, current_node, enter_node,
+    AnyProcess, EnterGuard, FailedExit, FindError, Process, bind_thread, current_node, enter_node,
     install_hook, with_current_node,
 };
 use crate::router::{NoRouter, RouteError, Router};
@@ -629,8 +629,14 @@ impl LocalNode {
         Pid::new(self.0.creation, NODE_SERIAL)
     }
 
-    /// Removes a process whose names are [free](Self::free_names), and reports its end.
-    pub(crate) fn process_ended(&self, process: &dyn AnyProcess, reason: &ExitReason) {
+    /// Removes a process whose names are [free](Self::free_names), and reports its end. Logs a
+    /// `failed` exit that no other process takes.
+    pub(crate) fn process_ended(
+        &self,
+        process: &dyn AnyProcess,
+        reason: &ExitReason,
+        failed: Option<&FailedExit>,
+    ) {
         trace_ended(process, reason);
         let pid = process.pid();
         if let Some(explorer) = crate::explorer::current() {
@@ -654,7 +660,12 @@ impl LocalNode {
         if let Some(hook) = self.0.exit_hook.get() {
             hook.process_ended(self, pid);
         }
-        self.notify_exit(pid, process.relations(), reason);
+        let is_taken = self.notify_exit(pid, process.relations(), reason, failed);
+        if let Some(failed) = failed
+            && !is_taken
+        {
+            failed.report(self);
+        }
         process.mailbox().end(reason).notify(reason);
     }
 }

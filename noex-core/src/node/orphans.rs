@@ -10,7 +10,6 @@ use tokio::time::{Instant, timeout_at};
 use super::LocalNode;
 use crate::call::deadline_after;
 use crate::event::EventKind;
-use crate::exit::ExitReason;
 use crate::id::Pid;
 use crate::process::{AnyProcess, current_pid};
 use crate::report;
@@ -51,7 +50,7 @@ impl LocalNode {
             }
             if now >= deadline {
                 for pid in descendants.into_iter().chain(overdue) {
-                    self.kill_orphan(pid);
+                    self.kill_orphan(pid, deadline);
                 }
                 return;
             }
@@ -61,6 +60,7 @@ impl LocalNode {
             self.kill_orphans(overdue, deadline).await;
             descendants.retain(|pid| self.is_in_long_handler(*pid));
             self.kill_orphans(descendants, deadline).await;
+            self.wait_for_overdue_owners(deadline).await;
         }
     }
 
@@ -94,7 +94,7 @@ impl LocalNode {
     }
 
     /// Waits until these processes have ended, or until `deadline`. Returns those that still run.
-    pub(super) async fn still_running_at(&self, deadline: Instant, pids: Vec<Pid>) -> Vec<Pid> {
+    pub(crate) async fn still_running_at(&self, deadline: Instant, pids: Vec<Pid>) -> Vec<Pid> {
         let mut running = Vec::new();
         for pid in pids {
             let has_time = Instant::now() < deadline;
@@ -129,13 +129,13 @@ impl LocalNode {
     /// Kills these servers, and waits briefly until they have ended.
     async fn kill_orphans(&self, pids: Vec<Pid>, deadline: Instant) {
         for pid in &pids {
-            self.kill_orphan(*pid);
+            self.kill_orphan(*pid, deadline);
         }
         let yield_by = deadline.min(Instant::now() + Self::KILL_TIMEOUT);
         let _blocked = self.still_running_at(yield_by, pids).await;
     }
 
-    fn kill_orphan(&self, pid: Pid) {
+    fn kill_orphan(&self, pid: Pid, deadline: Instant) {
         let Some(process) = self.process(pid) else {
             return;
         };
@@ -145,7 +145,7 @@ impl LocalNode {
             warn, self, EventKind::UncleanStop, %pid, server?, unhandled,
             "server did not stop in time after its parent: killing it"
         );
-        self.end_process(pid, ExitReason::Killed);
+        self.kill_at_limit(pid, deadline);
     }
 }
 

@@ -7,9 +7,9 @@ use parking_lot::Mutex;
 use super::observe::missing_pid;
 use crate::exit::ExitReason;
 use crate::id::{Creation, MonitorRef, Pid};
-use crate::mailbox::{Down, Info};
+use crate::mailbox::{Down, Exit, Info};
 use crate::node::LocalNode;
-use crate::process::{AnyProcess, Relations};
+use crate::process::{AnyProcess, FailedExit, Relations};
 use crate::router::RouteError;
 use crate::signal::{Signal, Target};
 
@@ -232,11 +232,18 @@ impl LocalNode {
         }
     }
 
-    /// Notifies all processes that have a relation with `pid` of its exit.
-    pub(super) fn notify_exit(&self, pid: Pid, relations: &Mutex<Relations>, reason: &ExitReason) {
+    /// Notifies all processes that have a relation with `pid` of its exit. Returns `true` if one of
+    /// them takes the `failed` exit.
+    pub(super) fn notify_exit(
+        &self,
+        pid: Pid,
+        relations: &Mutex<Relations>,
+        reason: &ExitReason,
+        failed: Option<&FailedExit>,
+    ) -> bool {
         let mut relations = relations.lock();
         let Some(notifications) = relations.end() else {
-            return;
+            return false;
         };
         let is_known = relations.is_known;
         drop(relations);
@@ -250,16 +257,38 @@ impl LocalNode {
             self.send_down(watcher, pid, monitor, reason.clone());
         }
 
+        let mut is_taken = false;
         for other in notifications.links {
             let link = BrokenLink {
                 ended: pid,
                 survivor: other,
             };
-            self.send_linked_exit(link, reason.clone());
+            match failed {
+                Some(failed) => is_taken |= self.send_failed_exit(link, reason.clone(), failed),
+                None => self.send_linked_exit(link, reason.clone()),
+            }
         }
 
         for (monitor, target) in notifications.monitoring {
             self.send_demonitor(pid, monitor, target);
         }
+        is_taken
+    }
+
+    /// Like [`send_linked_exit`](Self::send_linked_exit). Returns `true` if the survivor takes the exit.
+    #[cold]
+    fn send_failed_exit(&self, link: BrokenLink, reason: ExitReason, failed: &FailedExit) -> bool {
+        let is_parent = failed.parent == Some(link.survivor);
+        if link.survivor.creation() != self.creation() {
+            self.send_linked_exit(link, reason);
+            // If the parent ends because of this signal, its own node logs that.
+            return is_parent;
+        }
+        let failure = if is_parent {
+            Some(&failed.failure)
+        } else {
+            None
+        };
+        self.exit_signal_with(link.survivor, Exit::new(link.ended, reason), true, failure)
     }
 }

@@ -12,7 +12,7 @@ use crate::event::EventKind;
 use crate::exit::ExitReason;
 use crate::id::Pid;
 use crate::mailbox::Info;
-use crate::process::current_pid;
+use crate::process::{StopLimit, current_pid};
 use crate::report;
 
 impl LocalNode {
@@ -164,7 +164,7 @@ impl LocalNode {
                         warn, self, EventKind::UncleanStop, %pid, server?,
                         "process did not stop in time: killing it"
                     );
-                    self.kill_overdue(pid);
+                    self.kill_overdue(pid, deadline);
                     killed.push((pid, asked.ended));
                 }
             }
@@ -190,9 +190,10 @@ impl LocalNode {
         }
         for Root { pid, .. } in left.into_iter().rev() {
             killed.push((pid, self.ended(pid)));
-            self.kill_overdue(pid);
+            self.kill_overdue(pid, deadline);
         }
         let count = killed.len();
+        self.wait_for_overdue_owners(deadline).await;
 
         // All killed processes share one deadline, so that the waits for blocked processes don't
         // add up.
@@ -298,7 +299,7 @@ impl LocalNode {
         self.has_remote_parent(pid) && !self.is_remote_child(pid)
     }
 
-    fn kill_overdue(&self, pid: Pid) {
+    fn kill_overdue(&self, pid: Pid, deadline: Instant) {
         if self.is_plain_worker(pid) {
             // Its parent treats it as lost with its node either way, so the stop has not failed.
             self.hide_exits_from_peers(pid);
@@ -310,8 +311,14 @@ impl LocalNode {
             // Its supervisor would count `Killed` as a failure of the child.
             self.end_process(pid, ExitReason::node_stopping());
         } else {
-            self.kill(pid);
+            self.kill_at_limit(pid, deadline);
         }
+    }
+
+    /// Kills a process that is out of time. Its owned children get their grace time, until `deadline`.
+    pub(super) fn kill_at_limit(&self, pid: Pid, deadline: Instant) {
+        self.note_overdue(pid, StopLimit::Node, deadline);
+        self.kill(pid);
     }
 
     fn kill(&self, pid: Pid) {

@@ -2,17 +2,20 @@
 //!
 //! 1. The state is dropped, and the mailbox is closed.
 //! 2. The tasks and the thread that the state has left end, unless the process is killed.
-//! 3. The owned children stop, or are killed if the process is.
+//! 3. The owned children stop. If the process is killed, they are too, after a grace time if it was
+//!    overdue.
 //! 4. The names are freed.
 //! 5. The open calls fail with the exit reason.
-//! 6. Links and monitors are notified.
+//! 6. Links and monitors are notified. An abnormal exit that none of them takes is logged.
 
 use std::future::poll_fn;
 use std::sync::Arc;
 
-use super::owned_children::OwnedChildren;
+use tokio::time::{Instant, sleep_until};
+
+use super::owned_children::{OwnedChildren, spare_terminating_owner};
 use super::scope::fail_all;
-use super::{AnyProcess, Scope, Unanswered, catch};
+use super::{AnyProcess, FailedExit, Scope, Unanswered, catch};
 use crate::call::CallError;
 use crate::exit::ExitReason;
 
@@ -50,12 +53,22 @@ pub(super) fn finish(
 
 /// Performs the steps after the wait for tasks, threads and children.
 fn announce(process: &Arc<dyn AnyProcess>, reason: &ExitReason, unanswered: Vec<Unanswered>) {
+    // An exit request can have replaced a failure with an orderly reason, or have come too late.
+    let failed = if !reason.is_orderly() || process.mailbox().header.is_exiting() {
+        FailedExit::of(&**process, reason)
+    } else {
+        None
+    };
+    if *reason != ExitReason::Normal {
+        spare_terminating_owner(&**process);
+    }
+
     let node = process.node();
     node.free_names(process.pid(), process.relations());
     if !unanswered.is_empty() {
         fail_after_end(process, unanswered, reason);
     }
-    node.process_ended(&**process, reason);
+    node.process_ended(&**process, reason, failed.as_deref());
 }
 
 /// A process that waits for its tasks, its thread or its owned children. It ends when this is
@@ -86,6 +99,18 @@ impl Lingering {
             () = poll_fn(|cx| process.mailbox().poll_killed(cx)) => {}
             () = self.end_in_order() => {}
         }
+        let grace_end = process.mailbox().grace_end();
+        if let Some(grace_end) = grace_end
+            && Instant::now() < grace_end
+        {
+            tokio::select! {
+                biased;
+                () = poll_fn(|cx| process.mailbox().poll_grace_lost(cx)) => {}
+                () = self.stop_older_children() => {}
+                () = sleep_until(grace_end) => {}
+            }
+        }
+
         // Even a killed owner waits for this, because its successor may need the children's names.
         if let Some(children) = &mut self.children {
             children.kill().await;
@@ -99,6 +124,17 @@ impl Lingering {
         {
             self.unanswered.extend(dropped.into_calls());
         }
+        self.stop_children().await;
+    }
+
+    async fn stop_older_children(&mut self) {
+        if let Some(children) = &mut self.children {
+            children.kill_stopping_child().await;
+        }
+        self.stop_children().await;
+    }
+
+    async fn stop_children(&mut self) {
         if let Some(children) = &mut self.children {
             let blocked = children.take_their_calls(&mut self.unanswered);
             fail_all(blocked, &CallError::Exited(self.reason.clone()));

@@ -227,7 +227,7 @@ impl KeptMailbox {
         if let Some(calls) = unanswered {
             fail_after_end(process, calls, &reason);
         }
-        node.process_ended(&**process, &reason);
+        node.process_ended(&**process, &reason, None);
     }
 }
 

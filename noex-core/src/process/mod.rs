@@ -13,7 +13,10 @@ mod receiver;
 mod relations;
 mod run;
 mod finish;
+mod exit_notes;
+mod failed_exit;
 mod owned_children;
+mod overdue;
 mod scope;
 mod spawn;
 mod kept_mailbox;
@@ -21,6 +24,8 @@ mod time_slice;
 mod thread;
 
 pub use contained::{Contained, drop_contained};
+#[doc(hidden)]
+pub use failed_exit::{current_failure, note_logged_failure, note_stop, report_unread_exit};
 pub use handle::Process;
 pub use kept_mailbox::{Keep, KeptMailbox};
 pub use receiver::{Inbox, Receiver};
@@ -35,7 +40,10 @@ pub use waker::{shielded, wake};
 pub(crate) use handle::{AnyProcess, ProcessHeader};
 
 pub(crate) use contained::{Clear, drop_silently};
+pub(crate) use exit_notes::{ExitNotes, Failure};
+pub(crate) use failed_exit::FailedExit;
 pub(crate) use finish::fail_after_end;
+pub(crate) use overdue::StopLimit;
 pub(crate) use owned_children::OwnedChild;
 pub(crate) use panic::install_hook;
 pub use panic::{catch, catch_future, note_panic};

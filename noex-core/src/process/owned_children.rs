@@ -8,6 +8,8 @@ use std::time::Duration;
 
 use tokio::time::{Instant, timeout, timeout_at};
 
+use super::exit_notes::Identity;
+use super::overdue::{Overdue, StopLimit, mark_overdue};
 use super::{AnyProcess, Unanswered};
 use crate::exit::ExitReason;
 use crate::id::{EncodedKey, Pid};
@@ -31,6 +33,8 @@ pub(super) struct OwnedChildren {
     owner: Arc<dyn AnyProcess>,
     /// The oldest first.
     left: Vec<OwnedChild>,
+    /// Whether the last of them was asked to stop.
+    has_begun: bool,
 }
 
 impl OwnedChildren {
@@ -47,7 +51,11 @@ impl OwnedChildren {
         for child in &left {
             owner.relations().lock().unlink(child.pid);
         }
-        Self { owner, left }
+        Self {
+            owner,
+            left,
+            has_begun: false,
+        }
     }
 
     /// Removes the calls of the children and their descendants from the owner's open `calls`.
@@ -86,14 +94,34 @@ impl OwnedChildren {
             waits.extend(next.note_wait_for(self.owner.pid()));
         }
 
+        self.has_begun = true;
         while let Some(child) = self.left.last().copied() {
             self.stop_child(child).await;
             self.left.pop();
         }
     }
 
+    /// Kills the child that [`stop`](Self::stop) was waiting for, if any.
+    ///
+    /// # Cancel safety
+    /// The child stays in the list until it has ended.
+    pub(super) async fn kill_stopping_child(&mut self) {
+        if self.has_begun
+            && let Some(child) = self.left.last().copied()
+        {
+            self.report_kill(child.pid);
+            self.node().end_process(child.pid, ExitReason::Killed);
+            self.wait_for_killed(child.pid, Instant::now() + KILL_TIMEOUT)
+                .await;
+            self.left.pop();
+        }
+    }
+
     /// Kills the children that are left, and waits for them.
     pub(super) async fn kill(&mut self) {
+        for child in &self.left {
+            self.report_kill(child.pid);
+        }
         let killed = self.kill_all();
         let deadline = Instant::now() + KILL_TIMEOUT;
         for child in killed {
@@ -135,9 +163,44 @@ impl OwnedChildren {
              raise its `stop_timeout` if it needs longer"
         );
         node.count_overdue_kills_by(Some(self.owner.pid()), 1);
+        pass_limit(&child, StopLimit::Owner);
         node.end_process(pid, ExitReason::Killed);
         self.wait_for_killed(pid, Instant::now() + KILL_TIMEOUT)
             .await;
+    }
+
+    /// Logs that a child is about to be killed with its owner, and because of which limit.
+    fn report_kill(&self, pid: Pid) {
+        let node = self.node();
+        let Some(child) = node.process(pid) else {
+            return;
+        };
+        let overdue = self.owner.mailbox().read_exit_notes(|notes| notes.overdue);
+        if let Some(overdue) = overdue {
+            pass_limit(&child, overdue.limit);
+        }
+        // A child with a closed mailbox is past its `terminate`, and logs its own children.
+        if child.mailbox().is_killed() || child.mailbox().is_closed() {
+            return;
+        }
+
+        let Identity { pid, server, name } = Identity::of(&*child);
+        let name = name.as_deref();
+        let parent = self.owner.origin().process_type().server_type();
+        if let Some(overdue) = overdue {
+            let raise = overdue.limit.setting();
+            report!(
+                warn, node, EventKind::TerminateSkipped, %pid, server?, name?, parent?, raise,
+                "owned child killed before the end of its terminate method, because its parent is \
+                 out of time: raise the limit if the children need longer"
+            );
+        } else {
+            report!(
+                warn, node, EventKind::TerminateSkipped, %pid, server?, name?, parent?,
+                "owned child killed before the end of its terminate method, because its parent was \
+                 killed"
+            );
+        }
     }
 
     async fn wait_for_killed(&self, pid: Pid, deadline: Instant) {
@@ -158,6 +221,26 @@ impl OwnedChildren {
 impl Drop for OwnedChildren {
     fn drop(&mut self) {
         self.kill_all();
+    }
+}
+
+/// Lets a child that is about to be killed name `limit` for its own children. They get no grace time,
+/// because that would be taken from the older siblings of `child`.
+fn pass_limit(child: &Arc<dyn AnyProcess>, limit: StopLimit) {
+    let grace_end = None;
+    mark_overdue(child, Overdue { limit, grace_end });
+}
+
+/// Keeps the exit of `child` from interrupting the `terminate` of a parent that owns children. The
+/// parent is stopping anyway, and may be the reason why the child has failed.
+pub(super) fn spare_terminating_owner(child: &dyn AnyProcess) {
+    let is_server = child.origin().process_type().server_type().is_some();
+    if is_server
+        && let Some(parent) = child.parent()
+        && let Some(parent) = child.node().process(parent)
+        && parent.mailbox().is_terminating_owner()
+    {
+        parent.relations().lock().unlink(child.pid());
     }
 }
 

@@ -8,6 +8,7 @@ use std::task::{Context, Poll, Waker};
 
 use pin_project_lite::pin_project;
 
+use super::failed_exit::silence;
 use super::finish::finish;
 use super::scope::{begin_time_slice, fail_all};
 use super::spawn::Phases;
@@ -41,6 +42,7 @@ pin_project! {
             // If the process has not ended yet, the runtime is shutting down and dropping its
             // tasks.
             if let Some(process) = this.process.take() {
+                silence(&process);
                 end(process, ExitReason::Killed, None, this.body);
             }
         }
@@ -238,6 +240,9 @@ fn end(
         // The initialization reports its failure to the parent itself. An exit signal would report
         // the failure a second time.
         process.node().unlink(process.pid(), parent);
+    }
+    if body.is_starting() && process.key().is_none() {
+        silence(&process);
     }
     finish(process, reason, unanswered, &mut || body.as_mut().clear());
 }

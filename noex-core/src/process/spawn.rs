@@ -245,7 +245,7 @@ impl LocalNode {
     fn end_unstarted(&self, process: &dyn AnyProcess, panic: Panic) {
         process.close();
         self.free_names(process.pid(), process.relations());
-        self.process_ended(process, &ExitReason::Panic(panic));
+        self.process_ended(process, &ExitReason::Panic(panic), None);
     }
 
     /// Polls the initialization once, if possible, and spawns the task unless the process has

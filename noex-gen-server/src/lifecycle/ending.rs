@@ -7,7 +7,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use noex_core::mailbox::{Incoming, Info};
-use noex_core::process::{Inbox, KeptMailbox, current_pid, current_server, drop_contained};
+use noex_core::process::{
+    Inbox, KeptMailbox, current_failure, current_pid, current_server, drop_contained,
+    report_unread_exit,
+};
 use noex_core::{CallError, EventKind, ExitReason, LocalNode, Pid, report};
 use parking_lot::{Mutex, MutexGuard};
 
@@ -18,6 +21,8 @@ use crate::hosting::moving::{State, StopRequest};
 use crate::hosting::server_process::ServerProcess;
 use crate::lifecycle::kept_mailbox;
 use crate::{Context, GenServer, Request};
+
+pub use noex_core::is_internal;
 
 /// The released log target, on which users filter.
 const LOG: &str = "noex_gen_server::ending";
@@ -202,8 +207,20 @@ impl<'a> Ending<'a> {
 
         let dropped = self.items.iter().filter(|item| is_cast(item)).count();
         let server = current_server();
-        if dropped > 0 && !server.is_some_and(is_internal) {
-            let pid = current_pid();
+        if dropped == 0 || server.is_some_and(is_internal) {
+            return;
+        }
+
+        let pid = current_pid();
+        let failure = self.reason.filter(|reason| !reason.is_orderly()).cloned();
+        if let Some(reason) = failure.or_else(current_failure) {
+            report!(
+                target: LOG, warn, self.node, EventKind::CastsUnhandled,
+                pid?, server?, dropped, %reason,
+                "server ended with casts in its mailbox: dropping them, because a failure has ended \
+                 the server"
+            );
+        } else {
             report!(
                 target: LOG, warn, self.node, EventKind::CastsUnhandled, pid?, server?, dropped,
                 "server ended with casts in its mailbox: dropping them; if it has moved with a \
@@ -239,6 +256,11 @@ impl<'a> Ending<'a> {
 impl Drop for Ending<'_> {
     fn drop(&mut self) {
         for item in std::mem::take(&mut self.items) {
+            if let Incoming::Info(info) = &item
+                && let Info::Exit(exit) = &**info
+            {
+                report_unread_exit(exit);
+            }
             drop_contained(item);
         }
     }
@@ -298,21 +320,6 @@ impl<S: GenServer> AnyServer for Stateless<'_, S> {
 
 pub(crate) const fn is_message(item: &Item) -> bool {
     !matches!(item, Incoming::Info(_))
-}
-
-/// Returns `true` for a server of noex that runs no code of the user, so that its casts are not
-/// those of a program. The server of a dropped subscription, for example, ends with unread values.
-#[must_use]
-pub fn is_internal(server: &str) -> bool {
-    const MODULES: [&str; 6] = [
-        "noex_registry::",
-        "noex_durable::",
-        "noex_gen_server::store::",
-        "noex_supervisor::",
-        "noex_placement::",
-        "noex_observe::",
-    ];
-    MODULES.iter().any(|module| server.starts_with(module))
 }
 
 fn is_cast(item: &Item) -> bool {

@@ -290,7 +290,8 @@ impl<S: GenServer> Start<S> {
     /// exit. The same applies if the parent panics, or if its `init` fails.
     ///
     /// A child that exceeds its [`stop_timeout`](Self::stop_timeout) is killed. If the parent is
-    /// killed, its owned children are killed too.
+    /// killed, its owned children are killed too. If that happens at the time limit of a supervisor or
+    /// of the node, the children that are not stopping yet first get one more second together.
     ///
     /// # Examples
     /// A shop owns two other servers, a `Database` and a `Writer` that uses it:

@@ -12,6 +12,7 @@ use noex_core::inspect::MessageKind;
 use noex_core::mailbox::Incoming;
 use noex_core::process::{
     Contained, DroppedReplies, Inbox, Process, Receiver, SpawnOptions, catch, catch_future,
+    note_stop,
 };
 use noex_core::{ExitReason, LocalNode, NodeLocal, Panic, Pid, effects, server_name};
 use pin_project_lite::pin_project;
@@ -22,6 +23,7 @@ use crate::context::server_context::Deadline;
 use crate::durable::{is_durable, is_wake_up, serve_named};
 use crate::hosting::moving::State;
 use crate::hosting::start_watch::NotStarted;
+use crate::lifecycle::default_terminate::is_overridden;
 use crate::lifecycle::ending::{Cause, Ending, ExitHook, Seat, Stateless};
 use crate::lifecycle::start::FailedStart;
 use crate::run::action::{Action, admit, into_action};
@@ -438,6 +440,7 @@ pub(crate) fn run_loop<S: GenServer, O: ExitHook, P: Held<S>, H: Handlers<S>>(
         // Keep the reply handles that the last handler has dropped without a reply until
         // `terminate` has run. Their calls then fail with the exit reason of the server.
         let _unanswered = DroppedReplies::take();
+        note_stop(&reason, const { is_overridden(S::terminate) });
         if const { is_durable::<S>() } {
             let cx = &server.cx;
             cx.pending_work().note_stop(cx.node(), &reason);

@@ -3,6 +3,7 @@
 use std::any::type_name;
 
 use noex_core::mailbox::Info;
+use noex_core::process::note_logged_failure;
 use noex_core::{ExitReason, Pid, report};
 
 use crate::context::pending_work::LazyWork;
@@ -19,16 +20,18 @@ pub fn dropped_info<S: GenServer>(cx: &Context<S>, info: &Info) {
 }
 
 /// Stops a server whose handler has returned an error. Logs it, unless a parent or a host is told.
+/// The exit of a child is logged when its process ends, if the parent does not take it.
 pub fn failed<S: GenServer>(cx: &Context<S>, reason: ExitReason) -> Flow {
     if !reason.is_orderly() && cx.parent().is_none() && cx.process().encoded_key().is_none() {
-        report_failure(cx.pid(), type_name::<S>(), &reason.to_string());
+        report_failure(cx.pid(), type_name::<S>(), &reason);
     }
     Flow::Stop(reason)
 }
 
-fn report_failure(pid: Pid, server: &str, reason: &str) {
+fn report_failure(pid: Pid, server: &str, reason: &ExitReason) {
+    note_logged_failure(reason);
     report!(
-        target: LOG, warn, EventKind::ChildFailed, %pid, server, reason,
+        target: LOG, warn, EventKind::ChildFailed, %pid, server, reason = reason.to_string(),
         "handler returned an error: the server ends, and has no supervisor to restart it"
     );
 }
