@@ -6,8 +6,8 @@
 //! no check unless new calls have begun.
 //!
 //! After one of its calls has failed, a deadlock often forms again at once: the caller takes its next
-//! message, and makes the same call. Such a cycle is confirmed after `SOON`, so that the other calls
-//! don't time out while that caller works off its mailbox.
+//! message and makes the same call, or a stopping parent calls its next child. A cycle through one of
+//! the same processes is confirmed after `SOON`, so that these waits don't add up to a timeout.
 
 use std::time::{Duration, Instant};
 
@@ -107,8 +107,11 @@ impl<C: Copy + Ord> Detector<C> {
     }
 
     fn forms_again(&self, cycle: &Cycle<C>) -> bool {
-        let broken = self.broken.as_ref();
-        broken.is_some_and(|(earlier, _)| cycle.iter().any(|edge| earlier.contains(edge)))
+        let Some((earlier, _)) = &self.broken else {
+            return false;
+        };
+        let was_caller = |caller| earlier.iter().any(|edge| edge.caller == caller);
+        cycle.iter().any(|edge| was_caller(edge.caller))
     }
 
     /// Sets the time of the check after that at `now`.

@@ -61,7 +61,10 @@ impl DeadlockWatcher {
             check.run_probes(probes, now);
             let took = Instant::now().into_std() - now;
             for cycle in self.detector.handle_edges(check.local_edges(), now, took) {
-                if check.release_owner(&cycle) || check.report_local(&cycle) {
+                if check.release_owner(&cycle)
+                    || check.release_terminate(&cycle)
+                    || check.report_local(&cycle)
+                {
                     let took = Instant::now().into_std() - now;
                     self.detector.handle_broken(cycle, now, took);
                 }
@@ -114,6 +117,34 @@ impl Check<'_> {
         };
         edge.call.fail();
         true
+    }
+
+    /// If the cycle passes through the `terminate` of an owner, fails the call of one of its
+    /// descendants, and returns `true`. The owner takes no more messages, so that call is in vain.
+    fn release_terminate(&self, cycle: &Cycle<WaitingCall>) -> bool {
+        for (index, edge) in cycle.iter().enumerate() {
+            let Some(owner) = self.process(edge.caller) else {
+                continue;
+            };
+            if !owner.mailbox().is_terminating_owner() {
+                continue;
+            }
+            let mut others = cycle[index + 1..].iter().chain(&cycle[..index]);
+            let is_call_from_below = |edge: &&Edge<WaitingCall>| {
+                edge.call.is_call() && self.is_below(edge.caller, owner.pid())
+            };
+            if let Some(edge) = others.rfind(is_call_from_below) {
+                edge.call.fail();
+                return true;
+            }
+        }
+        false
+    }
+
+    fn is_below(&self, caller: usize, ancestor: Pid) -> bool {
+        let parent = self.process(caller).and_then(|caller| caller.parent());
+        let mut ancestors = std::iter::successors(parent, |pid| self.node.parent_of(*pid));
+        ancestors.any(|pid| pid == ancestor)
     }
 
     /// Reports a cycle, and fails one of its calls: one that was made with `fail_on_deadlock`, or any
