@@ -126,6 +126,7 @@ fn log_unsent(child: Pid, sent: Result<(), RouteError>) {
 
 fn note_overdue(node: &LocalNode, pid: Pid) {
     node.count_overdue_kills(1);
+    node.note_overdue_child(pid);
     let info = node.process_info(pid);
     let server = info.as_ref().and_then(|info| info.server);
     let unhandled = info.map(|info| info.mailbox.len);
