@@ -172,6 +172,11 @@ impl Member {
         Flow::Stop(ExitReason::error("no disk"))
     }
 
+    #[cast]
+    pub(super) fn refuse(&self) -> Result<(), &'static str> {
+        Err("no port")
+    }
+
     #[terminate]
     async fn finish(&self) {
         self.journal.write(&self.plan.name, Event::Terminating);

@@ -7,4 +7,8 @@ mod held;
 mod linked;
 mod hanging;
 mod unhandled;
+mod failures;
+mod oldest;
 mod random_trees;
+mod talker;
+mod random_failures;

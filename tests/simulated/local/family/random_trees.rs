@@ -13,13 +13,13 @@ use super::member::{Event, FOREVER, Journal, Member, MemberClient, Plan, SECOND,
 
 /// What happens to a tree, besides its stop at the end.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Trouble {
+pub(super) enum Trouble {
     None,
     /// Random members are stopped, killed and crashed, and some hang in `terminate`.
     Faults,
 }
 
-fn random_plan(rng: &mut StdRng, name: String, depth: u32, trouble: Trouble) -> Plan {
+pub(super) fn random_plan(rng: &mut StdRng, name: String, depth: u32, trouble: Trouble) -> Plan {
     let count = if depth == 0 {
         0
     } else {
@@ -42,7 +42,7 @@ fn random_plan(rng: &mut StdRng, name: String, depth: u32, trouble: Trouble) -> 
     }
 }
 
-fn members(plan: &Plan) -> Vec<&Plan> {
+pub(super) fn members(plan: &Plan) -> Vec<&Plan> {
     let below = plan.children.iter().flat_map(members);
     [plan].into_iter().chain(below).collect()
 }
@@ -158,21 +158,21 @@ async fn run(seed: u64, trouble: Trouble) {
     }
 }
 
-fn run_seeds(trouble: Trouble) {
+pub(super) fn run_seeds(run: impl AsyncFn(u64)) {
     for seed in seeds(quick_or_thorough(0..150, 0..5_000)) {
         println!("seed {seed}");
         let mut builder = Builder::new_current_thread();
         let runtime = builder.enable_all().start_paused(true).build().unwrap();
-        runtime.block_on(run(seed, trouble));
+        runtime.block_on(run(seed));
     }
 }
 
 #[test]
 fn contract_c98_a_random_tree_stops_in_order_and_loses_no_message() {
-    run_seeds(Trouble::None);
+    run_seeds(async |seed| run(seed, Trouble::None).await);
 }
 
 #[test]
 fn contract_c98_a_random_tree_keeps_its_order_and_leaves_no_process_after_faults() {
-    run_seeds(Trouble::Faults);
+    run_seeds(async |seed| run(seed, Trouble::Faults).await);
 }
