@@ -215,9 +215,11 @@ kinds! {
     /// A job's owner cancelled it, but the job keeps running because it had already started and is
     /// not `abortable`.
     JobNotCancelled = "job_not_cancelled",
-    /// A server exited with casts still in its mailbox. The casts are dropped.
+    /// A server exited with casts still in its mailbox, which are dropped. Or a queued call was
+    /// skipped or failed after its sender had stopped.
     CastsUnhandled = "casts_unhandled",
-    /// An exiting server is waiting for its thread or one of its tasks, or gave up waiting.
+    /// An exiting server is waiting for its thread or one of its tasks, or gave up waiting. Or a
+    /// moving server gave up waiting for a child with a global name.
     SlowEnd = "slow_end",
     /// An active durable entity failed too many times in a row, and will not be restarted until it
     /// receives a message.

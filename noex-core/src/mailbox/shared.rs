@@ -136,7 +136,7 @@ impl AnyMailbox<'_> {
     }
 
     #[inline]
-    pub(super) fn is_sealed(&self) -> bool {
+    pub(crate) fn is_sealed(&self) -> bool {
         self.locked.lock().state.sealed
     }
 

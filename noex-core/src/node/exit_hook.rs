@@ -96,6 +96,12 @@ impl LocalNode {
         }
     }
 
+    /// Frees the names of `pid`, a process of this node that has ended, on the node `to`.
+    #[doc(hidden)]
+    pub fn announce_end_to(&self, pid: Pid, to: Creation) {
+        self.announce_end(pid, [to]);
+    }
+
     /// Handles an end notice, which is a `Down` that is sent to the node.
     pub(super) fn deliver_end_notice(&self, pid: Pid, version: MonitorRef) {
         if let Some(hook) = self.inner().exit_hook.get() {

@@ -87,14 +87,15 @@ impl LocalNode {
     #[doc(hidden)]
     pub fn end_tasks_of(&self, owner: Pid, mut tasks: Vec<Pid>) {
         tasks.retain(|task| self.is_alive(*task));
-        for task in &tasks {
-            self.end_process(*task, ExitReason::Shutdown);
-        }
+        // This comes first, so that a task that ends can tell that its owner is the cause.
         if !tasks.is_empty()
             && let Some(process) = self.process(owner)
         {
             let leftovers = &self.inner().leftovers;
-            leftovers.change(|table| table.add(&*process).tasks = tasks);
+            leftovers.change(|table| table.add(&*process).tasks.clone_from(&tasks));
+        }
+        for task in tasks {
+            self.end_process(task, ExitReason::Shutdown);
         }
     }
 

@@ -136,6 +136,14 @@ impl LocalNode {
         descendants
     }
 
+    /// Returns the pids of the owned and linked children of `root`, and of their descendants.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn descendants(&self, root: Pid) -> Vec<Pid> {
+        let descendants = self.linked_descendants(root);
+        descendants.iter().map(|process| process.pid()).collect()
+    }
+
     /// Sends a `Monitor` signal. If that fails, the watcher receives a [`Down`].
     pub(super) fn send_monitor(&self, from: Pid, monitor: MonitorRef, target: impl Into<Target>) {
         let target = target.into();
