@@ -25,6 +25,7 @@ mod reply_future;
 mod reply_to;
 mod reply_watch;
 mod skipped;
+mod queued_calls;
 mod awaited;
 mod process_wait;
 #[cfg(test)]
@@ -40,6 +41,8 @@ pub use deadlock::{Deadlock, DeadlockedProcess, Deadlocks};
 pub use error::{CallError, ReplyAddress};
 pub use inbound::Inbound;
 pub use process_wait::ProcessWait;
+#[doc(hidden)]
+pub use queued_calls::{OpenCall, dropping_state};
 pub use reply_future::{CallGuard, ReplyFuture};
 pub use reply_to::ReplyTo;
 pub use retry::Retry;

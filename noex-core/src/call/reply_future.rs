@@ -10,7 +10,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use super::cell::{CallStatus, Expiry, Generation, Reply, ReplyCell, ReplyReceiver};
-use super::{CallEdge, CallError, CallTime, ReplyTo, SkipReason, Wait};
+use super::{CallEdge, CallError, CallTime, OpenCall, ReplyTo, SkipReason, Wait};
 use crate::codec::{self, Payload, Wire};
 use crate::id::Creation;
 use crate::node::LocalNode;
@@ -89,6 +89,24 @@ impl<R> ReplyFuture<R> {
         }
     }
 
+    /// Records that no process waits for the reply any more, although the call stays open.
+    pub fn forget_caller(&self) {
+        if let Some(cell) = self.0.cell() {
+            cell.edge().set_caller(0);
+        }
+    }
+
+    /// Returns the call, unless it has been answered, has failed or has timed out.
+    #[inline]
+    #[must_use]
+    pub fn open_call(&self) -> Option<OpenCall> {
+        let cell = self.0.cell()?;
+        Some(OpenCall {
+            guard: CallGuard::new(cell, cell.waiting()?),
+            encoded: self.0.encoded_as(),
+        })
+    }
+
     /// Takes the reply.
     ///
     /// # Errors
@@ -160,14 +178,18 @@ impl CallGuard {
     }
 
     /// Returns why the caller, which is on `node`, no longer waits, or `None` if it still waits. If
-    /// the call has just timed out, this wakes the caller.
+    /// the call has just timed out, this wakes the caller. The request must not have reached a
+    /// handler yet, because a cancelled call counts as skipped from now on.
     #[must_use]
     #[inline]
     pub fn skip_reason(&self, node: &LocalNode) -> Option<SkipReason> {
         match self.cell.status(self.generation) {
             CallStatus::Waiting if node.deadlines().check(self.cell, self.generation) => None,
             CallStatus::Waiting | CallStatus::Expired => Some(SkipReason::Expired),
-            CallStatus::Cancelled | CallStatus::Ended => Some(SkipReason::Cancelled),
+            CallStatus::Cancelled | CallStatus::Ended => {
+                node.note_skipped(*self);
+                Some(SkipReason::Cancelled)
+            }
         }
     }
 
@@ -252,6 +274,18 @@ impl CallGuard {
             CallStatus::Expired => Err(SkipReason::Expired),
             CallStatus::Cancelled | CallStatus::Ended => Err(SkipReason::Cancelled),
         }
+    }
+
+    /// Returns the address of the reply cell and its generation, which identify the call.
+    pub(super) fn id(&self) -> (usize, u64) {
+        (
+            std::ptr::from_ref(self.cell).addr(),
+            self.generation.number(),
+        )
+    }
+
+    pub(super) fn is_waiting(&self) -> bool {
+        self.cell.status(self.generation) == CallStatus::Waiting
     }
 
     /// Returns `true` if the reply handle was used or dropped.

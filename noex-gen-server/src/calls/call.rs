@@ -179,6 +179,9 @@ where
     /// The timeout starts when you call `enqueue`. A reply that arrives in time remains available
     /// after the timeout has expired.
     ///
+    /// Unlike a cast, the call is cancelled if the future is dropped, as it is when the sender stops.
+    /// To prevent that, add [`outlive_sender`](QueuedCall::outlive_sender).
+    ///
     /// # Panics
     /// Panics if the call has already been polled and has sent its request.
     ///

@@ -16,6 +16,7 @@ use crate::durable::BoxFuture;
 pub(crate) type SendLater = Box<dyn FnOnce(Duration) -> Result<(), CallError> + Send>;
 
 /// The state of a queued call, apart from the wait for its reply.
+#[derive(Clone)]
 pub(crate) struct Enqueued {
     server: &'static Named,
     meter: Meter,
@@ -25,6 +26,7 @@ pub(crate) struct Enqueued {
 }
 
 /// A request that was refused, or is held until the state of its durable sender is stored.
+#[derive(Clone)]
 pub(crate) struct Unsent {
     /// Set when the request is sent or refused.
     outcome: Arc<OnceLock<Result<(), CallError>>>,
@@ -67,6 +69,10 @@ impl Enqueued {
         }
     }
 
+    pub(super) fn server_name(&self) -> &'static str {
+        (self.server.name)()
+    }
+
     #[inline]
     pub(super) fn succeed(&self) {
         self.meter.end(self.server, None);
@@ -103,8 +109,12 @@ impl Unsent {
             // The reply handles that this effect drops only fail after it has set the outcome.
             let sent = match guard.deadline(&node) {
                 Some(deadline) => send(deadline.saturating_duration_since(Instant::now())),
-                // The caller has given up, and has its own error.
-                None => Ok(()),
+                None => {
+                    // The caller has given up, and has its own error. Asking for the reason lets
+                    // the node log a call that its sender's exit has cancelled.
+                    let _why = guard.skip_reason(&node);
+                    Ok(())
+                }
             };
             shared.get_or_init(|| sent);
         }));

@@ -25,6 +25,7 @@ mod unqueued;
 mod options;
 mod queued_call;
 mod enqueued;
+mod detached;
 pub(crate) mod enqueue;
 pub(crate) mod any_dest;
 pub(crate) mod enveloped;

@@ -5,9 +5,10 @@ use std::future::Future;
 use std::pin::Pin;
 use std::task::{Context, Poll};
 
-use noex_core::call::ReplyFuture;
+use noex_core::call::{OpenCall, ReplyFuture};
 use noex_core::{CallError, NodeLocal, Wire};
 
+use super::detached::Detached;
 use super::{AnyReply, Enqueued};
 
 /// A future that waits for the reply to a call that is already queued. Created by
@@ -21,11 +22,16 @@ use super::{AnyReply, Enqueued};
 /// request could not be queued, this future returns the reason, such as [`CallError::Full`].
 ///
 /// # Cancel safety
-/// Dropping the future cancels the call. The server skips the request if it is still queued.
+/// Dropping the future cancels the call, unless you use [`outlive_sender`](Self::outlive_sender).
+/// The server skips the request if it is still queued. A server's exit drops the futures in its
+/// state and its tasks; if a call is skipped because of that, noex logs a warning.
 #[must_use = "dropping a queued call cancels it; use a cast if you don't need the reply"]
 pub struct QueuedCall<R> {
     reply: Reply<R>,
     enqueued: Enqueued,
+    /// Keeps the call open when this future is dropped. `None` if the call is cancelled then, or if
+    /// its result was returned.
+    detach: Option<fn(&mut Self)>,
 }
 
 /// The wait for a reply. Local replies have a variant of their own, so that programs can name the
@@ -55,6 +61,7 @@ impl<R: Send + 'static> QueuedCall<R> {
         Self {
             reply: Reply::Wire(call.reply, ReplyFuture::take_reply),
             enqueued: call.enqueued,
+            detach: None,
         }
     }
 
@@ -63,6 +70,88 @@ impl<R: Send + 'static> QueuedCall<R> {
         Self {
             reply: Reply::Local(call.reply),
             enqueued: call.enqueued,
+            detach: None,
+        }
+    }
+
+    /// Lets the server handle the call even if this future is dropped, for example because the
+    /// sender stops, moves or goes idle. The reply is then discarded.
+    ///
+    /// # Delivery
+    /// At most once, in order with the sender's casts. The call is only skipped if it times out or
+    /// is refused, or if the connection between the two nodes is lost. A node that stops gracefully
+    /// waits for these calls, within its shutdown timeout. If the call fails after the future was
+    /// dropped, noex logs a warning.
+    ///
+    /// # Examples
+    /// ```
+    /// use noex::prelude::*;
+    ///
+    /// struct Tickets(u64);
+    ///
+    /// #[noex::server]
+    /// impl Tickets {
+    ///     fn init() -> Self {
+    ///         Self(0)
+    ///     }
+    ///
+    ///     #[call]
+    ///     fn next(&mut self) -> u64 {
+    ///         self.0 += 1;
+    ///         self.0
+    ///     }
+    /// }
+    ///
+    /// # #[tokio::main(flavor = "current_thread")]
+    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    /// # let _node = Node::start_local().await;
+    /// let tickets = Tickets::start(()).await?;
+    /// drop(tickets.next().enqueue().outlive_sender());
+    /// assert_eq!(tickets.next().await?, 2);
+    /// # Ok(())
+    /// # }
+    /// ```
+    pub fn outlive_sender(mut self) -> Self {
+        if let Some(call) = self.reply.open_call() {
+            call.delay_node_stop();
+        }
+        self.detach = Some(Self::detach);
+        self
+    }
+
+    fn detach(&mut self) {
+        let reply = match &mut self.reply {
+            Reply::Wire(reply, _) => without_caller(reply.take()),
+            Reply::Local(reply) => without_caller(reply.take()),
+        };
+        Detached::keep(reply, self.enqueued.clone());
+    }
+}
+
+fn without_caller<W: 'static>(reply: Option<ReplyFuture<W>>) -> Box<dyn AnyReply + Send> {
+    if let Some(reply) = &reply {
+        reply.forget_caller();
+    }
+    Box::new(reply)
+}
+
+impl<R> Drop for QueuedCall<R> {
+    #[inline]
+    fn drop(&mut self) {
+        if let Some(detach) = self.detach {
+            detach(self);
+        } else if let Some(call) = self.reply.open_call() {
+            call.note_cancellation(self.enqueued.server_name());
+        }
+    }
+}
+
+impl<R> Reply<R> {
+    #[inline]
+    fn open_call(&self) -> Option<OpenCall> {
+        match self {
+            Self::Wire(reply, _) => reply.as_ref()?.open_call(),
+            Self::Local(reply) => reply.as_ref()?.open_call(),
         }
     }
 }
@@ -115,6 +204,7 @@ impl<R: Send + 'static> Future for QueuedCall<R> {
         let this = self.get_mut();
         let error = match this.reply.poll(cx) {
             Poll::Ready(Ok(reply)) => {
+                this.detach = None;
                 this.enqueued.succeed();
                 return Poll::Ready(Ok(reply));
             }
@@ -125,6 +215,7 @@ impl<R: Send + 'static> Future for QueuedCall<R> {
             }
             Poll::Pending => return Poll::Pending,
         };
+        this.detach = None;
         Poll::Ready(Err(this.enqueued.fail(error)))
     }
 }

@@ -665,11 +665,15 @@ impl<S: GenServer> Context<S> {
     }
 
     /// Restores the `deadline` of an earlier call. A state machine does this before it handles an
-    /// event that the call has caused. Returns the reason if its caller has stopped waiting.
-    pub(crate) fn restore_deadline(&mut self, deadline: Deadline) -> Option<SkipReason> {
+    /// event that the call has caused.
+    pub(crate) const fn restore_deadline(&mut self, deadline: Deadline) {
         self.deadline = deadline;
+    }
+
+    /// Returns why the call whose deadline was just restored must be skipped, if it must.
+    pub(crate) fn skip_reason(&self) -> Option<SkipReason> {
         let is_over = |at: &Instant| Instant::now() >= *at;
-        match deadline {
+        match self.deadline {
             Deadline::At(_) => self.deadline().filter(is_over).map(|_| SkipReason::Expired),
             Deadline::OfCall(guard) => guard.skip_reason(self.node()),
         }

@@ -4,6 +4,7 @@ use std::any::Any;
 use std::fmt;
 
 use bytes::Bytes;
+use noex_core::call::dropping_state;
 use noex_core::codec::preserve;
 use noex_core::explorer::{self, Data, Seen};
 use noex_core::mailbox::Info;
@@ -150,8 +151,8 @@ impl State {
     }
 
     /// Returns the value. If it is encoded and can't be decoded, logs that it is lost.
-    pub(crate) fn into_value<S: GenServer>(self, cx: &Context<S>) -> Option<Box<S>> {
-        let state: Box<dyn Any> = self.0;
+    pub(crate) fn into_value<S: GenServer>(mut self, cx: &Context<S>) -> Option<Box<S>> {
+        let state: Box<dyn Any> = self.take();
         let bytes = match state.downcast::<Contained<Box<S>>>() {
             Ok(state) => return Some(state.into_inner()),
             Err(other) => other
@@ -165,6 +166,10 @@ impl State {
                 None
             }
         }
+    }
+
+    fn take(&mut self) -> Box<dyn AnyState> {
+        std::mem::replace(&mut self.0, Box::new(Bytes::new()))
     }
 
     /// Returns the paths of the values that `decode` has dropped when it made this state from `bytes`,
@@ -198,6 +203,13 @@ fn report_lost(node: &LocalNode, server: &'static str, pid: Pid, error: &CallErr
         target: LOG, error, node, EventKind::StateLost, server, %pid, %error,
         "state can't be decoded: the server starts again without it"
     );
+}
+
+impl Drop for State {
+    fn drop(&mut self) {
+        // A field that does not move can hold a queued call.
+        dropping_state(|| drop(self.take()));
+    }
 }
 
 impl fmt::Debug for State {

@@ -186,9 +186,9 @@ impl<M: GenStateMachine> StateMachine<M> {
                     deadline,
                     trace,
                 }) => {
-                    let skip_reason = cx.restore_deadline(deadline);
-                    if let Some(reason) = skip_reason
-                        && let Event::Call(_) = &*event
+                    cx.restore_deadline(deadline);
+                    if let Event::Call(_) = &*event
+                        && let Some(reason) = cx.skip_reason()
                     {
                         cx.process().count_skipped(reason);
                         Input::Handled(Step::new(Next::Keep))

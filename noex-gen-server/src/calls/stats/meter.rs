@@ -29,6 +29,7 @@ impl Named {
 }
 
 /// Counts and times one call.
+#[derive(Clone)]
 pub(crate) struct Meter {
     /// The counters for the message of this call. `None` if counting is disabled, or if the message
     /// was not built yet.
