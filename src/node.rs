@@ -851,6 +851,9 @@ async fn stop_processes(
     // Linked children may still need the entities, so they come first if there is time.
     let orphans = node.wait_for_orphans(limits.process_timeout, Duration::MAX);
     let _continued_below = timeout(limits.orphans_timeout(asked.elapsed()), orphans).await;
+    // A call that comes back from an entity that has moved needs the tables.
+    let calls = node.queued_calls_answered();
+    let _continued_below = timeout(limits.orphans_timeout(asked.elapsed()), calls).await;
     close_tables(node, budget, asked).await;
 
     let limit = limits.publishing_timeout(asked.elapsed());
@@ -868,6 +871,10 @@ async fn stop_processes(
 
     let limit = limits.last_orphans_timeout(asked.elapsed(), Store::of(node).is_ok());
     node.wait_for_orphans(limits.process_timeout, limit).await;
+
+    // Other nodes skip the calls of a node that has left.
+    let limit = limits.last_orphans_timeout(asked.elapsed(), Store::of(node).is_ok());
+    node.finish_queued_calls(limit).await;
 
     let limit = limits.registry_timeout(asked.elapsed());
     node.stop_processes_except(None, PROCESS_TIMEOUT, limit)

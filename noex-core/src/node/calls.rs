@@ -254,10 +254,15 @@ impl LocalNode {
     pub(super) fn deliver_answer(&self, from: Creation, answer: Signal) {
         match answer {
             Signal::Reply { call, body } => {
-                self.handle_step(from, call, Step::Answered(Answer::Reply(body)));
+                if !self.handle_step(from, call, Step::Answered(Answer::Reply(body))) {
+                    self.note_late_answer(call, None);
+                }
             }
             Signal::CallFailed { call, error } => {
-                self.handle_step(from, call, Step::Answered(Answer::Failed(error)));
+                let failed = Step::Answered(Answer::Failed(error.clone()));
+                if !self.handle_step(from, call, failed) {
+                    self.note_late_answer(call, Some(&error));
+                }
             }
             Signal::CallMoved { call, to } => {
                 if !self.handle_step(from, call, Step::Moved(to)) {

@@ -11,6 +11,7 @@ use std::{fmt, mem, thread};
 
 use super::catch;
 use super::panic::keeping_location;
+use crate::call::dropping_state;
 use crate::exit::Panic;
 use crate::report;
 
@@ -31,13 +32,13 @@ impl<T> Contained<T> {
         self.0.take().expect(HAS_VALUE)
     }
 
-    /// Drops the value.
+    /// Drops the state of a server that has stopped.
     ///
     /// # Errors
     /// Returns the panic of its destructor, instead of logging it.
     pub fn try_drop(mut self) -> Result<(), Panic> {
         if const { mem::needs_drop::<T>() } {
-            return clear_caught(&mut self.0);
+            return clear_state(&mut self.0);
         }
         Ok(())
     }
@@ -82,6 +83,10 @@ pub fn drop_contained<T>(value: T) {
 /// Drops the value in `place`, and ignores a panic of its destructor.
 pub(crate) fn drop_silently(place: &mut dyn Clear) {
     drop(clear_caught(place));
+}
+
+fn clear_state(place: &mut dyn Clear) -> Result<(), Panic> {
+    dropping_state(|| clear_caught(place))
 }
 
 fn clear_caught(place: &mut dyn Clear) -> Result<(), Panic> {
