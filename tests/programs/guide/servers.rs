@@ -82,7 +82,7 @@ impl Price {
     #[cast]
     fn take_over_milk(&self, cx: &mut Context<Self>) -> anyhow::Result<()> {
         let milk = Price::at("milk");
-        let answer = milk.get().enqueue();
+        let answer = milk.get().enqueue().outlive_sender();
         milk.set(0)?; // handled after `get`
 
         let current = self.cents;

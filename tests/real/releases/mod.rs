@@ -13,6 +13,7 @@ mod nested;
 mod refusal;
 mod idle_session;
 mod publishing;
+mod queued_calls;
 mod remote_children;
 mod dynamic_children;
 mod games;

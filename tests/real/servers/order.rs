@@ -1,10 +1,13 @@
 //! What one process sends to another arrives in order, on one node and between nodes.
 
+use std::time::Duration;
+
 use noex::prelude::*;
-use noex_testkit::eventually;
+use noex_testkit::{TIMEOUT, eventually};
 use test_servers::probe::{Probe, ProbeCall, ProbeCast};
 
 use crate::nodes::mesh::{Mesh, ask};
+use crate::nodes::plan::config;
 
 /// More messages than fit in one write.
 const MANY: u64 = 20_000;
@@ -83,6 +86,33 @@ async fn contract_c98_queued_calls_keep_their_order_with_the_casts_of_a_local_or
             assert_eq!(casts.await.unwrap(), [number]);
         }
     }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn contract_c98_queued_calls_outlive_a_node_that_stops_while_their_server_is_busy() {
+    let mesh = Mesh::start(["b"]).await;
+    let probe = mesh.registry().whereis("probe-b").unwrap();
+    let sender = Node::start(config("s").seed(mesh.id().to_string()))
+        .await
+        .unwrap();
+    let knows_probe = async || sender.registry().whereis("probe-b").is_some();
+    eventually("the sender knows the probe", knows_probe).await;
+
+    sender
+        .within(async {
+            let pause = ProbeCast::Pause(Duration::from_millis(500), noex::Bytes::new());
+            Probe::cast(probe, pause).unwrap();
+            for number in (0..10).step_by(2) {
+                let call = Probe::call(probe, |reply| ProbeCall::Note(number, reply));
+                drop(call.timeout(TIMEOUT).enqueue().outlive_sender());
+                Probe::cast(probe, ProbeCast::Note(number + 1)).unwrap();
+            }
+        })
+        .await;
+    sender.stop().await;
+
+    let notes = mesh.within(Probe::call(probe, ProbeCall::Casts)).await;
+    assert_eq!(notes.unwrap(), Vec::from_iter(0..10));
 }
 
 /// Waits until the watcher is notified of the end. Returns the casts that it has received.

@@ -10,6 +10,7 @@ mod owners;
 mod recipients;
 mod adapted;
 mod queued_calls;
+mod stopped_senders;
 mod pools;
 mod next_free;
 mod pool_capacity;

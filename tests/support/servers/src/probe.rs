@@ -50,6 +50,8 @@ pub enum ProbeCall {
     LendTo(String, ReplyTo<()>),
     /// Returns the casts so far, in the order in which they arrived.
     Casts(ReplyTo<Vec<u64>>),
+    /// Remembers this number among the casts.
+    Note(u64, ReplyTo<()>),
     /// Forgets the casts.
     Forget(ReplyTo<()>),
     /// Returns how many calls were handled so far, except for calls of this kind.
@@ -194,6 +196,10 @@ impl GenServer for Probe {
                 Self::cast(Global(name), ProbeCast::Keep(reply)).expect("the probe runs");
             }
             ProbeCall::Casts(reply) => reply.send(self.casts.clone()),
+            ProbeCall::Note(number, reply) => {
+                self.casts.push(number);
+                reply.send(());
+            }
             ProbeCall::Forget(reply) => {
                 self.casts.clear();
                 reply.send(());

@@ -1,0 +1,80 @@
+//! Queued calls to a server on a node of the latest release, which runs
+//! `tests/releases/node/nested.rs`.
+
+use std::time::Duration;
+
+use noex::prelude::*;
+use noex_core::EventKind;
+use noex_testkit::{SECRET, TIMEOUT, eventually};
+
+use super::program::Release;
+use crate::nodes::plan::{INTERVAL, THRESHOLD, config};
+
+/// The client of the server that prints each number.
+struct Stage;
+
+#[noex::server(protocol = "release-stage")]
+impl Stage {
+    fn init() -> Self {
+        Self
+    }
+
+    #[cast]
+    fn pass(&self, number: u32, time: Duration) {
+        let _only_sent = (number, time);
+    }
+
+    #[call]
+    fn print(&self, number: u32) {
+        let _only_sent = number;
+    }
+}
+
+struct Sender;
+
+#[noex::server]
+impl Sender {
+    /// Keeps the stage busy, and sends it a call and a cast.
+    fn init(first: u32, outlives: bool, cx: &mut Context<Self>) -> Self {
+        let stage = Stage::at(Global("front"));
+        stage.pass(first, Duration::from_secs(2)).unwrap();
+        let call = stage.print(first + 1).timeout(TIMEOUT).enqueue();
+        cx.spawn(if outlives {
+            call.outlive_sender()
+        } else {
+            call
+        });
+        stage.pass(first + 2, Duration::ZERO).unwrap();
+        Self
+    }
+}
+
+#[tokio::test]
+#[ignore = "needs the latest release: `scripts/releases.sh node`"]
+async fn contract_c98_a_queued_call_to_the_latest_release_outlives_its_sender_or_is_logged() {
+    let node = Node::start(config("t")).await.unwrap();
+    let old = Release::latest()
+        .program()
+        .node("old", "nested-host stay")
+        .variable("SIBLING_MILLIS", "0")
+        .secret(Some(SECRET))
+        .heartbeat_interval(INTERVAL)
+        .variable("NOEX_MISS_THRESHOLD", THRESHOLD)
+        .seed(node.id())
+        .spawn();
+    let is_running = async || Stage::at(Global("front")).print(0).await.is_ok();
+    eventually("the stage runs", is_running).await;
+    let warnings = || node.local().event_count(EventKind::CastsUnhandled);
+
+    let sender = Sender::start((1, false)).await.unwrap();
+    sender.stop().await.unwrap();
+    eventually("the skipped call is logged", async || warnings() == 1).await;
+
+    Sender::start((4, true)).await.unwrap();
+    node.stop().await;
+    let handled = || old.output().lines_with(&["handled"]);
+    eventually("the last cast is handled", async || handled().len() >= 6).await;
+    let expected = [0, 1, 3, 4, 5, 6].map(|number| format!("handled {number}"));
+    assert_eq!(handled(), expected);
+    assert_eq!(warnings(), 1);
+}
