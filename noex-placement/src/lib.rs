@@ -23,6 +23,7 @@ mod clock;
 mod log_target;
 mod exit_causes;
 mod start_limits;
+mod named_children;
 mod plan;
 mod host;
 mod courier;

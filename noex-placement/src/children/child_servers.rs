@@ -289,11 +289,12 @@ impl Servers for Children {
         };
         let tried = local.subtree.tried_nodes(&self.node);
         let packed = local.pack(&self.node, state, tried);
-        if local.subtree.plain_name().is_none() {
+        if local.subtree.plain_name().is_none() && local.named_children.is_empty() {
             return Box::pin(ready(packed));
         }
 
         // If the next host still saw the workers' names, they would stand by and start in any order.
+        // A movable child would fail to start its own children.
         let registry = Arc::clone(&self.registry);
         Box::pin(async move {
             registry.announce_briefly(None).await;

@@ -19,6 +19,7 @@ use super::table::{courier_of, forward, forward_calls, id_of, kept_on};
 use crate::courier::{Carried, Key, Problem};
 use crate::host::Fate;
 use crate::log_target::CHILDREN as LOG;
+use crate::named_children::NamedChildren;
 use crate::start_limits::FAILED_STARTS_MAX;
 
 /// What this node has of a child that it holds.
@@ -33,6 +34,8 @@ pub(super) struct LocalChild {
     /// How often its `init` has exceeded the time limit.
     pub(super) slow_inits: u32,
     pub(super) failed_starts: u32,
+    /// Those of a movable child that was asked to stop for a move.
+    pub(super) named_children: NamedChildren,
     /// See [`Arrival::undecoded`].
     pub(super) undecoded: Option<Bytes>,
 }

@@ -18,6 +18,7 @@ use super::starting::StartOutcome;
 use crate::dynamic::LocalState;
 use crate::host::{Cause, Fate, ItemEnded, Posted, Servers};
 use crate::log_target::CHILDREN as LOG;
+use crate::named_children::NamedChildren;
 use crate::plan::{self, ItemId};
 
 impl Children {
@@ -190,6 +191,7 @@ impl Children {
         self.outages.started(child.spec.id());
         let local = child.local();
         local.failed_starts = 0;
+        local.named_children = NamedChildren::default();
         let keeper = NameKeeper::new(&self.node, item);
         local.subtree.started(&self.node, &keeper, pid);
         if child.machine.is_running() {
@@ -237,7 +239,9 @@ impl Children {
         };
         child.taken = None;
         let orphans = child.local().subtree.processes(&self.node);
-        if orphans.is_empty() {
+        // Its owned children have stopped by now, but the linked ones only begin to.
+        let named_children = child.local().named_children.clone();
+        if orphans.is_empty() && named_children.is_empty() {
             return self.handle(item, Input::WorkersEnded);
         }
 
@@ -245,7 +249,10 @@ impl Children {
         let host = self.host;
         let item = Arc::clone(item);
         self.tasks.spawn(async move {
-            Subtree::await_orphans(&node, orphans).await;
+            tokio::join!(
+                Subtree::await_orphans(&node, orphans),
+                named_children.exited(&node)
+            );
             Event::Input(item, Input::WorkersEnded).post(&node, host);
         });
     }

@@ -17,6 +17,7 @@ use super::child_servers::Children;
 use super::kept::report_dropped;
 use crate::host::Done;
 use crate::log_target::CHILDREN as LOG;
+use crate::named_children::NamedChildren;
 use crate::plan::ItemId;
 
 /// How long a movable child works off its mailbox before it moves. The rest moves with it.
@@ -57,6 +58,11 @@ impl Children {
             }
         }
         let stopping = Stopping::new(&child.spec, Next::Host);
+        if let Some(child) = self.children.get_mut(item)
+            && child.spec.movable().is_some()
+        {
+            child.local().named_children = NamedChildren::of(&self.node, pid);
+        }
         self.tasks
             .spawn(stopping.run(self.node.clone(), self.host, pid));
     }

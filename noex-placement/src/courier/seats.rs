@@ -27,6 +27,11 @@ pub(crate) trait Seats: Send + Sync + 'static {
         Registry::of(node).is_some_and(|registry| registry.whereis(name) == Some(pid))
     }
 
+    /// Returns `true` if the handover of `to` waits for the running process to stop.
+    fn waits_for_sender(&self, _: &Courier, _: &LocalNode, _to: &KeyedId) -> bool {
+        false
+    }
+
     /// Takes a message for an item of this node.
     fn accept(&self, courier: &Courier, node: &LocalNode, held: Held) -> Result<(), Box<Refused>>;
 

@@ -27,6 +27,9 @@ impl Courier {
         if to.slot >= SLOTS {
             return Err(CallError::NoProcess);
         }
+        if message.remaining.is_some() && self.seats.waits_for_sender(self, node, to) {
+            return Err(CallError::Deadlock);
+        }
 
         let name = self.name_of(to);
         let is_accepted = message.flow.is_accepted;
@@ -67,6 +70,9 @@ impl Courier {
         to: &Arc<KeyedId>,
         mail: Mail,
     ) -> Result<(), (Mail, CallError)> {
+        if mail.is_call() && self.seats.waits_for_sender(self, node, to) {
+            return Err((mail, CallError::Deadlock));
+        }
         let held = Held::own(Arc::clone(to), mail);
         let hold = |route: &mut ItemRoute| self.hold_in(node, route, held);
         self.with_route(to.slot, self.name_of(to), hold)
@@ -186,7 +192,7 @@ impl Courier {
     }
 
     /// Returns the process of `to`, if it owns children and the running process is below it.
-    pub(super) fn owner_of_sender(&self, node: &LocalNode, to: &KeyedId) -> Option<Pid> {
+    pub(crate) fn owner_of_sender(&self, node: &LocalNode, to: &KeyedId) -> Option<Pid> {
         node.owner_of_current_process(&|pid| self.seats.is_process_of(node, to, pid))
     }
 

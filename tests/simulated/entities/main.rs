@@ -10,6 +10,7 @@ mod calls;
 mod call_errors;
 mod life;
 mod moving;
+mod named_children;
 mod many_nodes;
 mod versions;
 mod keys;

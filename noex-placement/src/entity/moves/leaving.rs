@@ -3,6 +3,7 @@
 //! ```text
 //!   resident's node                               holder
 //!   finish the handler, terminate, encode
+//!   wait for the children with global names
 //!   Leave: the state ───────────────────────────► decode
 //!   drop the state ◄───────────────────────────── Accepted, after the last forwarded message
 //!   the mailbox, then Left ─────────────────────► start, with these messages first
@@ -106,13 +107,18 @@ fn move_to_heir<'a>(
 
     for (key, waiting) in &mut slot.waiting {
         match waiting.step {
+            _ if waiting.awaits_children => {}
             Step::Ready(at) if at > now => later.retry_at(Some(at)),
             Step::Ready(_) | Step::NoRoom => {
                 waiting.step = Step::Asked(heir);
                 let key = Key::new(slot.number, &key.0);
                 let state = waiting.state.take();
                 let refused_by = waiting.refused_by.clone();
-                later.then(move || send_leave(entities, heir, key, state, refused_by));
+                let children = waiting.named_children.clone();
+                later.then(move || {
+                    children.announce_exits(entities.node, heir);
+                    send_leave(entities, heir, key, state, refused_by);
+                });
             }
             Step::Asked(_) | Step::Arriving { .. } => {}
         }
@@ -357,7 +363,7 @@ fn deposit<'a>(
     let resting = slot
         .waiting
         .iter()
-        .filter(|(_, waiting)| !waiting.is_moving());
+        .filter(|(_, waiting)| !waiting.is_moving() && !waiting.awaits_children);
     let keys = Vec::from_iter(resting.map(|(key, _)| key.clone()));
     for key in keys {
         let waiting = remove(entities, slot, &key).expect("the key is waiting");
@@ -377,6 +383,9 @@ fn send_keep(entities: Entities<'_>, caretaker: Creation, key: Key, mut waiting:
         }
     }
     let size = encoded.as_ref().map_or(0, Bytes::len);
+    waiting
+        .named_children
+        .announce_exits(entities.node, caretaker);
     entities.tell(caretaker, KeyMessage::Keep(key, encoded));
     for held in waiting.queue.take() {
         entities

@@ -1,8 +1,10 @@
 //! What the courier and the registry tell a table, and which step of a move handles it.
 
+use std::sync::atomic::Ordering;
 use std::time::Instant;
 
 use noex_core::id::{EncodedKey, KeyedId};
+use noex_core::process::current_pid;
 use noex_core::{CallError, Creation, LocalNode, Pid};
 use noex_registry::{ItemHolder, ItemObserver};
 
@@ -23,6 +25,21 @@ impl Seats for Keys {
 
     fn is_process_of(&self, node: &LocalNode, to: &KeyedId, pid: Pid) -> bool {
         node.is_process_of_entity(pid, (self.kind.type_name)(), &to.key)
+    }
+
+    fn waits_for_sender(&self, courier: &Courier, node: &LocalNode, to: &KeyedId) -> bool {
+        if self.common.awaiting_children.load(Ordering::SeqCst) == 0 {
+            return false;
+        }
+        // Owned children stop one at a time, so any of them can hold up one that has a name.
+        let is_owned = courier.owner_of_sender(node, to).is_some();
+        let slot = self.slot(to.slot).lock();
+        match (slot.waiting.get(&to.key), current_pid()) {
+            (Some(waiting), Some(sender)) if waiting.awaits_children => {
+                is_owned || waiting.named_children.contains(sender)
+            }
+            _ => false,
+        }
     }
 
     fn accept(&self, courier: &Courier, node: &LocalNode, held: Held) -> Result<(), Box<Refused>> {

@@ -264,7 +264,9 @@ impl Servers for Slots {
             let until = now() + BATCH_DELAY_MAX;
             let keys_of = |slot: &u16| {
                 let slot = entities.table.slot(*slot).lock();
-                slot.processes.count() + slot.waiting.len()
+                // The waits for children would add up if they delayed the next batch.
+                let ready = slot.waiting.values().filter(|key| !key.awaits_children);
+                slot.processes.count() + ready.count()
             };
             while slots.iter().map(keys_of).sum::<usize>() > LEAVING_MAX && now() < until {
                 sleep(REST_INTERVAL).await;

@@ -31,6 +31,8 @@ pub(crate) struct Common {
     pub(crate) stopping: Mutex<Option<Instant>>,
     pub(crate) limit: AtomicUsize,
     pub(crate) running: AtomicUsize,
+    /// The number of handovers that wait for children with global names.
+    pub(crate) awaiting_children: AtomicUsize,
     /// The size of the casts that wait because of the limit.
     pub(crate) limited_bytes: Arc<AtomicUsize>,
     /// Where and when an idle entity is looked for next.
@@ -61,6 +63,7 @@ impl Common {
             stopping: Mutex::new(None),
             limit: AtomicUsize::new(usize::MAX),
             running: AtomicUsize::new(0),
+            awaiting_children: AtomicUsize::new(0),
             limited_bytes: Arc::default(),
             next_search: Mutex::default(),
             memory,

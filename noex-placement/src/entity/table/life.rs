@@ -6,8 +6,8 @@ use std::sync::atomic::Ordering;
 
 use noex_core::id::EncodedKey;
 use noex_core::inspect::MessageKind;
-use noex_core::process::current_pid;
-use noex_core::{CallError, EventKind, ExitReason, LocalNode, Pid, report};
+use noex_core::process::{catch_future, current_pid};
+use noex_core::{CallError, EventKind, ExitReason, LocalNode, Pid, report, task};
 use noex_durable::{Blame, Store};
 use noex_gen_server::ending::{Activity, Cause, Ending, Phase};
 use noex_gen_server::mail::Mail;
@@ -26,6 +26,7 @@ use super::starting;
 use crate::clock::now;
 use crate::courier::{Held, Queue};
 use crate::log_target::entity::LIFE as LOG;
+use crate::named_children::NamedChildren;
 use crate::start_limits::FAILED_STARTS_MAX;
 
 /// Removes a process from its table, and passes on what it leaves behind.
@@ -37,6 +38,12 @@ pub(crate) fn ended(kind: &'static Kind, entry: Entry, ending: &mut Ending<'_>) 
     let cause = match ending.reason {
         Some(reason) if Blame::of(reason) == Blame::Eviction => Cause::Killed,
         Some(_) | None => ending.cause,
+    };
+
+    // The registry must not be locked under a slot.
+    let named_children = match current_pid() {
+        Some(pid) if cause == Cause::Asked => NamedChildren::of(node, pid),
+        Some(_) | None => NamedChildren::default(),
     };
 
     let mut slot = table.seats.slot(entry.slot).lock();
@@ -91,6 +98,9 @@ pub(crate) fn ended(kind: &'static Kind, entry: Entry, ending: &mut Ending<'_>) 
                 Mailbox::CastsWait(_) | Mailbox::Dropped => ending.casts(),
             };
             dropped = keep_waiting(entities, &mut slot, key, mailbox, mail, ending.state.take());
+            if !slot.is_open() && !named_children.is_empty() {
+                await_children(kind, entities, &mut slot, key, named_children);
+            }
             match outcome {
                 Outcome::Stopped => {}
                 Outcome::Restarts => entities.visit_soon(slot.number),
@@ -105,6 +115,47 @@ pub(crate) fn ended(kind: &'static Kind, entry: Entry, ending: &mut Ending<'_>) 
     if is_given_up {
         report_given_up(entities, key);
     }
+}
+
+/// Keeps a waiting key on this node until the global names of its children are free.
+fn await_children(
+    kind: &'static Kind,
+    entities: Entities<'_>,
+    slot: &mut Slot,
+    key: &EncodedKey,
+    children: NamedChildren,
+) {
+    let waiting = slot.waiting.get_mut(key).expect("a resident is kept");
+    waiting.named_children = children.clone();
+    waiting.awaits_children = true;
+    entities
+        .common
+        .awaiting_children
+        .fetch_add(1, Ordering::SeqCst);
+
+    let own = entities.node.clone();
+    let number = slot.number;
+    let key = key.clone();
+    let wait = async move {
+        // Only the logging in this wait runs other code, and its panic must not strand the key.
+        let _logged = catch_future(children.exited(&own)).await;
+        let table = Table::of(kind, &own).expect("a table lasts as long as its node");
+        let entities = table.entities(&own);
+        entities
+            .common
+            .awaiting_children
+            .fetch_sub(1, Ordering::SeqCst);
+        entities.locked(number, |slot, _| {
+            if let Some(waiting) = slot.waiting.get_mut(&key)
+                && waiting.named_children == children
+            {
+                waiting.awaits_children = false;
+                entities.visit_soon(number);
+            }
+        });
+    };
+    // The task catches a panic itself.
+    drop(task::spawn(entities.node, wait));
 }
 
 /// Restarts an active entity after another node took its slot without a handover. Its key follows

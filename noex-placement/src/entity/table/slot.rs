@@ -27,6 +27,7 @@ use super::processes::{EntityProcess, Processes};
 use super::restarts::Restarts;
 use crate::courier::{Held, Queue};
 use crate::memory::LineEntry;
+use crate::named_children::NamedChildren;
 
 /// This node's view of one slot.
 #[derive(Default)]
@@ -69,6 +70,10 @@ pub(crate) struct WaitingKey {
     pub(crate) postponed: u8,
     /// Set while the key waits because of the memory limit. Only in an open slot.
     pub(crate) line_entry: Option<LineEntry>,
+    /// Those of the key's last process, if that was asked to stop.
+    pub(crate) named_children: NamedChildren,
+    /// Whether the key neither starts nor leaves yet, because these children are still stopping.
+    pub(crate) awaits_children: bool,
 }
 
 /// What a key without a process waits for.
@@ -94,6 +99,8 @@ impl WaitingKey {
             refused_by: Vec::new(),
             postponed: 0,
             line_entry: None,
+            named_children: NamedChildren::default(),
+            awaits_children: false,
         }
     }
 

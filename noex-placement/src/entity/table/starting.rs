@@ -96,6 +96,8 @@ pub(crate) fn tend_waiting<'a>(
         fail_expired(entities, waiting, later, now);
         if waiting.line_entry.is_some() && !waiting.is_empty() {
             // It starts in its turn.
+        } else if waiting.awaits_children {
+            // The end of that wait causes another visit.
         } else if let Step::Ready(at) = waiting.step
             && at > now
             && !waiting.is_empty()
