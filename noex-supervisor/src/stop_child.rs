@@ -47,6 +47,10 @@ pub async fn stop_child_with(
     }
 
     send_exit(node, parent, child, ExitReason::Killed);
+    // A stopping node waits for that time itself. Here, it would be taken from the older siblings.
+    if node.is_stopping_processes() && node.has_grace_time(child) {
+        return;
+    }
     if timeout(KILL_TIMEOUT, ended).await.is_err() {
         log_still_running(child);
     }

@@ -20,6 +20,7 @@ use parking_lot::Mutex;
 use super::LocalNode;
 use crate::exit::ExitReason;
 use crate::id::Pid;
+use crate::process::silence;
 use crate::process::{AnyProcess, wake};
 
 #[derive(Debug)]
@@ -119,6 +120,10 @@ impl LocalNode {
         let mut fenced = self.processes();
         fenced.retain(|pid| self.is_fenced(*pid));
         self.test_control().shuffle(&mut fenced);
+        // The lost lease is logged once, and a parent that restarts also replaces its children.
+        for process in fenced.iter().filter_map(|pid| self.process(*pid)) {
+            silence(&process);
+        }
         for pid in fenced {
             self.end_process(pid, reason.clone());
         }

@@ -166,6 +166,10 @@ impl LocalNode {
                     );
                     self.kill_overdue(pid, deadline);
                     killed.push((pid, asked.ended));
+                    // Its remaining children may need the older servers.
+                    if self.has_grace_time(pid) {
+                        children.push(pid);
+                    }
                 }
             }
             order.record(began.elapsed());

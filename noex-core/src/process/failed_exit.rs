@@ -38,7 +38,7 @@ impl FailedExit {
             if exit.failure.reason == *reason {
                 return Some(Box::new(exit));
             }
-            exit.report(process.node());
+            exit.report_replaced(process.node(), reason);
         }
 
         let failure = own_failure(process, reason)?;
@@ -67,15 +67,38 @@ impl FailedExit {
         }
     }
 
+    /// Logs a failure that the process's final `exit` reason does not show.
+    fn report_replaced(&self, node: &LocalNode, exit: &ExitReason) {
+        if self.failure.process.pid != self.process.pid {
+            return self.report(node);
+        }
+        let reason = &self.failure.reason;
+        // A durable server wraps the reason in another one.
+        let is_shown = exit.to_string().contains(&reason.to_string());
+        if is_shown || self.is_logged_elsewhere() || !self.process.is_server_of_program() {
+            return;
+        }
+        let Identity { pid, server, name } = &self.process;
+        let name = name.as_deref();
+        report!(
+            warn, node, EventKind::ExitUnhandled, %pid, server?, name?, %reason, %exit,
+            "server failed, and then exited with another reason"
+        );
+    }
+
+    /// The code that kills a server, the registry, and the host of an entity log these exits.
+    const fn is_logged_elsewhere(&self) -> bool {
+        let reason = &self.failure.reason;
+        matches!(reason, ExitReason::Killed | ExitReason::NameConflict(_)) || self.key.is_some()
+    }
+
     fn report_own(&self, node: &LocalNode) {
+        if self.is_logged_elsewhere() {
+            return;
+        }
         let Identity { pid, server, name } = &self.process;
         let name = name.as_deref();
         let reason = &self.failure.reason;
-        // The code that kills a server, the registry, and the host of an entity log these exits.
-        if matches!(reason, ExitReason::Killed | ExitReason::NameConflict(_)) || self.key.is_some()
-        {
-            return;
-        }
 
         if self.parent.is_some() {
             report!(
@@ -136,7 +159,7 @@ fn own_failure(process: &dyn AnyProcess, reason: &ExitReason) -> Option<Failure>
 
 /// Keeps the exit of `process` out of the log.
 #[cold]
-pub(super) fn silence(process: &Arc<dyn AnyProcess>) {
+pub(crate) fn silence(process: &Arc<dyn AnyProcess>) {
     let mailbox = process.mailbox();
     mailbox.change_exit_notes(|notes| notes.is_silent = true);
 }

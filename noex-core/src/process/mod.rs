@@ -41,7 +41,7 @@ pub(crate) use handle::{AnyProcess, ProcessHeader};
 
 pub(crate) use contained::{Clear, drop_silently};
 pub(crate) use exit_notes::{ExitNotes, Failure};
-pub(crate) use failed_exit::FailedExit;
+pub(crate) use failed_exit::{FailedExit, silence};
 pub(crate) use finish::fail_after_end;
 pub(crate) use overdue::StopLimit;
 pub(crate) use owned_children::OwnedChild;

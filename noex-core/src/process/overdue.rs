@@ -11,7 +11,7 @@ use crate::id::Pid;
 use crate::node::LocalNode;
 
 /// How long the remaining children of an overdue owner have, together.
-const GRACE_TIME: Duration = Duration::from_secs(1);
+pub(super) const GRACE_TIME: Duration = Duration::from_secs(1);
 
 /// The module of the server that stops the topmost supervisor, with the time that the node allows.
 const APPLICATION_MODULE: &str = "noex_supervisor::application::";
@@ -52,6 +52,14 @@ impl LocalNode {
             Some(_) | None => StopLimit::Supervisor,
         };
         self.note_overdue(pid, limit, Instant::now() + GRACE_TIME);
+    }
+
+    /// Returns `true` if `pid` is an overdue owner that may still be stopping its children.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn has_grace_time(&self, pid: Pid) -> bool {
+        let process = self.process(pid);
+        process.is_some_and(|process| process.mailbox().grace_end().is_some())
     }
 
     /// Gives the owned children of `pid` their grace time, but at most until `deadline`. The same goes

@@ -9,7 +9,7 @@ use std::time::Duration;
 use tokio::time::{Instant, timeout, timeout_at};
 
 use super::exit_notes::Identity;
-use super::overdue::{Overdue, StopLimit, mark_overdue};
+use super::overdue::{GRACE_TIME, Overdue, StopLimit, mark_overdue};
 use super::{AnyProcess, Unanswered};
 use crate::exit::ExitReason;
 use crate::id::{EncodedKey, Pid};
@@ -33,8 +33,8 @@ pub(super) struct OwnedChildren {
     owner: Arc<dyn AnyProcess>,
     /// The oldest first.
     left: Vec<OwnedChild>,
-    /// Whether the last of them was asked to stop.
-    has_begun: bool,
+    /// When the last of them was asked to stop.
+    asked_at: Option<Instant>,
 }
 
 impl OwnedChildren {
@@ -54,7 +54,7 @@ impl OwnedChildren {
         Self {
             owner,
             left,
-            has_begun: false,
+            asked_at: None,
         }
     }
 
@@ -94,27 +94,33 @@ impl OwnedChildren {
             waits.extend(next.note_wait_for(self.owner.pid()));
         }
 
-        self.has_begun = true;
         while let Some(child) = self.left.last().copied() {
+            self.asked_at = Some(Instant::now());
             self.stop_child(child).await;
             self.left.pop();
         }
     }
 
-    /// Kills the child that [`stop`](Self::stop) was waiting for, if any.
+    /// Kills the child that [`stop`](Self::stop) was waiting for, if any. A child that was only just
+    /// asked to stop has not used up the owner's time, so it first gets a second in all.
     ///
     /// # Cancel safety
     /// The child stays in the list until it has ended.
     pub(super) async fn kill_stopping_child(&mut self) {
-        if self.has_begun
-            && let Some(child) = self.left.last().copied()
-        {
-            self.report_kill(child.pid);
-            self.node().end_process(child.pid, ExitReason::Killed);
-            self.wait_for_killed(child.pid, Instant::now() + KILL_TIMEOUT)
+        let (Some(asked_at), Some(child)) = (self.asked_at, self.left.last().copied()) else {
+            return;
+        };
+        let pid = child.pid;
+        let running = self
+            .node()
+            .still_running_at(asked_at + GRACE_TIME, vec![pid]);
+        if !running.await.is_empty() {
+            self.report_kill(pid);
+            self.node().end_process(pid, ExitReason::Killed);
+            self.wait_for_killed(pid, Instant::now() + KILL_TIMEOUT)
                 .await;
-            self.left.pop();
         }
+        self.left.pop();
     }
 
     /// Kills the children that are left, and waits for them.

@@ -71,6 +71,52 @@ async fn contract_c98_a_pool_with_a_long_request_does_not_cost_the_oldest_child_
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_child_that_is_asked_just_before_the_limit_is_not_killed_for_it() {
+    let node = Node::start_local().await;
+    let journal = Journal::default();
+    shop().start(&journal).await.unwrap();
+    add_busy_pool(&node, &journal, MILLISECOND * 4_950).await;
+
+    node.stop().await;
+    assert_eq!(journal.count("database", Event::Terminated), 1);
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_second_is_not_taken_from_the_older_siblings_of_a_supervised_parent() {
+    let node = Node::start_local().await;
+    let journal = Journal::default();
+    let older = Plan::linked("older").stops_in(MILLISECOND * 800);
+    let older = {
+        let journal = journal.clone();
+        ChildSpec::new("older", move || older.start(&journal))
+    };
+    let children = [Plan::new("hangs").stops_in(FOREVER), Plan::new("quick")];
+    let shop = Plan::linked("shop").stops_in(FOREVER).with(children);
+    let shop = supervised(shop, &journal).shutdown(Shutdown::After(SECOND * 4));
+    Supervisor::builder()
+        .children([older, shop])
+        .start()
+        .await
+        .unwrap();
+
+    node.stop().await;
+    assert_eq!(journal.names(Event::Terminated), ["quick", "older"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_older_root_outlasts_the_second() {
+    let node = Node::start_local().await;
+    let journal = Journal::default();
+    Plan::new("older").start(&journal).await.unwrap();
+    shop().start(&journal).await.unwrap();
+    add_busy_pool(&node, &journal, FOREVER).await;
+
+    node.stop().await;
+    let order = ["shop", "database", "older"];
+    assert_eq!(journal.names(Event::Terminated), order);
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_child_keeps_all_of_the_time_of_its_parent() {
     let node = Node::start_local().await;
     let journal = Journal::default();
