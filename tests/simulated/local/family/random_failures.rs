@@ -40,7 +40,10 @@ fn random_action(rng: &mut StdRng, pids: &[Pid]) -> Action {
         4..10 => Action::CallChildrenInTerminate,
         10..20 => Action::CastToParent(on_error),
         20..30 => Action::CallParent(on_error),
-        30..40 => Action::QueueCall(pids[rng.random_range(0..pids.len())]),
+        30..40 => Action::QueueCall {
+            to: pids[rng.random_range(0..pids.len())],
+            outlives_sender: rng.random(),
+        },
         _ => Action::Work(Duration::from_millis(rng.random_range(0..30))),
     }
 }
@@ -110,7 +113,7 @@ async fn run(seed: u64) {
     let books = ledger.books();
     check_exits(&node, &books, &fates);
     check_casts(&node, &books);
-    check_queued_calls(&books);
+    check_queued_calls(&node, &books);
 }
 
 fn events(node: &Node, kinds: &[EventKind]) -> Vec<Fields> {
@@ -176,7 +179,9 @@ fn check_exits(node: &Node, books: &Books, fates: &[Fate]) {
 fn check_casts(node: &Node, books: &Books) {
     let events = events(node, &[EventKind::CastsUnhandled]);
     for (pid, open) in &books.open_casts {
-        let own = events.iter().filter(|event| has(event, "pid", *pid));
+        let own = events
+            .iter()
+            .filter(|event| has(event, "pid", *pid) && event.contains_key("dropped"));
         let logged: u64 = own
             .map(|event| event["dropped"].parse::<u64>().unwrap())
             .sum();
@@ -184,17 +189,31 @@ fn check_casts(node: &Node, books: &Books) {
     }
 }
 
-fn check_queued_calls(books: &Books) {
+fn check_queued_calls(node: &Node, books: &Books) {
+    let mut lost_with_option = 0;
+    let mut lost_without_option = 0;
     for call in &books.queued_calls {
+        assert!(!(call.outlives_sender && call.is_overtaken), "{call:?}");
         match call.outcome {
             Some(Ok(())) => assert!(call.is_handled),
             // The sender has got the error.
             Some(Err(_)) => {}
             None if call.is_handled => {}
-            // The only loss that is not checked: a call that is cancelled with its sender's tasks.
-            None => {}
+            None if call.outlives_sender => lost_with_option += 1,
+            None => lost_without_option += 1,
         }
     }
+
+    let events = events(node, &[EventKind::CastsUnhandled]);
+    let failed = events.iter().filter(|event| event.contains_key("error"));
+    assert_eq!(failed.count(), lost_with_option, "{events:#?}");
+    let counts = events.iter().filter_map(|event| event.get("count"));
+    let skipped: usize = counts.map(|count| count.parse::<usize>().unwrap()).sum();
+    assert_eq!(
+        skipped, lost_without_option,
+        "{:#?} {events:#?}",
+        books.queued_calls
+    );
 }
 
 #[test]

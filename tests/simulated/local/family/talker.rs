@@ -22,7 +22,12 @@ pub(super) enum Action {
     CastToParent(OnError),
     CallParent(OnError),
     /// Sends a queued call to this talker, followed by a cast.
-    QueueCall(Pid),
+    QueueCall {
+        to: Pid,
+        outlives_sender: bool,
+    },
+    /// The cast that follows the queued call with this index.
+    FollowCall(usize),
     CallChildrenInTerminate,
     PanicInTerminate,
 }
@@ -50,7 +55,10 @@ pub(super) struct Books {
 
 #[derive(Debug, Default)]
 pub(super) struct QueuedCall {
+    pub(super) outlives_sender: bool,
     pub(super) is_handled: bool,
+    /// Whether the cast that follows it was handled first, or instead.
+    pub(super) is_overtaken: bool,
     /// What the task of the sender has got. `None` if the task ended first.
     pub(super) outcome: Option<Result<(), CallError>>,
 }
@@ -133,9 +141,19 @@ impl Talker {
                     self.check(answer.map_err(drop), on_error)?;
                 }
             }
-            Action::QueueCall(to) => {
-                self.queue_call(to, cx);
-                self.check(self.ledger.cast(to, pause), OnError::GoOn)?;
+            Action::QueueCall {
+                to,
+                outlives_sender,
+            } => {
+                let index = self.queue_call(to, outlives_sender, cx);
+                self.check(
+                    self.ledger.cast(to, Action::FollowCall(index)),
+                    OnError::GoOn,
+                )?;
+            }
+            Action::FollowCall(index) => {
+                let call = &mut self.ledger.books().queued_calls[index];
+                call.is_overtaken = !call.is_handled;
             }
             Action::CallChildrenInTerminate => self.calls_in_terminate = true,
             Action::PanicInTerminate => self.panics_in_terminate = true,
@@ -175,19 +193,29 @@ impl Talker {
 }
 
 impl Talker {
-    fn queue_call(&self, to: Pid, cx: &Context<Self>) {
+    fn queue_call(&self, to: Pid, outlives_sender: bool, cx: &Context<Self>) -> usize {
         let mut books = self.ledger.books();
         let index = books.queued_calls.len();
-        books.queued_calls.push(QueuedCall::default());
+        books.queued_calls.push(QueuedCall {
+            outlives_sender,
+            ..QueuedCall::default()
+        });
         drop(books);
 
-        let reply = Self::at(to).answer(Some(index)).enqueue();
+        // No call times out, so none with the option may be skipped.
+        let server = Self::at(to);
+        let call = server.answer(Some(index)).timeout(Duration::MAX);
+        let mut reply = call.enqueue();
+        if outlives_sender {
+            reply = reply.outlive_sender();
+        }
         let ledger = self.ledger.clone();
         cx.cast_when(async move {
             let outcome = reply.await;
             ledger.books().queued_calls[index].outcome = Some(outcome);
             TalkerCast::Answered {}
         });
+        index
     }
 
     fn check(&self, sent: Result<(), ()>, on_error: OnError) -> Result<(), String> {
