@@ -89,7 +89,8 @@ impl PartitionSupervisor {
 
     /// Sets how many messages can wait in the queue of [`next_free`](Self::next_free), in addition
     /// to the one that each partition is handling. The default is 131,072, whatever the capacity of
-    /// the partitions' own mailboxes is.
+    /// the partitions' own mailboxes is. Every message passes through the queue, so a burst of casts
+    /// can fill it even while partitions are idle.
     ///
     /// The queue then works like a mailbox of this size. While it is full, a cast fails, and a call
     /// or a `cast_wait` waits. It also counts as a mailbox of the partitions' server type in

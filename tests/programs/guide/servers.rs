@@ -70,7 +70,8 @@ impl Price {
     #[call]
     fn milk_price(&self, reply: ReplyTo<u64>, cx: &mut Context<Self>) {
         let milk = Price::at("milk");
-        let answer = milk.get().timeout(Duration::MAX).deadline(cx.deadline()).enqueue();
+        let call = milk.get().timeout(Duration::MAX).deadline(cx.deadline());
+        let answer = call.enqueue().outlive_sender();
         cx.spawn(async move {
             match answer.await {
                 Ok(cents) => reply.send(cents),
