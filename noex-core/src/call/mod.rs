@@ -42,7 +42,7 @@ pub use error::{CallError, ReplyAddress};
 pub use inbound::Inbound;
 pub use process_wait::ProcessWait;
 #[doc(hidden)]
-pub use queued_calls::{OpenCall, dropping_state};
+pub use queued_calls::{OpenCall, dropping_state, is_dropped_by_exit};
 pub use reply_future::{CallGuard, ReplyFuture};
 pub use reply_to::ReplyTo;
 pub use retry::Retry;

@@ -14,7 +14,7 @@ use tokio::time::{Instant, sleep};
 use super::{CallError, CallGuard};
 use crate::id::{CallRef, Pid};
 use crate::node::LocalNode;
-use crate::process::current_process;
+use crate::process::{Unanswered, current_process};
 use crate::{EventKind, report};
 
 /// How often a stopping node checks whether its calls have been answered.
@@ -161,6 +161,13 @@ impl OpenCall {
     }
 }
 
+/// Returns `true` if the exit of a server drops the value that the running code is dropping.
+#[doc(hidden)]
+#[must_use]
+pub fn is_dropped_by_exit() -> bool {
+    exiting_sender().is_some()
+}
+
 /// Returns the server whose exit drops the value that the running code is dropping, if any.
 fn exiting_sender() -> Option<Sender> {
     let is_state = IS_DROPPING_STATE.get();
@@ -208,6 +215,27 @@ impl LocalNode {
             let cancelled = calls.0.lock().cancelled.remove(&Key::local(guard));
             if let Some(Cancelled { parties, .. }) = cancelled {
                 self.count_skipped(calls, parties);
+            }
+        }
+    }
+
+    /// Records that a server has exited without answering these calls. It may have dropped a request
+    /// before its sender's exit cancelled the call, so no queue has found that one.
+    #[cold]
+    pub(crate) fn note_unanswered(&self, unanswered: &[Unanswered]) {
+        let Some(calls) = self.extension::<QueuedCalls>() else {
+            return;
+        };
+        for call in unanswered {
+            let Unanswered::Local(replier) = call else {
+                continue;
+            };
+            let cell = replier.cell_addr();
+            let uses = Key::Local(cell, 0)..=Key::Local(cell, u64::MAX);
+            let is_open = |_: &Key, call: &mut Cancelled| matches!(call.end, End::Answer(guard) if !guard.is_answered());
+            let cancelled = calls.0.lock().cancelled.extract_if(uses, is_open).next();
+            if let Some((_, Cancelled { parties, .. })) = cancelled {
+                self.count_skipped(Arc::clone(&calls), parties);
             }
         }
     }

@@ -54,23 +54,27 @@ impl Detached {
         let cx = Context::from_waker(waker);
         match std::task::ready!(self.reply.poll_replied(&cx, &mut None)) {
             Ok(()) => self.enqueued.succeed(),
-            Err(error) => self.report(&self.enqueued.fail(error)),
+            Err(error) => {
+                let error = self.enqueued.fail(error);
+                report_unread_failure(self.node.as_ref(), &self.enqueued, &error);
+            }
         }
         Poll::Ready(())
     }
+}
 
-    fn report(&self, error: &CallError) {
-        // A handler has dropped the reply handle, or a durable sender has discarded its effects.
-        if *error == CallError::ReplyDropped {
-            return;
-        }
-        if let Some(node) = &self.node {
-            let to = self.enqueued.server_name();
-            report!(
-                warn, node, EventKind::CastsUnhandled, to, %error,
-                "queued call failed after its sender had stopped waiting: it may not have run"
-            );
-        }
+/// Logs the failure of a queued call whose future is gone.
+pub(super) fn report_unread_failure(node: Option<&LocalNode>, call: &Enqueued, error: &CallError) {
+    // A handler has dropped the reply handle, or a durable sender has discarded its effects.
+    if *error == CallError::ReplyDropped {
+        return;
+    }
+    if let Some(node) = node {
+        let to = call.server_name();
+        report!(
+            warn, node, EventKind::CastsUnhandled, to, %error,
+            "queued call failed after its sender had stopped waiting: it may not have run"
+        );
     }
 }
 

@@ -78,16 +78,21 @@ impl Enqueued {
         self.meter.end(self.server, None);
     }
 
-    /// Counts the failure of the call, and returns its error. A request that was refused fails with
-    /// the cause of that, instead of the `error` of its dropped reply handle.
+    /// Counts the failure of the call, and returns its [cause](Self::cause).
     #[cold]
     pub(super) fn fail(&self, error: CallError) -> CallError {
-        let error = match self.unsent.as_ref().and_then(|unsent| unsent.outcome.get()) {
-            Some(Err(cause)) => cause.clone(),
-            Some(Ok(())) | None => self.options.precise_timeout(error),
-        };
+        let error = self.cause(error);
         self.meter.end(self.server, Some(&error));
         error
+    }
+
+    /// A request that was refused fails with the cause of that, instead of the `error` of its dropped
+    /// reply handle.
+    pub(super) fn cause(&self, error: CallError) -> CallError {
+        match self.unsent.as_ref().and_then(|unsent| unsent.outcome.get()) {
+            Some(Err(cause)) => cause.clone(),
+            Some(Ok(())) | None => self.options.precise_timeout(error),
+        }
     }
 }
 

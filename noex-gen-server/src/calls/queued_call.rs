@@ -3,12 +3,12 @@
 use std::fmt;
 use std::future::Future;
 use std::pin::Pin;
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, Waker};
 
-use noex_core::call::{OpenCall, ReplyFuture};
-use noex_core::{CallError, NodeLocal, Wire};
+use noex_core::call::{OpenCall, ReplyFuture, is_dropped_by_exit};
+use noex_core::{CallError, LocalNode, NodeLocal, Wire};
 
-use super::detached::Detached;
+use super::detached::{Detached, report_unread_failure};
 use super::{AnyReply, Enqueued};
 
 /// A future that waits for the reply to a call that is already queued. Created by
@@ -29,9 +29,8 @@ use super::{AnyReply, Enqueued};
 pub struct QueuedCall<R> {
     reply: Reply<R>,
     enqueued: Enqueued,
-    /// Keeps the call open when this future is dropped. `None` if the call is cancelled then, or if
-    /// its result was returned.
-    detach: Option<fn(&mut Self)>,
+    /// Keeps the call open, or notes its end. `None` once its result was returned.
+    on_drop: Option<fn(&mut Self)>,
 }
 
 /// The wait for a reply. Local replies have a variant of their own, so that programs can name the
@@ -61,7 +60,7 @@ impl<R: Send + 'static> QueuedCall<R> {
         Self {
             reply: Reply::Wire(call.reply, ReplyFuture::take_reply),
             enqueued: call.enqueued,
-            detach: None,
+            on_drop: Some(Self::note_drop),
         }
     }
 
@@ -70,7 +69,7 @@ impl<R: Send + 'static> QueuedCall<R> {
         Self {
             reply: Reply::Local(call.reply),
             enqueued: call.enqueued,
-            detach: None,
+            on_drop: Some(Self::note_drop),
         }
     }
 
@@ -115,8 +114,21 @@ impl<R: Send + 'static> QueuedCall<R> {
         if let Some(call) = self.reply.open_call() {
             call.delay_node_stop();
         }
-        self.detach = Some(Self::detach);
+        self.on_drop = Some(Self::detach);
         self
+    }
+
+    /// Lets the node log a call that is lost because its sender exits.
+    #[cold]
+    fn note_drop(&mut self) {
+        if let Some(call) = self.reply.open_call() {
+            call.note_cancellation(self.enqueued.server_name());
+        } else if is_dropped_by_exit()
+            && let Some(error) = self.reply.failure()
+        {
+            let error = self.enqueued.cause(error);
+            report_unread_failure(LocalNode::current().as_ref(), &self.enqueued, &error);
+        }
     }
 
     fn detach(&mut self) {
@@ -138,10 +150,8 @@ fn without_caller<W: 'static>(reply: Option<ReplyFuture<W>>) -> Box<dyn AnyReply
 impl<R> Drop for QueuedCall<R> {
     #[inline]
     fn drop(&mut self) {
-        if let Some(detach) = self.detach {
-            detach(self);
-        } else if let Some(call) = self.reply.open_call() {
-            call.note_cancellation(self.enqueued.server_name());
+        if let Some(on_drop) = self.on_drop {
+            on_drop(self);
         }
     }
 }
@@ -166,6 +176,19 @@ impl<R: Send + 'static> Reply<R> {
                 Poll::Ready(Err(error)) => Poll::Ready(Err(error)),
                 Poll::Pending => Poll::Pending,
             },
+        }
+    }
+
+    /// Returns the error of a call that is over, without decoding a reply.
+    fn failure(&mut self) -> Option<CallError> {
+        let cx = Context::from_waker(Waker::noop());
+        let replied = match self {
+            Self::Wire(reply, _) => AnyReply::poll_replied(reply, &cx, &mut None),
+            Self::Local(reply) => AnyReply::poll_replied(reply, &cx, &mut None),
+        };
+        match replied {
+            Poll::Ready(Err(error)) => Some(error),
+            Poll::Ready(Ok(())) | Poll::Pending => None,
         }
     }
 
@@ -204,7 +227,7 @@ impl<R: Send + 'static> Future for QueuedCall<R> {
         let this = self.get_mut();
         let error = match this.reply.poll(cx) {
             Poll::Ready(Ok(reply)) => {
-                this.detach = None;
+                this.on_drop = None;
                 this.enqueued.succeed();
                 return Poll::Ready(Ok(reply));
             }
@@ -215,7 +238,7 @@ impl<R: Send + 'static> Future for QueuedCall<R> {
             }
             Poll::Pending => return Poll::Pending,
         };
-        this.detach = None;
+        this.on_drop = None;
         Poll::Ready(Err(this.enqueued.fail(error)))
     }
 }

@@ -190,8 +190,8 @@ fn check_casts(node: &Node, books: &Books) {
 }
 
 fn check_queued_calls(node: &Node, books: &Books) {
-    let mut lost_with_option = 0;
-    let mut lost_without_option = 0;
+    let mut lost = 0;
+    let mut cancelled = 0;
     for call in &books.queued_calls {
         assert!(!(call.outlives_sender && call.is_overtaken), "{call:?}");
         match call.outcome {
@@ -199,21 +199,19 @@ fn check_queued_calls(node: &Node, books: &Books) {
             // The sender has got the error.
             Some(Err(_)) => {}
             None if call.is_handled => {}
-            None if call.outlives_sender => lost_with_option += 1,
-            None => lost_without_option += 1,
+            None => {
+                lost += 1;
+                cancelled += usize::from(!call.outlives_sender);
+            }
         }
     }
 
     let events = events(node, &[EventKind::CastsUnhandled]);
     let failed = events.iter().filter(|event| event.contains_key("error"));
-    assert_eq!(failed.count(), lost_with_option, "{events:#?}");
     let counts = events.iter().filter_map(|event| event.get("count"));
     let skipped: usize = counts.map(|count| count.parse::<usize>().unwrap()).sum();
-    assert_eq!(
-        skipped, lost_without_option,
-        "{:#?} {events:#?}",
-        books.queued_calls
-    );
+    assert!(skipped <= cancelled, "{events:#?}");
+    assert_eq!(failed.count() + skipped, lost, "{events:#?}");
 }
 
 #[test]
