@@ -196,7 +196,9 @@ fn exiting_sender() -> Option<Sender> {
     // This is a task. If its server still runs, the program has cancelled the call on purpose.
     let node = process.node();
     let parent = process.parent()?;
-    if !node.has_leftovers(parent) && !process.mailbox().has_lost_parent() {
+    // A server that is killed does not wait for its tasks.
+    let ends_after_server = process.mailbox().header.is_exiting() && !node.is_alive(parent);
+    if !node.has_leftovers(parent) && !process.mailbox().has_lost_parent() && !ends_after_server {
         return None;
     }
     let server = match node.process(parent) {
