@@ -206,7 +206,9 @@ fn check_queued_calls(node: &Node, books: &Books) {
         }
     }
 
-    let events = events(node, &[EventKind::CastsUnhandled]);
+    let mut events = events(node, &[EventKind::CastsUnhandled]);
+    // The stopping node also counts the calls that are still open, which end later.
+    events.retain(|event| event.contains_key("to"));
     let failed = events.iter().filter(|event| event.contains_key("error"));
     let counts = events.iter().filter_map(|event| event.get("count"));
     let skipped: usize = counts.map(|count| count.parse::<usize>().unwrap()).sum();
