@@ -7,52 +7,100 @@
     expect(dead_code, reason = "distributed children only need a part of this")
 )]
 
+use std::iter::successors;
 use std::sync::Arc;
 use std::time::Duration;
 
 use noex_core::log::Escaped;
 use noex_core::{Creation, EventKind, LocalNode, Pid, report};
 use noex_registry::Registry;
-use tokio::time::{Instant, timeout_at};
+use tokio::sync::watch;
+use tokio::time::{Instant, sleep_until};
 
 use crate::log_target::PROBLEMS as LOG;
 
 /// How long the handover of one server waits for all of its named children.
 const EXIT_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// The owned and linked descendants of a server that have a global name.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(crate) struct NamedChildren(Vec<Pid>);
+/// The owned and linked descendants of a server that have a global name. Clones share one wait.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct NamedChildren(Option<Arc<Family>>);
+
+#[derive(Debug)]
+struct Family {
+    parent: Pid,
+    children: Vec<Pid>,
+    /// The children that the handover has not given up on.
+    awaited: watch::Sender<Vec<Pid>>,
+}
 
 impl NamedChildren {
     /// Finds them below `parent`, which must still have its links. This locks the registry.
     pub(crate) fn of(node: &LocalNode, parent: Pid) -> Self {
         let mut children = node.descendants(parent);
         children.retain(|child| name_of(node, *child).is_some());
-        Self(children)
+        if children.is_empty() {
+            return Self(None);
+        }
+        let awaited = watch::Sender::new(children.clone());
+        Self(Some(Arc::new(Family {
+            parent,
+            children,
+            awaited,
+        })))
     }
 
     pub(crate) const fn is_empty(&self) -> bool {
-        self.0.is_empty()
+        self.0.is_none()
     }
 
-    pub(crate) fn contains(&self, pid: Pid) -> bool {
-        self.0.contains(&pid)
+    pub(crate) fn parent(&self) -> Option<Pid> {
+        self.0.as_ref().map(|family| family.parent)
     }
 
-    /// Waits until they have exited, but for at most [`EXIT_TIMEOUT`].
+    /// Ends the wait, even if it has not begun yet.
+    pub(crate) fn give_up(&self) {
+        if let Some(family) = &self.0 {
+            family.awaited.send_modify(Vec::clear);
+        }
+    }
+
+    /// Ends the wait for `caller`, and for the children above and below it, which may wait for it.
+    pub(crate) fn give_up_on(&self, node: &LocalNode, caller: Pid) {
+        let Some(family) = &self.0 else { return };
+        let is_within = |pid: Pid, root: Pid| {
+            successors(Some(pid), |pid| node.parent_of(*pid))
+                .take_while(|pid| *pid != family.parent)
+                .any(|pid| pid == root)
+        };
+        for &child in &family.children {
+            if is_within(caller, child) || is_within(child, caller) {
+                let remove = |awaited: &mut Vec<Pid>| awaited.retain(|pid| *pid != child);
+                family.awaited.send_modify(remove);
+            }
+        }
+    }
+
+    /// Waits until each has exited or was given up on, but for at most [`EXIT_TIMEOUT`].
     pub(crate) async fn exited(&self, node: &LocalNode) {
+        let Some(family) = &self.0 else { return };
         let deadline = Instant::now() + EXIT_TIMEOUT;
-        for &pid in &self.0 {
-            if timeout_at(deadline, node.ended(pid)).await.is_err()
-                && let Some(name) = name_of(node, pid)
-            {
+        let mut awaited = family.awaited.subscribe();
+        for &pid in &family.children {
+            let is_late = tokio::select! {
+                biased;
+                _ = node.ended(pid) => false,
+                _ = awaited.wait_for(|awaited| !awaited.contains(&pid)) => false,
+                () = sleep_until(deadline) => true,
+            };
+            if is_late && let Some(name) = name_of(node, pid) {
                 // As a `key`, the name does not keep repeats from being merged.
                 report!(
                     target: LOG, warn, node, EventKind::SlowEnd,
                     %pid, key = %Escaped(&name), limit = ?EXIT_TIMEOUT,
                     "child with a global name has not stopped in time: its parent moves anyway, and \
-                     may find the name taken; shorten the child's `terminate`"
+                     may find the name taken; look for a slow handler or `terminate`, or for a call \
+                     to the parent"
                 );
             }
         }
@@ -61,7 +109,8 @@ impl NamedChildren {
     /// Tells the parent's next node which of them have exited. The changes of their names take
     /// another route, and could arrive after the parent.
     pub(crate) fn announce_exits(&self, node: &LocalNode, to: Creation) {
-        for &pid in &self.0 {
+        let Some(family) = &self.0 else { return };
+        for &pid in &family.children {
             if !node.is_alive(pid) {
                 node.announce_end_to(pid, to);
             }

@@ -85,7 +85,7 @@ impl Children {
             .spawn(async move { stop_children(&node, host, child).await });
     }
 
-    pub(super) fn kill(&self, item: &ItemId, pid: Pid) {
+    pub(super) fn kill(&mut self, item: &ItemId, pid: Pid) {
         report!(
             target: LOG, warn, self.node, EventKind::ChildFailed, %item, %pid,
             "child did not stop in time: killing it; it loses its current message and a \
@@ -96,8 +96,12 @@ impl Children {
         self.kill_workers(item);
     }
 
-    pub(super) fn kill_workers(&self, item: &ItemId) {
-        if let Some(local) = &self.children[item].local {
+    pub(super) fn kill_workers(&mut self, item: &ItemId) {
+        if let Some(child) = self.children.get_mut(item)
+            && let Some(local) = &mut child.local
+        {
+            // The rest of the time is needed for the move itself.
+            std::mem::take(&mut local.named_children).give_up();
             for pid in local.subtree.processes(&self.node) {
                 self.node.end_process(pid, ExitReason::Killed);
             }

@@ -27,9 +27,9 @@ pub(crate) trait Seats: Send + Sync + 'static {
         Registry::of(node).is_some_and(|registry| registry.whereis(name) == Some(pid))
     }
 
-    /// Returns `true` if the handover of `to` waits for the running process to stop.
-    fn waits_for_sender(&self, _: &Courier, _: &LocalNode, _to: &KeyedId) -> bool {
-        false
+    /// Keeps a call of the running process and the handover of `to` from waiting for each other.
+    fn before_call(&self, _: &Courier, _: &LocalNode, _to: &KeyedId) -> Result<(), CallError> {
+        Ok(())
     }
 
     /// Takes a message for an item of this node.

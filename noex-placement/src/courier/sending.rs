@@ -27,8 +27,8 @@ impl Courier {
         if to.slot >= SLOTS {
             return Err(CallError::NoProcess);
         }
-        if message.remaining.is_some() && self.seats.waits_for_sender(self, node, to) {
-            return Err(CallError::Deadlock);
+        if message.remaining.is_some() {
+            self.seats.before_call(self, node, to)?;
         }
 
         let name = self.name_of(to);
@@ -70,8 +70,10 @@ impl Courier {
         to: &Arc<KeyedId>,
         mail: Mail,
     ) -> Result<(), (Mail, CallError)> {
-        if mail.is_call() && self.seats.waits_for_sender(self, node, to) {
-            return Err((mail, CallError::Deadlock));
+        if mail.is_call()
+            && let Err(error) = self.seats.before_call(self, node, to)
+        {
+            return Err((mail, error));
         }
         let held = Held::own(Arc::clone(to), mail);
         let hold = |route: &mut ItemRoute| self.hold_in(node, route, held);

@@ -21,6 +21,11 @@ enum Tie {
     /// Owned, and calls the entity in `terminate`.
     OwnedCaller,
     LinkedCaller,
+    /// Linked, and its parent continues without it if its name is taken.
+    Optional,
+    OptionalOwned,
+    /// Like `Optional`, with an owned sibling that the parent needs.
+    Sibling,
     /// Owned, and in a group, but without a global name.
     Unnamed,
 }
@@ -41,12 +46,60 @@ impl Child {
         Self(family)
     }
 
+    #[call]
+    async fn ask_parent(&self, delay: Duration) -> Option<u32> {
+        sleep(delay).await;
+        Parent::of(self.0.key).count().await.ok()
+    }
+
     #[terminate]
     async fn finish(&self) {
         sleep(self.0.stop_time).await;
         if matches!(self.0.tie, Tie::OwnedCaller | Tie::LinkedCaller) {
-            Parent::of(self.0.key).count().await.unwrap_err();
+            let count = Parent::of(self.0.key).count().await;
+            let answer = format!("{count:?}");
+            Answers::at(Global("answers")).add(answer).await.unwrap();
         }
+    }
+}
+
+/// Collects the results of the children's calls.
+struct Answers(Vec<String>);
+
+#[noex::server]
+impl Answers {
+    fn init() -> Self {
+        Self(Vec::new())
+    }
+
+    #[call]
+    fn add(&mut self, answer: String) {
+        self.0.push(answer);
+    }
+
+    #[call]
+    fn all(&self) -> Vec<String> {
+        self.0.clone()
+    }
+}
+
+/// An entity that is not movable.
+struct Settler;
+
+#[noex::server(entity)]
+impl Settler {
+    fn init(_key: u32) -> Self {
+        Self
+    }
+
+    #[call]
+    async fn adopt(&self, family: Family, cx: &mut Context<Self>) {
+        start_child(family, cx.pid()).await.unwrap();
+    }
+
+    #[call]
+    fn node(&self, cx: &mut Context<Self>) -> String {
+        cx.node().id().name().to_owned()
     }
 }
 
@@ -68,10 +121,12 @@ async fn start_child(family: Family, parent: Pid) -> Result<(), StartError> {
     let name = Global(format!("child-{}", family.key));
     let start = Child::start(family);
     match family.tie {
-        Tie::Owned | Tie::OwnedCaller | Tie::Grandchild => {
+        Tie::Owned | Tie::OwnedCaller | Tie::OptionalOwned | Tie::Grandchild => {
             start.name(name).owned_by(parent).await?
         }
-        Tie::Linked | Tie::LinkedCaller => start.name(name).link_with(parent).await?,
+        Tie::Linked | Tie::LinkedCaller | Tie::Optional | Tie::Sibling => {
+            start.name(name).link_with(parent).await?
+        }
         Tie::Unnamed => start.name(Group("children")).owned_by(parent).await?,
     };
     Ok(())
@@ -99,6 +154,23 @@ impl Parent {
             Some(family) if family.tie == Tie::Grandchild => {
                 Middle::start(family).owned_by(cx.pid()).await?;
             }
+            Some(family) if family.tie == Tie::Sibling => {
+                let _may_be_taken = start_child(family, cx.pid()).await;
+                let sibling = Family {
+                    key: family.key + 1,
+                    tie: Tie::Owned,
+                    ..family
+                };
+                start_child(sibling, cx.pid()).await?;
+            }
+            Some(family)
+                if matches!(
+                    family.tie,
+                    Tie::Optional | Tie::OptionalOwned | Tie::LinkedCaller
+                ) =>
+            {
+                let _may_be_taken = start_child(family, cx.pid()).await;
+            }
             Some(family) => start_child(family, cx.pid()).await?,
             None => {}
         }
@@ -110,6 +182,18 @@ impl Parent {
         self.family = Some(family);
         self.count = 1;
         self.start_family(cx).await.unwrap();
+    }
+
+    #[cast]
+    async fn adopt_after(&mut self, time: Duration, family: Family, cx: &mut Context<Self>) {
+        sleep(time).await;
+        self.adopt(family, cx).await;
+    }
+
+    #[cast]
+    async fn work(&mut self, time: Duration) {
+        sleep(time).await;
+        self.count += 1;
     }
 
     #[call]
@@ -186,12 +270,113 @@ async fn contract_c98_a_handover_waits_for_children_with_global_names() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_child_that_calls_its_moving_parent_does_not_hold_up_the_handover() {
-    for tie in [Tie::OwnedCaller, Tie::LinkedCaller] {
-        let net = families(10, tie, 10 * SLOW).await;
-        assert!(time_of_handover(&net, 10).await < 2 * SECOND, "{tie:?}");
-        assert_eq!(kept_states(&net, 10).await, 10, "{tie:?}");
+async fn a_linked_child_that_calls_its_moving_parent_gets_the_answer_of_the_next_node() {
+    let (answers, _) = calls_of_children(Tie::LinkedCaller).await;
+    assert_eq!(answers, ["Ok(1)"; 10]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_call_of_a_linked_child_does_not_end_the_wait_for_its_owned_sibling() {
+    let net = families(1, Tie::Sibling, 2 * SECOND).await;
+    let child = Child::at(Global("child-0"));
+    let ask = net.run_on("c", child.ask_parent(SECOND));
+    let (answer, time) = tokio::join!(ask, time_of_handover(&net, 1));
+    assert_eq!(answer, Ok(Some(1)));
+    assert!((2 * SECOND..3 * SECOND).contains(&time), "{time:?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_owned_child_that_calls_its_moving_parent_does_not_hold_up_the_handover() {
+    let (answers, kept) = calls_of_children(Tie::OwnedCaller).await;
+    assert_eq!(answers, ["Err(Deadlock)"; 10]);
+    assert_eq!(kept, 10);
+}
+
+/// Moves entities whose children call them. Returns the answers, and the number of kept states.
+async fn calls_of_children(tie: Tie) -> (Vec<String>, u32) {
+    let (log, _guard) = Log::start();
+    let net = families(10, tie, 10 * SLOW).await;
+    let start = Answers::start(()).name(Global("answers"));
+    let answers = net.run_on("c", start).await.unwrap();
+    assert!(time_of_handover(&net, 10).await < 2 * SECOND);
+    assert!(log.lines("child with a global name").is_empty());
+    let answers = net.run_on("c", answers.all()).await.unwrap();
+    (answers, kept_states(&net, 10).await)
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_wait_ends_in_time_for_the_last_moves_of_a_node_that_stops() {
+    for tie in [Tie::Optional, Tie::OptionalOwned] {
+        let net = families(0, tie, Duration::ZERO).await;
+        let family = Family {
+            key: 0,
+            tie,
+            stop_time: 3_600 * SECOND,
+        };
+        // By second 14, the node has released the names of the children that started earlier.
+        let work = async {
+            Parent::of(0).adopt_after(14 * SECOND, family).unwrap();
+            Parent::of(0).work(Duration::ZERO).unwrap();
+        };
+        net.run_on("c", work).await;
+        sleep(SLOW).await;
+        net.run_on("b", Parent::host(())).await.unwrap();
+        net.stop("a").await;
+        assert_eq!(kept_states(&net, 1).await, 2, "{tie:?}");
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_wait_of_a_distributed_child_ends_in_time_for_the_last_moves() {
+    let (log, _guard) = Log::start();
+    let host = || {
+        let child = ChildSpec::new("parent", || Parent::start(0).name(Global("parent")));
+        let supervisor = DistributedSupervisor::builder("parents");
+        supervisor.children([child]).start()
+    };
+    let net = cluster(3).await;
+    net.run_on("a", host()).await.unwrap();
+    net.settle().await;
+    let family = Family {
+        key: 0,
+        tie: Tie::Optional,
+        stop_time: 3_600 * SECOND,
+    };
+    let parent = Parent::at(Global("parent"));
+    net.run_on("c", parent.adopt(family)).await.unwrap();
+    net.run_on("b", host()).await.unwrap();
+    net.settle().await;
+    assert_eq!(net.run_on("c", parent.node()).await.unwrap(), "a");
+
+    let work = async { parent.work(9 * SECOND).unwrap() };
+    net.run_on("c", work).await;
+    sleep(SLOW).await;
+    net.stop("a").await;
+    assert_eq!(net.run_on("c", parent.count()).await, Ok(2));
+    assert!(log.lines("handover not finished in time").is_empty());
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_entity_that_is_not_movable_does_not_wait() {
+    let net = cluster(3).await;
+    net.run_on("a", Settler::host(())).await.unwrap();
+    let family = Family {
+        key: 0,
+        tie: Tie::Linked,
+        stop_time: 2 * SECOND,
+    };
+    net.run_on("c", Settler::of(0).adopt(family)).await.unwrap();
+    net.run_on("b", Settler::host(())).await.unwrap();
+
+    let began = Instant::now();
+    let arrive = async {
+        while Settler::of(0).node().await.as_deref() != Ok("b") {
+            sleep(SLOW).await;
+        }
+        began.elapsed()
+    };
+    let (time, _) = tokio::join!(net.run_on("c", arrive), net.stop("a"));
+    assert!(time < SECOND, "{time:?}");
 }
 
 #[tokio::test(start_paused = true)]

@@ -156,7 +156,7 @@ pub(super) fn left(table: &Keys) -> Left {
     left
 }
 
-/// Kills the entities. Their mailboxes are kept.
+/// Kills the entities, and ends the waits for their children. Their mailboxes are kept.
 pub(super) fn kill(table: &Keys, node: &LocalNode) {
     let mut count = 0_usize;
     let mut first_key = None;
@@ -168,6 +168,9 @@ pub(super) fn kill(table: &Keys, node: &LocalNode) {
             first_key.get_or_insert_with(|| key.clone());
             count += 1;
         });
+        for waiting in slot.waiting.values() {
+            waiting.named_children.give_up();
+        }
     }
     node.count_overdue_kills(count);
     let entity = table.common.name;

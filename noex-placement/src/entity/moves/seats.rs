@@ -27,19 +27,31 @@ impl Seats for Keys {
         node.is_process_of_entity(pid, (self.kind.type_name)(), &to.key)
     }
 
-    fn waits_for_sender(&self, courier: &Courier, node: &LocalNode, to: &KeyedId) -> bool {
+    fn before_call(
+        &self,
+        courier: &Courier,
+        node: &LocalNode,
+        to: &KeyedId,
+    ) -> Result<(), CallError> {
         if self.common.awaiting_children.load(Ordering::SeqCst) == 0 {
-            return false;
+            return Ok(());
         }
-        // Owned children stop one at a time, so any of them can hold up one that has a name.
-        let is_owned = courier.owner_of_sender(node, to).is_some();
-        let slot = self.slot(to.slot).lock();
-        match (slot.waiting.get(&to.key), current_pid()) {
-            (Some(waiting), Some(sender)) if waiting.awaits_children => {
-                is_owned || waiting.named_children.contains(sender)
-            }
-            _ => false,
+        let Some(caller) = current_pid() else {
+            return Ok(());
+        };
+        let children = match self.slot(to.slot).lock().waiting.get(&to.key) {
+            Some(waiting) if waiting.awaits_children => waiting.named_children.clone(),
+            Some(_) | None => return Ok(()),
+        };
+
+        // An owner that exits has unlinked its owned children, so these descendants are the others.
+        if let Some(owner) = courier.owner_of_sender(node, to)
+            && !node.descendants(owner).contains(&caller)
+        {
+            return Err(CallError::Deadlock);
         }
+        children.give_up_on(node, caller);
+        Ok(())
     }
 
     fn accept(&self, courier: &Courier, node: &LocalNode, held: Held) -> Result<(), Box<Refused>> {
@@ -120,6 +132,7 @@ impl Seats for Keys {
     }
 
     fn kill(&self, node: &LocalNode) {
+        self.common.is_overdue.store(true, Ordering::SeqCst);
         moving::kill(self, node);
     }
 

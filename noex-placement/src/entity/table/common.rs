@@ -29,6 +29,8 @@ pub(crate) struct Common {
     pub(crate) must_go: AtomicBool,
     /// When the node began to stop.
     pub(crate) stopping: Mutex<Option<Instant>>,
+    /// Whether the node has killed its busy entities, and only has time for the last moves.
+    pub(crate) is_overdue: AtomicBool,
     pub(crate) limit: AtomicUsize,
     pub(crate) running: AtomicUsize,
     /// The number of handovers that wait for children with global names.
@@ -61,6 +63,7 @@ impl Common {
             is_host: AtomicBool::new(false),
             must_go: AtomicBool::new(true),
             stopping: Mutex::new(None),
+            is_overdue: AtomicBool::new(false),
             limit: AtomicUsize::new(usize::MAX),
             running: AtomicUsize::new(0),
             awaiting_children: AtomicUsize::new(0),

@@ -40,9 +40,12 @@ pub(crate) fn ended(kind: &'static Kind, entry: Entry, ending: &mut Ending<'_>) 
         Some(_) | None => ending.cause,
     };
 
+    let is_moving = cause == Cause::Asked
+        && entities.common.is_movable()
+        && !table.seats.slot(entry.slot).lock().is_open();
     // The registry must not be locked under a slot.
     let named_children = match current_pid() {
-        Some(pid) if cause == Cause::Asked => NamedChildren::of(node, pid),
+        Some(pid) if is_moving => NamedChildren::of(node, pid),
         Some(_) | None => NamedChildren::default(),
     };
 
@@ -125,6 +128,9 @@ fn await_children(
     key: &EncodedKey,
     children: NamedChildren,
 ) {
+    if entities.common.is_overdue.load(Ordering::SeqCst) {
+        return;
+    }
     let waiting = slot.waiting.get_mut(key).expect("a resident is kept");
     waiting.named_children = children.clone();
     waiting.awaits_children = true;
@@ -147,7 +153,7 @@ fn await_children(
             .fetch_sub(1, Ordering::SeqCst);
         entities.locked(number, |slot, _| {
             if let Some(waiting) = slot.waiting.get_mut(&key)
-                && waiting.named_children == children
+                && waiting.named_children.parent() == children.parent()
             {
                 waiting.awaits_children = false;
                 entities.visit_soon(number);

@@ -70,7 +70,7 @@ pub(crate) struct WaitingKey {
     pub(crate) postponed: u8,
     /// Set while the key waits because of the memory limit. Only in an open slot.
     pub(crate) line_entry: Option<LineEntry>,
-    /// Those of the key's last process, if that was asked to stop.
+    /// Those of the key's last process, if that was asked to stop for a move.
     pub(crate) named_children: NamedChildren,
     /// Whether the key neither starts nor leaves yet, because these children are still stopping.
     pub(crate) awaits_children: bool,
