@@ -1,4 +1,4 @@
-//! The compiler warns if a value is discarded whose drop disconnects it.
+//! The compiler warns about discarding a value that disconnects when it is dropped.
 
 #![deny(unfulfilled_lint_expectations)]
 

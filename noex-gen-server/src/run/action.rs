@@ -31,7 +31,7 @@ pub(crate) enum Action<S: GenServer> {
 }
 
 /// Decides on a call from this node, and sets its deadline if it is handled.
-#[inline]
+#[cfg_attr(not(debug_assertions), inline(always))]
 pub(crate) fn admit<S: GenServer>(
     call: &S::Call,
     guard: CallGuard,

@@ -276,7 +276,7 @@ impl Children {
         self.inputs.push_back(plan::Input::Removed { item });
     }
 
-    /// Stops asking for the removal of a child that has turned out to run, and follows it anew.
+    /// Stops asking for the removal of a child that has turned out to run, and follows it again.
     pub(super) fn runs_elsewhere(&mut self, item: &ItemId) {
         if let Some(child) = self.children.get_mut(item)
             && child.machine.listing() == Listing::Finished
