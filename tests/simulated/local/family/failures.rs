@@ -21,7 +21,8 @@ fn assert_has(line: &str, parts: &[&str]) {
 
 #[tokio::test(start_paused = true)]
 async fn contract_c98_a_tree_that_a_failure_ends_logs_the_failure_and_its_topmost_server_once() {
-    let faults: [(fn(&Node), &str); 3] = [
+    type Fault = fn(&Node);
+    let faults: [(Fault, &str); 3] = [
         (|_| Member::at("leaf").refuse().unwrap(), "no port"),
         (|_| Member::at("leaf").fail().unwrap(), "no disk"),
         (|node| kill(node, "leaf"), "reason=killed"),
