@@ -32,12 +32,10 @@ impl Harm {
 
 /// Returns each harm, with the child that it has hit, if any.
 pub(super) fn harms<'a>(with: &'a Outcome, without: &Outcome) -> Vec<(Option<&'a Fate>, Harm)> {
-    // The children of a supervisor that has given up all wait for the backoff of the failed ones.
+    // How much later the failed children would have returned in the worst phase of their backoff.
     let mut phase = Duration::ZERO;
-    if without.has_given_up {
-        for failed in without.children.values().filter(|fate| fate.has_failed) {
-            phase = phase.max(failed.backoff - failed.late);
-        }
+    for failed in without.children.values().filter(|fate| fate.has_failed) {
+        phase = phase.max(failed.backoff - failed.late);
     }
 
     let mut harms = Vec::new();
@@ -60,7 +58,12 @@ pub(super) fn harms<'a>(with: &'a Outcome, without: &Outcome) -> Vec<(Option<&'a
             let more = fate.lost_states - plain.lost_states;
             harms.push((Some(fate), Harm::LostStates(more)));
         }
-        if fate.away > plain.away + phase + SLACK {
+        // A child that has waited for the failed ones depends on that phase too.
+        let mut limit = plain.away + SLACK;
+        if plain.has_started_after_fault {
+            limit += phase;
+        }
+        if fate.away > limit {
             harms.push((Some(fate), Harm::Away(fate.away - plain.away)));
         }
     }

@@ -94,11 +94,15 @@ const PRICES: &[Price] = &[
         sentence: "A restart can therefore come up to `max` later than it would have been possible, \
                    also for the siblings that the strategy restarts with the child.",
         covers: |case| {
+            // Before two writers stand by, each is restarted after its crash and after a failure.
+            let restarts = if case.program.has(Setting::AvoidFailedNodes) {
+                4
+            } else {
+                1
+            };
+            let limit = RESTART_DELAY.max * restarts;
             case.option == Setting::RestartDelay
-                && case
-                    .harm
-                    .delay()
-                    .is_some_and(|delay| delay <= RESTART_DELAY.max)
+                && case.harm.delay().is_some_and(|delay| delay <= limit)
         },
     },
     Price {

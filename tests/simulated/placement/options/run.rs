@@ -58,6 +58,7 @@ pub(super) struct Fate {
     pub(super) was_cut_off: bool,
     /// Whether the fault has made it fail.
     pub(super) has_failed: bool,
+    pub(super) has_started_after_fault: bool,
     pub(super) lost_states: usize,
     /// How long it has not been running anywhere.
     pub(super) away: Duration,
@@ -173,6 +174,7 @@ fn fate_of(attempts: &[Attempt], began: Instant, healed: Instant) -> Fate {
         id: attempts[0].child.clone(),
         was_cut_off: false,
         has_failed: false,
+        has_started_after_fault: returned < now,
         lost_states,
         away,
         late: returned - healed,
