@@ -575,6 +575,10 @@ pub use noex_macros::protocol;
 /// - `#[connect]` accepts a [`Connection`]. The handler takes the connection's label as its first
 ///   parameter, and returns the initial snapshot or a `Result` containing it.
 /// - `#[presence]` runs when the server's connections have changed.
+/// - `#[next(then = handler)]` marks an async method that waits for an event in the server's own
+///   state, usually with `tokio::select!`. The method must be cancel-safe. `handler` has no
+///   attribute, and is written like a `#[cast]` method with the event as its parameter. See
+///   [`HasEvents`](gen_server::HasEvents).
 /// - `#[terminate]` runs when the server stops, and can take `reason: &ExitReason`. See
 ///   [`GenServer::terminate`].
 ///
@@ -789,6 +793,7 @@ pub mod gen_server {
         ServerRef, Start, StartError, StateCodec, Stop, StopOnDrop, Until, Whereis,
     };
     pub use noex_gen_server::{Adapted, AdaptedCall, AdaptedCaller, AdaptedCastWait, QueuedCall};
+    pub use noex_gen_server::{HasEvents, OwnEvents};
     /// Marks a type as a message that never leaves its node. The type's fields and type parameters
     /// then only have to be `Send + 'static`.
     ///

@@ -109,6 +109,7 @@ pub enum Callback<'a> {
     Call(Message<'a>, &'static [&'static str]),
     Cast(Message<'a>),
     Info(&'a Info),
+    Event,
     Continue,
     Terminate,
 }

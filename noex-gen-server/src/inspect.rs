@@ -126,6 +126,7 @@ pub(crate) const fn process_type<S: GenServer>() -> &'static ProcessType {
     const {
         &ProcessType::server::<S>(kind_of::<S>, name_of::<S>)
             .with_terminate(skipped_terminate::<S>())
+            .with_events(S::OWN_EVENTS.is_some())
     }
 }
 

@@ -9,6 +9,7 @@
 //!   GenServer::cast(to, Cast::Add)  ──►   handle_cast
 //!   a Down, an Exit, a node event   ──►   handle_info
 //!   its own timers                  ──►   handle_cast, handle_info
+//!   an event in its own state       ──►   HasEvents::handle_event
 //!   GenServer::stop(to)             ──►   terminate
 //! ```
 //!
@@ -34,6 +35,7 @@ mod server_ref;
 mod at;
 mod dest;
 mod stop_on_drop;
+mod own_events;
 mod error;
 mod http_status;
 mod inspect;
@@ -94,6 +96,7 @@ pub use inspect::Inspect;
 pub use lifecycle::start::{Name, Start};
 pub use lifecycle::stop::Stop;
 pub use noex_core::{CallError, ReplyTo, Retry, TimerRef};
+pub use own_events::{HasEvents, OwnEvents};
 pub use protocols::{Accepted, Accepts, Protocol, ProtocolCall, ProtocolCastWait, ProtocolRef};
 pub use run::request::{Request, TracedRequest};
 pub use server::Flow;

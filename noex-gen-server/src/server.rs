@@ -13,8 +13,8 @@ use crate::lifecycle::default_terminate::{DefaultTerminate, is_overridden};
 use crate::run::storage::Continues;
 use crate::run::warnings;
 use crate::{
-    Accepted, At, Call, CallMany, CastError, CastWait, Context, Dest, Start, StateCodec, Stop,
-    casts,
+    Accepted, At, Call, CallMany, CastError, CastWait, Context, Dest, OwnEvents, Start, StateCodec,
+    Stop, casts,
 };
 
 /// A server, or actor: a process that owns some state and handles one message at a time.
@@ -117,6 +117,11 @@ pub trait GenServer: Sized + Send + 'static {
     /// With [`StateCodec::durable`], or `#[noex::server(durable)]`, the state also survives a
     /// crash. [`StateCodec::migrations`] converts states written by other versions of the program.
     const STATE_CODEC: Option<StateCodec<Self>> = None;
+
+    /// Set this to `Some(OwnEvents::of::<Event>())` to make the server wait for the events of its
+    /// [`HasEvents`](crate::HasEvents) implementation, or use `#[next(then = handler)]`. Entities,
+    /// and durable or movable servers, can't have such events.
+    const OWN_EVENTS: Option<OwnEvents<Self>> = None;
 
     /// Encodes the key that is passed to [`Store::read`](crate::Store::read).
     #[doc(hidden)]
@@ -410,7 +415,7 @@ pub trait GenServer: Sized + Send + 'static {
     }
 
     /// Starts a server on the current node. The future is ready when [`init`](Self::init) has
-    /// finished.
+    /// finished. In code that can't await, use [`Start::spawn`].
     fn start(args: Self::Args) -> Start<Self> {
         Start::new(args)
     }

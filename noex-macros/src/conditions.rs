@@ -131,6 +131,7 @@ fn may_mark(meta: &Meta) -> bool {
     Kind::of(&attr).is_some()
         || migration::is_marker(&attr)
         || crate::server::history::is_marker(&attr)
+        || crate::server::events::is_marker(&attr)
         || parts(meta).is_some_and(|(_, metas)| metas.iter().any(may_mark))
 }
 

@@ -56,6 +56,12 @@ pub(crate) fn trace_taken<M: Any>(process: &dyn AnyProcess, incoming: &Incoming<
     }
 }
 
+/// Logs that a traced process handles one of its own events.
+#[cold]
+pub(crate) fn trace_event(process: &dyn AnyProcess) {
+    trace_item(process, MessageKind::Event, None);
+}
+
 fn trace_message(process: &dyn AnyProcess, message: &dyn Any) {
     let process_type = process.origin().process_type();
     let name = (process_type.name)(message);

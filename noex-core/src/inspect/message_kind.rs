@@ -41,10 +41,12 @@ pub enum MessageKind {
     Describe,
     /// An arbitrary value, posted by code on this node.
     Other,
+    /// An event that a server has waited for itself, with `#[next]`.
+    Event,
 }
 
 /// All kinds, in the order of their numbers, which begin with 1.
-const KINDS: [MessageKind; 14] = [
+const KINDS: [MessageKind; 15] = [
     MessageKind::Message,
     MessageKind::Call,
     MessageKind::Cast,
@@ -59,6 +61,7 @@ const KINDS: [MessageKind; 14] = [
     MessageKind::Idle,
     MessageKind::Describe,
     MessageKind::Other,
+    MessageKind::Event,
 ];
 
 impl MessageKind {
@@ -108,6 +111,7 @@ impl fmt::Display for MessageKind {
             Self::Idle => "idle",
             Self::Describe => "describe",
             Self::Other => "other",
+            Self::Event => "event",
         })
     }
 }

@@ -19,6 +19,6 @@ pub use process_info::{MailboxInfo, ProcessInfo, Status};
 pub use summary::ProcessSummary;
 pub use traced_message::TracedMessage;
 
-pub(crate) use control::{trace_ended, trace_taken};
+pub(crate) use control::{trace_ended, trace_event, trace_taken};
 pub(crate) use message_kind::LastKind;
 pub(crate) use process_info::Origin;

@@ -165,6 +165,11 @@ impl LocalNode {
 }
 
 impl dyn AnyProcess {
+    /// Returns `true` if the process takes messages although it may be waiting for replies.
+    pub(crate) fn is_waiting_for_events(&self) -> bool {
+        self.origin().process_type().has_events && self.status() == Status::Waiting
+    }
+
     pub(super) fn status(&self) -> Status {
         let mailbox = self.mailbox();
         if mailbox.is_closed() || mailbox.header.is_exiting() {
@@ -289,6 +294,8 @@ pub struct ProcessType {
     pub(super) state_size: usize,
     /// What to report if an exit signal skips the `terminate` method. `None` if there is none.
     pub(crate) skipped_terminate: Option<EventKind>,
+    /// Whether the process polls futures of the program while it waits for a message.
+    pub(crate) has_events: bool,
 }
 
 impl ProcessType {
@@ -299,6 +306,7 @@ impl ProcessType {
         name: |_| None,
         state_size: 0,
         skipped_terminate: None,
+        has_events: false,
     };
 
     /// A server with the state `S`. `kind` returns the kind of a message, and `name` its name. They
@@ -315,6 +323,7 @@ impl ProcessType {
             kind,
             name,
             skipped_terminate: None,
+            has_events: false,
         }
     }
 
@@ -323,6 +332,14 @@ impl ProcessType {
     #[must_use]
     pub const fn with_terminate(mut self, if_skipped: Option<EventKind>) -> Self {
         self.skipped_terminate = if_skipped;
+        self
+    }
+
+    /// Sets whether the server waits for events of its own.
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn with_events(mut self, has_events: bool) -> Self {
+        self.has_events = has_events;
         self
     }
 

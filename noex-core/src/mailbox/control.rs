@@ -18,6 +18,7 @@ use crate::id::Pid;
 use crate::inspect::TracedMessage;
 use crate::process::{ExitNotes, Failure, KeptMailbox, OwnedChild, wake};
 use crate::sync::{AtomicU8, Ordering};
+use crate::trace::ProcessSpan;
 
 /// Control flag: the process must exit.
 pub(crate) const EXIT: u8 = 1;
@@ -61,7 +62,7 @@ const TRACED_MAX: usize = 20;
 #[derive(Debug, Default)]
 pub(super) struct Control {
     /// The reason of the first exit request. After the process has ended, the actual exit reason.
-    exit: Option<ExitReason>,
+    pub(super) exit: Option<ExitReason>,
     /// Whether any of the exit requests was a kill.
     is_killed: bool,
     /// Whether the process has got the exit signal of its parent, and stops because of that.
@@ -124,7 +125,9 @@ pub(super) struct MailboxExtras {
     owned: Vec<OwnedChild>,
     /// Whether the process is exiting, and has begun to stop those children.
     is_stopping_owned: bool,
-    exit_notes: Option<Box<ExitNotes>>,
+    pub(super) exit_notes: Option<Box<ExitNotes>>,
+    /// The span in which all code of the process runs.
+    span: Option<ProcessSpan>,
 }
 
 impl Observers {
@@ -315,6 +318,14 @@ impl AnyMailbox<'_> {
 
     pub(crate) fn is_remote_child(&self) -> bool {
         self.with_extras(|extras| extras.is_remote_child)
+    }
+
+    pub(crate) fn set_span(&self, span: ProcessSpan) {
+        self.locked.lock().state.extras().span = Some(span);
+    }
+
+    pub(crate) fn span(&self) -> Option<ProcessSpan> {
+        self.with_extras(|extras| extras.span.clone())
     }
 
     pub(crate) fn set_kept(&self, kept: KeptMailbox) {

@@ -27,6 +27,7 @@ mod control;
 mod senders;
 mod claim;
 mod pool_worker;
+mod unawaited_start;
 mod answer_times;
 mod deferred_replies;
 mod waits;

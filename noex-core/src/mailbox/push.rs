@@ -7,7 +7,7 @@ use bytes::Bytes;
 
 use super::incoming::ItemRef;
 use super::items::{AnyItems, Items};
-use super::shared::{Guard, Header, ROOM_WANTED, Shared, State, saturating_u32};
+use super::shared::{Guard, Header, ROOM_WANTED, STOP_QUEUED, Shared, State, saturating_u32};
 use super::{AnyMailbox, CAPACITY_DEFAULT, Incoming, Info, Mailbox, Overflow, PushError};
 use crate::call::Inbound;
 use crate::id::Creation;
@@ -236,6 +236,10 @@ impl<Q: AnyItems + ?Sized> Shared<'_, Q> {
     /// Queues `info` and wakes the process if it waits.
     pub(super) fn enqueue_info(&self, mut locked: Guard<'_, Q>, info: Box<Info>) {
         self.header.charge(ItemRef::Info(&info));
+        if ItemRef::Info(&info).is_stop() {
+            let pressure = &self.header.pressure;
+            pressure.fetch_or(STOP_QUEUED, Ordering::Relaxed);
+        }
         locked.items.push_info(info);
         self.announce(locked);
     }

@@ -30,8 +30,15 @@ pub(super) const CLAIMED: u8 = 4;
 pub(super) const CLOSED: u8 = 8;
 
 /// A flag of [`Header::pressure`]: a stopping node watches whether the process makes progress. Like
-/// any other flag, it makes the receiver update [`Header::taken`] for each item.
+/// the flags above, it makes the receiver update [`Header::taken`] for each item.
 const WATCHED: u8 = 16;
+
+/// A flag of [`Header::pressure`]: the process stops after the items that are queued now.
+pub(super) const STOP_QUEUED: u8 = 32;
+
+/// A flag of [`Header::pressure`]: no caller awaits the start of the process. If its `init` has
+/// succeeded, the flag is cleared when the process ends.
+pub(super) const UNAWAITED: u8 = 64;
 
 /// The two parts of a mailbox, with the items `Q`.
 pub(crate) struct Shared<'a, Q: ?Sized> {
@@ -59,8 +66,7 @@ pub(crate) struct Header {
     pub(super) capacity: u32,
     /// Flags of the pending control requests.
     pub(super) control_flags: AtomicU8,
-    /// The flags [`ROOM_WANTED`], [`BEHIND`], [`CLAIMED`], [`CLOSED`] and [`WATCHED`]. Written under
-    /// the lock.
+    /// The flags from [`ROOM_WANTED`] to [`UNAWAITED`]. Written under the lock.
     pub(super) pressure: AtomicU8,
     /// The kind of the last message that the process took.
     pub(crate) last_kind: LastKind,
@@ -131,6 +137,14 @@ impl AnyMailbox<'_> {
         self.header.handled(&locked.state)
     }
 
+    /// Records that the exit signal of the parent is about to be queued, which stops a server.
+    pub(crate) fn note_queued_stop(&self) {
+        let _locked = self.locked.lock();
+        self.header
+            .pressure
+            .fetch_or(STOP_QUEUED, Ordering::Relaxed);
+    }
+
     pub(crate) fn is_closed(&self) -> bool {
         self.locked.lock().state.closed
     }
@@ -173,6 +187,11 @@ impl Header {
     #[inline]
     pub(crate) fn is_behind(&self) -> bool {
         self.pressure.load(Ordering::Relaxed) & BEHIND != 0
+    }
+
+    #[inline]
+    pub(crate) fn is_stop_queued(&self) -> bool {
+        self.pressure.load(Ordering::Relaxed) & STOP_QUEUED != 0
     }
 
     /// Like [`AnyMailbox::is_closed`], but takes no lock, and so orders no other access.

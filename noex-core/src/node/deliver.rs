@@ -331,6 +331,9 @@ impl LocalNode {
             process.mailbox().mark_lost_parent();
         }
         drop(relations);
+        if effect == ExitEffect::Notify && process.parent() == Some(from) {
+            process.mailbox().note_queued_stop();
+        }
 
         match effect {
             ExitEffect::None => false,

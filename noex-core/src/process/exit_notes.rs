@@ -16,6 +16,8 @@ pub(crate) struct ExitNotes {
     pub(super) explained: Option<ExitReason>,
     /// Whether the exit is not logged: the start returns its reason, or the runtime shuts down.
     pub(super) is_silent: bool,
+    /// Why a start has failed that no caller awaits.
+    pub(crate) failed_init: Option<ExitReason>,
     /// Whether the process owns children, and has begun its `terminate`.
     pub(crate) is_terminating_owner: bool,
     pub(crate) overdue: Option<Overdue>,

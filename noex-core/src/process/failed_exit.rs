@@ -164,6 +164,39 @@ pub(crate) fn silence(process: &Arc<dyn AnyProcess>) {
     mailbox.change_exit_notes(|notes| notes.is_silent = true);
 }
 
+/// Records and logs that `process` ends in its `init`, because no caller awaits that result.
+#[cold]
+pub(super) fn report_unawaited_start(process: &dyn AnyProcess, reason: &ExitReason) {
+    let mailbox = process.mailbox();
+    mailbox.change_exit_notes(|notes| notes.failed_init = Some(reason.clone()));
+    let is_kill = matches!(reason, ExitReason::Killed | ExitReason::NameConflict(_));
+    if is_kill || own_failure(process, reason).is_none() {
+        return;
+    }
+
+    let Identity { pid, server, name } = Identity::of(process);
+    let name = name.as_deref();
+    report!(
+        warn, *process.node(), EventKind::ExitUnhandled, %pid, server?, name?, %reason,
+        "init failed: the server was started with `spawn`, and exits without handling a message"
+    );
+    // A parent may still exit because of this failure, and its line then names this process.
+    if process.parent().is_none() {
+        mailbox.change_exit_notes(|notes| notes.explain(reason));
+    }
+}
+
+/// Records that the `init` of the current server has returned this error.
+#[doc(hidden)]
+pub fn note_failed_init(reason: &ExitReason) {
+    if let Some(process) = current_process()
+        && process.mailbox().header.is_unawaited()
+    {
+        let mailbox = process.mailbox();
+        mailbox.change_exit_notes(|notes| notes.failed_init = Some(reason.clone()));
+    }
+}
+
 /// Records that the current server stops with `reason`, and now runs its `terminate`. A failure is
 /// then logged even if an exit signal or a panic interrupts `terminate`.
 #[doc(hidden)]
@@ -204,6 +237,10 @@ pub fn current_failure() -> Option<ExitReason> {
     let mailbox = process.mailbox();
     mailbox.read_exit_notes(|notes| match &notes.failure {
         Some(failure) => Some(failure.reason.clone()),
+        None if notes.failed_init.is_some() => {
+            let reason = notes.failed_init.clone();
+            reason.filter(|reason| !reason.is_orderly())
+        }
         None => notes.explained.clone(),
     })
 }

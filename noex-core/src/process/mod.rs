@@ -19,21 +19,29 @@ mod owned_children;
 mod overdue;
 mod scope;
 mod spawn;
+mod launch;
 mod kept_mailbox;
 mod time_slice;
+mod turns;
 mod thread;
 
 pub use contained::{Contained, drop_contained};
 #[doc(hidden)]
-pub use failed_exit::{current_failure, note_logged_failure, note_stop, report_unread_exit};
+pub use failed_exit::{
+    current_failure, note_failed_init, note_logged_failure, note_stop, report_unread_exit,
+};
 pub use handle::Process;
 pub use kept_mailbox::{Keep, KeptMailbox};
+#[doc(hidden)]
+pub use launch::Launch;
 pub use receiver::{Inbox, Receiver};
 pub use scope::{
     EnterGuard, current_key, current_pid, current_server, is_across_test_network, refuse,
 };
 pub use spawn::{FindError, SpawnOptions, Unstarted};
 pub use thread::{DroppedReplies, run_as};
+#[doc(hidden)]
+pub use turns::Turns;
 #[doc(hidden)]
 pub use waker::{shielded, wake};
 

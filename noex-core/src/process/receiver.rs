@@ -11,9 +11,10 @@ use super::Process;
 use super::handle::ProcessHeader;
 use super::scope::{begin_time_slice, fail_all, take_unanswered, time_slice_began};
 use super::time_slice::TimeSlice;
+use super::turns::Turns;
 use crate::call::CallError;
 use crate::id::Pid;
-use crate::inspect::{MessageKind, trace_taken};
+use crate::inspect::{MessageKind, trace_event, trace_taken};
 use crate::mailbox::{
     AnyMailbox, Batch, EXIT, Incoming, Info, LEASED, MARKED, SUSPENDED, UNANSWERED, URGENT,
 };
@@ -195,6 +196,67 @@ impl<M: Send + 'static> Inbox<M> {
         next
     }
 
+    /// Like [`poll_next`](Self::poll_next), for a process that also waits for events of its own.
+    /// Returns an event, or `None` if `place` has an item. `poll_event` is only called while the
+    /// process may take a message.
+    #[doc(hidden)]
+    #[inline]
+    pub fn poll_beside_events<E>(
+        &mut self,
+        process: &Process<M>,
+        turns: &mut Turns,
+        place: &mut Option<Incoming<M>>,
+        poll_event: impl FnOnce(&mut Context<'_>) -> Poll<E>,
+        cx: &mut Context<'_>,
+    ) -> Poll<Option<E>> {
+        let mailbox = process.mailbox();
+        let header = mailbox.header();
+        if header.control_flags() != 0 {
+            let left = self.batch.len();
+            let urgent = ready!(poll_control(&process.header, &mailbox.as_any(), left, cx));
+            if let Some(urgent) = urgent {
+                trace(process, place.insert(Incoming::Info(urgent)));
+                return Poll::Ready(None);
+            }
+        }
+        if poll_time_slice(&mut self.time_slice, &process.header, cx).is_pending() {
+            turns.handle_pause();
+            return Poll::Pending;
+        }
+
+        let is_stop_queued = header.is_stop_queued();
+        let is_mailbox_first = turns.is_mailbox_first(is_stop_queued);
+        if is_mailbox_first {
+            // Events may spend none of tokio's budget, and a paused clock ends no time slice.
+            ready!(poll_proceed(cx)).made_progress();
+            turns.handle_mailbox(is_stop_queued);
+            if self.poll_item(process, place, cx).is_ready() {
+                return Poll::Ready(None);
+            }
+        }
+
+        if let Poll::Ready(event) = poll_event(cx) {
+            turns.handle_event(is_stop_queued);
+            process.note_kind(MessageKind::Event);
+            if header.is_traced() {
+                trace_event(process);
+            }
+            return Poll::Ready(Some(event));
+        }
+
+        if !is_mailbox_first {
+            // Without a budget, the events may only seem to be pending. They must keep their turn.
+            let coop = ready!(poll_proceed(cx));
+            turns.handle_mailbox(is_stop_queued);
+            if self.poll_item(process, place, cx).is_ready() {
+                coop.made_progress();
+                return Poll::Ready(None);
+            }
+        }
+        self.time_slice.end();
+        Poll::Pending
+    }
+
     /// Passes all queued items to `take`, unless the process is suspended or must exit. The next
     /// item wakes the task of `cx`.
     ///
@@ -320,6 +382,43 @@ impl<M: Send + 'static> Inbox<M> {
         if matches!(place, Some(Incoming::Message(_))) {
             return Poll::Ready(());
         }
+        self.poll_release(process, place, cx)
+    }
+
+    /// Like [`poll_queue`](Self::poll_queue), but never yields to other tasks.
+    fn poll_item(
+        &mut self,
+        process: &Process<M>,
+        place: &mut Option<Incoming<M>>,
+        cx: &Context<'_>,
+    ) -> Poll<()> {
+        let mailbox = process.mailbox();
+        if !self.batch.is_empty() {
+            *place = self.batch.pop_front();
+            mailbox.as_any().update_batch_len(self.batch.len());
+        } else if mailbox.header().is_still_empty(cx) {
+            return Poll::Pending;
+        } else {
+            ready!(mailbox.poll_recv(place, &mut self.batch, cx));
+        }
+
+        ready!(self.poll_release(process, place, cx));
+        if let Some(taken) = place {
+            trace(process, taken);
+        }
+        Poll::Ready(())
+    }
+
+    /// Frees the bytes that the item in `place` took in the mailbox. A call from a congested node
+    /// is first replaced with another item.
+    #[cfg_attr(not(debug_assertions), inline(always))]
+    fn poll_release(
+        &mut self,
+        process: &Process<M>,
+        place: &mut Option<Incoming<M>>,
+        cx: &Context<'_>,
+    ) -> Poll<()> {
+        let mailbox = process.mailbox();
         if let Some(taken) = place
             && taken.view().is_congested(cx.waker())
         {

@@ -8,7 +8,7 @@ use std::task::{Context, Poll, Waker};
 
 use pin_project_lite::pin_project;
 
-use super::failed_exit::silence;
+use super::failed_exit::{report_unawaited_start, silence};
 use super::finish::finish;
 use super::scope::{begin_time_slice, fail_all};
 use super::spawn::Phases;
@@ -83,6 +83,9 @@ where
 
 /// A [`ProcessTask`] with any body.
 pub(super) trait AnyTask: Future<Output = ()> + Send {
+    /// Returns `None` after the process has ended.
+    fn process(&self) -> Option<&Arc<dyn AnyProcess>>;
+
     fn is_starting(&self) -> bool;
 
     /// Polls the initialization before the task is spawned. Returns `Ready` if the process has
@@ -95,6 +98,10 @@ where
     I: Future<Output = Result<L, ExitReason>> + Send,
     L: Future<Output = ExitReason> + Send,
 {
+    fn process(&self) -> Option<&Arc<dyn AnyProcess>> {
+        self.process.as_ref()
+    }
+
     fn is_starting(&self) -> bool {
         self.body.is_starting()
     }
@@ -234,15 +241,24 @@ fn end(
     unanswered: Option<Vec<Unanswered>>,
     mut body: Pin<&mut dyn AnyBody>,
 ) {
-    if body.is_starting()
-        && let Some(parent) = process.parent()
-    {
-        // The initialization reports its failure to the parent itself. An exit signal would report
-        // the failure a second time.
-        process.node().unlink(process.pid(), parent);
-    }
-    if body.is_starting() && process.key().is_none() {
-        silence(&process);
+    let mailbox = process.mailbox();
+    match (body.is_starting(), mailbox.header.is_unawaited()) {
+        (false, false) => {}
+        (false, true) => mailbox.clear_unawaited(),
+        (true, false) => leave_report_to_starter(&process),
+        (true, true) => report_unawaited_start(&*process, &reason),
     }
     finish(process, reason, unanswered, &mut || body.as_mut().clear());
+}
+
+/// The initialization reports its failure to the starter itself. An exit signal or a log line would
+/// report the failure a second time.
+#[cold]
+fn leave_report_to_starter(process: &Arc<dyn AnyProcess>) {
+    if let Some(parent) = process.parent() {
+        process.node().unlink(process.pid(), parent);
+    }
+    if process.key().is_none() {
+        silence(process);
+    }
 }

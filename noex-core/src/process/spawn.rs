@@ -12,8 +12,8 @@
 //! - Until it first waits, `init` has the stack, the task id, the task-locals and the span of its
 //!   starter. So at most 8 starts are nested on one thread, and each uses one unit of tokio's
 //!   budget.
-//! - `init` runs in the task from the beginning if its starter is not on the node's runtime. A
-//!   process from `LocalNode::spawn` has no `init`.
+//! - `init` runs in the task from the beginning if its starter is not on the node's runtime, or does
+//!   not await it. A process from `LocalNode::spawn` has no `init`.
 
 use std::cell::Cell;
 use std::future::{Future, Pending};
@@ -27,7 +27,7 @@ use pin_project_lite::pin_project;
 use tokio::runtime::Handle;
 
 use super::run::{AnyTask, ProcessTask};
-use super::{AnyProcess, Process, Receiver, catch};
+use super::{AnyProcess, Launch, Process, Receiver, catch};
 use crate::exit::{ExitReason, Panic};
 use crate::id::{EncodedKey, Pid};
 use crate::inspect::ProcessType;
@@ -118,7 +118,7 @@ impl LocalNode {
         F: Future<Output = ExitReason> + Send + 'static,
         B: FnOnce(Receiver<M>) -> F,
     {
-        self.spawn_phases(options, |receiver| {
+        self.spawn_phases(options, None, |receiver| {
             let run = body(receiver);
             Phases::<NoStart<F>, F>::Run { run }
         })
@@ -162,7 +162,24 @@ impl LocalNode {
         L: Future<Output = ExitReason> + Send + 'static,
         B: FnOnce(Receiver<M>) -> I,
     {
-        self.spawn_phases(options, |receiver| {
+        self.spawn_with_launch(options, None, body)
+    }
+
+    /// Like [`spawn_with_init`](Self::spawn_with_init), but `launch` decides how the task begins.
+    #[doc(hidden)]
+    pub fn spawn_with_launch<M, I, L, B>(
+        &self,
+        options: SpawnOptions,
+        launch: Option<&mut Launch>,
+        body: B,
+    ) -> Arc<Process<M>>
+    where
+        M: Send + 'static,
+        I: Future<Output = Result<L, ExitReason>> + Send + 'static,
+        L: Future<Output = ExitReason> + Send + 'static,
+        B: FnOnce(Receiver<M>) -> I,
+    {
+        self.spawn_phases(options, launch, |receiver| {
             let start = body(receiver);
             Phases::Start { start }
         })
@@ -205,7 +222,12 @@ impl LocalNode {
             .is_some_and(|process| process.key().is_some())
     }
 
-    fn spawn_phases<M, I, L, B>(&self, options: SpawnOptions, body: B) -> Arc<Process<M>>
+    fn spawn_phases<M, I, L, B>(
+        &self,
+        options: SpawnOptions,
+        launch: Option<&mut Launch>,
+        body: B,
+    ) -> Arc<Process<M>>
     where
         M: Send + 'static,
         I: Future<Output = Result<L, ExitReason>> + Send + 'static,
@@ -215,7 +237,7 @@ impl LocalNode {
         let process = self.process_for(&options);
         let any = self.add_linked(Arc::clone(&process) as _, &options);
         match catch(|| body(Receiver::new(Arc::clone(&process)))) {
-            Ok(body) => self.run(Box::pin(ProcessTask::new(any, body))),
+            Ok(body) => self.run(Box::pin(ProcessTask::new(any, body)), launch),
             Err(panic) => self.end_unstarted(&*any, panic),
         }
         process
@@ -251,7 +273,14 @@ impl LocalNode {
     /// Polls the initialization once, if possible, and spawns the task unless the process has
     /// ended. The task is boxed, so that it can be polled before it is moved to the runtime.
     #[cfg_attr(not(debug_assertions), inline(always))]
-    fn run(&self, mut task: Pin<Box<dyn AnyTask>>) {
+    fn run(&self, mut task: Pin<Box<dyn AnyTask>>, launch: Option<&mut Launch>) {
+        if let Some(launch) = launch {
+            match launch.wrap(task) {
+                Some(wrapped) => task = wrapped,
+                None => return,
+            }
+        }
+
         // The process outlives the request that starts it, so it does not join that trace.
         if task.is_starting()
             && !self.test_control().is_killed()

@@ -15,6 +15,7 @@ mod lists;
 mod context;
 mod budget;
 mod span;
+mod process_span;
 mod current;
 mod propagator;
 mod step;
@@ -25,6 +26,8 @@ pub use budget::{BAGGAGE_QUEUED_MAX, BaggageBudget, BaggageCharge};
 pub use context::TraceContext;
 pub use current::outside;
 pub use parent::{TraceParent, TraceParentError, Traced};
+#[doc(hidden)]
+pub use process_span::ProcessSpan;
 pub use propagator::set_trace_propagator;
 pub use scope::{Handler, Scope};
 pub use scoped::{carrying, in_task, outside_if, within};

@@ -8,7 +8,7 @@ use tracing::field::{self, Empty};
 
 use super::propagator::Propagator;
 use super::span::GuardedSpan;
-use super::{Step, TraceContext, TraceParent, current};
+use super::{ProcessSpan, Step, TraceContext, TraceParent, current};
 use crate::effects;
 use crate::log::clip;
 use crate::process::{current_key, current_server};
@@ -57,13 +57,15 @@ impl Scope {
     /// if the trace has had too many steps.
     #[must_use]
     pub fn handler(sender: TraceContext, handler: Handler<'_>) -> Option<Self> {
-        // The span has no parent in `tracing`, which would keep the sender's span open.
-        Some(Self::begin(
-            sender.after(handler.step)?,
-            None,
-            Some(handler),
-            None,
-        ))
+        let trace = sender.after(handler.step)?;
+        // In `tracing`, the parent is the span of the server, whose fields then stay in the log. The
+        // sender's span would be kept open by a child. It is only the parent in an exported trace.
+        let outer = if is_exported_root(&trace) {
+            None
+        } else {
+            ProcessSpan::current().and_then(|span| span.id())
+        };
+        Some(Self::begin(trace, outer.as_ref(), Some(handler), None))
     }
 
     /// Begins the span of an HTTP request that this program answers.
@@ -145,9 +147,7 @@ impl Scope {
     }
 
     fn begin_request(trace: TraceContext, http: Option<HttpRequest<'_>>) -> Self {
-        // Within another span, a new trace would be exported as a part of that span's trace.
-        let is_root = trace.parent().is_none() && Propagator::get().is_some();
-        let outer = if is_root {
+        let outer = if is_exported_root(&trace) {
             None
         } else {
             GuardedSpan::current().id()
@@ -187,6 +187,11 @@ impl Scope {
         }
         Self { trace, span }
     }
+}
+
+/// Within another span, such a trace would be exported as a part of that span's trace.
+fn is_exported_root(trace: &TraceContext) -> bool {
+    trace.parent().is_none() && Propagator::get().is_some()
 }
 
 fn new_span(

@@ -20,6 +20,10 @@ impl GuardedSpan {
         Self(ask_subscriber(make).unwrap_or_else(Span::none))
     }
 
+    pub(super) const fn of(span: Span) -> Self {
+        Self(span)
+    }
+
     pub(super) const fn none() -> Self {
         Self(Span::none())
     }

@@ -7,7 +7,7 @@ use std::thread;
 use crossbeam_channel::{Receiver, Sender, bounded};
 use noex_core::mailbox::Info;
 use noex_core::process::{DroppedReplies, run_as};
-use noex_core::trace::Scope;
+use noex_core::trace::{ProcessSpan, Scope};
 use noex_core::{ExitReason, LocalNode, Panic, Pid, ReplyTo, report};
 use tokio::sync::oneshot;
 
@@ -57,10 +57,11 @@ pub(super) fn start<B: BlockingServer>(
     let node = cx.node().clone();
     let pid = cx.pid();
     let (progress, watched) = Progress::new();
+    let span = ProcessSpan::current();
     // A panic on this thread ends the server.
     let thread = thread::Builder::new().name(format!("noex {pid}"));
     // The thread is not joined: it can still be in a callback after its process was killed.
-    match thread.spawn(move || work(&jobs, cx, progress)) {
+    match thread.spawn(move || work(&jobs, cx, span.as_ref(), progress)) {
         Ok(_detached) => Ok((tx, AwaitedThread::new(node, pid, watched))),
         Err(error) => Err(ExitReason::error(format_args!(
             "can't start a thread: {error}"
@@ -71,6 +72,7 @@ pub(super) fn start<B: BlockingServer>(
 fn work<B: BlockingServer>(
     jobs: &Receiver<QueuedJob<B>>,
     mut cx: BlockingContext<B>,
+    span: Option<&ProcessSpan>,
     progress: Progress,
 ) {
     let node = cx.node().clone();
@@ -78,10 +80,12 @@ fn work<B: BlockingServer>(
     let _runtime = enter_runtime(&node);
     let mut state = None;
     while let Ok(QueuedJob { job, scope, done }) = jobs.recv() {
+        let in_span = span.map(ProcessSpan::enter);
         let (flow, dropped) = run_as(&node, pid, || match scope {
             Some(scope) => scope.enter(|| perform(&mut state, job, &mut cx)),
             None => perform(&mut state, job, &mut cx),
         });
+        drop(in_span);
         let has_panicked = flow.is_err();
         // Ignore the error: sending only fails if the process was killed.
         drop(done.send(JobResult { flow, dropped }));

@@ -1,6 +1,6 @@
 //! Sends the request of a queued call. Like a cast, it is queued or refused immediately.
 
-use std::task::Waker;
+use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
 use noex_core::call::{CallEdge, CallGuard};
@@ -157,7 +157,13 @@ fn next_address<S: GenServer>(
     {
         return Ok(Address::Local(successor));
     }
-    Err(CallError::NoProcess)
+    match process
+        .mailbox()
+        .poll_refusal(&Context::from_waker(Waker::noop()))
+    {
+        Poll::Ready(error) => Err(error),
+        Poll::Pending => Err(CallError::NoProcess),
+    }
 }
 
 fn into_call<S: GenServer>(request: Request<S>) -> (S::Call, CallGuard) {

@@ -78,7 +78,10 @@ impl<S: GenServer> AnyUnqueued for Unqueued<S> {
                 self.claim = claim.or_else(|| Some(self.process.mailbox().claim_room()));
                 (request, Poll::Pending)
             }
-            Err(PushError::Closed(request)) => (request, Poll::Ready(Err(CallError::NoProcess))),
+            Err(PushError::Closed(request)) => match self.process.mailbox().poll_refusal(cx) {
+                Poll::Ready(error) => (request, Poll::Ready(Err(error))),
+                Poll::Pending => (request, Poll::Pending),
+            },
         };
         let guard = request.guard();
         *self.request.get_mut() = Some(request);

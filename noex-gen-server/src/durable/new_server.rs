@@ -15,6 +15,7 @@ use crate::context::pending_work::PendingWork;
 use crate::hosting::server_process::ServerProcess;
 use crate::hosting::start_watch::NotStarted;
 use crate::lifecycle::ending::{ExitHook, Interrupt};
+use crate::run::events::NoEvents;
 use crate::run::server_loop::{ServerLoop, run_loop};
 use crate::run::storage::{Boxed, Handlers, Held, InitArgs, Inline, by_size};
 use crate::versions::{EncodedState, Loaded, Storable};
@@ -140,7 +141,7 @@ fn run_with<S: GenServer, O: ExitHook, P: Held<S>, H: Handlers<S>>(
     server: ServerLoop<S, O>,
     state: Box<S>,
 ) -> Running {
-    Box::pin(run_loop::<S, O, P, H>(server, P::from_box(state)))
+    Box::pin(run_loop::<S, O, P, H, NoEvents>(server, P::from_box(state)))
 }
 
 impl<S: GenServer> NewNamedServer for ServerLoop<S> {

@@ -2,11 +2,12 @@
 
 use std::future::{poll_fn, ready};
 use std::sync::Arc;
+use std::task::{self, Poll, Waker};
 use std::time::Duration;
 
 use noex_core::effects::Effects;
 use noex_core::process::{DroppedReplies, Receiver};
-use noex_core::{ExitReason, NodeLocal, Pid, ReplyTo, effects};
+use noex_core::{ExitReason, LocalNode, NameError, NodeLocal, Pid, ReplyTo, effects};
 use tokio::time::timeout;
 
 use super::durability::Installed;
@@ -41,6 +42,7 @@ pub(crate) fn serve_named<S: GenServer>(
         names,
         ready,
     }: StartArgs<S>,
+    is_awaited: bool,
 ) -> Starting {
     let args = erase_args(args);
     Accepted::<S>::register_all();
@@ -55,7 +57,7 @@ pub(crate) fn serve_named<S: GenServer>(
         }
         seat.occupy(&server.cx);
     }
-    start_named(server, args, names, host, ready)
+    start_named(server, args, names, host, ready, is_awaited)
 }
 
 /// Starts an entity. `args` runs in its process.
@@ -78,19 +80,35 @@ fn start_named(
     names: Vec<Box<dyn Name>>,
     host: Option<Pid>,
     ready: ReplyTo<Result<(), FailedStart>>,
+    is_awaited: bool,
 ) -> Starting {
     let location = locate(&names, host);
-    let registration = register(server.context(), location.as_ref(), names);
+    let mut registration = register(server.context(), location.as_ref(), names);
+    if !is_awaited {
+        // The starter only sees the errors that are reported before this function returns.
+        match poll_once(server.context().node(), &mut registration) {
+            Poll::Ready(Registration::Refused(error, name)) => {
+                report_refusal(ready, &error, name, server.context().pid());
+                return Box::pin(async move {
+                    drop((server, args));
+                    Err(ExitReason::Normal)
+                });
+            }
+            Poll::Ready(outcome) => registration = Box::pin(std::future::ready(outcome)),
+            Poll::Pending => {}
+        }
+    }
 
     Box::pin(async move {
         let started: Result<Running, ExitReason> = match (registration.await, location) {
             (Registration::Refused(error, name), _) => {
-                let refused = (
-                    StartError::of_name(&error, server.context().pid()),
-                    Some(name),
-                );
-                effects::immediately(|| ready.send(Err(NodeLocal(Box::new(refused)))));
-                return Err(ExitReason::Normal);
+                let error = report_refusal(ready, &error, name, server.context().pid());
+                let reason = if is_awaited {
+                    ExitReason::Normal
+                } else {
+                    error.into()
+                };
+                return Err(reason);
             }
             (Registration::Barred(_), _) if server.context().has_parent() => {
                 drop(args);
@@ -118,6 +136,30 @@ fn start_named(
         }
         started
     })
+}
+
+fn poll_once(
+    node: &LocalNode,
+    registration: &mut BoxFuture<'static, Registration>,
+) -> Poll<Registration> {
+    let _runtime = node.runtime().enter();
+    let _node = node.enter();
+    // The task of the server polls it again, with its own waker.
+    let mut cx = task::Context::from_waker(Waker::noop());
+    effects::immediately(|| registration.as_mut().poll(&mut cx))
+}
+
+/// Tells the starter that `name` could not be registered, and returns the error.
+fn report_refusal(
+    ready: ReplyTo<Result<(), FailedStart>>,
+    error: &NameError,
+    name: Box<dyn Name>,
+    pid: Pid,
+) -> StartError {
+    let error = StartError::of_name(error, pid);
+    let refused = NodeLocal(Box::new((error.clone(), Some(name))));
+    effects::immediately(|| ready.send(Err(refused)));
+    error
 }
 
 /// Returns the location of a named server, if one of its names can be the key of its state.

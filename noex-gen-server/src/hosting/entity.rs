@@ -20,6 +20,7 @@ pub use crate::hosting::server_process::{Queued, ServerProcess};
 use crate::hosting::start_watch::{NotStarted, watch};
 use crate::inspect::process_type;
 use crate::lifecycle::ending::{ExitHook, Phase};
+use crate::run::events::NoEvents;
 pub use crate::run::request::{protocol_id, protocol_of};
 use crate::run::server_loop::{ServerLoop, run_loop};
 use crate::run::storage::{Boxed, Handlers, Held, InitArgs, Inline, by_size};
@@ -44,6 +45,13 @@ pub fn create<S: GenServer>(
     key: EncodedKey,
     mailbox_capacity: NonZeroUsize,
 ) -> Unstarted<Request<S>> {
+    const {
+        assert!(
+            S::OWN_EVENTS.is_none(),
+            "an entity can't have `OWN_EVENTS`, because it stops when it is idle, and no event would \
+             start it again: use `cx.attach`, or wait for the events in a plain server that it owns"
+        );
+    }
     let mut options = SpawnOptions::default()
         .link(host)
         .capacity(mailbox_capacity);
@@ -119,7 +127,7 @@ fn start_with<S, O, A, P, H>(
             };
 
             match state {
-                Ok(state) => Ok(run_loop::<S, O, P, H>(server, state)),
+                Ok(state) => Ok(run_loop::<S, O, P, H, NoEvents>(server, state)),
                 Err(not_started) => Err(server.give_up(not_started)),
             }
         })

@@ -11,9 +11,10 @@ use std::time::Duration;
 use noex_core::call::{ProcessWait, ReplyFuture};
 use noex_core::mailbox::Overflow;
 use noex_core::node::Ended;
-use noex_core::process::{KeptMailbox, Process, SpawnOptions, current_pid};
+use noex_core::process::{KeptMailbox, Launch, Process, SpawnOptions, current_pid};
 use noex_core::{CallError, ExitReason, LocalNode, NameError, NodeLocal, Pid, ReplyTo};
 use tokio::task::coop::poll_proceed;
+use tracing::Span;
 
 use crate::inspect::process_type;
 use crate::lifecycle::ending::Seat;
@@ -95,7 +96,7 @@ impl Name for &'static str {
 }
 
 /// A future that starts a server and waits for its `init` to finish. Created by
-/// [`GenServer::start`].
+/// [`GenServer::start`]. To start the server without waiting, call [`spawn`](Self::spawn).
 ///
 /// # Errors
 /// Returns [`StartError`] if the server did not start. In that case, the server's process has
@@ -116,6 +117,8 @@ struct Starter {
     options: Option<StartOptions>,
     /// `None` for most servers, and after the owner has got the process.
     ownership: Option<Box<Ownership>>,
+    /// `None` unless the server has a span, or its start is not awaited.
+    launch: Option<Box<Launch>>,
     starting: Option<Starting>,
     failed: Option<(StartError, Ended)>,
     refused_name: Option<(LocalNode, Box<dyn Name>)>,
@@ -466,6 +469,78 @@ impl<S: GenServer> Start<S> {
         self
     }
 
+    /// Runs all callbacks of the server in `span`, from `init` to `terminate`. In contrast,
+    /// `instrument` on this future only covers the beginning of `init`.
+    ///
+    /// The handler of a traced message runs in a `request` span, which is then a child of `span`.
+    /// An exported trace still shows that handler below its caller. Tasks from
+    /// [`Context::spawn`](crate::Context::spawn) don't run in `span`.
+    ///
+    /// # Examples
+    /// ```
+    /// use noex::prelude::*;
+    ///
+    /// # #[tokio::main(flavor = "current_thread")]
+    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    /// # let _node = Node::start_local().await;
+    /// let span = tracing::info_span!("session", user = "ann");
+    /// let session = Agent::start(|| 0_u32).span(span).await?;
+    /// Agent::cast(&session, |_| tracing::info!("this line has the field `user`"))?;
+    /// # Ok(())
+    /// # }
+    /// ```
+    pub fn span(mut self, span: Span) -> Self {
+        self.starter.launch.get_or_insert_default().set_span(span);
+        self
+    }
+
+    /// Starts the server without waiting for its `init`, and returns its reference immediately.
+    /// Messages wait in the mailbox until `init` has finished. `init` always runs on the node's
+    /// runtime, and never within this method.
+    ///
+    /// If `init` fails or exceeds its [`timeout`](Self::timeout), the server exits with that reason,
+    /// which is logged. Calls through the reference then fail with [`CallError::Exited`],
+    /// [`ended`](ServerRef::ended) returns the reason, and linked processes get an exit signal.
+    ///
+    /// # Errors
+    /// Returns the errors that are known before `init`: there is no node, a name is taken or
+    /// invalid, or the [owner](Self::owned_by) has exited.
+    ///
+    /// # Panics
+    /// If this future has already been polled.
+    ///
+    /// # Examples
+    /// ```
+    /// use noex::prelude::*;
+    ///
+    /// struct Statistics(ServerRef<Agent<u64>>);
+    ///
+    /// impl Statistics {
+    ///     fn new() -> Result<Self, StartError> {
+    ///         Ok(Self(Agent::start(|| 42).name("statistics").spawn()?))
+    ///     }
+    /// }
+    ///
+    /// # #[tokio::main(flavor = "current_thread")]
+    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    /// # let _node = Node::start_local().await;
+    /// let statistics = Statistics::new()?;
+    /// assert_eq!(Agent::get(&statistics.0, |count| *count).await?, 42);
+    /// # Ok(())
+    /// # }
+    /// ```
+    pub fn spawn(mut self) -> Result<ServerRef<S>, StartError> {
+        let args = self
+            .args
+            .take()
+            .expect("a start can't be spawned after it was polled");
+        let timeout = self.starter.defer();
+        self.create_process(args)?;
+        self.starter.run_unawaited(timeout)?;
+        let process = self.process.take().expect("it was created");
+        Ok(ServerRef::local(process))
+    }
+
     /// If the start failed because a name could not be registered, returns that name and the node
     /// that refused it.
     #[doc(hidden)]
@@ -499,7 +574,7 @@ impl<S: GenServer> Start<S> {
     }
 
     /// Spawns the process, which reports the result of `init` to the starter.
-    fn spawn(&mut self, args: InitArgs<S::Args>) -> Result<(), StartError> {
+    fn create_process(&mut self, args: InitArgs<S::Args>) -> Result<(), StartError> {
         let mut spawn = self.starter.prepare()?;
         spawn.options.process_type = process_type::<S>();
         let args = StartArgs {
@@ -509,7 +584,8 @@ impl<S: GenServer> Start<S> {
             ready: spawn.reply_to,
         };
         let node = spawn.node;
-        let process = spawn_server(&node, spawn.options, args);
+        let launch = self.starter.launch.as_deref_mut();
+        let process = spawn_server(&node, spawn.options, launch, args);
 
         self.starter.starting = Some(Starting {
             node,
@@ -531,7 +607,7 @@ impl<S: GenServer> Future for Start<S> {
         let this = self.get_mut();
         ready!(this.starter.poll_turn(cx));
         if let Some(args) = this.args.take()
-            && let Err(error) = this.spawn(args)
+            && let Err(error) = this.create_process(args)
         {
             return Poll::Ready(Err(error));
         }
@@ -579,6 +655,7 @@ impl Starter {
         Self {
             options: Some(options),
             ownership: None,
+            launch: None,
             starting: None,
             failed: None,
             refused_name: None,
@@ -663,6 +740,35 @@ impl Starter {
         }
         let error = self.failed.take().map(|(error, _)| error);
         Poll::Ready(Err(error.unwrap_or(StartError::NoNode)))
+    }
+
+    /// Keeps the process from running when it is created. Returns the timeout of its `init`, which
+    /// the process then enforces itself.
+    fn defer(&mut self) -> Duration {
+        self.launch.get_or_insert_default().defer();
+        match &mut self.options {
+            Some(options) => std::mem::replace(&mut options.timeout, Duration::MAX),
+            None => Duration::MAX,
+        }
+    }
+
+    /// Lets a deferred process run. After an error, the process ends when its launch is dropped.
+    fn run_unawaited(&mut self, timeout: Duration) -> Result<(), StartError> {
+        let launch = self.launch.take().expect("the start is deferred");
+        let mut starting = self.starting.take().expect("the process was created");
+
+        // `init` has not begun, so the only possible result is a name that was refused.
+        let mut cx = Context::from_waker(Waker::noop());
+        if let Poll::Ready(Ok(Err(NodeLocal(failed)))) = Pin::new(&mut starting.ready).poll(&mut cx)
+        {
+            let (error, _name) = *failed;
+            return Err(error);
+        }
+        if let Some(ownership) = self.ownership.take() {
+            ownership.establish(&starting.node, starting.pid)?;
+        }
+        launch.run_unawaited(&starting.node, timeout, || StartError::Timeout.into());
+        Ok(())
     }
 
     #[cold]

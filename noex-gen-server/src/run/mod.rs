@@ -1,6 +1,7 @@
 //! The message loop: how a server takes a message, and which of its handlers runs.
 
 pub(crate) mod server_loop;
+pub(crate) mod events;
 pub(crate) mod storage;
 pub(crate) mod request;
 mod action;

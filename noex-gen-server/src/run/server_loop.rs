@@ -11,8 +11,8 @@ use noex_core::explorer::{self, Callback};
 use noex_core::inspect::MessageKind;
 use noex_core::mailbox::Incoming;
 use noex_core::process::{
-    Contained, DroppedReplies, Inbox, Process, Receiver, SpawnOptions, catch, catch_future,
-    note_stop,
+    Contained, DroppedReplies, Inbox, Launch, Process, Receiver, SpawnOptions, catch, catch_future,
+    note_failed_init, note_stop,
 };
 use noex_core::{ExitReason, LocalNode, NodeLocal, Panic, Pid, effects, server_name};
 use pin_project_lite::pin_project;
@@ -28,6 +28,7 @@ use crate::lifecycle::ending::{Cause, Ending, ExitHook, Seat, Stateless};
 use crate::lifecycle::start::FailedStart;
 use crate::run::action::{Action, admit, into_action};
 use crate::run::admission::{Admission, refuse_local};
+use crate::run::events::{Events, NoEvents};
 use crate::run::explorer_hooks::announce_refused_start;
 use crate::run::storage::{Boxed, Handlers, Held, InitArgs, Inline, by_size};
 use crate::run::traced::Work;
@@ -46,45 +47,61 @@ pub(crate) struct StartArgs<S: GenServer> {
 pub(crate) fn spawn_server<S: GenServer>(
     node: &LocalNode,
     options: SpawnOptions,
+    launch: Option<&mut Launch>,
     args: StartArgs<S>,
 ) -> Arc<Process<Request<S>>> {
     let spawn: Spawn<S> = const {
-        if is_durable::<S>() {
+        if let Some(events) = S::OWN_EVENTS {
+            events.spawn
+        } else if is_durable::<S>() {
             spawn_durable::<S>
         } else {
-            by_size::<S, Spawn<S>>(
-                spawn_plain::<S, S, Inline>,
-                spawn_plain::<S, Box<S>, Inline>,
-                spawn_plain::<S, Box<S>, Boxed>,
-            )
+            plain_spawn::<S, NoEvents>()
         }
     };
-    spawn(node, options, args)
+    spawn(node, options, launch, args)
 }
 
-type Spawn<S> = fn(&LocalNode, SpawnOptions, StartArgs<S>) -> Arc<Process<Request<S>>>;
+pub(crate) type Spawn<S> =
+    fn(&LocalNode, SpawnOptions, Option<&mut Launch>, StartArgs<S>) -> Arc<Process<Request<S>>>;
+
+/// Selects the function that spawns a server that is not durable. Call it in a `const` block.
+pub(super) const fn plain_spawn<S: GenServer, E: Events<S>>() -> Spawn<S> {
+    by_size::<S, Spawn<S>>(
+        spawn_plain::<S, S, Inline, E>,
+        spawn_plain::<S, Box<S>, Inline, E>,
+        spawn_plain::<S, Box<S>, Boxed, E>,
+    )
+}
 
 fn spawn_durable<S: GenServer>(
     node: &LocalNode,
     options: SpawnOptions,
+    launch: Option<&mut Launch>,
     args: StartArgs<S>,
 ) -> Arc<Process<Request<S>>> {
-    node.spawn_with_init(options, |receiver| serve_named(receiver, args))
+    let is_awaited = !matches!(&launch, Some(launch) if launch.is_deferred());
+    node.spawn_with_launch(options, launch, |receiver| {
+        serve_named(receiver, args, is_awaited)
+    })
 }
 
 #[cfg_attr(not(debug_assertions), inline(always))]
-fn spawn_plain<S: GenServer, P: Held<S>, H: Handlers<S>>(
+fn spawn_plain<S: GenServer, P: Held<S>, H: Handlers<S>, E: Events<S>>(
     node: &LocalNode,
     options: SpawnOptions,
+    launch: Option<&mut Launch>,
     args: StartArgs<S>,
 ) -> Arc<Process<Request<S>>> {
-    node.spawn_with_init(options, |receiver| serve::<S, P, H>(receiver, args))
+    node.spawn_with_launch(options, launch, |receiver| {
+        serve::<S, P, H, E>(receiver, args)
+    })
 }
 
 /// Registers the names of a server, and returns the future that runs `init`. The output of this
 /// future is another future, which runs the message loop. They are separate, so that the memory for
 /// `init` can be freed when it has finished.
-fn serve<S: GenServer, P: Held<S>, H: Handlers<S>>(
+fn serve<S: GenServer, P: Held<S>, H: Handlers<S>, E: Events<S>>(
     receiver: Receiver<Request<S>>,
     start_args: StartArgs<S>,
 ) -> impl Future<Output = Result<impl Future<Output = ExitReason> + Send, ExitReason>> + Send {
@@ -132,7 +149,7 @@ fn serve<S: GenServer, P: Held<S>, H: Handlers<S>>(
         match state {
             Ok(state) => {
                 ready.send(Ok(()));
-                Ok(run_loop::<S, (), P, H>(server, state))
+                Ok(run_loop::<S, (), P, H, E>(server, state))
             }
             Err(reason) => Err(report_failed_init(ready, reason)),
         }
@@ -142,7 +159,7 @@ fn serve<S: GenServer, P: Held<S>, H: Handlers<S>>(
 /// Everything that the message loop needs, except for the server's state.
 pub(crate) struct ServerLoop<S: GenServer, O: ExitHook = ()> {
     pub(crate) cx: Context<S>,
-    inbox: Inbox<Request<S>>,
+    pub(super) inbox: Inbox<Request<S>>,
     pub(crate) hook: O,
 }
 
@@ -296,10 +313,13 @@ impl<S: GenServer, O: ExitHook> ServerLoop<S, O> {
         self.cx.keeper().poll_room(waker)
     }
 
-    // This is a method so that the closure in `run_loop` captures one reference and no message.
+    // This is a method so that the closure of `NoEvents` captures one reference and no message.
     // The closure is stored for as long as the server waits.
     #[cfg_attr(not(debug_assertions), inline(always))]
-    fn poll_next(&mut self, waker: &mut task::Context<'_>) -> Poll<Option<Incoming<Request<S>>>> {
+    pub(super) fn poll_next(
+        &mut self,
+        waker: &mut task::Context<'_>,
+    ) -> Poll<Option<Incoming<Request<S>>>> {
         if const { is_durable::<S>() } {
             task::ready!(self.poll_room(waker));
             let queued_ids = || enveloped::queued_ids(self.cx.process(), &self.inbox);
@@ -326,12 +346,13 @@ impl<S: GenServer, O: ExitHook> ServerLoop<S, O> {
 
 /// Returns the future that runs a server after `init`: it handles one message after the other, then
 /// runs `terminate`. This is not an async function, which would store its arguments twice.
-pub(crate) fn run_loop<S: GenServer, O: ExitHook, P: Held<S>, H: Handlers<S>>(
+pub(crate) fn run_loop<S: GenServer, O: ExitHook, P: Held<S>, H: Handlers<S>, E: Events<S>>(
     mut server: ServerLoop<S, O>,
     state: P,
 ) -> impl Future<Output = ExitReason> + Send {
     let mut held = Contained::new(state);
     async move {
+        let mut events = E::new();
         let reason = loop {
             if const { !is_durable::<S>() } {
                 server.cx.announce_end();
@@ -361,9 +382,17 @@ pub(crate) fn run_loop<S: GenServer, O: ExitHook, P: Held<S>, H: Handlers<S>>(
                     },
                 }
             } else {
+                let next = events.next_message(P::state(&mut held), &mut server).await;
+                if const { E::EXIST } && next.is_none() {
+                    match events.take_end() {
+                        None => continue,
+                        Some(Ok(reason)) => break Box::new(reason),
+                        Some(Err(panic)) => return server.fail(held, ExitReason::Panic(panic)),
+                    }
+                }
+
                 // Plain calls and casts don't pass through `into_action`, which would double the cost
                 // of their dispatch.
-                let next = poll_fn(|waker| server.poll_next(waker)).await;
                 let cx = &mut server.cx;
                 match next {
                     Some(Incoming::Message(Request::Cast(cast))) => {
@@ -480,6 +509,7 @@ fn register(
 /// Tells the starter that `init` has failed, and returns the `reason`.
 #[cold]
 fn report_failed_init(ready: ReplyTo<Result<(), FailedStart>>, reason: ExitReason) -> ExitReason {
+    note_failed_init(&reason);
     let error = StartError::Init(reason.clone());
     ready.send(Err(NodeLocal(Box::new((error, None)))));
     reason

@@ -16,7 +16,7 @@ use noex_core::mailbox::Info;
 use noex_core::process::Contained;
 use tokio::task::yield_now;
 
-use crate::{Context, Flow, GenServer};
+use crate::{Context, Flow, GenServer, HasEvents};
 
 /// The size in bytes above which a value is boxed. An optimized build makes fewer copies.
 const INLINE_SIZE_MAX: usize = if cfg!(debug_assertions) {
@@ -52,6 +52,15 @@ pub(crate) const fn by_size<S: GenServer, F: Copy>(
     } else {
         small
     }
+}
+
+/// Returns `true` if the futures of the server's own events must be [`Boxed`].
+pub(crate) const fn has_large_events<S: HasEvents<E>, E>() -> bool {
+    is_large_next(<S as HasEvents<E>>::next_event) || is_large(<S as HasEvents<E>>::handle_event)
+}
+
+const fn is_large_next<S, F>(_next_event: fn(S) -> F) -> bool {
+    size_of::<F>() > INLINE_SIZE_MAX
 }
 
 const fn is_large<S, M, C, F>(_callback: fn(S, M, C) -> F) -> bool {
@@ -194,6 +203,11 @@ pub(crate) trait Handlers<S: GenServer>: 'static {
         reason: &ExitReason,
         cx: &mut Context<S>,
     ) -> impl Future<Output = ()> + Send;
+
+    /// Does the same for the future of any other callback.
+    fn place<F: Future + Send>(
+        create: impl FnOnce() -> F,
+    ) -> impl Future<Output = F::Output> + Send;
 }
 
 /// The futures are part of the message loop, so a message needs no allocation.
@@ -243,6 +257,13 @@ impl<S: GenServer> Handlers<S> for Inline {
     ) -> impl Future<Output = ()> + Send {
         state.terminate(reason, cx)
     }
+
+    #[cfg_attr(not(debug_assertions), inline(always))]
+    fn place<F: Future + Send>(
+        create: impl FnOnce() -> F,
+    ) -> impl Future<Output = F::Output> + Send {
+        create()
+    }
 }
 
 impl<S: GenServer> Handlers<S> for Boxed {
@@ -280,6 +301,12 @@ impl<S: GenServer> Handlers<S> for Boxed {
         cx: &mut Context<S>,
     ) -> impl Future<Output = ()> + Send {
         Box::pin(state.terminate(reason, cx))
+    }
+
+    fn place<F: Future + Send>(
+        create: impl FnOnce() -> F,
+    ) -> impl Future<Output = F::Output> + Send {
+        Box::pin(create())
     }
 }
 

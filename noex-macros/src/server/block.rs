@@ -8,6 +8,7 @@ use syn::{
 };
 
 use super::arguments::Arguments;
+use super::events::Events;
 use super::handler::{Handler, Kind};
 use super::history::History;
 use super::init::Init;
@@ -36,6 +37,7 @@ pub(crate) struct Server {
     pub(crate) jobs: Vec<JobFunction>,
     pub(crate) init: Init,
     pub(crate) handlers: Vec<Handler>,
+    pub(crate) events: Option<Events>,
     /// Whether the enum of continuations is generated.
     pub(crate) has_continues: bool,
 }
@@ -78,6 +80,10 @@ impl Server {
             }
         }
         reject_duplicates(&handlers, &mut errors);
+        let events = Events::read(&arguments, block);
+        if let Err(error) = &events {
+            errors.push(error.clone());
+        }
         // The cast may be among the handlers that have errors.
         if errors.is_empty() {
             jobs::check_then(&jobs, &handlers, &mut errors);
@@ -98,6 +104,7 @@ impl Server {
             jobs,
             init: init?,
             handlers,
+            events: events?,
             has_continues: has_continues(block),
         })
     }

@@ -35,6 +35,7 @@ pub(crate) fn expand(server: &Server) -> TokenStream {
         cast_name(server),
         mutating_calls(server),
         connect_call(server).unwrap_or_default(),
+        super::events::constant(server).unwrap_or_default(),
         super::entity::key_codec(server),
         super::casts::has_casts(server),
         super::casts::message_timeout(server),
@@ -280,7 +281,7 @@ fn arm(server: &Server, handler: &Handler) -> TokenStream {
 
 /// Generates the call of the handler with `inputs`. If its future is not `Send`, the compiler
 /// reports that at the name of the handler.
-fn handled(handler: &Handler, inputs: &[Ident]) -> TokenStream {
+pub(super) fn handled(handler: &Handler, inputs: &[Ident]) -> TokenStream {
     let cx = local("cx");
     let name = &handler.name;
     let inputs = handler.parameters(inputs);
@@ -299,7 +300,7 @@ fn handled(handler: &Handler, inputs: &[Ident]) -> TokenStream {
 }
 
 /// Generates the call of the handler, with a `Flow` as its result.
-fn flow_of(handler: &Handler, handled: &TokenStream) -> TokenStream {
+pub(super) fn flow_of(handler: &Handler, handled: &TokenStream) -> TokenStream {
     match &handler.outcome {
         Outcome::Flow
         | Outcome::DeferredReply {

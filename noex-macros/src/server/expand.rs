@@ -8,7 +8,7 @@ use super::arguments::Arguments;
 use super::block::Server;
 use super::handler::Kind;
 use super::{
-    blocking, casts, client, connections, dispatch, entity, flow, history, jobs, messages,
+    blocking, casts, client, connections, dispatch, entity, events, flow, history, jobs, messages,
     migration, registration, stub, waiting_casts,
 };
 
@@ -36,6 +36,7 @@ pub(crate) fn expand(arguments: &TokenStream, item: &TokenStream) -> TokenStream
                 blocking::adapt_contexts(&mut block);
             }
             let dispatch = dispatch::expand(&server);
+            let events = events::expand(&server);
             let casts = casts::expand(&server);
             // Each protocol has a macro of the same name, which generates `impl Accepts` for this
             // server.
@@ -50,8 +51,8 @@ pub(crate) fn expand(arguments: &TokenStream, item: &TokenStream) -> TokenStream
             let jobs = jobs::expand(&server);
 
             quote! {
-                #flow #messages #dispatch #client #casts #entity #history #jobs #registration
-                #(#carriers)*
+                #flow #messages #dispatch #events #client #casts #entity #history #jobs
+                #registration #(#carriers)*
             }
         }
         Err(errors) => stub::expand(errors, arguments, &block),
@@ -87,6 +88,7 @@ fn impl_block(item: TokenStream) -> syn::Result<ItemImpl> {
 /// signature, because the macro determines it.
 fn without_markers(mut block: ItemImpl) -> ItemImpl {
     let original = block.clone();
+    let event_handlers = events::handler_names(&block);
     for item in &mut block.items {
         let ImplItem::Fn(function) = item else {
             continue;
@@ -97,6 +99,7 @@ fn without_markers(mut block: ItemImpl) -> ItemImpl {
             Kind::of(attr).is_some()
                 || migration::is_marker(attr)
                 || history::is_marker(attr)
+                || events::is_marker(attr)
                 || jobs::is_marker(attr, &signature, &original)
         };
         let marked = function.attrs.iter().any(is_marker);
@@ -105,7 +108,8 @@ fn without_markers(mut block: ItemImpl) -> ItemImpl {
             super::serde_attributes::remove(&mut function.attrs, &mut function.sig);
         }
 
-        if marked || function.sig.ident == "init" {
+        let name = &function.sig.ident;
+        if marked || name == "init" || event_handlers.contains(name) {
             function.attrs.push(parse_quote! {
                 #[allow(
                     clippy::needless_pass_by_ref_mut, clippy::needless_pass_by_value,

@@ -8,6 +8,7 @@
 //!                                                trait CounterClient          client
 //!                                                impl HasWaitingCasts         waiting_casts
 //!                                                impl HasConnections          connections
+//!                                                impl HasEvents for Counter   events
 //!                                                impl Durable for Counter     casts
 //!                                                impl HasJobs for Counter     jobs
 //! ```
@@ -18,6 +19,7 @@ pub(crate) mod block;
 mod init;
 pub(crate) mod migration;
 pub(crate) mod history;
+pub(crate) mod events;
 pub(crate) mod handler;
 pub(crate) mod serde_attributes;
 pub(crate) mod outcome;

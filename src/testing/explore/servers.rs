@@ -90,6 +90,7 @@ impl Handler {
             }
             Callback::Info(_) => return Self::named("info"),
             Callback::Init | Callback::Resume => return Self::named("init"),
+            Callback::Event => return Self::named("event"),
             Callback::Continue => return Self::named("continue"),
             Callback::Terminate => return Self::named("terminate"),
         };

@@ -256,8 +256,13 @@ impl Check<'_> {
         self.node.deadlock_reports().publish(deadlock);
     }
 
+    /// Returns `None` if the caller has ended, or is not blocked by its call.
     fn describe(&self, caller: usize) -> Option<DeadlockedProcess> {
-        Some(DeadlockedProcess::of(&*self.process(caller)?))
+        let process = self.process(caller)?;
+        if process.is_waiting_for_events() {
+            return None;
+        }
+        Some(DeadlockedProcess::of(&*process))
     }
 
     fn is_starting(&self, caller: usize) -> bool {

@@ -1,0 +1,124 @@
+//! `HasEvents`: a server that waits for events in its own state, beside its mailbox.
+
+use std::fmt;
+
+use crate::run::events::spawn_with_events;
+use crate::run::server_loop::Spawn;
+use crate::{Context, Flow, GenServer};
+
+/// A server that waits for events of type `E` in its own state, such as the bytes of a socket or
+/// the results of a `JoinSet`, while it keeps handling messages.
+///
+/// With `#[noex::server]`, mark a method with `#[next(then = handler)]` instead. By hand, implement
+/// this trait, and turn it on with [`GenServer::OWN_EVENTS`].
+///
+/// Events come before queued messages, but neither can starve the other: a message is handled after
+/// at most 32 events, and after each event whose handler had to wait. Once the server is asked to
+/// stop, it gets at most one more event. See "Wait for events in a server's own state" in
+/// `noex::guide`.
+///
+/// # Examples
+/// ```
+/// use noex::gen_server::{HasEvents, OwnEvents};
+/// use noex::prelude::*;
+/// use tokio::sync::mpsc;
+///
+/// struct Total {
+///     numbers: mpsc::Receiver<u64>,
+///     sum: u64,
+/// }
+///
+/// impl GenServer for Total {
+///     type Args = mpsc::Receiver<u64>;
+///     type Call = ReplyTo<u64>;
+///     type Cast = ();
+///
+///     const OWN_EVENTS: Option<OwnEvents<Self>> = Some(OwnEvents::of::<Option<u64>>());
+///
+///     async fn init(numbers: Self::Args, _cx: &mut Context<Self>) -> Result<Self, ExitReason> {
+///         Ok(Self { numbers, sum: 0 })
+///     }
+///
+///     async fn handle_call(&mut self, reply: ReplyTo<u64>, _cx: &mut Context<Self>) -> Flow {
+///         reply.send(self.sum);
+///         Flow::Continue
+///     }
+/// }
+///
+/// impl HasEvents<Option<u64>> for Total {
+///     async fn next_event(&mut self) -> Option<u64> {
+///         self.numbers.recv().await
+///     }
+///
+///     async fn handle_event(&mut self, number: Option<u64>, _cx: &mut Context<Self>) -> Flow {
+///         let Some(number) = number else {
+///             return Flow::Stop(ExitReason::Normal);
+///         };
+///         self.sum += number;
+///         Flow::Continue
+///     }
+/// }
+///
+/// # #[tokio::main(flavor = "current_thread")]
+/// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+/// let _node = Node::start_local().await;
+/// let (tx, numbers) = mpsc::channel(8);
+/// let total = Total::start(numbers).await?;
+/// tx.send(42).await?;
+/// assert_eq!(total.call(|reply| reply).await?, 42);
+///
+/// drop(tx);
+/// assert_eq!(total.ended().await, ExitReason::Normal);
+/// # Ok(())
+/// # }
+/// ```
+pub trait HasEvents<E>: GenServer {
+    /// Waits for the next event. The server calls this method whenever it is ready for a message.
+    ///
+    /// # Cancel safety
+    /// The future is dropped whenever a message comes first, so it must be cancel-safe, like a
+    /// branch of `tokio::select!`. Keep anything that must survive in `self`.
+    fn next_event(&mut self) -> impl Future<Output = E> + Send;
+
+    /// Handles an event. Like any other handler, it runs to its end before the next one begins.
+    fn handle_event(
+        &mut self,
+        event: E,
+        cx: &mut Context<Self>,
+    ) -> impl Future<Output = Flow> + Send;
+}
+
+/// The value of [`GenServer::OWN_EVENTS`], which selects an implementation of [`HasEvents`].
+///
+/// # Examples
+/// See [`HasEvents`].
+pub struct OwnEvents<S: GenServer> {
+    pub(crate) spawn: Spawn<S>,
+}
+
+impl<S: GenServer> OwnEvents<S> {
+    /// Selects the events of type `E`.
+    ///
+    /// # Panics
+    /// If the server is durable or movable. In a constant, that is a compile error.
+    #[must_use]
+    pub const fn of<E: Send + 'static>() -> Self
+    where
+        S: HasEvents<E>,
+    {
+        assert!(
+            S::STATE_CODEC.is_none(),
+            "a durable or movable server can't have `OWN_EVENTS`, because their sources can't be \
+             stored or moved: use `cx.attach`, or wait for the events in a plain server that it owns"
+        );
+        Self {
+            spawn: spawn_with_events::<S, E>,
+        }
+    }
+}
+
+impl<S: GenServer> fmt::Debug for OwnEvents<S> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("OwnEvents")
+    }
+}
