@@ -37,6 +37,12 @@ mod testing_supervision {}
 #[doc = include_str!("../docs/guide/in-production.md")]
 mod in_production {}
 
+#[doc = include_str!("../docs/guide/own-events.md")]
+mod own_events {}
+
+#[doc = include_str!("../docs/guide/sockets.md")]
+mod sockets {}
+
 #[doc = include_str!("../docs/guide/owned-children.md")]
 mod owned_children {}
 

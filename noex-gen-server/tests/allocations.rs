@@ -5,7 +5,7 @@
 
 use allocation_counter::measure;
 use noex_core::{ExitReason, LocalNode, ReplyTo};
-use noex_gen_server::{Context, Flow, GenServer, ServerRef};
+use noex_gen_server::{Context, Flow, GenServer, HasEvents, OwnEvents, ServerRef};
 use tokio::runtime::{Builder, Runtime};
 
 const MESSAGES: u64 = 10_000;
@@ -93,4 +93,54 @@ fn a_server_needs_three_allocations_with_464_bytes() {
     let (count, bytes) = least.unwrap();
     assert!(count == 3 && bytes <= 464, "{count} with {bytes} bytes");
     drop(counter);
+}
+
+/// Has as many events as its last call has asked for, and then replies.
+struct Countdown(u64, Option<ReplyTo<()>>);
+
+impl GenServer for Countdown {
+    type Args = ();
+    type Call = ReplyTo<()>;
+    type Cast = ();
+
+    const OWN_EVENTS: Option<OwnEvents<Self>> = Some(OwnEvents::of::<u64>());
+
+    async fn init((): (), _: &mut Context<Self>) -> Result<Self, ExitReason> {
+        Ok(Self(0, None))
+    }
+
+    async fn handle_call(&mut self, reply: ReplyTo<()>, _: &mut Context<Self>) -> Flow {
+        *self = Self(MESSAGES, Some(reply));
+        Flow::Continue
+    }
+}
+
+impl HasEvents<u64> for Countdown {
+    async fn next_event(&mut self) -> u64 {
+        if self.0 == 0 {
+            std::future::pending::<()>().await;
+        }
+        self.0 - 1
+    }
+
+    async fn handle_event(&mut self, left: u64, _: &mut Context<Self>) -> Flow {
+        self.0 = left;
+        if let Some(reply) = self.1.take_if(|_| left == 0) {
+            reply.send(());
+        }
+        Flow::Continue
+    }
+}
+
+#[test]
+fn an_event_allocates_nothing() {
+    let runtime = Builder::new_current_thread().enable_all().build().unwrap();
+    let countdown = runtime.block_on(async {
+        let node = LocalNode::start("a@127.0.0.1:4369".parse().unwrap());
+        Countdown::start(()).on(&node).await.unwrap()
+    });
+    let run = || runtime.block_on(countdown.call(|reply| reply)).unwrap();
+    run();
+    let counted = measure(run);
+    assert!(counted.count_total <= OTHERS, "{}", counted.count_total);
 }

@@ -8,6 +8,7 @@ mod conditions;
 mod continues;
 mod counter;
 mod debug;
+pub mod events;
 mod generics;
 mod migrations;
 mod info;

@@ -150,6 +150,7 @@ fn the_tests_of_recipes_have_the_code_of_their_pages() {
     for (page, test) in [
         ("blocking-work", "simulated/local/recipes/console"),
         ("dynamic-children", "real/servers/acceptor"),
+        ("sockets", "real/servers/sockets"),
         ("streams", "simulated/local/recipes/channel"),
     ] {
         let test = &files.0[&format!("tests/{test}.rs")];

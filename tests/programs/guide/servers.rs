@@ -227,6 +227,18 @@ async fn start_and_stop() -> anyhow::Result<()> {
 }
 
 /// The result of a task, and a message to the server itself, find the mailbox full.
+async fn start_options() -> anyhow::Result<()> {
+    let price = Price::start(100).name("tea").spawn()?;
+    price.set(120)?; // handled after `init`
+    assert_eq!(price.get().await?, 120);
+    price.stop().await?;
+
+    let span = tracing::info_span!("price", product = "coffee");
+    let price = Price::start(100).span(span).await?;
+    price.stop().await?;
+    Ok(())
+}
+
 async fn full_mailbox() -> anyhow::Result<()> {
     for is_reset in [false, true] {
         let price = Price::start(1).mailbox_capacity(NonZeroUsize::MIN).await?;
@@ -406,6 +418,7 @@ async fn print_lost_nodes(node: &Node) -> anyhow::Result<()> {
 async fn main() -> anyhow::Result<()> {
     let node = Node::start_local().await;
     start_and_stop().await?;
+    start_options().await?;
     full_mailbox().await?;
     calls().await?;
     names().await?;

@@ -8,3 +8,4 @@ mod panics;
 mod names;
 mod groups;
 mod acceptor;
+mod sockets;

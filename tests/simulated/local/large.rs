@@ -305,3 +305,31 @@ fn contract_c98_a_blocking_server_can_have_a_large_state() {
         device.stop().await.unwrap();
     });
 }
+
+/// Has large futures for its events.
+struct Listener(u8);
+
+#[noex::server]
+impl Listener {
+    const fn init() -> Self {
+        Self(0)
+    }
+
+    #[next(then = keep)]
+    async fn scan(&mut self) -> u8 {
+        through_buffer(7).await
+    }
+
+    async fn keep(&mut self, value: u8) -> Flow {
+        self.0 = through_buffer(value).await;
+        Flow::Stop(ExitReason::error(self.0))
+    }
+}
+
+#[test]
+fn the_events_of_a_server_can_have_large_futures() {
+    on_worker(async {
+        let listener = Listener::start(()).spawn().unwrap();
+        assert_eq!(listener.ended().await, ExitReason::error(7));
+    });
+}

@@ -3,6 +3,8 @@
 #![expect(clippy::unwrap_used, reason = "test helpers may panic, like tests")]
 
 mod streams;
+mod own_events;
+mod spawned;
 mod errors;
 mod by_hand;
 mod local_messages;

@@ -339,3 +339,14 @@ async fn contract_c77_the_attempts_and_steps_of_a_job_are_spans_in_the_trace_of_
     assert_eq!(attribute(second, "kind").as_str(), "job");
     assert_eq!(attribute(step, "kind").as_str(), "step");
 }
+
+#[tokio::test(start_paused = true)]
+async fn the_handler_of_a_server_with_its_own_span_stays_below_its_caller() {
+    let net = hosted_on_b().await;
+    let start = Agent::start(|| ()).span(info_span!("server"));
+    let agent = net.run_on("a", start).await.unwrap();
+    let call = async { Agent::get(&agent, |()| ()).await.unwrap() };
+    let edges = edges(&trace_of(&net, "a", call).await);
+    assert_eq!(edges.len(), 2, "{edges:?}");
+    assert!(edges.iter().any(|edge| edge.starts_with("own > ")));
+}
