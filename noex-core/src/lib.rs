@@ -69,6 +69,8 @@ pub mod signal;
 pub mod stop_budget;
 mod sync;
 pub mod task;
+#[doc(hidden)]
+pub mod yielding;
 #[cfg(feature = "testing")]
 pub mod testing;
 #[cfg(not(feature = "testing"))]

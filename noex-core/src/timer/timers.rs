@@ -17,6 +17,7 @@ use crate::id::{Pid, TimerRef};
 use crate::mailbox::Info;
 use crate::process::{AnyProcess, Contained};
 use crate::task;
+use crate::yielding::Slices;
 
 /// What a timer does when it is due.
 pub(crate) struct TimerMessage {
@@ -110,11 +111,13 @@ impl Timers {
     /// ends.
     pub(crate) async fn run(&self) {
         loop {
-            let now = Instant::now().into_std();
+            let now = Instant::now();
+            let mut slices = Slices::new(now);
             // Lock for each timer separately: posting, and the wakers that it calls, run without
             // the lock.
-            while let Some((timer, message)) = self.poll_due(now) {
+            while let Some((timer, message)) = self.poll_due(now.into_std()) {
                 message.send(timer);
+                slices.yield_if_over().await;
             }
             let next = self.shards.get().and_then(TimerShards::poll_timeout);
             let Some(next) = next else {

@@ -3,12 +3,13 @@
 use std::fmt;
 use std::future::Future;
 use std::pin::Pin;
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use noex_core::{effects, explorer};
 
 use super::any_cast::Outgoing;
+use super::streak::Turn;
 use super::{Mode, Queueing, TIMEOUT_DEFAULT};
 use crate::hosting::entity::EntityDest;
 use crate::run::explorer_hooks::announce_sent_cast;
@@ -16,6 +17,11 @@ use crate::{CastError, Dest, GenServer};
 
 /// A cast that waits while the server's mailbox is full. Created by [`GenServer::cast_wait`]. The
 /// message is sent when the future is first polled, or later if the mailbox is full.
+///
+/// There is one exception, so that a loop of casts does not block its thread. If a task has sent
+/// more than a hundred of these casts for 2 ms without ever yielding, the next one yields before it
+/// sends. The casts keep their order. This never happens while tokio's clock is paused, or within
+/// `tokio::task::coop::unconstrained`.
 ///
 /// # Errors
 /// Fails with a [`CastError`], which contains the message, if the message was not queued. The error
@@ -31,6 +37,7 @@ pub struct CastWait<S: GenServer, D> {
     to: D,
     outgoing: Outgoing<S>,
     queueing: Queueing,
+    turn: Turn,
 }
 
 /// No field is ever pinned.
@@ -42,6 +49,7 @@ impl<S: GenServer, D: Dest<S>> CastWait<S, D> {
             to,
             outgoing: Outgoing::new(message),
             queueing: Queueing::new(Mode::Direct, TIMEOUT_DEFAULT),
+            turn: Turn::new(),
         }
     }
 
@@ -68,6 +76,7 @@ impl<S: GenServer, D: Dest<S>> Future for CastWait<S, D> {
 
     fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
         let this = self.get_mut();
+        ready!(this.turn.poll(cx));
         if explorer::is_installed() && !this.queueing.has_waited() {
             announce_sent_cast::<S>(this.outgoing.message());
         }

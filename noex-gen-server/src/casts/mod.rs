@@ -5,6 +5,7 @@
 
 mod send;
 mod cast_wait;
+mod streak;
 mod queueing;
 mod any_cast;
 

@@ -5,6 +5,7 @@
 mod streams;
 mod own_events;
 mod spawned;
+mod pauses;
 mod errors;
 mod by_hand;
 mod local_messages;
