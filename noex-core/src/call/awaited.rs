@@ -18,12 +18,11 @@ pub struct Awaited {
 
 impl LocalNode {
     /// Returns the targets of the open calls of `pid`, a process of this node. This is slow: it
-    /// scans all open calls, and may scan all processes.
+    /// scans all open calls, and the table of processes.
     #[doc(hidden)]
     #[must_use]
     pub fn awaited_by(&self, pid: Pid) -> Awaited {
-        let address = |pid| Some(self.process(pid)?.addr());
-        let Some(caller) = address(pid) else {
+        let Some(caller) = self.process(pid).map(|process| process.addr()) else {
             return Awaited::default();
         };
 
@@ -37,12 +36,12 @@ impl LocalNode {
             callees.extend(own.map(|edge| edge.callee()));
         });
 
-        let is_callee = |pid: &Pid| address(*pid).is_some_and(|callee| callees.contains(&callee));
-        let processes = self.processes().into_iter().filter(is_callee);
+        let mut processes = Vec::from_iter(self.pids_at(&callees).into_values());
+        processes.sort_unstable();
         let mut nodes = self.outbound_calls().holders_for(caller);
         nodes.remove(&self.creation());
         Awaited {
-            processes: processes.take(callees.len()).collect(),
+            processes,
             nodes: nodes
                 .into_iter()
                 .filter_map(|creation| self.node_of(creation))

@@ -16,7 +16,7 @@ use crate::id::{Creation, KeyedId, MonitorRef, Pid};
 use crate::mailbox::{
     CAPACITY_DEFAULT, Down, EndingSignal, Exit, Info, LEASED, Overload, PushError,
 };
-use crate::process::{AnyProcess, ExitEffect, Failure};
+use crate::process::{AnyProcess, ExitEffect, Failure, Relations};
 use crate::signal::{Encoded, Signal, Target};
 use crate::{EventKind, report};
 
@@ -73,7 +73,7 @@ impl LocalNode {
             Signal::Link { from } => self.deliver_link(to, process, from),
             Signal::Unlink { from } => {
                 if let Some(process) = process {
-                    process.relations().lock().unlink(from);
+                    self.relate(&*process, from, |relations| relations.unlink(from));
                 }
             }
             Signal::Exit {
@@ -88,7 +88,9 @@ impl LocalNode {
             Signal::Monitor { from, monitor } => self.deliver_monitor(to, process, from, monitor),
             Signal::Demonitor { from, monitor } => {
                 if let Some(process) = process {
-                    process.relations().lock().remove_watcher(from, monitor);
+                    self.relate(&*process, from, |relations| {
+                        relations.remove_watcher(from, monitor)
+                    });
                 }
             }
             Signal::Down {
@@ -244,17 +246,10 @@ impl LocalNode {
         from: Pid,
         monitor: MonitorRef,
     ) {
+        let add = |relations: &mut Relations| relations.add_watcher(from, monitor);
         let reason = match process {
             Some(_) if !self.is_admitted(from) => ExitReason::NoConnection,
-            Some(process)
-                if process
-                    .relations()
-                    .lock()
-                    .add_watcher(from, monitor)
-                    .is_ok() =>
-            {
-                return;
-            }
+            Some(process) if self.relate(&*process, from, add).is_ok() => return,
             Some(_) | None => ExitReason::NoProcess,
         };
 
@@ -266,9 +261,10 @@ impl LocalNode {
     }
 
     fn deliver_link(&self, to: &Target, process: Option<Arc<dyn AnyProcess>>, from: Pid) {
+        let link = |relations: &mut Relations| relations.link(from);
         let reason = match process {
             Some(_) if !self.is_admitted(from) => ExitReason::NoConnection,
-            Some(process) if process.relations().lock().link(from).is_ok() => return,
+            Some(process) if self.relate(&*process, from, link).is_ok() => return,
             Some(_) | None => ExitReason::NoProcess,
         };
         if let Target::Process(to) = to {
@@ -291,7 +287,7 @@ impl LocalNode {
         }
 
         let held = |process: Arc<dyn AnyProcess>| process.relations().lock().count_from(peer);
-        let count = || self.live_processes().map(held).sum();
+        let count = || self.processes_related_to(peer).map(held).sum();
         match self.inner().peer_quotas.lock().admit(peer, count) {
             Admission::Admitted => true,
             Admission::Refused => false,
@@ -325,7 +321,9 @@ impl LocalNode {
         };
         let is_from_parent = linked && process.parent() == Some(from);
         let mut relations = process.relations().lock();
-        let effect = relations.handle_exit(from, reason.clone(), linked);
+        let effect = self.change_relations(to, &mut relations, from.creation(), |relations| {
+            relations.handle_exit(from, reason.clone(), linked)
+        });
         if is_from_parent && effect != ExitEffect::None {
             // Under the lock, so that a stopping node sees either the link or this mark.
             process.mailbox().mark_lost_parent();

@@ -1,6 +1,7 @@
 //! `LocalNode`: a running node, which sends signals to processes on any node.
 
 use std::any::{Any, TypeId};
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::pin::Pin;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -25,6 +26,7 @@ use super::observe::Observers;
 use super::peer_quotas::PeerQuotas;
 use super::peers::PeerTable;
 use super::permanent_extensions::PermanentExtensions;
+use super::remote_relations::RemoteRelations;
 use super::routers::Routers;
 use super::runtimes;
 use super::serial_hasher::BySerial;
@@ -98,6 +100,7 @@ pub(super) struct Inner {
     pub(super) observers: Observers,
     pub(super) peers: Padded<Mutex<PeerTable>>,
     pub(super) peer_quotas: Mutex<PeerQuotas>,
+    pub(super) remote_relations: Mutex<RemoteRelations>,
     pub(super) pending: Padded<PendingCalls>,
     pub(super) forwarded: Mutex<ForwardedHandles>,
     pub(super) dead_letters: AtomicU64,
@@ -194,6 +197,7 @@ impl LocalNode {
             observers: Observers::default(),
             peers: Padded::default(),
             peer_quotas: Mutex::default(),
+            remote_relations: Mutex::default(),
             pending: Padded::default(),
             forwarded: Mutex::default(),
             dead_letters: AtomicU64::new(0),
@@ -609,6 +613,19 @@ impl LocalNode {
         self.processes()
             .into_iter()
             .filter_map(|pid| self.process(pid))
+    }
+
+    /// Returns the pids of the running processes at these addresses. This reads the whole table,
+    /// but none of the processes.
+    pub(crate) fn pids_at(&self, addresses: &BTreeSet<usize>) -> BTreeMap<usize, Pid> {
+        let mut pids = BTreeMap::new();
+        for entry in &self.0.processes {
+            let address = entry.value().addr();
+            if addresses.contains(&address) {
+                pids.insert(address, Pid::new(self.0.creation, *entry.key()));
+            }
+        }
+        pids
     }
 
     pub(super) fn inner(&self) -> &Inner {

@@ -21,6 +21,7 @@ mod permanent_extensions;
 mod process_cache;
 mod relate;
 mod remote_parents;
+mod remote_relations;
 mod rest;
 mod routers;
 mod runtimes;

@@ -179,8 +179,12 @@ impl LocalNode {
         self.fail_calls_via(lost);
         self.inbound_calls().disconnect(lost);
         self.inner().observers.disconnect(lost);
-        for process in self.live_processes() {
-            let broken = process.relations().lock().disconnect(lost);
+        for process in self.processes_related_to(lost) {
+            let mut relations = process.relations().lock();
+            let broken = self.change_relations(process.pid(), &mut relations, lost, |relations| {
+                relations.disconnect(lost)
+            });
+            drop(relations);
             for (monitor, pid) in broken.monitors {
                 let down = Down::new(pid, monitor, ExitReason::NoConnection);
                 process.post(Info::Down(down));
@@ -272,17 +276,13 @@ impl LocalNode {
 
     /// Returns the nodes that are connected to this one by a link, a monitor or a call, in either
     /// direction. These relations would break if the connection was lost.
-    ///
-    /// This checks every process of the node.
     #[doc(hidden)]
     #[must_use]
     pub fn dependent_peers(&self) -> BTreeSet<Creation> {
         let mut peers = self.inner().observers.nodes();
         peers.extend(self.inner().pending.holders());
         self.inbound_calls().callers(&mut peers);
-        for process in self.live_processes() {
-            peers.extend(process.relations().lock().nodes());
-        }
+        peers.extend(self.related_peers());
         peers.remove(&self.creation());
         peers
     }

@@ -1,5 +1,6 @@
 //! Links, monitors and exit signals between processes.
 
+use std::iter::once;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
@@ -27,7 +28,8 @@ impl LocalNode {
     pub fn monitor(&self, watcher: Pid, target: Pid) -> MonitorRef {
         let monitor = self.inner().observers.next_ref();
         let process = self.process(watcher);
-        let set = process.map(|process| process.relations().lock().monitor(monitor, target));
+        let add = |relations: &mut Relations| relations.monitor(monitor, target);
+        let set = process.map(|process| self.relate(&*process, target, add));
         if matches!(set, Some(Ok(()))) {
             self.send_monitor(watcher, monitor, target);
             // If the watcher has just ended, its cleanup may have sent `Demonitor` before the
@@ -42,11 +44,16 @@ impl LocalNode {
     /// Removes a monitor that was created for `watcher`. A [`Down`] that is already in the mailbox
     /// stays there.
     pub fn demonitor(&self, watcher: Pid, monitor: MonitorRef) {
-        let process = self.process(watcher);
-        let target = process.and_then(|process| process.relations().lock().take_monitor(monitor));
-        if let Some(target) = target {
-            self.send_demonitor(watcher, monitor, target);
-        }
+        let Some(process) = self.process(watcher) else {
+            return;
+        };
+        let mut relations = process.relations().lock();
+        let Some(target) = relations.take_monitor(monitor) else {
+            return;
+        };
+        self.forget_relations(watcher, once(target));
+        drop(relations);
+        self.send_demonitor(watcher, monitor, target);
     }
 
     /// Returns `true` if this monitor of `watcher` is set on `process`, which is on this node.
@@ -66,7 +73,7 @@ impl LocalNode {
         }
         let linked = self
             .process(process)
-            .map(|process| process.relations().lock().link(other));
+            .map(|process| self.relate(&*process, other, |relations| relations.link(other)));
         if !matches!(linked, Some(Ok(()))) {
             return;
         }
@@ -88,7 +95,7 @@ impl LocalNode {
     /// Removes the link between `process`, which is on this node, and `other`.
     pub fn unlink(&self, process: Pid, other: Pid) {
         if let Some(process) = self.process(process) {
-            process.relations().lock().unlink(other);
+            self.relate(&*process, other, |relations| relations.unlink(other));
         }
         self.notify(other, Signal::Unlink { from: process });
     }
@@ -218,10 +225,9 @@ impl LocalNode {
         let Some(process) = self.process(watcher) else {
             return;
         };
-        let expected = process
-            .relations()
-            .lock()
-            .remove_monitor_of(down.monitor, down.pid);
+        let expected = self.relate(&*process, down.pid, |relations| {
+            relations.remove_monitor_of(down.monitor, down.pid)
+        });
         if expected {
             process.post(Info::Down(down.clone()));
         }
@@ -253,6 +259,7 @@ impl LocalNode {
         let Some(notifications) = relations.end() else {
             return false;
         };
+        self.forget_relations(pid, notifications.others());
         let is_known = relations.is_known;
         drop(relations);
         if is_known {

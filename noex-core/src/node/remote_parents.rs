@@ -36,7 +36,8 @@ impl LocalNode {
                 continue;
             };
             let mut relations = process.relations().lock();
-            relations.notify_only(self.creation());
+            let hidden = relations.notify_only(self.creation());
+            self.forget_relations(pid, hidden.into_iter());
             let links = relations.snapshot().links;
             drop(relations);
 

@@ -89,6 +89,15 @@ pub(crate) struct BrokenRelations {
     pub(crate) monitors: Vec<(MonitorRef, Pid)>,
 }
 
+impl ExitNotifications {
+    /// Returns the other side of each relation.
+    pub(crate) fn others(&self) -> impl Iterator<Item = Pid> {
+        let watchers = self.watchers.iter().map(|(watcher, _)| watcher);
+        let monitored = self.monitoring.iter().map(|(_, target)| target);
+        self.links.iter().chain(watchers).chain(monitored).copied()
+    }
+}
+
 impl Relations {
     pub(crate) fn since(uptime: Duration) -> Self {
         let mut relations = Self::default();
@@ -256,28 +265,25 @@ impl Relations {
     }
 
     /// Removes the links and the watchers that are not on `node`, without telling them.
-    pub(crate) fn notify_only(&mut self, node: Creation) {
-        if let Some(inner) = &mut self.inner {
-            inner.links.retain(|other| other.creation() == node);
-            inner
-                .watchers
-                .retain(|(watcher, _)| watcher.creation() == node);
-        }
+    /// Returns the other side of each relation that was removed.
+    pub(crate) fn notify_only(&mut self, node: Creation) -> Vec<Pid> {
+        let Some(inner) = &mut self.inner else {
+            return Vec::new();
+        };
+        let links = inner.links.extract_if(.., |other| other.creation() != node);
+        let watchers = inner
+            .watchers
+            .extract_if(.., |(watcher, _)| watcher.creation() != node);
+        links.chain(watchers.map(|(watcher, _)| watcher)).collect()
     }
 
-    /// Returns the nodes of all processes that are linked with this one, monitor it, or are
-    /// monitored by it.
-    pub(crate) fn nodes(&self) -> impl Iterator<Item = Creation> {
-        let inner = self.inner.iter();
-        inner.flat_map(|inner| {
-            let watchers = inner.watchers.iter().map(|(watcher, _)| watcher);
-            inner
-                .links
-                .iter()
-                .chain(inner.monitoring.values())
-                .chain(watchers)
-                .map(|pid| pid.creation())
-        })
+    /// Returns the number of links and monitors, in both directions.
+    #[inline]
+    pub(crate) fn len(&self) -> usize {
+        match &self.inner {
+            Some(inner) => inner.links.len() + inner.watchers.len() + inner.monitoring.len(),
+            None => 0,
+        }
     }
 
     /// Returns the number of links and monitors through which processes of `node` are notified when

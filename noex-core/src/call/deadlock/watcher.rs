@@ -277,12 +277,6 @@ impl Check<'_> {
 
     fn find_pids(&self) -> BTreeMap<usize, Pid> {
         let callers: BTreeSet<usize> = self.waits.iter().map(|wait| wait.caller).collect();
-        let mut pids = BTreeMap::new();
-        for process in self.node.live_processes() {
-            if callers.contains(&process.addr()) {
-                pids.insert(process.addr(), process.pid());
-            }
-        }
-        pids
+        self.node.pids_at(&callers)
     }
 }
