@@ -9,7 +9,8 @@ use std::sync::{Arc, OnceLock};
 use noex_core::mailbox::Info;
 use noex_core::node::{Ended, ExitHook};
 use noex_core::process::shielded;
-use noex_core::{Creation, LocalNode, NameError, PeerEvent, Pid, Target, WeakNode};
+use noex_core::yielding::Slices;
+use noex_core::{Creation, LocalNode, NameError, PeerEvent, Pid, Target, WeakNode, task};
 use noex_gen_server::{GenServer, StartError};
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::Notify;
@@ -22,6 +23,9 @@ use crate::published::{Published, PublishedName, Stats, is_listed};
 use crate::publishing::ANNOUNCE_TIMEOUT;
 use crate::server::{NAME, RegistryServer};
 use crate::{ClaimHistory, ItemHolder, ItemObserver};
+
+/// How many entries of a lost node are removed under one lock. That takes about 0.3 ms.
+const REMOVAL_BATCH: usize = 256;
 
 /// The cluster-wide names and groups, as seen by one node.
 ///
@@ -490,6 +494,33 @@ impl Registry {
 
     pub(crate) fn handle(&self, node: &LocalNode, input: Input) {
         self.handle_locked(&mut self.driver.lock(), node, input);
+    }
+
+    /// Removes most entries of a large node that is `down`, and lets other tasks run in between. The
+    /// `NodeDown` that follows removes the rest.
+    pub(crate) async fn remove_in_slices(&self, node: &LocalNode, down: Creation) {
+        // Seeded tests must see the entries go in the order of a single `NodeDown`.
+        if task::is_clock_paused() {
+            return;
+        }
+        let mut slices = Slices::new(Instant::now());
+        let mut after = None;
+        loop {
+            {
+                let mut driver = self.driver.lock();
+                let machine = driver.machine();
+                let (keys, next) =
+                    machine.keys_to_remove_early(down, after.as_ref(), REMOVAL_BATCH);
+                if next.is_none() {
+                    return;
+                }
+                after = next;
+                self.handle_locked(&mut driver, node, Input::RemoveEarly { node: down, keys });
+                // Threads that wait for the lock would otherwise not get it between two batches.
+                MutexGuard::unlock_fair(driver);
+            }
+            slices.yield_if_over().await;
+        }
     }
 
     /// Handles the clocks in a cast from the node `from`, before the cast itself.

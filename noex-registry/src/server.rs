@@ -83,7 +83,7 @@ impl GenServer for RegistryServer {
             Info::Other(other) if other.is::<TimeoutDue>() => {
                 self.registry.handle_timeout(cx.node());
             }
-            info => self.handle_event(info, cx.node()),
+            info => self.handle_event(info, cx.node()).await,
         }
         self.registry.report_rejoin(cx.node());
         Flow::Continue
@@ -95,7 +95,7 @@ impl GenServer for RegistryServer {
 }
 
 impl RegistryServer {
-    fn handle_event(&self, info: Info, node: &LocalNode) {
+    async fn handle_event(&self, info: Info, node: &LocalNode) {
         if let Info::Node(event) = &info {
             self.registry.handle_peer(node, event);
         }
@@ -111,6 +111,7 @@ impl RegistryServer {
             Info::Node(PeerEvent::Down { peer, .. }) => {
                 // Listeners that reload after the gap must not find the entries of that node.
                 let down = peer.creation;
+                self.registry.remove_in_slices(node, down).await;
                 self.registry.handle(node, Input::NodeDown { node: down });
                 let relay = &self.registry.published().relay;
                 return relay.handle_down(node, &self.registry, down);

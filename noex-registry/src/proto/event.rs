@@ -8,6 +8,7 @@ use bytes::Bytes;
 use noex_core::{Creation, Pid};
 
 use super::claim::ClaimHistory;
+use super::entry::Key;
 use super::group_event::GroupEvent;
 use super::item_table::{HandedOver, Interest, ItemEvent};
 use super::kept_names::KeptChange;
@@ -142,6 +143,8 @@ pub(crate) enum Input {
     NodeUp { node: Creation },
     /// A node is down.
     NodeDown { node: Creation },
+    /// Removes some entries of a node that is down, ahead of its `NodeDown`.
+    RemoveEarly { node: Creation, keys: Vec<Key> },
     /// The set of neighbours has changed. Updates of entries are forwarded to the neighbours, in
     /// messages of at most `message_size_max` bytes.
     Neighbours {

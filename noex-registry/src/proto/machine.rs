@@ -192,6 +192,11 @@ impl Machine {
             }
             Input::NodeUp { node } => self.node_up(node, now),
             Input::NodeDown { node } => self.node_down(node, now),
+            Input::RemoveEarly { node, keys } => {
+                for key in keys {
+                    self.remove(&key, node);
+                }
+            }
             Input::Neighbours {
                 nodes,
                 message_size_max,
@@ -463,6 +468,26 @@ impl Machine {
             self.send_state(node, self.me, None);
         }
         self.send_summary(node);
+    }
+
+    /// Returns up to `limit` keys of a lost `node` that can be removed ahead of its `NodeDown`, and
+    /// the key after which the search continues. These are the plain names and group members, whose
+    /// removal looks the same as the exit of their processes.
+    pub(crate) fn keys_to_remove_early(
+        &self,
+        node: Creation,
+        after: Option<&Key>,
+        limit: usize,
+    ) -> (Vec<Key>, Option<Key>) {
+        let entries = Vec::from_iter(self.table.entries_of(node, after).take(limit));
+        let next = entries.get(limit - 1).map(Entry::key);
+        let is_plain = |entry: &&Entry| match entry {
+            Entry::Claim { name, claim } => claim.host.is_none() && !self.table.is_contested(name),
+            Entry::Member { pid, .. } => !is_node_pid(*pid),
+            Entry::Rank { .. } => false,
+        };
+        let keys = entries.iter().filter(is_plain).map(Entry::key).collect();
+        (keys, next)
     }
 
     fn node_down(&mut self, node: Creation, now: Now) {

@@ -134,6 +134,11 @@ impl Table {
         self.contested.iter().cloned().collect()
     }
 
+    /// Returns `true` if several nodes claim this name.
+    pub(crate) fn is_contested(&self, name: &str) -> bool {
+        self.contested.contains(name)
+    }
+
     /// Returns `true` if `node` has a tentative claim to a name that has another claim too.
     pub(crate) fn has_disputed_claims(&self, node: Creation) -> bool {
         self.disputed.contains_key(&node)

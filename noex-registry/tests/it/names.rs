@@ -8,6 +8,8 @@ use std::time::Duration;
 use noex_core::{CallError, ExitReason, LocalNode, NameError, Pid};
 use noex_gen_server::{GenServer, StartError};
 use noex_registry::{Global, Group, Registry};
+use noex_testkit::memory::until;
+use tokio::task::yield_now;
 use tokio::time::timeout;
 
 use crate::support::{Ask, Network, Whoami, agreed_holder, end, idle, on, registry, settle};
@@ -300,4 +302,31 @@ async fn a_process_that_is_older_than_the_registry_can_have_a_name() {
     assert_eq!(registry.register("a", pid), Ok(()));
     end(&node, pid).await;
     assert_eq!(registry.whereis("a"), None);
+}
+
+#[tokio::test]
+async fn the_names_of_a_large_lost_node_go_in_slices_and_can_be_taken_meanwhile() {
+    const NAMES: usize = 10_000;
+    let (network, nodes) = Network::with_nodes(2).await;
+    let holder = idle(&nodes[1]);
+    for number in 0..NAMES {
+        let name = format!("name {number:05}");
+        registry(&nodes[1]).register(&name, holder).unwrap();
+    }
+    let count = || registry(&nodes[0]).stats().registrations;
+    until("the names have arrived", || count() == NAMES).await;
+
+    network.lose(&nodes[1]);
+    while count() == NAMES {
+        yield_now().await;
+    }
+    assert!(count() > 0, "the registry has let this task run");
+
+    let successor = idle(&nodes[0]);
+    for name in ["name 00000", "name 09999"] {
+        registry(&nodes[0]).register(name, successor).unwrap();
+    }
+    settle().await;
+    assert_eq!(count(), 2);
+    assert_eq!(registry(&nodes[0]).whereis("name 09999"), Some(successor));
 }
