@@ -3,7 +3,7 @@
 use std::num::NonZeroUsize;
 
 use futures_util::future::join_all;
-use noex::process::CAPACITY_DEFAULT;
+use noex::process::SpawnOptions;
 use noex_testkit::TIMEOUT;
 use tokio::io::copy;
 use tokio::net::TcpSocket;
@@ -188,7 +188,7 @@ async fn pipeline(count: u32, size: usize, capacity: usize, buffer_size: Option<
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn contract_c100_pipelined_requests_are_answered_with_any_mailbox_and_buffers() {
     let _node = Node::start_local().await;
-    for capacity in [1, 32, CAPACITY_DEFAULT.get()] {
+    for capacity in [1, 32, SpawnOptions::default().capacity.get()] {
         pipeline(3_000, 1_024, capacity, Some(16 * 1024)).await;
     }
     pipeline(4, 1024 * 1024, 32, Some(16 * 1024)).await;
@@ -198,7 +198,7 @@ async fn contract_c100_pipelined_requests_are_answered_with_any_mailbox_and_buff
 #[ignore = "takes long: sends a million requests"]
 async fn fifty_thousand_pipelined_requests_are_answered_twenty_times_in_a_row() {
     let _node = Node::start_local().await;
-    let capacities = [32, 256, 4_096, CAPACITY_DEFAULT.get()];
+    let capacities = [32, 256, 4_096, SpawnOptions::default().capacity.get()];
     for capacity in capacities.into_iter().cycle().take(20) {
         pipeline(50_000, 1_024, capacity, None).await;
     }

@@ -277,13 +277,13 @@ enum Order {
 
 /// Does what its channel says.
 struct Worker {
-    orders: mpsc::UnboundedReceiver<Order>,
+    orders: mpsc::Receiver<Order>,
     journal: Journal,
 }
 
 #[noex::server]
 impl Worker {
-    const fn init(orders: mpsc::UnboundedReceiver<Order>, journal: Journal) -> Self {
+    const fn init(orders: mpsc::Receiver<Order>, journal: Journal) -> Self {
         Self { orders, journal }
     }
 
@@ -329,8 +329,8 @@ impl Worker {
     }
 }
 
-async fn worker() -> (ServerRef<Worker>, mpsc::UnboundedSender<Order>, Journal) {
-    let (tx, orders) = mpsc::unbounded_channel();
+async fn worker() -> (ServerRef<Worker>, mpsc::Sender<Order>, Journal) {
+    let (tx, orders) = mpsc::channel(8);
     let journal = Journal::default();
     let server = Worker::start((orders, journal.clone())).await.unwrap();
     (server, tx, journal)
@@ -345,7 +345,7 @@ async fn a_failure_of_an_event_ends_the_server_like_that_of_a_cast() {
         (Order::PanicInNext, "in next", ""),
     ] {
         let (server, orders, journal) = worker().await;
-        assert!(orders.send(order).is_ok());
+        assert!(orders.try_send(order).is_ok());
         let error = server.expire_after(SECOND).await.unwrap_err().to_string();
         assert!(error.contains(cause), "{error}");
         assert!(server.ended().await.to_string().contains(cause));
@@ -358,7 +358,7 @@ async fn a_continuation_runs_before_the_next_event() {
     let _node = Node::start_local().await;
     let (server, orders, journal) = worker().await;
     for _ in 0..2 {
-        assert!(orders.send(Order::Continue).is_ok());
+        assert!(orders.try_send(Order::Continue).is_ok());
     }
     server.expire_after(SECOND).await.unwrap();
     assert_eq!(journal.text(), "ecec");
@@ -372,24 +372,24 @@ async fn events_restart_the_idle_timeout() {
     let begin = Instant::now();
     for _ in 0..5 {
         sleep(SECOND).await;
-        assert!(orders.send(Order::Sleep(Duration::ZERO)).is_ok());
+        assert!(orders.try_send(Order::Sleep(Duration::ZERO)).is_ok());
     }
     assert_eq!(server.ended().await, ExitReason::Normal);
     assert_eq!(begin.elapsed().as_secs(), 7);
 }
 
 /// Passes the reply handle of each call to a [`Worker`].
-struct Relay(mpsc::UnboundedSender<Order>);
+struct Relay(mpsc::Sender<Order>);
 
 #[noex::server]
 impl Relay {
-    const fn init(orders: mpsc::UnboundedSender<Order>) -> Self {
+    const fn init(orders: mpsc::Sender<Order>) -> Self {
         Self(orders)
     }
 
     #[call]
     fn pass(&self, reply: ReplyTo<()>) {
-        assert!(self.0.send(Order::Keep(reply)).is_ok());
+        assert!(self.0.try_send(Order::Keep(reply)).is_ok());
     }
 }
 
@@ -408,7 +408,7 @@ async fn inspection_shows_an_event_and_nodes_of_0_1_8_can_decode_it() {
     let node = Node::start_local().await;
     let (server, orders, _journal) = worker().await;
     node.local().trace(server.pid(), true);
-    assert!(orders.send(Order::Sleep(2 * SECOND)).is_ok());
+    assert!(orders.try_send(Order::Sleep(2 * SECOND)).is_ok());
 
     for status in [Status::Handling, Status::Waiting] {
         sleep(3 * SECOND / 2).await;
