@@ -3,6 +3,7 @@
 //!
 //! One line per figure on stdout: peer \t runtime \t figure \t value \t unit
 
+mod events;
 mod local;
 mod measure;
 mod overload;
@@ -12,6 +13,7 @@ mod remote;
 #[cfg(feature = "remote")]
 mod server_process;
 
+pub use events::{Events, Meter, Reading, events_main};
 pub use local::{Local, local_main};
 pub use measure::{
     arg, emit, pct, processor_time, rss_bytes, rss_bytes_of, scaled, timed, tokio_builder,

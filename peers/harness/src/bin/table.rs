@@ -6,8 +6,9 @@ use std::collections::BTreeMap;
 use std::io::Read;
 
 /// The floor of each suite that has one.
-const FLOORS: [&str; 4] = [
+const FLOORS: [&str; 5] = [
     "floor:tokio-unbounded",
+    "floor:biased",
     "floor:tcp-mux",
     "floor:stateless",
     "floor:broadcast",
