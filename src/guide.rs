@@ -175,6 +175,7 @@ mod programs {
     program!(own_store, "/tests/programs/guide/own_store.rs");
     program!(servers, "/tests/programs/guide/servers.rs");
     program!(stand_in, "/tests/programs/guide/stand_in.rs");
+    program!(state_machines, "/tests/programs/guide/state_machines.rs");
 }
 
 /// Runs the program of `forming-a-cluster.cs.md` in three processes, and stops and kills them.
