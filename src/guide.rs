@@ -176,6 +176,7 @@ mod programs {
     program!(servers, "/tests/programs/guide/servers.rs");
     program!(stand_in, "/tests/programs/guide/stand_in.rs");
     program!(state_machines, "/tests/programs/guide/state_machines.rs");
+    program!(tokio_tasks, "/tests/programs/guide/tokio_tasks.rs");
 }
 
 /// Runs the program of `forming-a-cluster.cs.md` in three processes, and stops and kills them.

@@ -2,3 +2,4 @@
 
 mod channel;
 mod console;
+mod tokio_tasks;
