@@ -292,6 +292,7 @@ pub use node::Node;
 pub use noex_cluster::ClusterConfig;
 pub use noex_core::codec::Bytes;
 pub use noex_core::mailbox::Info;
+pub use noex_core::node::SetDefaultError;
 pub use noex_core::{ExitReason, Pid, Share, ShareError, Wire, inspect};
 pub use noex_gen_server::{
     Agent, CallError, CallFailure, CastError, Connection, ConnectionEnd, Context, Flow, GenServer,

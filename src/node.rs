@@ -3,18 +3,24 @@
 
 use std::fmt;
 use std::future::poll_fn;
+use std::panic::resume_unwind;
 use std::pin::{Pin, pin};
 use std::sync::{Arc, Weak};
+use std::task::{Context, Poll, Waker};
+use std::thread;
 use std::time::Duration;
 
 #[cfg(feature = "cluster")]
 use noex_cluster::{BindError, Cluster, ClusterConfig, ConfigError};
 use noex_core::log::Escaped;
+use noex_core::node::SetDefaultError;
 use noex_core::process::EnterGuard;
 use noex_core::stop_budget::{
     AfterHandover, HELD_TIMEOUT, NAMES_TIMEOUT, PROCESS_TIMEOUT, StopBudget,
 };
-use noex_core::{EventKind, ExitReason, LocalNode, NodeId, Share, effects, report, setting, task};
+use noex_core::{
+    EventKind, ExitReason, LocalNode, NodeId, Share, effects, report, runtime, setting, task,
+};
 use noex_durable::Store;
 #[cfg(feature = "cluster")]
 use noex_durable::{ClusterName, JoinScope, Joiner};
@@ -29,6 +35,7 @@ use noex_placement::{
 };
 use noex_registry::Registry;
 use noex_supervisor::{ApplicationServer, RootFailure, Spawner};
+use tokio::runtime::Handle;
 use tokio::sync::Mutex;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
@@ -59,7 +66,8 @@ const PROGRESS_INTERVAL: Duration = Duration::from_secs(3);
 /// A node is the [current](Self::current) node for all code on the tokio runtime that started it. A
 /// program can run several nodes. If they share a runtime, each one is the current node only in its
 /// own processes, inside [`within`](Self::within), and while the guard returned by
-/// [`enter`](Self::enter) is held.
+/// [`enter`](Self::enter) is held. To use a node from other runtimes and threads, call
+/// [`set_default`](Self::set_default).
 ///
 /// # Examples
 /// ```
@@ -108,6 +116,7 @@ struct Inner {
 
 impl Drop for Inner {
     fn drop(&mut self) {
+        self.local.unset_default();
         // Kill the processes explicitly, because they would keep the `LocalNode` alive forever.
         self.local.kill_processes();
         stop_watching_memory(&self.local);
@@ -211,6 +220,63 @@ impl Node {
         Self::start_alone(LocalNode::start_private).await
     }
 
+    /// Like [`start_local`](Self::start_local), for synchronous code. The node's servers run on
+    /// `runtime`, which needs its timers enabled.
+    ///
+    /// This function does not wait for the runtime, so you can also call it in one of the runtime's
+    /// own tasks. A current-thread runtime only runs the servers while it is in `block_on`.
+    ///
+    /// Outside of `runtime`, the node only becomes the current node through
+    /// [`set_default`](Self::set_default), [`within`](Self::within) or [`enter`](Self::enter).
+    ///
+    /// # Panics
+    /// Panics if the operating system can't start a thread.
+    ///
+    /// # Examples
+    /// See [`set_default`](Self::set_default).
+    #[must_use = "the node stops when it is dropped"]
+    pub fn start_local_on(runtime: &Handle) -> Self {
+        Self::start_alone_on(runtime, LocalNode::start)
+    }
+
+    /// Like [`start_local_on`](Self::start_local_on), for a [private](Self::start_private) node.
+    ///
+    /// # Panics
+    /// Panics if the operating system can't start a thread.
+    ///
+    /// # Examples
+    /// ```
+    /// use noex::prelude::*;
+    /// use tokio::runtime::Handle;
+    ///
+    /// # #[tokio::main(flavor = "current_thread")]
+    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    /// let library = Node::start_private_on(&Handle::current());
+    /// assert!(Node::current().is_none());
+    /// library.within(async { Agent::start(|| 0_u32).name("cache").await }).await?;
+    /// # Ok(())
+    /// # }
+    /// ```
+    #[must_use = "the node stops when it is dropped"]
+    pub fn start_private_on(runtime: &Handle) -> Self {
+        Self::start_alone_on(runtime, LocalNode::start_private)
+    }
+
+    fn start_alone_on(runtime: &Handle, start: fn(NodeId) -> LocalNode) -> Self {
+        let start = || {
+            let _inside = runtime.enter();
+            let starting = pin!(Self::start_alone(start));
+            match starting.poll(&mut Context::from_waker(Waker::noop())) {
+                Poll::Ready(node) => node,
+                Poll::Pending => unreachable!("the `init` of a node's own servers does not wait"),
+            }
+        };
+        // On the caller's thread, a start can be pending: its task may have used up tokio's budget,
+        // or be deep in nested starts. A new thread has no such state.
+        thread::scope(|scope| scope.spawn(start).join())
+            .unwrap_or_else(|panic| resume_unwind(panic))
+    }
+
     async fn start_alone(start: fn(NodeId) -> LocalNode) -> Self {
         let id = NodeId::new("local", "localhost", 1).expect("this id is valid");
         let local = start(id);
@@ -305,10 +371,54 @@ impl Node {
         weak.0.upgrade().map(Self)
     }
 
+    /// Makes this node the program's *default node*, which serves all code that finds no other
+    /// node: other tokio runtimes, such as the workers of actix-web, other executors, and plain
+    /// threads. Servers still run on the node's own runtime.
+    ///
+    /// A runtime that has a node keeps using that node, and one with several nodes still has no
+    /// current node. The node stays the default until it stops or its last handle is dropped.
+    ///
+    /// Call this method in `main` only. The tests of a crate share one OS process, and so would
+    /// share the default node.
+    ///
+    /// # Errors
+    /// Returns a [`SetDefaultError`] if another running node is the default, or if this node is
+    /// private, belongs to a test cluster, or has stopped. Repeating the call is not an error.
+    ///
+    /// # Examples
+    /// ```
+    /// use noex::prelude::*;
+    /// # struct Counter(u64);
+    /// # #[noex::server]
+    /// # impl Counter {
+    /// #     fn init(start: u64) -> Self { Self(start) }
+    /// #     #[call] fn get(&self) -> u64 { self.0 }
+    /// # }
+    ///
+    /// # fn main() -> Result<(), Box<dyn std::error::Error>> {
+    /// let runtime = tokio::runtime::Runtime::new()?;
+    /// let node = Node::start_local_on(runtime.handle());
+    /// node.set_default()?;
+    ///
+    /// let other = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+    /// other.block_on(async { Counter::start(7).name("counter").await })?;
+    /// assert_eq!(noex::blocking::call("counter", CounterCall::Get), Ok(7));
+    /// # Ok(())
+    /// # }
+    /// ```
+    pub fn set_default(&self) -> Result<(), SetDefaultError> {
+        self.0.local.set_default()
+    }
+
     /// Makes this node the thread's current node until the guard is dropped.
     ///
-    /// You need `enter` on threads outside the node's tokio runtime, or when several nodes share a
-    /// runtime. In async code, use [`within`](Self::within) instead.
+    /// Use `enter` in synchronous code that needs a private node, or one of several nodes. In async
+    /// code, use [`within`](Self::within): a guard that is held across an `.await` also applies to
+    /// the other tasks of the thread. If the program has only one node, call
+    /// [`set_default`](Self::set_default) instead.
+    ///
+    /// Guards can be dropped in any order. The newest remaining guard determines the current node.
+    /// A server always runs on its own node, whatever the thread has entered.
     ///
     /// # Examples
     /// See [`start_private`](Self::start_private).
@@ -537,7 +647,8 @@ impl Node {
     /// See [`Node`].
     pub async fn finish_steps(&self, limit: Duration) {
         noex_core::info!(node = %self.id(), ?limit, "waiting for the running steps of jobs");
-        if timeout(limit, finish_steps(self.local())).await.is_err() {
+        let finishing = pin!(async { timeout(limit, finish_steps(self.local())).await });
+        if runtime::lend_to(self.local(), finishing).await.is_err() {
             report!(
                 warn,
                 self.local(),
@@ -597,6 +708,7 @@ impl Node {
             store.abort();
         }
         Cluster::stop(&self.0.cluster).await;
+        self.local().unset_default();
         self.local().kill_processes();
     }
 
@@ -793,7 +905,11 @@ fn store_addrs() -> std::future::Ready<Vec<std::net::IpAddr>> {
 #[cfg(feature = "store")]
 #[inline(never)]
 fn open_store<'a>(node: &'a LocalNode, url: &'a str) -> Compiled<'a, Result<Store, StoreError>> {
-    Box::pin(async move { Store::open(node, noex_store::open(url).await?).await })
+    let opening = Box::pin(async move {
+        let backend = runtime::inside(node.runtime(), Box::pin(noex_store::open(url))).await?;
+        Store::open(node, backend).await
+    });
+    Box::pin(runtime::lend_to(node, opening))
 }
 
 #[inline(never)]
@@ -809,7 +925,7 @@ fn stop(node: &Node, budget: StopBudget, asked: Instant) -> Compiled<'_, ()> {
     if noex_core::process::is_across_test_network(|| node.local()) {
         return Box::pin(task::within(node.local(), steps));
     }
-    steps
+    Box::pin(runtime::lend_to(node.local(), steps))
 }
 
 /// Logs at intervals which entities still run on a node that stops. Never completes.

@@ -46,9 +46,9 @@ where
     F: Future<Output: Send> + Send + 'static,
 {
     let node = LocalNode::current().expect(
-        "no current node: start one first, with #[noex::main] or Node::start_local(); outside of \
-         the node's tokio runtime, or if the runtime has several nodes, spawn the task within \
-         node.enter()",
+        "no current node: start one first, with #[noex::main] or Node::start_local(); on another \
+         runtime or thread, call node.set_default() first; if the runtime has several nodes, \
+         spawn the task inside node.within(..)",
     );
     // The task is the program's, which gets its panic from the handle.
     task::spawn(&node, future)

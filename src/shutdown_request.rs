@@ -60,8 +60,8 @@ pub fn request_shutdown() {
         report!(
             warn,
             EventKind::UncleanStop,
-            "shutdown requested without a current node: ignoring it; call `request_shutdown` \
-             within `node.enter()`"
+            "shutdown requested without a current node: ignoring it; call `node.set_default()` \
+             first, or use `node.within`"
         );
     }
 }

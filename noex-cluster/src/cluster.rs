@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use noex_core::process::shielded;
+use noex_core::runtime;
 use noex_core::stop_budget::CLUSTER_TIMEOUT;
 use noex_core::task::spawn_on;
 use noex_core::{CallError, Creation, LocalNode, NodeDownReason, NodeId, Peer, WeakNode, report};
@@ -720,10 +721,11 @@ impl Cluster {
             return self.0.view.end();
         };
         thread.command(Command::Leave);
-        if tokio::time::timeout(Self::STOP_TIMEOUT, thread.ended())
-            .await
-            .is_err()
-        {
+        let ended = {
+            let _timers = runtime::is_missing().then(|| self.0.runtime.enter());
+            tokio::time::timeout(Self::STOP_TIMEOUT, thread.ended())
+        };
+        if ended.await.is_err() {
             report!(
                 error, EventKind::UncleanStop, node = %self.0.node_id,
                 "cluster thread did not end in time: other nodes may report this node as failed"

@@ -60,6 +60,8 @@ pub mod node;
 mod old_names;
 pub mod process;
 pub mod router;
+#[doc(hidden)]
+pub mod runtime;
 mod server_name;
 #[doc(hidden)]
 pub mod setting;

@@ -31,9 +31,9 @@ pub enum StartError {
     Node(CallError),
     /// There is no current node; see [`CallError::NoNode`].
     #[error(
-        "no current node: start one first, with #[noex::main] or Node::start_local(); outside of \
-         the node's tokio runtime, or if the runtime has several nodes, start the server with \
-         .on(&node), or within node.enter()"
+        "no current node: start one first, with #[noex::main] or Node::start_local(); on another \
+         runtime or thread, call node.set_default() first; if the runtime has several nodes, \
+         start the server with .on(&node)"
     )]
     NoNode,
 }

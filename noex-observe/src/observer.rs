@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use axum::{Extension, Router};
 use noex_cluster::{Cluster, Snapshot};
+use noex_core::runtime;
 use noex_core::{CallError, Event, LocalNode, NodeId, Pid, task};
 use noex_gen_server::{GenServer, StartError, call_stats};
 use noex_placement::DistributedChildInfo;
@@ -91,7 +92,7 @@ impl Observer {
             _stop_on_drop: Arc::new(stop),
         };
         let run = move || {
-            let _inside = state.node.enter();
+            let _inside = state.node.enter_block();
             let vitals = state.node.vitals();
             let watched = Arc::clone(&state);
             let watching = vitals.restarting("observer", move || watch::run(Arc::clone(&watched)));
@@ -138,7 +139,7 @@ impl Observer {
 
     /// Returns the metrics of this node in the Prometheus text format.
     pub async fn metrics(&self) -> String {
-        metrics::render(&self.state).await
+        runtime::lend_to(&self.state.node, Box::pin(metrics::render(&self.state))).await
     }
 
     /// Passes the node's recent events to its neighbours, which report them in their metrics. The
@@ -287,7 +288,8 @@ impl NodeView {
 
     async fn ask(&self, query: Query) -> Result<Answer, CallError> {
         if self.id == *self.state.node.id() {
-            return Ok(query::answer(&self.state, query).await);
+            let answer = Box::pin(query::answer(&self.state, query));
+            return Ok(runtime::lend_to(&self.state.node, answer).await);
         }
         let call = QueryServer::call((query::NAME, &self.id), |reply| (query, reply));
         task::within(&self.state.node, call).await

@@ -201,7 +201,7 @@ pub(crate) async fn unblock<T: Send + 'static>(
 ) -> T {
     let node = node.clone();
     let work = move || {
-        let _inside = node.enter();
+        let _inside = node.enter_block();
         work(&node)
     };
     task::unblock(work).await

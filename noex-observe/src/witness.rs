@@ -46,7 +46,7 @@ pub(crate) fn tell_neighbours(state: &State) {
         return;
     }
 
-    let _inside = node.enter();
+    let _inside = node.enter_block();
     let neighbours = node.neighbours().into_iter();
     for peer in neighbours.filter_map(|neighbour| node.node_of(neighbour)) {
         // One neighbour is enough, and the log has the events in any case.

@@ -5,10 +5,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use noex_core::runtime::{sleep, timeout};
 use noex_core::{CallError, LocalNode, NameError, Pid, report};
 use noex_gen_server::detailed::Addressee;
 use noex_gen_server::{Address, Dest, GenServer, HolderChange, Name, Whereis};
-use tokio::time::{sleep, timeout};
 
 use crate::holder_check::check_holder;
 use crate::published::PublishedName;

@@ -9,12 +9,13 @@ use std::sync::{Arc, OnceLock};
 use noex_core::mailbox::Info;
 use noex_core::node::{Ended, ExitHook};
 use noex_core::process::shielded;
+use noex_core::runtime::timeout;
 use noex_core::yielding::Slices;
 use noex_core::{Creation, LocalNode, NameError, PeerEvent, Pid, Target, WeakNode, task};
 use noex_gen_server::{GenServer, StartError};
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::Notify;
-use tokio::time::{Instant, timeout};
+use tokio::time::Instant;
 
 use crate::ItemRouter;
 use crate::driver::Driver;

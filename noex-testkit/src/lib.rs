@@ -83,4 +83,4 @@ pub use self::seeds::{SEEDS, extra_connections, parallel_seeds, seeds};
 pub use self::sizes::{is_long_run, quick_or_thorough};
 pub use self::stall::{retry_after_stall, retry_after_stall_of, retry_after_stall_on};
 pub use self::tampering_proxy::{Fault, Side, TamperingProxy};
-pub use self::wait::{TIMEOUT, block_until, eventually, eventually_within, poll};
+pub use self::wait::{TIMEOUT, block_on, block_until, eventually, eventually_within, poll};

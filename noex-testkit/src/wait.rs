@@ -1,6 +1,9 @@
 //! Waiting for conditions that should hold soon, but cause no event.
 
-use std::thread;
+use std::pin::pin;
+use std::sync::Arc;
+use std::task::{Context, Poll, Wake, Waker};
+use std::thread::{self, Thread};
 use std::time::{Duration, Instant};
 
 use crate::assert_in_time;
@@ -50,4 +53,26 @@ pub fn poll<T>(timeout: Duration, mut check: impl FnMut() -> Option<T>) -> T {
         found.is_some()
     });
     found.unwrap()
+}
+
+/// Runs `future` on this thread without tokio, for at most [`TIMEOUT`].
+pub fn block_on<F: IntoFuture>(future: F) -> F::Output {
+    let deadline = Instant::now() + TIMEOUT;
+    let waker = Waker::from(Arc::new(Unpark(thread::current())));
+    let mut future = pin!(future.into_future());
+    loop {
+        if let Poll::Ready(output) = future.as_mut().poll(&mut Context::from_waker(&waker)) {
+            return output;
+        }
+        thread::park_timeout(deadline.saturating_duration_since(Instant::now()));
+        assert_in_time!(Instant::now() < deadline, "the future completes");
+    }
+}
+
+struct Unpark(Thread);
+
+impl Wake for Unpark {
+    fn wake(self: Arc<Self>) {
+        self.0.unpark();
+    }
 }

@@ -143,7 +143,7 @@ impl Thread {
 /// The main function of the thread. All its tasks end with its runtime.
 fn run(parts: ThreadParts, commands: Commands, own_runtime: &OnceLock<Handle>) {
     // Make the node current, so that the log lines of this thread are attributed to it.
-    let _inside = parts.node.enter();
+    let _inside = parts.node.enter_block();
     let _detach_on_drop = DetachOnDrop {
         node: parts.node.clone(),
         view: Arc::clone(&parts.view),

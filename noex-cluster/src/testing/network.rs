@@ -378,7 +378,7 @@ impl Member {
     /// `other_end` keeps the second socket of a new session for the next output.
     fn perform(&mut self, output: Output, network: &Arc<Shared>, other_end: &mut Option<Socket>) {
         // Log lines are attributed to the current node.
-        let _inside = self.node.enter();
+        let _inside = self.node.enter_block();
         match output {
             Output::Up(peer) => self.peers.up(&peer, NodeStats::default()),
             Output::SessionOpened(peer, session) => {

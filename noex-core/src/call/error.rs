@@ -116,13 +116,13 @@ pub enum CallError {
     /// still restarting or moving to another node when the call's deadline passed.
     #[error("the server's node is shutting down, or the server is moving or restarting")]
     Draining,
-    /// There is no current node: none was started, the code runs outside of a node's tokio runtime,
-    /// or the runtime has several nodes. A node also rejects messages with this error during the
-    /// last step of its shutdown.
+    /// There is no current node: none was started, the code runs outside of a node's tokio runtime
+    /// and no node is the default node, or the runtime has several nodes. A node also rejects
+    /// messages with this error during the last step of its shutdown.
     #[error(
         "no running node: the node is stopping or has stopped, or none was started with \
-         #[noex::main] or Node::start_local(); otherwise, this code needs node.enter() or a task \
-         that was started with noex::spawn"
+         #[noex::main] or Node::start_local(); on another runtime or thread, call \
+         node.set_default() first; if the runtime has several nodes, use node.within(..)"
     )]
     NoNode,
     /// No node was ready to run the entity before the call's deadline.

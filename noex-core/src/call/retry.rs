@@ -36,7 +36,8 @@ impl CallError {
     ///
     /// - `WrongServer` can be temporary during an upgrade. A node returns this error for a call
     ///   with an ID if that node runs a noex release that does not support call IDs.
-    /// - `NoNode` is permanent if the code runs outside of a node's runtime.
+    /// - `NoNode` is permanent if the code runs outside of a node's runtime, and there is no
+    ///   default node.
     ///
     /// # Examples
     /// Retry a call a few times, but only if a retry can't run the handler twice:

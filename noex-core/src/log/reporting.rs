@@ -108,7 +108,7 @@ impl LocalNode {
 
     fn write_lines(&self, lines: &[Line]) {
         if !lines.is_empty() && !self.test_control().is_killed() {
-            let _current = self.enter();
+            let _current = self.enter_block();
             lines.iter().for_each(write);
         }
     }

@@ -43,7 +43,7 @@ use crate::flow::Waiting;
 use crate::id::{Creation, NodeId, Pid};
 use crate::inspect::trace_ended;
 use crate::process::{
-    AnyProcess, EnterGuard, FailedExit, FindError, Process, bind_thread, current_node, enter_node,
+    AnyProcess, BlockGuard, EnterGuard, FailedExit, FindError, Process, bind_thread, current_node,
     install_hook, with_current_node,
 };
 use crate::router::{NoRouter, RouteError, Router};
@@ -246,6 +246,7 @@ impl LocalNode {
     /// - The node started by `#[noex::main]`, if this thread belongs to that node's runtime.
     /// - The node that was started on the current tokio runtime and has not been stopped, if there
     ///   is exactly one such node.
+    /// - The program's default node, unless the current tokio runtime has several nodes.
     #[must_use]
     pub fn current() -> Option<Self> {
         current_node()
@@ -255,7 +256,8 @@ impl LocalNode {
     #[doc(hidden)]
     #[must_use]
     pub fn current_sender() -> Option<Self> {
-        with_current_node(|node| Some(node.clone_for_thread())).or_else(runtimes::node_of_runtime)
+        with_current_node(|node| Some(node.clone_for_thread()))
+            .or_else(runtimes::node_of_runtime_or_default)
     }
 
     /// Like `clone`, but uses a reference count that other threads rarely write to.
@@ -278,14 +280,22 @@ impl LocalNode {
         with_current_node(look)
     }
 
-    /// Makes this node the thread's current node until the guard is dropped. Call this method if
-    /// the thread is outside of the node's tokio runtime, or if the runtime has several nodes.
+    /// Makes this node the thread's current node until the guard is dropped. Guards can be dropped
+    /// in any order: the newest remaining one determines the current node.
     #[must_use = "the node is current while the guard lives"]
     pub fn enter(&self) -> EnterGuard {
-        enter_node(self.clone())
+        EnterGuard::new(self)
     }
 
-    /// Binds the calling thread to the node in `cell`, which becomes the thread's default
+    /// Like [`enter`](Self::enter), for a block that does not await. It allocates nothing, and its
+    /// guard also leaves the nodes that the block has left entered.
+    #[doc(hidden)]
+    #[must_use = "the node is current while the guard lives"]
+    pub fn enter_block(&self) -> BlockGuard {
+        BlockGuard::new(self.clone())
+    }
+
+    /// Binds the calling thread to the node in `cell`, which becomes the thread's
     /// [current](Self::current) node. `cell` may be filled later. Call this on each thread of a
     /// runtime, so that tasks outside of processes have a current node.
     #[doc(hidden)]

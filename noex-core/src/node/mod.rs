@@ -44,9 +44,10 @@ pub use local_node::{LocalNode, WeakNode};
 pub use names::NameError;
 pub use observe::Ended;
 pub use peers::{NodeDownReason, Peer, PeerEvent};
+pub use runtimes::SetDefaultError;
 #[doc(hidden)]
 pub use skipped_time::SkippedTime;
 #[doc(hidden)]
 pub use vitals::{NodeFailure, Vitals};
 
-pub(crate) use runtimes::node_of_runtime;
+pub(crate) use runtimes::node_of_runtime_or_default;

@@ -1,8 +1,9 @@
-//! The nodes of each tokio runtime, for code that belongs to no process and has entered no node.
+//! The nodes of each tokio runtime and the default node, for code that belongs to no process and
+//! has entered no node.
 
 use std::cell::RefCell;
 use std::ptr;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 
 use parking_lot::RwLock;
@@ -13,9 +14,30 @@ use super::local_node::Inner;
 use super::{LocalNode, WeakNode};
 use crate::cores::{Padded, Sharding};
 
+/// The reason why a node did not become the program's default node. The default is unchanged.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub enum SetDefaultError {
+    /// Another node is the default node, and still runs.
+    #[error("another running node is already the default node")]
+    Taken,
+    /// The node is private.
+    #[error("a private node can't be the default node")]
+    Private,
+    /// The node belongs to a test cluster.
+    #[error("a node of a test cluster can't be the default node")]
+    TestCluster,
+    /// The node has stopped.
+    #[error("a stopped node can't be the default node")]
+    Stopped,
+}
+
+crate::exit_reason_from!(SetDefaultError);
+
 struct Started {
     /// `None` for a private node.
     runtime: Option<Id>,
+    is_default: bool,
     /// Identifies the node. Its creation does not, because test clusters with one seed repeat it.
     address: usize,
     node: WeakNode,
@@ -37,10 +59,14 @@ static STARTED: RwLock<Vec<Started>> = RwLock::new(Vec::new());
 /// Counts the changes of [`STARTED`]. It is written under that lock.
 static VERSION: Padded<AtomicU64> = Padded::new(AtomicU64::new(0));
 
-/// The only node of a runtime, as a thread has found it at this [`VERSION`].
+/// Spares plain threads the lock in a program that sets no default node.
+static HAS_HAD_DEFAULT: AtomicBool = AtomicBool::new(false);
+
+/// The node that a thread has found at this [`VERSION`].
 struct Found {
     version: u64,
-    runtime: Id,
+    /// `None` if the thread was outside of any runtime.
+    runtime: Option<Id>,
     handle: Weak<NodeHandle>,
 }
 
@@ -73,7 +99,49 @@ impl LocalNode {
         STARTED.read().iter().filter(is_on_it).count()
     }
 
-    /// After this, [`current`](Self::current) no longer finds this node through its runtime.
+    /// Makes this the node of all code that finds no other.
+    ///
+    /// # Errors
+    /// See [`SetDefaultError`].
+    #[doc(hidden)]
+    pub fn set_default(&self) -> Result<(), SetDefaultError> {
+        if self.is_private() {
+            return Err(SetDefaultError::Private);
+        }
+        if self.is_simulated() {
+            return Err(SetDefaultError::TestCluster);
+        }
+
+        let address = ptr::from_ref(self.inner()).addr();
+        let mut started = STARTED.write();
+        let is_other_default = |other: &Started| other.is_default && other.address != address;
+        let is_taken = started.iter().any(is_other_default);
+        let Some(own) = started.iter_mut().find(|own| own.address == address) else {
+            return Err(SetDefaultError::Stopped);
+        };
+        if is_taken {
+            return Err(SetDefaultError::Taken);
+        }
+        own.is_default = true;
+        HAS_HAD_DEFAULT.store(true, Ordering::Release);
+        VERSION.fetch_add(1, Ordering::Release);
+        Ok(())
+    }
+
+    /// Undoes [`set_default`](Self::set_default). References to its processes can keep a node in
+    /// memory long after it has ended.
+    #[doc(hidden)]
+    pub fn unset_default(&self) {
+        let address = ptr::from_ref(self.inner()).addr();
+        let mut started = STARTED.write();
+        if let Some(own) = started.iter_mut().find(|own| own.address == address) {
+            own.is_default = false;
+            VERSION.fetch_add(1, Ordering::Release);
+        }
+    }
+
+    /// After this, [`current`](Self::current) no longer finds this node through its runtime, or as
+    /// the default node.
     #[doc(hidden)]
     pub fn leave_runtime(&self) {
         remove(self.inner());
@@ -91,6 +159,7 @@ pub(super) fn add(node: &LocalNode) {
     VERSION.fetch_add(1, Ordering::Release);
     started.push(Started {
         runtime,
+        is_default: false,
         address: ptr::from_ref(node.inner()).addr(),
         node: node.downgrade(),
         first_handle: Arc::downgrade(&node.0),
@@ -105,11 +174,11 @@ pub(super) fn remove(node: &Inner) {
     started.retain(|started| started.address != address);
 }
 
-/// Returns the node of the runtime that this code runs in. Returns `None` if the runtime has no
-/// node, or several. Usually takes no lock.
-pub(crate) fn node_of_runtime() -> Option<LocalNode> {
+/// Returns the node of the runtime that this code runs in, or else the default node. Returns `None`
+/// if the runtime has several nodes. Usually takes no lock.
+pub(crate) fn node_of_runtime_or_default() -> Option<LocalNode> {
     // The runtime can't be remembered, because any task can enter another one at any time.
-    let runtime = Handle::try_current().ok()?.id();
+    let runtime = Handle::try_current().ok().map(|runtime| runtime.id());
     let version = VERSION.load(Ordering::Acquire);
     // Access fails while the thread exits.
     let known = LAST_FOUND.try_with(|last| match &*last.borrow() {
@@ -120,8 +189,12 @@ pub(crate) fn node_of_runtime() -> Option<LocalNode> {
         return Some(LocalNode(handle));
     }
 
-    let node = only_node_of(runtime)?;
-    if node.sharding() != Sharding::Off {
+    if runtime.is_none() && !HAS_HAD_DEFAULT.load(Ordering::Acquire) {
+        return None;
+    }
+    let node = find(runtime)?;
+    // Several threads can use a current-thread runtime's node if it is the default node.
+    if node.sharding() != Sharding::Off || runtime != Some(node.runtime().id()) {
         let found = Found {
             version,
             runtime,
@@ -132,13 +205,16 @@ pub(crate) fn node_of_runtime() -> Option<LocalNode> {
     Some(node)
 }
 
-fn only_node_of(runtime: Id) -> Option<LocalNode> {
+fn find(runtime: Option<Id>) -> Option<LocalNode> {
     let started = STARTED.read();
     let mut nodes = started
         .iter()
-        .filter(|started| started.runtime == Some(runtime))
+        .filter(|started| runtime.is_some() && started.runtime == runtime)
         .filter_map(Started::upgrade);
     let found = (nodes.next(), nodes.next());
+    if found.0.is_none() {
+        return started.iter().find(|node| node.is_default)?.upgrade();
+    }
     // Release the lock first: dropping the last handle to a node calls `remove`, which takes the
     // lock.
     drop(started);

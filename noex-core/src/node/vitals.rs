@@ -188,7 +188,7 @@ impl Vitals {
     }
 
     fn log(&self, write: &dyn Fn()) {
-        let _inside = self.node().as_ref().map(LocalNode::enter);
+        let _inside = self.node().as_ref().map(LocalNode::enter_block);
         write();
     }
 

@@ -13,6 +13,7 @@ mod receiver;
 mod relations;
 mod run;
 mod finish;
+mod entered;
 mod exit_notes;
 mod failed_exit;
 mod owned_children;
@@ -26,6 +27,7 @@ mod turns;
 mod thread;
 
 pub use contained::{Contained, drop_contained};
+pub use entered::EnterGuard;
 #[doc(hidden)]
 pub use failed_exit::{
     current_failure, note_failed_init, note_logged_failure, note_stop, report_unread_exit,
@@ -36,7 +38,7 @@ pub use kept_mailbox::{Keep, KeptMailbox};
 pub use launch::Launch;
 pub use receiver::{Inbox, Receiver};
 pub use scope::{
-    EnterGuard, current_key, current_pid, current_server, is_across_test_network, refuse,
+    BlockGuard, current_key, current_pid, current_server, is_across_test_network, refuse,
 };
 pub use spawn::{FindError, SpawnOptions, Unstarted};
 pub use thread::{DroppedReplies, run_as};
@@ -58,7 +60,7 @@ pub use panic::{catch, catch_future, note_panic};
 pub(crate) use relations::{ExitEffect, Relations};
 pub(crate) use scope::{
     Scope, Unanswered, bind_thread, current_node, current_process, current_process_addr, discard,
-    enter_node, fail_unanswered, is_current_node, is_mailbox_of_current_child,
-    is_mailbox_of_current_process, set_unanswered_error, with_current_node,
+    fail_unanswered, is_current_node, is_mailbox_of_current_child, is_mailbox_of_current_process,
+    set_unanswered_error, with_current_node,
 };
 pub(crate) use waker::shield;

@@ -2,17 +2,17 @@
 
 use std::any::type_name;
 use std::cell::{Cell, RefCell};
-use std::fmt;
 use std::marker::PhantomData;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use super::AnyProcess;
 use super::contained::{Clear, drop_and_log};
+use super::entered::Entered;
 use crate::call::{CallError, LocalReplier, RemoteReplier};
 use crate::explorer::ForeignTasks;
 use crate::id::{Creation, EncodedKey, Pid};
-use crate::node::{LocalNode, node_of_runtime};
+use crate::node::{LocalNode, node_of_runtime_or_default};
 
 /// A call that was left without a reply, because its reply handle was dropped.
 #[derive(Debug)]
@@ -52,6 +52,8 @@ pub(crate) enum Scope {
     None,
     Node(LocalNode),
     Process(Arc<dyn AnyProcess>),
+    /// Like `Node`, for the nodes that the program has [entered](LocalNode::enter).
+    Entered(Box<Entered>),
 }
 
 #[derive(Debug)]
@@ -84,6 +86,9 @@ impl Scope {
     /// Swaps this scope with the current one of the thread. Returns the number of reply handles in
     /// `unanswered`.
     fn swap(&mut self) -> usize {
+        if matches!(self, Self::Entered(_)) {
+            Entered::prune(self);
+        }
         CURRENT.with_borrow_mut(|current| {
             std::mem::swap(&mut current.scope, self);
             current.unanswered.len()
@@ -91,13 +96,16 @@ impl Scope {
     }
 
     /// Runs `work` in this scope. Also returns the reply handles that `work` dropped without a
-    /// reply.
+    /// reply. A node that `work` leaves entered is left, so that a process stays itself.
     pub(crate) fn run<T>(&mut self, work: impl FnOnce() -> T) -> (T, Option<Vec<Unanswered>>) {
         let before = self.swap();
         let tasks = ForeignTasks::before_poll();
         let done = work();
         tasks.after_poll();
         let after = self.swap();
+        if matches!(self, Self::Entered(_)) {
+            Entered::leave_all(self);
+        }
         if after <= before {
             return (done, None);
         }
@@ -224,7 +232,7 @@ pub(crate) fn current_process() -> Option<Arc<dyn AnyProcess>> {
     CURRENT
         .try_with(|current| match &current.borrow().scope {
             Scope::Process(process) => Some(Arc::clone(process)),
-            Scope::Node(_) | Scope::None => None,
+            Scope::Node(_) | Scope::Entered(_) | Scope::None => None,
         })
         .unwrap_or_default()
 }
@@ -237,7 +245,7 @@ fn with_current_process<T>(look: impl FnOnce(&dyn AnyProcess) -> Option<T>) -> O
     CURRENT
         .try_with(|current| match &current.borrow().scope {
             Scope::Process(process) => look(&**process),
-            Scope::Node(_) | Scope::None => None,
+            Scope::Node(_) | Scope::Entered(_) | Scope::None => None,
         })
         .unwrap_or_default()
 }
@@ -263,7 +271,7 @@ pub(crate) fn current_process_addr() -> usize {
     CURRENT
         .try_with(|current| match &current.borrow().scope {
             Scope::Process(process) => Arc::as_ptr(process).cast::<()>().addr(),
-            Scope::Node(_) | Scope::None => 0,
+            Scope::Node(_) | Scope::Entered(_) | Scope::None => 0,
         })
         .unwrap_or_default()
 }
@@ -272,6 +280,7 @@ pub(crate) fn current_node() -> Option<LocalNode> {
     let entered = CURRENT.try_with(|current| match &current.borrow().scope {
         Scope::Process(process) => Some(process.node().clone_for_thread()),
         Scope::Node(node) => Some(node.clone_for_thread()),
+        Scope::Entered(entered) => Some(entered.node().clone_for_thread()),
         Scope::None => None,
     });
     let bound = || {
@@ -286,7 +295,7 @@ pub(crate) fn current_node() -> Option<LocalNode> {
     entered
         .unwrap_or_default()
         .or_else(|| bound().unwrap_or_default())
-        .or_else(node_of_runtime)
+        .or_else(node_of_runtime_or_default)
 }
 
 /// Lends the node that was entered or is bound to this thread to `look`, which must not enter a scope.
@@ -294,7 +303,8 @@ pub(crate) fn current_node() -> Option<LocalNode> {
 pub(crate) fn with_current_node<T>(look: impl Fn(&LocalNode) -> Option<T>) -> Option<T> {
     let seen = CURRENT.try_with(|current| match &current.borrow().scope {
         Scope::Process(process) => Ok(look(process.node())),
-        Scope::Node(entered) => Ok(look(entered)),
+        Scope::Node(node) => Ok(look(node)),
+        Scope::Entered(entered) => Ok(look(entered.node())),
         Scope::None => BOUND.try_with(|bound| look(bound.borrow().as_ref()?.get()?)),
     });
     seen.ok()?.ok()?
@@ -322,41 +332,49 @@ pub fn is_across_test_network<'a>(target: impl FnOnce() -> &'a LocalNode) -> boo
     let check = |scope: &Scope| match scope {
         Scope::Process(process) => is_other(process.node()),
         Scope::Node(node) => is_other(node),
+        Scope::Entered(entered) => is_other(entered.node()),
         // A killed node would neither answer a call nor let it time out.
         Scope::None => target.test_control().is_killed(),
     };
     is_simulated(target) && CURRENT.try_with(|current| check(&current.borrow().scope)) == Ok(true)
 }
 
-/// Makes the node in `cell` the default current node of this thread. `cell` may be filled later.
+/// Binds this thread to the node in `cell`. `cell` may be filled later.
 pub(crate) fn bind_thread(cell: Arc<OnceLock<LocalNode>>) {
     BOUND.with_borrow_mut(|bound| *bound = Some(cell));
 }
 
-/// A guard that keeps a node as the thread's current node until it is dropped. Created by
-/// [`LocalNode::enter`].
-pub struct EnterGuard {
+/// Lets `change` change the current scope. Returns `None` while the thread exits.
+pub(super) fn change_scope<T>(change: impl FnOnce(&mut Scope) -> T) -> Option<T> {
+    // The scope is taken out, because dropping a node can run code that reads the scope.
+    let take = |current: &RefCell<Current>| std::mem::take(&mut current.borrow_mut().scope);
+    let mut scope = CURRENT.try_with(take).ok()?;
+    let changed = change(&mut scope);
+    CURRENT.with_borrow_mut(|current| std::mem::swap(&mut current.scope, &mut scope));
+    Some(changed)
+}
+
+/// Restores the previous scope when it is dropped. Created by `LocalNode::enter_block`.
+#[doc(hidden)]
+#[derive(Debug)]
+pub struct BlockGuard {
     before: Scope,
     _not_send: PhantomData<*const ()>,
 }
 
-impl Drop for EnterGuard {
+impl BlockGuard {
+    pub(crate) fn new(node: LocalNode) -> Self {
+        let mut before = Scope::Node(node);
+        before.swap();
+        Self {
+            before,
+            _not_send: PhantomData,
+        }
+    }
+}
+
+impl Drop for BlockGuard {
     fn drop(&mut self) {
         self.before.swap();
-    }
-}
-
-impl fmt::Debug for EnterGuard {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("EnterGuard")
-    }
-}
-
-pub(crate) fn enter_node(node: LocalNode) -> EnterGuard {
-    let mut before = Scope::Node(node);
-    before.swap();
-    EnterGuard {
-        before,
-        _not_send: PhantomData,
     }
 }

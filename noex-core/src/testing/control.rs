@@ -59,7 +59,7 @@ pub async fn run_on<F: Future>(node: &LocalNode, future: F) -> F::Output {
         let is_killed = ready!(node.test_control().poll_killed(cx));
         assert!(!is_killed, "the node {} was killed", node.id());
         node.interrupt_rest();
-        let _inside = node.enter();
+        let _inside = node.enter_block();
         future.as_mut().poll(cx)
     })
     .await
@@ -73,7 +73,7 @@ pub async fn run_until_killed<F: Future>(node: LocalNode, future: F) -> F::Outpu
         if ready!(node.test_control().poll_killed(cx)) {
             return Poll::Pending;
         }
-        let _inside = node.enter();
+        let _inside = node.enter_block();
         future.as_mut().poll(cx)
     })
     .await
@@ -298,7 +298,7 @@ impl TestControl {
             .as_ref()
             .and_then(|shared| shared.node.get())
             .and_then(WeakNode::upgrade);
-        let _inside = node.as_ref().map(LocalNode::enter);
+        let _inside = node.as_ref().map(LocalNode::enter_block);
         future.set(None);
     }
 }

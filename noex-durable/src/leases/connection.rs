@@ -7,10 +7,11 @@ use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::time::Duration;
 
 use noex_core::process::catch_future;
+use noex_core::runtime::sleep;
 use noex_core::{EventKind, LocalNode, report, task};
 use parking_lot::Mutex;
 use tokio::task::AbortHandle;
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 
 use super::open_requests::OpenRequests;
 use super::renewed_leases::RenewedLeases;

@@ -12,10 +12,11 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use noex_core::id::EncodedKey;
+use noex_core::runtime::{sleep, sleep_until};
 use noex_core::{Creation, EventKind, ExitReason, LocalNode, Pid, report};
 use parking_lot::Mutex;
 use tokio::sync::{Notify, mpsc, oneshot, watch};
-use tokio::time::{Instant, sleep, sleep_until};
+use tokio::time::Instant;
 
 use super::auxiliary_reads::AuxiliaryReads;
 use super::blockers::watch_blockers;

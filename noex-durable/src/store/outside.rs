@@ -4,9 +4,9 @@ use std::fmt;
 use std::time::Duration;
 
 use bytes::Bytes;
+use noex_core::runtime::timeout;
 use noex_gen_server::durable::{Durable, Recipient, WakeUp, encode_message};
 use parking_lot::Mutex;
-use tokio::time::timeout;
 
 use super::Store;
 use crate::backend::auxiliary::{Receiver, VALUE_BYTES_MAX};

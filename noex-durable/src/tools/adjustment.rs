@@ -4,8 +4,9 @@
 use std::fmt;
 use std::time::Duration;
 
+use noex_core::runtime::sleep;
 use serde::{Deserialize, Serialize};
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 
 use crate::backend::{
     Arrays, Backend, Key, LeaseId, Replacement, StoreError, StoredTime, read_row,

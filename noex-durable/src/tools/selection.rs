@@ -8,7 +8,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use noex_core::id::EncodedKey;
-use tokio::time::{Instant, sleep};
+use noex_core::runtime::sleep;
+use tokio::time::Instant;
 
 use super::job_groups::JobGroups;
 use super::job_search::find_job;

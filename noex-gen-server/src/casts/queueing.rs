@@ -6,8 +6,9 @@ use std::time::Duration;
 
 use noex_core::flow::Waiting;
 use noex_core::mailbox::{PushError, RoomClaim};
+use noex_core::runtime::{self, sleep};
 use noex_core::{CallError, LocalNode, Target, TraceContext, effects};
-use tokio::time::{Sleep, sleep};
+use tokio::time::Sleep;
 
 use super::any_cast::Push;
 use super::{AnyCast, Place};
@@ -282,9 +283,13 @@ impl Queueing {
         cast: &mut dyn AnyCast,
         cx: &mut Context<'_>,
     ) -> Poll<Result<(), CallError>> {
-        let deadline = self
-            .deadline
-            .get_or_insert_with(|| Box::pin(sleep(self.timeout)));
+        // A reference to a process also works without a current node.
+        let node = || match self.wait {
+            Wait::Room => Some(cast.process().node().clone()),
+            Wait::Nothing | Wait::Credit { .. } | Wait::Retry(_) => LocalNode::current(),
+        };
+        let start = || Box::pin(runtime::lend(node, || tokio::time::sleep(self.timeout)));
+        let deadline = self.deadline.get_or_insert_with(start);
         ready!(deadline.as_mut().poll(cx));
         let has_table = self.is_for_table || cast.to().as_entity().is_some();
         if has_table && self.mode != Mode::Direct {

@@ -9,9 +9,9 @@ use std::time::Duration;
 use noex_core::call::Inbound;
 use noex_core::id::{EncodedKey, KeyedId};
 use noex_core::process::{SpawnOptions, Unstarted};
+use noex_core::runtime::sleep;
 use noex_core::{CallError, ExitReason, LocalNode, Pid, ReplyTo, Target};
 use serde::{Deserialize, Serialize};
-use tokio::time::sleep;
 
 use crate::calls::enveloped::answer_absent;
 use crate::durable::{self, StateLocation, erase_args};

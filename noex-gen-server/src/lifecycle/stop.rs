@@ -10,8 +10,9 @@ use std::time::Duration;
 use noex_core::call::ReplyFuture;
 use noex_core::id::KeyedId;
 use noex_core::process::Process;
+use noex_core::runtime::{self, sleep};
 use noex_core::{CallError, ExitReason, LocalNode, RouteError, Signal, Target, effects};
-use tokio::time::{Sleep, sleep};
+use tokio::time::Sleep;
 
 use crate::hosting::entity::locate;
 use crate::{Address, Dest, GenServer, Request};
@@ -157,7 +158,7 @@ async fn stop_entity(id: KeyedId, reason: ExitReason, timeout: Duration) -> Resu
     let node = LocalNode::current().ok_or(CallError::NoNode)?;
     let began = tokio::time::Instant::now();
     let pid = locate(&id, Some(reason.clone()), timeout).await?;
-    match tokio::time::timeout(timeout.saturating_sub(began.elapsed()), node.ended(pid)).await {
+    match runtime::timeout(timeout.saturating_sub(began.elapsed()), node.ended(pid)).await {
         Ok(ExitReason::NoProcess) => Ok(()),
         Ok(ExitReason::NoConnection) => Err(CallError::NoConnection { sent: true }),
         Ok(ended) => outcome(&reason, ended),
@@ -182,7 +183,7 @@ async fn stop_remote(
         Err(RouteError::NoConnection) => false,
         Err(error) => return Err(error.into()),
     };
-    match tokio::time::timeout(timeout, ended).await {
+    match runtime::timeout(timeout, ended).await {
         Ok(ExitReason::NoConnection) => Err(CallError::NoConnection { sent }),
         Ok(ended) => outcome(&reason, ended),
         Err(_elapsed) => Err(CallError::Timeout),

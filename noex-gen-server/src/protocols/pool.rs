@@ -8,8 +8,7 @@ use std::time::Duration;
 
 use noex_core::call::{CallEdge, CallGuard};
 use noex_core::mailbox::RoomClaim;
-use noex_core::{CallError, LocalNode, effects, explorer};
-use tokio::time::sleep;
+use noex_core::{CallError, LocalNode, effects, explorer, runtime};
 
 use super::Protocol;
 use super::protocol_target::{FoundBy, ProtocolTarget, WaitingCast, find};
@@ -93,6 +92,7 @@ impl<P: Protocol + ?Sized> PoolTarget<P> {
         cast: P::Cast,
         timeout: Duration,
     ) -> Result<(), CastError<P::Cast>> {
+        let sleep = |time| runtime::lend(|| Some(self.node().clone()), || tokio::time::sleep(time));
         let mut unsent = Some(cast);
         let mut deadline = pin!(sleep(timeout));
         let mut restart_check = pin!(None);

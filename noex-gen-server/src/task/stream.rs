@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use noex_core::ExitReason;
 use noex_core::call::deadline_after;
-use tokio::time::{Instant, timeout_at};
+use tokio::time::Instant;
 
 use super::{Task, TaskRef};
 
@@ -231,7 +231,7 @@ pub async fn yield_many<T>(
     let deadline = deadline_after(Instant::now(), timeout);
     let mut outcomes = Vec::with_capacity(tasks.len());
     for task in tasks {
-        outcomes.push(timeout_at(deadline, task).await.ok());
+        outcomes.push(task.yield_until(deadline).await);
     }
     outcomes
 }

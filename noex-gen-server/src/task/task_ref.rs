@@ -7,12 +7,14 @@ use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
+use noex_core::call::deadline_after;
 use noex_core::mailbox::{Incoming, Info};
 use noex_core::node::Ended;
 use noex_core::process::{Receiver, SpawnOptions, current_pid};
 use noex_core::trace::in_task;
-use noex_core::{ExitReason, LocalNode, Pid};
+use noex_core::{ExitReason, LocalNode, Pid, runtime};
 use tokio::sync::oneshot;
+use tokio::time::{Instant, timeout_at};
 
 use super::TaskStream;
 
@@ -127,9 +129,9 @@ impl Task {
 
 fn current_node() -> LocalNode {
     LocalNode::current().expect(
-        "no current node: start one first, with #[noex::main] or Node::start_local(); outside of \
-         the node's tokio runtime, or if the runtime has several nodes, start the task with \
-         Task::spawn_on(&node, ..), or within node.enter()",
+        "no current node: start one first, with #[noex::main] or Node::start_local(); on another \
+         runtime or thread, call node.set_default() first; if the runtime has several nodes, \
+         start the task with Task::spawn_on(&node, ..)",
     )
 }
 
@@ -200,7 +202,8 @@ impl<T: Send + 'static> TaskRef<T> {
     /// Waits up to `timeout` for the task's result. Returns `None` if the task is still running, in
     /// which case you can await it again.
     pub async fn yield_for(&mut self, timeout: Duration) -> Option<Result<T, ExitReason>> {
-        tokio::time::timeout(timeout, self).await.ok()
+        self.yield_until(deadline_after(Instant::now(), timeout))
+            .await
     }
 
     /// Asks the task to stop, kills it if it is still running after `timeout`, and waits until it
@@ -286,6 +289,15 @@ impl<T> TaskRef<T> {
         if let Err(error) = node.exit(node.pid(), pid, reason) {
             noex_core::debug!(%pid, %error, "could not send an exit signal to a task");
         }
+    }
+}
+
+impl<T> TaskRef<T> {
+    /// Waits until `deadline` for the task's result.
+    pub(super) async fn yield_until(&mut self, deadline: Instant) -> Option<Result<T, ExitReason>> {
+        let node = self.node.clone();
+        let waiting = runtime::lend(|| Some(node), || timeout_at(deadline, self));
+        waiting.await.ok()
     }
 }
 

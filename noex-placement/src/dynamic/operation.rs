@@ -5,11 +5,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use noex_core::runtime::{sleep, timeout};
 use noex_core::{CallError, ExitReason, LocalNode, Pid, ReplyTo, Wire};
 use noex_gen_server::{GenServer, StartError};
 use noex_registry::{Global, Registry};
 use noex_supervisor::supervisor::{RestartChildError, StartChildError, TerminateChildError};
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::Instant;
 
 use super::coordinator::Coordinator;
 use super::info::{DynamicChildInfo, DynamicChildState};

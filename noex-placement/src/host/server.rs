@@ -208,7 +208,7 @@ impl DistributedSupervisor {
     #[must_use]
     pub fn all(node: &LocalNode) -> BTreeMap<String, ServerRef<Self>> {
         // Enter the node, because the caller may be running outside of it.
-        let _inside = node.enter();
+        let _inside = node.enter_block();
         let mut supervisors = BTreeMap::new();
         for (local_name, pid) in node.names() {
             if let Some(name) = local_name.strip_prefix(LOCAL_NAMES) {

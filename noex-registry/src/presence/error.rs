@@ -14,7 +14,7 @@ pub enum PresenceError {
     /// There is no current node, as in [`CallError::NoNode`], or it has stopped.
     #[error(
         "no current node: start one first, with #[noex::main] or Node::start_local(); if there is \
-         one, it has stopped, or this code needs node.enter()"
+         one, it has stopped, or this code needs node.set_default() or node.within(..)"
     )]
     NoNode,
     /// The encoded value is larger than 1 KiB.

@@ -140,7 +140,7 @@ fn report_no_node(group: &str) {
     if !was_logged.swap(true, Ordering::Relaxed) || log::node().is_some() {
         report!(
             warn, EventKind::ValueNotPublished, cause, key = ?group,
-            "value not published: no current node; use node.enter(), or a task of noex::spawn"
+            "value not published: no current node; call node.set_default(), or use node.within(..)"
         );
     }
 }

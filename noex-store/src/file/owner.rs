@@ -7,11 +7,12 @@ use std::time::Duration;
 
 use noex_core::Panic;
 use noex_core::process::{catch, shielded};
+use noex_core::runtime::{timeout, timeout_at};
 use noex_durable::backend::{Answer, BackendError, LeaseId, Row, StoreError};
 use redb::Error;
 use tokio::runtime::{Builder, Runtime};
 use tokio::sync::{SetOnce, mpsc, oneshot};
-use tokio::time::{Instant, timeout, timeout_at};
+use tokio::time::Instant;
 
 /// How many messages are indexed in one transaction while the file is closed.
 const CLOSING_STEP: usize = 16_384;

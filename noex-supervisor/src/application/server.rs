@@ -73,7 +73,7 @@ impl ApplicationServer {
     /// See [`Application`].
     #[must_use]
     pub fn of(node: &LocalNode) -> Option<ServerRef<Self>> {
-        let _inside = node.enter();
+        let _inside = node.enter_block();
         node.whereis(NAME).map(ServerRef::from_pid)
     }
 

@@ -4,13 +4,13 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use noex_core::runtime::sleep;
 use noex_core::{
     CallError, Creation, ExitReason, LocalNode, NodeId, Pid, ReplyTo, Target, Wire, report, task,
 };
 use noex_gen_server::{Address, Context, Dest, Flow, GenServer, ServerRef, Start, StartError};
 use noex_registry::Registry;
 use serde::{Deserialize, Serialize};
-use tokio::time::sleep;
 
 use super::child_request::{ChildReply, ChildRequest, group_of};
 use super::hosted_child::{HostedChild, HostedChildren};

@@ -76,7 +76,7 @@ fn start<S: RemoteStart>(node: &LocalNode, args: &[u8]) -> Starting {
     let args = {
         // Enter the node, because server references in the arguments are bound to the current node
         // when they are decoded.
-        let _inside = node.enter();
+        let _inside = node.enter_block();
         decode_args(args)
     };
     let start = args.map(|args| S::start_here(args).on(node).timeout(INIT_TIMEOUT));
@@ -84,7 +84,7 @@ fn start<S: RemoteStart>(node: &LocalNode, args: &[u8]) -> Starting {
 }
 
 fn start_child<S: RemoteStart>(node: &LocalNode, request: &ChildRequest) -> Prepared {
-    let _inside = node.enter();
+    let _inside = node.enter_block();
     let mut start = S::start_here(decode_args(&request.args)?).name(Boundary);
     if let Some(name) = &request.name {
         start = start.first_name(Global(name.clone()));

@@ -176,7 +176,7 @@ impl NextFree {
         let spec = NodeLocal(spec.restart(Restart::Temporary));
         let start = |reply| SupervisorCall::StartChild(spec, reply);
         let call = Supervisor::call(supervisor, start).timeout(Duration::MAX);
-        let _current = node.enter();
+        let _current = node.enter_block();
         effects::immediately(|| trace::outside(|| call.enqueue()))
     }
 }
@@ -211,7 +211,7 @@ impl Whereis for NextFree {
             return Some(queue);
         }
 
-        let _current = node.enter();
+        let _current = node.enter_block();
         let starters = Vec::from_iter(STARTERS.lock().values().copied());
         for start in starters {
             match start(self) {

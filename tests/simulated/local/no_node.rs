@@ -20,5 +20,6 @@ async fn contract_c98_the_errors_without_a_node_say_how_to_start_one() {
     for text in texts {
         assert!(text.contains("#[noex::main]"), "{text}");
         assert!(text.contains("Node::start_local()"), "{text}");
+        assert!(text.contains("node.set_default()"), "{text}");
     }
 }

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use noex_core::call::{ReplyFuture, deadline_after};
 use noex_core::codec::Payload;
-use noex_core::{CallError, Encoded, LocalNode, Wire, codec, effects, explorer};
+use noex_core::{CallError, Encoded, LocalNode, Wire, codec, effects, explorer, runtime};
 use tokio::time::{Instant, Sleep, sleep, sleep_until};
 
 use super::Absent;
@@ -394,11 +394,13 @@ impl Progress {
             Some(node) => node.extension().map_or(OutsideCauses::NONE, |known| *known),
             None => OutsideCauses::NONE,
         };
-        let (pause, error) = match self.repeats.failed(error, self.time_left(), outside) {
-            Next::Repeat { after } => (sleep(after), None),
-            Next::FailAtDeadline(error) => (sleep_until(self.deadline), Some(error)),
+        let (until, error) = match self.repeats.failed(error, self.time_left(), outside) {
+            Next::Repeat { after } => (Instant::now() + after, None),
+            Next::FailAtDeadline(error) => (self.deadline, Some(error)),
             Next::Fail(error) => return Err(error),
         };
+        let node = || self.node.clone().or_else(LocalNode::current);
+        let pause = runtime::lend(node, || sleep_until(until));
         self.step = Step::Paused(Box::pin(pause), error);
         Ok(())
     }

@@ -13,7 +13,7 @@ use std::task::Waker;
 use std::time::Duration;
 
 use noex_core::call::deadline_after;
-use noex_core::{CallError, Encoded, ReplyTo, Wire, codec};
+use noex_core::{CallError, Encoded, LocalNode, ReplyTo, Wire, codec, runtime};
 use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 
 use super::attempts::{Attempts, Finish, TIMEOUT_DEFAULT, WrappedCallee};
@@ -178,7 +178,9 @@ where
                 deadline,
             };
             let waiting = question.until(self.if_exists, self.is_wanted);
-            let ended = timeout_at(deadline, waiting).await;
+            let node = node_for_timers(&to)?;
+            let limit = || timeout_at(deadline, waiting);
+            let ended = runtime::lend(|| node, limit).await;
             let outcome = ended.unwrap_or(Err(CallError::Timeout));
             outcome.map_err(|error| options.precise_timeout(error))
         })
@@ -188,6 +190,14 @@ where
 impl<S: GenServer, R: Send + 'static, D> fmt::Debug for Until<'_, S, R, D> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Until").finish_non_exhaustive()
+    }
+}
+
+/// Returns the node whose runtime has the timers of a wait, if the caller has no runtime.
+fn node_for_timers(to: &dyn AnyDest) -> Result<Option<LocalNode>, CallError> {
+    match LocalNode::current() {
+        None if runtime::is_missing() => Ok(Some(to.route_encoded()?.node)),
+        node => Ok(node),
     }
 }
 
@@ -215,6 +225,7 @@ impl<C: Wire, R: Wire> Question<'_, C, R> {
             attempts.set_if_exists();
         }
 
+        let node = node_for_timers(self.to)?;
         let mut mark = None;
         let mut pause = POLL_PAUSE_MIN;
         let mut next_read = Instant::now();
@@ -246,7 +257,7 @@ impl<C: Wire, R: Wire> Question<'_, C, R> {
                 (Some((seen_pid, _)), Some((pid, _))) if seen_pid == pid => pause = POLL_PAUSE_MIN,
                 // No server has kept the wait, or the server has ended between two calls.
                 (_, None) | (Some(_), Some(_)) => {
-                    sleep(pause).await;
+                    runtime::lend(|| node.clone(), || sleep(pause)).await;
                     pause = POLL_PAUSE_MAX.min(2 * pause);
                 }
             }
@@ -254,7 +265,7 @@ impl<C: Wire, R: Wire> Question<'_, C, R> {
             let now = Instant::now();
             next_read = next_read.max(now) + READ_INTERVAL;
             if next_read > now + READ_BURST {
-                sleep_until(next_read - READ_BURST).await;
+                runtime::lend(|| node.clone(), || sleep_until(next_read - READ_BURST)).await;
             }
         }
     }

@@ -7,8 +7,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use noex_core::call::deadline_after;
+use noex_core::runtime::{sleep, timeout, timeout_at};
 use noex_core::{CallError, LocalNode};
-use tokio::time::{Instant, sleep, timeout, timeout_at};
+use tokio::time::Instant;
 
 use super::receiver::Reader;
 use super::receivers::Receivers;

@@ -6,11 +6,11 @@
 use std::time::Duration;
 
 use noex_core::CallError;
+use noex_core::runtime::{sleep, timeout};
 use noex_gen_server::durable::JobId;
 use noex_gen_server::{Context, GenServer, HasConnections};
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
-use tokio::time::{sleep, timeout};
 
 /// How often a job without new text asks whether its owner still has the draft. A call that has
 /// failed is repeated after the same time.

@@ -5,10 +5,12 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use noex_core::report;
+use noex_core::runtime::{self, timeout};
 use noex_durable::backend::{BackendError, Beat};
 use parking_lot::Mutex;
+use tokio::runtime::Handle;
 use tokio::sync::{Notify, watch};
-use tokio::time::{Instant, timeout};
+use tokio::time::Instant;
 
 use super::conflict::{Conflict, keep_only, one_for_each_server, read_leases};
 use super::connection::{Connection, Tables};
@@ -33,6 +35,8 @@ const BRIEF_OUTAGE: Duration = Duration::from_secs(5);
 pub(crate) struct Database {
     pub(crate) address: Address,
     pub(crate) tables: Tables,
+    /// Drives the connections for states. All callers share them, whichever has opened them.
+    runtime: Handle,
     /// The last server that has committed a change of this node's lease.
     primary: watch::Sender<Server>,
     /// When the primary has last committed a change of the lease.
@@ -58,6 +62,7 @@ impl Database {
             history: Mutex::new(HostHistory::new(address.hosts(), first.server)),
             address,
             tables,
+            runtime: Handle::current(),
             primary: watch::Sender::new(first.server),
             renewed: Mutex::new(Instant::now()),
             has_warned_of_lineage: AtomicBool::new(false),
@@ -113,7 +118,7 @@ impl Database {
                 Ok(connection)
             }
             Role::States => {
-                let connection = self.open(host).await?;
+                let connection = runtime::inside(&self.runtime, Box::pin(self.open(host))).await?;
                 self.wait_for_renewal(&connection.server).await?;
                 Ok(connection.with_short_waits().await?)
             }

@@ -6,9 +6,10 @@ use std::fmt;
 use std::pin::Pin;
 
 use noex_core::process::catch_future;
+use noex_core::runtime::timeout;
 use noex_durable::backend::BackendError;
 use tokio::sync::Mutex;
-use tokio::time::{Instant, timeout};
+use tokio::time::Instant;
 
 use super::connection::{Connection, no_answer};
 use super::login_backoff::LoginBackoff;

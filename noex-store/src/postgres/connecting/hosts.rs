@@ -5,9 +5,10 @@ use std::pin::Pin;
 use std::task::Poll;
 use std::time::Duration;
 
+use noex_core::runtime::sleep;
 use noex_durable::backend::BackendError;
 use parking_lot::Mutex;
-use tokio::time::{Sleep, sleep};
+use tokio::time::Sleep;
 
 /// How long only the preferred host is tried, and the pause before a host is tried again.
 const DELAY: Duration = Duration::from_millis(200);
