@@ -236,7 +236,7 @@ impl Node {
     /// See [`set_default`](Self::set_default).
     #[must_use = "the node stops when it is dropped"]
     pub fn start_local_on(runtime: &Handle) -> Self {
-        Self::start_alone_on(runtime, LocalNode::start)
+        Self::start_now(runtime, Box::pin(Self::start_local()))
     }
 
     /// Like [`start_local_on`](Self::start_local_on), for a [private](Self::start_private) node.
@@ -259,14 +259,16 @@ impl Node {
     /// ```
     #[must_use = "the node stops when it is dropped"]
     pub fn start_private_on(runtime: &Handle) -> Self {
-        Self::start_alone_on(runtime, LocalNode::start_private)
+        Self::start_now(runtime, Box::pin(Self::start_private()))
     }
 
-    fn start_alone_on(runtime: &Handle, start: fn(NodeId) -> LocalNode) -> Self {
+    fn start_now(runtime: &Handle, mut starting: Compiled<'_, Self>) -> Self {
         let start = || {
             let _inside = runtime.enter();
-            let starting = pin!(Self::start_alone(start));
-            match starting.poll(&mut Context::from_waker(Waker::noop())) {
+            match starting
+                .as_mut()
+                .poll(&mut Context::from_waker(Waker::noop()))
+            {
                 Poll::Ready(node) => node,
                 Poll::Pending => unreachable!("the `init` of a node's own servers does not wait"),
             }

@@ -9,3 +9,4 @@ mod names;
 mod groups;
 mod acceptor;
 mod sockets;
+mod other_executors;

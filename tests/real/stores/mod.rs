@@ -26,6 +26,7 @@ mod transfers;
 mod orders;
 mod outside;
 mod lists;
+mod other_runtimes;
 mod handover;
 mod slow;
 mod ticking;
