@@ -96,9 +96,14 @@ fn no_tuple_joins_two_statements() {
 #[test]
 fn every_crate_takes_the_lints_of_the_workspace() {
     for (path, text) in &Files::read().0 {
-        let is_other_workspace = ["fuzz/", "peers/", "tests/programs/sqlx/"]
-            .iter()
-            .any(|folder| path.starts_with(folder));
+        let is_other_workspace = [
+            "fuzz/",
+            "peers/",
+            "tests/programs/actix-web/",
+            "tests/programs/sqlx/",
+        ]
+        .iter()
+        .any(|folder| path.starts_with(folder));
         if path.ends_with("Cargo.toml") && !is_other_workspace {
             assert!(text.contains("[lints]\nworkspace = true"), "{path}");
         }

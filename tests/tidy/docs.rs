@@ -119,6 +119,7 @@ fn every_snippet_of_the_guide_is_compiled_and_run() {
         "tests/simulated/durable/recipes/urgent_work.rs",
         "tests/simulated/durable/recipes/websockets.rs",
         "tests/simulated/entities/listening.rs",
+        "tests/programs/actix-web/src/main.rs",
         "tests/programs/newsletter.rs",
         "tests/programs/own_subscriber.rs",
         "tests/programs/visits.rs",

@@ -2,6 +2,7 @@
 
 mod support;
 
+mod actix_web;
 mod agents;
 mod bank;
 mod billing;
