@@ -169,6 +169,7 @@ mod programs {
     program!(durable, "/tests/programs/guide/durable.rs");
     program!(jobs, "/tests/programs/guide/jobs.rs");
     program!(library, "/tests/programs/guide/library.rs");
+    program!(other_threads, "/tests/programs/guide/other_threads.rs");
     program!(own_cluster, "/tests/programs/guide/own_cluster.rs");
     program!(own_main, "/tests/programs/guide/own_main.rs");
     program!(own_signals, "/tests/programs/guide/own_signals.rs");
