@@ -22,7 +22,7 @@ use syn::{
 };
 
 use crate::server::handler::Kind;
-use crate::server::migration;
+use crate::server::{events, migration};
 
 /// Returns the two versions of the item, each with `attribute`, or `None` if it has no condition.
 pub(crate) fn split(attribute: &TokenStream, item: &TokenStream) -> Option<TokenStream> {
@@ -97,9 +97,12 @@ fn functions(item: &mut Item) -> Vec<Function<'_>> {
     let mut functions = Vec::new();
     match item {
         Item::Impl(block) => {
+            let event_handlers = events::handler_names(block);
             for item in &mut block.items {
                 if let ImplItem::Fn(ImplItemFn { attrs, sig, .. }) = item
-                    && (sig.ident == "init" || attrs.iter().any(|attr| may_mark(&attr.meta)))
+                    && (sig.ident == "init"
+                        || event_handlers.contains(&sig.ident)
+                        || attrs.iter().any(|attr| may_mark(&attr.meta)))
                 {
                     functions.push(Function {
                         attrs,
@@ -131,7 +134,7 @@ fn may_mark(meta: &Meta) -> bool {
     Kind::of(&attr).is_some()
         || migration::is_marker(&attr)
         || crate::server::history::is_marker(&attr)
-        || crate::server::events::is_marker(&attr)
+        || events::is_marker(&attr)
         || parts(meta).is_some_and(|(_, metas)| metas.iter().any(may_mark))
 }
 

@@ -33,6 +33,10 @@ impl<T: Clone + Send + 'static> Shelf<T> {
     #[next(then = missing)]
     async fn never(&mut self) {}
 
+    #[cfg(not(test))]
+    async fn handle_event(&mut self, _event: Arrived<T>, _cx: &mut Context<Self>) {}
+
+    #[cfg(test)]
     fn handle_event(&mut self, Arrived(item): Arrived<T>) {
         self.items.push(item);
     }

@@ -36,9 +36,12 @@ const WATCHED: u8 = 16;
 /// A flag of [`Header::pressure`]: the process stops after the items that are queued now.
 pub(super) const STOP_QUEUED: u8 = 32;
 
-/// A flag of [`Header::pressure`]: no caller awaits the start of the process. If its `init` has
-/// succeeded, the flag is cleared when the process ends.
+/// A flag of [`Header::pressure`]: no caller awaits the start of the process. After the process has
+/// ended, the flag is only still set if its `init` did not succeed.
 pub(super) const UNAWAITED: u8 = 64;
+
+/// The flags that only share the byte of [`Header::pressure`], and ask for no exact length.
+pub(super) const NOT_PRESSURE: u8 = STOP_QUEUED | UNAWAITED;
 
 /// The two parts of a mailbox, with the items `Q`.
 pub(crate) struct Shared<'a, Q: ?Sized> {

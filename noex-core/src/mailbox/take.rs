@@ -7,8 +7,7 @@ use super::control::Wakers;
 use super::incoming::ItemRef;
 use super::items::{AnyItems, Items};
 use super::shared::{
-    CLOSED, Guard, Header, Locked, ROOM_WANTED, STOP_QUEUED, Shared, State, UNAWAITED,
-    saturating_u32,
+    CLOSED, Guard, Header, Locked, NOT_PRESSURE, ROOM_WANTED, Shared, State, saturating_u32,
 };
 use super::{AnyMailbox, Batch, Incoming, Mailbox, Overflow};
 use crate::sync::Ordering;
@@ -190,7 +189,7 @@ impl AnyMailbox<'_> {
         // miss. An outdated length makes the mailbox look slightly fuller, which only matters if it
         // is small, senders are waiting for room, or the server is behind.
         if left.is_multiple_of(UPDATE_INTERVAL)
-            || pressure & !(STOP_QUEUED | UNAWAITED) != 0
+            || pressure & !NOT_PRESSURE != 0
             || (header.capacity as usize) < UPDATE_INTERVAL * UPDATE_INTERVAL
         {
             header.publish_batch_len(left);

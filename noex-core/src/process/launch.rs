@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
+use tokio::task::coop::{Unconstrained, unconstrained};
 use tokio::time::{Sleep, sleep};
 use tracing::Span;
 
@@ -48,15 +49,17 @@ impl Launch {
             process.mailbox().mark_unawaited();
         }
         if timeout == Duration::MAX {
+            // The task of a process turns a panic into its exit reason.
             return drop(node.spawn_task(task));
         }
 
         let _runtime = node.runtime().enter();
         let limited = WithTimeout {
             task,
-            deadline: Some(Box::pin(sleep(timeout))),
+            deadline: Some(Box::pin(unconstrained(sleep(timeout)))),
             timed_out,
         };
+        // The inner task catches the panics of the process.
         drop(node.spawn_task(Box::pin(limited)));
     }
 
@@ -125,8 +128,8 @@ impl AnyTask for InSpan {
 /// A task whose initialization has a time limit.
 struct WithTimeout {
     task: Task,
-    /// `None` after the initialization.
-    deadline: Option<Pin<Box<Sleep>>>,
+    /// `None` after the initialization. It needs none of tokio's budget, which `init` may use up.
+    deadline: Option<Pin<Box<Unconstrained<Sleep>>>>,
     timed_out: fn() -> ExitReason,
 }
 

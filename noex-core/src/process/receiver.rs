@@ -5,7 +5,7 @@ use std::future::poll_fn;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 
-use tokio::task::coop::poll_proceed;
+use tokio::task::coop::{has_budget_remaining, poll_proceed};
 
 use super::Process;
 use super::handle::ProcessHeader;
@@ -226,16 +226,17 @@ impl<M: Send + 'static> Inbox<M> {
         }
 
         let is_stop_queued = header.is_stop_queued();
-        let is_mailbox_first = turns.is_mailbox_first(is_stop_queued);
+        let is_mailbox_first = turns.is_mailbox_first();
         if is_mailbox_first {
             // Events may spend none of tokio's budget, and a paused clock ends no time slice.
             ready!(poll_proceed(cx)).made_progress();
-            turns.handle_mailbox(is_stop_queued);
+            turns.handle_mailbox();
             if self.poll_item(process, place, cx).is_ready() {
                 return Poll::Ready(None);
             }
         }
 
+        let had_budget = has_budget_remaining();
         if let Poll::Ready(event) = poll_event(cx) {
             turns.handle_event(is_stop_queued);
             process.note_kind(MessageKind::Event);
@@ -246,9 +247,12 @@ impl<M: Send + 'static> Inbox<M> {
         }
 
         if !is_mailbox_first {
-            // Without a budget, the events may only seem to be pending. They must keep their turn.
+            if had_budget && !has_budget_remaining() {
+                turns.handle_spent_budget(is_stop_queued);
+            }
+            // Events that had no budget only seem to be pending, and so they keep their turn.
             let coop = ready!(poll_proceed(cx));
-            turns.handle_mailbox(is_stop_queued);
+            turns.handle_mailbox();
             if self.poll_item(process, place, cx).is_ready() {
                 coop.made_progress();
                 return Poll::Ready(None);

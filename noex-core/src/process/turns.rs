@@ -10,7 +10,7 @@ const EVENTS_IN_A_ROW_MAX: u8 = 32;
 pub struct Turns {
     /// The number of events since the last look at the mailbox.
     events_in_a_row: u8,
-    /// Whether the events have had their last turn before a stop.
+    /// Whether the server has had its last event before a stop.
     is_draining: bool,
 }
 
@@ -24,28 +24,29 @@ impl Turns {
         }
     }
 
+    /// After a stop is queued, one more event is handled, which can be a cancellation. Further
+    /// events would delay the queued messages until the stop times out.
     #[inline]
     pub(super) const fn handle_event(&mut self, is_stop_queued: bool) {
         self.events_in_a_row += 1;
         self.is_draining = is_stop_queued;
     }
 
-    /// Records a look at the mailbox, whether or not it had a message.
-    #[inline]
-    pub(super) const fn handle_mailbox(&mut self, is_stop_queued: bool) {
-        self.events_in_a_row = 0;
+    /// Records that the wait for an event has spent all of tokio's budget, as a filter can.
+    pub(super) const fn handle_spent_budget(&mut self, is_stop_queued: bool) {
+        self.events_in_a_row = EVENTS_IN_A_ROW_MAX;
         self.is_draining = is_stop_queued;
     }
 
-    /// Once a stop is queued, the events come first one more time. The server then sees a token
-    /// that was cancelled before the stop, and no further event delays the queued messages.
+    /// Records a look at the mailbox, whether or not it had a message.
     #[inline]
-    pub(super) const fn is_mailbox_first(&self, is_stop_queued: bool) -> bool {
-        if is_stop_queued {
-            self.is_draining
-        } else {
-            self.events_in_a_row >= EVENTS_IN_A_ROW_MAX
-        }
+    pub(super) const fn handle_mailbox(&mut self) {
+        self.events_in_a_row = 0;
+    }
+
+    #[inline]
+    pub(super) const fn is_mailbox_first(&self) -> bool {
+        self.is_draining || self.events_in_a_row >= EVENTS_IN_A_ROW_MAX
     }
 }
 
@@ -56,11 +57,11 @@ mod tests {
     /// Returns how many events are handled before the next message, if both are always ready.
     fn events_before_message(turns: &mut Turns, is_stop_queued: bool) -> u8 {
         let mut events = 0;
-        while !turns.is_mailbox_first(is_stop_queued) {
+        while !turns.is_mailbox_first() {
             turns.handle_event(is_stop_queued);
             events += 1;
         }
-        turns.handle_mailbox(is_stop_queued);
+        turns.handle_mailbox();
         events
     }
 
@@ -75,10 +76,10 @@ mod tests {
     fn a_pause_ends_the_turn_of_events_but_never_skips_it() {
         let mut turns = Turns::default();
         turns.handle_pause();
-        assert!(!turns.is_mailbox_first(false));
+        assert!(!turns.is_mailbox_first());
         turns.handle_event(false);
         turns.handle_pause();
-        assert!(turns.is_mailbox_first(false));
+        assert!(turns.is_mailbox_first());
     }
 
     #[test]
@@ -88,8 +89,8 @@ mod tests {
             for _ in 0..earlier {
                 turns.handle_event(false);
             }
-            assert_eq!(events_before_message(&mut turns, true), 1);
-            assert_eq!(events_before_message(&mut turns, true), 0);
+            let events = (0..5).map(|_| events_before_message(&mut turns, true));
+            assert_eq!(events.sum::<u8>(), 1);
         }
     }
 }

@@ -143,7 +143,7 @@ fn poll_once(
     registration: &mut BoxFuture<'static, Registration>,
 ) -> Poll<Registration> {
     let _runtime = node.runtime().enter();
-    let _node = node.enter();
+    let _node = node.enter_block();
     // The task of the server polls it again, with its own waker.
     let mut cx = task::Context::from_waker(Waker::noop());
     effects::immediately(|| registration.as_mut().poll(&mut cx))

@@ -104,7 +104,7 @@ impl Name for &'static str {
 ///
 /// # Cancel safety
 /// Dropping the future before it is ready kills the server.
-#[must_use = "nothing is started unless this is awaited"]
+#[must_use = "nothing is started unless this is awaited, or `.spawn()` is called"]
 pub struct Start<S: GenServer> {
     /// `None` after the process was spawned.
     args: Option<InitArgs<S::Args>>,
@@ -499,8 +499,9 @@ impl<S: GenServer> Start<S> {
     /// runtime, and never within this method.
     ///
     /// If `init` fails or exceeds its [`timeout`](Self::timeout), the server exits with that reason,
-    /// which is logged. Calls through the reference then fail with [`CallError::Exited`],
-    /// [`ended`](ServerRef::ended) returns the reason, and linked processes get an exit signal.
+    /// which is logged unless it is orderly. An awaited call through the reference then fails with
+    /// [`CallError::Exited`], [`ended`](ServerRef::ended) returns the reason, and linked processes
+    /// get an exit signal.
     ///
     /// # Errors
     /// Returns the errors that are known before `init`: there is no node, a name is taken or

@@ -175,6 +175,8 @@ async fn handle_events<S: HasEvents<E>, O: ExitHook, E: Send, H: Handlers<S>>(
             return Break::Stop(reason);
         }
         if server.cx.lazy_work().is_pending() {
+            // An overloaded server counts the time of its events towards its next message.
+            server.cx.process().overload().pass_message();
             return Break::Message(None);
         }
         server.cx.announce_end();

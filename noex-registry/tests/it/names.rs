@@ -136,7 +136,7 @@ async fn the_older_holder_keeps_its_name_when_a_split_heals() {
     // wall clock, which keeps running while tokio's clock is paused.
     let at = wall();
     while wall() == at {
-        tokio::task::yield_now().await;
+        yield_now().await;
     }
     registry(&nodes[0]).register("a", younger).unwrap();
     let ended = nodes[0].ended(younger);

@@ -22,7 +22,7 @@ use tokio::time::{Instant, sleep_until};
 
 const UNSENT_MAX: usize = 64 * 1024;
 const WAITING_MAX: usize = 4096;
-const FRAME_MAX: usize = 16 * 1024 * 1024;
+const ANSWER_MAX: usize = 16 * 1024 * 1024;
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
 
 struct Client {
@@ -31,7 +31,7 @@ struct Client {
     received: BytesMut,
     /// The callers of the requests that have no answer yet, oldest first.
     waiting: VecDeque<ReplyTo<Vec<u8>>>,
-    /// When the oldest of those answers is overdue.
+    /// When the peer is overdue with its next answer.
     deadline: Instant,
 }
 
@@ -59,7 +59,7 @@ impl Client {
         reply: ReplyTo<Vec<u8>>,
         cx: &mut Context<Self>,
     ) -> Flow {
-        if self.waiting.is_empty() {
+        if !self.is_busy() {
             self.deadline = Instant::now() + ANSWER_TIMEOUT;
         }
         self.waiting.push_back(reply);
@@ -74,6 +74,7 @@ impl Client {
     #[next(then = handle_progress)]
     async fn transfer(&mut self) -> io::Result<Progress> {
         self.received.reserve(16 * 1024);
+        let is_busy = self.is_busy();
         let (mut reader, mut writer) = self.socket.split();
         tokio::select! {
             biased;
@@ -81,7 +82,7 @@ impl Client {
             written = writer.write_buf(&mut self.unsent), if !self.unsent.is_empty() => {
                 written.map(|_| Progress::Written)
             }
-            () = sleep_until(self.deadline), if !self.waiting.is_empty() => {
+            () = sleep_until(self.deadline), if is_busy => {
                 Err(io::Error::new(io::ErrorKind::TimedOut, "the peer does not answer"))
             }
         }
@@ -99,7 +100,7 @@ impl Client {
     #[terminate]
     async fn finish(&mut self, reason: &ExitReason) {
         if reason.is_orderly()
-            && let Err(error) = self.transfer_while(Self::has_callers).await
+            && let Err(error) = self.transfer_while(Self::is_busy).await
         {
             eprintln!("{} requests have no answer: {error}", self.waiting.len());
         }
@@ -118,14 +119,14 @@ impl Client {
         self.unsent.len() > UNSENT_MAX || self.waiting.len() >= WAITING_MAX
     }
 
-    fn has_callers(&self) -> bool {
-        !self.waiting.is_empty()
+    fn is_busy(&self) -> bool {
+        !self.waiting.is_empty() || !self.unsent.is_empty()
     }
 
     fn answer_callers(&mut self) -> io::Result<()> {
         while let Some(header) = self.received.first_chunk() {
             let length = match usize::try_from(u64::from_be_bytes(*header)) {
-                Ok(length) if length <= FRAME_MAX => length,
+                Ok(length) if length <= ANSWER_MAX => length,
                 _ => return Err(io::Error::other("the answer is too large")),
             };
             if self.received.len() < 8 + length {
@@ -260,4 +261,20 @@ async fn a_peer_that_misbehaves_ends_the_server_with_the_cause() {
         let reason = client.ended().await.to_string();
         assert!(reason.contains(cause), "{reason}");
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_peer_that_answers_early_and_then_stops_reading_times_out() {
+    let _node = Node::start_local().await;
+    let (socket, mut peer) = connection(Some(4_096)).await;
+    let client = Client::start(socket).await.unwrap();
+    let answer = client
+        .request(frame(0, 1024 * 1024))
+        .timeout(Duration::MAX)
+        .enqueue();
+    peer.read_u64().await.unwrap();
+    peer.write_u64(0).await.unwrap();
+    let reason = client.ended().await.to_string();
+    assert!(reason.contains("does not answer"), "{reason}");
+    drop(answer);
 }

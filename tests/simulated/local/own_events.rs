@@ -205,7 +205,7 @@ async fn contract_c100_events_do_not_delay_the_backlog_of_a_server_that_stops() 
             _ => node.stop().await,
         }
         assert!(ended.await.is_orderly(), "{way}");
-        assert_eq!(journal.text(), format!("mee{}t", "m".repeat(999)), "{way}");
+        assert_eq!(journal.text(), format!("meme{}t", "m".repeat(998)), "{way}");
     }
 }
 
@@ -263,6 +263,38 @@ async fn endless_events_leave_the_thread_to_other_servers() {
             .unwrap();
     }
     assert_eq!(Agent::get(&neighbour, |count| *count).await, Ok(20));
+}
+
+/// Waits for an item that its busy source never has.
+struct Filter;
+
+#[noex::server]
+impl Filter {
+    const fn init() -> Self {
+        Self
+    }
+
+    #[next(then = handle_event)]
+    async fn next_event(&mut self) {
+        loop {
+            consume_budget().await;
+        }
+    }
+
+    const fn handle_event(&self, (): ()) {}
+
+    #[call]
+    const fn ping(&self) {}
+}
+
+#[tokio::test]
+async fn a_wait_that_spends_the_whole_budget_does_not_starve_the_mailbox() {
+    let _node = Node::start_local().await;
+    let filter = Filter::start(()).await.unwrap();
+    for _ in 0..10 {
+        filter.ping().await.unwrap();
+    }
+    filter.stop().await.unwrap();
 }
 
 /// An event that needs no serde.

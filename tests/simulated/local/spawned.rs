@@ -22,6 +22,7 @@ enum Init {
     Succeeds,
     Fails,
     Panics,
+    Spins,
 }
 
 struct Counter(u32);
@@ -36,6 +37,9 @@ impl Counter {
             Init::Succeeds => Ok(Self(0)),
             Init::Fails => Err(ExitReason::error("no disk")),
             Init::Panics => panic!("no disk"),
+            Init::Spins => loop {
+                tokio::task::coop::consume_budget().await;
+            },
         }
     }
 
@@ -167,6 +171,14 @@ async fn casts_that_wait_for_a_failing_init_are_logged_with_its_reason() {
     server.ended().await;
     let lines = log.lines("dropped=1");
     assert!(lines[0].contains("no disk"), "{lines:?}");
+}
+
+#[tokio::test]
+async fn the_timeout_ends_an_init_that_always_spends_its_whole_budget() {
+    let _node = Node::start_local().await;
+    let start = Counter::start((Duration::ZERO, Init::Spins)).timeout(SECOND / 100);
+    let error = start.spawn().unwrap().get().await.unwrap_err();
+    assert_eq!(error, CallError::Exited(StartError::Timeout.into()));
 }
 
 #[tokio::test(start_paused = true)]

@@ -71,7 +71,7 @@ async fn a_cancellation_skips_the_queue_and_runs_terminate() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_cancellation_during_a_stop_does_not_skip_the_queue() {
+async fn a_cancellation_during_a_stop_skips_the_rest_of_the_queue() {
     let _node = Node::start_local().await;
     let (cancel, cancelled) = watch::channel(false);
     let (tx, result) = oneshot::channel();
@@ -82,7 +82,7 @@ async fn a_cancellation_during_a_stop_does_not_skip_the_queue() {
     drop(worker);
     sleep(SECOND * 5 / 2).await;
     cancel.send(true).unwrap();
-    assert_eq!(result.await, Ok(100));
+    assert_eq!(result.await, Ok(3));
 }
 
 #[tokio::test(start_paused = true)]
