@@ -404,7 +404,7 @@ impl Node {
     ///
     /// let other = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     /// other.block_on(async { Counter::start(7).name("counter").await })?;
-    /// assert_eq!(noex::blocking::call("counter", CounterCall::Get), Ok(7));
+    /// assert_eq!(noex::blocking::call(Counter::at("counter"), CounterCall::Get), Ok(7));
     /// # Ok(())
     /// # }
     /// ```

@@ -4,7 +4,7 @@ use noex::prelude::*;
 
 struct Score(u64);
 
-#[noex::server(local)]
+#[noex::server]
 impl Score {
     fn init() -> Self {
         Self(0)
@@ -35,7 +35,7 @@ fn main() -> anyhow::Result<()> {
 
 fn run_game() -> anyhow::Result<()> {
     Score::at("score").add(10)?;
-    let points = noex::blocking::call("score", ScoreCall::Get)?;
+    let points = noex::blocking::call(Score::at("score"), ScoreCall::Get)?;
     assert_eq!(points, 10);
     Ok(())
 }
