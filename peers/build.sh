@@ -52,7 +52,9 @@ build_peer() {
         build_erlang "$2"
     elif [ "$2" = -remote ] && grep -q '^remote = ' "$1/Cargo.toml"; then
         build_rust "$1" "$1$2" remote
-    elif [ "$2" = -cores ]; then
+    elif [ "$1$2" = floor-latency ]; then
+        build_rust "$1" "$1$2" remote
+    elif [[ $2 = -cores || $1$2 = noex-peer-latency ]]; then
         build_rust "$1" "$1$2" noex/entities
     elif [ "$2" = -simulated ]; then
         build_rust "$1" "$1$2" simulated

@@ -8,6 +8,7 @@ mod local;
 mod measure;
 mod overload;
 mod patterns;
+pub mod latency;
 #[cfg(feature = "remote")]
 mod remote;
 #[cfg(feature = "remote")]

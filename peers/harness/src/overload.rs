@@ -235,7 +235,7 @@ fn compute(rounds: u64) {
     black_box(value);
 }
 
-fn xorshift(mut value: u64) -> u64 {
+pub(crate) fn xorshift(mut value: u64) -> u64 {
     value ^= value << 13;
     value ^= value >> 7;
     value ^ (value << 17)

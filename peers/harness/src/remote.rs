@@ -10,7 +10,7 @@ use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
 use crate::measure::{arg, emit, pct, processor_time, scaled, timed, tokio_rt};
-use crate::server_process::{ServerProcess, exit_with_client};
+use crate::server_process::{ServerProcess, port_to_serve};
 
 /// Missing casts count as lost if nothing has arrived for this long.
 const LOSS_TIMEOUT: Duration = Duration::from_millis(500);
@@ -52,9 +52,8 @@ pub trait Remote: Clone + Send + Sync + 'static {
 /// Measures the one figure that `--only` names, with a new server process.
 pub fn remote_main<P: Remote>() {
     let runtime = P::runtime(&runtime_name());
-    let task = if let Some(port) = arg("--serve") {
-        exit_with_client();
-        runtime.spawn(P::serve(port.parse().expect("--serve takes a port")))
+    let task = if let Some(port) = port_to_serve() {
+        runtime.spawn(P::serve(port))
     } else {
         let figure = arg("--only").expect("--only names a figure");
         runtime.spawn(measure::<P>(figure, ServerProcess::start()))

@@ -4,6 +4,8 @@ use std::io::{BufRead, BufReader, Read};
 use std::net::TcpListener;
 use std::process::{Child, Command, Stdio};
 
+use crate::arg;
+
 const READY: &str = "READY";
 
 /// Tells the client that the server is reachable. Must be the server's only output on stdout.
@@ -12,14 +14,14 @@ pub fn ready() {
 }
 
 /// A running server. Dropping it kills the process.
-pub(crate) struct ServerProcess {
+pub struct ServerProcess {
     child: Child,
-    pub(crate) port: u16,
+    pub port: u16,
 }
 
 impl ServerProcess {
     /// Starts a server with the options of this process, and blocks until it is reachable.
-    pub(crate) fn start() -> Self {
+    pub fn start() -> Self {
         let port = TcpListener::bind("127.0.0.1:0")
             .and_then(|listener| listener.local_addr())
             .expect("a port is free")
@@ -39,7 +41,7 @@ impl ServerProcess {
     }
 
     /// Sends SIGKILL.
-    pub(crate) fn kill(&mut self) {
+    pub fn kill(&mut self) {
         self.child.kill().expect("a process may kill its child");
     }
 
@@ -55,8 +57,15 @@ impl Drop for ServerProcess {
     }
 }
 
+/// Returns the port to listen on, if this is the server process. It then ends with its client.
+pub fn port_to_serve() -> Option<u16> {
+    let port = arg("--serve")?.parse().expect("--serve takes a port");
+    exit_with_client();
+    Some(port)
+}
+
 /// Ends this process when its stdin closes, so that a server never outlives a killed client.
-pub(crate) fn exit_with_client() {
+fn exit_with_client() {
     std::thread::spawn(|| {
         // The client never writes, so any result means that it has ended.
         let _ = std::io::stdin().read(&mut [0]);

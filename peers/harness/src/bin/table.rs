@@ -6,7 +6,8 @@ use std::collections::BTreeMap;
 use std::io::Read;
 
 /// The floor of each suite that has one.
-const FLOORS: [&str; 5] = [
+const FLOORS: [&str; 6] = [
+    "floor:tokio",
     "floor:tokio-unbounded",
     "floor:biased",
     "floor:tcp-mux",
