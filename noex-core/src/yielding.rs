@@ -2,11 +2,14 @@
 //! that clock is paused, and seeded tests keep their order. See `docs/design/pauses.md`.
 
 use std::pin::pin;
-use std::task::Context;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::task::{Context, Waker};
 use std::time::Duration;
 
 use tokio::task::yield_now;
 use tokio::time::Instant;
+
+use crate::task::is_clock_paused;
 
 /// How long a loop runs between two yields on a quiet runtime.
 const SLICE_MIN: Duration = Duration::from_micros(200);
@@ -14,12 +17,32 @@ const SLICE_MIN: Duration = Duration::from_micros(200);
 /// How long it runs at most on a busy one.
 const SLICE_MAX: Duration = Duration::from_millis(4);
 
-/// Wakes the task after the worker has polled its sockets and timers. After `wake_by_ref`, a worker
-/// with other work would only do that after 61 further tasks.
+/// The address of the vtable that the wakers of all tokio tasks share, once a process has run.
+static TASK_VTABLE: AtomicUsize = AtomicUsize::new(0);
+
+/// Remembers what the waker of a tokio task looks like.
+#[inline]
+pub(crate) fn note_task_waker(waker: &Waker) {
+    if TASK_VTABLE.load(Ordering::Relaxed) == 0 {
+        TASK_VTABLE.store(vtable_of(waker), Ordering::Relaxed);
+    }
+}
+
+/// Wakes a task that yields. If possible, that happens after the worker has polled its sockets and
+/// timers. After `wake_by_ref`, a worker with other work would only do so after 61 further tasks.
 #[cold]
 pub fn wake_after_driver(cx: &Context<'_>) {
+    // Another waker may be that of a nested `block_on`, which keeps the worker from ever waking it.
+    let is_task = vtable_of(cx.waker()) == TASK_VTABLE.load(Ordering::Relaxed);
+    if !is_task || is_clock_paused() {
+        return cx.waker().wake_by_ref();
+    }
     // tokio offers this only through the first poll of `yield_now`.
     let _pending = pin!(yield_now()).poll(&mut Context::from_waker(cx.waker()));
+}
+
+fn vtable_of(waker: &Waker) -> usize {
+    std::ptr::from_ref(waker.vtable()).addr()
 }
 
 /// Divides a long loop into time slices.

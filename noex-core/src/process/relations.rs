@@ -248,15 +248,11 @@ impl Relations {
         let Some(inner) = &mut self.inner else {
             return BrokenRelations::default();
         };
-        inner
-            .watchers
-            .retain(|(watcher, _)| watcher.creation() != lost);
-        let links = inner
-            .links
-            .iter()
-            .copied()
-            .filter(|pid| pid.creation() == lost)
-            .collect();
+        let first = Pid::new(lost, 0);
+        let last = Pid::new(lost, u64::MAX);
+        let watchers = (first, MonitorRef::from_bits(0))..=(last, MonitorRef::from_bits(u64::MAX));
+        inner.watchers.extract_if(watchers, |_| true).for_each(drop);
+        let links = inner.links.range(first..=last).copied().collect();
         let monitors = inner
             .monitoring
             .extract_if(.., |_, pid| pid.creation() == lost)

@@ -17,6 +17,7 @@ use crate::call::CallError;
 use crate::exit::{ExitReason, Panic};
 use crate::mailbox::{EXIT, LEASED, UNBOUND};
 use crate::report;
+use crate::yielding::note_task_waker;
 
 pin_project! {
     /// Runs the body of a process within its scope. Catches panics, handles exit requests, and
@@ -160,6 +161,7 @@ fn before_poll(
         && let Some(waker) = waker
     {
         mailbox.bind_task(waker);
+        note_task_waker(waker);
         flags = mailbox.header.control_flags();
     }
 

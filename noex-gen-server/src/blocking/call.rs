@@ -23,8 +23,8 @@ thread_local! {
 /// Like [`GenServer::call`], for threads outside of the runtime. Blocks the thread until the reply
 /// arrives or the call fails. The call times out after 5 s.
 ///
-/// Names and pids are looked up on the program's default node (see `Node::set_default`), or on the
-/// node that the thread has [entered](LocalNode::enter).
+/// Names and pids are looked up on the node that the thread has [entered](LocalNode::enter), or else
+/// on the program's default node (see `Node::set_default`).
 ///
 /// # Delivery
 /// At most once, as with [`GenServer::call`].

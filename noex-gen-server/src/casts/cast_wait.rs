@@ -9,8 +9,7 @@ use std::time::Duration;
 use noex_core::{effects, explorer};
 
 use super::any_cast::Outgoing;
-use super::streak::Turn;
-use super::{Mode, Queueing, TIMEOUT_DEFAULT};
+use super::{Mode, Queueing, TIMEOUT_DEFAULT, Turn};
 use crate::hosting::entity::EntityDest;
 use crate::run::explorer_hooks::announce_sent_cast;
 use crate::{CastError, Dest, GenServer};
@@ -20,8 +19,9 @@ use crate::{CastError, Dest, GenServer};
 ///
 /// There is one exception, so that a loop of casts does not block its thread. If a task has sent
 /// more than a hundred of these casts for 2 ms without ever yielding, the next one yields before it
-/// sends. The casts keep their order. This never happens while tokio's clock is paused, or within
-/// `tokio::task::coop::unconstrained`.
+/// sends. Later `cast_wait`s of the task stay behind it. As with a cast that waits for room, a plain
+/// cast or a call in another branch of a `join!` is queued first. No cast yields while tokio's clock
+/// is paused, or within `tokio::task::coop::unconstrained`.
 ///
 /// # Errors
 /// Fails with a [`CastError`], which contains the message, if the message was not queued. The error

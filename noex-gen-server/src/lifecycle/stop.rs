@@ -183,7 +183,8 @@ async fn stop_remote(
         Err(RouteError::NoConnection) => false,
         Err(error) => return Err(error.into()),
     };
-    match runtime::timeout(timeout, ended).await {
+    let limited = runtime::lend(|| Some(node), || tokio::time::timeout(timeout, ended));
+    match limited.await {
         Ok(ExitReason::NoConnection) => Err(CallError::NoConnection { sent }),
         Ok(ended) => outcome(&reason, ended),
         Err(_elapsed) => Err(CallError::Timeout),

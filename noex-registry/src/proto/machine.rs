@@ -471,8 +471,8 @@ impl Machine {
     }
 
     /// Returns up to `limit` keys of a lost `node` that can be removed ahead of its `NodeDown`, and
-    /// the key after which the search continues. These are the plain names and group members, whose
-    /// removal looks the same as the exit of their processes.
+    /// the key after which the search continues. These are the plain names, whose removal looks like
+    /// the exit of their processes. Group members follow once no name is left, as in `NodeDown`.
     pub(crate) fn keys_to_remove_early(
         &self,
         node: Creation,
@@ -481,9 +481,11 @@ impl Machine {
     ) -> (Vec<Key>, Option<Key>) {
         let entries = Vec::from_iter(self.table.entries_of(node, after).take(limit));
         let next = entries.get(limit - 1).map(Entry::key);
+        let first = self.table.entries_of(node, Some(&Key::Rank)).next();
+        let has_names = matches!(first, Some(Entry::Claim { .. }));
         let is_plain = |entry: &&Entry| match entry {
             Entry::Claim { name, claim } => claim.host.is_none() && !self.table.is_contested(name),
-            Entry::Member { pid, .. } => !is_node_pid(*pid),
+            Entry::Member { pid, .. } => !has_names && !is_node_pid(*pid),
             Entry::Rank { .. } => false,
         };
         let keys = entries.iter().filter(is_plain).map(Entry::key).collect();

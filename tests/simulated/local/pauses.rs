@@ -19,7 +19,7 @@ use tokio::sync::oneshot;
 use tokio::task::yield_now;
 
 /// With 10 µs between them, a streak of casts yields after this many at the latest.
-const STREAK_MAX: usize = 5 * 65 + 2;
+const STREAK_MAX: usize = 6 * 65 + 2;
 
 fn work(micros: u64) {
     let begin = Instant::now();
@@ -122,6 +122,72 @@ async fn a_task_that_yields_by_itself_sends_each_cast_at_its_first_poll() {
             yield_now().await;
         }
     }
+}
+
+#[noex::protocol]
+trait Sink {
+    #[cast]
+    fn put(&mut self, number: usize);
+}
+
+struct Drain;
+
+#[noex::server(implements(Sink))]
+impl Drain {
+    const fn init() -> Self {
+        Self
+    }
+
+    #[cast]
+    const fn put(&mut self, number: usize) {
+        _ = number;
+    }
+}
+
+#[tokio::test]
+async fn a_loop_of_casts_to_a_pool_yields() {
+    let _node = Node::start_local().await;
+    let pool = PartitionSupervisor::new("drains");
+    pool.builder(|_index| Drain::start(()))
+        .start()
+        .await
+        .unwrap();
+    let sink = SinkRef::at(pool.any());
+    let send = async |number| noex::cast_wait(&sink).put(number).await.unwrap();
+    let polls = send_slowly(4_000, send).await;
+    assert!(polls >= 4_000 / STREAK_MAX, "{polls}");
+}
+
+#[tokio::test]
+async fn casts_leave_the_budget_of_a_task_to_its_other_futures() {
+    let (_node, server) = numbers().await;
+    let lock = tokio::sync::Mutex::new(());
+    for number in 0..3_000 {
+        work(10);
+        server.cast_wait(add(number)).await.unwrap();
+        assert!(lock.lock().now_or_never().is_some(), "{number}");
+        yield_now().await;
+    }
+}
+
+#[tokio::test]
+async fn a_loop_of_casts_in_a_nested_executor_does_not_hang() {
+    let (_node, server) = numbers().await;
+    let sender = server.clone();
+    let task = Task::spawn_unlinked(async move {
+        for number in 0..2_000 {
+            work(10);
+            noex_testkit::block_on(sender.cast_wait(add(number))).unwrap();
+        }
+        noex_testkit::block_on(async {
+            for number in 2_000..4_000 {
+                work(10);
+                sender.cast_wait(add(number)).await.unwrap();
+            }
+        });
+    });
+    task.await.unwrap();
+    assert!(server.take().await.unwrap() == Vec::from_iter(0..4_000));
 }
 
 #[tokio::test]

@@ -7,9 +7,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use noex_core::call::deadline_after;
-use noex_core::runtime::{sleep, timeout, timeout_at};
+use noex_core::runtime::lend;
 use noex_core::{CallError, LocalNode};
 use tokio::time::Instant;
+use tokio::time::{sleep, timeout, timeout_at};
 
 use super::receiver::Reader;
 use super::receivers::Receivers;
@@ -74,10 +75,15 @@ impl<T: Send> Opening<T> {
         self.open(timeout, Occasion::First).await
     }
 
+    /// Creates a timer, also for a caller that has neither a runtime nor a current node any more.
+    fn timer<F>(&self, create: impl FnOnce() -> F) -> F {
+        lend(|| Some(self.node.clone()), create)
+    }
+
     /// Opens a connection again. The client stays listed until then if it still has a `replaced` one.
     pub(super) async fn again(mut self, pause: Duration, replaced: Option<Reader>) -> Opened<T> {
         if !pause.is_zero() {
-            sleep(pause).await;
+            self.timer(|| sleep(pause)).await;
         }
         // A reconnect must not undo a deletion.
         let is_durable = self.request.server().is_durable;
@@ -127,10 +133,8 @@ impl<T: Send> Opening<T> {
             let error = match answer {
                 Ok(Answer::Accepted(snapshot)) => {
                     let marked = poll_fn(|cx| reader.backlog.poll_marked(cx));
-                    if timeout(mark_timeout.min(patience.left()), marked)
-                        .await
-                        .is_ok()
-                    {
+                    let limit = mark_timeout.min(patience.left());
+                    if self.timer(|| timeout(limit, marked)).await.is_ok() {
                         return Ok(Answer::Accepted((snapshot, reader)));
                     }
                     mark_timeout *= 2;
@@ -162,7 +166,7 @@ impl<T: Send> Opening<T> {
                 _ => error.clone(),
             };
             match repeats.failed(cause, patience.left(), outside) {
-                Next::Repeat { after } => sleep(after.min(PAUSE_MAX)).await,
+                Next::Repeat { after } => self.timer(|| sleep(after.min(PAUSE_MAX))).await,
                 Next::FailAtDeadline(_) if error == CallError::Timeout => {
                     return Err(permits.error_at_deadline());
                 }
@@ -179,7 +183,9 @@ impl<T: Send> Opening<T> {
         let began = Instant::now();
         let mut next = pin!(permits.next(&self.node));
         loop {
-            let waited = timeout_at(patience.deadline, &mut next).await;
+            let waited = self
+                .timer(|| timeout_at(patience.deadline, &mut next))
+                .await;
             patience.renew(permits, began);
             match waited {
                 Ok(permit) => return Ok(permit),
