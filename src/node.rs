@@ -44,6 +44,17 @@ use tokio::time::{Instant, sleep, timeout, timeout_at};
 use crate::no_cluster::Cluster;
 use crate::store_check::DurableType;
 
+/// Logs a step of a shutdown. Those of a library's private node are of no interest to the program.
+macro_rules! log_step {
+    ($node:expr, $($line:tt)*) => {
+        if $node.local().is_private() {
+            noex_core::debug!(node = %$node.id(), $($line)*);
+        } else {
+            noex_core::info!(node = %$node.id(), $($line)*);
+        }
+    };
+}
+
 /// The least time that a node with the seed `store` has to open its store, before it logs a warning.
 #[cfg(feature = "cluster")]
 const STORE_SEED_DELAY: Duration = Duration::from_secs(10);
@@ -745,8 +756,9 @@ impl Node {
             ..
         } = &*self.0;
 
-        noex_core::info!(
-            node = %self.id(), calls = local.calls_in_flight(),
+        log_step!(
+            self,
+            calls = local.calls_in_flight(),
             "stopping node: handing over its names"
         );
         cluster.prepare_stop();
@@ -763,7 +775,7 @@ impl Node {
             );
         }
 
-        noex_core::info!(node = %self.id(), "refusing new calls, waiting for calls in flight");
+        log_step!(self, "refusing new calls, waiting for calls in flight");
         local.drain();
         let application = ApplicationServer::of(local);
         let quiet = async {
@@ -786,7 +798,7 @@ impl Node {
             );
         }
 
-        noex_core::info!(node = %self.id(), "releasing names and stopping servers");
+        log_step!(self, "releasing names and stopping servers");
         registry.unregister_all();
         if let Some(application) = application {
             let stop = application.stop().reason(ExitReason::Shutdown);
@@ -805,13 +817,13 @@ impl Node {
         }
 
         let killed = local.overdue_kills() - earlier_kills;
-        noex_core::info!(node = %self.id(), killed, "servers stopped: leaving the cluster");
+        log_step!(self, killed, "servers stopped: leaving the cluster");
         pass_on_events(self);
         cluster.stop().await;
         // Until here, a task that publishes must find the node, which reports the gap.
         local.leave_runtime();
         local.flush_log();
-        noex_core::info!(node = %self.id(), "node stopped");
+        log_step!(self, "node stopped");
         *stopped = true;
     }
 }

@@ -142,7 +142,10 @@ impl Driver {
         self.replica.handle_rest(rested.saturating_sub(self.rested));
         self.rested = rested;
         self.replica.handle_skipped(node.skipped_time());
-        if let Some(pause) = self.replica.pause(now(node).at) {
+        // A private node has no other nodes, and a program may have many private ones.
+        if let Some(pause) = self.replica.pause(now(node).at)
+            && !node.is_private()
+        {
             report!(
                 warn,
                 node,

@@ -220,6 +220,12 @@ impl<'a> Ending<'a> {
                 "server ended with casts in its mailbox: dropping them, because a failure has ended \
                  the server"
             );
+        } else if pid.is_some_and(|pid| self.node.parent_of(pid).is_none()) {
+            report!(
+                target: LOG, warn, self.node, EventKind::CastsUnhandled, pid?, server?, dropped,
+                "server ended with casts in its mailbox: dropping them; only `stop` lets a server \
+                 handle the casts that were queued before it"
+            );
         } else {
             report!(
                 target: LOG, warn, self.node, EventKind::CastsUnhandled, pid?, server?, dropped,

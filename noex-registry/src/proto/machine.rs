@@ -193,8 +193,8 @@ impl Machine {
             Input::NodeUp { node } => self.node_up(node, now),
             Input::NodeDown { node } => self.node_down(node, now),
             Input::RemoveEarly { node, keys } => {
-                for key in keys {
-                    self.remove(&key, node);
+                for key in &keys {
+                    self.remove(key, node);
                 }
             }
             Input::Neighbours {

@@ -170,3 +170,15 @@ async fn a_reference_that_has_left_its_private_node_warns() {
     }
     assert_eq!(log.lines("event=wrong_node").len(), 1);
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_private_node_adds_nothing_to_the_log_of_its_program() {
+    let (log, _guard) = Log::start();
+    let private = Node::start_private().await;
+    tokio::time::advance(Duration::from_mins(1)).await;
+    private.stop().await;
+    assert_eq!(log.lines("noex"), [""; 0]);
+
+    Node::start_local().await.stop().await;
+    assert_eq!(log.lines("node stopped").len(), 1);
+}

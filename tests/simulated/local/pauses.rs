@@ -15,6 +15,7 @@ use futures_util::future::join_all;
 use futures_util::{FutureExt, StreamExt, stream};
 use noex::gen_server::Adapted;
 use noex::prelude::*;
+use noex::supervisor::PartitionSupervisor;
 use tokio::sync::oneshot;
 use tokio::task::yield_now;
 

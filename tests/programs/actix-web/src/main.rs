@@ -1,6 +1,9 @@
 //! A chat server with actix-web. `docs/guide/actix-web.md` explains it.
 
+use std::time::Duration;
+
 use actix_web::http::StatusCode;
+use actix_web::rt::time::timeout;
 use actix_web::{App, HttpRequest, HttpResponse, HttpServer, error, get, post, rt, web};
 use actix_ws::{CloseCode, Closed, Message, MessageStream, Session};
 use noex::prelude::*;
@@ -99,10 +102,8 @@ async fn join(
     let lines = topic_of(&room).listen::<String>().await.map_err(status)?;
     let (response, mut session, messages) = actix_ws::handle(&request, body)?;
     rt::spawn(async move {
-        let code = tokio::select! {
-            ended = chat(&room, &mut session, messages, lines) => ended.unwrap_or(CloseCode::Away),
-            () = shutdown_signal() => CloseCode::Restart,
-        };
+        let ended = chat(&room, &mut session, messages, lines).await;
+        let code = ended.unwrap_or(CloseCode::Away);
         let _client_may_be_gone = session.close(Some(code.into())).await;
     });
     Ok(response)
@@ -133,6 +134,13 @@ async fn chat(
                 Some(Err(_missed)) => session.text("some lines are missing").await?,
                 None => return Ok(CloseCode::Restart),
             },
+            () = shutdown_signal() => {
+                // The answer to the client's last message may still be waiting.
+                while let Ok(Some(Ok(line))) = timeout(Duration::ZERO, lines.recv()).await {
+                    session.text(line).await?;
+                }
+                return Ok(CloseCode::Restart);
+            }
         }
     }
 }
