@@ -619,7 +619,9 @@ impl Cluster {
     /// # Examples
     /// See [`on_node_up`](Self::on_node_up).
     pub fn prepare_stop(&self) {
-        if self.0.view.enter(Status::Stopping) {
+        // The stop of a library's private node is of no interest to the program.
+        let is_private = self.0.node.upgrade().is_some_and(|node| node.is_private());
+        if self.0.view.enter(Status::Stopping) && !is_private {
             log_status(&self.0.node_id, Status::Stopping);
         }
     }
