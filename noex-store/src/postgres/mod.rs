@@ -7,6 +7,7 @@ mod statements;
 mod libpq;
 mod endpoint;
 mod connecting;
+mod prefetching;
 mod schema;
 mod reading;
 mod writing;

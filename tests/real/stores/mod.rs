@@ -20,6 +20,7 @@ mod connections;
 mod failover;
 mod neighbours;
 mod growth;
+mod prefetching;
 mod cluster;
 mod joining;
 mod transfers;

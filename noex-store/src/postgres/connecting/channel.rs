@@ -1,12 +1,13 @@
 //! `Channel`: a connection to the primary that reconnects after a failure.
 
+use std::mem;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
-use noex_durable::backend::{BackendError, Pace};
+use noex_durable::backend::{BackendError, Key, Pace};
 use parking_lot::Mutex;
-use tokio::sync::Semaphore;
+use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::Instant;
 use tokio_postgres::Row;
 
@@ -18,8 +19,8 @@ use super::lineage::Server;
 use super::lock_queues::LockQueues;
 use super::timeouts::{ATTEMPT_TIMEOUT, LOGIN_TIME_MAX};
 use crate::postgres::statements::session::{Parameters, Session};
-use crate::postgres::statements::settings;
 use crate::postgres::statements::sql::{self, Statement};
+use crate::postgres::statements::{prefetch_sql, settings};
 
 #[derive(Debug)]
 pub(crate) struct Channel {
@@ -38,6 +39,8 @@ pub(crate) struct Channel {
     lock_queues: LockQueues,
     lock_timeouts: AtomicU64,
     reconnects: AtomicU64,
+    batch_turn: Semaphore,
+    last_batch_end: Mutex<Instant>,
     /// Whether the last large commit has timed out. Extra channels share this with the main one.
     needs_more_time: Arc<AtomicBool>,
     is_extra: bool,
@@ -68,6 +71,8 @@ impl Channel {
             lock_queues: LockQueues::default(),
             lock_timeouts: AtomicU64::new(0),
             reconnects: AtomicU64::new(0),
+            batch_turn: Semaphore::new(1),
+            last_batch_end: Mutex::new(Instant::now()),
             needs_more_time: Arc::default(),
             is_extra: false,
         }
@@ -112,27 +117,16 @@ impl Channel {
         statement: &Statement<'_>,
         parameters: Parameters<'_>,
     ) -> Result<Vec<Row>, BackendError> {
-        let mut connection = self.connection().await?;
-        let mut permit = None;
-        if connection.is_pooled {
-            let next = async { Ok(self.pooler.acquire().await) };
-            permit = Some(within(self.request_timeout, next).await?);
-            // The request before this one may have dropped the connection.
-            connection = self.connection().await?;
-        }
-
-        // If the caller gives up, the next request to a pooler must not follow an unanswered one.
-        let mut request = Request {
-            channel: self,
-            connection: if permit.is_some() {
-                Some(&connection)
-            } else {
-                None
-            },
-        };
+        let (connection, permit) = self.take_turn().await?;
+        let mut request = Request::new(self, &connection, permit.as_ref());
         let rows = match self.role {
             Role::Leases => self.change_lease(&connection, statement, parameters).await,
-            Role::States => self.on_primary(&connection, statement, parameters).await,
+            Role::States => {
+                let tables = &self.database.tables;
+                let query =
+                    || connection.query(tables, statement, parameters, self.request_timeout);
+                self.on_primary(&connection, query).await
+            }
         };
 
         // Drop the connection even if the server answered, because it may no longer be the primary.
@@ -143,6 +137,25 @@ impl Channel {
             self.lock_timeouts.fetch_add(1, Ordering::Relaxed);
         }
         rows
+    }
+
+    /// Has the server read the pages of these states concurrently. The inner error is one that the
+    /// server has reported, after which the connection stays open.
+    pub(crate) async fn prefetch(
+        &self,
+        keys: &[&Key],
+    ) -> Result<Result<(), BackendError>, BackendError> {
+        let script = prefetch_sql::script(&self.database.tables.namespace, keys);
+        let (connection, permit) = self.take_turn().await?;
+        let mut request = Request::new(self, &connection, permit.as_ref());
+        let send = || within(self.request_timeout, connection.try_script(&script));
+        let answer = self.on_primary(&connection, send).await;
+        request.connection = if answer.is_err() {
+            Some(&connection)
+        } else {
+            None
+        };
+        answer
     }
 
     /// Like [`Session::run`], but converts every error to [`BackendError::Unavailable`].
@@ -194,6 +207,20 @@ impl Channel {
         self.needs_more_time.store(true, Ordering::Relaxed);
     }
 
+    /// A batch holds this permit during its prefetch, so that no later batch overtakes it.
+    pub(crate) async fn batch_turn(&self) -> SemaphorePermit<'_> {
+        let permit = self.batch_turn.acquire().await;
+        permit.expect("this semaphore is never closed")
+    }
+
+    /// Records the end of a batch that was `sent` at this time. Returns how long it took, without its
+    /// wait for the batch before it.
+    pub(crate) fn handle_batch_end(&self, sent: Instant) -> Duration {
+        let now = Instant::now();
+        let last_end = mem::replace(&mut *self.last_batch_end.lock(), now);
+        now.saturating_duration_since(sent.max(last_end))
+    }
+
     /// Counts the attempts that have failed with [`BackendError::Locked`].
     pub(crate) fn lock_timeouts(&self) -> u64 {
         self.lock_timeouts.load(Ordering::Relaxed)
@@ -230,6 +257,22 @@ impl Channel {
         }
     }
 
+    /// Returns the connection. Behind a pooler, this waits for the permit to use it.
+    async fn take_turn(
+        &self,
+    ) -> Result<(Arc<Connection>, Option<SemaphorePermit<'_>>), BackendError> {
+        let connection = self.connection().await?;
+        if !connection.is_pooled {
+            return Ok((connection, None));
+        }
+        let next = async { Ok(self.pooler.acquire().await) };
+        let permit = within(self.request_timeout, next)
+            .await?
+            .expect("this semaphore is never closed");
+        // The request before this one may have dropped the connection.
+        Ok((self.connection().await?, Some(permit)))
+    }
+
     /// Changes a setting of `connection`, or else closes it.
     async fn set(&self, connection: &Arc<Connection>, sql: &str) -> Result<(), BackendError> {
         let mut request = Request {
@@ -264,21 +307,18 @@ impl Channel {
         Ok(rows)
     }
 
-    /// Runs a statement, but gives up as soon as another server is the primary.
-    async fn on_primary(
+    /// Sends a request, but gives up as soon as another server is the primary.
+    async fn on_primary<T, F: Future<Output = Result<T, BackendError>>>(
         &self,
         connection: &Connection,
-        statement: &Statement<'_>,
-        parameters: Parameters<'_>,
-    ) -> Result<Vec<Row>, BackendError> {
-        let tables = &self.database.tables;
-        let limit = self.request_timeout;
+        send: impl FnOnce() -> F,
+    ) -> Result<T, BackendError> {
         tokio::select! {
             biased;
             () = self.database.primary_is(|id| id != connection.server.id) => {
                 Err(BackendError::Unavailable("another server is now the primary".into()))
             }
-            rows = connection.query(tables, statement, parameters, limit) => rows,
+            answer = send() => answer,
         }
     }
 
@@ -354,6 +394,24 @@ impl Session for Channel {
 
     fn reconnects(&self) -> u64 {
         self.reconnects.load(Ordering::Relaxed)
+    }
+}
+
+impl<'a> Request<'a> {
+    /// If the caller gives up, the next request to a pooler must not follow an unanswered one.
+    const fn new(
+        channel: &'a Channel,
+        connection: &'a Arc<Connection>,
+        pooler: Option<&SemaphorePermit<'_>>,
+    ) -> Self {
+        Self {
+            channel,
+            connection: if pooler.is_some() {
+                Some(connection)
+            } else {
+                None
+            },
+        }
     }
 }
 

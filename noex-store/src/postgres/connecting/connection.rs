@@ -250,6 +250,26 @@ impl Connection {
         self.script(sql).await.map_err(|error| unavailable(&error))
     }
 
+    /// Like [`run_script`](Self::run_script), but an error of the script is the inner one, and the
+    /// connection is then ready for the next request.
+    pub(super) async fn try_script(
+        &self,
+        sql: &str,
+    ) -> Result<Result<(), BackendError>, BackendError> {
+        let Err(error) = self.script(sql).await else {
+            return Ok(Ok(()));
+        };
+        if error.as_db_error().is_none() {
+            return Err(unavailable(&error));
+        }
+        // See `query_prepared`.
+        if self.is_pooled {
+            let checked = self.client.check_connection().await;
+            checked.map_err(|error| unavailable(&error))?;
+        }
+        Ok(Err(unavailable(&error)))
+    }
+
     /// Runs a script that alters the tables in the database schema `namespace`. If it can't lock
     /// them, the error names the transactions that have used them for the whole time.
     pub(crate) async fn alter_tables(

@@ -10,6 +10,7 @@ pub(super) mod settings;
 pub(super) mod errors;
 pub(super) mod auxiliary_sql;
 pub(super) mod search_sql;
+pub(super) mod prefetch_sql;
 pub(super) mod columns;
 pub(super) mod session;
 pub(super) mod purges;

@@ -96,6 +96,24 @@ pub(crate) fn for_transaction(lock_timeout: &str) -> String {
     )
 }
 
+/// Returns what precedes the scan of a prefetch, in a script. Only a bitmap scan reads ahead. A
+/// server that can't read ahead has the default 0 for that setting, and refuses any other value.
+///
+/// With outdated statistics, the planner would rather read a whole kind than look up many keys. If
+/// indexes cost nothing, it takes the one that selects the fewest rows.
+pub(crate) fn for_prefetch() -> String {
+    format!(
+        "SET LOCAL statement_timeout = '1s'; SET LOCAL lock_timeout = '{LOCK_TIMEOUT}'; \
+         SELECT set_config(name, '64', true) FROM pg_settings \
+         WHERE name = 'effective_io_concurrency' AND boot_val <> '0'; \
+         SET LOCAL enable_bitmapscan = on; \
+         SET LOCAL enable_indexscan = off; SET LOCAL enable_seqscan = off; \
+         SET LOCAL random_page_cost = 0; SET LOCAL cpu_index_tuple_cost = 0; \
+         SET LOCAL cpu_operator_cost = 0; SET LOCAL max_parallel_workers_per_gather = 0; \
+         SET LOCAL jit = off"
+    )
+}
+
 /// Returns a query without rows that precedes a prepared statement behind a pooler. The server can
 /// plan the statement again at any time, so each transaction needs the plan settings of [`SESSION`].
 pub(crate) fn for_prelude(lock_timeout: &str) -> String {

@@ -33,6 +33,7 @@ use crate::postgres::connecting::pool::Pool;
 use crate::postgres::connecting::primary::open_patiently;
 use crate::postgres::connecting::timeouts::OPEN_TIMEOUT;
 use crate::postgres::endpoint::address::Address;
+use crate::postgres::prefetching::prefetcher::Prefetcher;
 use crate::postgres::reading::auxiliary_client::AuxiliaryClient;
 use crate::postgres::reading::{due_rows, reads, start_reads};
 use crate::postgres::schema::auxiliary_access::AuxiliaryAccess;
@@ -83,6 +84,8 @@ pub(crate) struct PostgresStore {
     outside_insert: OutsideInsert,
     history: Arc<Mutex<History>>,
     patches: Patches,
+    commit_prefetcher: Prefetcher,
+    load_prefetcher: Prefetcher,
     maintenance: Vec<JoinHandle<()>>,
     lease_thread: LeaseThread,
     clock: Mutex<ServerClock>,
@@ -189,6 +192,8 @@ impl PostgresStore {
             outside_insert: OutsideInsert::new(&database.tables),
             history,
             patches: Patches::default(),
+            commit_prefetcher: Prefetcher::default(),
+            load_prefetcher: Prefetcher::default(),
             maintenance,
             writes,
             lease_thread,
@@ -204,6 +209,7 @@ impl PostgresStore {
             access: &self.auxiliary.access,
             history: &self.history,
             patches: &self.patches,
+            prefetcher: &self.commit_prefetcher,
             lease,
             waits_for_locks: true,
         }
@@ -218,9 +224,12 @@ impl PostgresStore {
     ) -> Answer<'a, (Vec<Option<StoredRow>>, Vec<StartRows>)> {
         let place = self.history.lock().lease_place();
         let access = &self.auxiliary.access;
-        Box::pin(
-            async move { start_reads::read(channel, access, keys, starts, place.as_deref()).await },
-        )
+        Box::pin(async move {
+            let read = || start_reads::read(channel, access, keys, starts, place.as_deref());
+            self.load_prefetcher
+                .run(channel, keys, |key| key, read)
+                .await
+        })
     }
 
     fn stop_maintenance(&self) {

@@ -13,6 +13,7 @@ use super::history_check::explain;
 use super::patches::{Patched, Patches, large_state};
 use crate::postgres::connecting::channel::Channel;
 use crate::postgres::formats::patch::head_of;
+use crate::postgres::prefetching::prefetcher::Prefetcher;
 use crate::postgres::schema::auxiliary_access::AuxiliaryAccess;
 use crate::postgres::statements::columns::column;
 use crate::postgres::statements::session::{Parameters, Session};
@@ -30,6 +31,7 @@ pub(crate) struct Writer<'a> {
     pub(crate) access: &'a AuxiliaryAccess,
     pub(crate) history: &'a Mutex<History>,
     pub(crate) patches: &'a Patches,
+    pub(crate) prefetcher: &'a Prefetcher,
     pub(crate) lease: LeaseId,
     /// Whether a statement that meets a lock is repeated.
     pub(crate) waits_for_locks: bool,
@@ -61,7 +63,11 @@ impl Writer<'_> {
         }
 
         let sent = Instant::now();
-        let outcome = self.write_all(all).await;
+        let write = || self.write_all(all);
+        let outcome = self
+            .prefetcher
+            .run(self.channel, all, |commit| &commit.row.key, write)
+            .await;
         // The large commit is now sent alone. A time-out of that too would make a third attempt
         // necessary, which is late enough for the node to give up its lease.
         if outcome.is_err() && Pace::is_timeout(sent.elapsed()) && all.iter().any(is_large) {
