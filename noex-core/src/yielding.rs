@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::task::{Context, Waker};
 use std::time::Duration;
 
+use tokio::runtime::Handle;
 use tokio::task::yield_now;
 use tokio::time::Instant;
 
@@ -16,6 +17,9 @@ const SLICE_MIN: Duration = Duration::from_micros(200);
 
 /// How long it runs at most on a busy one.
 const SLICE_MAX: Duration = Duration::from_millis(4);
+
+/// A loop waits for the tasks that a slice has woken at most this many times as long as the slice.
+const BACKLOG_WAIT_FACTOR: u32 = 8;
 
 /// The address of the vtable that the wakers of all tokio tasks share, once a process has run.
 static TASK_VTABLE: AtomicUsize = AtomicUsize::new(0);
@@ -49,26 +53,46 @@ fn vtable_of(waker: &Waker) -> usize {
 #[derive(Debug)]
 pub struct Slices {
     end: Instant,
+    length: Duration,
+    /// How many tasks were waiting for any worker when the slice began.
+    backlog: usize,
 }
 
 impl Slices {
     /// Begins the first slice.
     #[must_use]
     pub fn new(now: Instant) -> Self {
-        Self {
-            end: now + SLICE_MIN,
-        }
+        Self::with_length(now, SLICE_MIN)
     }
 
     /// Yields if the slice is over. The next slice is as long as the other tasks have taken, within
     /// limits, so that a busy runtime still leaves the loop a fair share.
     pub async fn yield_if_over(&mut self) {
         let paused_at = Instant::now();
-        if paused_at < self.end {
+        if paused_at < self.end || is_clock_paused() {
             return;
         }
         yield_now().await;
-        let now = Instant::now();
-        self.end = now + (now - paused_at).clamp(SLICE_MIN, SLICE_MAX);
+        let others_took = paused_at.elapsed();
+
+        // A loop can wake tasks faster than they run. All later work would queue behind them.
+        let wait_max = self.length * BACKLOG_WAIT_FACTOR;
+        while backlog() > self.backlog && paused_at.elapsed() < wait_max {
+            yield_now().await;
+        }
+        *self = Self::with_length(Instant::now(), others_took.clamp(SLICE_MIN, SLICE_MAX));
     }
+
+    fn with_length(now: Instant, length: Duration) -> Self {
+        Self {
+            end: now + length,
+            length,
+            backlog: backlog(),
+        }
+    }
+}
+
+/// Returns the length of the runtime's shared queue, into which the workers' own queues overflow.
+fn backlog() -> usize {
+    Handle::try_current().map_or(0, |runtime| runtime.metrics().global_queue_depth())
 }

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use noex_core::codec::decode_value;
+use noex_core::yielding::Slices;
 use noex_core::{Creation, Encoded, LocalNode, report, task};
 use noex_gen_server::mail::Mail;
 use tokio::task::coop::consume_budget;
@@ -120,6 +121,7 @@ impl Courier {
                 next = later.values().copied().min();
             }
 
+            let mut slices = Slices::new(began.into());
             for item in due {
                 match self.visit(&node, &item) {
                     Some(at) => {
@@ -132,6 +134,10 @@ impl Courier {
                 }
                 self.send_chunks(&node);
                 consume_budget().await;
+                // A visit can wake all entities of a slot. A stopping node has no time to spare.
+                if !node.is_draining() {
+                    slices.yield_if_over().await;
+                }
             }
             if later.is_empty() {
                 next = None;
