@@ -134,7 +134,7 @@ mod tests {
     }
 
     fn start_node() -> LocalNode {
-        let node = LocalNode::start("a@127.0.0.1:1".parse().unwrap());
+        let node = LocalNode::start("a@127.0.0.1:1".parse().expect("a valid node id"));
         node.attach(Arc::new(Sink));
         node
     }

@@ -143,7 +143,7 @@ fn handler_name(marker: &Attribute) -> syn::Result<Ident> {
         input.parse::<Ident>()
     });
     let hint = "name the method that handles the events: write `#[next(then = handle_event)]`";
-    name.map_err(|_| Error::new_spanned(marker, hint))
+    name.map_err(|_not_a_name| Error::new_spanned(marker, hint))
 }
 
 fn event_type(next: &ImplItemFn) -> syn::Result<Type> {

@@ -99,14 +99,14 @@ async fn a_final_call_returns_the_result_after_the_queue() {
 
 /// Makes batches of the items from a channel, and of those from its mailbox.
 struct Batcher {
-    items: mpsc::UnboundedReceiver<u32>,
+    items: mpsc::Receiver<u32>,
     batch: Vec<u32>,
-    batches: mpsc::UnboundedSender<Vec<u32>>,
+    batches: mpsc::Sender<Vec<u32>>,
 }
 
 #[noex::server(local)]
 impl Batcher {
-    fn init(items: mpsc::UnboundedReceiver<u32>, batches: mpsc::UnboundedSender<Vec<u32>>) -> Self {
+    fn init(items: mpsc::Receiver<u32>, batches: mpsc::Sender<Vec<u32>>) -> Self {
         Self {
             items,
             batch: Vec::new(),
@@ -124,7 +124,7 @@ impl Batcher {
 
     #[cast]
     fn flush(&mut self) {
-        self.batches.send(mem::take(&mut self.batch)).unwrap();
+        self.batches.try_send(mem::take(&mut self.batch)).unwrap();
     }
 
     #[next(then = received)]
@@ -144,10 +144,10 @@ impl Batcher {
 #[tokio::test(start_paused = true)]
 async fn recv_many_makes_batches_of_a_channel_until_it_is_closed() {
     let _node = Node::start_local().await;
-    let (items, rx) = mpsc::unbounded_channel();
-    let (tx, mut batches) = mpsc::unbounded_channel();
+    let (items, rx) = mpsc::channel(8);
+    let (tx, mut batches) = mpsc::channel(8);
     for item in 1..=5 {
-        items.send(item).unwrap();
+        items.try_send(item).unwrap();
     }
     drop(items);
     Batcher::start((rx, tx)).await.unwrap();
@@ -159,8 +159,8 @@ async fn recv_many_makes_batches_of_a_channel_until_it_is_closed() {
 #[tokio::test(start_paused = true)]
 async fn a_cast_without_a_delay_flushes_the_queued_casts_together() {
     let _node = Node::start_local().await;
-    let (_items, rx) = mpsc::unbounded_channel();
-    let (tx, mut batches) = mpsc::unbounded_channel();
+    let (_items, rx) = mpsc::channel(8);
+    let (tx, mut batches) = mpsc::channel(8);
     let batcher = Batcher::start((rx, tx)).await.unwrap();
     for size in [100, 1] {
         for item in 0..size {
