@@ -185,8 +185,8 @@ fn next_on_both_paths(
     plain: &mut BytesMut,
 ) -> Result<Option<Frame>, WireError> {
     let mut rest = plain.clone();
-    let fast = reader.next_small_message(&mut rest, |to, mut message, payload| {
-        message.payload = Payload::copy_from_slice(payload);
+    let fast = reader.next_small_message(&mut rest, |to, head, payload| {
+        let message = head.into_message(Payload::copy_from_slice(payload));
         let to = to.into();
         let signal = Signal::Message(message);
         Frame::Signal { to, signal }

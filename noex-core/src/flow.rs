@@ -61,6 +61,18 @@ impl MessageFlow {
         cost: 0,
     };
 
+    /// Creates the flow of a received message, which returns `cost` to `account` when it is dropped.
+    #[doc(hidden)]
+    #[must_use]
+    #[inline]
+    pub fn with_credit(account: Arc<dyn Account>, cost: u32) -> Self {
+        Self {
+            account: Some(account),
+            cost,
+            ..Self::NEW
+        }
+    }
+
     /// Attaches `cost` bytes of credit to a received message. The credit goes back to `account`
     /// when this value is dropped.
     #[inline]

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use bytes::{Bytes, BytesMut};
-use noex_core::{Encoded, NodeId, Pid, report};
+use noex_core::{NodeId, Pid, report};
 use socket2::SockRef;
 use thiserror::Error;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -22,7 +22,7 @@ use crate::proto::handshake::{
     Channel, FirstMessage, HandshakeError, Opener, RecordError, Sealer, SupportedVersions,
     take_first, take_second, take_third,
 };
-use crate::proto::wire::{Batch, Frame, FrameReader, WireError};
+use crate::proto::wire::{Batch, Frame, FrameReader, MessageHead, WireError};
 
 /// The buffer space that is reserved for each read. Four times as much is reserved if the previous
 /// read left an incomplete record, which is a sign of heavy traffic.
@@ -71,7 +71,7 @@ pub(crate) trait FrameSource {
     /// See [`FrameReader::next_small_message`].
     fn take_small_message<T>(
         &mut self,
-        deliver: impl FnOnce(Pid, Encoded, &[u8]) -> T,
+        deliver: impl FnOnce(Pid, MessageHead, &[u8]) -> T,
     ) -> Option<T>;
 }
 
@@ -335,7 +335,7 @@ impl FrameSource for SecureReader {
     #[inline(always)]
     fn take_small_message<T>(
         &mut self,
-        deliver: impl FnOnce(Pid, Encoded, &[u8]) -> T,
+        deliver: impl FnOnce(Pid, MessageHead, &[u8]) -> T,
     ) -> Option<T> {
         self.frames.next_small_message(&mut self.plain, deliver)
     }

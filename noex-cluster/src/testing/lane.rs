@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use bytes::{BufMut, BytesMut};
 use noex_core::testing::{run_until_killed, spawn_outside};
-use noex_core::{Encoded, LocalNode, NodeId, Pid, report};
+use noex_core::{LocalNode, NodeId, Pid, report};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep};
@@ -17,7 +17,7 @@ use crate::net::{
     FrameSource, Gate, Inflow, LaneQueue, StreamError, Work, deliver, report_shortages,
 };
 use crate::proto::membership::SessionId;
-use crate::proto::wire::{Batch, Frame, FrameReader, encode_frame, frame_size_max};
+use crate::proto::wire::{Batch, Frame, FrameReader, MessageHead, encode_frame, frame_size_max};
 
 /// How many bytes can be written and not read yet. Beyond that, signals stay in the queue.
 const SOCKET_SIZE: usize = 1 << 20;
@@ -189,7 +189,7 @@ impl FrameSource for Received {
 
     fn take_small_message<T>(
         &mut self,
-        deliver: impl FnOnce(Pid, Encoded, &[u8]) -> T,
+        deliver: impl FnOnce(Pid, MessageHead, &[u8]) -> T,
     ) -> Option<T> {
         self.frames.next_small_message(&mut self.plain, deliver)
     }

@@ -134,6 +134,22 @@ impl Inbound {
         inbound
     }
 
+    /// Receives a cast without reply handles or a trace.
+    #[doc(hidden)]
+    #[must_use]
+    #[cfg_attr(not(debug_assertions), inline(always))]
+    pub fn cast(from: Option<Pid>, protocol: u64, flow: MessageFlow, payload: &[u8]) -> Box<Self> {
+        let mut inbound = Box::new(Self {
+            from,
+            protocol,
+            payload: Payload::EMPTY,
+            flow,
+            call: None,
+        });
+        inbound.payload.set(payload);
+        inbound
+    }
+
     /// Returns `true` if the message is a call.
     #[must_use]
     #[inline]

@@ -160,11 +160,7 @@ impl AnyMailbox<'_> {
     ) -> Result<(), PushError<Box<Inbound>>> {
         let header = &self.header;
         let size = saturating_u32(message.size());
-        if let Some(account) = message.account()
-            && header.capacity as usize != CAPACITY_DEFAULT.get()
-        {
-            Arc::clone(account).set_capacity(header.capacity);
-        }
+        header.report_capacity(&message);
 
         let mut locked = self.locked.lock();
         if locked.state.sealed {
@@ -183,6 +179,30 @@ impl AnyMailbox<'_> {
         locked.items.push_encoded(message);
         self.announce(locked);
         Ok(())
+    }
+
+    /// Like [`push_encoded`](Self::push_encoded) for each of the `casts`, which hold credit and are
+    /// no wake-ups. Takes the lock only once. Takes none of them if the mailbox is sealed.
+    #[expect(clippy::vec_box, reason = "the mailbox keeps the boxes")]
+    pub(crate) fn push_casts(&self, casts: &mut Vec<Box<Inbound>>) {
+        let header = &self.header;
+        let mut size = 0;
+        for cast in &*casts {
+            header.report_capacity(cast);
+            size += cast.size();
+        }
+
+        let mut locked = self.locked.lock();
+        if locked.state.sealed {
+            return;
+        }
+        header
+            .encoded_bytes
+            .fetch_add(saturating_u32(size), Ordering::Relaxed);
+        for cast in casts.drain(..) {
+            locked.items.push_encoded(cast);
+        }
+        self.announce(locked);
     }
 
     /// Queues a flooded message, if the limits on messages and bytes allow it. Returns `false` if
@@ -322,6 +342,16 @@ impl Header {
         let is_allowed = (*count as usize) < limit;
         *count += u32::from(is_allowed);
         is_allowed
+    }
+
+    /// Tells the node that has sent `message` the capacity, unless that is the default.
+    #[inline]
+    fn report_capacity(&self, message: &Inbound) {
+        if let Some(account) = message.account()
+            && self.capacity as usize != CAPACITY_DEFAULT.get()
+        {
+            Arc::clone(account).set_capacity(self.capacity);
+        }
     }
 
     /// Increases `encoded_bytes` by the size of an item that is about to be queued.

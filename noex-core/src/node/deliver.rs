@@ -26,6 +26,9 @@ const FIRST_REPORT_DELAY: Duration = Duration::from_secs(1);
 /// The interval of the log lines about dropped casts.
 const REPORT_INTERVAL: Duration = Duration::from_mins(1);
 
+/// The most casts that a [`Delivery`] puts into a mailbox at once.
+const CASTS_MAX: usize = 64;
+
 /// Delivers small messages that have arrived together from one node. Faster than
 /// `LocalNode::deliver`: it remembers the last receiver, reads the clock only once, and copies
 /// each payload from the read buffer straight to its place in the mailbox.
@@ -34,6 +37,9 @@ pub struct Delivery<'a> {
     node: &'a LocalNode,
     from: Creation,
     last: Option<(Pid, Arc<dyn AnyProcess>)>,
+    /// The casts to the last receiver that are not in its mailbox yet.
+    #[expect(clippy::vec_box, reason = "the mailbox keeps the boxes")]
+    casts: Vec<Box<Inbound>>,
     arrived_at: Option<Instant>,
 }
 
@@ -45,6 +51,7 @@ impl<'a> Delivery<'a> {
             node,
             from,
             last: None,
+            casts: Vec::new(),
             arrived_at: None,
         }
     }
@@ -53,13 +60,65 @@ impl<'a> Delivery<'a> {
     #[cfg_attr(not(debug_assertions), inline(always))]
     pub fn deliver(&mut self, to: Pid, message: Encoded, payload: &[u8]) {
         let Self { node, from, .. } = *self;
-        if self.last.as_ref().is_none_or(|(last, _)| *last != to) {
-            self.last = node.cached_process(to).map(|process| (to, process));
-        }
+        self.turn_to(to);
         let now = || *self.arrived_at.get_or_insert_with(Instant::now);
         let process = self.last.as_ref().map(|(_, process)| &**process);
         let inbound = Inbound::new(node, from, process, message, Some(payload), now);
         node.post_inbound(from, &Target::Process(to), process, inbound);
+    }
+
+    /// Delivers a cast, at the latest in the next [`flush`](Self::flush). Consecutive casts to one
+    /// process enter its mailbox together, which saves taking the lock for each of them.
+    #[doc(hidden)]
+    #[cfg_attr(not(debug_assertions), inline(always))]
+    pub fn add_cast(&mut self, to: Pid, cast: Box<Inbound>) {
+        let has_room = cast.is_accepted() && cast.protocol() != Encoded::WAKE_UP_PROTOCOL;
+        if has_room && self.is_last(to) {
+            self.casts.push(cast);
+            if self.casts.len() == CASTS_MAX {
+                self.post_casts();
+            }
+            return;
+        }
+        self.turn_to(to);
+        let process = self.last.as_ref().map(|(_, process)| &**process);
+        self.node
+            .post_inbound(self.from, &Target::Process(to), process, cast);
+    }
+
+    /// Delivers the casts that were added. Must be called before any signal takes another way, and
+    /// at the end.
+    #[doc(hidden)]
+    #[inline]
+    pub fn flush(&mut self) {
+        if !self.casts.is_empty() {
+            self.post_casts();
+        }
+    }
+
+    /// Delivers the earlier casts, and makes `to` the last receiver if it is running.
+    #[inline]
+    fn turn_to(&mut self, to: Pid) {
+        self.flush();
+        if !self.is_last(to) {
+            self.last = self.node.cached_process(to).map(|process| (to, process));
+        }
+    }
+
+    fn post_casts(&mut self) {
+        let (to, process) = self.last.as_ref().expect("added casts have a receiver");
+        process.mailbox().push_casts(&mut self.casts);
+        // A sealed mailbox has left them.
+        for cast in self.casts.drain(..) {
+            let to = Target::Process(*to);
+            self.node
+                .refuse(self.from, &to, *cast, &CallError::NoProcess);
+        }
+    }
+
+    #[inline]
+    fn is_last(&self, to: Pid) -> bool {
+        matches!(self.last, Some((last, _)) if last == to)
     }
 }
 
@@ -89,7 +148,7 @@ impl LocalNode {
             Signal::Demonitor { from, monitor } => {
                 if let Some(process) = process {
                     self.relate(&*process, from, |relations| {
-                        relations.remove_watcher(from, monitor)
+                        relations.remove_watcher(from, monitor);
                     });
                 }
             }
@@ -458,6 +517,8 @@ mod tests {
 
     use super::super::peer_quotas::PeerQuotas;
     use super::*;
+    use crate::flow::MessageFlow;
+    use crate::mailbox::Incoming;
     use crate::process::{Receiver, SpawnOptions};
     use crate::router::{RouteError, Router};
 
@@ -474,6 +535,56 @@ mod tests {
         fn neighbours(&self) -> Vec<Creation> {
             Vec::new()
         }
+    }
+
+    /// Returns a cast that no limit refuses. Its protocol is its number.
+    fn accepted_cast(number: u64) -> Box<Inbound> {
+        let mut flow = MessageFlow::NEW;
+        flow.is_accepted = true;
+        Inbound::cast(None, number, flow, &[1, 2, 3])
+    }
+
+    #[tokio::test]
+    async fn casts_that_are_delivered_together_keep_their_receivers_and_their_order() {
+        let node = LocalNode::start("a@127.0.0.1:1".parse().unwrap());
+        let idle = |_mailbox: Receiver<()>| std::future::pending();
+        let first = node.spawn(SpawnOptions::default(), idle);
+        let second = node.spawn(SpawnOptions::default(), idle);
+
+        let mut delivery = Delivery::new(&node, Creation::from_bits(7));
+        for number in 0..200 {
+            let to = if number < 190 { &first } else { &second };
+            if number == 100 {
+                let message = Encoded::new(None, number, None, Vec::new(), Bytes::new());
+                delivery.deliver(to.pid(), message, &[]);
+            } else {
+                delivery.add_cast(to.pid(), accepted_cast(number));
+            }
+        }
+        delivery.flush();
+
+        for (process, sent) in [(first, 0..190), (second, 190..200)] {
+            let mut numbers = Vec::new();
+            while let Some(Incoming::Encoded(cast)) = process.mailbox().take_first(|_| true) {
+                numbers.push(cast.protocol());
+            }
+            assert_eq!(numbers, sent.collect::<Vec<u64>>());
+        }
+    }
+
+    #[tokio::test]
+    async fn casts_that_a_sealed_mailbox_refuses_together_are_dead_letters() {
+        let node = LocalNode::start("a@127.0.0.1:1".parse().unwrap());
+        let idle = |_mailbox: Receiver<()>| std::future::pending();
+        let process = node.spawn(SpawnOptions::default(), idle);
+        process.mailbox().seal();
+
+        let mut delivery = Delivery::new(&node, Creation::from_bits(7));
+        for number in 0..3 {
+            delivery.add_cast(process.pid(), accepted_cast(number));
+        }
+        delivery.flush();
+        assert_eq!(node.inner().dead_letters.load(Ordering::Relaxed), 3);
     }
 
     #[tokio::test(start_paused = true)]

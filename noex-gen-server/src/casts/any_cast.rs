@@ -39,8 +39,8 @@ pub(crate) trait AnyCast {
     /// Leaves the message with a table. No limit refuses a cast that `is_accepted`.
     fn leave_with(&mut self, entity: &Unplaced, is_accepted: bool) -> Result<(), CallError>;
 
-    /// Returns the message for another node, without its payload.
-    fn empty_message(&self) -> Encoded;
+    /// Returns the id of the server's protocol.
+    fn protocol_id(&self) -> u64;
 
     fn encode(&self, into: &mut Encoded, node: &LocalNode, to: Creation) -> Result<(), CallError>;
 
@@ -63,6 +63,7 @@ pub(crate) trait AnyCast {
 impl dyn AnyCast + '_ {
     /// Like [`route`](AnyCast::route). A cast with `if_exists` goes to the table of its entity, which
     /// starts no process before the message is in the mailbox.
+    #[cfg_attr(not(debug_assertions), inline(always))]
     pub(crate) fn place(&mut self, if_exists: bool) -> Result<Place, CallError> {
         if if_exists && let Some(id) = self.to().as_entity() {
             let node = self.to().route_encoded()?.node;
@@ -70,6 +71,16 @@ impl dyn AnyCast + '_ {
             return Ok(Place::Remote { node, target });
         }
         self.route()
+    }
+
+    /// Returns the message for another node, without its payload.
+    // Inlined, the message is built in place. A copy of it would wait for the writes to its fields.
+    #[cfg_attr(not(debug_assertions), inline(always))]
+    pub(super) fn empty_message(&self) -> Encoded {
+        let order = self.to().order();
+        let mut encoded = Encoded::empty(self.protocol_id(), None);
+        encoded.flow.order = order;
+        encoded
     }
 
     /// Called if the mailbox is sealed. Returns `true` if the cast has found the process that has
@@ -283,10 +294,8 @@ impl<S: GenServer> AnyCast for Addressed<'_, S> {
     }
 
     #[inline]
-    fn empty_message(&self) -> Encoded {
-        let mut encoded = Encoded::empty(protocol_of::<S>(), None);
-        encoded.flow.order = self.to.0.order();
-        encoded
+    fn protocol_id(&self) -> u64 {
+        protocol_of::<S>()
     }
 
     #[inline]

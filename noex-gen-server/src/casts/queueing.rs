@@ -89,6 +89,11 @@ impl Queueing {
             self.poll_queued(cast, cx)
         };
         let outcome = match polled {
+            // Most casts end here. Moving the large `Result` would slow them down.
+            Poll::Ready(Ok(())) => {
+                self.claim = None;
+                return Poll::Ready(Ok(()));
+            }
             Poll::Ready(outcome) => outcome,
             Poll::Pending => ready!(self.poll_deadline(cast, cx)),
         };
@@ -157,19 +162,24 @@ impl Queueing {
                 }
             };
 
-            self.wait = match place {
+            let next = match &place {
                 Ok(Place::Local) => return self.poll_push(cast, cx),
-                Ok(Place::Remote { node, target }) => self.send(cast, &node, &target)?,
-                Ok(Place::Unplaced(entity)) => self.send_unplaced(cast, &entity)?,
+                Ok(Place::Remote { node, target }) => self.send(cast, node, target),
+                Ok(Place::Unplaced(entity)) => self.send_unplaced(cast, entity),
                 // The name is moving to another node.
-                Err(CallError::Draining) => Wait::retry(),
+                Err(CallError::Draining) => Ok(Wait::retry()),
                 Err(CallError::TooManyEntities) if self.mode != Mode::Direct => {
-                    self.send_to_table(cast)?
+                    self.send_to_table(cast)
                 }
-                Err(error) => return Poll::Ready(Err(error)),
+                Err(error) => Err(error.clone()),
             };
-            if matches!(self.wait, Wait::Nothing) {
-                return Poll::Ready(Ok(()));
+            match next {
+                Ok(Wait::Nothing) => {
+                    self.wait = Wait::Nothing;
+                    return Poll::Ready(Ok(()));
+                }
+                Ok(wait) => self.wait = wait,
+                Err(error) => return Poll::Ready(Err(error)),
             }
         }
     }

@@ -1,5 +1,7 @@
 //! `deliver`: passes the frames that a lane has read to the processes of this node.
 
+use noex_core::call::Inbound;
+use noex_core::codec::Payload;
 use noex_core::node::Delivery;
 use noex_core::{Creation, LocalNode, Target};
 use parking_lot::Mutex;
@@ -37,18 +39,9 @@ pub(crate) fn deliver(
 
     loop {
         // Most frames are small messages, which have a faster path.
-        let delivered = reader.take_small_message(|to, mut message, payload| {
-            inflow.accept_message(&Target::Process(to), &mut message, payload.len())?;
-            if !*is_shut {
-                delivery.deliver(to, message, payload);
-            }
-            Ok::<(), FlowError>(())
-        });
-        if let Some(result) = delivered {
-            result?;
-            signals += 1;
-            continue;
-        }
+        let small = deliver_small_messages(reader, inflow, &mut delivery, *is_shut);
+        delivery.flush();
+        signals += small?;
 
         let (to, mut signal) = match reader.take()? {
             None => return Ok(Some(signals)),
@@ -71,6 +64,38 @@ pub(crate) fn deliver(
         signals += 1;
         if !*is_shut {
             node.deliver(peer, &to, signal);
+        }
+    }
+}
+
+/// Passes small messages to `delivery` until another frame is next. Returns their number.
+#[inline(always)]
+fn deliver_small_messages(
+    reader: &mut impl FrameSource,
+    inflow: &mut Inflow,
+    delivery: &mut Delivery<'_>,
+    is_shut: bool,
+) -> Result<usize, FlowError> {
+    let mut count = 0;
+    loop {
+        let delivered = reader.take_small_message(|to, head, payload| {
+            let flow = inflow.charge(&Target::Process(to), &head.replies, payload.len())?;
+            if is_shut {
+                return Ok(());
+            }
+            if head.is_plain_cast() {
+                delivery.add_cast(to, Inbound::cast(head.from, head.protocol, flow, payload));
+            } else {
+                let mut message = head.into_message(Payload::EMPTY);
+                message.flow = flow;
+                delivery.deliver(to, message, payload);
+            }
+            Ok(())
+        });
+        match delivered {
+            Some(Ok(())) => count += 1,
+            Some(Err(error)) => return Err(error),
+            None => return Ok(count),
         }
     }
 }

@@ -4,8 +4,9 @@
 use std::sync::Arc;
 
 use noex_core::codec::Payload;
+use noex_core::flow::MessageFlow;
 use noex_core::trace::BaggageBudget;
-use noex_core::{Encoded, Signal, Target};
+use noex_core::{ReplyAddress, Signal, Target};
 
 use super::queue::LaneQueue;
 use super::returns::ReceiverAccount;
@@ -72,31 +73,31 @@ impl Inflow {
                 if message.trace.is_some() {
                     self.baggage.keep(&mut message.trace);
                 }
-                self.accept_message(to, message, message.payload.size())
+                message.flow = self.charge(to, &message.replies, message.payload.size())?;
+                Ok(())
             }
             _ => Ok(()),
         }
     }
 
-    /// Charges a message against the peer's window, and attaches the credit to it. The size is
-    /// passed separately, because the payload of a small message is still in the read buffer.
+    /// Charges a message against the peer's window. Returns the credit, which the message must
+    /// hold until it leaves the mailbox.
     #[inline(always)]
-    pub(crate) fn accept_message(
+    pub(crate) fn charge(
         &mut self,
         to: &Target,
-        message: &mut Encoded,
+        replies: &[ReplyAddress],
         payload_size: usize,
-    ) -> Result<(), FlowError> {
+    ) -> Result<MessageFlow, FlowError> {
         let returns = &self.queue.returns;
-        let (size, cost) = cost_of(to, message, payload_size);
+        let (size, cost) = cost_of(to, replies, payload_size);
         returns.charge(size, cost, self.queue.limits.message_size_max)?;
         let account = match &mut self.last {
             Some(last) if last.to == *to && last.size == size => last,
             other => other.insert(returns.account(to.clone(), size)),
         };
         let cost = u32::try_from(cost).map_err(|_too_large| FlowError::NoCredit)?;
-        message.flow.hold_credit(Arc::clone(account) as _, cost);
-        Ok(())
+        Ok(MessageFlow::with_credit(Arc::clone(account) as _, cost))
     }
 }
 

@@ -170,7 +170,7 @@ impl LaneQueue {
         if let Signal::Message(message) = signal
             && let Some(windows) = &mut state.windows
         {
-            let (size, cost) = cost_of(to, message, message.payload.size());
+            let (size, cost) = cost_of(to, &message.replies, message.payload.size());
             let window = &mut windows[size as usize];
             match window.admit(to, cost, push) {
                 Some(pushed) => pushed.map_err(route_error)?,

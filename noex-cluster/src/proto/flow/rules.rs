@@ -1,7 +1,7 @@
 //! Pure: the limits and costs of flow control, which must be the same at both ends of a session.
 
 use noex_core::id::KeyedId;
-use noex_core::{Encoded, Target};
+use noex_core::{ReplyAddress, Target};
 use thiserror::Error;
 
 use crate::proto::wire::{Size, WireError};
@@ -61,9 +61,9 @@ impl Control {
 }
 
 /// Returns which window a message uses (small or large), and how many bytes of credit it costs.
-/// `payload` is the size of the payload, which may not have been copied into `message` yet.
+/// `replies` are its reply handles, and `payload` is the size of its payload.
 #[inline]
-pub(crate) fn cost_of(to: &Target, message: &Encoded, payload: usize) -> (Size, usize) {
+pub(crate) fn cost_of(to: &Target, replies: &[ReplyAddress], payload: usize) -> (Size, usize) {
     let address = match to {
         Target::Named { name, .. } => name.len(),
         Target::Keyed { id, .. } => id.key.0.len(),
@@ -74,10 +74,7 @@ pub(crate) fn cost_of(to: &Target, message: &Encoded, payload: usize) -> (Size, 
     } else {
         Size::Small
     };
-    (
-        size,
-        payload + address + OVERHEAD * (1 + message.replies.len()),
-    )
+    (size, payload + address + OVERHEAD * (1 + replies.len()))
 }
 
 /// Returns the number of bytes by which a peer that follows the rules can exceed a window. Messages

@@ -2,14 +2,14 @@
 
 use std::time::Duration;
 
-use noex_core::codec::Payload;
-use noex_core::{CallRef, Encoded, MonitorRef, ReplyAddress, Signal, Target};
+use noex_core::{CallRef, MonitorRef, ReplyAddress, Signal, Target};
 
 use super::address::{SessionEnds, take_creation, take_sender, take_target};
 use super::body::Body;
 use super::encode::{HAS_SENDER, IS_CALL, kind};
 use super::error::WireError;
 use super::limits::REPLIES_MAX;
+use super::message_head::MessageHead;
 use super::msgpack::{take_call_error, take_reason};
 
 /// The minimum size of a reply handle, in bytes: the tag of its creation, and the number of its
@@ -31,9 +31,8 @@ pub(super) fn decode_signal(
     let to = take_target(&mut body, ends)?;
     let signal = match kind {
         kind::MESSAGE => {
-            let mut message = take_message_head(&mut body, ends)?;
-            message.payload = body.into_payload();
-            Signal::Message(message)
+            let head = take_message_head(&mut body, ends)?;
+            Signal::Message(head.into_message(body.into_payload()))
         }
         kind::EXIT => {
             let from = take_sender(&mut body, ends)?;
@@ -125,7 +124,7 @@ fn take_short_signal(kind: u8, mut body: Body<'_>, ends: SessionEnds) -> Result<
 pub(super) fn take_message_head(
     body: &mut Body<'_>,
     ends: SessionEnds,
-) -> Result<Encoded, WireError> {
+) -> Result<MessageHead, WireError> {
     let flags = body.take_u8()?;
     if flags & !(HAS_SENDER | IS_CALL) != 0 {
         return Err(WireError::Field("flag of a message"));
@@ -151,13 +150,12 @@ pub(super) fn take_message_head(
         replies.push(ReplyAddress::new(node, take_call(body)?));
     }
 
-    Ok(Encoded::new(
+    Ok(MessageHead {
         from,
         protocol,
         remaining,
         replies,
-        Payload::EMPTY,
-    ))
+    })
 }
 
 fn take_call(body: &mut Body<'_>) -> Result<CallRef, WireError> {

@@ -1,7 +1,7 @@
 //! Pure: `Frame`, and how frames are read from the plaintext and written to it.
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
-use noex_core::{Encoded, Pid, Signal, Target, TraceContext};
+use noex_core::{Pid, Signal, Target, TraceContext};
 
 use super::address::{SessionEnds, take_pid_target};
 use super::body::Body;
@@ -12,6 +12,7 @@ use super::error::{EncodeError, WireError};
 use super::flow::{FlowFrame, put_flow, take_flow};
 use super::header::{TRACE, TRACE_REST, put_frame};
 use super::limits::LENGTH_SIZE;
+use super::message_head::MessageHead;
 use super::verdict::{AcceptVerdict, put_verdict, take_verdict};
 
 /// The kinds of frames that do not carry a signal.
@@ -117,14 +118,14 @@ impl FrameReader {
 
     /// If the next frame is a small message to a pid without a trace, removes it from `plain` and
     /// passes it to `deliver`. This is faster than [`next`](Self::next), because the payload is
-    /// passed as a slice, and the message has an empty one.
+    /// passed as a slice.
     ///
     /// Returns `None` for any other frame, and for an invalid one, for which `next` has the error.
     #[inline(always)]
     pub(crate) fn next_small_message<T>(
         &self,
         plain: &mut BytesMut,
-        deliver: impl FnOnce(Pid, Encoded, &[u8]) -> T,
+        deliver: impl FnOnce(Pid, MessageHead, &[u8]) -> T,
     ) -> Option<T> {
         let size = self.next_size(plain).ok()??;
         if plain[LENGTH_SIZE] != MESSAGE || size > COPIED_SIZE_MAX || self.trace.is_some() {
@@ -133,8 +134,8 @@ impl FrameReader {
         let end = LENGTH_SIZE + size;
         let mut body = Body::new(&plain[LENGTH_SIZE + 1..end]);
         let to = take_pid_target(&mut body, self.ends)?;
-        let message = take_message_head(&mut body, self.ends).ok()?;
-        let delivered = deliver(to, message, &plain[end - body.len()..end]);
+        let head = take_message_head(&mut body, self.ends).ok()?;
+        let delivered = deliver(to, head, &plain[end - body.len()..end]);
         plain.advance(end);
         Some(delivered)
     }

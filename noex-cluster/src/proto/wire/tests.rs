@@ -342,8 +342,8 @@ fn invalid_frames_of_the_flow_control_are_refused() {
 fn is_fast(reader: &mut FrameReader, bytes: &[u8]) -> bool {
     let mut fast_rest = BytesMut::from(bytes);
     let mut rest = BytesMut::from(bytes);
-    let fast = reader.next_small_message(&mut fast_rest, |to, mut message, payload| {
-        message.payload = Payload::copy_from_slice(payload);
+    let fast = reader.next_small_message(&mut fast_rest, |to, head, payload| {
+        let message = head.into_message(Payload::copy_from_slice(payload));
         let to = to.into();
         let signal = Signal::Message(message);
         Frame::Signal { to, signal }
