@@ -96,3 +96,25 @@ impl Slices {
 fn backlog() -> usize {
     Handle::try_current().map_or(0, |runtime| runtime.metrics().global_queue_depth())
 }
+
+#[cfg(all(test, not(noex_loom)))]
+mod tests {
+    use tokio::task::JoinSet;
+
+    use super::*;
+
+    #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+    async fn the_next_slice_waits_for_the_tasks_that_the_last_one_has_woken() {
+        let mut on_worker = JoinSet::new();
+        on_worker.spawn(async {
+            // The slice is over, and was so long that the wait can't reach its limit.
+            let mut slices = Slices::with_length(Instant::now(), Duration::from_mins(1));
+            slices.end = Instant::now();
+            let _woken: JoinSet<()> = (0..10_000).map(|_| async {}).collect();
+            assert!(backlog() > 9_000);
+            slices.yield_if_over().await;
+            backlog()
+        });
+        assert_eq!(on_worker.join_all().await, [0]);
+    }
+}
