@@ -170,6 +170,14 @@ pub trait GenServer: Sized + Send + 'static {
     #[doc(hidden)]
     const TAKES_WAKE_UPS: bool = false;
 
+    /// The default [`stop_timeout`](crate::Start::stop_timeout) of this server as an owned child.
+    ///
+    /// A limit of 4 s leaves time for the parent and its other children, within the 5 s that
+    /// `stop`, a supervisor and a node give the parent. A supervisor needs `Duration::MAX`: it has
+    /// limits for its own children, and if it were killed, it could not kill one that hangs.
+    #[doc(hidden)]
+    const __OWNED_STOP_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(4);
+
     /// Counts a refused cast under the name that the metrics have for this server.
     #[doc(hidden)]
     const COUNT_REFUSED_CAST: fn() = count_refused_cast::<Self>;

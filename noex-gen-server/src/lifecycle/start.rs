@@ -328,7 +328,7 @@ impl<S: GenServer> Start<S> {
     /// # }
     /// ```
     pub fn owned_by(mut self, parent: Pid) -> Self {
-        self.starter.ownership.get_or_insert_default().owner = Some(parent);
+        self.starter.ownership(S::__OWNED_STOP_TIMEOUT).owner = Some(parent);
         self.link_with(parent)
     }
 
@@ -373,7 +373,7 @@ impl<S: GenServer> Start<S> {
     /// # }
     /// ```
     pub fn stop_timeout(mut self, timeout: Duration) -> Self {
-        self.starter.ownership.get_or_insert_default().stop_timeout = Some(timeout);
+        self.starter.ownership(timeout).stop_timeout = timeout;
         self
     }
 
@@ -661,6 +661,16 @@ impl Starter {
             failed: None,
             refused_name: None,
         }
+    }
+
+    /// Returns the options of an owned child. `stop_timeout` only applies if none is set yet.
+    fn ownership(&mut self, stop_timeout: Duration) -> &mut Ownership {
+        self.ownership.get_or_insert_with(|| {
+            Box::new(Ownership {
+                owner: None,
+                stop_timeout,
+            })
+        })
     }
 
     fn global_names(&self) -> Vec<Arc<str>> {

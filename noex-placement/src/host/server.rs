@@ -5,6 +5,7 @@ use std::any::Any;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
+use std::time::Duration;
 
 use noex_core::mailbox::Info;
 use noex_core::{Creation, ExitReason, LocalNode, Pid, ReplyTo};
@@ -357,6 +358,8 @@ impl GenServer for DistributedSupervisor {
     type Args = DistributedSupervisorArgs;
     type Call = DistributedSupervisorCall;
     type Cast = HostMessage;
+
+    const __OWNED_STOP_TIMEOUT: Duration = Duration::MAX;
 
     async fn init(
         args: DistributedSupervisorArgs,

@@ -146,6 +146,8 @@ impl GenServer for ApplicationServer {
     type Call = ApplicationCall;
     type Cast = ();
 
+    const __OWNED_STOP_TIMEOUT: Duration = Duration::MAX;
+
     async fn init(args: ApplicationArgs, cx: &mut Context<Self>) -> Result<Self, ExitReason> {
         cx.trap_exit(true);
         let mut application = Contained::new(args.0);

@@ -177,6 +177,8 @@ impl GenServer for Spawner {
     type Call = SpawnerCall;
     type Cast = ();
 
+    const __OWNED_STOP_TIMEOUT: Duration = Duration::MAX;
+
     async fn init(_args: (), cx: &mut Context<Self>) -> Result<Self, ExitReason> {
         cx.node().vitals().guard_process("spawner", cx.pid());
         let mut server_types = BTreeMap::new();

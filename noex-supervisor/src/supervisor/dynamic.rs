@@ -86,6 +86,8 @@ impl GenServer for DynamicSupervisor {
     type Call = DynamicSupervisorCall;
     type Cast = ();
 
+    const __OWNED_STOP_TIMEOUT: Duration = Duration::MAX;
+
     async fn init(args: DynamicSupervisorArgs, cx: &mut Context<Self>) -> Result<Self, ExitReason> {
         let machine = Machine::new(args.rules);
         Shell::begin(machine, Vec::new(), cx).await.map(Self)

@@ -115,6 +115,8 @@ impl GenServer for Supervisor {
     type Call = SupervisorCall;
     type Cast = ();
 
+    const __OWNED_STOP_TIMEOUT: Duration = Duration::MAX;
+
     async fn init(args: SupervisorArgs, cx: &mut Context<Self>) -> Result<Self, ExitReason> {
         let machine = Machine::new(args.rules);
         let shutdown = args.shutdown;
