@@ -10,7 +10,7 @@ use noex_core::{EventKind, LocalNode};
 use noex_durable::{Backlog, Store, StoreStats, has_queue, job_function_of};
 use noex_gen_server::call_stats::{self, DURATION_BOUNDS};
 use noex_gen_server::connections::Counts;
-use noex_placement::{DELAY_CAUSE, DistributedChildInfo, share_of};
+use noex_placement::{DistributedChildInfo, share_of};
 use noex_registry::Registry;
 use noex_supervisor::parts::{DownChild, Failure, down_children, slow_starts};
 
@@ -624,7 +624,7 @@ fn children_starting(out: &mut Exposition, node: &LocalNode) {
 /// personal data or a secret.
 fn category(child: &DownChild) -> &'static str {
     match child.failure {
-        Failure::Start if child.error.starts_with(DELAY_CAUSE) => DELAY_CAUSE,
+        Failure::Start if child.is_delayed => "its last node was lost shortly after starting it",
         Failure::Start => "it fails to start; the dashboard has the error",
         Failure::Crash => "it keeps crashing; the dashboard has the error",
     }

@@ -36,8 +36,7 @@ pub mod entity;
 
 pub use children::{DistributedSupervisorBuilder, route_children};
 pub use dynamic::{
-    DELAY_CAUSE, DynamicChildInfo, DynamicChildState, DynamicChildren, delayed_children,
-    dynamic_supervisors,
+    DynamicChildInfo, DynamicChildState, DynamicChildren, delayed_children, dynamic_supervisors,
 };
 pub use exit_causes::EXIT_CAUSES;
 pub use host::{

@@ -64,6 +64,37 @@ pub(super) struct Delay {
     pub(super) is_named: bool,
 }
 
+impl Delay {
+    /// Returns the error that the status shows while the child waits.
+    pub(super) fn error(self, detects_late_aborts: bool) -> String {
+        let Self {
+            time,
+            crashes,
+            is_named,
+        } = self;
+        if is_named {
+            format!(
+                "its last node was lost shortly after starting it, or later ({crashes} in a row). \
+                 No other child has run on all of these nodes, so it probably aborts them. The \
+                 next start is delayed by {time:.0?}; if the child is the cause, remove it with \
+                 `noex children`"
+            )
+        } else if detects_late_aborts {
+            format!(
+                "its last node was lost shortly after starting it, or later ({crashes} in a row), \
+                 so the next start is delayed by {time:.0?}; if the child is the cause, remove it \
+                 with `noex children`"
+            )
+        } else {
+            format!(
+                "its last node was lost shortly after starting it ({crashes} in a row), so the \
+                 next start is delayed by {time:.0?}; if the child is the cause, remove it with \
+                 `noex children`"
+            )
+        }
+    }
+}
+
 /// How a start has ended.
 #[derive(Debug)]
 pub(super) enum Outcome {

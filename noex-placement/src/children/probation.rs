@@ -8,7 +8,6 @@ use std::time::Duration;
 use foldhash::quality::FixedState;
 use noex_core::{Creation, EventKind, report};
 use noex_registry::{ClaimHistory, ItemHolder, Losses, Probation};
-use noex_supervisor::parts::Failure;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use super::child::Event;
@@ -17,7 +16,7 @@ use super::event::{Delay, Input};
 use super::late_aborts::{MEMORY, count_loss, to_deal};
 use super::listed::listed_mut;
 use super::residents::has_other_host;
-use crate::dynamic::{DELAY_CAUSE, PROBATION_TIME, Suspicion};
+use crate::dynamic::{PROBATION_TIME, Suspicion};
 use crate::host::{hosts_named, local_name};
 use crate::log_target::CHILDREN as LOG;
 use crate::plan::{self, ItemId};
@@ -172,6 +171,7 @@ impl Children {
             self.registry
                 .set_losses(Arc::clone(item), child.record.losses);
         }
+        let error = delay.error(self.listed.detects_late_aborts);
         let Delay {
             time: delay,
             crashes,
@@ -182,14 +182,13 @@ impl Children {
 
         let supervisor = &self.supervisor;
         let child = self.children[item].spec.id();
-        let verdict = if is_named {
+        if is_named {
             report!(
                 target: LOG, warn, self.node, EventKind::ChildBacksOff, %supervisor, child, %crashes,
                 ?delay,
                 "child probably aborts its node: delaying the next start; no other child has run on \
                  all of the lost nodes, so terminate it or fix it"
             );
-            ". No other child has run on all of these nodes, so it probably aborts them. The"
         } else {
             report!(
                 target: LOG, warn, self.node, EventKind::ChildBacksOff, %supervisor, child, %crashes,
@@ -197,19 +196,8 @@ impl Children {
                 "child's node was lost shortly after its start: delaying the next start; if this \
                  repeats, the child may be the cause, so terminate it"
             );
-            ", so the"
-        };
-        let or_later = if self.listed.detects_late_aborts {
-            ", or later"
-        } else {
-            ""
-        };
-        let error = format!(
-            "{DELAY_CAUSE}{or_later} ({crashes} in a row){verdict} next start is delayed by {delay:.0?}; \
-             if the child is the cause, remove it with `noex children`"
-        );
-        self.outages
-            .failed(&self.node, child, Failure::Start, &error);
+        }
+        self.outages.delayed(&self.node, child, &error);
         self.start_after(item, delay);
     }
 

@@ -9,10 +9,6 @@ use serde::{Deserialize, Serialize};
 use super::names::{HELPER_PREFIX, item_of};
 use super::page::ChildId;
 
-/// How the error of a child begins that is only down because its start is delayed.
-#[doc(hidden)]
-pub const DELAY_CAUSE: &str = "its last node was lost shortly after starting it";
-
 /// A child of a [dynamic](crate::DistributedSupervisor::dynamic) distributed supervisor.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]

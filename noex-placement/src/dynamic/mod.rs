@@ -28,9 +28,7 @@ mod client;
 mod tests;
 
 pub use client::DynamicChildren;
-pub use info::{
-    DELAY_CAUSE, DynamicChildInfo, DynamicChildState, delayed_children, dynamic_supervisors,
-};
+pub use info::{DynamicChildInfo, DynamicChildState, delayed_children, dynamic_supervisors};
 
 pub(crate) use coordinator::Coordinator;
 pub(crate) use message::{Failed, LocalState, Note, Question, Subject};

@@ -28,6 +28,8 @@ pub enum Failure {
 pub(super) struct Streak {
     pub(super) count: u32,
     pub(super) last: Failure,
+    /// Whether the last failure is a start that the supervisor has delayed.
+    pub(super) is_delayed: bool,
     pub(super) error: String,
     pub(super) failed_at: Instant,
     /// The start of the outage.
@@ -61,6 +63,7 @@ impl Streak {
         let mut streak = Self {
             count: 1,
             last,
+            is_delayed: false,
             error,
             failed_at: now,
             since: now,

@@ -25,6 +25,9 @@ pub struct DownChild {
     pub id: Arc<str>,
     /// How it has failed last.
     pub failure: Failure,
+    /// Whether the failure is a [`Failure::Start`] that was not attempted: the supervisor delays
+    /// the start, because the child may have made its last node crash.
+    pub is_delayed: bool,
     /// Its last error.
     pub error: String,
     /// Whether it has just moved to another node.
@@ -59,6 +62,7 @@ pub fn down_children(node: &LocalNode) -> Vec<DownChild> {
                     supervisor_name: entry.name.clone(),
                     id: Arc::clone(id),
                     failure: streak.last,
+                    is_delayed: streak.is_delayed,
                     error: streak.error.clone(),
                     has_left: streak.has_left(),
                 });
@@ -118,21 +122,12 @@ impl Outages {
         failure: Failure,
         error: &dyn Display,
     ) -> u32 {
-        let error = error.to_string();
-        let error = error[..error.floor_char_boundary(ERROR_SIZE_MAX)].to_owned();
+        self.record(node, child, failure, false, error)
+    }
 
-        let table = self
-            .table
-            .get_or_insert_with(|| node.extension_or_default());
-        let mut table = table.0.lock();
-        let entry = table.entry(self.supervisor).or_insert_with(|| Entry {
-            name: self.name.clone(),
-            streaks: Streaks::new(),
-        });
-        let streak = Streak::after(entry.streaks.remove(child), failure, error, now());
-        let count = streak.count;
-        entry.streaks.insert(child.into(), streak);
-        count
+    /// Records that the start of a child is [delayed](DownChild::is_delayed).
+    pub fn delayed(&mut self, node: &LocalNode, child: &str, error: &dyn Display) {
+        self.record(node, child, Failure::Start, true, error);
     }
 
     /// Records that a child begins to start.
@@ -177,6 +172,32 @@ impl Outages {
             let now = now();
             streaks.retain(|child, streak| should_run(child) && !streak.is_over(now));
         });
+    }
+
+    fn record(
+        &mut self,
+        node: &LocalNode,
+        child: &str,
+        failure: Failure,
+        is_delayed: bool,
+        error: &dyn Display,
+    ) -> u32 {
+        let error = error.to_string();
+        let error = error[..error.floor_char_boundary(ERROR_SIZE_MAX)].to_owned();
+
+        let table = self
+            .table
+            .get_or_insert_with(|| node.extension_or_default());
+        let mut table = table.0.lock();
+        let entry = table.entry(self.supervisor).or_insert_with(|| Entry {
+            name: self.name.clone(),
+            streaks: Streaks::new(),
+        });
+        let mut streak = Streak::after(entry.streaks.remove(child), failure, error, now());
+        streak.is_delayed = is_delayed;
+        let count = streak.count;
+        entry.streaks.insert(child.into(), streak);
+        count
     }
 
     fn update(&self, child: &str, change: fn(&mut Streak, Instant)) {

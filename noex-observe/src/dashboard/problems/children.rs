@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 
 use noex_core::{NodeId, Pid};
 use noex_durable::job_function_of;
-use noex_placement::DELAY_CAUSE;
 use noex_supervisor::parts::{DownChild, Failure, SlowStart};
 
 use crate::dashboard::report::Report;
@@ -64,7 +63,7 @@ fn of_many(node: &NodeId, supervisor: &str, children: &[&DownChild]) -> Problem 
 
 fn symptom(child: &DownChild) -> &'static str {
     match child.failure {
-        Failure::Start if child.error.starts_with(DELAY_CAUSE) => "is waiting to start",
+        Failure::Start if child.is_delayed => "is waiting to start",
         Failure::Start => "fails to start",
         Failure::Crash => "keeps crashing",
     }
