@@ -16,7 +16,11 @@ impl Children {
         let mut ids = Vec::new();
         for child in items.iter().filter_map(|item| self.children.get(item)) {
             // The first start of a dynamic child is no news.
-            if child.listed.as_ref().is_none_or(|listed| !listed.is_new) {
+            if child
+                .listed
+                .as_ref()
+                .is_none_or(|listed| !listed.history.is_new())
+            {
                 ids.push(child.spec.id());
             }
         }

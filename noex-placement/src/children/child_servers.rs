@@ -147,12 +147,7 @@ impl Children {
 
     /// Returns `true` if a child only moves when its host stops.
     pub(super) fn is_pinned(&self, spec: &PlacedSpec) -> bool {
-        (!self.moves_all && spec.movable().is_none()) || self.runs_once(spec)
-    }
-
-    pub(super) fn runs_once(&self, spec: &PlacedSpec) -> bool {
-        let is_temporary = !spec.is_restarted(&ExitReason::Killed);
-        self.listed.is_at_most_once && is_temporary
+        (!self.moves_all && spec.movable().is_none()) || self.listed.rules.runs_once(spec)
     }
 
     pub(super) fn stop_host(&self, reason: ExitReason) {

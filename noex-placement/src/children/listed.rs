@@ -20,13 +20,14 @@ use super::child::{Child, Event};
 use super::child_servers::Children;
 use super::event::{Gate, Input};
 use super::factory::Factory;
+use super::history::{History, Rules};
 use super::late_aborts::Record;
 use super::machine::{Listing, State};
 use super::probation::OnProbation;
 use crate::DistributedSupervisor;
 use crate::dynamic::{
     ChildId, Coordinator, Entry, Failed, LocalState, Note, Notes, Permission, Question, Replica,
-    Subject, Suspicion, Update, dynamic_supervisors, helper_name, item_of,
+    Subject, Update, dynamic_supervisors, helper_name, item_of,
 };
 use crate::host::{Prepared, local_name};
 use crate::plan::{self, ItemId};
@@ -42,8 +43,7 @@ const ERROR_SIZE_MAX: usize = 1_024;
 pub(super) struct Listed {
     /// `None` for a fixed list.
     pub(super) factory: Option<Factory>,
-    pub(super) detects_late_aborts: bool,
-    pub(super) is_at_most_once: bool,
+    pub(super) rules: Rules,
     /// The children of each node that was just lost, until that loss is counted.
     pub(super) uncounted: BTreeMap<Creation, Vec<(ItemId, Record)>>,
     pub(super) on_probation: VecDeque<OnProbation>,
@@ -61,18 +61,7 @@ pub(super) struct Listed {
 pub(super) struct ListedChild {
     id: ChildId,
     pub(super) entry: Entry,
-    /// Whether no host has run the child yet, so that none can have left anything behind.
-    pub(super) is_new: bool,
-    /// The host that the coordinator has chosen for the first start, until this host makes that
-    /// start. It is `None` if this host has learned of the child from a copy of the list.
-    pub(super) first_host: Option<Creation>,
-    /// Whether the child runs at most once, and this host can't tell if it still runs on its first
-    /// host. Without a store, nothing stops a host that is cut off.
-    may_run_elsewhere: bool,
-    /// Whether the child runs at most once and has started, according to a claim or the list.
-    pub(super) has_run_once: bool,
-    pub(super) suspicion: Suspicion,
-    pub(super) record: Record,
+    pub(super) history: History,
     /// Why its last start on this host has failed.
     failed: Option<Box<Failed>>,
     /// Waits for its delayed start or until it forgets its losses, or reports that it has finished.
@@ -93,7 +82,7 @@ impl ListedChild {
             id: Arc::clone(&self.id),
             tag: self.entry.tag,
             subject,
-            is_presumed: self.may_run_elsewhere,
+            is_presumed: self.history.may_run_elsewhere(),
         }
     }
 
@@ -109,8 +98,10 @@ impl Listed {
     pub(super) fn new(builder: &DistributedSupervisorBuilder) -> Self {
         Self {
             factory: builder.factory.clone(),
-            detects_late_aborts: builder.detects_late_aborts,
-            is_at_most_once: builder.is_at_most_once,
+            rules: Rules {
+                detects_late_aborts: builder.detects_late_aborts,
+                is_at_most_once: builder.is_at_most_once,
+            },
             ..Self::default()
         }
     }
@@ -139,7 +130,7 @@ impl Children {
     pub(super) fn permission(&self, item: &str) -> Option<Permission> {
         let child = self.listed_child(item)?;
         // Nothing starts, and the claim must not wait for the coordinator. See `report_finished`.
-        if child.may_run_elsewhere {
+        if child.history.may_run_elsewhere() {
             return None;
         }
         let note = child.note(Subject::Ready);
@@ -179,7 +170,7 @@ impl Children {
             Update::Returned(id) => {
                 let item = item_of(&self.supervisor, &id);
                 if let Some(child) = listed_mut(&mut self.children, &item) {
-                    child.has_run_once = true;
+                    child.history.ran_once();
                 }
             }
             Update::Question(id, question, reply) => {
@@ -207,7 +198,7 @@ impl Children {
         let Some(child) = listed_mut(&mut self.children, item) else {
             return;
         };
-        child.may_run_elsewhere = matches!(gate, Gate::Spent) && self.store.is_none();
+        child.history.record_gate(gate, self.store.is_some());
         if let Gate::Once = gate {
             self.registry.set_runs_once(Arc::clone(item));
         }
@@ -258,7 +249,7 @@ impl Children {
             repeated.await;
         });
 
-        if child.may_run_elsewhere {
+        if child.history.may_run_elsewhere() {
             // If a partition healed now, the claim could win and stop the child. Retired, it loses.
             NameKeeper::new(&self.node, item).retire_item(&self.node, self.host);
             let node = self.node.clone();
@@ -281,7 +272,7 @@ impl Children {
         if let Some(child) = self.children.get_mut(item)
             && child.machine.listing() == Listing::Finished
             && let Some(listed) = &mut child.listed
-            && listed.may_run_elsewhere
+            && listed.history.may_run_elsewhere()
         {
             listed.successor = Some((listed.entry.clone(), None));
             self.handle(item, Input::Remove);
@@ -342,12 +333,7 @@ impl Children {
         let listed = ListedChild {
             id,
             entry,
-            is_new: first_host.is_some(),
-            first_host,
-            may_run_elsewhere: false,
-            has_run_once: false,
-            suspicion: Suspicion::default(),
-            record: Record::default(),
+            history: History::new(first_host),
             failed: None,
             task: Tasks::default(),
             restart: None,

@@ -9,6 +9,8 @@
 mod builder;
 mod event;
 mod machine;
+mod late_aborts;
+mod history;
 mod child;
 mod child_servers;
 mod shell;
@@ -19,7 +21,6 @@ mod change_log;
 mod residents;
 mod factory;
 mod listed;
-mod late_aborts;
 mod probation;
 mod local_child;
 mod table;

@@ -1,4 +1,5 @@
-//! How a host delays a dynamic child that may have made its last node crash.
+//! How a host delays a dynamic child that may have made its last node crash. The child's
+//! [`History`](super::history::History) decides, and this file has the claims and the timers.
 
 use std::hash::BuildHasher;
 use std::mem::take;
@@ -13,10 +14,11 @@ use tokio::time::{Instant, sleep, sleep_until, timeout};
 use super::child::Event;
 use super::child_servers::Children;
 use super::event::{Delay, Input};
+use super::history::ClaimUpdate;
 use super::late_aborts::{MEMORY, count_loss, to_deal};
 use super::listed::listed_mut;
 use super::residents::has_other_host;
-use crate::dynamic::{PROBATION_TIME, Suspicion};
+use crate::dynamic::PROBATION_TIME;
 use crate::host::{hosts_named, local_name};
 use crate::log_target::CHILDREN as LOG;
 use crate::plan::{self, ItemId};
@@ -50,23 +52,18 @@ impl Children {
             && self.node.node_of(before.node).is_none()
             && self.node.has_crashed(before.node)
         {
-            child.suspicion.holder_crashed(before.probation);
-            // A child that was waiting can't be the cause.
-            if self.listed.detects_late_aborts && !matches!(before.probation, Probation::Delayed(_))
-            {
+            let record = child
+                .history
+                .holder_crashed(before.probation, self.listed.rules);
+            if let Some(record) = record {
                 let of_node = self.listed.uncounted.entry(before.node).or_default();
-                of_node.push((item.into(), child.record));
+                of_node.push((item.into(), record));
             }
         }
         if let Some(holder) = holder
             && holder.node != self.node.creation()
         {
-            child.is_new = false;
-            child.has_run_once |= holder.runs_once;
-            child.suspicion.observe(holder.probation);
-            if self.listed.detects_late_aborts {
-                child.record.observe(holder);
-            }
+            child.history.observe(holder, self.listed.rules);
         }
     }
 
@@ -77,7 +74,7 @@ impl Children {
             count_loss(&mut children);
             for (item, record) in &children {
                 if let Some(child) = listed_mut(&mut self.children, item) {
-                    child.record = *record;
+                    child.history.loss_counted(*record);
                 }
             }
 
@@ -90,10 +87,7 @@ impl Children {
         }
     }
 
-    /// Suspects a child because the host to which it was offered is lost. That host has run the
-    /// program's closure, perhaps before any other node has seen its claim.
-    ///
-    /// This host decides whether the child waits, because the next one may not know of the loss yet.
+    /// Suspects a child because the host to which it was offered is lost.
     pub(super) fn suspect_offered(&mut self, item: &ItemId, lost: Creation) {
         let Some(child) = listed_mut(&mut self.children, item) else {
             return;
@@ -101,47 +95,26 @@ impl Children {
         let mut hosts = hosts_named(&self.registry, &self.supervisor);
         hosts.retain(|host| host.creation() != lost);
 
-        let suspicion = &mut child.suspicion;
-        suspicion.holder_crashed(Probation::New);
-        let probation = if suspicion.must_wait(hosts.len() <= 1) {
-            suspicion.is_delayed = true;
-            Probation::Delayed(suspicion.crashes)
-        } else {
-            Probation::Retried(suspicion.crashes)
-        };
+        let probation = child.history.offer_lost(hosts.len());
         self.registry
             .set_probation(vec![Arc::clone(item)], probation);
     }
 
     pub(super) fn is_suspected(&self, item: &str) -> bool {
         let child = self.listed_child(item);
-        child.is_some_and(|child| child.suspicion.crashes > 0)
+        child.is_some_and(|child| child.history.is_suspected())
     }
 
     /// Returns how long the start of a child must wait, if it is suspected.
     pub(super) fn delay_of(&self, item: &ItemId) -> Option<Delay> {
-        let child = self.listed_child(item)?;
-        let crashes = child.suspicion.crashes;
-        if crashes == 0 && child.record.losses == Losses::NONE {
+        let history = &self.listed_child(item)?.history;
+        // Most children have lost no node, and their starts need not look up the hosts.
+        if !history.is_suspected() && !history.has_losses() {
             return None;
         }
-
-        // This host will only remove a child that has run once. If that child still runs beyond a
-        // partition, the claim of a delayed start could stop it.
-        let is_spent = self.listed.is_at_most_once && child.has_run_once;
-        let is_last_host = !is_spent && !has_other_host(&self.node, self.host, &self.supervisor);
-        let random = FixedState::default().hash_one((item, self.host, crashes));
-        if let Some(delay) = child.record.delay(is_last_host, random) {
-            return Some(delay);
-        }
-        if !child.suspicion.must_wait(is_last_host) {
-            return None;
-        }
-        Some(Delay {
-            time: child.suspicion.delay(random)?,
-            crashes,
-            is_named: false,
-        })
+        let has_other_host = has_other_host(&self.node, self.host, &self.supervisor);
+        let random = FixedState::default().hash_one((item, self.host, history.crashes()));
+        history.delay(self.listed.rules, has_other_host, random)
     }
 
     /// Puts the counts of a child that is about to start into its claim.
@@ -149,37 +122,24 @@ impl Children {
         let Some(child) = listed_mut(&mut self.children, item) else {
             return;
         };
-        child.record.start();
-        if child.record.losses != Losses::NONE {
-            self.registry
-                .set_losses(Arc::clone(item), child.record.losses);
-        }
         // The start need not wait for this, because the other hosts have counted the same crash.
-        let crashes = take(&mut child.suspicion).crashes;
-        if crashes > 0 {
-            self.registry
-                .set_probation(vec![Arc::clone(item)], Probation::Retried(crashes));
-        }
+        let update = child.history.start_undelayed();
+        self.update_claim(item, &update);
     }
 
     pub(super) fn delay(&mut self, item: &ItemId, delay: Delay) {
         let Some(child) = listed_mut(&mut self.children, item) else {
             return;
         };
-        if self.listed.detects_late_aborts {
-            child.record.losses.was_delayed = true;
-            self.registry
-                .set_losses(Arc::clone(item), child.record.losses);
-        }
-        let error = delay.error(self.listed.detects_late_aborts);
+        let update = child.history.begin_delay(delay, self.listed.rules);
+        self.update_claim(item, &update);
+
+        let error = delay.error(self.listed.rules.detects_late_aborts);
         let Delay {
             time: delay,
             crashes,
             is_named,
         } = delay;
-        self.registry
-            .set_probation(vec![Arc::clone(item)], Probation::Delayed(crashes));
-
         let supervisor = &self.supervisor;
         let child = self.children[item].spec.id();
         if is_named {
@@ -234,7 +194,7 @@ impl Children {
         let registry = Arc::clone(&self.registry);
         registry.set_probation(
             vec![Arc::clone(&item)],
-            Probation::Retried(child.suspicion.crashes),
+            Probation::Retried(child.history.crashes()),
         );
         child.task.spawn(async move {
             let _unconfirmed = timeout(ANNOUNCE_TIMEOUT, registry.announce_entries()).await;
@@ -272,8 +232,7 @@ impl Children {
 
     pub(super) fn retry(&mut self, item: &ItemId) {
         if let Some(child) = listed_mut(&mut self.children, item) {
-            child.suspicion = Suspicion::default();
-            child.record.start();
+            child.history.end_delay();
         }
         self.begin_start(item);
     }
@@ -281,7 +240,7 @@ impl Children {
     pub(super) fn clear_losses(&mut self, item: ItemId, claim: ClaimHistory) {
         if self.registry.claim_history(&item) == Some(claim)
             && let Some(child) = listed_mut(&mut self.children, &item)
-            && take(&mut child.record).losses != Losses::NONE
+            && child.history.forget_losses()
         {
             self.registry.set_losses(item, Losses::NONE);
         }
@@ -289,7 +248,7 @@ impl Children {
 
     fn clear_losses_later(&mut self, item: &ItemId, claim: ClaimHistory) {
         if let Some(child) = listed_mut(&mut self.children, item)
-            && child.record.losses != Losses::NONE
+            && child.history.has_losses()
         {
             let node = self.node.clone();
             let host = self.host;
@@ -298,6 +257,16 @@ impl Children {
                 sleep(MEMORY).await;
                 Event::Cleared(item, claim).post(&node, host);
             });
+        }
+    }
+
+    fn update_claim(&self, item: &ItemId, update: &ClaimUpdate) {
+        if let Some(losses) = update.losses {
+            self.registry.set_losses(Arc::clone(item), losses);
+        }
+        if let Some(probation) = update.probation {
+            self.registry
+                .set_probation(vec![Arc::clone(item)], probation);
         }
     }
 

@@ -21,7 +21,6 @@ use super::child_servers::Children;
 use super::event::{Gate, Input, Outcome};
 use super::kept::fetch;
 use super::local_child::Arrival;
-use super::machine::Listing;
 use super::table::id_of;
 use crate::courier::Key;
 use crate::host::local_name;
@@ -47,31 +46,24 @@ impl Children {
         self.handle(item, Input::Start(gate));
     }
 
-    /// A child that runs at most once only starts on the host that the coordinator has chosen, and
-    /// only the first time. So no host needs to learn whether another one has started it.
     fn gate_of(&self, item: &ItemId) -> Gate {
         let Some(child) = self.children.get(item) else {
             return Gate::Open;
         };
-        let listed = match &child.listed {
-            Some(listed) if self.runs_once(&child.spec) => listed,
-            Some(_) | None => return Gate::Open,
+        let Some(listed) = &child.listed else {
+            return Gate::Open;
         };
-        if listed.first_host == Some(self.node.creation())
-            || child.machine.listing() == Listing::Restarting
-        {
-            return Gate::Once;
-        }
-
-        // This host has claimed a new child before its first host did.
-        let hosts = self.registry.members(&local_name(&self.supervisor));
-        if listed.is_new
-            && let Some(first) = listed.first_host
-            && hosts.iter().any(|host| host.creation() == first)
-        {
-            return Gate::Reserved(first);
-        }
-        Gate::Spent
+        let is_host = |node| {
+            let hosts = self.registry.members(&local_name(&self.supervisor));
+            hosts.iter().any(|host| host.creation() == node)
+        };
+        listed.history.gate(
+            self.listed.rules,
+            &child.spec,
+            child.machine.listing(),
+            self.node.creation(),
+            is_host,
+        )
     }
 
     /// Asks the program how to start a dynamic child.
@@ -96,8 +88,7 @@ impl Children {
             return;
         };
         if let Some(listed) = &mut child.listed {
-            listed.first_host = None;
-            child.has_no_parcel |= take(&mut listed.is_new);
+            child.has_no_parcel |= listed.history.spawn();
         }
         self.outages.starting(child.spec.id());
         self.spawn_after(item, None);

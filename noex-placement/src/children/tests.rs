@@ -1,4 +1,4 @@
-//! Random inputs for the machine of a child, and the order of events in its shell.
+//! Random inputs for the machine and the history of a child, and the order of events in its shell.
 
 use std::collections::BTreeSet;
 use std::future::pending;
@@ -9,7 +9,7 @@ use foldhash::quality::FixedState;
 use noex_core::mailbox::{self, Info};
 use noex_core::{Creation, ExitReason, LocalNode, Pid};
 use noex_gen_server::{Context, Flow, GenServer, StartError};
-use noex_registry::Registry;
+use noex_registry::{ItemHolder, Losses, Probation, Registry};
 use noex_supervisor::parts::{Failure, PlacedSpec};
 use noex_supervisor::{ChildSpec, Restart};
 use tokio::sync::mpsc::{Sender, channel};
@@ -17,13 +17,16 @@ use tokio::time::timeout;
 
 use super::child::Event;
 use super::event::{Delay, Exit, Gate, Input, Outcome, Output};
+use super::history::{History, Rules};
+use super::late_aborts::{Record, count_loss};
 use super::machine::{Listing, Machine, State};
 use super::starting::StartOutcome;
 use crate::DistributedSupervisor;
 use crate::host::{End, Fate};
 
 const NODE: Creation = Creation::from_bits(1);
-const WINNER: Pid = Pid::new(Creation::from_bits(2), 1);
+const OTHER_NODE: Creation = Creation::from_bits(2);
+const WINNER: Pid = Pid::new(OTHER_NODE, 1);
 
 /// The answer that the shell owes to the machine.
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -37,15 +40,22 @@ enum Owed {
     WorkersEnded,
 }
 
-/// A placement, a list and a shell that do anything they may, and check each output.
+/// A placement, a list, other hosts and a shell that do anything they may, and check each output.
 struct World {
     seed: u64,
     draws: u64,
     machine: Machine,
+    history: History,
+    rules: Rules,
     spec: PlacedSpec,
     is_dynamic: bool,
     runs_once: bool,
+    first_host: Option<Creation>,
     has_spawned: bool,
+    /// Whether the child has lost a node, or another host has delayed it, since its last start.
+    may_be_delayed: bool,
+    /// The nodes that were lost in a row while they had only just got the child.
+    early_losses: u32,
     is_claim_only: bool,
     owed: Option<Owed>,
     /// Whether the placement has asked for a start, and has not learned of its end.
@@ -69,14 +79,23 @@ impl World {
         let policies = [Restart::Permanent, Restart::Transient, Restart::Temporary];
         let spec = ChildSpec::task("child", pending::<()>).restart(policies[seed as usize % 3]);
         let is_dynamic = !seed.is_multiple_of(4);
+        let first_host = [Some(NODE), Some(OTHER_NODE), None][seed as usize / 6 % 3];
         Self {
             seed,
             draws: 0,
             machine: Machine::new(is_dynamic),
+            history: History::new(first_host),
+            rules: Rules {
+                detects_late_aborts: is_dynamic && seed % 5 < 2,
+                is_at_most_once: is_dynamic && seed % 2 == 1,
+            },
             spec: PlacedSpec::new(spec),
             is_dynamic,
             runs_once: is_dynamic && seed % 6 == 5,
+            first_host,
             has_spawned: false,
+            may_be_delayed: false,
+            early_losses: 0,
             is_claim_only: false,
             owed: None,
             is_started: false,
@@ -97,7 +116,7 @@ impl World {
     }
 
     fn step(&mut self) {
-        match self.below(24) {
+        match self.below(27) {
             0..4 if !self.is_started && !self.is_finished && !self.is_removed => {
                 self.is_started = true;
                 self.must_end = false;
@@ -137,25 +156,84 @@ impl World {
                 failures: 3,
             }),
             12..15 => self.put(Input::NamesAnnounced),
+            15..18 if self.is_dynamic && !self.is_started => self.step_elsewhere(),
             _ => self.answer(),
+        }
+    }
+
+    /// Lets another host claim the child, or crash with it.
+    fn step_elsewhere(&mut self) {
+        let count = self.below(4) as u8;
+        let probation = match self.below(6) {
+            0 => Probation::Delayed(count + 1),
+            1 => Probation::Retried(count),
+            2 => Probation::Passed,
+            _ => Probation::New,
+        };
+        if probation != Probation::New {
+            self.early_losses = 0;
+        }
+
+        match self.below(4) {
+            0 => {
+                let mut holder = ItemHolder::new(OTHER_NODE, false);
+                holder.probation = probation;
+                holder.losses = Losses {
+                    count,
+                    was_delayed: false,
+                };
+                holder.runs_once = self.runs_once;
+                self.history.observe(holder, self.rules);
+                self.may_be_delayed |= matches!(probation, Probation::Delayed(_));
+            }
+            1 if probation == Probation::New => {
+                let hosts_left = 1 + self.below(2) as usize;
+                self.history.offer_lost(hosts_left);
+                self.may_be_delayed = true;
+                self.early_losses += 1;
+            }
+            _ => self.crash_holder(probation),
+        }
+    }
+
+    fn crash_holder(&mut self, probation: Probation) {
+        if let Some(record) = self.history.holder_crashed(probation, self.rules) {
+            let mut children = vec![("child".into(), record)];
+            if self.below(2) == 0 {
+                children.push(("neighbour".into(), Record::default()));
+            }
+            count_loss(&mut children);
+            self.history.loss_counted(children[0].1);
+        }
+        self.may_be_delayed = true;
+        if probation == Probation::New {
+            self.early_losses += 1;
         }
     }
 
     fn start(&mut self) {
         self.is_claim_only = false;
-        let is_restart = self.machine.listing() == Listing::Restarting;
-        let gate = match self.below(4) {
-            0 if self.is_dynamic => Gate::Suspected(Delay {
-                time: Duration::from_secs(1),
-                crashes: 1,
-                is_named: false,
-            }),
-            _ if !self.runs_once => Gate::Open,
-            1 if !is_restart => Gate::Reserved(NODE),
-            _ if self.has_spawned && !is_restart => Gate::Spent,
-            _ => Gate::Once,
+        let has_other_host = self.below(2) == 0;
+        let gate = match self.history.delay(self.rules, has_other_host, self.draws) {
+            Some(delay) => Gate::Suspected(delay),
+            None => {
+                assert!(self.early_losses < 2, "seed {}: no delay", self.seed);
+                self.history.start_undelayed();
+                self.may_be_delayed = false;
+                self.early_losses = 0;
+                let listing = self.machine.listing();
+                self.history
+                    .gate(self.rules, &self.spec, listing, NODE, |_| has_other_host)
+            }
         };
         self.put(Input::Start(gate));
+    }
+
+    fn retry(&mut self) {
+        self.history.end_delay();
+        self.may_be_delayed = false;
+        self.early_losses = 0;
+        self.start();
     }
 
     fn stop(&mut self, end: End) {
@@ -166,7 +244,8 @@ impl World {
     fn answer(&mut self) {
         let input = match self.owed.take() {
             None => return,
-            Some(Owed::Release | Owed::Start) => return self.start(),
+            Some(Owed::Release) => return self.start(),
+            Some(Owed::Start) => return self.retry(),
             Some(Owed::DelayOver) => Input::DelayOver,
             Some(Owed::RetryAnnounced) => Input::RetryAnnounced,
             Some(Owed::Started) => Input::Started(self.outcome()),
@@ -229,6 +308,22 @@ impl World {
 
     fn allows(&self, output: &Output) -> bool {
         match output {
+            // Only `restart_child` repeats a child that runs at most once.
+            Output::Spawn
+                if self.runs_once && !self.has_restart_caller && !self.is_first_start() =>
+            {
+                false
+            }
+            Output::ClaimOnly => self.runs_once && !self.is_first_start(),
+            Output::PassOn(host) => {
+                self.runs_once
+                    && !self.has_spawned
+                    && self.first_host == Some(*host)
+                    && *host != NODE
+            }
+            Output::Delay(Delay { is_named, .. }) => {
+                self.may_be_delayed && (self.rules.detects_late_aborts || !is_named)
+            }
             // One process at a time, and none that is no longer wanted.
             Output::Spawn | Output::StandBy => {
                 let is_free = matches!(self.owed, None | Some(Owed::Release));
@@ -252,12 +347,21 @@ impl World {
         }
     }
 
+    fn is_first_start(&self) -> bool {
+        self.first_host == Some(NODE) && !self.has_spawned
+    }
+
     fn perform(&mut self, output: &Output) {
         match output {
-            Output::Delay(_) | Output::SkipDelay => self.owed = Some(Owed::DelayOver),
+            Output::Delay(delay) => {
+                self.history.begin_delay(*delay, self.rules);
+                self.owed = Some(Owed::DelayOver);
+            }
+            Output::SkipDelay => self.owed = Some(Owed::DelayOver),
             Output::AnnounceRetry => self.owed = Some(Owed::RetryAnnounced),
             Output::Retry => self.owed = Some(Owed::Start),
             Output::Spawn | Output::StandBy => {
+                self.history.spawn();
                 self.has_spawned = true;
                 self.owed = Some(Owed::Started);
             }
