@@ -470,9 +470,12 @@ impl ClusterConfig {
     /// Limits the total size of the replies and other signals that can be queued for sending to a
     /// single node. Default: 64 MiB.
     ///
-    /// Replies are allowed to fill the queue up to twice this size. If a reply does not fit in the
-    /// queue, the corresponding call fails with
-    /// [`ReplyQueueFull`](noex_core::CallError::ReplyQueueFull).
+    /// The queue can grow beyond this size:
+    /// - Replies larger than 4 KiB can fill it up to twice this size, and smaller replies up to 2.5
+    ///   times this size. If a reply does not fit, its call fails with
+    ///   [`ReplyQueueFull`](noex_core::CallError::ReplyQueueFull).
+    /// - Signals that can't be rejected, such as exit notifications, can fill it up to three times
+    ///   this size. Beyond that, the session with the other node is closed.
     ///
     /// # Examples
     /// See [`ClusterConfig`].
