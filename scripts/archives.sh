@@ -46,8 +46,7 @@ mv "$work/noex-cli-$version" "$work/hello/cli"
 block rust,no_run >"$work/hello/src/main.rs"
 {
     printf '[workspace]\nmembers = ["cli"]\n[package]\nname = "hello"\nedition = "2024"\n'
-    block toml | grep -v '^noex = '
-    echo "noex = { version = \"=$version\", features = $features }"
+    block toml | sed "s|^noex = .*|noex = { version = \"=$version\", features = $features }|"
     echo '[patch.crates-io]'
     for crate in "${crates[@]}"; do
         [[ $crate == noex-cli ]] || echo "$crate.path = \"../$crate-$version\""
