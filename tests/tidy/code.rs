@@ -117,6 +117,7 @@ fn each_log_line_of_code_that_has_moved_has_a_released_target() {
         "noex-placement/",
         "noex-durable/",
         "noex-observe/src/dashboard/",
+        "noex-registry/src/proto/",
     ];
     let has_moved = |path: &str| moved.iter().any(|folder| path.starts_with(folder));
     for (path, text) in files.rust().filter(|(path, _)| has_moved(path)) {

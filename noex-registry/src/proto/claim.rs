@@ -10,8 +10,8 @@ use std::time::Duration;
 use noex_core::{Creation, Pid};
 use serde::{Deserialize, Serialize};
 
-use super::node_pid::node_pid;
-use super::probation::{Losses, Probation};
+use super::entries::node_pid::node_pid;
+use super::items::probation::{Losses, Probation};
 
 /// The maximum length of a name, in bytes.
 const NAME_SIZE_MAX: usize = 255;

@@ -8,12 +8,12 @@ use bytes::Bytes;
 use noex_core::{Creation, Pid};
 
 use super::claim::ClaimHistory;
-use super::entry::Key;
+use super::entries::entry::Key;
 use super::group_event::GroupEvent;
 use super::item_table::{HandedOver, Interest, ItemEvent};
-use super::kept_names::KeptChange;
-use super::message::Message;
-use super::probation::{Losses, Probation};
+use super::items::kept_names::KeptChange;
+use super::items::probation::{Losses, Probation};
+use super::sync::message::Message;
 
 /// The current time on the monotonic clock and on the wall clock.
 #[derive(Debug, Clone, Copy)]
@@ -64,7 +64,7 @@ pub(crate) enum Input {
         request: u64,
     },
     /// A host of this node claims an item that either has no holder or is being handed over by
-    /// another node. Items and hosts are explained in `items.rs`.
+    /// another node. Items and hosts are explained in `items/hosting.rs`.
     ClaimItem {
         item: Arc<str>,
         host: Pid,

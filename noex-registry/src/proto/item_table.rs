@@ -8,7 +8,7 @@ use std::sync::Arc;
 use noex_core::{Creation, Pid};
 
 use super::claim::ClaimHistory;
-use super::probation::{Losses, Probation};
+use super::items::probation::{Losses, Probation};
 
 /// The node that owns an item (a name that a distributed supervisor owns for a server).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -6,27 +6,27 @@ use std::time::{Duration, Instant};
 
 use noex_core::{Creation, Pid};
 
-use super::asking::Asking;
 use super::claim::{Claim, ClaimHistory, Clock};
-use super::confirmations::Confirmations;
-use super::entry::{Entry, Key};
+use super::entries::entry::{Entry, Key};
+use super::entries::local_entries::LocalEntries;
+use super::entries::node_pid::{is_node_pid, node_pid};
+use super::entries::table::Table;
 use super::event::{Input, Now, Output};
 use super::group_event::GroupEvent;
-use super::item_name::SlotName;
+use super::groups::watchers::Watchers;
 use super::item_table::{ItemHolder, Items};
-use super::kept_names::KeptNames;
-use super::local_entries::LocalEntries;
-use super::message::{Message, Unregister};
-use super::message_budget::MessageBudget;
-use super::name_handoff::NameHandoff;
-use super::neighbours::Neighbours;
-use super::node_pid::{is_node_pid, node_pid};
-use super::origins::Origins;
-use super::rank::RANK_MAX;
-use super::sharing::Sharing;
-use super::sync_progress::SyncProgress;
-use super::table::Table;
-use super::watchers::Watchers;
+use super::items::item_name::SlotName;
+use super::items::kept_names::KeptNames;
+use super::names::asking::Asking;
+use super::names::name_handoff::NameHandoff;
+use super::names::rank::RANK_MAX;
+use super::names::sharing::Sharing;
+use super::sync::confirmations::Confirmations;
+use super::sync::message::{Message, Unregister};
+use super::sync::message_budget::MessageBudget;
+use super::sync::neighbours::Neighbours;
+use super::sync::origins::Origins;
+use super::sync::sync_progress::SyncProgress;
 
 /// How often versions are compared with a neighbour.
 const COMPARE_INTERVAL: Duration = Duration::from_secs(5);
@@ -64,7 +64,7 @@ pub(crate) struct Machine {
     pub(super) budget: MessageBudget,
     /// When the collected changes are sent.
     pub(super) send_at: Option<Instant>,
-    /// The length of the [streak](super::sending), and when it ends unless it is continued.
+    /// The length of the [streak](super::sync::sending), and when it ends unless it is continued.
     pub(super) streak: u32,
     pub(super) streak_end: Instant,
     compare_at: Instant,

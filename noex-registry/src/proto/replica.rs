@@ -6,14 +6,14 @@ use std::time::{Duration, Instant};
 use noex_core::node::SkippedTime;
 use noex_core::{Creation, NodeDownReason, PeerEvent};
 
-use super::cluster_time::{Clocks, ClusterTime};
-use super::counting::Counting;
+use super::entries::node_pid::is_node_pid;
 use super::event::{Input, Now, Output};
 use super::group_event::GroupEvent;
 use super::machine::Machine;
-use super::node_pid::is_node_pid;
-use super::rank::{RANK_MAX, Rank};
-use super::sharing::Sharing;
+use super::names::cluster_time::{Clocks, ClusterTime};
+use super::names::counting::Counting;
+use super::names::rank::{RANK_MAX, Rank};
+use super::names::sharing::Sharing;
 
 /// If more than this time passes between two events, this node assumes that it was paused and may
 /// have missed changes. A lower limit applies if other nodes are configured to consider a silent

@@ -9,13 +9,13 @@ use noex_core::{Creation, Pid};
 use noex_testkit::quick_or_thorough;
 
 use super::claim::{Claim, Clock, Stamp};
-use super::entry::{Entry, Key};
-use super::message::{
+use super::entries::entry::{Entry, Key};
+use super::names::rank::RANK_MAX;
+use super::sync::message::{
     Change, Confirm, Delta, Fetch, Message, State, Summary, Unregister, Versions,
 };
-use super::message_budget::MessageBudget;
-use super::rank::RANK_MAX;
-use super::versions::sum_of;
+use super::sync::message_budget::MessageBudget;
+use super::sync::versions::sum_of;
 use super::{
     GroupEvent, HandedOver, Input, Interest, ItemEvent, ItemHolder, Machine, Now, Output,
     PART_SIZE, is_valid_name,

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use noex_core::{Creation, Pid};
 
-use crate::proto::message::{Message, State};
+use crate::proto::sync::message::{Message, State};
 use crate::proto::{Input, Machine, Now, Output, PART_SIZE};
 
 /// The minimum and maximum latency of a message.

@@ -12,7 +12,7 @@ use super::origins::Origins;
 #[derive(Debug, Default)]
 pub(crate) struct SyncProgress {
     /// Whether this node has found the cluster.
-    pub(super) is_connected: bool,
+    pub(in crate::proto) is_connected: bool,
     /// Whether this synchronisation follows a pause instead of the start of the node.
     was_paused: bool,
     answers: BTreeMap<Creation, Answer>,
@@ -36,7 +36,7 @@ impl SyncProgress {
         }
     }
 
-    pub(super) fn discard_answers(&mut self) {
+    pub(in crate::proto) fn discard_answers(&mut self) {
         self.answers.clear();
     }
 

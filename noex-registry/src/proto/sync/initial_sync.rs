@@ -7,22 +7,22 @@
 
 use noex_core::Creation;
 
-use super::event::Output;
-use super::machine::Machine;
 use super::message::Versions;
 use super::sync_progress::SyncProgress;
+use crate::proto::event::Output;
+use crate::proto::machine::Machine;
 
 impl Machine {
     /// Begins the initial synchronisation. Until it ends, this node tells other nodes that it is
     /// starting.
-    pub(super) fn begin_initial_sync(&mut self) {
+    pub(in crate::proto) fn begin_initial_sync(&mut self) {
         self.local.announce();
         self.initial_sync = Some(SyncProgress::default());
     }
 
     /// Starts to fetch the changes that this node missed during a pause. The node claims no free
     /// items until this is complete.
-    pub(super) fn sync_after_pause(&mut self) {
+    pub(in crate::proto) fn sync_after_pause(&mut self) {
         if self.initial_sync.is_some() || self.origins.versions().next().is_none() {
             return;
         }
@@ -34,14 +34,14 @@ impl Machine {
 
     /// Discards the replies to version comparisons that began before a long pause, including
     /// replies that have not arrived yet.
-    pub(super) fn discard_answers(&mut self) {
+    pub(in crate::proto) fn discard_answers(&mut self) {
         self.pauses += 1;
         if let Some(sync) = &mut self.initial_sync {
             sync.discard_answers();
         }
     }
 
-    pub(super) fn is_syncing_after_pause(&self) -> bool {
+    pub(in crate::proto) fn is_syncing_after_pause(&self) -> bool {
         self.initial_sync
             .as_ref()
             .is_some_and(SyncProgress::was_paused)
@@ -59,7 +59,7 @@ impl Machine {
     /// Ends the initial synchronisation if this node has found its cluster, and knows all entries
     /// that one running neighbour knows. If all neighbours are starting too, it must know all
     /// entries that any of them knows.
-    pub(super) fn check_initial_sync(&mut self) {
+    pub(in crate::proto) fn check_initial_sync(&mut self) {
         let Some(sync) = &mut self.initial_sync else {
             return;
         };

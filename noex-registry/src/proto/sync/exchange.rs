@@ -5,20 +5,20 @@ use std::sync::Arc;
 
 use noex_core::{Creation, Pid};
 
-use super::entry::{Entry, Key};
-use super::event::{Now, Output};
-use super::local_entries::Urgency;
-use super::machine::Machine;
 use super::message::{
     Answer, Change, Confirm, Delta, Fetch, Message, State, Summary, Unregister, Versions,
 };
-use super::node_pid::is_node_pid;
 use super::origins::Part;
-use super::sharing::Sharing;
 use super::versions::sum_of;
+use crate::proto::entries::entry::{Entry, Key};
+use crate::proto::entries::local_entries::Urgency;
+use crate::proto::entries::node_pid::is_node_pid;
+use crate::proto::event::{Now, Output};
+use crate::proto::machine::Machine;
+use crate::proto::names::sharing::Sharing;
 
 impl Machine {
-    pub(super) fn handle_message(&mut self, from: Creation, message: Message, now: Now) {
+    pub(in crate::proto) fn handle_message(&mut self, from: Creation, message: Message, now: Now) {
         if !matches!(message, Message::Delta(_) | Message::SlotDelta(..)) {
             self.share();
         }
@@ -64,7 +64,7 @@ impl Machine {
     }
 
     /// Removes the entries of a process of another node, before the delta that does so has arrived.
-    pub(super) fn remote_process_ended(&mut self, pid: Pid, version: u64, now: Now) {
+    pub(in crate::proto) fn remote_process_ended(&mut self, pid: Pid, version: u64, now: Now) {
         let origin = pid.creation();
         if origin == self.me || is_node_pid(pid) {
             return;
@@ -79,7 +79,7 @@ impl Machine {
 
     /// Repeats a fetch that was not answered. Retries alternate between the node that owns the
     /// entries and a neighbour.
-    pub(super) fn retry_fetch(&mut self, origin: Creation, attempts: u32) {
+    pub(in crate::proto) fn retry_fetch(&mut self, origin: Creation, attempts: u32) {
         let neighbour = if attempts.is_multiple_of(2) {
             self.neighbours.next_in_turn()
         } else {
@@ -101,7 +101,7 @@ impl Machine {
         self.outputs.push_back(Output::Flood { to, message });
     }
 
-    pub(super) fn send_summary(&mut self, to: Creation) {
+    pub(in crate::proto) fn send_summary(&mut self, to: Creation) {
         let sum = sum_of(self.versions());
         let is_starting = self.initial_sync.is_some();
         let message = Message::Summary(Summary {
@@ -114,7 +114,7 @@ impl Machine {
 
     /// Sends a list of versions to the node `to`. When replying to a `Summary` with all known
     /// versions, pass that summary's `pauses` field, which the reply echoes. Otherwise pass `None`.
-    pub(super) fn send_versions(
+    pub(in crate::proto) fn send_versions(
         &mut self,
         to: Creation,
         versions: Vec<(Creation, u64)>,
@@ -264,7 +264,12 @@ impl Machine {
     }
 
     /// Answers a fetch, unless the requested entries are unknown here.
-    pub(super) fn send_state(&mut self, to: Creation, origin: Creation, after: Option<Key>) {
+    pub(in crate::proto) fn send_state(
+        &mut self,
+        to: Creation,
+        origin: Creation,
+        after: Option<Key>,
+    ) {
         if origin == self.me && self.local.urgency(self.budget) == Some(Urgency::Member) {
             // Otherwise the next delta would repeat joins and leaves that this state contains.
             self.send_changes();

@@ -8,10 +8,10 @@ use std::sync::Arc;
 
 use noex_core::Pid;
 
-use super::claim::{Claim, ClaimHistory};
-use super::entry::{Entry, Key};
-use super::event::{Now, Output};
-use super::machine::Machine;
+use crate::proto::claim::{Claim, ClaimHistory};
+use crate::proto::entries::entry::{Entry, Key};
+use crate::proto::event::{Now, Output};
+use crate::proto::machine::Machine;
 
 /// A change of the kept names of an item of this node.
 #[derive(Debug)]
@@ -51,7 +51,7 @@ impl KeptNames {
     }
 
     /// Returns `true` if the name was kept.
-    pub(super) fn remove(&mut self, name: &str) -> bool {
+    pub(in crate::proto) fn remove(&mut self, name: &str) -> bool {
         let Some(item) = self.item_by_name.remove(name) else {
             return false;
         };
@@ -61,7 +61,7 @@ impl KeptNames {
         true
     }
 
-    pub(super) fn is_worker(&self, pid: Pid) -> bool {
+    pub(in crate::proto) fn is_worker(&self, pid: Pid) -> bool {
         self.workers.contains_key(&pid)
     }
 
@@ -71,7 +71,7 @@ impl KeptNames {
 }
 
 impl Machine {
-    pub(super) fn change_kept_names(
+    pub(in crate::proto) fn change_kept_names(
         &mut self,
         item: Arc<str>,
         names: Vec<Arc<str>>,
@@ -113,7 +113,7 @@ impl Machine {
     }
 
     /// Gives a kept name to `pid`. Returns `false` if the usual rules for names apply instead.
-    pub(super) fn register_kept_name(&mut self, name: &Arc<str>, pid: Pid) -> bool {
+    pub(in crate::proto) fn register_kept_name(&mut self, name: &Arc<str>, pid: Pid) -> bool {
         match self.kept_names.workers.get(&pid) {
             Some(worker) if worker.names.contains(name) => {
                 let item = Arc::clone(&worker.item);
@@ -124,7 +124,7 @@ impl Machine {
     }
 
     /// If `pid` was a worker, keeps its names for its next process.
-    pub(super) fn worker_ended(&mut self, pid: Pid) {
+    pub(in crate::proto) fn worker_ended(&mut self, pid: Pid) {
         let Some(worker) = self.kept_names.workers.remove(&pid) else {
             return;
         };

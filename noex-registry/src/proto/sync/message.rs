@@ -5,9 +5,9 @@ use std::sync::Arc;
 use noex_core::{Creation, Pid};
 use serde::{Deserialize, Serialize};
 
-use super::cluster_time::Clocks;
-use super::entry::{Entry, Key};
-use super::slots::SlotRecord;
+use crate::proto::entries::entry::{Entry, Key};
+use crate::proto::items::slots::SlotRecord;
+use crate::proto::names::cluster_time::Clocks;
 
 /// A message and its sender, which one registry casts to another. Flooded deltas are sent without
 /// an envelope.

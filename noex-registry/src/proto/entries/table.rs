@@ -7,10 +7,10 @@ use std::sync::Arc;
 use bytes::Bytes;
 use noex_core::{Creation, Pid};
 
-use super::claim::{Claim, winner};
 use super::entry::{Entry, Key};
 use super::node_pid::node_pid;
-use super::rank::RANK_MAX;
+use crate::proto::claim::{Claim, winner};
+use crate::proto::names::rank::RANK_MAX;
 
 /// The entries of all nodes that are up. Each node has at most one entry for each key.
 #[derive(Debug, Default)]
@@ -34,10 +34,10 @@ pub(crate) struct Table {
 /// The claims to a name that matter to one node.
 #[derive(Debug)]
 pub(crate) struct Standing {
-    pub(super) own: Option<Claim>,
-    pub(super) winner: Option<Claim>,
+    pub(in crate::proto) own: Option<Claim>,
+    pub(in crate::proto) winner: Option<Claim>,
     /// Whether the winner results from a handover, and the previous holder's claim still exists.
-    pub(super) has_predecessor: bool,
+    pub(in crate::proto) has_predecessor: bool,
 }
 
 impl Table {

@@ -30,20 +30,24 @@ pub(crate) struct Confirmations {
 
 impl Confirmations {
     /// Adds a request. The nodes are asked when the changes are sent.
-    pub(super) fn add(&mut self, request: u64, nodes: BTreeSet<Creation>) {
+    pub(in crate::proto) fn add(&mut self, request: u64, nodes: BTreeSet<Creation>) {
         self.unasked.insert(request, nodes);
     }
 
     /// Like [`add`](Self::add), but does not wait for late nodes. They are still asked, so that their
     /// answer shows when they are back.
-    pub(super) fn add_without_late(&mut self, request: u64, mut nodes: BTreeSet<Creation>) {
+    pub(in crate::proto) fn add_without_late(
+        &mut self,
+        request: u64,
+        mut nodes: BTreeSet<Creation>,
+    ) {
         self.unawaited.extend(nodes.intersection(&self.late));
         nodes.retain(|node| !self.late.contains(node));
         self.add(request, nodes);
     }
 
     /// Records that the nodes which have not confirmed this request are late.
-    pub(super) fn set_overdue(&mut self, request: u64) {
+    pub(in crate::proto) fn set_overdue(&mut self, request: u64) {
         for (node, requests) in &self.asked {
             if requests.contains_key(&request) {
                 self.late.insert(*node);
@@ -51,7 +55,7 @@ impl Confirmations {
         }
     }
 
-    pub(super) fn cancel(&mut self, request: u64) {
+    pub(in crate::proto) fn cancel(&mut self, request: u64) {
         self.unasked.remove(&request);
         self.missing.remove(&request);
         self.asked.retain(|_, requests| {
@@ -72,7 +76,7 @@ impl Confirmations {
     }
 
     /// Stops waiting for a node.
-    pub(super) fn forget(&mut self, node: Creation) {
+    pub(in crate::proto) fn forget(&mut self, node: Creation) {
         for nodes in self.unasked.values_mut() {
             nodes.remove(&node);
         }
@@ -81,7 +85,7 @@ impl Confirmations {
     }
 
     /// Records that the node `of` knows this node's entries up to `version`.
-    pub(super) fn confirm(&mut self, of: Creation, version: u64) {
+    pub(in crate::proto) fn confirm(&mut self, of: Creation, version: u64) {
         self.late.remove(&of);
         let mut requests = self.asked.remove(&of).unwrap_or_default();
         while let Some(first) = requests.first_entry()
@@ -101,7 +105,7 @@ impl Confirmations {
     }
 
     /// Returns the nodes to ask again now, each with the version, and sets the next deadline.
-    pub(super) fn take_due(&mut self, now: Instant) -> Vec<(Creation, u64)> {
+    pub(in crate::proto) fn take_due(&mut self, now: Instant) -> Vec<(Creation, u64)> {
         if self.asked.is_empty() {
             self.retry_at = None;
             return Vec::new();
@@ -135,7 +139,7 @@ impl Confirmations {
         !self.asked.is_empty()
     }
 
-    pub(super) const fn deadline(&self) -> Option<Instant> {
+    pub(in crate::proto) const fn deadline(&self) -> Option<Instant> {
         self.retry_at
     }
 

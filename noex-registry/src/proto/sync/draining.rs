@@ -4,16 +4,16 @@ use std::collections::BTreeSet;
 
 use noex_core::Creation;
 
-use super::entry::{Entry, Key};
-use super::event::Output;
-use super::machine::Machine;
 use super::message::{Confirm, Message};
+use crate::proto::entries::entry::{Entry, Key};
+use crate::proto::event::Output;
+use crate::proto::machine::Machine;
 
 impl Machine {
     /// Lets other nodes take over the names of this node's processes, and removes the processes
     /// from their groups. Requests a confirmation of these changes from the nodes in `asked`, which
     /// may still be sending calls to this node.
-    pub(super) fn drain(&mut self, asked: BTreeSet<Creation>, request: u64) {
+    pub(in crate::proto) fn drain(&mut self, asked: BTreeSet<Creation>, request: u64) {
         self.is_draining = true;
         let keys: Vec<Key> = self
             .local
@@ -50,20 +50,20 @@ impl Machine {
     /// Handles a confirmation that the node `of` knows this node's entries up to `version`. This
     /// version can be newer than the requested one, because the entries may have changed since the
     /// request.
-    pub(super) fn confirmed(&mut self, of: Creation, version: u64) {
+    pub(in crate::proto) fn confirmed(&mut self, of: Creation, version: u64) {
         self.confirmations.confirm(of, version);
         self.check_confirmations();
     }
 
     /// Stops waiting for the node `of`, because it is down.
-    pub(super) fn stop_waiting_for(&mut self, of: Creation) {
+    pub(in crate::proto) fn stop_waiting_for(&mut self, of: Creation) {
         self.confirmations.forget(of);
         self.check_confirmations();
     }
 
     /// Sends a confirmation to `origin` if it has requested one, and this node now knows its
     /// entries in the requested version or a newer one.
-    pub(super) fn confirm(&mut self, origin: Creation) {
+    pub(in crate::proto) fn confirm(&mut self, origin: Creation) {
         if let Some(version) = self.origins.take_confirmed(origin) {
             let message = Message::Confirmed(Confirm::new(version));
             self.outputs.push_back(Output::Send {

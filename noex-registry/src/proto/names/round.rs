@@ -6,8 +6,8 @@ use std::time::{Duration, Instant};
 
 use noex_core::{Creation, Pid};
 
-use super::claim::ClaimHistory;
-use super::origins::Origins;
+use crate::proto::claim::ClaimHistory;
+use crate::proto::sync::origins::Origins;
 
 /// The time after which a question is repeated. It doubles each time, up to `RETRY_MAX`.
 const RETRY_MIN: Duration = Duration::from_millis(250);
@@ -16,10 +16,10 @@ const RETRY_MAX: Duration = Duration::from_secs(4);
 /// A question to all members, and the answers that are still missing.
 #[derive(Debug)]
 pub(crate) struct Round {
-    pub(super) number: u64,
-    pub(super) claims: BTreeMap<Arc<str>, ClaimHistory>,
+    pub(in crate::proto) number: u64,
+    pub(in crate::proto) claims: BTreeMap<Arc<str>, ClaimHistory>,
     /// The hosts that only wait for the entries of the members.
-    pub(super) hosts: Vec<Pid>,
+    pub(in crate::proto) hosts: Vec<Pid>,
     /// The members that the round still waits for. If one has answered, the value is the version of its
     /// entries that this node has to know.
     missing: BTreeMap<Creation, Option<u64>>,
@@ -28,7 +28,7 @@ pub(crate) struct Round {
 }
 
 impl Round {
-    pub(super) const fn new(
+    pub(in crate::proto) const fn new(
         number: u64,
         claims: BTreeMap<Arc<str>, ClaimHistory>,
         hosts: Vec<Pid>,
@@ -43,13 +43,13 @@ impl Round {
         }
     }
 
-    pub(super) fn add(&mut self, member: Creation, now: Instant) {
+    pub(in crate::proto) fn add(&mut self, member: Creation, now: Instant) {
         self.missing.insert(member, None);
         self.retry_at.get_or_insert(now + RETRY_MIN);
     }
 
     /// Records an answer. Of several answers of a member, the lowest version counts.
-    pub(super) fn answered(&mut self, member: Creation, version: u64) {
+    pub(in crate::proto) fn answered(&mut self, member: Creation, version: u64) {
         if let Some(needed) = self.missing.get_mut(&member)
             && needed.is_none_or(|earlier| version < earlier)
         {
@@ -58,13 +58,13 @@ impl Round {
     }
 
     /// Removes a member. Returns `true` if the round was still waiting for it.
-    pub(super) fn forget(&mut self, member: Creation, origins: &Origins) -> bool {
+    pub(in crate::proto) fn forget(&mut self, member: Creation, origins: &Origins) -> bool {
         let needed = self.missing.remove(&member);
         needed.is_some_and(|needed| !is_known(member, needed, origins))
     }
 
     /// Returns the members to ask again now.
-    pub(super) fn take_due(&mut self, now: Instant) -> Vec<Creation> {
+    pub(in crate::proto) fn take_due(&mut self, now: Instant) -> Vec<Creation> {
         if self.retry_at.is_none_or(|at| now < at) {
             return Vec::new();
         }
@@ -78,7 +78,7 @@ impl Round {
     }
 
     /// Returns `true` if all members have answered, and their entries are known up to their answers.
-    pub(super) fn is_complete(&mut self, origins: &Origins) -> bool {
+    pub(in crate::proto) fn is_complete(&mut self, origins: &Origins) -> bool {
         while let Some(first) = self.missing.first_entry()
             && is_known(*first.key(), *first.get(), origins)
         {
@@ -87,7 +87,7 @@ impl Round {
         self.missing.is_empty()
     }
 
-    pub(super) const fn deadline(&self) -> Option<Instant> {
+    pub(in crate::proto) const fn deadline(&self) -> Option<Instant> {
         self.retry_at
     }
 }

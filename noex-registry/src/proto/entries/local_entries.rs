@@ -5,10 +5,10 @@ use std::collections::BTreeMap;
 use noex_core::{Creation, Pid};
 
 use super::entry::{Entry, Key};
-use super::item_name::SlotName;
-use super::message::{Change, Delta};
-use super::message_budget::MessageBudget;
 use super::node_pid::is_node_pid;
+use crate::proto::items::item_name::SlotName;
+use crate::proto::sync::message::{Change, Delta};
+use crate::proto::sync::message_budget::MessageBudget;
 
 /// The entries of this node's processes.
 #[derive(Debug)]

@@ -6,8 +6,10 @@ use std::time::Duration;
 
 use noex_core::{Creation, Pid};
 
-use super::message::Confirm;
-use super::{ClaimHistory, HandedOver, Input, ItemEvent, Machine, Message, Now, Output, Prospect};
+use crate::proto::sync::message::Confirm;
+use crate::proto::{
+    ClaimHistory, HandedOver, Input, ItemEvent, Machine, Message, Now, Output, Prospect,
+};
 
 const ITEM: &str = "entity:cart/7";
 

@@ -9,11 +9,11 @@ use std::sync::Arc;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use super::claim::{Claim, is_valid_name};
-use super::entry::{Entry, Key};
 use super::item_name::{SLOTS, SlotName};
-use super::message::{Change, Delta, Message, State};
-use super::message_budget::PART_SIZE;
+use crate::proto::claim::{Claim, is_valid_name};
+use crate::proto::entries::entry::{Entry, Key};
+use crate::proto::sync::message::{Change, Delta, Message, State};
+use crate::proto::sync::message_budget::PART_SIZE;
 
 /// One bit for each slot.
 type Bitmap = [u8; SLOTS / 8];
@@ -91,7 +91,7 @@ fn expand(records: &[SlotRecord]) -> Option<Vec<(Arc<str>, Option<Claim>)>> {
 
 impl Delta {
     /// Returns this delta with records for its slots, or `None` if it has no slots.
-    pub(super) fn with_records(&self) -> Option<Message> {
+    pub(in crate::proto) fn with_records(&self) -> Option<Message> {
         let mut records = Records::default();
         let mut changes = Vec::new();
         // Backwards, because only the last change of a slot counts.
@@ -111,7 +111,7 @@ impl Delta {
     }
 
     /// The inverse of [`with_records`](Self::with_records).
-    pub(super) fn expanded(mut self, records: &[SlotRecord]) -> Option<Self> {
+    pub(in crate::proto) fn expanded(mut self, records: &[SlotRecord]) -> Option<Self> {
         for (name, claim) in expand(records)? {
             self.changes.push(match claim {
                 Some(claim) => Change::Held(Entry::Claim { name, claim }),
@@ -124,7 +124,7 @@ impl Delta {
 
 impl State {
     /// Returns this state with records for its slots, or `None` if it has no slots.
-    pub(super) fn with_records(&self) -> Option<Message> {
+    pub(in crate::proto) fn with_records(&self) -> Option<Message> {
         let mut records = Records::default();
         let mut entries = Vec::new();
         for entry in &self.entries {
@@ -145,7 +145,7 @@ impl State {
     }
 
     /// The inverse of [`with_records`](Self::with_records).
-    pub(super) fn expanded(mut self, records: &[SlotRecord]) -> Option<Self> {
+    pub(in crate::proto) fn expanded(mut self, records: &[SlotRecord]) -> Option<Self> {
         for (name, claim) in expand(records)? {
             let claim = claim?;
             self.entries.push(Entry::Claim { name, claim });

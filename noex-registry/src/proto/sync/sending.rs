@@ -7,10 +7,10 @@
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
-use super::event::Output;
-use super::local_entries::Urgency;
-use super::machine::Machine;
 use super::message::{Confirm, Message};
+use crate::proto::entries::local_entries::Urgency;
+use crate::proto::event::Output;
+use crate::proto::machine::Machine;
 
 /// How long changes are collected, for each other member. So a node receives at most
 /// about a thousand such deltas per second, unless the delay is at its limit.
@@ -24,7 +24,7 @@ const UNCOLLECTED_MAX: u32 = 8;
 
 impl Machine {
     /// Sends what an input has changed or asked, unless that is collected.
-    pub(super) fn send_or_collect_changes(&mut self, now: Instant) {
+    pub(in crate::proto) fn send_or_collect_changes(&mut self, now: Instant) {
         let has_question = self.confirmations.has_unasked();
         let can_wait = match self.local.urgency(self.budget) {
             _ if self.origins.is_empty() => false,
@@ -51,7 +51,7 @@ impl Machine {
     }
 
     /// Asks the nodes again that are late with a confirmation.
-    pub(super) fn repeat_requests(&mut self, now: Instant) {
+    pub(in crate::proto) fn repeat_requests(&mut self, now: Instant) {
         for (to, version) in self.confirmations.take_due(now) {
             let message = Message::Confirm(Confirm::new(version));
             self.outputs.push_back(Output::Send { to, message });
@@ -60,7 +60,7 @@ impl Machine {
 
     /// Sends the changes of this node's entries to its neighbours. The nodes that have to confirm
     /// them get them too, followed by the question.
-    pub(super) fn send_changes(&mut self) {
+    pub(in crate::proto) fn send_changes(&mut self) {
         self.send_at = None;
         let asked = self.confirmations.to_ask();
         while let Some(delta) = self.local.poll_delta(self.budget) {

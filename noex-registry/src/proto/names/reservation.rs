@@ -7,10 +7,10 @@ use std::sync::Arc;
 
 use noex_core::Pid;
 
-use super::claim::{Claim, ClaimHistory};
-use super::entry::{Entry, Key};
-use super::event::Now;
-use super::machine::Machine;
+use crate::proto::claim::{Claim, ClaimHistory};
+use crate::proto::entries::entry::{Entry, Key};
+use crate::proto::event::Now;
+use crate::proto::machine::Machine;
 
 /// What a standby finds when it looks at its name.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -29,7 +29,7 @@ pub(crate) enum Prospect {
 
 impl Machine {
     /// Reserves a name, unless it is taken.
-    pub(super) fn reserve(&mut self, name: Arc<str>, now: Now) {
+    pub(in crate::proto) fn reserve(&mut self, name: Arc<str>, now: Now) {
         if matches!(
             self.prospect(&name, None),
             Prospect::Free | Prospect::Offered(_)
@@ -41,7 +41,7 @@ impl Machine {
     }
 
     /// Releases the reservation with this history, if it still exists.
-    pub(super) fn cancel_reservation(&mut self, name: Arc<str>, history: ClaimHistory) {
+    pub(in crate::proto) fn cancel_reservation(&mut self, name: Arc<str>, history: ClaimHistory) {
         if self.reservation(&name) == Some(history) {
             self.release_local(&Key::Name(name));
         }

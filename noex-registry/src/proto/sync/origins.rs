@@ -5,8 +5,8 @@ use std::time::{Duration, Instant};
 
 use noex_core::{Creation, Pid};
 
-use super::entry::Key;
 use super::message::{Delta, State};
+use crate::proto::entries::entry::Key;
 
 /// How long this node waits for a missing delta before it fetches all entries of the delta's node.
 /// The delta may just be late, because deltas can arrive out of order.

@@ -19,7 +19,7 @@ pub enum Probation {
 }
 
 impl Probation {
-    pub(super) const fn is_new(&self) -> bool {
+    pub(in crate::proto) const fn is_new(&self) -> bool {
         matches!(self, Self::New)
     }
 }
@@ -42,7 +42,7 @@ impl Losses {
         was_delayed: false,
     };
 
-    pub(super) fn is_none(&self) -> bool {
+    pub(in crate::proto) fn is_none(&self) -> bool {
         *self == Self::NONE
     }
 }

@@ -7,9 +7,9 @@
 
 use std::time::Duration;
 
-use super::entry::Entry;
-use super::event::Now;
-use super::machine::Machine;
+use crate::proto::entries::entry::Entry;
+use crate::proto::event::Now;
+use crate::proto::machine::Machine;
 
 /// Whether other nodes may know the claims of this node.
 ///
@@ -28,7 +28,7 @@ pub(crate) enum Sharing {
 impl Machine {
     /// Handles a jump of the [time](super::cluster_time::ClusterTime). Withheld claims keep their
     /// age, and the neighbours get the new time with a summary.
-    pub(super) fn time_jumped(&mut self, by: Duration, now: Now) {
+    pub(in crate::proto) fn time_jumped(&mut self, by: Duration, now: Now) {
         if self.sharing == Sharing::Withheld {
             self.move_stamps(by);
         }
@@ -38,14 +38,14 @@ impl Machine {
         self.finish_input(now);
     }
 
-    pub(super) fn withhold_if_first(&mut self, entry: &Entry) {
+    pub(in crate::proto) fn withhold_if_first(&mut self, entry: &Entry) {
         if self.sharing == Sharing::NoClaims && matches!(entry, Entry::Claim { .. }) {
             self.sharing = Sharing::Withheld;
         }
     }
 
     /// Sends what was withheld. Called for each cast from another registry.
-    pub(super) fn share(&mut self) {
+    pub(in crate::proto) fn share(&mut self) {
         if std::mem::replace(&mut self.sharing, Sharing::Shared) == Sharing::Withheld {
             for neighbour in self.neighbours.except(None) {
                 self.send_state(neighbour, self.me, None);

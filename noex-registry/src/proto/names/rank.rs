@@ -45,7 +45,7 @@ pub(crate) struct Rank {
     /// When a lost node last came back, or this node was last paused.
     disturbed: Option<Instant>,
     /// When this node first met others again after it was apart, until the replica reports that.
-    pub(super) rejoined: Option<Instant>,
+    pub(in crate::proto) rejoined: Option<Instant>,
 }
 
 #[derive(Debug)]
@@ -177,11 +177,11 @@ impl Rank {
         self.rank
     }
 
-    pub(super) fn has_lost_nodes(&self) -> bool {
+    pub(in crate::proto) fn has_lost_nodes(&self) -> bool {
         !self.lost.is_empty()
     }
 
-    pub(super) const fn own_counting(&self) -> Counting {
+    pub(in crate::proto) const fn own_counting(&self) -> Counting {
         self.own
     }
 

@@ -10,21 +10,21 @@ use std::time::Instant;
 
 use noex_core::{Creation, Pid};
 
-use super::claim::{Claim, ClaimHistory};
-use super::entry::{Entry, Key};
-use super::event::{Now, Output};
 use super::item_name::SlotName;
-use super::item_table::{HandedOver, Interest, ItemEvent, ItemHolder};
-use super::machine::Machine;
-use super::node_pid::node_pid;
 use super::probation::{Losses, Probation};
-use super::table::Standing;
+use crate::proto::claim::{Claim, ClaimHistory};
+use crate::proto::entries::entry::{Entry, Key};
+use crate::proto::entries::node_pid::node_pid;
+use crate::proto::entries::table::Standing;
+use crate::proto::event::{Now, Output};
+use crate::proto::item_table::{HandedOver, Interest, ItemEvent, ItemHolder};
+use crate::proto::machine::Machine;
 
 impl Machine {
     /// Claims an item for a host of this node. An item that has a holder is only claimed if the
     /// holder is handing it over to this node. A free item is only claimed if
     /// `can_claim_free_items` returns `true`.
-    pub(super) fn claim_item(
+    pub(in crate::proto) fn claim_item(
         &mut self,
         item: Arc<str>,
         host: Pid,
@@ -49,7 +49,12 @@ impl Machine {
     }
 
     /// Makes tentative claims to those of `items` that are free.
-    pub(super) fn ask_for_items(&mut self, mut items: Vec<Arc<str>>, host: Pid, now: Now) {
+    pub(in crate::proto) fn ask_for_items(
+        &mut self,
+        mut items: Vec<Arc<str>>,
+        host: Pid,
+        now: Now,
+    ) {
         if !self.can_claim_free_items(now.at) {
             return;
         }
@@ -79,7 +84,7 @@ impl Machine {
 
     /// Records that the local process `pid` is the server of an item. Outputs `Refused` instead if
     /// this node no longer owns the item.
-    pub(super) fn run_item(&mut self, item: Arc<str>, pid: Pid) {
+    pub(in crate::proto) fn run_item(&mut self, item: Arc<str>, pid: Pid) {
         let claim = if self.items.is_local(&item) {
             self.table.claim(&item, self.me).copied()
         } else {
@@ -98,14 +103,14 @@ impl Machine {
 
     /// If the process `pid` is the server of an item, returns the claim of the item, which all
     /// names of the server share.
-    pub(super) fn claim_of_item_run_by(&self, pid: Pid) -> Option<Claim> {
+    pub(in crate::proto) fn claim_of_item_run_by(&self, pid: Pid) -> Option<Claim> {
         let item = self.items.run_by(pid)?;
         self.table.claim(item, self.me).copied()
     }
 
     /// Handles the end of a process. If the process was the server of an item, the item's names are
     /// kept for the next server. If the process was a host, its items are removed.
-    pub(super) fn item_process_ended(&mut self, pid: Pid) {
+    pub(in crate::proto) fn item_process_ended(&mut self, pid: Pid) {
         if self.items.remove_host(pid) {
             // The host's claims have already been released together with its other entries. Forget
             // the items that no longer have a claim.
@@ -128,13 +133,13 @@ impl Machine {
     }
 
     /// Marks an item as finished, so that calls by its names fail instead of waiting for a restart.
-    pub(super) fn finish_item(&mut self, item: &Arc<str>) {
+    pub(in crate::proto) fn finish_item(&mut self, item: &Arc<str>) {
         for name in self.items.names_of(item) {
             self.change_item_claim(name, Claim::finished);
         }
     }
 
-    pub(super) fn set_probation(&mut self, items: Vec<Arc<str>>, probation: Probation) {
+    pub(in crate::proto) fn set_probation(&mut self, items: Vec<Arc<str>>, probation: Probation) {
         for item in items {
             if self.items.is_local(&item) {
                 self.change_item_claim(item, |claim| claim.with_probation(probation));
@@ -142,13 +147,13 @@ impl Machine {
         }
     }
 
-    pub(super) fn set_losses(&mut self, item: Arc<str>, losses: Losses) {
+    pub(in crate::proto) fn set_losses(&mut self, item: Arc<str>, losses: Losses) {
         if self.items.is_local(&item) {
             self.change_item_claim(item, |claim| claim.with_losses(losses));
         }
     }
 
-    pub(super) fn set_runs_once(&mut self, item: Arc<str>) {
+    pub(in crate::proto) fn set_runs_once(&mut self, item: Arc<str>) {
         if self.items.is_local(&item) {
             self.change_item_claim(item, Claim::running_once);
         }
@@ -164,7 +169,7 @@ impl Machine {
     }
 
     /// Retires the names of an item that this node or no node owns.
-    pub(super) fn retire_item(&mut self, item: &Arc<str>, host: Pid, now: Now) {
+    pub(in crate::proto) fn retire_item(&mut self, item: &Arc<str>, host: Pid, now: Now) {
         let names = self.names_to_retire(item);
         self.forget_item(item);
         for name in names {
@@ -182,7 +187,7 @@ impl Machine {
 
     /// Marks items as being handed over, so that callers wait for the next holder. Requests a
     /// confirmation from the nodes in `asked`.
-    pub(super) fn announce_handover(
+    pub(in crate::proto) fn announce_handover(
         &mut self,
         items: &[Arc<str>],
         asked: BTreeSet<Creation>,
@@ -197,7 +202,7 @@ impl Machine {
     }
 
     /// Releases an item that this node owns, together with all other names of the item's server.
-    pub(super) fn release_item(&mut self, item: Arc<str>) {
+    pub(in crate::proto) fn release_item(&mut self, item: Arc<str>) {
         let aliases = self.forget_item(&item);
         for name in [item].into_iter().chain(aliases) {
             self.release_local(&Key::Name(name));
@@ -206,7 +211,7 @@ impl Machine {
 
     /// Releases a name of this node. Does nothing if the name is an item, because only its
     /// host may release an item.
-    pub(super) fn unregister_local(&mut self, name: Arc<str>) {
+    pub(in crate::proto) fn unregister_local(&mut self, name: Arc<str>) {
         if self.items.is_local(&name) {
             return;
         }
@@ -221,7 +226,7 @@ impl Machine {
     }
 
     /// Handles the loss of a name that a host of this node owned.
-    pub(super) fn item_lost(&mut self, name: &Arc<str>, lost: &Claim, winner: &Claim) {
+    pub(in crate::proto) fn item_lost(&mut self, name: &Arc<str>, lost: &Claim, winner: &Claim) {
         let Some(host) = lost.host else {
             return;
         };
@@ -265,7 +270,7 @@ impl Machine {
     }
 
     /// Records the holder of an item. Returns `true` if the name belonged to an item before.
-    pub(super) fn publish_item(&mut self, name: &Arc<str>, standing: &Standing) -> bool {
+    pub(in crate::proto) fn publish_item(&mut self, name: &Arc<str>, standing: &Standing) -> bool {
         let winner = standing
             .winner
             .filter(|claim| claim.host.is_some() && !claim.is_retired());
@@ -282,13 +287,13 @@ impl Machine {
     }
 
     /// Posts the collected changes of items to their hosts.
-    pub(super) fn notify_hosts(&mut self) {
+    pub(in crate::proto) fn notify_hosts(&mut self) {
         for (host, event) in self.items.take_events() {
             self.outputs.push_back(Output::NotifyHost { host, event });
         }
     }
 
-    pub(super) fn watch_items(&mut self, host: Pid, interest: Interest) {
+    pub(in crate::proto) fn watch_items(&mut self, host: Pid, interest: Interest) {
         self.watch(host);
         self.items.add_host(host, interest);
     }

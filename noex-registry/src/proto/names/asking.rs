@@ -11,19 +11,19 @@ use std::time::Instant;
 
 use noex_core::{Creation, Pid};
 
-use super::claim::ClaimHistory;
-use super::entry::Entry;
-use super::event::Output;
-use super::item_table::ItemEvent;
-use super::machine::Machine;
-use super::message::{Answer, Confirm, Message};
 use super::round::Round;
+use crate::proto::claim::ClaimHistory;
+use crate::proto::entries::entry::Entry;
+use crate::proto::event::Output;
+use crate::proto::item_table::ItemEvent;
+use crate::proto::machine::Machine;
+use crate::proto::sync::message::{Answer, Confirm, Message};
 
 /// The questions of this node, and those of other nodes that it has not answered yet.
 #[derive(Debug, Default)]
 pub(crate) struct Asking {
     /// The round in progress. There is at most one, for all names.
-    pub(super) round: Option<Round>,
+    pub(in crate::proto) round: Option<Round>,
     /// The tentative claims that wait for the next round.
     next: BTreeMap<Arc<str>, ClaimHistory>,
     /// The hosts that wait for the next round, without a claim.
@@ -43,17 +43,17 @@ struct Question {
 
 impl Asking {
     /// Adds a new tentative claim of this node.
-    pub(super) fn add(&mut self, name: Arc<str>, history: ClaimHistory) {
+    pub(in crate::proto) fn add(&mut self, name: Arc<str>, history: ClaimHistory) {
         self.next.insert(name, history);
     }
 
     /// Adds a host that is told when the next round is complete.
-    pub(super) fn add_host(&mut self, host: Pid) {
+    pub(in crate::proto) fn add_host(&mut self, host: Pid) {
         self.next_hosts.push(host);
     }
 
     /// Records the question of another node. It replaces earlier ones.
-    pub(super) fn asked_by(&mut self, node: Creation, round: u64, version: u64) {
+    pub(in crate::proto) fn asked_by(&mut self, node: Creation, round: u64, version: u64) {
         let asked = self.askers.entry(node).or_default();
         *asked = Question { round, version }.max(*asked);
     }
@@ -64,7 +64,7 @@ impl Asking {
         self.next.contains_key(name) || self.round.as_ref().is_some_and(is_in_round)
     }
 
-    pub(super) fn deadline(&self) -> Option<Instant> {
+    pub(in crate::proto) fn deadline(&self) -> Option<Instant> {
         self.round.as_ref().and_then(Round::deadline)
     }
 }
@@ -72,7 +72,7 @@ impl Asking {
 impl Machine {
     /// Answers the questions that can be answered now, ends the round if it is complete, and begins
     /// the next one. Called after each input.
-    pub(super) fn advance_asking(&mut self, now: Instant) {
+    pub(in crate::proto) fn advance_asking(&mut self, now: Instant) {
         self.answer_askers();
         loop {
             // After a pause, the answers may be from before this node was considered down.
@@ -96,7 +96,7 @@ impl Machine {
     }
 
     /// Asks a member, if a round is in progress.
-    pub(super) fn add_to_round(&mut self, member: Creation, now: Instant) {
+    pub(in crate::proto) fn add_to_round(&mut self, member: Creation, now: Instant) {
         if let Some(round) = &mut self.asking.round {
             round.add(member, now);
             let number = round.number;
@@ -106,7 +106,7 @@ impl Machine {
 
     /// Repeats the question to the members that have not answered, if that is due. The question or
     /// the answer may have been lost, or there may be no connection.
-    pub(super) fn repeat_questions(&mut self, now: Instant) {
+    pub(in crate::proto) fn repeat_questions(&mut self, now: Instant) {
         let Some(round) = &mut self.asking.round else {
             return;
         };
@@ -122,7 +122,7 @@ impl Machine {
 
     /// Must be called before the version of a node that is down is forgotten. If the node has not
     /// answered, the round is repeated: it may have handed over an item to a node that had answered.
-    pub(super) fn asked_node_down(&mut self, node: Creation) {
+    pub(in crate::proto) fn asked_node_down(&mut self, node: Creation) {
         self.asking.askers.remove(&node);
         let is_awaited = |round: &mut Round| round.forget(node, &self.origins);
         if let Some(mut round) = self.asking.round.take_if(is_awaited) {
@@ -134,7 +134,7 @@ impl Machine {
     }
 
     /// Records the answer of `from` in the round `number`. `version` is that of its own entries.
-    pub(super) fn answered(&mut self, from: Creation, number: u64, version: u64) {
+    pub(in crate::proto) fn answered(&mut self, from: Creation, number: u64, version: u64) {
         if let Some(round) = &mut self.asking.round
             && round.number == number
         {

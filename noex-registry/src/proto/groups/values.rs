@@ -5,12 +5,12 @@ use std::sync::Arc;
 use bytes::Bytes;
 use noex_core::Pid;
 
-use super::entry::Entry;
-use super::event::Output;
-use super::machine::Machine;
+use crate::proto::entries::entry::Entry;
+use crate::proto::event::Output;
+use crate::proto::machine::Machine;
 
 impl Entry {
-    pub(super) const fn value(&self) -> Option<&Bytes> {
+    pub(in crate::proto) const fn value(&self) -> Option<&Bytes> {
         match self {
             Self::Member { value, .. } => value.as_ref(),
             Self::Claim { .. } | Self::Rank { .. } => None,
@@ -19,7 +19,7 @@ impl Entry {
 }
 
 impl Machine {
-    pub(super) fn enter(&mut self, group: Arc<str>, pid: Pid, value: Bytes) {
+    pub(in crate::proto) fn enter(&mut self, group: Arc<str>, pid: Pid, value: Bytes) {
         if self.is_draining {
             return;
         }
@@ -30,7 +30,7 @@ impl Machine {
     }
 
     /// Changes the value of a member of this node, unless it has left.
-    pub(super) fn set_value(&mut self, group: Arc<str>, pid: Pid, value: Bytes) {
+    pub(in crate::proto) fn set_value(&mut self, group: Arc<str>, pid: Pid, value: Bytes) {
         let value = Some(value);
         let entry = Entry::Member { group, pid, value };
         let before = self.table.value(&entry.key());
@@ -42,7 +42,7 @@ impl Machine {
     }
 
     /// Must be called before a new member is published, so that it is never seen without its value.
-    pub(super) fn publish_value(&mut self, entry: &Entry) {
+    pub(in crate::proto) fn publish_value(&mut self, entry: &Entry) {
         if let Entry::Member { group, pid, value } = entry
             && let Some(value) = value
         {

@@ -2,8 +2,8 @@
 
 use bytes::Bytes;
 
-use super::entry::{Entry, Key};
 use super::message::Change;
+use crate::proto::entries::entry::{Entry, Key};
 
 /// The maximum number of entries or changes in one message. With names of the maximum length, this
 /// many entries take about 2 MiB.

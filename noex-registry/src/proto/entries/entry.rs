@@ -7,8 +7,8 @@ use bytes::Bytes;
 use noex_core::{Creation, Pid};
 use serde::{Deserialize, Serialize};
 
-use super::claim::{Claim, is_valid_name};
 use super::node_pid::is_node_pid;
+use crate::proto::claim::{Claim, is_valid_name};
 
 /// A claim to a name, a group membership, or the rank of a node. Each entry belongs to the node
 /// that announces it.
