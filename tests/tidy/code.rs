@@ -117,6 +117,10 @@ fn each_log_line_of_code_that_has_moved_has_a_released_target() {
         "noex-placement/",
         "noex-durable/",
         "noex-observe/src/dashboard/",
+        "noex-core/src/codec/display/",
+        "noex-core/src/codec/evolution/",
+        "noex-core/src/codec/msgpack/",
+        "noex-core/src/codec/round_trip/",
         "noex-registry/src/proto/",
     ];
     let has_moved = |path: &str| moved.iter().any(|folder| path.starts_with(folder));

@@ -4,9 +4,9 @@
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::decoder::Decoder;
-use super::encoder::Encoder;
 use super::error::Error;
+use super::msgpack::decoder::Decoder;
+use super::msgpack::encoder::Encoder;
 use crate::process::Clear;
 
 /// A value of any type that can be encoded.

@@ -5,10 +5,10 @@ use std::fmt::{self, Display};
 use serde::de::{self, Expected, Unexpected};
 use serde::ser;
 
-use super::limits::{DEPTH_MAX, WRAPPERS_MAX};
-use super::path::{self, Keys};
-use super::redaction::{kind_of, looks_like_field, redact};
-use super::token::{Position, Reader, Token};
+use super::display::path::{self, Keys};
+use super::display::redaction::{kind_of, looks_like_field, redact};
+use super::msgpack::limits::{DEPTH_MAX, WRAPPERS_MAX};
+use super::msgpack::token::{Position, Reader, Token};
 
 /// The maximum size of a cause that is shown.
 const CAUSE_SIZE_MAX: usize = 500;

@@ -7,7 +7,7 @@ use bytes::Bytes;
 
 use super::error::Error;
 use super::large::{LARGE_SIZE, is_worker};
-use super::token::Reader;
+use super::msgpack::token::Reader;
 
 /// The minimum size at which [`Bytes`](super::Bytes) share their memory with the payload. Smaller
 /// ones are copied, because that is faster.

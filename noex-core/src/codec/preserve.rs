@@ -7,8 +7,8 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 
-use super::merge::{Merge, Rules};
-use super::partners::Search;
+use super::evolution::merge::{Merge, Rules};
+use super::evolution::partners::Search;
 use super::tree::{Lists, Tree};
 
 /// The maximum number of new fields that are tried one by one.

@@ -2,15 +2,15 @@
 
 use bytes::Bytes;
 
-use super::decoder::Decoder;
 use super::erased::{Copier, Value, WirePlace, lend_place, take_filled};
+use super::evolution::repair::{self, Sites};
 use super::large::{LARGE_SIZE, run_large_if};
+use super::msgpack::decoder::Decoder;
+use super::msgpack::token::Reader;
 use super::parts::Payload;
 use super::payload::{Wire, read_with, write_value};
-use super::repair::{self, Sites};
+use super::round_trip::trial::{Refusal, make_copy};
 use super::scope;
-use super::token::Reader;
-use super::trial::{Refusal, make_copy};
 use crate::call::CallError;
 use crate::effects::discarding;
 use crate::process::drop_silently;

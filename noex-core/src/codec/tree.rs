@@ -1,7 +1,7 @@
 //! Pure: `Tree`, an encoded value that is taken apart without its type.
 
-use super::limits::DEPTH_MAX;
-use super::token::{MARK, Reader, Token};
+use super::msgpack::limits::DEPTH_MAX;
+use super::msgpack::token::{MARK, Reader, Token};
 
 /// An encoded value, or a part of one.
 #[derive(Debug)]

@@ -8,7 +8,7 @@ use serde::de::{Deserializer, EnumAccess, MapAccess, SeqAccess, VariantAccess, V
 use super::identifier::VariantIndex;
 use super::slot::{Elements, Entries, Source};
 use super::table::{Enum, Fields, Name};
-use crate::codec::arguments::MESSAGE;
+use crate::codec::evolution::arguments::MESSAGE;
 
 /// A generated enum.
 pub trait FromVariant<'de>: Sized {

@@ -5,7 +5,7 @@
     reason = "the macros write them as literals"
 )]
 
-use crate::codec::token::are_equal;
+use crate::codec::msgpack::token::are_equal;
 
 pub(super) type Name = &'static str;
 

@@ -5,13 +5,13 @@ use std::mem::discriminant;
 
 use foldhash::fast::FixedState;
 
-use super::token::{Reader, Token};
+use crate::codec::msgpack::token::{Reader, Token};
 
 /// How much of a string is compared. A wrong reading changes the kind of a string, not its content.
 const COMPARED_SIZE_MAX: usize = 64;
 
 /// Returns the number of tokens of `original` that `copy` does not have.
-pub(super) fn lost_tokens(original: Reader<'_>, copy: Reader<'_>) -> usize {
+pub(in crate::codec) fn lost_tokens(original: Reader<'_>, copy: Reader<'_>) -> usize {
     let (lost, _added) = compare(original, copy);
     lost
 }

@@ -14,14 +14,14 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, SocketAddrV4, SocketAddrV
 
 use serde::de::DeserializeOwned;
 
-use super::decoder::Decoder;
-use super::erased::Copier;
-use super::form::Form;
-use super::limits::DEPTH_MAX;
-use super::loss::lost_tokens;
-use super::parts::Payload;
-use super::token::{Position, Reader, Token};
-use super::trial::{Write, make_copy, write_as};
+use crate::codec::erased::Copier;
+use crate::codec::msgpack::decoder::Decoder;
+use crate::codec::msgpack::form::Form;
+use crate::codec::msgpack::limits::DEPTH_MAX;
+use crate::codec::msgpack::token::{Position, Reader, Token};
+use crate::codec::parts::Payload;
+use crate::codec::round_trip::loss::lost_tokens;
+use crate::codec::round_trip::trial::{Write, make_copy, write_as};
 
 /// The search decodes about this many bytes, but tries between 16 and 512 readings.
 const WORK_MAX: usize = 16 << 20;
@@ -33,14 +33,14 @@ const SITES_MAX: usize = 1 << 19;
 const FIELDS_MAX: usize = 64;
 
 /// Another way to show a value to a buffer of serde.
-pub(super) enum Replacement<'de> {
+pub(in crate::codec) enum Replacement<'de> {
     List(&'de [u8]),
     Text(&'de str),
     Unit,
 }
 
 /// The values of a state that have a second reading.
-pub(super) struct Sites<'de> {
+pub(in crate::codec) struct Sites<'de> {
     bytes: &'de [u8],
     sites: BTreeMap<Position, Site<'de>>,
 }
@@ -73,7 +73,7 @@ enum Kind {
 type Switch<'de> = (Kind, Option<&'de [u8]>);
 
 /// A decision for each site.
-pub(super) struct Reading<'de> {
+pub(in crate::codec) struct Reading<'de> {
     sites: &'de Sites<'de>,
     switches: BTreeSet<Switch<'de>>,
     /// The sites that the decoder has read without a type.
@@ -81,7 +81,7 @@ pub(super) struct Reading<'de> {
 }
 
 /// Returns `true` unless a byte string of `input` has become something else in the decoded value.
-pub(super) fn keeps_bytes(input: Reader<'_>, decoded: Write<'_>) -> bool {
+pub(in crate::codec) fn keeps_bytes(input: Reader<'_>, decoded: Write<'_>) -> bool {
     let count = |input: Reader<'_>| {
         input
             .tokens()
@@ -94,7 +94,7 @@ pub(super) fn keeps_bytes(input: Reader<'_>, decoded: Write<'_>) -> bool {
 }
 
 impl<'de> Sites<'de> {
-    pub(super) fn of(bytes: &'de [u8]) -> Self {
+    pub(in crate::codec) fn of(bytes: &'de [u8]) -> Self {
         let between = |start: Reader<'_>, rest: Reader<'_>| {
             &bytes[bytes.len() - start.len()..bytes.len() - rest.len()]
         };
@@ -138,7 +138,7 @@ impl<'de> Sites<'de> {
     /// Returns the reading whose value, encoded again, is closest to the bytes. Returns `None` if
     /// no reading is better than the plain one. A reading only counts if all that it has replaced
     /// comes back: otherwise it has invented data, such as an address for a list of four numbers.
-    pub(super) fn best_reading(&'de self, copy: Copier) -> Option<Reading<'de>> {
+    pub(in crate::codec) fn best_reading(&'de self, copy: Copier) -> Option<Reading<'de>> {
         let input = Reader::new(self.bytes);
         let mut best_loss = self.loss(written(&mut Decoder::new(input), copy).as_ref());
         let mut best_switches = None;
@@ -204,7 +204,10 @@ fn written(decoder: &mut Decoder<'_>, copy: Copier) -> Option<Payload> {
 
 impl<'de> Reading<'de> {
     /// Returns what to show instead of the value at `position`, and the input after that value.
-    pub(super) fn replace(&self, position: Position) -> Option<(Replacement<'de>, Reader<'de>)> {
+    pub(in crate::codec) fn replace(
+        &self,
+        position: Position,
+    ) -> Option<(Replacement<'de>, Reader<'de>)> {
         let site = self.sites.sites.get(&position)?;
         self.reached.borrow_mut().push(position);
         let replacement = match site.kind {

@@ -3,23 +3,23 @@
 use std::collections::BTreeSet;
 
 use super::partners::{Search, fits, partners_by_key, without_partner};
-use super::token::{NIL, Token};
-use super::tree::{Entry, Lists, Shape, Tree, list_header, map_header, mark_of};
+use crate::codec::msgpack::token::{NIL, Token};
+use crate::codec::tree::{Entry, Lists, Shape, Tree, list_header, map_header, mark_of};
 
 /// A field, by its depth and its encoded name. It stands for this field in all elements of a list.
-pub(super) type Field = (usize, Vec<u8>);
+pub(in crate::codec) type Field = (usize, Vec<u8>);
 
 /// What a merge takes from the loaded state.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Rules {
+pub(in crate::codec) struct Rules {
     /// Whether new fields with empty values are left out.
-    pub(super) skips_empty: bool,
+    pub(in crate::codec) skips_empty: bool,
     /// If this is set, other new fields are left out.
-    pub(super) only: Option<BTreeSet<Field>>,
+    pub(in crate::codec) only: Option<BTreeSet<Field>>,
     /// The new fields that are other names for earlier ones.
-    pub(super) aliases: BTreeSet<Field>,
+    pub(in crate::codec) aliases: BTreeSet<Field>,
     /// The addresses of loaded values that replace the earlier ones, if they differ.
-    pub(super) replaced: BTreeSet<usize>,
+    pub(in crate::codec) replaced: BTreeSet<usize>,
 }
 
 impl Rules {
@@ -34,18 +34,18 @@ impl Rules {
 
 /// The earlier state, together with the fields that only the loaded one has.
 #[derive(Debug)]
-pub(super) struct Merge<'s> {
-    pub(super) bytes: Vec<u8>,
+pub(in crate::codec) struct Merge<'s> {
+    pub(in crate::codec) bytes: Vec<u8>,
     /// The paths of the earlier values that the loaded state lacks, or has with other contents.
-    pub(super) dropped: BTreeSet<String>,
+    pub(in crate::codec) dropped: BTreeSet<String>,
     /// The addresses of these values.
-    pub(super) dropped_at: BTreeSet<usize>,
+    pub(in crate::codec) dropped_at: BTreeSet<usize>,
     /// The fields that only the loaded state has, including those that were left out.
-    pub(super) new: BTreeSet<Field>,
+    pub(in crate::codec) new: BTreeSet<Field>,
     /// Whether the loaded state lacks an earlier value. Unlike `dropped`, this includes `None`.
-    pub(super) has_unknown: bool,
+    pub(in crate::codec) has_unknown: bool,
     /// Whether the loaded state has an earlier value in another encoding, such as `3.0` for `3`.
-    pub(super) has_converted: bool,
+    pub(in crate::codec) has_converted: bool,
     search: &'s Search,
     path: String,
     depth: usize,
@@ -53,7 +53,7 @@ pub(super) struct Merge<'s> {
 
 impl<'s> Merge<'s> {
     /// The result has the form of `like`.
-    pub(super) fn of<'a>(
+    pub(in crate::codec) fn of<'a>(
         like: &[u8],
         earlier: &Tree<'a>,
         loaded: &Tree<'a>,

@@ -5,7 +5,7 @@ use std::fmt::{Display, Error};
 use serde::ser::{Impossible, Serialize, Serializer};
 
 /// Returns a `u8`, and fails for everything else without looking inside.
-pub(super) struct OnlyByte;
+pub(in crate::codec) struct OnlyByte;
 
 macro_rules! refuse {
     ($($method:ident $(<$value:ident>)? ($($argument:ty),*) -> $output:ty;)*) => {$(

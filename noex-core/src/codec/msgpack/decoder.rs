@@ -19,12 +19,12 @@ use serde::de::{
     SeqAccess, Unexpected, VariantAccess, Visitor,
 };
 
-use super::arguments::{self, Arguments, MESSAGE};
-use super::error::Error;
 use super::form::Doubts;
 use super::limits::Depth;
-use super::repair::{Reading, Replacement};
 use super::token::{EXTENSION, MARK, NIL, Position, Reader, Token, are_equal};
+use crate::codec::error::Error;
+use crate::codec::evolution::arguments::{self, Arguments, MESSAGE};
+use crate::codec::evolution::repair::{Reading, Replacement};
 
 /// The name of the newtype that serde_json's `RawValue` asks for. It writes itself as a struct.
 const RAW_JSON: &str = "$serde_json::private::RawValue";
@@ -37,7 +37,7 @@ const READ_SIZE_MAX: usize = 64;
 const GUESSES_MAX: usize = 8;
 
 /// All uses share this one type, so that the `Deserialize` of a value is only compiled once.
-pub(super) struct Decoder<'de> {
+pub(in crate::codec) struct Decoder<'de> {
     input: Reader<'de>,
     is_marked: bool,
     depth: Depth,
@@ -46,10 +46,10 @@ pub(super) struct Decoder<'de> {
     /// The number of settled doubts at which a probe has seen enough.
     enough: usize,
     /// Whether a byte string has settled the last doubt.
-    pub(super) has_seen_enough: bool,
+    pub(in crate::codec) has_seen_enough: bool,
     /// Whether a part was read without its type, as serde does for its buffers.
-    pub(super) has_buffered: bool,
-    pub(super) has_ignored: bool,
+    pub(in crate::codec) has_buffered: bool,
+    pub(in crate::codec) has_ignored: bool,
     /// The likely name of the next field or variant. Comparing it is faster than checking UTF-8.
     likely_name: Name,
     /// The field of the entry of a message, after [`Arguments`] has consumed the name of the entry.
@@ -75,7 +75,7 @@ enum Start<'de> {
 
 impl<'de> Decoder<'de> {
     #[inline]
-    pub(super) fn new(mut input: Reader<'de>) -> Self {
+    pub(in crate::codec) fn new(mut input: Reader<'de>) -> Self {
         Self {
             is_marked: input.eat(MARK),
             input,
@@ -93,7 +93,7 @@ impl<'de> Decoder<'de> {
 
     /// A decoder that stops as soon as the `doubts` of the encoder are settled.
     #[inline]
-    pub(super) fn probing(input: Reader<'de>, doubts: Doubts) -> Self {
+    pub(in crate::codec) fn probing(input: Reader<'de>, doubts: Doubts) -> Self {
         Self {
             enough: if doubts.are_all_counted() {
                 doubts.open
@@ -105,22 +105,22 @@ impl<'de> Decoder<'de> {
     }
 
     /// A decoder that reads some of the buffered values differently.
-    pub(super) fn repairing(input: Reader<'de>, reading: &'de Reading<'de>) -> Self {
+    pub(in crate::codec) fn repairing(input: Reader<'de>, reading: &'de Reading<'de>) -> Self {
         Self {
             reading: Some(reading),
             ..Self::new(input)
         }
     }
 
-    pub(super) fn settled(&self) -> usize {
+    pub(in crate::codec) fn settled(&self) -> usize {
         self.settled.get()
     }
 
-    pub(super) const fn is_marked(&self) -> bool {
+    pub(in crate::codec) const fn is_marked(&self) -> bool {
         self.is_marked
     }
 
-    pub(super) const fn rest(&self) -> Reader<'de> {
+    pub(in crate::codec) const fn rest(&self) -> Reader<'de> {
         self.input
     }
 

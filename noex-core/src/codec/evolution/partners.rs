@@ -4,7 +4,7 @@ use std::borrow::Cow;
 use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use super::tree::{Entry, Lists, Shape, Tree};
+use crate::codec::tree::{Entry, Lists, Shape, Tree};
 
 /// The total size of the elements that are compared in vain for one state. After that, the rest are
 /// matched by their position.
@@ -14,16 +14,16 @@ const SEARCHED_SIZE_MAX: usize = 16 << 20;
 const SCANNED_MAX: usize = 32;
 
 /// For each earlier entry or element, the index of the loaded one.
-pub(super) type Partners = Vec<Option<usize>>;
+pub(in crate::codec) type Partners = Vec<Option<usize>>;
 
 /// Matches the elements of all lists of one state, within one budget.
 #[derive(Debug)]
-pub(super) struct Search {
+pub(in crate::codec) struct Search {
     budget: Cell<usize>,
 }
 
 impl Search {
-    pub(super) const fn new() -> Self {
+    pub(in crate::codec) const fn new() -> Self {
         let budget = Cell::new(SEARCHED_SIZE_MAX);
         Self { budget }
     }
@@ -122,7 +122,7 @@ pub(super) fn without_partner(partners: &[Option<usize>], len: usize) -> Vec<usi
 }
 
 /// Returns `true` if the two values agree in all parts that both of them have.
-pub(super) fn fits<'a>(earlier: &Tree<'a>, loaded: &Tree<'a>) -> bool {
+pub(in crate::codec) fn fits<'a>(earlier: &Tree<'a>, loaded: &Tree<'a>) -> bool {
     match (&earlier.shape, &loaded.shape) {
         _ if earlier.bytes == loaded.bytes => true,
         (Shape::Map(earlier), Shape::Map(loaded)) if loaded.len() <= SCANNED_MAX => {

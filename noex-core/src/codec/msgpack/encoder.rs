@@ -4,13 +4,13 @@ use std::cell::Cell;
 
 use serde::ser::{self, Serialize, Serializer};
 
-use super::erased::Value;
-use super::error::Error;
 use super::form::{Doubts, Form};
 use super::limits::Depth;
 use super::only_byte::OnlyByte;
-use super::parts::PayloadWriter;
 use super::token::{EXTENSION, MARK, NIL, Reader, Token};
+use crate::codec::erased::Value;
+use crate::codec::error::Error;
+use crate::codec::parts::PayloadWriter;
 
 type Name = &'static str;
 type Written = Result<(), Error>;
@@ -45,10 +45,10 @@ const BYTES: Kind = kind(0, 0, Some(0xc4), 0xc5);
 const EXTENDED: Kind = kind(0, 0, Some(0xc7), 0xc8);
 
 /// All forms share this one type, so that the `Serialize` of a value is only compiled once.
-pub(super) struct Encoder {
-    pub(super) out: PayloadWriter,
+pub(in crate::codec) struct Encoder {
+    pub(in crate::codec) out: PayloadWriter,
     /// Makes the first [fragile](Doubts::fragile) part an error, which then has its path.
-    pub(super) refuses_fragile: bool,
+    pub(in crate::codec) refuses_fragile: bool,
     form: Form,
     depth: Depth,
     doubts: Cell<Doubts>,
@@ -58,7 +58,7 @@ pub(super) struct Encoder {
 
 impl Encoder {
     #[inline]
-    pub(super) fn new(form: Form) -> Self {
+    pub(in crate::codec) fn new(form: Form) -> Self {
         Self {
             out: PayloadWriter::new(),
             refuses_fragile: false,
@@ -71,7 +71,7 @@ impl Encoder {
 
     /// Writes a whole value.
     #[inline]
-    pub(super) fn write(&mut self, value: &dyn Value) -> Written {
+    pub(in crate::codec) fn write(&mut self, value: &dyn Value) -> Written {
         if self.form.is_marked() {
             self.out.put_array([MARK])?;
         }
@@ -79,19 +79,19 @@ impl Encoder {
     }
 
     /// Discards the output, and lifts the limit of the writer.
-    pub(super) fn restart(&mut self) {
+    pub(in crate::codec) fn restart(&mut self) {
         self.out.restart();
         (self.depth, self.doubts, self.last_bytes) = Default::default();
     }
 
     #[inline]
-    pub(super) fn doubts(&self) -> Doubts {
+    pub(in crate::codec) fn doubts(&self) -> Doubts {
         self.doubts.get()
     }
 
     /// If a byte string is the last doubt, returns the size of the output before it.
     #[inline]
-    pub(super) fn lead_size(&self) -> Option<usize> {
+    pub(in crate::codec) fn lead_size(&self) -> Option<usize> {
         let (position, open) = self.last_bytes;
         let doubts = self.doubts();
         if open == doubts.open && doubts.are_all_counted() && !doubts.may_hide_scope {
@@ -540,7 +540,7 @@ impl<'a> Serializer for &'a mut Encoder {
 }
 
 /// An array or a map that is being written.
-pub(super) struct Compound<'a> {
+pub(in crate::codec) struct Compound<'a> {
     encoder: &'a mut Encoder,
     start: usize,
     /// The length in the header. Like JSON, the result does not depend on whether it is right.

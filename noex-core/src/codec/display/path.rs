@@ -1,8 +1,8 @@
 //! Pure: finds the path of a field, such as `items[3].count`, from its position in the bytes.
 
-use super::limits::DEPTH_MAX;
 use super::redaction::looks_like_field;
-use super::token::{Position, Reader, Token};
+use crate::codec::msgpack::limits::DEPTH_MAX;
+use crate::codec::msgpack::token::{Position, Reader, Token};
 
 /// A longer path is shown with this many steps from its start and from its end.
 const STEPS_SHOWN: usize = 6;
@@ -13,11 +13,11 @@ const KEY_LEN_MAX: usize = 40;
 /// What is known about the keys on a path. Structs and maps have the same bytes, but the keys of a
 /// map are data, which a path must not show.
 #[derive(Clone, Copy)]
-pub(super) struct Keys<'a> {
+pub(in crate::codec) struct Keys<'a> {
     /// The starts of the values that were read as maps.
-    pub(super) maps: &'a [Position],
+    pub(in crate::codec) maps: &'a [Position],
     /// The start of the value within which no types are known.
-    pub(super) untyped_from: Position,
+    pub(in crate::codec) untyped_from: Position,
 }
 
 #[derive(Clone, Copy)]
@@ -37,7 +37,11 @@ struct Level<'de> {
 }
 
 /// Returns the path of the value at `target`, or else of the place where the input ends.
-pub(super) fn to(mut input: Reader<'_>, target: Option<Position>, keys: Keys<'_>) -> String {
+pub(in crate::codec) fn to(
+    mut input: Reader<'_>,
+    target: Option<Position>,
+    keys: Keys<'_>,
+) -> String {
     let mut levels: Vec<Level<'_>> = Vec::new();
     let mut usual_kind = KeyKind::Field;
     while Some(input.position()) != target && levels.len() <= DEPTH_MAX {
@@ -90,7 +94,7 @@ pub(super) fn to(mut input: Reader<'_>, target: Option<Position>, keys: Keys<'_>
 }
 
 /// Returns the position of the only token that matches within the value at `start`.
-pub(super) fn only_match(
+pub(in crate::codec) fn only_match(
     mut input: Reader<'_>,
     start: Position,
     is_match: &dyn Fn(Token<'_>) -> bool,

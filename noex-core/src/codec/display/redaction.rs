@@ -2,7 +2,7 @@
 
 use serde::de::Unexpected;
 
-use super::token::{Position, Reader, Token};
+use crate::codec::msgpack::token::{Position, Reader, Token};
 
 /// A longer message is left out, because each token of the value is searched in it.
 const MESSAGE_SIZE_MAX: usize = 4_096;
@@ -11,7 +11,7 @@ const MESSAGE_SIZE_MAX: usize = 4_096;
 const DISTINCT_SIZE_MIN: usize = 4;
 
 /// Returns what kind of value was found, without the value.
-pub(super) fn kind_of(found: Unexpected<'_>) -> Unexpected<'_> {
+pub(in crate::codec) fn kind_of(found: Unexpected<'_>) -> Unexpected<'_> {
     Unexpected::Other(match found {
         Unexpected::Bool(_) => "boolean",
         Unexpected::Signed(..0) => "negative integer",
@@ -26,13 +26,13 @@ pub(super) fn kind_of(found: Unexpected<'_>) -> Unexpected<'_> {
 }
 
 /// Whether a key is more likely the name of a field than data, such as an id or an address.
-pub(super) fn looks_like_field(key: &str) -> bool {
+pub(in crate::codec) fn looks_like_field(key: &str) -> bool {
     key.chars()
         .all(|letter| letter.is_ascii_alphabetic() || "-_".contains(letter))
 }
 
 /// Replaces each text and number of the value at `start` with `…`, wherever `message` quotes it.
-pub(super) fn redact(message: &str, mut input: Reader<'_>, start: Position) -> String {
+pub(in crate::codec) fn redact(message: &str, mut input: Reader<'_>, start: Position) -> String {
     if message.len() > MESSAGE_SIZE_MAX {
         return "refused by its type, with a message that is too long to show".to_owned();
     }

@@ -2,12 +2,13 @@
 //!
 //! The sender may have another version of the handler. `docs/protocol.md` has the rules.
 
-use super::error::Error;
-use super::token::{Reader, Token, are_equal};
-use super::{dropped_arguments, scope};
+use super::dropped_arguments;
+use crate::codec::error::Error;
+use crate::codec::msgpack::token::{Reader, Token, are_equal};
+use crate::codec::scope;
 
 /// The name that the macros give to their enums for decoding. Other enums are read strictly.
-pub(super) const MESSAGE: &str = "$noex::Message";
+pub(in crate::codec) const MESSAGE: &str = "$noex::Message";
 
 /// The alias that the macros give to the reply handle of a call. serde sorts the names of a field,
 /// so this one directly precedes the name of the handle.
@@ -19,7 +20,7 @@ const ENTRIES_MAX: u32 = 1_024;
 type Name = &'static str;
 
 /// Gives the entries of one message the names that the receiver knows.
-pub(super) struct Arguments<'de> {
+pub(in crate::codec) struct Arguments<'de> {
     /// The input at the name of the message.
     message: Reader<'de>,
     shape: Shape,
@@ -56,7 +57,11 @@ struct Entry<'de> {
 impl<'de> Arguments<'de> {
     /// `next` is the first byte after the name of the message, if the message has one.
     #[inline]
-    pub(super) fn new(message: Reader<'de>, next: Option<u8>, fields: &'static [Name]) -> Self {
+    pub(in crate::codec) fn new(
+        message: Reader<'de>,
+        next: Option<u8>,
+        fields: &'static [Name],
+    ) -> Self {
         let shape = match next {
             None => Shape::Nothing,
             Some(0x00..=0x7f | 0xcc | 0xcd) if fields.contains(&HANDLE) => Shape::Handle,
@@ -73,7 +78,10 @@ impl<'de> Arguments<'de> {
 
     /// Consumes the name of the next entry, and returns its field. Consumes nothing if it has none.
     #[inline]
-    pub(super) fn take_name(&mut self, input: &mut Reader<'de>) -> Result<Option<Name>, Error> {
+    pub(in crate::codec) fn take_name(
+        &mut self,
+        input: &mut Reader<'de>,
+    ) -> Result<Option<Name>, Error> {
         let likely = match self.likely.split_off_first() {
             Some(&HANDLE) => self.likely.split_off_first(),
             likely => likely,
@@ -92,7 +100,7 @@ impl<'de> Arguments<'de> {
     /// Returns the number of entries if the message has no map, because its sender's handler has no
     /// parameters.
     #[inline]
-    pub(super) const fn implied_len(&self) -> Option<u32> {
+    pub(in crate::codec) const fn implied_len(&self) -> Option<u32> {
         match self.shape {
             Shape::Nothing => Some(0),
             Shape::Handle => Some(1),
@@ -102,7 +110,7 @@ impl<'de> Arguments<'de> {
 
     /// Adds the name of the message to `error` if the path of the field lacks it.
     #[cold]
-    pub(super) fn explain(&self, error: Error) -> Error {
+    pub(in crate::codec) fn explain(&self, error: Error) -> Error {
         match (self.shape, { self.message }.token()) {
             (Shape::Nothing, Ok(Token::Text(name))) => {
                 let name = String::from_utf8_lossy(name);
@@ -141,7 +149,7 @@ impl<'de> Arguments<'de> {
 
 /// Drops the entries of a cast for a handler without parameters. Returns the input after them.
 #[cold]
-pub(super) fn drop_all(message: Reader<'_>) -> Result<Reader<'_>, Error> {
+pub(in crate::codec) fn drop_all(message: Reader<'_>) -> Result<Reader<'_>, Error> {
     let outline = Outline::read(message)?;
     outline.report_dropped();
     Ok(outline.rest)
@@ -150,7 +158,7 @@ pub(super) fn drop_all(message: Reader<'_>) -> Result<Reader<'_>, Error> {
 /// Drops the entries of a call for a handler without parameters. Returns the input at the reply
 /// handle, and after the entries.
 #[cold]
-pub(super) fn drop_all_but_handle(message: Reader<'_>) -> Result<[Reader<'_>; 2], Error> {
+pub(in crate::codec) fn drop_all_but_handle(message: Reader<'_>) -> Result<[Reader<'_>; 2], Error> {
     let mut outline = Outline::read(message)?;
     let is_named = |entry: &Entry<'_>| entry.name == b"reply";
     let index = outline

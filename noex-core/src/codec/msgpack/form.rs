@@ -2,7 +2,7 @@
 
 /// How the encoder writes the values that MessagePack leaves in doubt.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Form {
+pub(in crate::codec) enum Form {
     /// The bytes of `rmp-serde`, with named fields and with a `Vec<u8>` as a byte string.
     Compact,
     /// Like `Compact`, but a `Vec<u8>` is an array.
@@ -18,7 +18,7 @@ pub(super) enum Form {
 
 impl Form {
     #[inline]
-    pub(super) const fn is_marked(self) -> bool {
+    pub(in crate::codec) const fn is_marked(self) -> bool {
         !matches!(self, Self::Compact | Self::Lists)
     }
 
@@ -29,26 +29,26 @@ impl Form {
 
 /// Counts the parts of a value that may not come back from the compact form.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(super) struct Doubts {
+pub(in crate::codec) struct Doubts {
     /// Parts that come back if they are read with their type: byte strings, unit structs, 128-bit
     /// numbers, and each question whether the format is human-readable.
-    pub(super) open: usize,
+    pub(in crate::codec) open: usize,
     /// The byte strings that were lists.
-    pub(super) lists: usize,
+    pub(in crate::codec) lists: usize,
     /// Parts that can turn into something else without an error: 128-bit numbers, and each `Some`
     /// around nil.
-    pub(super) fragile: usize,
+    pub(in crate::codec) fragile: usize,
     /// Whether a struct has left out a field, which it may need when it is decoded.
-    pub(super) has_skipped: bool,
+    pub(in crate::codec) has_skipped: bool,
     /// Whether there is a `Some` around nil.
-    pub(super) hides_some: bool,
+    pub(in crate::codec) hides_some: bool,
     /// Whether there may be an IPv6 socket address, whose scope serde only writes as text.
-    pub(super) may_hide_scope: bool,
+    pub(in crate::codec) may_hide_scope: bool,
 }
 
 impl Doubts {
     #[inline]
-    pub(super) const fn are_none(self) -> bool {
+    pub(in crate::codec) const fn are_none(self) -> bool {
         self.open == 0 && self.are_all_counted()
     }
 

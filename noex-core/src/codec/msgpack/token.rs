@@ -2,9 +2,9 @@
 
 use bytes::Bytes;
 
-use super::error::Error;
+use crate::codec::error::Error;
 
-pub(super) const NIL: u8 = 0xc0;
+pub(in crate::codec) const NIL: u8 = 0xc0;
 
 /// The one byte that MessagePack never uses. It starts a value in a [marked](super::form::Form)
 /// form. Within such a value, it stands for `Some` before nil, and for real bytes before bytes.
@@ -15,7 +15,7 @@ pub(super) const EXTENSION: &str = "_ExtStruct";
 
 /// Numbers keep the width of their encoding, because visitors can tell the widths apart.
 #[derive(Debug, Clone, Copy, PartialEq)]
-pub(super) enum Token<'de> {
+pub(in crate::codec) enum Token<'de> {
     Nil,
     Mark,
     Bool(bool),
@@ -38,7 +38,7 @@ pub(super) enum Token<'de> {
 }
 
 impl Token<'_> {
-    pub(super) fn integer(self) -> Option<i128> {
+    pub(in crate::codec) fn integer(self) -> Option<i128> {
         Some(match self {
             Self::U8(number) => number.into(),
             Self::U16(number) => number.into(),
@@ -53,7 +53,7 @@ impl Token<'_> {
     }
 
     /// Returns the number of values that follow as parts of this one.
-    pub(super) fn children(self) -> u64 {
+    pub(in crate::codec) fn children(self) -> u64 {
         match self {
             Self::Mark => 1,
             Self::Array(len) => len.into(),
@@ -65,30 +65,30 @@ impl Token<'_> {
 
 /// A place in the input of a [`Reader`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Position(usize);
+pub(in crate::codec) struct Position(usize);
 
 /// Reads tokens from a slice, or from the parts of a payload that was encoded on this node.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Reader<'de> {
+pub(in crate::codec) struct Reader<'de> {
     input: &'de [u8],
     later: &'de [Bytes],
 }
 
 impl<'de> Reader<'de> {
     #[inline]
-    pub(super) const fn new(input: &'de [u8]) -> Self {
+    pub(in crate::codec) const fn new(input: &'de [u8]) -> Self {
         Self { input, later: &[] }
     }
 
     /// Parts may only end before or after the content of a byte string.
     #[inline]
-    pub(super) fn of_parts(input: &'de [u8], later: &'de [Bytes]) -> Self {
+    pub(in crate::codec) fn of_parts(input: &'de [u8], later: &'de [Bytes]) -> Self {
         let mut reader = Self { input, later };
         reader.skip_empty_parts();
         reader
     }
 
-    pub(super) fn token(&mut self) -> Result<Token<'de>, Error> {
+    pub(in crate::codec) fn token(&mut self) -> Result<Token<'de>, Error> {
         let [first] = self.fixed()?;
         Ok(match first {
             0x80..=0x8f => Token::Map((first & 0x0f).into()),
@@ -126,7 +126,7 @@ impl<'de> Reader<'de> {
     }
 
     #[inline]
-    pub(super) fn short_text(&mut self) -> Option<&'de [u8]> {
+    pub(in crate::codec) fn short_text(&mut self) -> Option<&'de [u8]> {
         let [first @ 0xa0..=0xbf, rest @ ..] = self.input else {
             return None;
         };
@@ -160,7 +160,7 @@ impl<'de> Reader<'de> {
 
     /// Consumes the next byte if it is `byte`.
     #[inline]
-    pub(super) fn eat(&mut self, byte: u8) -> bool {
+    pub(in crate::codec) fn eat(&mut self, byte: u8) -> bool {
         if self.peek() != Some(byte) {
             return false;
         }
@@ -181,18 +181,18 @@ impl<'de> Reader<'de> {
     }
 
     #[inline]
-    pub(super) fn position(&self) -> Position {
+    pub(in crate::codec) fn position(&self) -> Position {
         Position(self.input.as_ptr().addr())
     }
 
     /// Returns the number of bytes that are left in the current part.
     #[inline]
-    pub(super) const fn len(&self) -> usize {
+    pub(in crate::codec) const fn len(&self) -> usize {
         self.input.len()
     }
 
     /// Returns all tokens up to the end, or up to the first incomplete one.
-    pub(super) fn tokens(mut self) -> impl Iterator<Item = Token<'de>> {
+    pub(in crate::codec) fn tokens(mut self) -> impl Iterator<Item = Token<'de>> {
         std::iter::from_fn(move || {
             // Reading past the end would allocate an error.
             self.peek()?;
@@ -245,7 +245,7 @@ impl<'de> Reader<'de> {
 /// Compares short slices byte by byte. `memcmp` is a call, and its wide loads have to wait for
 /// bytes that were just written.
 #[cfg_attr(not(debug_assertions), inline(always))]
-pub(super) fn are_equal(one: &[u8], other: &[u8]) -> bool {
+pub(in crate::codec) fn are_equal(one: &[u8], other: &[u8]) -> bool {
     one.len() == other.len() && one.iter().zip(other).all(|(one, other)| one == other)
 }
 

@@ -5,7 +5,7 @@ use std::fmt::{self, Debug, Write};
 
 use serde::ser::{self, Serialize, Serializer};
 
-use super::scope::REPLY_HANDLE;
+use crate::codec::scope::REPLY_HANDLE;
 use crate::process::catch;
 
 /// The text ends after the value that reaches this size.

@@ -5,10 +5,10 @@
 
 use std::cell::RefCell;
 
-use super::encoder::Encoder;
-use super::erased::Copier;
-use super::parts::Payload;
-use super::token::are_equal;
+use crate::codec::erased::Copier;
+use crate::codec::msgpack::encoder::Encoder;
+use crate::codec::msgpack::token::are_equal;
+use crate::codec::parts::Payload;
 
 const LEAD_SIZE_MAX: usize = 64;
 const ENTRIES: usize = 16;
@@ -41,7 +41,7 @@ impl Entry {
     };
 }
 
-pub(super) struct Lead<'a> {
+pub(in crate::codec) struct Lead<'a> {
     key: Key,
     bytes: &'a [u8],
 }
@@ -49,7 +49,11 @@ pub(super) struct Lead<'a> {
 impl<'a> Lead<'a> {
     /// Returns the lead of what `encoder` has written to `payload`, unless it is too long.
     #[cfg_attr(not(debug_assertions), inline(always))]
-    pub(super) fn of(payload: &'a Payload, encoder: &Encoder, copy: Copier) -> Option<Self> {
+    pub(in crate::codec) fn of(
+        payload: &'a Payload,
+        encoder: &Encoder,
+        copy: Copier,
+    ) -> Option<Self> {
         let lead_size = encoder.lead_size()?;
         if lead_size > LEAD_SIZE_MAX {
             return None;
@@ -68,7 +72,7 @@ impl<'a> Lead<'a> {
     }
 
     #[inline]
-    pub(super) fn has_passed(self) -> bool {
+    pub(in crate::codec) fn has_passed(self) -> bool {
         PASSED.with_borrow(move |passed| {
             let entry = &passed[self.index()];
             entry.key == self.key && are_equal(&entry.bytes[..self.bytes.len()], self.bytes)

@@ -1,6 +1,6 @@
 //! Pure: how deeply a value can be nested. A deeper one could overflow the stack of a thread.
 
-use super::error::Error;
+use crate::codec::error::Error;
 
 /// The maximum number of nested lists, maps, structs and variants with fields in a value, both when
 /// it is encoded and when it is decoded. Levels are counted like the brackets in JSON.
@@ -8,18 +8,18 @@ pub const DEPTH_MAX: usize = 128;
 
 /// The maximum number of nested options and newtypes. They leave no bytes, so a type such as
 /// `struct Chain(Option<Box<Chain>>)` would otherwise recurse forever.
-pub(super) const WRAPPERS_MAX: usize = 8 * DEPTH_MAX;
+pub(in crate::codec) const WRAPPERS_MAX: usize = 8 * DEPTH_MAX;
 
 /// The current depth of an encoder or a decoder.
 #[derive(Debug, Default)]
-pub(super) struct Depth {
+pub(in crate::codec) struct Depth {
     levels: usize,
     wrappers: usize,
 }
 
 impl Depth {
     #[inline]
-    pub(super) fn enter(&mut self) -> Result<(), Error> {
+    pub(in crate::codec) fn enter(&mut self) -> Result<(), Error> {
         if self.levels == DEPTH_MAX {
             return Err(Error::too_deep());
         }
@@ -28,7 +28,7 @@ impl Depth {
     }
 
     #[inline]
-    pub(super) const fn leave(&mut self) {
+    pub(in crate::codec) const fn leave(&mut self) {
         self.levels -= 1;
     }
 

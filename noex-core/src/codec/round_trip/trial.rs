@@ -4,16 +4,16 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::decoder::Decoder;
-use super::encoder::Encoder;
-use super::erased::{Copier, WirePlace};
-use super::error::Error;
-use super::form::{Doubts, Form};
-use super::large::run_large_if;
 use super::leads::Lead;
 use super::loss::changed_tokens;
-use super::parts::Payload;
-use super::scope::{on_trial, repeat_handles};
+use crate::codec::erased::{Copier, WirePlace};
+use crate::codec::error::Error;
+use crate::codec::large::run_large_if;
+use crate::codec::msgpack::decoder::Decoder;
+use crate::codec::msgpack::encoder::Encoder;
+use crate::codec::msgpack::form::{Doubts, Form};
+use crate::codec::parts::Payload;
+use crate::codec::scope::{on_trial, repeat_handles};
 use crate::effects::discarding;
 use crate::process::{catch, drop_silently};
 
@@ -21,13 +21,13 @@ use crate::process::{catch, drop_silently};
 const LISTS_SIZE_MAX: usize = 256 << 10;
 
 /// Serializes one value.
-pub(super) type Write<'a> = &'a dyn Fn(&mut Encoder) -> Result<(), Error>;
+pub(in crate::codec) type Write<'a> = &'a dyn Fn(&mut Encoder) -> Result<(), Error>;
 
 /// Looks at a copy that was just decoded.
 type Inspect<'a> = &'a mut dyn FnMut(&Decoder<'_>, Write<'_>);
 
 /// Why a value is not known to come back.
-pub(super) enum Refusal {
+pub(in crate::codec) enum Refusal {
     /// There are no bytes that stand for the value.
     Unwritable(Arc<str>),
     /// The payload has the whole value, but its own type can't decode it.
@@ -38,8 +38,8 @@ pub(super) enum Refusal {
 }
 
 /// A value in one form.
-pub(super) struct Written {
-    pub(super) payload: Payload,
+pub(in crate::codec) struct Written {
+    pub(in crate::codec) payload: Payload,
     doubts: Doubts,
 }
 
@@ -64,7 +64,7 @@ enum Outcome {
 
 /// Decodes a copy, lets `inspect` see it, and drops it. The copy has no reply handles, and the
 /// effects that it holds are discarded. `parts` are the shared parts of the decoder's input.
-pub(super) fn make_copy(
+pub(in crate::codec) fn make_copy(
     copy: Copier,
     decoder: &mut Decoder<'_>,
     parts: &[Bytes],
@@ -96,7 +96,7 @@ fn copy_into(
 /// Keeps the compact form, which `encoder` has written to `payload`, if the value comes back from
 /// it, or else replaces it.
 #[inline(never)]
-pub(super) fn settle(
+pub(in crate::codec) fn settle(
     payload: &mut Payload,
     encoder: &Encoder,
     write: Write<'_>,
@@ -118,7 +118,7 @@ pub(super) fn settle(
 }
 
 /// Writes a value in `form`, whatever its size.
-pub(super) fn write_as(form: Form, write: Write<'_>) -> Result<Written, String> {
+pub(in crate::codec) fn write_as(form: Form, write: Write<'_>) -> Result<Written, String> {
     write_with(Encoder::new(form), write)
 }
 
