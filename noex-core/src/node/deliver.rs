@@ -7,8 +7,8 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use super::observe::missing_pid;
-use super::peer_quotas::Admission;
 use super::relate::BrokenLink;
+use super::remote::peer_quotas::Admission;
 use super::{LocalNode, WeakNode};
 use crate::call::{CallError, Inbound};
 use crate::exit::ExitReason;
@@ -515,7 +515,7 @@ mod tests {
     use bytes::Bytes;
     use parking_lot::Mutex;
 
-    use super::super::peer_quotas::PeerQuotas;
+    use super::super::remote::peer_quotas::PeerQuotas;
     use super::*;
     use crate::flow::MessageFlow;
     use crate::mailbox::Incoming;

@@ -15,21 +15,21 @@ use tokio::runtime::Handle;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
-use super::dropped_casts::DroppedCasts;
 use super::exit_hook::{EndCounter, ExitHook};
 use super::handles::{NodeHandle, ThreadHandles};
-use super::hang_watch::HangWatch;
 use super::keyed_table::KeyedTables;
 use super::lease::Lease;
-use super::leftovers::Leftovers;
 use super::observe::Observers;
-use super::peer_quotas::PeerQuotas;
 use super::peers::PeerTable;
 use super::permanent_extensions::PermanentExtensions;
-use super::remote_relations::RemoteRelations;
-use super::routers::Routers;
+use super::remote::dropped_casts::DroppedCasts;
+use super::remote::peer_quotas::PeerQuotas;
+use super::remote::remote_relations::RemoteRelations;
+use super::remote::routers::Routers;
 use super::runtimes;
 use super::serial_hasher::BySerial;
+use super::shutdown::hang_watch::HangWatch;
+use super::shutdown::leftovers::Leftovers;
 use super::skipped_time::ClockWatch;
 use super::vitals::Vitals;
 use crate::call::{

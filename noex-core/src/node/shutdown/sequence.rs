@@ -7,13 +7,16 @@ use std::time::Duration;
 use tokio::time::{Instant, timeout_at};
 
 use super::stop_order::{Root, StopOrder};
-use super::{Ended, LocalNode, runtimes};
 use crate::event::EventKind;
 use crate::exit::ExitReason;
 use crate::id::Pid;
 use crate::mailbox::Info;
+use crate::node::{Ended, LocalNode, runtimes};
 use crate::process::{StopLimit, current_pid};
 use crate::report;
+
+/// The log target that users filter on.
+const LOG: &str = "noex_core::node::shutdown";
 
 impl LocalNode {
     /// How long [`stop_processes`](Self::stop_processes) waits for processes that it has killed. A
@@ -161,6 +164,7 @@ impl LocalNode {
                 if timeout_at(asked.stop_by, &mut asked.ended).await.is_err() {
                     let Root { pid, server } = asked.root;
                     report!(
+                        target: LOG,
                         warn, self, EventKind::UncleanStop, %pid, server?,
                         "process did not stop in time: killing it"
                     );
@@ -184,6 +188,7 @@ impl LocalNode {
         if !left.is_empty() {
             let processes = left.len();
             report!(
+                target: LOG,
                 warn,
                 self,
                 EventKind::UncleanStop,
@@ -205,6 +210,7 @@ impl LocalNode {
         for (pid, ended) in killed {
             if timeout_at(deadline, ended).await.is_err() {
                 report!(
+                    target: LOG,
                     warn, self, EventKind::UncleanStop,
                     %pid, "killed process does not yield: no longer waiting for it"
                 );
@@ -267,6 +273,7 @@ impl LocalNode {
 
     fn ask_together(&self, roots: Vec<Root>, stop_by: Instant) -> Vec<Asked> {
         crate::info!(
+            target: LOG,
             node = %self.id(), server = roots.first().and_then(|root| root.server),
             processes = roots.len(),
             "too little time to stop servers one by one: stopping the rest of this type together"

@@ -7,14 +7,14 @@ use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use super::LocalNode;
 use crate::id::{Creation, Pid};
+use crate::node::LocalNode;
 use crate::process::{AnyProcess, Relations};
 
 /// For each other node, the number of relations that each process has with it. The numbers are
 /// never zero. They only change while the relations of the process are locked.
 #[derive(Debug, Default)]
-pub(super) struct RemoteRelations(BTreeMap<Creation, BTreeMap<u64, usize>>);
+pub(in crate::node) struct RemoteRelations(BTreeMap<Creation, BTreeMap<u64, usize>>);
 
 impl RemoteRelations {
     fn add(&mut self, peer: Creation, process: Pid, count: usize) {
@@ -41,7 +41,7 @@ impl RemoteRelations {
 impl LocalNode {
     /// Runs `change`, which may add or remove relations of `process` with the node `other` only.
     #[inline]
-    pub(super) fn change_relations<T>(
+    pub(in crate::node) fn change_relations<T>(
         &self,
         process: Pid,
         relations: &mut Relations,
@@ -58,7 +58,7 @@ impl LocalNode {
 
     /// Like [`change_relations`](Self::change_relations), but locks the relations itself.
     #[inline]
-    pub(super) fn relate<T>(
+    pub(in crate::node) fn relate<T>(
         &self,
         process: &dyn AnyProcess,
         other: Pid,
@@ -69,7 +69,11 @@ impl LocalNode {
     }
 
     /// Records that `process` has lost one relation with each of the `others`.
-    pub(super) fn forget_relations(&self, process: Pid, others: impl Iterator<Item = Pid>) {
+    pub(in crate::node) fn forget_relations(
+        &self,
+        process: Pid,
+        others: impl Iterator<Item = Pid>,
+    ) {
         for other in others.filter(|other| other.creation() != self.creation()) {
             self.count_remote_relations(process, other.creation(), 1, 0);
         }
@@ -77,7 +81,7 @@ impl LocalNode {
 
     /// Returns the processes that have a relation with `peer`, the oldest first. Skips those that
     /// end meanwhile, and holds no lock.
-    pub(super) fn processes_related_to(
+    pub(in crate::node) fn processes_related_to(
         &self,
         peer: Creation,
     ) -> impl Iterator<Item = Arc<dyn AnyProcess>> {
@@ -90,7 +94,7 @@ impl LocalNode {
     }
 
     /// Returns the nodes with which any process has a relation.
-    pub(super) fn related_peers(&self) -> BTreeSet<Creation> {
+    pub(in crate::node) fn related_peers(&self) -> BTreeSet<Creation> {
         let index = self.inner().remote_relations.lock();
         index.0.keys().copied().collect()
     }

@@ -4,8 +4,8 @@
 //! would even exit with the same reason, and its supervisor might not restart it. Only the
 //! supervisor of a *remote child* knows what `ExitReason::node_stopping` means.
 
-use super::LocalNode;
 use crate::id::Pid;
+use crate::node::LocalNode;
 
 impl LocalNode {
     /// Records that a supervisor has started `pid` with `ChildSpec::remote`.
@@ -29,7 +29,7 @@ impl LocalNode {
     ///
     /// An earlier `NoConnection` would let the parent start its next worker on this node, which
     /// is still up but refuses calls.
-    pub(super) fn hide_exits_from_peers(&self, root: Pid) {
+    pub(in crate::node) fn hide_exits_from_peers(&self, root: Pid) {
         let mut left = vec![root];
         while let Some(pid) = left.pop() {
             let Some(process) = self.process(pid) else {

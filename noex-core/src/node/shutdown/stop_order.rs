@@ -10,18 +10,18 @@ use std::time::Duration;
 use crate::id::Pid;
 
 /// The type of a server. All processes that are not servers count as one type.
-pub(super) type ServerType = Option<&'static str>;
+pub(in crate::node) type ServerType = Option<&'static str>;
 
 /// A process that was started without a link.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Root {
-    pub(super) pid: Pid,
-    pub(super) server: ServerType,
+pub(in crate::node) struct Root {
+    pub(in crate::node) pid: Pid,
+    pub(in crate::node) server: ServerType,
 }
 
 /// The processes that were not yet asked to stop.
 #[derive(Debug)]
-pub(super) struct StopOrder {
+pub(in crate::node) struct StopOrder {
     /// The oldest first.
     left: Vec<Root>,
     /// How many of each type are left.
@@ -36,7 +36,7 @@ pub(super) struct StopOrder {
 
 impl StopOrder {
     /// `roots` has the oldest first.
-    pub(super) fn new(roots: Vec<Root>, total: Duration) -> Self {
+    pub(in crate::node) fn new(roots: Vec<Root>, total: Duration) -> Self {
         let mut counts = BTreeMap::new();
         for root in &roots {
             *counts.entry(root.server).or_default() += 1;

@@ -18,7 +18,7 @@ const REFUSALS: usize = 1_024;
 /// limit, the node gets a new quota of at least 1/16 of the limit, so it can exceed the limit by
 /// that much.
 #[derive(Debug)]
-pub(super) struct PeerQuotas {
+pub(in crate::node) struct PeerQuotas {
     limit: usize,
     nodes: BTreeMap<Creation, PeerQuota>,
 }
@@ -33,7 +33,7 @@ struct PeerQuota {
 
 /// Whether another node may set a monitor or a link.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum Admission {
+pub(in crate::node) enum Admission {
     Admitted,
     /// The limit was reached when the monitors and links were last counted.
     Refused,
@@ -50,7 +50,7 @@ impl Default for PeerQuotas {
 }
 
 impl PeerQuotas {
-    pub(super) const fn new(limit: usize) -> Self {
+    pub(in crate::node) const fn new(limit: usize) -> Self {
         Self {
             limit,
             nodes: BTreeMap::new(),
@@ -59,7 +59,11 @@ impl PeerQuotas {
 
     /// Decides whether the node `from` may set a monitor or a link. `count` returns how many
     /// monitors and links that node has set.
-    pub(super) fn admit(&mut self, from: Creation, count: impl FnOnce() -> usize) -> Admission {
+    pub(in crate::node) fn admit(
+        &mut self,
+        from: Creation,
+        count: impl FnOnce() -> usize,
+    ) -> Admission {
         let limit = self.limit;
         let quota = self.nodes.entry(from).or_insert(PeerQuota {
             room: limit,
@@ -82,7 +86,7 @@ impl PeerQuotas {
     }
 
     /// Removes the quota of a node, because all its monitors and links are gone.
-    pub(super) fn forget(&mut self, node: Creation) {
+    pub(in crate::node) fn forget(&mut self, node: Creation) {
         self.nodes.remove(&node);
     }
 }

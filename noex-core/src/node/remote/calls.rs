@@ -4,15 +4,18 @@ use std::time::Duration;
 
 use tokio::time::sleep;
 
-use super::{LocalNode, WeakNode};
 use crate::TraceContext;
 use crate::call::{
     Answer, CallError, LocalReplier, ReplyAddress, ReplyHandleOwner, Step, StepOutcome,
 };
 use crate::flow::Waiting;
 use crate::id::{CallRef, Creation, Pid};
+use crate::node::{LocalNode, WeakNode};
 use crate::router::RouteError;
 use crate::signal::{Calls, Encoded, Signal, Target};
+
+/// The log target that users filter on.
+const LOG: &str = "noex_core::node::calls";
 
 /// How often the receiver of a forwarded reply handle is probed after the forwarding node has left.
 /// If the receiver has not confirmed the handle by then, the call fails. The pauses add up to more
@@ -215,7 +218,7 @@ impl LocalNode {
 
     /// Fails the calls whose reply handle is on the node `lost`, or in transit to or from that
     /// node.
-    pub(super) fn fail_calls_via(&self, lost: Creation) {
+    pub(in crate::node) fn fail_calls_via(&self, lost: Creation) {
         let calls = self.inner().forwarded.lock().disconnect(lost);
         let own = self.inner().pending.depending_on(lost).into_iter();
         for call in own
@@ -228,7 +231,12 @@ impl LocalNode {
 
     /// Fails these calls of this node unless their reply handles arrive at `holder`. The node
     /// `sender` has forwarded the handles and is gone, so it can't report their loss.
-    pub(super) fn await_arrival(&self, calls: Vec<CallRef>, sender: Creation, holder: Creation) {
+    pub(in crate::node) fn await_arrival(
+        &self,
+        calls: Vec<CallRef>,
+        sender: Creation,
+        holder: Creation,
+    ) {
         let check = fail_unless_arrived(self.downgrade(), calls, sender, holder);
         // The task ends with the last of its calls, or after its probes. After a panic, the calls
         // wait for their timeouts.
@@ -244,6 +252,7 @@ impl LocalNode {
         };
         if let Err(error) = self.send(&Target::Node(address.node), failed) {
             crate::debug!(
+                target: LOG,
                 node = %address.node, %error,
                 "call error not sent: the caller's node fails the call when it notices that the \
                  connection is lost"
@@ -251,7 +260,7 @@ impl LocalNode {
         }
     }
 
-    pub(super) fn deliver_answer(&self, from: Creation, answer: Signal) {
+    pub(in crate::node) fn deliver_answer(&self, from: Creation, answer: Signal) {
         match answer {
             Signal::Reply { call, body } => {
                 if !self.handle_step(from, call, Step::Answered(Answer::Reply(body))) {
@@ -274,7 +283,9 @@ impl LocalNode {
                 self.inbound_calls().cancel(call);
                 self.inner().forwarded.lock().remove(call);
             }
-            other => crate::debug!(node = %from, ?other, "unexpected signal: ignoring it"),
+            other => {
+                crate::debug!(target: LOG, node = %from, ?other, "unexpected signal: ignoring it");
+            }
         }
     }
 
@@ -330,6 +341,7 @@ impl LocalNode {
         let to = Target::Node(holder);
         if let Err(error) = self.send(&to, Signal::CallCancelled { call }) {
             crate::debug!(
+                target: LOG,
                 node = %holder, %error,
                 "cancellation of a call not sent: the server may still handle the call"
             );
@@ -366,6 +378,7 @@ async fn fail_unless_arrived(
     }
     if !calls.is_empty() {
         crate::info!(
+            target: LOG,
             node = %sender, to = %holder, calls = calls.len(),
             "calls that a stopping node has forwarded did not arrive: failing them"
         );

@@ -7,12 +7,15 @@ use std::time::Duration;
 
 use tokio::time::{Instant, timeout_at};
 
-use super::LocalNode;
 use crate::call::deadline_after;
 use crate::event::EventKind;
 use crate::id::Pid;
+use crate::node::LocalNode;
 use crate::process::{AnyProcess, current_pid};
 use crate::report;
+
+/// The log target that users filter on.
+const LOG: &str = "noex_core::node::orphans";
 
 impl LocalNode {
     /// Waits for the servers that stop because their parent has exited, and then for their children.
@@ -142,6 +145,7 @@ impl LocalNode {
         let server = process.origin().process_type().server_type();
         let unhandled = process.mailbox().info().len;
         report!(
+            target: LOG,
             warn, self, EventKind::UncleanStop, %pid, server?, unhandled,
             "server did not stop in time after its parent: killing it"
         );

@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use super::LocalNode;
 use super::hang_watch::{Activity, LOOK_INTERVAL, Reading};
 use super::orphans::is_server;
 use crate::id::Pid;
+use crate::node::LocalNode;
 use crate::process::AnyProcess;
 
 /// The crates whose servers wait for their children in `terminate`, each with its own limit.

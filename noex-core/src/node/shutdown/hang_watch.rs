@@ -17,15 +17,15 @@ const ORPHAN_TIME_MIN: Duration = Duration::from_secs(1);
 
 /// What a linked server is doing at one moment.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Reading {
-    pub(super) pid: Pid,
-    pub(super) activity: Activity,
+pub(in crate::node) struct Reading {
+    pub(in crate::node) pid: Pid,
+    pub(in crate::node) activity: Activity,
     /// Whether it has to stop, because its parent has exited.
-    pub(super) is_orphan: bool,
+    pub(in crate::node) is_orphan: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Activity {
+pub(in crate::node) enum Activity {
     /// It waits for a message, or for children that have their own limits.
     Waiting,
     /// It is busy with the last of the messages that it has `taken`, or with `terminate` after it.
@@ -34,7 +34,7 @@ pub(super) enum Activity {
 
 /// The linked servers, as of the last look.
 #[derive(Debug, Default)]
-pub(super) struct HangWatch {
+pub(in crate::node) struct HangWatch {
     servers: BTreeMap<Pid, Watched>,
     last_look: Option<Instant>,
     /// Whether an orphan has spent all of its time in one handler.

@@ -1,7 +1,7 @@
 //! `FloodHandler`: a function that receives the floods to a name, instead of a process.
 
-use super::LocalNode;
 use crate::id::Creation;
+use crate::node::LocalNode;
 use crate::signal::Target;
 
 /// An [extension](LocalNode::extend) that handles floods in the task that reads their session. So
@@ -22,7 +22,12 @@ impl FloodHandler {
 
 impl LocalNode {
     /// Returns `false` if the target has no handler.
-    pub(super) fn handle_flood(&self, from: Creation, to: &Target, payload: &[u8]) -> bool {
+    pub(in crate::node) fn handle_flood(
+        &self,
+        from: Creation,
+        to: &Target,
+        payload: &[u8],
+    ) -> bool {
         if let Target::Named { name, .. } = to
             && let Some(handler) = self.extension::<FloodHandler>()
             && **name == *handler.name

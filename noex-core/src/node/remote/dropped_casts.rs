@@ -12,7 +12,7 @@ const COUNTERS_MAX: usize = 1_024;
 /// Counts the casts from other nodes that were dropped because the mailbox of their target was
 /// full. The counts are reported from time to time, until no more casts are dropped.
 #[derive(Debug, Default)]
-pub(super) struct DroppedCasts {
+pub(in crate::node) struct DroppedCasts {
     /// The casts since the last report, by their target and the node of their sender.
     counters: BTreeMap<(Target, Creation), u64>,
     is_reporting: bool,
@@ -21,7 +21,7 @@ pub(super) struct DroppedCasts {
 impl DroppedCasts {
     /// Counts a cast from the node `from`. Returns `true` if the caller must start the task that
     /// reports the counts.
-    pub(super) fn count(&mut self, to: &Target, from: Creation) -> bool {
+    pub(in crate::node) fn count(&mut self, to: &Target, from: Creation) -> bool {
         let key = (to.clone(), from);
         if self.counters.len() < COUNTERS_MAX || self.counters.contains_key(&key) {
             *self.counters.entry(key).or_default() += 1;
@@ -31,7 +31,7 @@ impl DroppedCasts {
 
     /// Returns the counts since the last report. Returns `None` if no cast was dropped since then,
     /// which ends the reports.
-    pub(super) fn report(&mut self) -> Option<BTreeMap<(Target, Creation), u64>> {
+    pub(in crate::node) fn report(&mut self) -> Option<BTreeMap<(Target, Creation), u64>> {
         self.is_reporting = !self.counters.is_empty();
         if self.is_reporting {
             Some(std::mem::take(&mut self.counters))

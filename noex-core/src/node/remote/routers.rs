@@ -6,22 +6,22 @@ use crate::router::{NoRouter, Router};
 
 /// All routers that a node has had, as a linked list. The last one is in use. Earlier ones are
 /// kept, so that a thread that sends a signal needs neither a lock nor a reference count.
-pub(super) struct Routers {
+pub(in crate::node) struct Routers {
     router: Arc<dyn Router>,
     next: OnceLock<Box<Self>>,
 }
 
 impl Routers {
-    pub(super) fn new() -> Self {
+    pub(in crate::node) fn new() -> Self {
         Self::of(Arc::new(NoRouter))
     }
 
     #[inline]
-    pub(super) fn current(&self) -> &Arc<dyn Router> {
+    pub(in crate::node) fn current(&self) -> &Arc<dyn Router> {
         &self.last().router
     }
 
-    pub(super) fn replace(&self, router: Arc<dyn Router>) {
+    pub(in crate::node) fn replace(&self, router: Arc<dyn Router>) {
         let mut new = Box::new(Self::of(router));
         while let Err(refused) = self.last().next.set(new) {
             new = refused;

@@ -13,11 +13,14 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tokio::time::timeout;
 
-use super::LocalNode;
 use crate::exit::ExitReason;
 use crate::id::{EncodedKey, Pid};
+use crate::node::LocalNode;
 use crate::process::{AnyProcess, DroppedReplies};
 use crate::{EventKind, report};
+
+/// The log target that users filter on.
+const LOG: &str = "noex_core::node::leftovers";
 
 /// How long the end of a process waits for its tasks. They end as soon as they are polled, so only
 /// code that blocks its thread takes this long.
@@ -31,7 +34,7 @@ type Entity = (&'static str, EncodedKey);
 
 /// The leftovers of all processes of a node that are ending.
 #[derive(Default)]
-pub(super) struct Leftovers {
+pub(in crate::node) struct Leftovers {
     /// The length of `Table::by_owner`. It is usually zero, and then no lock is needed.
     count: AtomicUsize,
     table: Mutex<Table>,
@@ -147,6 +150,7 @@ impl LocalNode {
         if let Some(task) = self.first_overdue(tasks).await {
             let server = owner.origin().process_type().server_type();
             report!(
+                target: LOG,
                 warn, self, EventKind::SlowEnd, %pid, server?, %task,
                 "a task of an ended server blocks its thread, for example in `Drop`: no longer \
                  waiting for it, so its ports and files may still be in use"
