@@ -35,17 +35,14 @@
 //! To read the code, start with [`id`], [`exit`] and [`signal`], then go on to [`mailbox`],
 //! [`process`], [`call`] and [`node`].
 
-mod blocking_pool;
+mod hooks;
+mod os;
 pub mod call;
 pub mod codec;
 #[doc(hidden)]
 pub mod cores;
-#[doc(hidden)]
-pub mod effects;
 pub mod event;
 pub mod exit;
-#[doc(hidden)]
-pub mod explorer;
 pub mod flow;
 pub mod id;
 pub mod inspect;
@@ -54,8 +51,6 @@ pub mod key;
 #[doc(hidden)]
 pub mod log;
 pub mod mailbox;
-#[doc(hidden)]
-pub mod memory;
 pub mod node;
 mod old_names;
 pub mod process;
@@ -63,12 +58,8 @@ pub mod router;
 #[doc(hidden)]
 pub mod runtime;
 mod server_name;
-#[doc(hidden)]
-pub mod setting;
 mod share;
 pub mod signal;
-#[doc(hidden)]
-pub mod stop_budget;
 mod sync;
 pub mod task;
 #[doc(hidden)]
@@ -81,18 +72,18 @@ mod testing;
 mod timer;
 #[doc(hidden)]
 pub mod trace;
-#[doc(hidden)]
-pub mod undecodable;
-#[doc(hidden)]
-pub mod units;
 
 pub use call::ReplyTo;
 pub use call::{CallError, ReplyAddress, Retry};
 pub use codec::{NodeLocal, Wire};
 pub use event::{Event, EventKind};
 pub use exit::{ExitReason, Panic, text_with_causes};
+#[doc(hidden)]
+pub use hooks::{effects, explorer, stop_budget, undecodable};
 pub use id::{CallRef, Creation, MonitorRef, NodeId, NodeIdError, Pid, TimerRef};
 pub use node::{LocalNode, NameError, NodeDownReason, Peer, PeerEvent, WeakNode};
+#[doc(hidden)]
+pub use os::{memory, setting, units};
 pub use process::current_pid;
 pub use router::{NoRouter, RouteError, Router};
 pub use server_name::{is_internal, server_name};

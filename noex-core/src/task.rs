@@ -8,12 +8,12 @@ use pin_project_lite::pin_project;
 use tokio::runtime::Handle;
 use tokio::task::JoinHandle;
 
-#[doc(hidden)]
-pub use crate::blocking_pool::{lookup_host, unblock};
 use crate::event::EventKind;
 use crate::exit::ExitReason;
 use crate::id::Pid;
 use crate::node::LocalNode;
+#[doc(hidden)]
+pub use crate::os::blocking_pool::{lookup_host, unblock};
 use crate::process::{Scope, catch_future};
 use crate::report;
 use crate::testing::TestControl;

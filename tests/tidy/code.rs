@@ -117,6 +117,8 @@ fn each_log_line_of_code_that_has_moved_has_a_released_target() {
         "noex-placement/",
         "noex-durable/",
         "noex-observe/src/dashboard/",
+        "noex-core/src/hooks/",
+        "noex-core/src/os/",
         "noex-core/src/node/remote/",
         "noex-core/src/node/shutdown/",
         "noex-core/src/codec/display/",

@@ -37,7 +37,7 @@ fn is_checked(path: &str) -> bool {
         "/testing/",
         "/paused_clock.rs",
         "noex-core/src/task.rs",
-        "noex-core/src/blocking_pool.rs",
+        "noex-core/src/os/blocking_pool.rs",
         "noex-core/src/node/local_node.rs",
         "noex-core/src/process/spawn.rs",
     ];
