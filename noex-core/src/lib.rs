@@ -33,45 +33,50 @@
 //! # Reading order
 //!
 //! To read the code, start with [`id`], [`exit`] and [`signal`], then go on to [`mailbox`],
-//! [`process`], [`call`] and [`node`].
+//! [`process`], [`call`] and [`node`]. The modules after these cover encodings, reports for
+//! operators, tasks and the operating system, and what the upper crates need.
 
-mod hooks;
-mod os;
+pub mod id;
+pub mod exit;
+pub mod signal;
+pub mod mailbox;
+pub mod process;
 pub mod call;
+mod timer;
+pub mod node;
+pub mod router;
+pub mod flow;
+
 pub mod codec;
 #[doc(hidden)]
-pub mod cores;
-pub mod event;
-pub mod exit;
-pub mod flow;
-pub mod id;
-pub mod inspect;
-#[doc(hidden)]
 pub mod key;
+
+pub mod event;
 #[doc(hidden)]
 pub mod log;
-pub mod mailbox;
-pub mod node;
-mod old_names;
-pub mod process;
-pub mod router;
 #[doc(hidden)]
-pub mod runtime;
+pub mod trace;
+pub mod inspect;
 mod server_name;
-mod share;
-pub mod signal;
-mod sync;
+
 pub mod task;
 #[doc(hidden)]
+pub mod runtime;
+#[doc(hidden)]
 pub mod yielding;
+#[doc(hidden)]
+pub mod cores;
+mod sync;
+mod os;
+
+mod hooks;
+mod share;
 #[cfg(feature = "testing")]
 pub mod testing;
 #[cfg(not(feature = "testing"))]
 #[path = "no_testing.rs"]
 mod testing;
-mod timer;
-#[doc(hidden)]
-pub mod trace;
+mod old_names;
 
 pub use call::ReplyTo;
 pub use call::{CallError, ReplyAddress, Retry};
