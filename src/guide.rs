@@ -121,6 +121,9 @@ mod views {}
 #[doc = include_str!("../docs/guide/migrations.md")]
 mod migrations {}
 
+#[doc = include_str!("../docs/guide/new-version.md")]
+mod new_version {}
+
 #[doc = include_str!("../docs/guide/changing-messages.md")]
 mod changing_messages {}
 

@@ -464,9 +464,9 @@ pub use noex_macros::main;
 /// defines the trait.
 ///
 /// The trait can be generic, in which case a server declares, for example, `implements(Sink<u64>)`.
-/// Type parameters get the bound [`Wire`], or `Send + 'static` if the protocol is `local`. A
-/// generic protocol can't have a `name` argument: other nodes identify it by the paths of the trait
-/// and its type arguments.
+/// Type parameters get the bound [`Wire`], or `Send + 'static` if the protocol is `local`. Other
+/// nodes identify a generic protocol by the paths of the trait and its type arguments, unless
+/// `name` is an associated constant that depends on all parameters, as in `name = T::NAME`.
 ///
 /// # Calls through a reference
 ///
@@ -651,7 +651,9 @@ pub use noex_macros::protocol;
 /// # Generics
 ///
 /// A server can be generic. The generated message types have the same generic parameters and bounds
-/// as the impl block.
+/// as the impl block. Each concrete type needs its own name on the wire, so the `protocol` of a
+/// generic server is an associated constant that depends on all parameters, as in
+/// `protocol = T::NAME`. Without `protocol`, the name is the type's path with its type arguments.
 ///
 /// ```
 /// use noex::Wire;

@@ -13,6 +13,7 @@ mod local_message;
 mod main_fn;
 mod protocol;
 mod server;
+mod wire_name;
 
 use proc_macro::TokenStream;
 use proc_macro2::TokenStream as Tokens;

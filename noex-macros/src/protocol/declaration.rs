@@ -4,8 +4,8 @@ use proc_macro2::{Ident, TokenStream, TokenTree};
 use quote::{ToTokens, format_ident, quote};
 use syn::parse::{Parse, ParseStream};
 use syn::{
-    Attribute, Error, FnArg, GenericParam, Generics, ItemTrait, LitStr, Signature, Token,
-    TraitItem, TraitItemFn, Visibility, parse_quote,
+    Attribute, Error, FnArg, GenericParam, Generics, ItemTrait, Signature, Token, TraitItem,
+    TraitItemFn, Visibility, parse_quote,
 };
 
 use crate::conditions::is_removed;
@@ -15,6 +15,7 @@ use crate::server::handler::{Handler, Kind};
 use crate::server::outcome::Outcome;
 use crate::server::owned_type::is_context;
 use crate::server::serde_attributes;
+use crate::wire_name::WireName;
 
 /// The hint for a method that returns `noex::Flow`.
 pub(super) const NO_FLOW: &str = "a protocol can't decide whether a server stops: remove `Flow`; \
@@ -24,7 +25,7 @@ pub(super) const NO_FLOW: &str = "a protocol can't decide whether a server stops
 #[derive(Default)]
 pub(super) struct Arguments {
     /// The name of the protocol on the wire.
-    pub(super) name: Option<LitStr>,
+    pub(super) name: Option<WireName>,
     /// The keyword `local`: messages stay on their node.
     pub(super) local: bool,
 }
@@ -42,11 +43,7 @@ impl Parse for Arguments {
                 arguments.local = true;
             } else if key == "name" {
                 input.parse::<Token![=]>()?;
-                let name: LitStr = input.parse().map_err(with_hint)?;
-                if name.value().is_empty() {
-                    return Err(Error::new(name.span(), hint));
-                }
-                arguments.name = Some(name);
+                arguments.name = Some(WireName::read(input, hint)?);
             } else {
                 return Err(Error::new(key.span(), hint));
             }
@@ -62,7 +59,7 @@ impl Parse for Arguments {
 pub(super) struct Declaration {
     pub(super) name: Ident,
     pub(super) vis: Visibility,
-    pub(super) wire_name: Option<LitStr>,
+    pub(super) wire_name: Option<WireName>,
     pub(super) local: bool,
     pub(super) generics: Generics,
     pub(super) handlers: Vec<Handler>,
@@ -93,10 +90,12 @@ impl Declaration {
         } else {
             Generics::default()
         };
+        // A constant refers to the parameters, which a trait with errors doesn't keep.
+        let wire_name = if is_protocol { arguments.name } else { None };
         let declaration = Self {
             name: item.ident.clone(),
             vis: item.vis.clone(),
-            wire_name: arguments.name,
+            wire_name,
             local: arguments.local,
             generics,
             handlers,
@@ -165,11 +164,17 @@ fn check_trait(item: &ItemTrait, arguments: &Arguments) -> syn::Result<()> {
                         `trait Sink<T>`";
             return Err(Error::new_spanned(parameter, hint));
         }
-        if let Some(name) = &arguments.name {
-            let hint = "a generic protocol can't set `name`, because each of its concrete types \
-                        needs a different one: remove `name`";
-            return Err(Error::new(name.span(), hint));
-        }
+    }
+    if let Some(name) = &arguments.name
+        && !name.fits(&item.generics)
+    {
+        let hint = if item.generics.params.is_empty() {
+            "the name of a protocol must be a non-empty string: write `name = \"store\"`"
+        } else {
+            "each concrete type of a generic protocol needs a different name: remove `name`, or \
+             use a constant that depends on all parameters, as in `name = T::NAME`"
+        };
+        return Err(Error::new_spanned(name, hint));
     }
     if !item.supertraits.is_empty() {
         let hint = "a protocol can't have supertraits: remove them; a server can accept several \

@@ -52,7 +52,7 @@ pub(super) fn expand(declaration: &Declaration) -> TokenStream {
 
     let protocol = declaration.ty();
     let (parameters, types, clause) = generics.split_for_impl();
-    let is_generic = !generics.params.is_empty();
+    let is_named_by_type = !generics.params.is_empty() && declaration.wire_name.is_none();
     let allow_attribute = Server::allow_attribute();
     quote! {
         #(#flows)*
@@ -65,7 +65,7 @@ pub(super) fn expand(declaration: &Declaration) -> TokenStream {
             type Call = #calls #types;
             type Cast = #casts #types;
             const NAME: &'static str = #wire_name;
-            const IS_GENERIC: ::core::primitive::bool = #is_generic;
+            const IS_GENERIC: ::core::primitive::bool = #is_named_by_type;
             const IS_LOCAL_PROTOCOL: ::core::primitive::bool = #is_local;
         }
     }

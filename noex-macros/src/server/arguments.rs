@@ -3,7 +3,13 @@
 use syn::parse::{Parse, ParseStream};
 use syn::punctuated::Punctuated;
 use syn::token::Paren;
-use syn::{Error, Expr, Ident, LitStr, Path, Token, Type, Visibility, parenthesized};
+use syn::{Error, Expr, Ident, Path, Token, Type, Visibility, parenthesized};
+
+use crate::wire_name::WireName;
+
+/// The hint for a value of `protocol` that is no name.
+pub(super) const NO_NAME: &str =
+    "the name of a protocol must be a non-empty string: write `protocol = \"counter\"`";
 
 /// The arguments of the attribute.
 #[derive(Default)]
@@ -29,7 +35,7 @@ pub(crate) struct Arguments {
     /// The type of the entries of the log.
     pub(crate) log: Option<Type>,
     /// The name that identifies the messages of this server on the wire.
-    pub(crate) protocol: Option<LitStr>,
+    pub(crate) protocol: Option<WireName>,
     /// The protocols that the server accepts.
     pub(crate) implements: Vec<Path>,
     /// The visibility of the generated items, instead of `pub`.
@@ -52,7 +58,7 @@ impl Parse for Arguments {
                 "log" => arguments.log = Some(value(input)?.parse()?),
                 "idle_timeout" => arguments.idle_timeout = Some(value(input)?.parse()?),
                 "message_timeout" => arguments.message_timeout = Some(value(input)?.parse()?),
-                "protocol" => arguments.protocol = Some(protocol(value(input)?)?),
+                "protocol" => arguments.protocol = Some(WireName::read(value(input)?, NO_NAME)?),
                 "implements" => arguments.implements.extend(protocols(&key, input)?),
                 "vis" => arguments.vis = Some(value(input)?.parse()?),
                 _ => {
@@ -114,15 +120,4 @@ fn protocols(key: &Ident, input: ParseStream<'_>) -> syn::Result<Punctuated<Path
         return Err(Error::new(key.span(), hint));
     }
     content.parse_terminated(Path::parse, Token![,])
-}
-
-fn protocol(input: ParseStream<'_>) -> syn::Result<LitStr> {
-    let hint = "the name of a protocol must be a non-empty string: write `protocol = \"counter\"`";
-    let name: LitStr = input
-        .parse()
-        .map_err(|other| Error::new(other.span(), hint))?;
-    if name.value().is_empty() {
-        return Err(Error::new(name.span(), hint));
-    }
-    Ok(name)
 }

@@ -7,7 +7,7 @@ use syn::{
     parse2,
 };
 
-use super::arguments::Arguments;
+use super::arguments::{Arguments, NO_NAME};
 use super::events::Events;
 use super::handler::{Handler, Kind};
 use super::history::History;
@@ -56,12 +56,8 @@ impl Server {
 
         let ty = (*block.self_ty).clone();
 
-        if let Some(protocol) = &arguments.protocol
-            && !block.generics.params.is_empty()
-        {
-            let hint = "a generic server can't set `protocol`, because each of its concrete types \
-                        needs a different name: remove `protocol`";
-            errors.push(Error::new(protocol.span(), hint));
+        if let Err(error) = check_protocol(&arguments, &block.generics) {
+            errors.push(error);
         }
 
         let init = match functions(block).find(|function| function.sig.ident == "init") {
@@ -275,4 +271,26 @@ fn own_generics(block: &ItemImpl, ty: &Type) -> syn::Result<Generics> {
         generics.where_clause = Some(clause);
     }
     Ok(generics)
+}
+
+fn check_protocol(arguments: &Arguments, generics: &Generics) -> syn::Result<()> {
+    let Some(name) = &arguments.protocol else {
+        return Ok(());
+    };
+    let is_generic = !generics.params.is_empty();
+    if is_generic && arguments.durable.is_some() {
+        let hint = "a durable server can't be generic: use concrete types";
+        return Err(Error::new_spanned(name, hint));
+    }
+    if name.fits(generics) {
+        return Ok(());
+    }
+
+    let hint = if is_generic {
+        "each concrete type of a generic server needs a different name: remove `protocol`, or use \
+         a constant that depends on all parameters, as in `protocol = T::NAME`"
+    } else {
+        NO_NAME
+    };
+    Err(Error::new_spanned(name, hint))
 }

@@ -30,4 +30,5 @@ mod recipes;
 mod stopping;
 mod family;
 mod type_names;
+mod generic_names;
 mod large;
