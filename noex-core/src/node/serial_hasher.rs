@@ -7,6 +7,9 @@ pub(super) type BySerial = BuildHasherDefault<SerialHasher>;
 /// The number of low bits of a serial number that only choose the place within a run.
 const RUN_BITS: u32 = 2;
 
+/// Where the 16 bits begin that precede the highest 7. `DashMap` takes the shard from their top.
+const SHARD_SHIFT: u32 = 64 - 7 - 16;
+
 /// Puts each run of four serial numbers into adjacent buckets. Processes that start together often
 /// end together, and in a large table each other bucket is a cache miss. Longer runs would make the
 /// probes longer. Only this node chooses the numbers that are inserted, so there is no random seed.
@@ -30,8 +33,18 @@ impl Hasher for SerialHasher {
         let mixed = (product as u64) ^ (product >> 64) as u64;
         let run = mixed ^ (mixed >> 32);
         // The table takes the bucket from the lowest bits, and compares the highest ones first.
-        (run << RUN_BITS | place) ^ (place << (64 - RUN_BITS))
+        skew_shards(run << RUN_BITS | place) ^ (place << (64 - RUN_BITS))
     }
+}
+
+/// Makes the last shard twice as likely as the first. Shards that fill evenly would all double
+/// within a few milliseconds.
+#[inline]
+const fn skew_shards(hash: u64) -> u64 {
+    const MAX: u64 = u16::MAX as u64;
+    let bits = hash >> SHARD_SHIFT & MAX;
+    let increase = bits * (MAX - bits) / (3 * MAX);
+    hash + (increase << SHARD_SHIFT)
 }
 
 #[cfg(test)]
@@ -50,5 +63,15 @@ mod tests {
             assert!(groups.len() > 240, "{step}: {}", groups.len());
             assert_eq!(shards.len(), 16, "{step}");
         }
+    }
+
+    #[test]
+    fn the_shards_fill_at_different_rates() {
+        let mut sizes = [0_u32; 8];
+        for serial in 0..100_000_u64 {
+            sizes[(BySerial::default().hash_one(serial) << 7 >> 61) as usize] += 1;
+        }
+        assert!(sizes.is_sorted(), "{sizes:?}");
+        assert_eq!(2 * sizes[7] / sizes[0], 3, "{sizes:?}");
     }
 }
