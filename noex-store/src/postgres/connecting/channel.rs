@@ -22,6 +22,13 @@ use crate::postgres::statements::session::{Parameters, Session};
 use crate::postgres::statements::sql::{self, Statement};
 use crate::postgres::statements::{prefetch_sql, settings};
 
+/// The last prefetch during which the connection has failed.
+#[derive(Debug)]
+pub(crate) struct LostPrefetch {
+    pub(crate) at: Instant,
+    pub(crate) error: BackendError,
+}
+
 #[derive(Debug)]
 pub(crate) struct Channel {
     database: Arc<Database>,
@@ -39,7 +46,7 @@ pub(crate) struct Channel {
     lock_queues: LockQueues,
     lock_timeouts: AtomicU64,
     reconnects: AtomicU64,
-    batch_turn: Semaphore,
+    batch_turn: tokio::sync::Mutex<Option<LostPrefetch>>,
     last_batch_end: Mutex<Instant>,
     /// Whether the last large commit has timed out. Extra channels share this with the main one.
     needs_more_time: Arc<AtomicBool>,
@@ -71,7 +78,7 @@ impl Channel {
             lock_queues: LockQueues::default(),
             lock_timeouts: AtomicU64::new(0),
             reconnects: AtomicU64::new(0),
-            batch_turn: Semaphore::new(1),
+            batch_turn: tokio::sync::Mutex::default(),
             last_batch_end: Mutex::new(Instant::now()),
             needs_more_time: Arc::default(),
             is_extra: false,
@@ -207,10 +214,9 @@ impl Channel {
         self.needs_more_time.store(true, Ordering::Relaxed);
     }
 
-    /// A batch holds this permit during its prefetch, so that no later batch overtakes it.
-    pub(crate) async fn batch_turn(&self) -> SemaphorePermit<'_> {
-        let permit = self.batch_turn.acquire().await;
-        permit.expect("this semaphore is never closed")
+    /// A batch holds this lock during its prefetch, so that no later batch overtakes it.
+    pub(crate) async fn batch_turn(&self) -> tokio::sync::MutexGuard<'_, Option<LostPrefetch>> {
+        self.batch_turn.lock().await
     }
 
     /// Records the end of a batch that was `sent` at this time. Returns how long it took, without its

@@ -5,7 +5,7 @@ use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use super::policy::{Batch, KEYS_MIN, PrefetchPolicy};
-use crate::postgres::connecting::channel::Channel;
+use crate::postgres::connecting::channel::{Channel, LostPrefetch};
 use crate::postgres::statements::columns::column;
 
 const LOG_TARGET: &str = "noex_store::postgres::prefetcher";
@@ -25,10 +25,23 @@ impl Prefetcher {
         send: impl FnOnce() -> F,
     ) -> Result<T, BackendError> {
         let sent = Instant::now();
-        let turn = channel.batch_turn().await;
+        let mut turn = channel.batch_turn().await;
+        // Batches on one connection fail together. This one must not pass the one it has waited for.
+        if let Some(lost) = &*turn
+            && lost.at > sent
+        {
+            return Err(lost.error.clone());
+        }
+
         let is_prefetched = items.len() >= KEYS_MIN && self.policy.lock().is_on();
-        if is_prefetched {
-            Box::pin(self.prefetch(channel, &column(items, key_of))).await?;
+        if is_prefetched
+            && let Err(error) = Box::pin(self.prefetch(channel, &column(items, key_of))).await
+        {
+            *turn = Some(LostPrefetch {
+                at: Instant::now(),
+                error: error.clone(),
+            });
+            return Err(error);
         }
         drop(turn);
 
