@@ -33,6 +33,12 @@ impl Sharding {
         DashMap::with_hasher_and_shard_amount(S::default(), self.shards(256, 1_024).max(2))
     }
 
+    /// A shard grows in one step. With at least 64 of them, that takes about a millisecond at a
+    /// million processes.
+    pub(crate) fn process_table<V, S: BuildHasher + Clone + Default>(self) -> DashMap<u64, V, S> {
+        DashMap::with_hasher_and_shard_amount(S::default(), self.shards(4, 1_024).max(64))
+    }
+
     pub(crate) fn timer_shards(self) -> usize {
         self.shards(64, 1_024)
     }

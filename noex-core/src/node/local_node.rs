@@ -52,10 +52,6 @@ use crate::testing::TestControl;
 use crate::timer::Timers;
 use crate::{report, task};
 
-/// A shard of the process table grows in one step. With this many, that takes about a millisecond at a
-/// million processes.
-const PROCESS_SHARDS: usize = 64;
-
 /// The serial number in the pid of the node itself. This pid stands for code outside of processes.
 pub(super) const NODE_SERIAL: u64 = 0;
 
@@ -194,7 +190,7 @@ impl LocalNode {
             sharding,
             thread_handles: ThreadHandles::new(sharding, OnceLock::new),
             serial: Padded::new(AtomicU64::new(NODE_SERIAL)),
-            processes: DashMap::with_hasher_and_shard_amount(BySerial::default(), PROCESS_SHARDS),
+            processes: sharding.process_table(),
             names: sharding.map(),
             keyed_tables: KeyedTables::default(),
             leftovers: Leftovers::default(),
