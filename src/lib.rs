@@ -466,7 +466,8 @@ pub use noex_macros::main;
 /// The trait can be generic, in which case a server declares, for example, `implements(Sink<u64>)`.
 /// Type parameters get the bound [`Wire`], or `Send + 'static` if the protocol is `local`. Other
 /// nodes identify a generic protocol by the paths of the trait and its type arguments, unless
-/// `name` is an associated constant that depends on all parameters, as in `name = T::NAME`.
+/// `name` is an associated constant that depends on all parameters, as in
+/// `name = T::PROTOCOL_NAME`. It is the whole name, so each protocol needs its own constant.
 ///
 /// # Calls through a reference
 ///
@@ -653,7 +654,8 @@ pub use noex_macros::protocol;
 /// A server can be generic. The generated message types have the same generic parameters and bounds
 /// as the impl block. Each concrete type needs its own name on the wire, so the `protocol` of a
 /// generic server is an associated constant that depends on all parameters, as in
-/// `protocol = T::NAME`. Without `protocol`, the name is the type's path with its type arguments.
+/// `protocol = T::SERVER_NAME`. It is the whole name, so each server needs its own constant. Without
+/// `protocol`, the name is the type's path with its type arguments.
 ///
 /// ```
 /// use noex::Wire;

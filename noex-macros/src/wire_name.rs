@@ -1,7 +1,7 @@
 //! `WireName`: the name that identifies a server or a protocol on the wire.
 
 use proc_macro2::TokenStream;
-use quote::ToTokens;
+use quote::{ToTokens, quote};
 use syn::parse::ParseStream;
 use syn::{Error, ExprPath, Generics, LitStr};
 
@@ -27,6 +27,19 @@ impl WireName {
             return Err(Error::new(literal.span(), hint));
         }
         Ok(Self::Literal(literal))
+    }
+
+    /// Returns the name as an expression. An empty constant fails to compile where it is used.
+    pub(crate) fn expression(&self) -> TokenStream {
+        match self {
+            Self::Literal(literal) => quote! { #literal },
+            Self::Constant(constant) => quote! {
+                const {
+                    ::core::assert!(!#constant.is_empty(), "the name of a protocol is empty");
+                    #constant
+                }
+            },
+        }
     }
 
     /// Returns `true` for a string without `generics`, or a constant that mentions all of them.

@@ -172,7 +172,7 @@ fn check_trait(item: &ItemTrait, arguments: &Arguments) -> syn::Result<()> {
             "the name of a protocol must be a non-empty string: write `name = \"store\"`"
         } else {
             "each concrete type of a generic protocol needs a different name: remove `name`, or \
-             use a constant that depends on all parameters, as in `name = T::NAME`"
+             use a constant that depends on all parameters, as in `name = T::PROTOCOL_NAME`"
         };
         return Err(Error::new_spanned(name, hint));
     }

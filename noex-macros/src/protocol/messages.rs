@@ -31,7 +31,7 @@ pub(super) fn expand(declaration: &Declaration) -> TokenStream {
     let cast_enum = message_enum(&casts, Kind::Cast, "casts");
 
     let wire_name = match &declaration.wire_name {
-        Some(wire_name) => quote! { #wire_name },
+        Some(wire_name) => wire_name.expression(),
         None => quote! {
             ::core::concat!(::core::module_path!(), "::", ::core::stringify!(#name))
         },

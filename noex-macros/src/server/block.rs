@@ -288,7 +288,7 @@ fn check_protocol(arguments: &Arguments, generics: &Generics) -> syn::Result<()>
 
     let hint = if is_generic {
         "each concrete type of a generic server needs a different name: remove `protocol`, or use \
-         a constant that depends on all parameters, as in `protocol = T::NAME`"
+         a constant that depends on all parameters, as in `protocol = T::SERVER_NAME`"
     } else {
         NO_NAME
     };

@@ -461,7 +461,7 @@ fn describe(server: &Server) -> Option<TokenStream> {
 }
 
 fn protocol(server: &Server) -> Option<TokenStream> {
-    let name = server.arguments.protocol.as_ref()?;
+    let name = server.arguments.protocol.as_ref()?.expression();
     Some(quote! {
         fn protocol() -> &'static str {
             #name
