@@ -706,3 +706,12 @@ fn contract_c78_only_a_port_that_no_other_machine_expects_may_change() {
     assert!(!may_change(public().seed("h:4369")));
     assert!(!may_change(public()));
 }
+
+/// The other public types are pinned in `tests/simulated/local/type_names.rs`.
+#[test]
+fn the_configuration_keeps_its_released_path() {
+    assert_eq!(
+        std::any::type_name::<ClusterConfig>(),
+        "noex_cluster::config::cluster_config::ClusterConfig"
+    );
+}

@@ -218,7 +218,8 @@ async fn a_peer_that_does_not_read_fills_only_the_buffer_and_then_fails_all_call
 
     assert!(timeout(ANSWER_TIMEOUT / 2, &mut answers).await.is_err());
     let taken = client.inspect().info().unwrap().mailbox.handled;
-    assert!((64..200).contains(&taken), "{taken} requests are buffered");
+    // The buffer holds 64 requests, and this count can lag by up to 63.
+    assert!((1..137).contains(&taken), "{taken} requests are buffered");
 
     for answer in answers.await {
         let error = answer.unwrap_err().to_string();

@@ -94,7 +94,6 @@ fn the_types_of_noex_cluster_keep_their_released_paths() {
         cluster::BindError => "address::BindError",
         cluster::Cluster => "cluster::Cluster",
         cluster::Advertise => "config::advertise::Advertise",
-        ClusterConfig => "config::cluster_config::ClusterConfig",
         cluster::ConfigError => "config::error::ConfigError",
         cluster::Jitter => "config::preset::Jitter",
         cluster::Preset => "config::preset::Preset",

@@ -193,7 +193,8 @@ mod tests {
     #[test]
     fn a_database_that_gains_nothing_gets_one_trial_in_259_batches() {
         let mut policy = PrefetchPolicy::default();
-        let (plain, prefetched) = (batch(100, 100), batch(100, 101));
+        let plain = batch(100, 100);
+        let prefetched = batch(100, 101);
         assert_eq!(send(&mut policy, 93, plain, prefetched), 3);
         assert_eq!(send(&mut policy, 2_590, plain, prefetched), 10);
     }
