@@ -6,7 +6,7 @@ mod local;
 mod remote;
 mod cluster;
 
-use harness::latency::Bench;
+use harness::latency::{Bench, Entities};
 use harness::tokio_builder;
 
 use crate::local::{Cart, Peer};
@@ -35,6 +35,8 @@ fn main() {
         "T6" => {
             bench.run(node::start_local());
             bench.run(Cart::start_host());
+            // A new host claims its slots after 0.5 s. The load would pile up until then.
+            bench.run(Peer::call_entity(u64::MAX));
             bench.starts_of_entities::<Peer>();
         }
         "T7" => cluster::second_host(&bench),
