@@ -1,4 +1,4 @@
-//! Pure: how nodes decide who holds a name. The claims that they compare are in `claim.rs`.
+//! Pure: the protocol for registering global names, handing them over and resolving conflicts.
 
 pub(super) mod cluster_time;
 pub(super) mod counting;
