@@ -66,6 +66,12 @@ pub mod runtime;
 pub mod yielding;
 #[doc(hidden)]
 pub mod cores;
+#[doc(hidden)]
+#[expect(
+    missing_debug_implementations,
+    reason = "iterators and entries are never printed"
+)]
+pub mod sorted;
 mod sync;
 mod os;
 
