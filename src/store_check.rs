@@ -1,13 +1,13 @@
 //! What a program does instead of running if `NOEX_CHECK_STORE` is set. It has no node then, and
 //! only reads its store.
 
-use std::collections::BTreeSet;
 use std::io::{Write, stderr, stdout};
 use std::process::ExitCode;
 use std::sync::Mutex;
 use std::time::Duration;
 
 use noex_core::setting::{clean, variable};
+use noex_core::sorted::{SortedSet, sort_by_key};
 use noex_durable::backend::DYNAMIC_CHILDREN;
 use noex_durable::backend::auxiliary_tables::Backlog;
 use noex_durable::backend::pages::Rows;
@@ -183,7 +183,9 @@ fn run() -> Result<CheckVerdict, String> {
 async fn check_all(rows: &dyn Rows) -> Result<CheckVerdict, StoreError> {
     let types = inventory::iter::<DurableType>.into_iter();
     let mut types = Vec::from_iter(types.map(|durable_type| durable_type.state_type));
-    types.sort_by_key(|state_type| (state_type.kind(), state_type.name()));
+    sort_by_key(&mut types, |state_type| {
+        (state_type.kind(), state_type.name())
+    });
     types.dedup_by_key(|state_type| (state_type.kind(), state_type.name()));
 
     let mut verdict = CheckVerdict::Passed;
@@ -236,9 +238,9 @@ async fn check_jobs(rows: &dyn Rows) -> Result<CheckVerdict, StoreError> {
     let kind_of = |function: &JobFunction| job_kind((function.owner)(), function.options.name);
     let types = inventory::iter::<JobsOfType>.into_iter();
     let mut functions = Vec::from_iter(types.flat_map(|jobs| jobs.0));
-    functions.sort_by_key(|function| kind_of(function));
+    sort_by_key(&mut functions, |function| kind_of(function));
 
-    let mut known = BTreeSet::new();
+    let mut known = SortedSet::new();
     let mut verdict = CheckVerdict::Passed;
     for function in functions {
         let kind = kind_of(function);

@@ -1,10 +1,10 @@
 //! `SeedRoutes`: the addresses from which this machine reaches the seeds.
 
-use std::collections::BTreeSet;
 use std::fs::read_to_string;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
 use std::time::Duration;
 
+use noex_core::sorted::SortedSet;
 use noex_core::task::spawn_on;
 use tokio::runtime::Handle;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
@@ -178,7 +178,7 @@ pub(crate) fn source_of(other: IpAddr) -> Option<IpAddr> {
 /// Returns the local address of all IPv4 routes, if they have the same one. Only works on Linux.
 pub(crate) fn only_source() -> Option<IpAddr> {
     let table = read_to_string("/proc/net/route").ok()?;
-    let mut sources = BTreeSet::new();
+    let mut sources = SortedSet::new();
     for line in table.lines().skip(1) {
         let destination = u32::from_str_radix(line.split_whitespace().nth(1)?, 16).ok()?;
         // The first address of a network can count as a broadcast address.

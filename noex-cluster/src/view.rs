@@ -1,10 +1,10 @@
 //! `View`: what a node knows about its cluster, for its users to read.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
+use noex_core::sorted::SortedMap;
 use noex_core::{LocalNode, NodeDownReason, NodeId, Peer};
 use parking_lot::Mutex;
 use tokio::sync::{broadcast, watch};
@@ -24,7 +24,7 @@ pub(crate) struct View {
     pub(crate) router: Arc<ClusterRouter>,
     pub(crate) counts: Counts,
     status: watch::Sender<Status>,
-    members: Mutex<BTreeMap<NodeId, Member>>,
+    members: Mutex<SortedMap<NodeId, Member>>,
     events: Mutex<Option<broadcast::Sender<ClusterEvent>>>,
 }
 

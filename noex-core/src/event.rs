@@ -13,6 +13,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::log::{Line, Repeats};
 use crate::node::LocalNode;
+use crate::sorted::{SortedMap, sort_by_key};
 
 /// How many events of each kind are kept. The limit is per kind, so that frequent events don't
 /// displace rare ones.
@@ -306,7 +307,7 @@ impl KeptEvent {
 pub(crate) struct EventLog {
     counts: [AtomicU64; EventKind::Unknown as usize + 1],
     /// The latest events of each kind. Not set until [`LocalNode::keep_events`] is called.
-    kept: OnceLock<Mutex<BTreeMap<EventKind, VecDeque<KeptEvent>>>>,
+    kept: OnceLock<Mutex<SortedMap<EventKind, VecDeque<KeptEvent>>>>,
     pub(crate) repeats: Mutex<Repeats>,
 }
 
@@ -347,7 +348,7 @@ impl LocalNode {
             return Vec::new();
         };
         let mut events: Vec<KeptEvent> = kept.lock().values().flatten().cloned().collect();
-        events.sort_by_key(|kept| kept.event.time);
+        sort_by_key(&mut events, |kept| kept.event.time);
         events
     }
 

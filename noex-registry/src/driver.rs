@@ -1,11 +1,11 @@
 //! `Driver`: performs the outputs of the registry's state machine, the `Replica`.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use noex_core::flow::Order;
 use noex_core::mailbox::Info;
+use noex_core::sorted::SortedMap;
 use noex_core::{
     CallError, Creation, EventKind, ExitReason, LocalNode, PeerEvent, Pid, Target, report, task,
 };
@@ -34,13 +34,13 @@ pub(crate) struct Driver {
     replica: Replica,
     /// The pending confirmation requests, by request number. Each `Notify` is notified when all
     /// nodes that were asked have confirmed or are down.
-    unconfirmed: BTreeMap<u64, Arc<Notify>>,
+    unconfirmed: SortedMap<u64, Arc<Notify>>,
     next_request: u64,
     /// Notified when this node knows all names and groups of the cluster that it joins.
     synced: Arc<Notify>,
     observers: ItemObservers,
     /// The tasks that find out if members that are late in the current round can't be reached.
-    checks: BTreeMap<Creation, AbortHandle>,
+    checks: SortedMap<Creation, AbortHandle>,
     skew_log: SkewLog,
     /// How much of the node's rest the replica knows of.
     rested: Duration,
@@ -50,11 +50,11 @@ impl Driver {
     pub(crate) fn new(node: &LocalNode) -> Self {
         Self {
             replica: Replica::new(node.creation(), now(node)),
-            unconfirmed: BTreeMap::new(),
+            unconfirmed: SortedMap::new(),
             next_request: 0,
             synced: Arc::default(),
             observers: ItemObservers::default(),
-            checks: BTreeMap::new(),
+            checks: SortedMap::new(),
             skew_log: SkewLog::default(),
             rested: Duration::ZERO,
         }

@@ -1,6 +1,5 @@
 //! `Published`: the holders of names and the members of groups, readable without the driver's lock.
 
-use std::collections::BTreeSet;
 use std::fmt;
 use std::ops::{RangeBounds, RangeInclusive};
 use std::sync::Arc;
@@ -8,6 +7,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
 use dashmap::{DashMap, DashSet};
+use noex_core::sorted::{SortedSet, sort};
 use noex_core::{Creation, LocalNode, Pid};
 
 use crate::presence::Roster;
@@ -41,7 +41,7 @@ pub(crate) struct Published {
 /// The members of a group. Those with values are kept apart, so that publishing never visits them.
 #[derive(Default)]
 struct Members {
-    receivers: BTreeSet<Pid>,
+    receivers: SortedSet<Pid>,
     roster: Option<Box<Roster>>,
 }
 
@@ -55,7 +55,7 @@ impl Members {
         let mut members: Vec<Pid> = self.receivers.range(range.clone()).copied().collect();
         if let Some(roster) = &self.roster {
             members.extend(roster.values.range(range).map(|(pid, _)| *pid));
-            members.sort();
+            sort(&mut members);
         }
         members
     }
@@ -247,7 +247,7 @@ impl Published {
         let names = self.names.iter();
         let taken = names.filter_map(|entry| Some((Arc::clone(entry.key()), entry.holder?)));
         let mut names: Vec<_> = taken.collect();
-        names.sort();
+        sort(&mut names);
         names
     }
 
@@ -298,7 +298,7 @@ impl Published {
     pub(crate) fn groups(&self) -> Vec<Arc<str>> {
         let groups = self.groups.iter();
         let mut groups: Vec<_> = groups.map(|entry| Arc::clone(entry.key())).collect();
-        groups.sort();
+        sort(&mut groups);
         groups
     }
 

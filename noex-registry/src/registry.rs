@@ -1,6 +1,5 @@
 //! `Registry`: the cluster-wide names and groups, as seen by one node.
 
-use std::collections::BTreeSet;
 use std::fmt;
 use std::future::Future;
 use std::pin::pin;
@@ -10,6 +9,7 @@ use noex_core::mailbox::Info;
 use noex_core::node::{Ended, ExitHook};
 use noex_core::process::shielded;
 use noex_core::runtime::timeout;
+use noex_core::sorted::SortedSet;
 use noex_core::yielding::Slices;
 use noex_core::{Creation, LocalNode, NameError, PeerEvent, Pid, Target, WeakNode, task};
 use noex_gen_server::{GenServer, StartError};
@@ -532,7 +532,7 @@ impl Registry {
     /// Handles an input, and waits until all nodes that have a session with this node have
     /// confirmed it. The closure `input` gets the set of these nodes and a request number, and
     /// returns the input to handle.
-    pub(crate) async fn confirmed(&self, input: impl FnOnce(BTreeSet<Creation>, u64) -> Input) {
+    pub(crate) async fn confirmed(&self, input: impl FnOnce(SortedSet<Creation>, u64) -> Input) {
         let Some(node) = self.node.upgrade() else {
             return;
         };

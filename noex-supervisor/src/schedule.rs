@@ -1,8 +1,9 @@
 //! Pure: `Schedule`, the children that need an action at a later time, such as a restart.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Instant;
+
+use noex_core::sorted::{SortedMap, SortedSet};
 
 use crate::supervisor::ChildId;
 
@@ -10,8 +11,8 @@ use crate::supervisor::ChildId;
 /// scheduled time.
 #[derive(Debug, Default)]
 pub struct Schedule {
-    by_time: BTreeSet<(Instant, ChildId)>,
-    times: BTreeMap<ChildId, Instant>,
+    by_time: SortedSet<(Instant, ChildId)>,
+    times: SortedMap<ChildId, Instant>,
 }
 
 impl Schedule {

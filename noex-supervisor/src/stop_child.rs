@@ -4,6 +4,7 @@
 use std::time::Duration;
 
 use noex_core::node::Ended;
+use noex_core::sorted::sort_by_key;
 use noex_core::{EventKind, ExitReason, LocalNode, Pid, RouteError, report};
 use tokio::task::coop::consume_budget;
 use tokio::time::{Instant, timeout, timeout_at};
@@ -93,7 +94,9 @@ pub(crate) async fn stop_children_with(
     }
 
     // Wait in the order of the deadlines, so that no child is killed late.
-    waiting.sort_by_key(|(deadline, ..)| (deadline.is_none(), *deadline));
+    sort_by_key(&mut waiting, |(deadline, ..)| {
+        (deadline.is_none(), *deadline)
+    });
     for (deadline, child, mut ended) in waiting {
         let _wait = node.note_wait_for(child);
         let Some(deadline) = deadline else {

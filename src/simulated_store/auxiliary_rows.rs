@@ -1,12 +1,12 @@
 //! `AuxiliaryData`: the receipts, messages, logs and views in the simulated store.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::ops::{Bound, RangeBounds};
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use noex_core::id::EncodedKey;
+use noex_core::sorted::{SortedMap, SortedSet};
 use noex_core::testing::WallClock;
 use noex_durable::backend::auxiliary::{
     AuxiliaryRows, DISCARDED, Message, MessageId, MessageNumber, NextAttempt, Receipt, Receiver,
@@ -28,7 +28,7 @@ pub(super) struct AuxiliaryData {
     /// Each message with the slot of its receiver.
     messages: Table<(Key, MessageId), (ReceiverSlot, Message)>,
     /// The times until which delayed messages and timers are hidden from their receivers.
-    hidden: BTreeMap<(Key, MessageId), StoredTime>,
+    hidden: SortedMap<(Key, MessageId), StoredTime>,
     last_number: u64,
     entries: Table<(Key, u64), Bytes>,
     trims: Table<Key, u64>,
@@ -44,7 +44,7 @@ impl AuxiliaryData {
             clock,
             receipts: Table::default(),
             messages: Table::default(),
-            hidden: BTreeMap::new(),
+            hidden: SortedMap::new(),
             last_number: 0,
             entries: Table::default(),
             trims: Table::default(),
@@ -55,7 +55,7 @@ impl AuxiliaryData {
     /// Fails if PostgreSQL would refuse these rows.
     pub(super) fn check(&self, key: &Key, rows: &AuxiliaryRows) -> Result<(), BackendError> {
         let refuse = |cause: &str| Err(BackendError::BadData(cause.into()));
-        let mut new = BTreeSet::new();
+        let mut new = SortedSet::new();
         for receipt in &rows.receipts {
             let name = (key.clone(), receipt.id, receipt.part);
             if self.receipts.contains_key(&name) || !new.insert(name) {
@@ -247,7 +247,7 @@ impl AuxiliaryData {
 
     /// Returns the earliest time at which a message or a timer is due, or a receipt expires.
     pub(super) fn next_due(&self) -> Option<StoredTime> {
-        let receivers: BTreeSet<_> = self.messages.keys().map(|(key, _)| key).collect();
+        let receivers: SortedSet<_> = self.messages.keys().map(|(key, _)| key).collect();
         let ready = receivers.into_iter().flat_map(|key| self.ready(key));
         let attempts = ready.map(|message| message.due.time());
         let expiries = self.receipts.values().map(|receipt| receipt.expires);
@@ -292,13 +292,13 @@ impl AuxiliaryData {
     }
 
     pub(super) fn sweep(&self, scan: &MessageScan, from: NextAttempt) -> Vec<DueMessage> {
-        let receivers: BTreeSet<_> = self
+        let receivers: SortedSet<_> = self
             .messages
             .iter()
             .map(|((key, _), (slot, _))| (key, *slot))
             .collect();
 
-        let mut found = BTreeSet::new();
+        let mut found = SortedSet::new();
         for (key, slot) in receivers {
             if key.kind == scan.kind && scan.slots.binary_search(&slot).is_ok() {
                 for message in self.ready(key) {
@@ -366,7 +366,7 @@ impl AuxiliaryData {
     }
 
     pub(super) fn backlog(&self, now: StoredTime) -> Vec<Backlog> {
-        let mut kinds = BTreeMap::new();
+        let mut kinds = SortedMap::new();
         for ((key, _), (_, message)) in self.messages.iter() {
             if !message.due.is_due_by(now) && message.failures == 0 {
                 continue;

@@ -1,11 +1,12 @@
 //! The leases and states in the simulated store, and the requests on their way to it.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::VecDeque;
 use std::fmt;
 use std::ops::RangeInclusive;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
 use std::time::Duration;
 
+use noex_core::sorted::{SortedMap, SortedSet};
 use noex_core::testing::{Rest, Rng, WallClock};
 use noex_durable::backend::auxiliary::{AuxiliaryRows, Message, Receiver};
 use noex_durable::backend::auxiliary_tables::{AuxiliaryTables, LogPosition, LogRead, MessageScan};
@@ -51,7 +52,7 @@ pub(crate) struct SimulatedStore {
 
 pub(crate) struct Database {
     /// The names of the nodes that can't reach the store.
-    pub(crate) cut_off: BTreeSet<String>,
+    pub(crate) cut_off: SortedSet<String>,
     pub(crate) failure_rate: f64,
     pub(crate) speed: Speed,
     /// How many extra connections a node gets when it opens the store.
@@ -64,19 +65,19 @@ pub(crate) struct Database {
     pub(super) auxiliary: AuxiliaryData,
     /// The rows of expired claims, oldest first, each with the time of its deletion.
     expired_claims: VecDeque<(Instant, Row)>,
-    beats: BTreeMap<LeaseId, u64>,
+    beats: SortedMap<LeaseId, u64>,
     /// The wall clock of the node of each lease.
-    clocks: BTreeMap<LeaseId, WallClock>,
+    clocks: SortedMap<LeaseId, WallClock>,
     last_lease: u64,
     /// The requests in flight, by arrival time. They arrive even if their node is killed meanwhile.
-    in_flight: BTreeMap<Instant, Vec<Request>>,
+    in_flight: SortedMap<Instant, Vec<Request>>,
     pub(super) rng: Rng,
 }
 
 impl SimulatedStore {
     pub(crate) fn new(seed: u64, rest: Rest, clock: WallClock) -> Self {
         let database = Database {
-            cut_off: BTreeSet::new(),
+            cut_off: SortedSet::new(),
             failure_rate: 0.0,
             speed: Speed::default(),
             extra_connections: 0,
@@ -85,10 +86,10 @@ impl SimulatedStore {
             rows: Table::default(),
             auxiliary: AuxiliaryData::new(clock),
             expired_claims: VecDeque::new(),
-            beats: BTreeMap::new(),
-            clocks: BTreeMap::new(),
+            beats: SortedMap::new(),
+            clocks: SortedMap::new(),
             last_lease: 0,
-            in_flight: BTreeMap::new(),
+            in_flight: SortedMap::new(),
             rng: Rng::new(seed),
         };
         Self {
@@ -571,7 +572,7 @@ impl Backend for Client {
 
     fn kinds(&self) -> Answer<'_, Vec<String>> {
         self.request(|database| {
-            let kinds: BTreeSet<&str> = database.rows.keys().map(|key| &*key.kind).collect();
+            let kinds: SortedSet<&str> = database.rows.keys().map(|key| &*key.kind).collect();
             Ok(kinds.into_iter().map(String::from).collect())
         })
     }

@@ -1,9 +1,10 @@
 //! `Table`: a table of the simulated store, which can undo its recent changes.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::ops::Deref;
 use std::time::Duration;
 
+use noex_core::sorted::SortedMap;
 use tokio::time::Instant;
 
 /// The maximum age of the writes that a simulated fail-over can undo.
@@ -11,7 +12,7 @@ const LAG_MAX: Duration = Duration::from_secs(10);
 
 #[derive(Clone)]
 pub(super) struct Table<K, V> {
-    rows: BTreeMap<K, V>,
+    rows: SortedMap<K, V>,
     recent: VecDeque<Change<K, V>>,
 }
 
@@ -65,14 +66,14 @@ impl<K: Ord + Clone, V> Table<K, V> {
 impl<K, V> Default for Table<K, V> {
     fn default() -> Self {
         Self {
-            rows: BTreeMap::new(),
+            rows: SortedMap::new(),
             recent: VecDeque::new(),
         }
     }
 }
 
 impl<K, V> Deref for Table<K, V> {
-    type Target = BTreeMap<K, V>;
+    type Target = SortedMap<K, V>;
 
     fn deref(&self) -> &Self::Target {
         &self.rows

@@ -1,11 +1,11 @@
 //! `TestCluster`: the nodes of one test, their network and their store.
 
-use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use noex_cluster::testing::Network;
+use noex_core::sorted::SortedMap;
 use noex_core::testing::{Rest, WallClock, run_on, set_rest};
 use noex_core::{LocalNode, NodeId, Pid};
 use noex_durable::ClusterName;
@@ -111,7 +111,7 @@ pub async fn cluster_with_seed(size: usize, seed: u64) -> TestCluster {
 #[derive(Debug)]
 pub struct TestCluster {
     network: Arc<Network>,
-    nodes: Mutex<BTreeMap<String, Node>>,
+    nodes: Mutex<SortedMap<String, Node>>,
     pub(super) store: SimulatedStore,
     pub(super) rest: Rest,
     _rest_guard: RestGuard,
@@ -463,7 +463,7 @@ impl TestCluster {
         &self.store
     }
 
-    fn nodes(&self) -> MutexGuard<'_, BTreeMap<String, Node>> {
+    fn nodes(&self) -> MutexGuard<'_, SortedMap<String, Node>> {
         self.nodes
             .lock()
             .expect("no code panics while it holds the lock")

@@ -4,11 +4,11 @@
 //! letter, or by a few if the name is long. Any other one belongs to something else, such as a
 //! service of Kubernetes.
 
-use std::collections::BTreeMap;
 use std::env::{self, VarError};
 
 use noex_core::report;
 use noex_core::setting::{self, clean};
+use noex_core::sorted::SortedMap;
 use zeroize::Zeroizing;
 
 use super::fields::{FIELDS, FieldValue, Value, apply, names};
@@ -117,7 +117,7 @@ impl ClusterConfig {
 
         let has_secret_file = set(&variable_of("secret_file")).is_some();
         // The memory of all values is cleared on drop, because some of them are secrets.
-        let values: BTreeMap<&str, Zeroizing<String>> = FIELDS
+        let values: SortedMap<&str, Zeroizing<String>> = FIELDS
             .iter()
             .filter_map(|field| {
                 let variable = variable_of(field.name);

@@ -1,9 +1,9 @@
 //! `Commands`: the queue of commands from the user to the cluster's thread. Commands for the same
 //! node are merged, so there is at most one entry for each node, and no command is ever dropped.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use noex_core::sorted::{SortedMap, SortedSet};
 use noex_core::{NodeId, Peer};
 use parking_lot::Mutex;
 use tokio::sync::mpsc;
@@ -39,8 +39,8 @@ pub(crate) struct Commands {
 
 #[derive(Debug, Default)]
 struct Waiting {
-    nodes: BTreeMap<NodeId, MergedCommand>,
-    introduced: BTreeSet<Peer>,
+    nodes: SortedMap<NodeId, MergedCommand>,
+    introduced: SortedSet<Peer>,
     leave: bool,
 }
 

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use noex_core::process::catch_future;
+use noex_core::sorted::sort_by_key;
 use noex_core::task::lookup_host;
 use noex_core::{EventKind, NodeId, report};
 use parking_lot::Mutex;
@@ -212,7 +213,9 @@ impl Dialer {
             .take(ADDRESSES_MAX)
             .map(|address| self.answer(address, Purpose::Session));
         first_success(answers).await.map_err(|mut failures| {
-            failures.sort_by_key(|failure| !matches!(failure, DialFailure::NoAnswer));
+            sort_by_key(&mut failures, |failure| {
+                !matches!(failure, DialFailure::NoAnswer)
+            });
             failures.into_iter().next().unwrap_or(DialFailure::NoAnswer)
         })
     }

@@ -1,11 +1,11 @@
 //! `Driver`: passes inputs to the membership machine, and performs its outputs.
 
-use std::collections::BTreeMap;
 use std::future::pending;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
+use noex_core::sorted::SortedMap;
 use noex_core::task::spawn_on;
 use noex_core::{Creation, EventKind, LocalNode, NodeDownReason, Peer, Router, report};
 use tokio::runtime::Handle;
@@ -63,9 +63,9 @@ pub(super) struct Driver {
     /// The application's runtime, on which the lanes run.
     pub(super) runtime: Handle,
     pub(super) miss_threshold: u32,
-    pub(super) sessions: BTreeMap<SessionId, Session>,
-    pub(super) dials: BTreeMap<DialId, DialTask>,
-    pub(super) asking: BTreeMap<SessionId, (Greeting, oneshot::Sender<AcceptVerdict>)>,
+    pub(super) sessions: SortedMap<SessionId, Session>,
+    pub(super) dials: SortedMap<DialId, DialTask>,
+    pub(super) asking: SortedMap<SessionId, (Greeting, oneshot::Sender<AcceptVerdict>)>,
     pub(super) last_session: u64,
     pub(super) idleness: Idleness<SessionId>,
     pub(super) notices: OperatorLog,

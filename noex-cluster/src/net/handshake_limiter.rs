@@ -1,10 +1,10 @@
 //! `HandshakeLimiter`: limits the connections that have not authenticated yet.
 
-use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use noex_core::sorted::SortedMap;
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
@@ -20,7 +20,7 @@ pub(super) struct HandshakeLimiter(Arc<Mutex<State>>);
 struct State {
     pending: PendingHandshakes,
     /// One sender for each pending handshake. Dropping it revokes the permit of that handshake.
-    revocations: BTreeMap<HandshakeId, oneshot::Sender<()>>,
+    revocations: SortedMap<HandshakeId, oneshot::Sender<()>>,
     failures: Failures,
     first_messages: FirstMessages,
 }

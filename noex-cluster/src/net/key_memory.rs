@@ -1,8 +1,8 @@
 //! `KeyMemory`: which key and which version of the handshake worked for each address.
 
-use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
+use noex_core::sorted::SortedMap;
 use parking_lot::Mutex;
 
 use crate::secret::{KeyMark, Keyring, LinkKey};
@@ -15,8 +15,8 @@ const ADDRESSES_MAX: usize = 4_096;
 /// in both while secrets are rotated or nodes are upgraded.
 #[derive(Debug, Default)]
 pub(super) struct KeyMemory {
-    keys: Mutex<BTreeMap<SocketAddr, KeyMark>>,
-    handshakes: Mutex<BTreeMap<SocketAddr, u8>>,
+    keys: Mutex<SortedMap<SocketAddr, KeyMark>>,
+    handshakes: Mutex<SortedMap<SocketAddr, u8>>,
 }
 
 impl KeyMemory {
@@ -55,7 +55,12 @@ impl KeyMemory {
     }
 }
 
-fn remember<T: Copy + Eq>(worked: &mut BTreeMap<SocketAddr, T>, at: SocketAddr, what: T, usual: T) {
+fn remember<T: Copy + Eq>(
+    worked: &mut SortedMap<SocketAddr, T>,
+    at: SocketAddr,
+    what: T,
+    usual: T,
+) {
     if what == usual {
         worked.remove(&at);
     } else if worked.len() < ADDRESSES_MAX {

@@ -1,8 +1,8 @@
 //! `PeerReporter`: tells the router, the node and its users what happens to other nodes.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use noex_core::sorted::SortedSet;
 use noex_core::{CallError, Creation, LocalNode, NodeDownReason, Peer};
 
 use super::lane::LaneQueue;
@@ -17,7 +17,7 @@ pub(crate) struct PeerReporter {
     node: LocalNode,
     view: Arc<View>,
     /// Members that are up, but have lost their session and have no new one yet.
-    without_session: BTreeSet<Creation>,
+    without_session: SortedSet<Creation>,
 }
 
 impl PeerReporter {
@@ -25,7 +25,7 @@ impl PeerReporter {
         Self {
             node,
             view,
-            without_session: BTreeSet::new(),
+            without_session: SortedSet::new(),
         }
     }
 

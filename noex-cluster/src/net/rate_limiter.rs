@@ -1,8 +1,8 @@
 //! `RateLimiter`: keeps repeated warnings from filling the log.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
+use noex_core::sorted::SortedMap;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
@@ -16,7 +16,7 @@ const REMEMBERED_MAX: usize = 1_024;
 /// Allows one warning a minute for each key, such as a node or an address.
 #[derive(Debug)]
 pub(super) struct RateLimiter<Key> {
-    logged: Mutex<BTreeMap<Key, Instant>>,
+    logged: Mutex<SortedMap<Key, Instant>>,
 }
 
 impl<Key> Default for RateLimiter<Key> {

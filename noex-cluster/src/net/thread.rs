@@ -1,11 +1,11 @@
 //! `Thread`: the cluster's own thread, which has its own runtime.
 
-use std::collections::BTreeMap;
 use std::net::TcpListener as StdListener;
 use std::sync::{Arc, OnceLock};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
+use noex_core::sorted::SortedMap;
 use noex_core::task::spawn_on;
 use noex_core::{ExitReason, LocalNode, report};
 use parking_lot::Mutex;
@@ -264,9 +264,9 @@ async fn drive(parts: ThreadParts, commands: Commands, listener: TcpListener) {
         sources,
         runtime,
         miss_threshold: config.miss_threshold,
-        sessions: BTreeMap::new(),
-        dials: BTreeMap::new(),
-        asking: BTreeMap::new(),
+        sessions: SortedMap::new(),
+        dials: SortedMap::new(),
+        asking: SortedMap::new(),
         last_session: 0,
         idleness: Idleness::new(config.session_idle_timeout, now),
         notices: OperatorLog::default(),

@@ -1,7 +1,8 @@
 //! Pure: finds sessions that have been idle for a long time.
 
-use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
+
+use noex_core::sorted::SortedMap;
 
 /// The upper limit of the time between two checks.
 const CHECK_INTERVAL_MAX: Duration = Duration::from_mins(1);
@@ -12,7 +13,7 @@ pub(crate) struct Idleness<Session> {
     timeout: Duration,
     check_at: Instant,
     /// The use counter of each session at the last check, and when that value was first seen.
-    seen: BTreeMap<Session, (u64, Instant)>,
+    seen: SortedMap<Session, (u64, Instant)>,
 }
 
 impl<Session: Copy + Ord> Idleness<Session> {
@@ -21,7 +22,7 @@ impl<Session: Copy + Ord> Idleness<Session> {
         Self {
             timeout,
             check_at: now,
-            seen: BTreeMap::new(),
+            seen: SortedMap::new(),
         }
     }
 

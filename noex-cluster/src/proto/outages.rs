@@ -1,7 +1,8 @@
 //! Pure: `Outages`, which tells a seed that is starting or restarting from one that stays away.
 
-use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
+
+use noex_core::sorted::SortedMap;
 
 /// How long a seed may take to restart. It is also the limit of the time for its first start.
 const RESTART_TIME: Duration = Duration::from_mins(1);
@@ -24,7 +25,7 @@ pub(crate) enum Outage {
 pub(crate) struct Outages<Key> {
     /// How long an outage is short.
     short_time: Duration,
-    since: BTreeMap<Key, Instant>,
+    since: SortedMap<Key, Instant>,
 }
 
 impl<Key: Ord + Copy> Outages<Key> {
@@ -32,7 +33,7 @@ impl<Key: Ord + Copy> Outages<Key> {
     pub(crate) fn new(join_timeout: Duration) -> Self {
         Self {
             short_time: join_timeout.min(RESTART_TIME),
-            since: BTreeMap::new(),
+            since: SortedMap::new(),
         }
     }
 

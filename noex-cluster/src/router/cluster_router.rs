@@ -1,12 +1,12 @@
 //! `ClusterRouter`: routes signals from this node to other members of the cluster.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
 use dashmap::DashMap;
 use foldhash::fast::RandomState;
 use noex_core::flow::Waiting;
+use noex_core::sorted::SortedSet;
 use noex_core::{Creation, Encoded, Peer, RouteError, Router, Signal, Target};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
@@ -28,7 +28,7 @@ pub(crate) struct ClusterRouter {
     budget: Arc<Budget>,
     routes: DashMap<Creation, PeerRoute, RandomState>,
     neighbours: Mutex<Arc<[Creation]>>,
-    wanted: Mutex<BTreeSet<Creation>>,
+    wanted: Mutex<SortedSet<Creation>>,
     session_wanted: Notify,
     /// Notified when a route no longer waits for a session.
     route_changed: Notify,

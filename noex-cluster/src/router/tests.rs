@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use noex_core::sorted::SortedSet;
 use noex_core::{ExitReason, Pid};
 
 use super::*;
@@ -34,7 +35,7 @@ async fn the_first_signal_waits_for_a_session_which_is_asked_for_once() {
     assert_eq!(router.route(&to, stop()), Ok(()));
     assert_eq!(router.route(&to, stop()), Ok(()));
     assert_eq!(router.wanted().await, peer);
-    assert_eq!(*router.wanted.lock(), BTreeSet::new());
+    assert_eq!(*router.wanted.lock(), SortedSet::new());
     let waiting = router.queue_of(peer).unwrap();
     assert!(Arc::ptr_eq(&router.open(peer).unwrap(), &waiting));
 }
@@ -46,7 +47,7 @@ async fn no_session_is_requested_for_a_member_with_a_session() {
     let queue = router.open(peer).unwrap();
     assert_eq!(router.route(&to, stop()), Ok(()));
     assert!(Arc::ptr_eq(&router.queue_of(peer).unwrap(), &queue));
-    assert_eq!(*router.wanted.lock(), BTreeSet::new());
+    assert_eq!(*router.wanted.lock(), SortedSet::new());
 }
 
 #[test]
@@ -141,7 +142,7 @@ async fn signals_during_an_idle_close_wait_for_the_next_session() {
     assert!(!Arc::ptr_eq(&waiting, &former));
     assert_eq!(
         *router.wanted.lock(),
-        BTreeSet::new(),
+        SortedSet::new(),
         "not before the session is closed"
     );
     router.idle_closed(peer);
@@ -156,7 +157,7 @@ async fn the_first_signal_after_an_idle_close_opens_a_session() {
     router.open(peer).unwrap();
     router.close_idle(peer);
     router.idle_closed(peer);
-    assert_eq!(*router.wanted.lock(), BTreeSet::new());
+    assert_eq!(*router.wanted.lock(), SortedSet::new());
     assert_eq!(router.route(&to, stop()), Ok(()));
     assert_eq!(router.wanted().await, peer);
 }

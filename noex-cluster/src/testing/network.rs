@@ -1,10 +1,10 @@
 //! `Network`: connects the nodes of one test in memory.
 
-use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::time::Duration;
 
+use noex_core::sorted::SortedMap;
 use noex_core::testing::{Condition, WallClock, set_condition, spawn_outside, start_node};
 use noex_core::{Creation, LocalNode, NodeDownReason, NodeId, Peer, task};
 use parking_lot::Mutex;
@@ -45,7 +45,7 @@ pub struct Network {
     shared: Arc<Shared>,
     started: Instant,
     /// The wall clock for each name of a node.
-    clocks: Mutex<BTreeMap<String, WallClock>>,
+    clocks: Mutex<SortedMap<String, WallClock>>,
     task: JoinHandle<()>,
 }
 
@@ -60,14 +60,14 @@ pub(super) struct Shared {
 #[derive(Debug)]
 struct State {
     topology: Topology,
-    members: BTreeMap<Creation, Member>,
+    members: SortedMap<Creation, Member>,
 }
 
 #[derive(Debug)]
 struct Member {
     node: LocalNode,
     peers: PeerReporter,
-    lanes: BTreeMap<Creation, SimulatedLane>,
+    lanes: SortedMap<Creation, SimulatedLane>,
     _node_info_server: NodeInfoServer,
 }
 
@@ -90,7 +90,7 @@ impl Network {
         let shared = Arc::new(Shared {
             state: Mutex::new(State {
                 topology: Topology::new(seed),
-                members: BTreeMap::new(),
+                members: SortedMap::new(),
             }),
             changed: Notify::new(),
             healed: Notify::new(),
@@ -144,7 +144,7 @@ impl Network {
         let member = Member {
             node: node.clone(),
             peers: PeerReporter::new(node.clone(), Arc::clone(&view)),
-            lanes: BTreeMap::new(),
+            lanes: SortedMap::new(),
             _node_info_server: NodeInfoServer::start(node),
         };
         let is_first = {
@@ -223,7 +223,7 @@ impl Network {
         if !state.topology.is_settled() {
             return None;
         }
-        let mut parts: BTreeMap<usize, Vec<LocalNode>> = BTreeMap::new();
+        let mut parts: SortedMap<usize, Vec<LocalNode>> = SortedMap::new();
         for (creation, part) in state.topology.parts() {
             let node = state.members.get(&creation)?.node.clone();
             parts.entry(part).or_default().push(node);

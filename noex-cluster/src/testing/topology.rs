@@ -11,10 +11,11 @@
 //!   Any other session is opened when a signal needs it.
 //! - A frozen node notices nothing, and does not mistake its own pause for the silence of others.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::VecDeque;
 use std::ops::RangeInclusive;
 use std::time::{Duration, Instant};
 
+use noex_core::sorted::{SortedMap, SortedSet};
 use noex_core::testing::Rng;
 use noex_core::{Creation, NodeDownReason, NodeId, Peer};
 
@@ -69,10 +70,10 @@ pub(super) struct Topology {
     /// How many neighbours each node chooses.
     pub(super) neighbour_count: usize,
     pub(super) rng: Rng,
-    nodes: BTreeMap<Creation, Node>,
-    sides: BTreeMap<Ends, Side>,
+    nodes: SortedMap<Creation, Node>,
+    sides: SortedMap<Ends, Side>,
     /// The directions that are cut, and since when.
-    cuts: BTreeMap<(NodeId, NodeId), Instant>,
+    cuts: SortedMap<(NodeId, NodeId), Instant>,
     last_session: u64,
     checked_at: Option<Instant>,
     outputs: VecDeque<(Creation, Output)>,
@@ -143,9 +144,9 @@ impl Topology {
             detection_time: Duration::from_secs(5),
             neighbour_count: OBSERVERS,
             rng: Rng::new(seed),
-            nodes: BTreeMap::new(),
-            sides: BTreeMap::new(),
-            cuts: BTreeMap::new(),
+            nodes: SortedMap::new(),
+            sides: SortedMap::new(),
+            cuts: SortedMap::new(),
             last_session: 0,
             checked_at: None,
             outputs: VecDeque::new(),
@@ -256,13 +257,13 @@ impl Topology {
 
     /// Divides the running nodes into partitions, and returns the partition number of each node.
     /// The nodes of a partition can reach each other, directly or through other nodes.
-    pub(super) fn parts(&self) -> BTreeMap<Creation, usize> {
+    pub(super) fn parts(&self) -> SortedMap<Creation, usize> {
         let mut left: Vec<&Node> = self
             .nodes
             .values()
             .filter(|node| node.is_running())
             .collect();
-        let mut parts = BTreeMap::new();
+        let mut parts = SortedMap::new();
         while let Some(first) = left.pop() {
             let number = parts.len();
             let mut found = vec![first];
@@ -363,7 +364,7 @@ impl Topology {
     }
 
     fn choose_neighbours(&mut self, now: Instant) {
-        let mut chosen = BTreeSet::new();
+        let mut chosen = SortedSet::new();
         for here in self.nodes.keys().copied() {
             let is_usable = |side: &Side| side.is_up && side.has_path.noticed(now) != Some(false);
             let mut ring: Vec<Creation> = sides_of(&self.sides, here)
@@ -481,7 +482,7 @@ impl Node {
     }
 }
 
-fn has_path(cuts: &BTreeMap<(NodeId, NodeId), Instant>, one: &Node, other: &Node) -> bool {
+fn has_path(cuts: &SortedMap<(NodeId, NodeId), Instant>, one: &Node, other: &Node) -> bool {
     let is_cut = |from: &Node, to: &Node| {
         !cuts.is_empty() && cuts.contains_key(&(from.peer.id.clone(), to.peer.id.clone()))
     };
@@ -489,7 +490,7 @@ fn has_path(cuts: &BTreeMap<(NodeId, NodeId), Instant>, one: &Node, other: &Node
 }
 
 fn sides_of(
-    sides: &BTreeMap<Ends, Side>,
+    sides: &SortedMap<Ends, Side>,
     node: Creation,
 ) -> impl Iterator<Item = (Creation, &Side)> {
     let all = (node, Creation::from_bits(0))..=(node, Creation::from_bits(u64::MAX));

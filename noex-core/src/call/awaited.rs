@@ -1,10 +1,9 @@
 //! `Awaited`: the processes and nodes from which a process expects replies.
 
-use std::collections::BTreeSet;
-
 use super::pool;
 use crate::id::{NodeId, Pid};
 use crate::node::LocalNode;
+use crate::sorted::{SortedSet, sort};
 
 /// The processes and nodes from which a process is awaiting replies to its calls.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -26,7 +25,7 @@ impl LocalNode {
             return Awaited::default();
         };
 
-        let mut callees = BTreeSet::new();
+        let mut callees = SortedSet::new();
         pool::for_each(|_chunk, cells| {
             let own = cells
                 .iter()
@@ -37,7 +36,7 @@ impl LocalNode {
         });
 
         let mut processes = Vec::from_iter(self.pids_at(&callees).into_values());
-        processes.sort_unstable();
+        sort(&mut processes);
         let mut nodes = self.outbound_calls().holders_for(caller);
         nodes.remove(&self.creation());
         Awaited {

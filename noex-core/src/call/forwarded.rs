@@ -1,9 +1,8 @@
 //! Pure: `ForwardedHandles`, the reply handles of other nodes that this node has passed on.
 
-use std::collections::BTreeMap;
-
 use super::ReplyAddress;
 use crate::id::Creation;
+use crate::sorted::SortedMap;
 
 /// The maximum number of tracked handles. Without a limit, a node that never reports the end of its
 /// calls could use up the memory of this one.
@@ -12,7 +11,7 @@ const HANDLES_MAX: usize = 1 << 18;
 /// Maps each reply handle that this node has forwarded to the node that it was sent to, until its
 /// call is over. Only the forwarding node can notice that a handle was lost in transit.
 #[derive(Debug, Default)]
-pub(crate) struct ForwardedHandles(BTreeMap<ReplyAddress, Creation>);
+pub(crate) struct ForwardedHandles(SortedMap<ReplyAddress, Creation>);
 
 impl ForwardedHandles {
     pub(crate) fn insert(&mut self, call: ReplyAddress, to: Creation) {

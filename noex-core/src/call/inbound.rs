@@ -1,6 +1,5 @@
 //! `Inbound`: an encoded message from another node, with its reply handles.
 
-use std::collections::BTreeSet;
 use std::fmt;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
@@ -22,6 +21,7 @@ use crate::node::LocalNode;
 use crate::process::{AnyProcess, Process, Unanswered, fail_unanswered};
 use crate::router::RouteError;
 use crate::signal::{Encoded, Signal, Target};
+use crate::sorted::SortedSet;
 use crate::{TraceContext, report};
 
 /// An encoded message from another node, with the reply handles that it contains. Dropping the
@@ -542,7 +542,7 @@ impl InboundCalls {
     }
 
     /// Adds the nodes of the callers to `nodes`.
-    pub(crate) fn callers(&self, nodes: &mut BTreeSet<Creation>) {
+    pub(crate) fn callers(&self, nodes: &mut SortedSet<Creation>) {
         nodes.extend(self.open.iter().map(|open| open.key().node));
     }
 
@@ -552,7 +552,7 @@ impl InboundCalls {
     }
 
     /// Returns the addresses of the processes that have calls from other nodes than `own`.
-    pub(super) fn receivers_of_others(&self, own: Creation) -> BTreeSet<usize> {
+    pub(super) fn receivers_of_others(&self, own: Creation) -> SortedSet<usize> {
         self.open
             .iter()
             .filter(|open| open.key().node != own)

@@ -1,12 +1,11 @@
 //! `PendingCalls`: the calls of this node that wait for a reply from another one.
 
-use std::collections::{BTreeMap, BTreeSet};
-
 use slab::Slab;
 
 use super::{Answer, LocalReplier, ReplyHandleOwner, Step};
 use crate::id::{CallRef, Creation};
 use crate::node::LocalNode;
+use crate::sorted::{SortedMap, SortedSet};
 use crate::sync::Mutex;
 
 /// The calls from this node whose reply handle is on another node.
@@ -128,8 +127,8 @@ impl PendingCalls {
     /// Records that `node` has left the cluster. Returns the calls whose reply handles `node` had
     /// forwarded to another node, but which are not known to have arrived there. The calls are
     /// grouped by that other node.
-    pub(crate) fn left(&self, node: Creation) -> BTreeMap<Creation, Vec<CallRef>> {
-        let mut adrift: BTreeMap<Creation, Vec<CallRef>> = BTreeMap::new();
+    pub(crate) fn left(&self, node: Creation) -> SortedMap<Creation, Vec<CallRef>> {
+        let mut adrift: SortedMap<Creation, Vec<CallRef>> = SortedMap::new();
         for (index, entry) in &mut self.0.lock().entries {
             if entry.handle_owner.left(node) {
                 let calls = adrift.entry(entry.handle_owner.holder()).or_default();
@@ -160,7 +159,7 @@ impl PendingCalls {
     }
 
     /// Returns the nodes that have the reply handles.
-    pub(crate) fn holders(&self) -> BTreeSet<Creation> {
+    pub(crate) fn holders(&self) -> SortedSet<Creation> {
         let table = self.0.lock();
         table
             .entries
@@ -171,7 +170,7 @@ impl PendingCalls {
 
     /// Returns the nodes that hold the reply handles for the calls of the process at the address
     /// `caller`.
-    pub(super) fn holders_for(&self, caller: usize) -> BTreeSet<Creation> {
+    pub(super) fn holders_for(&self, caller: usize) -> SortedSet<Creation> {
         let table = self.0.lock();
         table
             .entries
@@ -182,7 +181,7 @@ impl PendingCalls {
     }
 
     /// Returns the holder and the number of each call of a process, by the address of its reply cell.
-    pub(super) fn by_cell(&self) -> BTreeMap<usize, (Creation, CallRef)> {
+    pub(super) fn by_cell(&self) -> SortedMap<usize, (Creation, CallRef)> {
         let mut calls = Vec::new();
         for (index, entry) in &self.0.lock().entries {
             if entry.replier.caller() != 0 {

@@ -181,9 +181,9 @@ impl Chunk {
 
 #[cfg(test)]
 mod tests {
-    use std::collections::BTreeSet;
 
     use super::*;
+    use crate::sorted::SortedSet;
 
     #[test]
     fn each_cell_of_a_chunk_has_its_own_edge() {
@@ -191,7 +191,7 @@ mod tests {
         let places = cells
             .iter()
             .map(|cell| std::ptr::from_ref(cell.edge()).addr());
-        assert_eq!(places.collect::<BTreeSet<_>>().len(), CHUNK);
+        assert_eq!(places.collect::<SortedSet<_>>().len(), CHUNK);
         assert_eq!(size_of::<ReplyCell>(), 128);
     }
 }

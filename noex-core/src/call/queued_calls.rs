@@ -4,7 +4,6 @@
 //! exit is logged, but only once its server is known to skip it. See `docs/design/ordered-calls.md`.
 
 use std::cell::Cell;
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -15,6 +14,7 @@ use super::{CallError, CallGuard};
 use crate::id::{CallRef, Pid};
 use crate::node::LocalNode;
 use crate::process::{Unanswered, current_process};
+use crate::sorted::SortedMap;
 use crate::{EventKind, report};
 
 /// How often a stopping node checks whether its calls have been answered.
@@ -51,11 +51,11 @@ struct Table {
     /// The calls that outlive their senders. Some of them are over.
     outliving: Vec<CallGuard>,
     /// The calls that were cancelled by an exit, and have not been answered or skipped.
-    cancelled: BTreeMap<Key, Cancelled>,
+    cancelled: SortedMap<Key, Cancelled>,
     /// The size of `cancelled` at which the calls that are over are removed next.
     prune_at: usize,
     /// The numbers of skipped calls that are not logged yet.
-    skipped: BTreeMap<Parties, usize>,
+    skipped: SortedMap<Parties, usize>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

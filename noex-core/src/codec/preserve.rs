@@ -3,13 +3,12 @@
 //! The program may not know all that the encoding contains, and may have made up values for new
 //! fields. The result must have both. `docs/design/versions.md` has the rules.
 
-use std::collections::BTreeSet;
-
 use bytes::Bytes;
 
 use super::evolution::merge::{Merge, Rules};
 use super::evolution::partners::Search;
 use super::tree::{Lists, Tree};
+use crate::sorted::SortedSet;
 
 /// The maximum number of new fields that are tried one by one.
 const FIELDS_MAX: usize = 64;
@@ -174,7 +173,7 @@ impl Pair<'_> {
             Some(again) => {
                 Merge::of(&[], &self.loaded, &again, &Rules::default(), &self.search).dropped_at
             }
-            None => BTreeSet::new(),
+            None => SortedSet::new(),
         };
         Rules {
             replaced,

@@ -6,6 +6,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::codec::{FromPart, MARK, Part, read_untyped};
 use crate::id::EncodedKey;
+use crate::sorted::sort;
 
 /// A key, or a part of one. Floats are kept as their bits, so that each equals only itself.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -101,7 +102,7 @@ impl Tree {
 
     pub(super) fn sort(&mut self) {
         if let Self::Group(_, children) = self {
-            children.sort();
+            sort(children);
         }
     }
 

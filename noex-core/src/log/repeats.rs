@@ -1,10 +1,10 @@
 //! Pure: `Repeats` folds the repetitions of a log line into a later line with a count.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::cause::Cause;
 use super::line::Line;
+use crate::sorted::SortedMap;
 
 /// The time from the first line of a cause to the first line with a count.
 const FIRST_INTERVAL: Duration = Duration::from_secs(10);
@@ -21,7 +21,7 @@ const SUBJECTS_MAX: usize = 64;
 /// The causes that were logged recently. Times are the uptime of the node.
 #[derive(Debug, Default)]
 pub(crate) struct Repeats {
-    recent: BTreeMap<Cause, Recent>,
+    recent: SortedMap<Cause, Recent>,
     /// Whether a task waits to log the repetitions.
     pub(super) has_task: bool,
 }

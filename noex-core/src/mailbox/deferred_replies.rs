@@ -3,11 +3,11 @@
 //! Such a reply may wait for work, as in a task, or be held on purpose, as in a long poll. So its
 //! time only counts for calls of its own kind, and only after the mailbox has made one of them late.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::answer_times::AnswerTimes;
 use crate::call::{CallKind, CallTime};
+use crate::sorted::SortedMap;
 
 /// A peer chooses the names of its calls, so the number of kinds needs a limit.
 const KINDS_MAX: usize = 64;
@@ -19,8 +19,8 @@ const WORK_TIME_MAX: Duration = Duration::from_mins(1);
 #[derive(Debug, Default)]
 pub(super) struct DeferredReplies {
     /// The calls that are being timed. There is one of each kind at a time.
-    timed: BTreeMap<CallKind, Timed>,
-    histories: BTreeMap<CallKind, History>,
+    timed: SortedMap<CallKind, Timed>,
+    histories: SortedMap<CallKind, History>,
 }
 
 #[derive(Debug, Clone, Copy)]

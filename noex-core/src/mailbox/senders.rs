@@ -1,7 +1,9 @@
 //! Pure: `Senders`, the tasks that wait for room in a mailbox.
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::VecDeque;
 use std::task::Waker;
+
+use crate::sorted::SortedSet;
 
 /// The wakers of the waiting senders, the oldest first.
 #[derive(Debug, Default)]
@@ -9,7 +11,7 @@ pub(super) struct Senders {
     wakers: VecDeque<Waker>,
     /// The data addresses of the wakers. An overloaded server can have tens of thousands of senders,
     /// and a new one must not be compared with each of them.
-    addresses: BTreeSet<usize>,
+    addresses: SortedSet<usize>,
 }
 
 impl Senders {

@@ -3,13 +3,13 @@
 //! Changes of names spread by other routes than a `Down`, an exit signal or a failed call, and can
 //! arrive later. So these signals follow an *end notice*, for which the receiver calls its hook.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use super::LocalNode;
 use crate::exit::ExitReason;
 use crate::id::{Creation, EncodedKey, MonitorRef, Pid};
 use crate::signal::{Signal, Target};
+use crate::sorted::SortedSet;
 
 /// Is told of the end of a process before other code on its node can see it. No method may block.
 #[doc(hidden)]
@@ -81,7 +81,7 @@ impl LocalNode {
         let Some(hook) = self.inner().exit_hook.get() else {
             return;
         };
-        let mut told = BTreeSet::new();
+        let mut told = SortedSet::new();
         for node in nodes {
             if node == self.creation() || !told.insert(node) {
                 continue;

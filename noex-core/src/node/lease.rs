@@ -10,7 +10,6 @@
 //!
 //! Both are measured in [`LocalNode::lease_time`].
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
@@ -22,6 +21,7 @@ use crate::exit::ExitReason;
 use crate::id::Pid;
 use crate::process::silence;
 use crate::process::{AnyProcess, wake};
+use crate::sorted::{SortedMap, SortedSet};
 
 #[derive(Debug)]
 pub(super) struct Lease {
@@ -29,9 +29,9 @@ pub(super) struct Lease {
     end: AtomicU64,
     /// The lease time after which fenced processes pause, in microseconds.
     fence_end: AtomicU64,
-    fenced: Mutex<BTreeSet<Pid>>,
+    fenced: Mutex<SortedSet<Pid>>,
     /// The processes that wait for the next renewal.
-    waiting: Mutex<BTreeMap<Pid, Waker>>,
+    waiting: Mutex<SortedMap<Pid, Waker>>,
 }
 
 impl Lease {
@@ -40,8 +40,8 @@ impl Lease {
         Self {
             end: AtomicU64::new(u64::MAX),
             fence_end: AtomicU64::new(u64::MAX),
-            fenced: Mutex::new(BTreeSet::new()),
-            waiting: Mutex::new(BTreeMap::new()),
+            fenced: Mutex::new(SortedSet::new()),
+            waiting: Mutex::new(SortedMap::new()),
         }
     }
 

@@ -1,7 +1,6 @@
 //! `LocalNode`: a running node, which sends signals to processes on any node.
 
 use std::any::{Any, TypeId};
-use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::pin::Pin;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -48,6 +47,7 @@ use crate::process::{
 };
 use crate::router::{NoRouter, RouteError, Router};
 use crate::signal::{Encoded, Signal, Target};
+use crate::sorted::{SortedMap, SortedSet};
 use crate::testing::TestControl;
 use crate::timer::Timers;
 use crate::{report, task};
@@ -627,8 +627,8 @@ impl LocalNode {
 
     /// Returns the pids of the running processes at these addresses. This reads the whole table,
     /// but none of the processes.
-    pub(crate) fn pids_at(&self, addresses: &BTreeSet<usize>) -> BTreeMap<usize, Pid> {
-        let mut pids = BTreeMap::new();
+    pub(crate) fn pids_at(&self, addresses: &SortedSet<usize>) -> SortedMap<usize, Pid> {
+        let mut pids = SortedMap::new();
         for entry in &self.0.processes {
             let address = entry.value().addr();
             if addresses.contains(&address) {

@@ -8,6 +8,7 @@ use thiserror::Error;
 use super::LocalNode;
 use crate::id::Pid;
 use crate::process::AnyProcess;
+use crate::sorted::sort;
 
 /// The maximum length of a name in bytes.
 const NAME_SIZE_MAX: usize = 255;
@@ -82,7 +83,7 @@ impl LocalNode {
             .iter()
             .map(|entry| (Arc::clone(entry.key()), *entry))
             .collect();
-        names.sort();
+        sort(&mut names);
         names
     }
 

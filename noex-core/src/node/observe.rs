@@ -1,6 +1,5 @@
 //! `Ended`: waits for the end of a process. Can be used inside and outside of processes.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::future::Future;
 use std::pin::Pin;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -18,12 +17,13 @@ use crate::id::{Creation, MonitorRef, Pid};
 use crate::mailbox::Down;
 use crate::process::{AnyProcess, shield};
 use crate::signal::Target;
+use crate::sorted::{SortedMap, SortedSet};
 
 /// Monitors that the node itself holds, for code outside of processes.
 #[derive(Debug, Default)]
 pub(crate) struct Observers {
     last_id: AtomicU64,
-    waiting: Mutex<BTreeMap<MonitorRef, (Target, oneshot::Sender<ExitReason>)>>,
+    waiting: Mutex<SortedMap<MonitorRef, (Target, oneshot::Sender<ExitReason>)>>,
 }
 
 impl Observers {
@@ -48,7 +48,7 @@ impl Observers {
     }
 
     /// Returns the nodes of the monitored processes.
-    pub(super) fn nodes(&self) -> BTreeSet<Creation> {
+    pub(super) fn nodes(&self) -> SortedSet<Creation> {
         let waiting = self.waiting.lock();
         waiting
             .values()

@@ -1,6 +1,6 @@
 //! The other nodes: which ones are up, and what happens when one is lost.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeSet, VecDeque};
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
@@ -9,6 +9,7 @@ use super::LocalNode;
 use crate::exit::ExitReason;
 use crate::id::{Creation, NodeId, Pid};
 use crate::mailbox::{Down, Info};
+use crate::sorted::SortedMap;
 
 /// Another node, identified by its ID and its creation, which is a random value that is unique to
 /// each run of a node. A node that restarts is therefore a new peer.
@@ -83,9 +84,9 @@ const CRASHED_MAX: usize = 64;
 
 #[derive(Debug, Default)]
 pub(crate) struct PeerTable {
-    up: BTreeMap<Creation, NodeId>,
+    up: SortedMap<Creation, NodeId>,
     /// The last known run of each node. It moves to `superseded` when a later run comes up.
-    last: BTreeMap<NodeId, Creation>,
+    last: SortedMap<NodeId, Creation>,
     superseded: VecDeque<Peer>,
     /// The nodes that have most recently gone down without leaving.
     crashed: VecDeque<Creation>,
@@ -284,7 +285,7 @@ impl LocalNode {
         self.inbound_calls().callers(&mut peers);
         peers.extend(self.related_peers());
         peers.remove(&self.creation());
-        peers
+        peers.into_iter().collect()
     }
 }
 

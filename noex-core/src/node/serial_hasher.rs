@@ -49,17 +49,17 @@ const fn skew_shards(hash: u64) -> u64 {
 
 #[cfg(test)]
 mod tests {
-    use std::collections::BTreeSet;
     use std::hash::BuildHasher;
 
     use super::*;
+    use crate::sorted::SortedSet;
 
     #[test]
     fn serial_numbers_with_any_step_spread_over_the_buckets_and_the_shards() {
         for step in [1, 2, 3, 4, 64, 1_000, 1 << 20] {
             let hashes = (0..4_096_u64).map(|index| BySerial::default().hash_one(index * step));
-            let groups = BTreeSet::from_iter(hashes.clone().map(|hash| hash % 4_096 / 16));
-            let shards = BTreeSet::from_iter(hashes.map(|hash| hash << 7 >> 60));
+            let groups = SortedSet::from_iter(hashes.clone().map(|hash| hash % 4_096 / 16));
+            let shards = SortedSet::from_iter(hashes.map(|hash| hash << 7 >> 60));
             assert!(groups.len() > 240, "{step}: {}", groups.len());
             assert_eq!(shards.len(), 16, "{step}");
         }

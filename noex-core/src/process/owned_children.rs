@@ -2,7 +2,6 @@
 //!
 //! The rules are in `docs/design/owned-children.md`.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -15,6 +14,7 @@ use crate::exit::ExitReason;
 use crate::id::{EncodedKey, Pid};
 use crate::mailbox::Info;
 use crate::node::LocalNode;
+use crate::sorted::{SortedSet, sort_by_key};
 use crate::{EventKind, report};
 
 /// How long an owner waits for children that it has killed. They end as soon as they yield. This is
@@ -46,7 +46,7 @@ impl OwnedChildren {
     }
 
     fn new(owner: Arc<dyn AnyProcess>, mut left: Vec<OwnedChild>) -> Self {
-        left.sort_by_key(|child| child.pid.serial());
+        sort_by_key(&mut left, |child| child.pid.serial());
         // Otherwise the kill of one child would count as a kill of the owner, and take the rest along.
         for child in &left {
             owner.relations().lock().unlink(child.pid);
@@ -64,7 +64,7 @@ impl OwnedChildren {
             return Vec::new();
         }
         let node = self.node();
-        let mut callers = BTreeSet::new();
+        let mut callers = SortedSet::new();
         for child in &self.left {
             let below = node.linked_descendants(child.pid);
             for process in node.process(child.pid).into_iter().chain(below) {

@@ -1,6 +1,5 @@
 //! `TestControl`: lets a test stop the tasks of a node, and replaces its wall clock.
 
-use std::collections::BTreeMap;
 use std::future::{Future, poll_fn};
 use std::pin::{Pin, pin};
 use std::sync::{Arc, OnceLock};
@@ -18,6 +17,7 @@ use crate::explorer::ForeignTasks;
 use crate::id::{Creation, NodeId};
 use crate::node::{LocalNode, WeakNode};
 use crate::process::wake;
+use crate::sorted::SortedMap;
 use crate::task::spawn_controlled;
 
 /// The time at which every simulated network starts, as the time since the Unix epoch.
@@ -106,7 +106,7 @@ impl Shared {
         let state = State {
             condition: Condition::Running,
             woken: Vec::new(),
-            tasks: BTreeMap::new(),
+            tasks: SortedMap::new(),
             last_task: 0,
             rng: Rng::new(creation.bits()),
         };
@@ -152,7 +152,7 @@ struct State {
     /// The tasks that were woken while the node was frozen.
     woken: Vec<Waker>,
     /// The tasks that have begun to run, by their numbers. A kill wakes them.
-    tasks: BTreeMap<u64, Waker>,
+    tasks: SortedMap<u64, Waker>,
     last_task: u64,
     /// Its seed is the creation of the node, which follows from the seed of the test.
     rng: Rng,

@@ -1,9 +1,8 @@
 //! Pure: shows stored keys and states as JSON. What JSON can't hold becomes an object with one
 //! field, the name of which begins with `$`.
 
-use std::collections::BTreeSet;
-
 use noex_core::codec::{FromPart, Part, decode_value, read_untyped};
+use noex_core::sorted::{SortedSet, inserted};
 use serde::de::IgnoredAny;
 use serde::{Deserialize, Deserializer};
 use serde_json::{Number, Value};
@@ -58,14 +57,14 @@ impl FromPart for Json {
 
 /// Returns an object, unless that would lose an entry or the type of a key, or look like a tag.
 fn object(entries: Vec<(Value, Value)>) -> Value {
-    let names: BTreeSet<&str> = entries.iter().filter_map(|(key, _)| key.as_str()).collect();
+    let names: SortedSet<&str> = entries.iter().filter_map(|(key, _)| key.as_str()).collect();
     let is_like_tag = names.len() == 1 && names.iter().all(|name| name.starts_with('$'));
     if names.len() < entries.len() || is_like_tag {
         let pair = |(key, value)| Value::Array(vec![key, value]);
         return tagged("$map", entries.into_iter().map(pair).collect());
     }
     let field = |(key, value): (Value, Value)| Some((key.as_str()?.to_owned(), value));
-    Value::Object(entries.into_iter().filter_map(field).collect())
+    Value::Object(inserted(entries.into_iter().filter_map(field)))
 }
 
 fn float(value: f64) -> Value {

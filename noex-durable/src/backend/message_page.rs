@@ -2,11 +2,12 @@
 //! of another. This is not part of the public API.
 #![expect(clippy::exhaustive_structs, reason = "only noex-store uses them")]
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::iter::{Take, from_fn};
 use std::ops::Range;
 
 use bytes::Bytes;
+use noex_core::sorted::SortedMap;
 
 use super::auxiliary::{Message, MessageId, MessageNumber, NextAttempt, Receiver};
 use super::auxiliary_tables::{PAGE_BYTES, PAGE_ROWS, size_of_messages};
@@ -101,7 +102,7 @@ pub fn share_of(lanes: usize) -> usize {
 /// Returns `true` if the store may have left rows out of a page with these.
 pub(crate) fn has_reached_a_limit(rows: &[Message]) -> bool {
     let bytes = size_of_messages(rows);
-    let mut lengths = BTreeMap::<_, usize>::new();
+    let mut lengths = SortedMap::<_, usize>::new();
     for row in rows.iter().filter(|row| row.due.is_at_once()) {
         *lengths.entry(&row.id.lane).or_default() += 1;
     }

@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 
+use noex_core::sorted::sort_by_key;
 use serde::Serialize;
 
 use super::auxiliary::JOB_KINDS;
@@ -69,7 +70,7 @@ impl Usage {
             Line { kind, total, parts }
         });
         let mut lines = Vec::from_iter(lines);
-        lines.sort_by_key(|line| std::cmp::Reverse(line.total.bytes));
+        sort_by_key(&mut lines, |line| std::cmp::Reverse(line.total.bytes));
         lines
     }
 }

@@ -3,10 +3,10 @@
 //! Nodes may have different stores, as long as they run different durable servers. If they have a
 //! [`Subject`] in common, a [`Contest`] decides which of them refuse to run it.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use noex_core::sorted::SortedSet;
 use noex_core::{CallError, Creation, ExitReason, LocalNode, Pid, task};
 use noex_registry::HolderCheck;
 use parking_lot::RwLock;
@@ -38,13 +38,13 @@ pub(crate) const HOLDER_CHECK: HolderCheck =
 pub(crate) struct Comparisons {
     pub(super) opened: Duration,
     /// The kinds of the states that the store had when it was opened.
-    found: BTreeSet<String>,
+    found: SortedSet<String>,
     pub(crate) subjects: RwLock<Subjects>,
 }
 
 impl Comparisons {
     pub(crate) async fn new(node: &LocalNode, backend: &dyn Backend) -> Result<Self, BackendError> {
-        let mut found = BTreeSet::new();
+        let mut found = SortedSet::new();
         for kind in backend.kinds().await? {
             // `kinds` also lists the kinds that have only deleted states.
             if is_state(&kind) && backend.may_have_states(kind.as_str().into()).await? {

@@ -1,9 +1,9 @@
 //! `Contest`: decides which of two nodes with different stores keeps a subject that both have.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use noex_core::sorted::SortedSet;
 use noex_core::{CallError, Creation, EventKind, LocalNode, Pid, report, task};
 use tokio::task::JoinHandle;
 use tokio::time::sleep;
@@ -177,8 +177,8 @@ impl Contest {
     /// Ends the servers of the subject, which must be refused. Returns their pids.
     pub(super) fn end_servers(&self) -> Vec<Pid> {
         // A server locks its key before it looks for a refusal, so none is missed.
-        let keys: BTreeSet<_> = self.states.iter().filter_map(key_of).collect();
-        let kinds: BTreeSet<_> = self
+        let keys: SortedSet<_> = self.states.iter().filter_map(key_of).collect();
+        let kinds: SortedSet<_> = self
             .states
             .iter()
             .filter(|states| states.name.is_none())

@@ -3,7 +3,6 @@
 //! One task reads the roster and dials. The start of a host or a server asks it for a new reading,
 //! and waits until the rivals have joined. `docs/design/joining-by-the-store.md` has the reasons.
 
-use std::collections::BTreeSet;
 use std::convert::Infallible;
 use std::fmt;
 use std::future::pending;
@@ -11,6 +10,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
+use noex_core::sorted::SortedSet;
 use noex_core::{Creation, EventKind, LocalNode, report};
 use noex_registry::Registry;
 use parking_lot::Mutex;
@@ -259,8 +259,8 @@ impl Conflicts {
     }
 
     /// Returns the leases that have the claims of these items, or none if this node has no lease.
-    async fn holders_of(&self, items: &[Arc<str>]) -> BTreeSet<LeaseId> {
-        let mut holders = BTreeSet::new();
+    async fn holders_of(&self, items: &[Arc<str>]) -> SortedSet<LeaseId> {
+        let mut holders = SortedSet::new();
         let Some(lease) = self.leases.lease() else {
             return holders;
         };

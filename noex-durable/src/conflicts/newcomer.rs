@@ -3,7 +3,7 @@
 //! A *stranger* has a lease and this node's cluster name, but has never connected. It only writes
 //! its side after it has noticed this node. Until then, this node must not report that it is ready.
 
-use std::collections::BTreeMap;
+use noex_core::sorted::SortedMap;
 
 use crate::backend::LeaseId;
 
@@ -14,13 +14,13 @@ const RENEWALS_MAX: u64 = 6;
 #[derive(Debug, Default)]
 pub(super) struct Newcomer {
     /// The renewal counter of each stranger when it was first seen without a side.
-    first_beats: BTreeMap<LeaseId, u64>,
+    first_beats: SortedMap<LeaseId, u64>,
 }
 
 impl Newcomer {
     /// Takes the renewal counters of the strangers that had no side in a comparison. Returns `true`
     /// if that comparison is conclusive.
-    pub(super) fn handle_comparison(&mut self, silent: &BTreeMap<LeaseId, u64>) -> bool {
+    pub(super) fn handle_comparison(&mut self, silent: &SortedMap<LeaseId, u64>) -> bool {
         self.first_beats
             .retain(|lease, _| silent.contains_key(lease));
         let mut is_conclusive = true;
@@ -36,7 +36,7 @@ impl Newcomer {
 mod tests {
     use super::*;
 
-    fn silent_at(beat: u64) -> BTreeMap<LeaseId, u64> {
+    fn silent_at(beat: u64) -> SortedMap<LeaseId, u64> {
         [(LeaseId::new(2), beat)].into()
     }
 
@@ -46,7 +46,7 @@ mod tests {
         for _ in 0..100 {
             assert!(!newcomer.handle_comparison(&silent_at(50)));
         }
-        assert!(newcomer.handle_comparison(&BTreeMap::new()));
+        assert!(newcomer.handle_comparison(&SortedMap::new()));
     }
 
     #[test]

@@ -1,10 +1,10 @@
 //! `OtherStores`: what this node knows about the store of each node with which it deals.
 
-use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use noex_core::sorted::SortedMap;
 use noex_core::{Creation, LocalNode, task};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
@@ -58,7 +58,7 @@ impl OtherStore {
 
 #[derive(Debug, Default)]
 pub(super) struct OtherStores {
-    nodes: Mutex<BTreeMap<Creation, OtherNode>>,
+    nodes: Mutex<SortedMap<Creation, OtherNode>>,
     has_changed: Notify,
     pub(super) lockout: Mutex<Lockout>,
     /// Whether this node has accepted another one only because of its last location.

@@ -1,12 +1,12 @@
 //! `OwnHosts`: the hosts with durable servers that run on this node. While a host runs, it is a
 //! subject of comparisons, and has a row in the roster.
 
-use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::future::pending;
 use std::sync::Arc;
 use std::time::Duration;
 
+use noex_core::sorted::SortedMap;
 use noex_core::{LocalNode, Pid, task};
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
@@ -23,7 +23,7 @@ const START_DELAY_MAX: Duration = Duration::from_secs(3);
 const RETRY_DELAY: Duration = Duration::from_millis(500);
 
 #[derive(Debug, Default)]
-pub(crate) struct OwnHosts(Mutex<BTreeMap<Arc<str>, Host>>);
+pub(crate) struct OwnHosts(Mutex<SortedMap<Arc<str>, Host>>);
 
 #[derive(Debug)]
 struct Host {

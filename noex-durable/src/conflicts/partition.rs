@@ -4,7 +4,7 @@
 //! first, and neither could serve all keys. So the worse side ends the servers of its hosts, and
 //! takes no claims for them until the partition is over or the other side has lost its leases.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::convert::Infallible;
 use std::future::pending;
 use std::sync::Arc;
@@ -12,6 +12,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use noex_core::log::Escaped;
+use noex_core::sorted::{SortedMap, SortedSet};
 use noex_core::{EventKind, LocalNode, Pid, report, task};
 use noex_gen_server::entity::protocol_id;
 use parking_lot::Mutex;
@@ -34,7 +35,7 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 
 #[derive(Debug, Default)]
 pub(crate) struct Partition {
-    hosts: Mutex<BTreeMap<Pid, Arc<Host>>>,
+    hosts: Mutex<SortedMap<Pid, Arc<Host>>>,
     /// The hosts that leave their items to another side.
     yielding: watch::Sender<Vec<Arc<Host>>>,
 }
@@ -150,7 +151,7 @@ impl Partition {
             nodes: [(lease.number, own.clone())].into(),
             own,
             written: None,
-            with_side: BTreeSet::new(),
+            with_side: SortedSet::new(),
             version: Version::NONE,
         };
         let mut newcomer = Newcomer::default();
@@ -176,7 +177,7 @@ impl Partition {
 
     fn set_yielding(&self, lease: &Lease, hosts: &[Arc<Host>], lost: &Lost) {
         let names = |hosts: &[Arc<Host>]| {
-            BTreeSet::from_iter(hosts.iter().map(|host| (Arc::clone(&host.name), host.hash)))
+            SortedSet::from_iter(hosts.iter().map(|host| (Arc::clone(&host.name), host.hash)))
         };
         let before = names(&self.yielding.borrow());
         let now = names(hosts);
@@ -244,16 +245,16 @@ fn end_trees(node: &LocalNode, mut pids: Vec<Pid>) {
 }
 
 /// The hashes of the hosts on better sides, each with a node that has the host.
-type Lost = BTreeMap<u64, Entry>;
+type Lost = SortedMap<u64, Entry>;
 
 /// The rows that a lease has read and written to compare the sides.
 struct Rows<'a> {
     lease: &'a Lease,
     own: Entry,
     /// The node of each lease.
-    nodes: BTreeMap<LeaseId, Entry>,
+    nodes: SortedMap<LeaseId, Entry>,
     /// The other leases that had a side in the last comparison.
-    with_side: BTreeSet<LeaseId>,
+    with_side: SortedSet<LeaseId>,
     written: Option<Side>,
     version: Version,
 }
@@ -265,7 +266,7 @@ impl Rows<'_> {
             self.read_nodes().await?;
         }
 
-        let mut nodes = BTreeMap::new();
+        let mut nodes = SortedMap::new();
         let mut leases = LeaseStarts::new();
         let mut down = Vec::new();
         for (number, entry) in &self.nodes {
@@ -347,7 +348,7 @@ impl Rows<'_> {
     }
 
     /// Keeps the `beats` of the nodes that have never connected, and have written no side.
-    fn silent_strangers(&self, mut beats: BTreeMap<LeaseId, u64>) -> BTreeMap<LeaseId, u64> {
+    fn silent_strangers(&self, mut beats: SortedMap<LeaseId, u64>) -> SortedMap<LeaseId, u64> {
         beats.retain(|number, _| {
             let Some(entry) = self.nodes.get(number) else {
                 return false;

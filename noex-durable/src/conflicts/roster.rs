@@ -6,13 +6,13 @@
 //! comes second is refused. Clusters with the same name look like the sides of a partition, or like
 //! a node that has not joined yet, so they are [joined](super::joiner), or only logged.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
 use std::future::pending;
 use std::time::Duration;
 
 use bytes::Bytes;
 use noex_core::codec::{decode_value, encode_value};
+use noex_core::sorted::{SortedMap, SortedSet};
 use noex_core::{Creation, LocalNode, report};
 use noex_registry::{Counting, Registry};
 use parking_lot::Mutex;
@@ -77,11 +77,11 @@ pub(crate) enum Relation {
 
 /// Tells a running node from one that has crashed, but still has a lease.
 #[derive(Debug, Default)]
-pub(crate) struct Renewals(BTreeMap<LeaseId, u64>);
+pub(crate) struct Renewals(SortedMap<LeaseId, u64>);
 
 /// The extension of a node with the nodes of its cluster name, as of its last listing of the roster.
 #[derive(Debug, Default)]
-struct LastListing(Mutex<Option<BTreeMap<LeaseId, Creation>>>);
+struct LastListing(Mutex<Option<SortedMap<LeaseId, Creation>>>);
 
 impl Entry {
     /// Returns the entry of this node, if it needs one.
@@ -209,7 +209,7 @@ async fn rival(
     name: &str,
     states: &[States],
 ) -> Result<Option<Entry>, BackendError> {
-    let states = BTreeSet::from_iter(states);
+    let states = SortedSet::from_iter(states);
     let mut renewals = Renewals::default();
     loop {
         let mut is_undecided = false;
@@ -258,7 +258,7 @@ pub(super) async fn remove_ended(lease: &Lease) -> Result<(), BackendError> {
 }
 
 async fn watch(lease: &Lease, own: &Entry) -> Result<Infallible, BackendError> {
-    let mut sightings = BTreeMap::new();
+    let mut sightings = SortedMap::new();
     loop {
         lease.node.sleep_or_rest(WATCH_INTERVAL).await;
         let Some(beats) = lease.beats() else { continue };
@@ -347,7 +347,7 @@ fn remember(lease: &Lease, nodes: &[StoredRow]) {
     let Some(cluster) = lease.node.extension::<ClusterName>() else {
         return;
     };
-    let mut listed = BTreeMap::new();
+    let mut listed = SortedMap::new();
     for stored in nodes {
         if let Some(number) = stored.lease
             && let Some(entry) = value_of::<Entry>(stored)
@@ -361,7 +361,10 @@ fn remember(lease: &Lease, nodes: &[StoredRow]) {
 
 /// Returns `false` if all nodes with this cluster name in the last listing have connected to `node`,
 /// or have lost their leases. `beats` has the current leases, if they are known.
-pub(super) fn may_have_strangers(node: &LocalNode, beats: Option<&BTreeMap<LeaseId, u64>>) -> bool {
+pub(super) fn may_have_strangers(
+    node: &LocalNode,
+    beats: Option<&SortedMap<LeaseId, u64>>,
+) -> bool {
     if node.extension::<ClusterName>().is_none() {
         return false;
     }

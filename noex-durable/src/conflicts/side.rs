@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use noex_core::Creation;
+use noex_core::sorted::SortedMap;
 use noex_registry::Counting;
 use serde::{Deserialize, Serialize};
 
@@ -27,7 +28,7 @@ pub(crate) struct Side {
 
 impl Side {
     /// Creates the side of the nodes with a lease that are `up`, including this one.
-    pub(crate) fn new(up: BTreeMap<Creation, Counting>, hosts: BTreeSet<u64>) -> Self {
+    pub(crate) fn new(up: SortedMap<Creation, Counting>, hosts: BTreeSet<u64>) -> Self {
         let all = BTreeSet::from_iter(up.keys().copied());
         let nodes = BTreeSet::from_iter(Counting::counted(up));
         Self {
@@ -67,7 +68,7 @@ mod tests {
 
     /// The nodes from 11 on don't count, and node 5 has announced nothing.
     fn side(nodes: &[u64]) -> Side {
-        let mut up = BTreeMap::new();
+        let mut up = SortedMap::new();
         for node in nodes {
             let counting = match node {
                 5 => Counting::Unaware,

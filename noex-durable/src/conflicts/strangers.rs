@@ -4,9 +4,8 @@
 //! *rival* is a stranger that this node has to join. It is only dialled after its lease was seen being
 //! renewed, because in a copy of a store, the roster lists the nodes of the original.
 
-use std::collections::{BTreeMap, BTreeSet};
-
 use noex_core::Creation;
+use noex_core::sorted::{SortedMap, SortedSet};
 
 use crate::backend::LeaseId;
 
@@ -27,9 +26,9 @@ pub(super) struct ListedNode {
 /// The nodes that have a lease, by the numbers of their leases.
 #[derive(Debug, Default)]
 pub(super) struct Listing {
-    pub(super) strangers: BTreeMap<LeaseId, ListedNode>,
+    pub(super) strangers: SortedMap<LeaseId, ListedNode>,
     /// This node, present and former members, and the nodes of other clusters.
-    pub(super) others: BTreeSet<LeaseId>,
+    pub(super) others: SortedSet<LeaseId>,
 }
 
 /// What the shell must do.
@@ -42,7 +41,7 @@ pub(super) enum Output {
 #[derive(Debug, Default)]
 pub(super) struct Strangers {
     listing: Listing,
-    rivals: BTreeMap<LeaseId, Rival>,
+    rivals: SortedMap<LeaseId, Rival>,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -72,7 +71,7 @@ impl Strangers {
     /// Begins the next attempt to join the rivals. `beats` are the renewal counters of the leases.
     pub(super) fn handle_beats(
         &mut self,
-        beats: &BTreeMap<LeaseId, u64>,
+        beats: &SortedMap<LeaseId, u64>,
         is_renewed: impl Fn(LeaseId) -> bool,
     ) -> Vec<Output> {
         let mut outputs = Vec::new();
@@ -105,7 +104,7 @@ impl Strangers {
     }
 
     /// Returns `true` if the roster can't have changed in a way that matters.
-    pub(super) fn is_current(&self, beats: &BTreeMap<LeaseId, u64>) -> bool {
+    pub(super) fn is_current(&self, beats: &SortedMap<LeaseId, u64>) -> bool {
         self.is_empty() && self.rivals.is_empty() && beats.keys().eq(&self.listing.others)
     }
 
@@ -205,7 +204,7 @@ mod tests {
         strangers.handle_rival(STRANGER);
         assert!(!strangers.is_current(&[(OWN, 0)].into()));
         strangers.handle_listing(Listing {
-            strangers: BTreeMap::new(),
+            strangers: SortedMap::new(),
             others: [OWN].into(),
         });
         assert_eq!(strangers.awaited("a@h:1"), []);

@@ -1,9 +1,9 @@
 //! Pure: `Subjects`, the durable servers that this node wants to run, and those that it refuses to
 //! run because another node has another store for them.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use noex_core::sorted::{SortedMap, SortedSet};
 use serde::{Deserialize, Serialize};
 
 use super::standing::Refusal;
@@ -40,11 +40,11 @@ pub(crate) enum NameStatus {
 
 #[derive(Debug, Default)]
 pub(crate) struct Subjects {
-    hosts: BTreeMap<Arc<str>, Entry>,
-    names: BTreeMap<Arc<str>, Entry>,
+    hosts: SortedMap<Arc<str>, Entry>,
+    names: SortedMap<Arc<str>, Entry>,
     /// A refusal lasts until the node ends. Otherwise a node would take over with the wrong store
     /// as soon as the other one stops.
-    refused: BTreeMap<States, Refusal>,
+    refused: SortedMap<States, Refusal>,
     /// Whether all durable servers are refused, because the store is a copy.
     refuses_all: bool,
     /// Whether any subject has ever been ready.
@@ -156,7 +156,7 @@ impl Subjects {
     /// Returns the subjects that are ready, without the children that their hosts include.
     pub(crate) fn ready(&self) -> Vec<Subject> {
         let mut subjects = Vec::new();
-        let mut children = BTreeSet::new();
+        let mut children = SortedSet::new();
         for (name, host) in self.hosts.iter().filter(|(_, host)| host.is_ready) {
             subjects.push(Subject::Host(Arc::clone(name)));
             children.extend(host.states.iter().filter_map(|states| states.name.as_ref()));
@@ -235,7 +235,7 @@ impl Subjects {
         }
     }
 
-    fn entries(&mut self, subject: &Subject) -> (&mut BTreeMap<Arc<str>, Entry>, Arc<str>) {
+    fn entries(&mut self, subject: &Subject) -> (&mut SortedMap<Arc<str>, Entry>, Arc<str>) {
         match subject {
             Subject::Host(name) => (&mut self.hosts, Arc::clone(name)),
             Subject::Name(name) => (&mut self.names, Arc::clone(name)),

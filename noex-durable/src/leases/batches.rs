@@ -1,11 +1,12 @@
 //! Sends the queued commits of a lease in batches, and tells their writers the outcomes.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::convert::Infallible;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
+use noex_core::sorted::SortedMap;
 use parking_lot::Mutex;
 use tokio::sync::{Notify, mpsc};
 use tokio::task::coop::consume_budget;
@@ -264,7 +265,7 @@ impl Batches<'_> {
         }
 
         let mut parts = vec![&batch[..]];
-        let mut refused = BTreeMap::new();
+        let mut refused = SortedMap::new();
         let mut waiting = BTreeSet::new();
         let mut left_out = BTreeSet::new();
         while let Some(part) = parts.pop()

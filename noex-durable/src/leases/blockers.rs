@@ -1,11 +1,10 @@
 //! Logs each client of the database that has blocked this node with a lock for a second.
 
-use std::collections::BTreeMap;
-use std::collections::btree_map::Entry;
 use std::convert::Infallible;
 use std::future::pending;
 use std::time::Duration;
 
+use noex_core::sorted::{Entry, SortedMap};
 use noex_core::{EventKind, report};
 use tokio::time::{Instant, sleep};
 
@@ -30,7 +29,7 @@ pub(super) async fn watch_blockers(lease: &Lease) -> Infallible {
         return pending().await;
     }
 
-    let mut reported = BTreeMap::new();
+    let mut reported = SortedMap::new();
     loop {
         let before = backend.lock_timeouts();
         sleep(ROUND).await;

@@ -6,11 +6,11 @@
 //! A node takes the claim when the first server of the item starts, and releases it when the last
 //! one has ended, or has taken [a claim of its own key](super::key_claim).
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use noex_core::sorted::SortedMap;
 use noex_core::{LocalNode, NameError, Pid, task};
 use noex_gen_server::Name;
 use tokio::sync::watch;
@@ -111,7 +111,7 @@ pub(crate) type Wanted = watch::Receiver<Progress>;
 pub(crate) struct ItemClaim {
     outcome: watch::Sender<Progress>,
     /// The durable servers that run under this claim, by their keys.
-    servers: BTreeMap<Key, Wanted>,
+    servers: SortedMap<Key, Wanted>,
     /// Whether a server that is still loading claims its own key when it has loaded.
     is_releasing: bool,
 }
@@ -163,7 +163,7 @@ impl Claim {
                 ));
                 ItemClaim {
                     outcome: epoch,
-                    servers: BTreeMap::new(),
+                    servers: SortedMap::new(),
                     is_releasing: false,
                 }
             });

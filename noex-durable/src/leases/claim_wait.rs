@@ -3,7 +3,7 @@
 //! The wait is measured in renewals of the owner's lease instead of in time. So an outage of the
 //! store does not count, and a lease that is about to expire is never reported.
 
-use std::collections::BTreeMap;
+use noex_core::sorted::SortedMap;
 
 use crate::backend::LeaseId;
 
@@ -24,7 +24,7 @@ impl ClaimWait {
     pub(super) fn handle_taken(
         &mut self,
         lease: LeaseId,
-        beats: Option<&BTreeMap<LeaseId, u64>>,
+        beats: Option<&SortedMap<LeaseId, u64>>,
     ) -> bool {
         let Some(&beat) = beats.and_then(|beats| beats.get(&lease)) else {
             return false;

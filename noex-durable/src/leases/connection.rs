@@ -1,6 +1,5 @@
 //! `Connection`: retries the requests to a backend, and logs its outages.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::panic::resume_unwind;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64};
@@ -8,6 +7,7 @@ use std::time::Duration;
 
 use noex_core::process::catch_future;
 use noex_core::runtime::sleep;
+use noex_core::sorted::{SortedMap, SortedSet};
 use noex_core::{EventKind, LocalNode, report, task};
 use parking_lot::Mutex;
 use tokio::task::AbortHandle;
@@ -55,14 +55,14 @@ pub(crate) struct Connection {
     pub(super) latest_time: AtomicU64,
     pub(crate) renewed: Mutex<RenewedLeases>,
     /// The claims of the items with these prefixes are deleted once they are free.
-    pub(super) expiring_prefixes: Mutex<BTreeSet<String>>,
+    pub(super) expiring_prefixes: Mutex<SortedSet<String>>,
     stats: Mutex<StoreStats>,
     /// When each cause of the current outage was last logged.
-    reported: Mutex<BTreeMap<String, Instant>>,
+    reported: Mutex<SortedMap<String, Instant>>,
     /// When it was last logged that the store is slow.
     reported_slow: Mutex<Option<Instant>>,
     /// The kinds that were warned of the store's encoding.
-    warned_kinds: Mutex<BTreeSet<&'static str>>,
+    warned_kinds: Mutex<SortedSet<&'static str>>,
     /// Counts the requests that are being retried: each of them has a clone of this `Arc`.
     retrying: Arc<()>,
     requests: OpenRequests,

@@ -1,7 +1,8 @@
 //! Pure: `LateKeys`, the keys of the queued commits that no caller can get in time.
 
-use std::collections::BTreeSet;
 use std::ops::Bound;
+
+use noex_core::sorted::SortedSet;
 
 use crate::backend::Key;
 
@@ -10,7 +11,7 @@ const SHARE: u32 = 16;
 
 #[derive(Debug, Default)]
 pub(super) struct LateKeys {
-    keys: BTreeSet<Key>,
+    keys: SortedSet<Key>,
     /// The keys take turns in their order. This one has had the last turn.
     last: Option<Key>,
     /// How many commits were taken since then.

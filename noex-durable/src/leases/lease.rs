@@ -3,7 +3,7 @@
 //! When a lease ends, its servers end, and its queued requests are dropped.
 
 use std::any::Any;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::fmt;
 use std::future::pending;
@@ -13,6 +13,7 @@ use std::time::Duration;
 
 use noex_core::id::EncodedKey;
 use noex_core::runtime::{sleep, sleep_until};
+use noex_core::sorted::{SortedMap, SortedSet};
 use noex_core::{Creation, EventKind, ExitReason, LocalNode, Pid, report};
 use parking_lot::Mutex;
 use tokio::sync::{Notify, mpsc, oneshot, watch};
@@ -125,14 +126,14 @@ pub(crate) struct Lease {
 #[derive(Default)]
 pub(crate) struct State {
     /// The claim on each item that a server needs.
-    pub(crate) claims: BTreeMap<Arc<str>, ItemClaim>,
+    pub(crate) claims: SortedMap<Arc<str>, ItemClaim>,
     /// The versions with which this lease has released claims, and when.
-    pub(crate) released: BTreeMap<Arc<str>, (Version, Instant)>,
+    pub(crate) released: SortedMap<Arc<str>, (Version, Instant)>,
     /// The processes that are bound to the claims of items.
-    pub(crate) fenced: BTreeSet<(Pid, Arc<str>)>,
+    pub(crate) fenced: SortedSet<(Pid, Arc<str>)>,
     locked: BTreeMap<Key, KeyUse>,
     /// See [`Lease::settle`].
-    pub(crate) unsettled: BTreeSet<Key>,
+    pub(crate) unsettled: SortedSet<Key>,
     pub(crate) writes: WriteQueue<Waiter>,
     pub(super) reads: ReadQueue<Read>,
     pub(super) read_spread: Spread,
@@ -453,7 +454,7 @@ impl Lease {
     }
 
     /// See [`LeaseWatch::beats`].
-    pub(crate) fn beats(&self) -> Option<BTreeMap<LeaseId, u64>> {
+    pub(crate) fn beats(&self) -> Option<SortedMap<LeaseId, u64>> {
         self.with(|state| state.watch.beats())?
     }
 
@@ -546,7 +547,7 @@ impl Lease {
     }
 
     fn report_lost_casts(&self, state: &State) {
-        let mut lost = BTreeMap::<&str, u64>::new();
+        let mut lost = SortedMap::<&str, u64>::new();
         for (key, key_use) in &state.locked {
             if let Some(writer) = key_use.writer.as_ref().and_then(Weak::upgrade) {
                 *lost.entry(&key.kind).or_default() += writer.unconfirmed_casts();

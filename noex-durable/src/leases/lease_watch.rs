@@ -6,8 +6,9 @@
 //! the owner stops using the lease before other nodes consider it expired. No wall clock is
 //! involved.
 
-use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
+
+use noex_core::sorted::SortedMap;
 
 use crate::backend::{Beat, LeaseId};
 
@@ -31,7 +32,7 @@ const STEP_MAX: Duration = Duration::from_secs(1);
 #[derive(Debug, Default)]
 pub(crate) struct LeaseWatch {
     /// The leases in the store's last answer with their renewal counts, each with its expiry time.
-    beats: BTreeMap<Beat, Instant>,
+    beats: SortedMap<Beat, Instant>,
     answered: Option<Instant>,
 }
 
@@ -52,7 +53,7 @@ impl LeaseWatch {
     }
 
     /// Returns the beat of each lease in the store's last answer, if there was one.
-    pub(crate) fn beats(&self) -> Option<BTreeMap<LeaseId, u64>> {
+    pub(crate) fn beats(&self) -> Option<SortedMap<LeaseId, u64>> {
         self.answered?;
         let beats = self.beats.keys().map(|&Beat { lease, beat }| (lease, beat));
         Some(beats.collect())

@@ -1,8 +1,8 @@
 //! `OpenRequests`: since when a node has been waiting for answers of its store.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
+use noex_core::sorted::SortedMap;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
@@ -12,7 +12,7 @@ pub(super) struct OpenRequests(Mutex<Requests>);
 
 #[derive(Debug, Default)]
 struct Requests {
-    sent: BTreeMap<u64, Instant>,
+    sent: SortedMap<u64, Instant>,
     count: u64,
 }
 

@@ -3,7 +3,7 @@
 //! A row of a lease proves nothing by itself, because a backup copies it. But a copied lease is
 //! never renewed in the copy, and none appears there later.
 
-use std::collections::BTreeMap;
+use noex_core::sorted::SortedMap;
 
 use crate::backend::{Beat, LeaseId};
 
@@ -18,12 +18,12 @@ const EARLIER_MAX: usize = 64;
 pub(crate) struct RenewedLeases {
     /// The lease of this node at the last reading.
     own: Option<LeaseId>,
-    beats: BTreeMap<LeaseId, u64>,
+    beats: SortedMap<LeaseId, u64>,
     /// The first reading under that lease, before which this node has removed no other lease.
-    first_beats: BTreeMap<LeaseId, u64>,
+    first_beats: SortedMap<LeaseId, u64>,
     readings: u64,
     /// Each live lease, with the reading in which it last changed.
-    live: BTreeMap<LeaseId, u64>,
+    live: SortedMap<LeaseId, u64>,
     /// The newest is last.
     earlier: Vec<LeaseId>,
 }

@@ -6,6 +6,8 @@
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
+use noex_core::sorted::sort_by;
+
 use super::write_queue::BatchSize;
 use crate::backend::Commit;
 
@@ -96,7 +98,7 @@ impl<W> SetAside<W> {
             }
             if size.has_room() {
                 last.append(&mut commits);
-                last.sort_by(|(one, _), (other, _)| one.row.key.cmp(&other.row.key));
+                sort_by(last, |(one, _), (other, _)| one.row.key.cmp(&other.row.key));
                 return;
             }
         }

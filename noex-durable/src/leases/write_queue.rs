@@ -1,12 +1,13 @@
 //! Pure: `WriteQueue`, the commits that wait for the next transaction.
 
 use std::collections::btree_map::Entry;
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, VecDeque};
 use std::mem;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use noex_core::sorted::SortedSet;
 
 use super::claim::is_probe;
 use super::late_keys::LateKeys;
@@ -57,7 +58,7 @@ pub(crate) struct WriteQueue<W> {
     open: Vec<OpenBatch>,
     pub(super) spread: Spread,
     /// The keys of commits that have left their batch without an outcome.
-    aside: BTreeSet<Key>,
+    aside: SortedSet<Key>,
     is_fast: bool,
     /// Whether the last batch had a large commit.
     has_taken_large: bool,
@@ -128,7 +129,7 @@ impl<W> Default for WriteQueue<W> {
             is_behind: false,
             open: Vec::new(),
             spread: Spread::default(),
-            aside: BTreeSet::new(),
+            aside: SortedSet::new(),
             is_fast: false,
             has_taken_large: false,
         }
@@ -368,7 +369,7 @@ impl<W> WriteQueue<W> {
         }
     }
 
-    pub(crate) const fn keys_aside(&self) -> &BTreeSet<Key> {
+    pub(crate) const fn keys_aside(&self) -> &SortedSet<Key> {
         &self.aside
     }
 

@@ -1,9 +1,10 @@
 //! Pure: `Feed`, the followers of one log on one node.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::task::Waker;
 
 use bytes::Bytes;
+use noex_core::sorted::SortedMap;
 
 use crate::backend::auxiliary_tables::{LogPage, PAGE_BYTES, PAGE_ROWS};
 
@@ -23,7 +24,7 @@ pub(super) enum Item {
 /// numbers, as far as it has room.
 #[derive(Debug, Default)]
 pub(super) struct Feed {
-    followers: BTreeMap<FollowerId, Follower>,
+    followers: SortedMap<FollowerId, Follower>,
     /// The number of the log's next entry, as far as this node knows. 0 before the first answer.
     next: u64,
     /// `next` when the last read began.

@@ -1,10 +1,11 @@
 //! Pure: `Feeds`, the logs that a node follows, and which of them it reads next.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::VecDeque;
 use std::task::Waker;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use noex_core::sorted::{SortedMap, SortedSet};
 
 use super::feed::{Feed, FollowerId, Item};
 use super::reader::NUMBER_MAX;
@@ -43,7 +44,7 @@ pub(super) enum Output {
 
 #[derive(Debug)]
 pub(super) struct Feeds {
-    feeds: BTreeMap<Key, Feed>,
+    feeds: SortedMap<Key, Feed>,
     last_id: FollowerId,
     outputs: VecDeque<Output>,
     /// The logs of which a follower may need a page.
@@ -63,13 +64,13 @@ pub(super) struct Feeds {
 #[derive(Debug, Default)]
 struct KeyQueue {
     order: VecDeque<Key>,
-    keys: BTreeSet<Key>,
+    keys: SortedSet<Key>,
 }
 
 impl Feeds {
     pub(super) fn new() -> Self {
         Self {
-            feeds: BTreeMap::new(),
+            feeds: SortedMap::new(),
             last_id: 0,
             outputs: VecDeque::new(),
             pages: KeyQueue::default(),

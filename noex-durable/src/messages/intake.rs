@@ -1,8 +1,10 @@
 //! Pure: `Intake`, which decides when a server reads its messages and timers, and which one it
 //! handles next. Times are in milliseconds since 1970.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::mem;
+
+use noex_core::sorted::SortedMap;
 
 use super::failure::{Company, Precaution};
 use super::new_data::NewData;
@@ -80,7 +82,7 @@ pub(crate) struct Intake {
     /// Whether this server has stored the handling of a row.
     has_progressed: bool,
     /// The timers that may differ from the page, each with the version of its last change.
-    changed: BTreeMap<MessageId, Version>,
+    changed: SortedMap<MessageId, Version>,
     /// The timers whose data may differ from the page. They are not skipped, or a server that sets
     /// one in each call would never handle it.
     new_data: NewData,

@@ -1,7 +1,6 @@
 //! Pure: `Lineage`, which derives the seeds of what a handler stores from the row that it handles.
 
-use std::collections::{BTreeMap, BTreeSet};
-
+use noex_core::sorted::{SortedMap, SortedSet};
 use noex_gen_server::durable::CastDigest;
 
 use crate::backend::Seed;
@@ -14,10 +13,10 @@ pub(crate) struct Lineage {
     parent: Option<Seed>,
     /// How often that handler has stored each thing. Only equal things are numbered, so their order
     /// among the others does not count.
-    counts: BTreeMap<Seed, u64>,
+    counts: SortedMap<Seed, u64>,
     /// The timers that were set for a time in the past, and have not rung. If `repeat` turns one
     /// into a series, it loses its seed, and keeps a time for which it may have rung before.
-    backdated: BTreeSet<MessageId>,
+    backdated: SortedSet<MessageId>,
     fresh_count: u64,
 }
 

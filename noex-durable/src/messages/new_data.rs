@@ -1,15 +1,14 @@
 //! Pure: `NewData`, the data that a server has given to timers without changing their times.
 
-use std::collections::BTreeMap;
-
 use bytes::Bytes;
+use noex_core::sorted::SortedMap;
 
 use crate::backend::auxiliary::{Message, MessageId};
 use crate::backend::{Version, last_run_in, with_last_run};
 
 /// The data that the rows of a page may lack, by timer and by the version that has written it.
 #[derive(Debug, Default)]
-pub(super) struct NewData(BTreeMap<MessageId, BTreeMap<Version, Bytes>>);
+pub(super) struct NewData(SortedMap<MessageId, SortedMap<Version, Bytes>>);
 
 impl NewData {
     /// Records that `version` writes the data of `timer`, when the version `stored` is stored.

@@ -1,6 +1,8 @@
 //! Pure: `Outflow`, which decides when a sender wakes its receivers, and when it pauses for them.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
+
+use noex_core::sorted::SortedMap;
 
 use crate::backend::auxiliary::{MessageNumber, Receiver};
 use crate::backend::message_page::LaneFront;
@@ -16,7 +18,7 @@ pub(crate) const LANE_MAX: usize = 1_024;
 /// `W` wakes a receiver.
 pub(crate) struct Outflow<W> {
     /// The receivers of the running handler.
-    current: BTreeMap<Receiver, W>,
+    current: SortedMap<Receiver, W>,
     /// The receivers of each version that is not stored yet.
     queued: VecDeque<QueuedReceivers<W>>,
     unchecked: u32,
@@ -24,7 +26,7 @@ pub(crate) struct Outflow<W> {
     to_check: Option<Key>,
     is_checking: bool,
     /// The first message of each lane that was too long at its last check in the running handler.
-    long_lanes: BTreeMap<Key, MessageNumber>,
+    long_lanes: SortedMap<Key, MessageNumber>,
     /// Whether the last lane that was measured is too long, and has moved.
     is_backed_up: bool,
 }
@@ -32,18 +34,18 @@ pub(crate) struct Outflow<W> {
 /// The receivers of the messages of one commit.
 struct QueuedReceivers<W> {
     version: Version,
-    receivers: BTreeMap<Receiver, W>,
+    receivers: SortedMap<Receiver, W>,
 }
 
 impl<W> Outflow<W> {
     pub(crate) const fn new() -> Self {
         Self {
-            current: BTreeMap::new(),
+            current: SortedMap::new(),
             queued: VecDeque::new(),
             unchecked: 0,
             to_check: None,
             is_checking: false,
-            long_lanes: BTreeMap::new(),
+            long_lanes: SortedMap::new(),
             is_backed_up: false,
         }
     }

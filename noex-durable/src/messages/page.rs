@@ -7,6 +7,8 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
+use noex_core::sorted::sort_by_key;
+
 use crate::backend::auxiliary::Message;
 use crate::backend::message_page::has_reached_a_limit;
 use crate::backend::{RowLane, StoredTime};
@@ -68,7 +70,7 @@ impl Page {
         let is_full = has_reached_a_limit(&rows);
         // A server that keeps up handles the messages of all senders in the order of their arrival.
         let keeps_up = !is_full && begin == Bookmark::default();
-        rows.sort_by_key(|row| {
+        sort_by_key(&mut rows, |row| {
             let part = Part::of(row);
             let is_by_number = keeps_up && part == Part::Messages;
             (

@@ -2,11 +2,11 @@
 //! a node. Otherwise the one that causes the crashes would park those that run beside it. An attempt
 //! after which a crash parks its message also runs beside none that was in fewer crashes.
 
-use std::collections::BTreeSet;
 use std::ptr;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
+use noex_core::sorted::SortedSet;
 use noex_core::task;
 use parking_lot::{Mutex, MutexGuard};
 
@@ -34,7 +34,7 @@ struct State {
     shared: usize,
     shared_until: Duration,
     /// The servers that were kept out. Each scan wakes them too.
-    waiting: BTreeSet<Key>,
+    waiting: SortedSet<Key>,
     /// The last group that has got a permit.
     group: Option<(u8, Weak<Permit>)>,
 }

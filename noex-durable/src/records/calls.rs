@@ -1,6 +1,5 @@
 //! `Calls`: how a durable server handles a call with an id.
 
-use std::collections::BTreeSet;
 use std::future::ready;
 use std::mem;
 use std::pin::Pin;
@@ -10,6 +9,7 @@ use std::task::{self, Poll, ready};
 use noex_core::call::{Inbound, ReplyAddress};
 use noex_core::effects::CopiedReply;
 use noex_core::explorer::{self, Seen};
+use noex_core::sorted::SortedSet;
 use noex_core::{CallError, ExitReason};
 use noex_gen_server::durable::RequestId;
 use parking_lot::Mutex;
@@ -226,7 +226,7 @@ pub(crate) fn look_up(
     }
 
     // The read could miss such a receipt, which may be confirmed before its repeat is taken.
-    let unconfirmed: BTreeSet<RequestHash> = record.with_collected(|collected| {
+    let unconfirmed: SortedSet<RequestHash> = record.with_collected(|collected| {
         collected
             .queued_receipts()
             .map(|receipt| receipt.id)
@@ -239,7 +239,7 @@ pub(crate) fn look_up(
         }
     }
 
-    let distinct = BTreeSet::from_iter(&calls);
+    let distinct = SortedSet::from_iter(&calls);
     let questions = distinct.into_iter().map(|id| (record.key().clone(), *id));
     let answers = record.lease().reads.receipts.ask_all(questions.collect());
     Box::pin(async move {

@@ -1,6 +1,5 @@
 //! The start of a durable server: its claim, its row, and the first page of its messages.
 
-use std::collections::BTreeMap;
 use std::future::poll_fn;
 use std::mem;
 use std::sync::Arc;
@@ -8,6 +7,7 @@ use std::sync::Arc;
 use noex_core::effects::Effects;
 use noex_core::explorer::{self, Data, Seen};
 use noex_core::process::Contained;
+use noex_core::sorted::{SortedMap, inserted};
 use noex_core::{CallError, ExitReason};
 use noex_gen_server::durable::{
     Absent, Demand, Home, Keeper, Opened, StartingServer, StateLocation, wake_up,
@@ -29,7 +29,7 @@ use crate::receipts::{ReadAhead, answer_of};
 
 /// Returns the key of a state. Keys share their kind, which saves memory and speeds up comparisons.
 pub(super) fn key_of(kind: &'static str, location: &StateLocation) -> Key {
-    static KINDS: Mutex<BTreeMap<&str, Arc<str>>> = Mutex::new(BTreeMap::new());
+    static KINDS: Mutex<SortedMap<&str, Arc<str>>> = Mutex::new(SortedMap::new());
     let kind = Arc::clone(KINDS.lock().entry(kind).or_insert_with(|| kind.into()));
     Key::new(kind, location.key.clone())
 }
@@ -47,7 +47,7 @@ pub(super) async fn open(
         key: key.clone(),
         has_log: server_type.has_log,
         has_view: server_type.has_view,
-        calls: calls.iter().copied().collect(),
+        calls: inserted(calls.iter().copied()),
     };
     let start = if start.is_empty() { None } else { Some(start) };
     // An entity that starts with an empty mailbox has other work, such as an alarm.

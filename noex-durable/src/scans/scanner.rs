@@ -1,11 +1,11 @@
 //! `Scanner`: asks the store once a second what is due, for all types of a node together.
 
-use std::collections::BTreeSet;
 use std::convert::Infallible;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 use std::{fmt, mem};
 
+use noex_core::sorted::SortedSet;
 use noex_core::{LocalNode, task};
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
@@ -35,7 +35,7 @@ pub struct Scanner {
     alarm_pace: Mutex<Pace>,
     message_pace: Mutex<Pace>,
     /// The kinds of named servers that have such a task.
-    named_kinds: Mutex<BTreeSet<Arc<str>>>,
+    named_kinds: Mutex<SortedSet<Arc<str>>>,
     /// The kind of each pass that is [`Behind`].
     behind: Mutex<Vec<Arc<str>>>,
 }

@@ -8,6 +8,8 @@ use std::mem;
 use std::ops::Range;
 use std::time::Duration;
 
+use noex_core::sorted::sort;
+
 use crate::backend::StoredTime;
 use crate::backend::auxiliary::NextAttempt;
 use crate::backend::auxiliary_tables::DueMessage;
@@ -151,7 +153,7 @@ impl Sweep {
 /// Returns the time at which more than half of the rows are due, if there is one.
 fn time_of_most(page: &[DueMessage]) -> Option<StoredTime> {
     let mut times = Vec::from_iter(page.iter().map(|row| row.due.time()));
-    times.sort_unstable();
+    sort(&mut times);
     let median = *times.get(times.len() / 2)?;
     let count = times.iter().filter(|time| **time == median).count();
     if 2 * count > times.len() {

@@ -1,7 +1,6 @@
 //! `OperatorNotice`: a row with which a tool tells the nodes what an operator has done. One of them
 //! logs it, and each ends the server of a state that is deleted.
 
-use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::future::pending;
 use std::time::Duration;
@@ -9,6 +8,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use noex_core::codec::{decode_value, encode_value};
 use noex_core::id::EncodedKey;
+use noex_core::sorted::SortedMap;
 use noex_core::{EventKind, report};
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep, timeout};
@@ -97,7 +97,7 @@ impl Drop for Hold<'_> {
 
 pub(super) async fn watch_notices(lease: &Lease, scanner: &Scanner) -> Infallible {
     let has_other_clients = lease.backend().lock_timeouts().is_some();
-    let mut seen = BTreeMap::new();
+    let mut seen = SortedMap::new();
     // A tool can only write a file while no node has it, so one pass finds all its notices.
     while has_other_clients || !lease.is_shared() {
         let mut pass = scanner.next_pass(&lease.node, CLAIMS, Sought::Alarms).await;
@@ -130,7 +130,7 @@ pub(crate) async fn end_deleted(lease: &Lease, key: &Key) -> Result<bool, Backen
 async fn handle_all(
     lease: &Lease,
     keys: &[Key],
-    seen: &mut BTreeMap<EncodedKey, Seen>,
+    seen: &mut SortedMap<EncodedKey, Seen>,
 ) -> Result<(), BackendError> {
     let mut replacements = Vec::new();
     for old in lease.backend().read(keys).await?.into_iter().flatten() {

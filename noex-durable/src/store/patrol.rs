@@ -2,12 +2,12 @@
 //! not exist, not start, or hang. Each round also reports a clock that was ahead, and
 //! corrects its retries.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
 use std::mem;
 use std::sync::Arc;
 use std::time::Duration;
 
+use noex_core::sorted::{SortedMap, SortedSet};
 use noex_core::{EventKind, report};
 use tokio::time::Instant;
 
@@ -50,13 +50,13 @@ struct Patrol<'a> {
     lease: &'a Lease,
     scanner: &'a Scanner,
     /// When each attempt was first seen, or `None` once it is reported.
-    seen: BTreeMap<Attempt, Option<Instant>>,
+    seen: SortedMap<Attempt, Option<Instant>>,
     /// Where the scan of each kind goes on.
-    positions: BTreeMap<Arc<str>, DueMessage>,
+    positions: SortedMap<Arc<str>, DueMessage>,
     /// The length of each backlog when it was reported.
-    backlogs: BTreeMap<Arc<str>, u64>,
+    backlogs: SortedMap<Arc<str>, u64>,
     /// The length of each backlog in the last round.
-    lengths: BTreeMap<Arc<str>, u64>,
+    lengths: SortedMap<Arc<str>, u64>,
     setback_reported: Option<Instant>,
 }
 
@@ -73,10 +73,10 @@ pub(crate) async fn patrol(lease: &Lease, scanner: &Scanner) -> Infallible {
     let mut patrol = Patrol {
         lease,
         scanner,
-        seen: BTreeMap::new(),
-        positions: BTreeMap::new(),
-        backlogs: BTreeMap::new(),
-        lengths: BTreeMap::new(),
+        seen: SortedMap::new(),
+        positions: SortedMap::new(),
+        backlogs: SortedMap::new(),
+        lengths: SortedMap::new(),
         setback_reported: None,
     };
     loop {
@@ -108,8 +108,8 @@ impl Patrol<'_> {
             backlog.oldest.is_some_and(|since| age_of(since) >= age)
         };
 
-        let mut found = BTreeSet::new();
-        let mut crowds = BTreeMap::new();
+        let mut found = SortedSet::new();
+        let mut crowds = SortedMap::new();
         let lengths = mem::take(&mut self.lengths);
         let reported = mem::take(&mut self.backlogs);
         for backlog in self.lease.auxiliary().backlog(now).await? {
@@ -141,7 +141,7 @@ impl Patrol<'_> {
             }
         }
 
-        let mut seen = BTreeMap::new();
+        let mut seen = SortedMap::new();
         for receiver in receivers {
             let Some(row) = self.oldest_row(&receiver, now).await? else {
                 continue;

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
+use noex_core::sorted::{inserted, sort_by_key};
 use noex_gen_server::GenServer;
 use tokio::task::coop::consume_budget;
 
@@ -188,7 +189,7 @@ impl CheckReport {
 
     fn limit_paths(&mut self) {
         let kept = self.paths_by_depth().take(PATHS_MAX);
-        self.dropped = kept.map(|(path, count)| (path.clone(), *count)).collect();
+        self.dropped = inserted(kept.map(|(path, count)| (path.clone(), *count)));
     }
 
     /// Returns the dropped paths, the least deeply nested first.
@@ -196,7 +197,7 @@ impl CheckReport {
     /// The keys of a map are part of a path, so one field of its values could hide all other fields.
     fn paths_by_depth(&self) -> impl Iterator<Item = (&String, &u64)> {
         let mut paths = Vec::from_iter(&self.dropped);
-        paths.sort_by_cached_key(|(path, _)| path.matches(['.', '[']).count());
+        sort_by_key(&mut paths, |(path, _)| path.matches(['.', '[']).count());
         paths.into_iter()
     }
 }

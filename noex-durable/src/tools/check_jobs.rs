@@ -1,9 +1,9 @@
 //! The part of `NOEX_CHECK_STORE` that decodes the arguments and the steps of jobs. This is not
 //! part of the public API.
 
-use std::collections::BTreeSet;
 use std::fmt;
 
+use noex_core::sorted::SortedSet;
 use tokio::task::coop::consume_budget;
 
 use super::check::{LINES_MAX, printable, shortened};
@@ -26,7 +26,7 @@ pub struct JobsReport {
     /// The first errors of steps that `format!` may have named. Another step can have such a name.
     pub doubts: Vec<String>,
     /// The names of the first few steps that have no known type.
-    unchecked: BTreeSet<String>,
+    unchecked: SortedSet<String>,
 }
 
 impl JobFunction {

@@ -2,8 +2,8 @@
 //! public API.
 
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, BTreeSet};
 
+use noex_core::sorted::{SortedMap, SortedSet, sort_by_key};
 use noex_gen_server::durable::{JobId, stored_cast_of};
 use serde::Serialize;
 use serde_json::Value;
@@ -20,9 +20,9 @@ const GROUPS_MAX: usize = 100_000;
 #[derive(Debug)]
 pub struct JobGroups {
     criterion: Criterion,
-    groups: BTreeMap<String, JobGroup>,
+    groups: SortedMap<String, JobGroup>,
     /// The jobs that were counted as running. A later page can have them again, after a failure.
-    running: BTreeSet<JobId>,
+    running: SortedSet<JobId>,
 }
 
 #[derive(Debug)]
@@ -98,7 +98,7 @@ impl JobGroups {
     /// Removes all groups, and returns the `limit` largest ones in their order.
     pub fn take_largest(&mut self, limit: usize) -> Vec<(String, JobGroup)> {
         let mut groups = Vec::from_iter(std::mem::take(&mut self.groups));
-        groups.sort_by_key(|(_, group)| Reverse(group.count));
+        sort_by_key(&mut groups, |(_, group)| Reverse(group.count));
         groups.truncate(limit);
         groups
     }
@@ -106,8 +106,8 @@ impl JobGroups {
     const fn new(criterion: Criterion) -> Self {
         Self {
             criterion,
-            groups: BTreeMap::new(),
-            running: BTreeSet::new(),
+            groups: SortedMap::new(),
+            running: SortedSet::new(),
         }
     }
 }

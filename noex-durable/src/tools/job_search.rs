@@ -1,8 +1,8 @@
 //! Finds the row of a job by its id, with a few reads however many jobs wait.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use noex_core::sorted::SortedSet;
 use noex_gen_server::durable::JobId;
 
 use crate::backend::auxiliary::{Message, MessageId};
@@ -21,7 +21,7 @@ pub(super) async fn find_job(
 ) -> Result<Option<(Key, Message)>, StoreError> {
     for _round in 0..ROUNDS {
         // The jobs of a function that has got a limit move to its first queue.
-        for queue in BTreeSet::from([0, id.queue()]).into_iter().rev() {
+        for queue in SortedSet::from([0, id.queue()]).into_iter().rev() {
             for stage in [Stage::New, Stage::Running, Stage::Again] {
                 let before = MessageId::of_job(stage, id, &RowLane::default());
                 let list = MessageList::all(Arc::clone(kind), Some(([queue][..].into(), before)));

@@ -1,11 +1,11 @@
 //! `Operator`: leaves notices, and deletes all that is stored for a key. This is not part of the
 //! public API. `docs/design/store-tools.md` has the rules.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use noex_core::sorted::SortedSet;
 use noex_core::{EventKind, report};
 use tokio::time::{Instant, sleep};
 
@@ -154,7 +154,7 @@ impl<'a> Operator<'a> {
             .await?;
 
         // The queue of a function may never have written a state.
-        let mut functions = BTreeSet::from_iter(self.backend.kinds().await?);
+        let mut functions = SortedSet::from_iter(self.backend.kinds().await?);
         let waiting = self
             .backend
             .auxiliary()

@@ -1,8 +1,7 @@
 //! Pure: `Picked`, the rows that a change has selected by their status. They no longer match its
 //! filter once they are parked.
 
-use std::collections::BTreeSet;
-
+use noex_core::sorted::SortedSet;
 use noex_gen_server::durable::JobId;
 
 use crate::backend::auxiliary::MessageId;
@@ -10,7 +9,7 @@ use crate::backend::{Key, MessageRef};
 
 #[derive(Default)]
 pub(super) struct Picked {
-    pub(super) rows: BTreeSet<Identity>,
+    pub(super) rows: SortedSet<Identity>,
     /// Whether the rows that get the status from now on are left out.
     pub(super) is_complete: bool,
 }

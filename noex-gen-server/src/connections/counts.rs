@@ -1,16 +1,16 @@
 //! `Counts`: the numbers of the connections of one node.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use noex_core::sorted::SortedMap;
 use noex_core::{LocalNode, Pid};
 use parking_lot::Mutex;
 
 /// The numbers of the connections of one node.
 #[derive(Debug, Default)]
 pub struct Counts {
-    by_server: Mutex<BTreeMap<Pid, usize>>,
+    by_server: Mutex<SortedMap<Pid, usize>>,
     reconnects: AtomicU64,
 }
 

@@ -1,13 +1,14 @@
 //! `PendingWork`: work that a server has scheduled for itself.
 
 use std::any::{Any, TypeId, type_name};
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use noex_core::mailbox::Info;
 use noex_core::process::Contained;
+use noex_core::sorted::SortedMap;
 use noex_core::trace::Step;
 use noex_core::{ExitReason, LocalNode, Pid, TimerRef, TraceContext};
 use once_cell::race::OnceBox;
@@ -43,7 +44,7 @@ pub(crate) struct PendingWork {
 
 #[derive(Default)]
 struct State {
-    timers: BTreeMap<TimerRef, Contained<Entry>>,
+    timers: SortedMap<TimerRef, Contained<Entry>>,
     continuations: VecDeque<Contained<Continuation>>,
     idle: Option<Idle>,
     hibernate: bool,

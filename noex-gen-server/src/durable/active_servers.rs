@@ -1,8 +1,8 @@
 //! `ActiveServers`: shows the timers, tasks and streams of running durable servers to their node.
 
-use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
 
+use noex_core::sorted::SortedMap;
 use noex_core::{LocalNode, Pid};
 use parking_lot::Mutex;
 
@@ -31,7 +31,7 @@ impl OwnWork {
 
 /// The running durable servers of a node that have ever started a plain timer or a task.
 #[derive(Debug, Default)]
-pub struct ActiveServers(Mutex<BTreeMap<Pid, Weak<PendingWork>>>);
+pub struct ActiveServers(Mutex<SortedMap<Pid, Weak<PendingWork>>>);
 
 impl ActiveServers {
     /// Returns those of `node`.

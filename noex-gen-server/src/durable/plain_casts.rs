@@ -1,8 +1,7 @@
 //! `PlainCasts`: warns of the plain casts between durable servers, which a crash can lose.
 
-use std::collections::BTreeSet;
-
 use noex_core::process::current_server;
+use noex_core::sorted::SortedSet;
 use noex_core::{EventKind, LocalNode, report};
 use parking_lot::RwLock;
 
@@ -11,7 +10,7 @@ const LOG: &str = "noex::plain_cast";
 
 /// The casts that a node has reported. The program has a limited number of them.
 #[derive(Default)]
-pub(super) struct PlainCasts(RwLock<BTreeSet<PlainCast>>);
+pub(super) struct PlainCasts(RwLock<SortedSet<PlainCast>>);
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct PlainCast {

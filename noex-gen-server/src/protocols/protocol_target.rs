@@ -1,7 +1,6 @@
 //! `ProtocolTarget`: a server of this node that accepts a protocol, independent of its type.
 
 use std::any::{Any, TypeId};
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::task::{Context, Waker};
 use std::time::Duration;
@@ -9,6 +8,7 @@ use std::time::Duration;
 use noex_core::call::{CallEdge, CallGuard};
 use noex_core::mailbox::RoomClaim;
 use noex_core::process::Process;
+use noex_core::sorted::SortedMap;
 use noex_core::{CallError, LocalNode, Pid};
 use parking_lot::RwLock;
 
@@ -182,8 +182,8 @@ fn unwrap_error<P: Protocol + ?Sized, S: Accepts<P>>(
 
 /// The [`Finders`] of each protocol, by the type of the protocol. They depend only on the types in
 /// the program, so all nodes of the program share them, and none is ever removed.
-static PROTOCOLS: RwLock<BTreeMap<TypeId, Arc<dyn Any + Send + Sync>>> =
-    RwLock::new(BTreeMap::new());
+static PROTOCOLS: RwLock<SortedMap<TypeId, Arc<dyn Any + Send + Sync>>> =
+    RwLock::new(SortedMap::new());
 
 /// Functions that find a server by its pid: one for each server type that accepts the protocol and
 /// was started.

@@ -8,12 +8,13 @@
 //!                 └── inserted events, then postponed ones, then what was there before ◄───┘
 //! ```
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::fmt::Debug;
 use std::mem;
 use std::time::{Duration, Instant};
 
 use noex_core::ExitReason;
+use noex_core::sorted::{SortedMap, sort};
 
 /// Identifies a time-out.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -96,7 +97,7 @@ pub(super) struct Machine<S, E> {
     entering: Option<S>,
     queue: VecDeque<Queued<E>>,
     postponed: Vec<E>,
-    timeouts: BTreeMap<TimeoutKey, Instant>,
+    timeouts: SortedMap<TimeoutKey, Instant>,
     stop: Option<ExitReason>,
 }
 
@@ -119,7 +120,7 @@ impl<S: Eq + Clone, E: From<TimeoutKey>> Machine<S, E> {
             enter_calls,
             queue: VecDeque::new(),
             postponed: Vec::new(),
-            timeouts: BTreeMap::new(),
+            timeouts: SortedMap::new(),
             stop: None,
         }
     }
@@ -135,7 +136,7 @@ impl<S: Eq + Clone, E: From<TimeoutKey>> Machine<S, E> {
     pub(super) fn handle_timeout(&mut self, now: Instant) {
         let mut due: Vec<_> = self.timeouts.iter().map(|(key, at)| (*at, *key)).collect();
         due.retain(|(at, _)| *at <= now);
-        due.sort_unstable();
+        sort(&mut due);
         for (_, key) in due {
             self.timeouts.remove(&key);
             self.queue.push_back(Queued::Timeout(key));

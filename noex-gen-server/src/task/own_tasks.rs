@@ -1,10 +1,10 @@
 //! `OwnTasks`: the tasks that belong to one server, and the method that starts them.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use noex_core::process::SpawnOptions;
+use noex_core::sorted::SortedSet;
 use noex_core::trace::in_task;
 use noex_core::{ExitReason, LocalNode, Pid, effects, explorer};
 use parking_lot::Mutex;
@@ -121,7 +121,7 @@ struct State {
     /// The number of tasks whose work has not returned, even if they have ended.
     unfinished: Option<Arc<AtomicUsize>>,
     /// The tasks whose results the server still wants.
-    awaited: BTreeSet<Pid>,
+    awaited: SortedSet<Pid>,
 }
 
 impl Default for OwnTasks {
@@ -129,7 +129,7 @@ impl Default for OwnTasks {
         Self(Mutex::new(State {
             pids: Some(Vec::new()),
             unfinished: None,
-            awaited: BTreeSet::new(),
+            awaited: SortedSet::new(),
         }))
     }
 }

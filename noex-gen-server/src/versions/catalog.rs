@@ -1,7 +1,6 @@
 //! `Catalog`: the server types of a node that have keys or an encoded state, for its observer.
 
-use std::collections::BTreeMap;
-
+use noex_core::sorted::SortedMap;
 use noex_core::{LocalNode, server_name};
 use parking_lot::Mutex;
 
@@ -11,7 +10,7 @@ use crate::GenServer;
 /// The entity types, movable servers and durable servers of a node, by their protocol names. It is
 /// an extension of the nodes that can have an observer.
 #[derive(Debug, Default)]
-pub struct Catalog(Mutex<BTreeMap<&'static str, CatalogEntry>>);
+pub struct Catalog(Mutex<SortedMap<&'static str, CatalogEntry>>);
 
 /// A server type in a [`Catalog`].
 #[derive(Debug, Clone, Copy)]

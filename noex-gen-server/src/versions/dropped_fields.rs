@@ -1,8 +1,8 @@
 //! `DroppedFields`: logs the fields that a node drops from states, once for each type and field.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use noex_core::sorted::{SortedMap, SortedSet};
 use noex_core::{EventKind, LocalNode, report};
 use parking_lot::Mutex;
 
@@ -25,11 +25,11 @@ const CHECKED_SIZE_MAX: usize = 1 << 20;
 
 /// What a node has logged and checked, by protocol names. It is an extension of the node.
 #[derive(Debug, Default)]
-pub struct DroppedFields(Mutex<BTreeMap<&'static str, OfType>>);
+pub struct DroppedFields(Mutex<SortedMap<&'static str, OfType>>);
 
 #[derive(Debug, Default)]
 struct OfType {
-    logged: BTreeSet<String>,
+    logged: SortedSet<String>,
     /// The uptime at which the current period ends.
     period_end: Duration,
     period_cost: usize,

@@ -1,13 +1,13 @@
 //! Chooses the format in which a state is written, and the type with which it is read.
 
 use std::any::{Any, TypeId};
-use std::collections::BTreeSet;
 use std::hash::RandomState;
 
 use bytes::Bytes;
 use noex_core::codec::MISSING_FIELD_ADVICE;
 use noex_core::effects::discarding;
 use noex_core::process::{Contained, catch};
+use noex_core::sorted::SortedSet;
 use noex_core::{CallError, Panic, report};
 use parking_lot::Mutex;
 
@@ -22,7 +22,7 @@ const STATE_SIZE_MAX: usize = 1 << 20;
 
 /// The servers that have logged a failure of their migration to an older format. It can fail at each
 /// write.
-static WARNED: Mutex<BTreeSet<TypeId>> = Mutex::new(BTreeSet::new());
+static WARNED: Mutex<SortedSet<TypeId>> = Mutex::new(SortedSet::new());
 
 /// A state as bytes, with the number of its format.
 #[derive(Debug, Clone, PartialEq, Eq)]

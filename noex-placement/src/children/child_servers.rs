@@ -1,12 +1,13 @@
 //! `Children`: the children of a distributed supervisor, as its host sees them. It turns the requests
 //! of the host into inputs for the machine of each child.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::VecDeque;
 use std::convert::Infallible;
 use std::future::ready;
 use std::sync::Arc;
 
 use noex_core::mailbox::Info;
+use noex_core::sorted::{SortedMap, SortedSet};
 use noex_core::{EventKind, ExitReason, LocalNode, Pid, report};
 use noex_durable::{Residences, States, Store, Urgency, Vacate};
 use noex_registry::{ItemHolder, NameKeeper, Registry};
@@ -52,9 +53,9 @@ pub(super) struct Children {
     list_name: Option<Arc<str>>,
 
     // The children.
-    pub(super) children: BTreeMap<ItemId, Child>,
+    pub(super) children: SortedMap<ItemId, Child>,
     /// Those that are running.
-    pub(super) items_by_pid: BTreeMap<Pid, ItemId>,
+    pub(super) items_by_pid: SortedMap<Pid, ItemId>,
     pub(super) ended_early: EarlyExits,
     pub(super) outages: Outages,
     pub(super) listed: Listed,
@@ -88,7 +89,7 @@ impl Children {
         let listed = Listed::new(&builder);
         check_name(node, &builder.name, builder.factory.is_some())?;
 
-        let mut children = BTreeMap::new();
+        let mut children = SortedMap::new();
         for spec in builder.children {
             let item = item_of(&builder.name, spec.id());
             if let Some(child) = children.insert(item, Child::new(spec, None)) {
@@ -132,7 +133,7 @@ impl Children {
             workers: builder.workers,
             residences,
             children,
-            items_by_pid: BTreeMap::new(),
+            items_by_pid: SortedMap::new(),
             inputs: VecDeque::new(),
             is_stopping: false,
             leaving: None,
@@ -380,7 +381,7 @@ impl Servers for Children {
         self.residences.attempts()
     }
 
-    fn pinned(&self) -> BTreeSet<ItemId> {
+    fn pinned(&self) -> SortedSet<ItemId> {
         let is_pinned = |item: &&ItemId| self.is_pinned(&self.children[*item].spec);
         self.children.keys().filter(is_pinned).cloned().collect()
     }

@@ -1,8 +1,8 @@
 //! Pure: `EarlyExits`, the recent exits of linked processes that are not known as servers.
 
-use std::collections::BTreeMap;
 use std::mem::take;
 
+use noex_core::sorted::SortedMap;
 use noex_core::{ExitReason, Pid};
 
 /// Room for the exits of children that were removed in the meantime.
@@ -11,8 +11,8 @@ const SPARE: usize = 256;
 /// The exit of a server can be reported just before its start, so the latest ones are kept.
 #[derive(Debug, Default)]
 pub(super) struct EarlyExits {
-    newer: BTreeMap<Pid, ExitReason>,
-    older: BTreeMap<Pid, ExitReason>,
+    newer: SortedMap<Pid, ExitReason>,
+    older: SortedMap<Pid, ExitReason>,
 }
 
 impl EarlyExits {

@@ -1,11 +1,11 @@
 //! `Kept`: the states and casts of children that have no host, because their last one has stopped.
 
-use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
 use noex_core::codec::decode_value;
+use noex_core::sorted::SortedMap;
 use noex_core::{Creation, EventKind, LocalNode, Pid, report, task};
 use noex_registry::Registry;
 use parking_lot::Mutex;
@@ -22,7 +22,7 @@ const RECHECK_DELAY: Duration = Duration::from_millis(200);
 /// The encoded parcels that this node keeps for the next hosts of their children.
 #[derive(Default)]
 pub(super) struct Kept {
-    parcels: Mutex<BTreeMap<Key, Bytes>>,
+    parcels: Mutex<SortedMap<Key, Bytes>>,
     /// How often this node has begun to ask the members for their parcels.
     rounds: AtomicU64,
     /// Locked during a round, so that the children that start meanwhile share the next one.
@@ -34,7 +34,7 @@ pub(super) struct Kept {
 struct FinishedRound {
     number: u64,
     /// The node that had the parcel of each child.
-    keepers: BTreeMap<Key, Creation>,
+    keepers: SortedMap<Key, Creation>,
 }
 
 /// The part of a parcel that a caretaker reads.

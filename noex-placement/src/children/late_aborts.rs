@@ -6,6 +6,7 @@
 use std::cmp::Reverse;
 use std::time::Duration;
 
+use noex_core::sorted::sort_by;
 use noex_registry::{ItemHolder, Losses, Probation};
 
 use super::event::Delay;
@@ -102,7 +103,9 @@ pub(super) fn count_loss(children: &mut Vec<(ItemId, Record)>) {
 /// would keep the same children together, so the culprit would never stand out.
 pub(super) fn to_deal(mut children: Vec<(ItemId, Record)>) -> Vec<ItemId> {
     children.retain(|(_, record)| record.losses.count >= SUSPECTED);
-    children.sort_by_cached_key(|(item, record)| (Reverse(record.losses.count), item.clone()));
+    sort_by(&mut children, |(item, record), (other_item, other)| {
+        (Reverse(record.losses.count), item).cmp(&(Reverse(other.losses.count), other_item))
+    });
     children.into_iter().map(|(item, _)| item).collect()
 }
 

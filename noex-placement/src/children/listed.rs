@@ -1,12 +1,13 @@
 //! `Listed`: how the host of a dynamic supervisor follows its list. The methods that this file adds
 //! to `Children` do nothing for a fixed list.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::mem::take;
 use std::sync::Arc;
 use std::time::Duration;
 
 use noex_core::mailbox::Info;
+use noex_core::sorted::SortedMap;
 use noex_core::{Creation, ExitReason, LocalNode, Pid, ReplyTo, task};
 use noex_gen_server::StartError;
 use noex_registry::{NameKeeper, Registry};
@@ -45,7 +46,7 @@ pub(super) struct Listed {
     pub(super) factory: Option<Factory>,
     pub(super) rules: Rules,
     /// The children of each node that was just lost, until that loss is counted.
-    pub(super) uncounted: BTreeMap<Creation, Vec<(ItemId, Record)>>,
+    pub(super) uncounted: SortedMap<Creation, Vec<(ItemId, Record)>>,
     pub(super) on_probation: VecDeque<OnProbation>,
     /// The suspects that have got through their `init` since the last one was started.
     pub(super) survivors: Vec<ItemId>,
@@ -411,7 +412,7 @@ impl Children {
 
 /// Takes only the map, so that the caller can still use the other fields of `Children`.
 pub(super) fn listed_mut<'a>(
-    children: &'a mut BTreeMap<ItemId, Child>,
+    children: &'a mut SortedMap<ItemId, Child>,
     item: &str,
 ) -> Option<&'a mut ListedChild> {
     children.get_mut(item)?.listed.as_deref_mut()

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use noex_core::codec::{decode_value, encode_value};
+use noex_core::sorted::SortedMap;
 use noex_core::trace::BaggageBudget;
 use noex_core::{CallError, Creation, EventKind, ExitReason, LocalNode, report};
 use noex_gen_server::ending::Seat;
@@ -62,7 +63,7 @@ pub(super) struct Arrival {
     /// The state of a suspected child. No code of the program sees it until the child's delay is over.
     pub(super) undecoded: Option<Bytes>,
     mail: Vec<Mail>,
-    workers: BTreeMap<Arc<str>, Vec<Mail>>,
+    workers: SortedMap<Arc<str>, Vec<Mail>>,
     tried: Vec<Creation>,
 }
 

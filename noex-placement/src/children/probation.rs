@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use foldhash::quality::FixedState;
+use noex_core::sorted::sort;
 use noex_core::{Creation, EventKind, report};
 use noex_registry::{ClaimHistory, ItemHolder, Losses, Probation};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
@@ -79,7 +80,7 @@ impl Children {
             }
 
             let mut hosts = self.registry.members(&local_name(&self.supervisor));
-            hosts.sort();
+            sort(&mut hosts);
             for (item, host) in to_deal(children).into_iter().zip(hosts.iter().cycle()) {
                 let to = host.creation();
                 self.inputs.push_back(plan::Input::Assigned { item, to });

@@ -118,9 +118,10 @@ impl Children {
             for local in locals {
                 local.subtree.leave(Some(BACKLOG_NESTED_ON_LAST_HOST));
             }
-            let stop = |(pid, item): (&Pid, _)| {
+            let stop = |(pid, item): (&Pid, _)| -> Done {
                 let stopping = Stopping::new(&self.children[item].spec, Next::Caretaker);
-                task::within(&self.node, stopping.run(self.node.clone(), self.host, *pid))
+                let stopping = stopping.run(self.node.clone(), self.host, *pid);
+                Box::pin(task::within(&self.node, stopping))
             };
             let stops: JoinSet<()> = self.items_by_pid.iter().map(stop).collect();
             return Box::pin(async { drop(stops.join_all().await) });

@@ -1,12 +1,12 @@
 //! `Names`: lets a courier bring messages to the cluster-wide names of distributed children.
 
 use std::any::Any;
-use std::collections::BTreeSet;
 use std::sync::{Arc, Weak};
 use std::time::Instant;
 
 use bytes::Bytes;
 use noex_core::id::{EncodedKey, KeyedId};
+use noex_core::sorted::SortedSet;
 use noex_core::{CallError, Creation, EventKind, LocalNode, Pid, Target, report, task};
 use noex_durable::Store;
 use noex_gen_server::mail::Mail;
@@ -21,7 +21,7 @@ use crate::log_target::CHILDREN as LOG;
 pub(super) struct Names {
     registry: Weak<Registry>,
     /// The names that have no holder. For each one, a task waits until it has a holder again.
-    awaited: Arc<Mutex<BTreeSet<Key>>>,
+    awaited: Arc<Mutex<SortedSet<Key>>>,
     kept: Kept,
 }
 

@@ -1,8 +1,8 @@
 //! How the new holder of a free item finds out what other nodes still have of it.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use noex_core::sorted::SortedMap;
 use noex_core::{Creation, LocalNode, task};
 use tokio::time::sleep;
 
@@ -14,7 +14,7 @@ pub(crate) async fn ask(
     node: &LocalNode,
     slots: &[u16],
 ) -> Vec<(Key, Creation)> {
-    let mut known_deposits = BTreeMap::new();
+    let mut known_deposits = SortedMap::new();
     loop {
         let ask = |peer: Creation| {
             let courier = courier.to_arc();

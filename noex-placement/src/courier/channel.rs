@@ -4,11 +4,12 @@
 //! small messages share a chunk and a large one is not limited. The first byte of a chunk is 1 if
 //! the stream begins again, because a session was lost.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::VecDeque;
 
 use bytes::{Buf, Bytes, BytesMut};
 use noex_core::Creation;
 use noex_core::flow::MessageFlow;
+use noex_core::sorted::{SortedMap, SortedSet};
 use noex_core::trace::BaggageCharge;
 use tokio::sync::oneshot;
 
@@ -48,9 +49,9 @@ pub(crate) enum Contact {
 
 #[derive(Default)]
 pub(super) struct Channels {
-    pub(super) peers: BTreeMap<Creation, Channel>,
+    pub(super) peers: SortedMap<Creation, Channel>,
     /// The peers for which bytes are queued.
-    pub(super) sending: BTreeSet<Creation>,
+    pub(super) sending: SortedSet<Creation>,
     /// The nodes that have gone down most recently.
     pub(super) lost: VecDeque<Creation>,
     last_request: u64,
@@ -72,7 +73,7 @@ pub(super) struct Channel {
     has_begun: bool,
     /// The beginning of the next message. `None` while the stream is ignored.
     received: Option<BytesMut>,
-    pub(super) requests: BTreeMap<u64, oneshot::Sender<Answer>>,
+    pub(super) requests: SortedMap<u64, oneshot::Sender<Answer>>,
 }
 
 /// Bytes of a stream that wait to be sent: a message, or its size.

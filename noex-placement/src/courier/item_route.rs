@@ -7,11 +7,12 @@
 //!     └──── Synced, or the session is lost ◄──── Sync::Sent ◄──────────────────┘
 //! ```
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::time::Instant;
 
 use noex_core::Creation;
 use noex_core::id::EncodedKey;
+use noex_core::sorted::SortedMap;
 
 use super::{Held, Queue, RETRY_DELAY};
 
@@ -30,7 +31,7 @@ pub(super) struct ItemRoute {
     /// The calls that were still in the queue of a session when it was lost.
     unsent: VecDeque<Held>,
     /// Only keys with messages have a queue.
-    pub(super) queues: BTreeMap<EncodedKey, Queue>,
+    pub(super) queues: SortedMap<EncodedKey, Queue>,
     /// The nodes that get all their messages back, until their `Sync` arrives.
     returning: Vec<Creation>,
 }

@@ -1,9 +1,9 @@
 //! `Problems`: counts the problems of one entity type, and logs totals instead of single events.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use noex_core::sorted::SortedMap;
 use noex_core::{CallError, EventKind, LocalNode, report, task};
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep_until};
@@ -43,7 +43,7 @@ impl Problem {
 
 pub(crate) struct Problems {
     entity: &'static str,
-    counts: Mutex<BTreeMap<Problem, Occurrences>>,
+    counts: Mutex<SortedMap<Problem, Occurrences>>,
 }
 
 #[derive(Default)]

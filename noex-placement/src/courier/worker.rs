@@ -1,12 +1,13 @@
 //! The worker of a courier: a task that handles control messages and empties the queues. It only
 //! exists while there is work.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::VecDeque;
 use std::mem;
 use std::sync::Arc;
 use std::time::Instant;
 
 use noex_core::codec::decode_value;
+use noex_core::sorted::{SortedMap, SortedSet};
 use noex_core::yielding::Slices;
 use noex_core::{Creation, Encoded, LocalNode, report, task};
 use noex_gen_server::mail::Mail;
@@ -24,7 +25,7 @@ use crate::log_target::COURIER as LOG;
 pub(super) struct Work {
     events: VecDeque<Event>,
     /// The items to visit.
-    due: BTreeSet<Key>,
+    due: SortedSet<Key>,
     /// Whether the items that wait for a time are visited now.
     retries_now: bool,
     is_running: bool,
@@ -97,7 +98,7 @@ impl Courier {
     }
 
     async fn run(self: Arc<Self>, node: LocalNode) {
-        let mut later = BTreeMap::<Key, Instant>::new();
+        let mut later = SortedMap::<Key, Instant>::new();
         let mut next: Option<Instant> = None;
         while !self.is_abandoned() {
             let (events, retries_now) = {

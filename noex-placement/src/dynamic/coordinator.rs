@@ -3,7 +3,6 @@
 //! It works in rounds. A round merges the replicas that are new, applies all waiting requests,
 //! commits, sends the changes to the replicas, and replies. It never waits for a child.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::hash::BuildHasher;
 use std::mem::take;
 use std::sync::Arc;
@@ -13,6 +12,7 @@ use bytes::Bytes;
 use foldhash::quality::FixedState;
 use noex_core::log::Escaped;
 use noex_core::mailbox::Info;
+use noex_core::sorted::{SortedMap, SortedSet, sort};
 use noex_core::{Creation, EventKind, ExitReason, LocalNode, Pid, ReplyTo, report, task};
 use noex_durable::Store;
 use noex_gen_server::{Context, Flow, GenServer, StartError};
@@ -51,12 +51,12 @@ pub(crate) struct Coordinator {
     /// The requests for the next round.
     requests: Vec<Queued>,
     /// The entries that the next round removes.
-    ended: BTreeMap<(ChildId, Tag), End>,
+    ended: SortedMap<(ChildId, Tag), End>,
     /// The changes of the round in progress.
     changes: Vec<Change>,
     /// The answers that wait until all replicas are current.
     answers: Vec<(ReplyTo<Answer>, Answer)>,
-    first_starts: BTreeMap<ChildId, FirstStart>,
+    first_starts: SortedMap<ChildId, FirstStart>,
     is_round_planned: bool,
     retry: MachineTimer,
     tasks: Tasks,
@@ -156,7 +156,7 @@ impl Coordinator {
     /// Exchanges whole lists with the replicas that are new, or may have missed a change.
     async fn merge_outdated(&mut self) -> Result<(), ExitReason> {
         let copies = self.followers.read_outdated().await;
-        let mut changed = BTreeSet::new();
+        let mut changed = SortedSet::new();
         for copy in copies.values() {
             changed.extend(self.list.merge(&copy.pages, self.node.wall_clock()));
         }
@@ -179,7 +179,7 @@ impl Coordinator {
         Ok(())
     }
 
-    async fn commit(&mut self, pages: BTreeSet<usize>) -> Result<(), ExitReason> {
+    async fn commit(&mut self, pages: SortedSet<usize>) -> Result<(), ExitReason> {
         match &mut self.stored {
             Some(stored) if !pages.is_empty() => stored.write(&self.list, pages).await,
             Some(_) | None => Ok(()),
@@ -423,7 +423,7 @@ impl Coordinator {
     fn next_host(&self) -> Option<Creation> {
         let mut hosts = self.registry.members(&local_name(&self.supervisor));
         hosts.retain(|host| self.followers.is_current(host.creation()));
-        hosts.sort();
+        sort(&mut hosts);
         let turn = (self.last_tag.count as usize).checked_rem(hosts.len())?;
         Some(hosts[turn].creation())
     }
@@ -489,10 +489,10 @@ impl GenServer for Coordinator {
             stored,
             last_tag: Tag { run, count: 0 },
             requests: Vec::new(),
-            ended: BTreeMap::new(),
+            ended: SortedMap::new(),
             changes: Vec::new(),
             answers: Vec::new(),
-            first_starts: BTreeMap::new(),
+            first_starts: SortedMap::new(),
             is_round_planned: false,
             log_stall_at: None,
             tasks: Tasks::default(),

@@ -1,9 +1,9 @@
 //! `Followers`: how the coordinator keeps the replicas up to date.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use noex_core::sorted::{SortedMap, SortedSet};
 use noex_core::{CallError, Creation, LocalNode, Pid, task};
 use noex_gen_server::GenServer;
 use noex_registry::Registry;
@@ -29,11 +29,11 @@ pub(super) struct Followers {
     supervisor: Arc<str>,
     coordinator: Pid,
     /// The replicas that can have nothing that the coordinator lacks.
-    merged: BTreeSet<Pid>,
+    merged: SortedSet<Pid>,
     /// Those of them that have missed no change.
-    current: BTreeSet<Pid>,
-    monitored: BTreeSet<Pid>,
-    reads: BTreeMap<Pid, Read>,
+    current: SortedSet<Pid>,
+    monitored: SortedSet<Pid>,
+    reads: SortedMap<Pid, Read>,
     /// Doubles while changes time out, so that they also reach a replica that is always slow.
     send_timeout: Duration,
 }
@@ -57,10 +57,10 @@ impl Followers {
             registry,
             supervisor,
             coordinator,
-            merged: BTreeSet::new(),
-            current: BTreeSet::new(),
-            monitored: BTreeSet::new(),
-            reads: BTreeMap::new(),
+            merged: SortedSet::new(),
+            current: SortedSet::new(),
+            monitored: SortedSet::new(),
+            reads: SortedMap::new(),
             send_timeout: PATIENCE,
         }
     }
@@ -81,14 +81,14 @@ impl Followers {
 
     /// Reads the replicas that are not current. The caller must merge their pages, and send them
     /// what they lack.
-    pub(super) async fn read_outdated(&mut self) -> BTreeMap<Pid, Pages> {
+    pub(super) async fn read_outdated(&mut self) -> SortedMap<Pid, Pages> {
         for replica in self.outdated() {
             if self.trust(replica) == Trust::Trusted && !self.reads.contains_key(&replica) {
                 self.begin_read(replica);
             }
         }
 
-        let mut copies = BTreeMap::new();
+        let mut copies = SortedMap::new();
         for (replica, mut read) in std::mem::take(&mut self.reads) {
             match timeout_at(read.awaited_until, &mut read.pages).await {
                 Ok(Ok(copy)) => {

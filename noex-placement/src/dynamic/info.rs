@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use noex_core::sorted::sort;
 use noex_core::{LocalNode, NodeId, Pid};
 use noex_registry::{Probation, Registry};
 use serde::{Deserialize, Serialize};
@@ -71,7 +72,7 @@ pub fn dynamic_supervisors(node: &LocalNode) -> Vec<String> {
             names.extend(group.strip_prefix(HELPER_PREFIX).map(str::to_owned));
         }
     }
-    names.sort();
+    sort(&mut names);
     names
 }
 

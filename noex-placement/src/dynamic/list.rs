@@ -1,10 +1,10 @@
 //! Pure: `List`, the ids and the encoded arguments of the children of a dynamic supervisor.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
 use noex_core::Creation;
+use noex_core::sorted::SortedSet;
 use serde::{Deserialize, Serialize};
 
 use super::page::{ChildId, Entry, Page, Tag};
@@ -76,10 +76,10 @@ impl List {
     }
 
     /// Applies a change, and returns the ids that it may have affected.
-    pub(super) fn apply(&mut self, change: &Change, wall: Duration) -> BTreeSet<ChildId> {
+    pub(super) fn apply(&mut self, change: &Change, wall: Duration) -> SortedSet<ChildId> {
         let number = change.page();
         let Some(page) = self.pages.get_mut(number) else {
-            return BTreeSet::new();
+            return SortedSet::new();
         };
         let size = &mut self.sizes[number];
         let id = match change {
@@ -169,13 +169,13 @@ impl List {
     }
 
     /// Returns the tags of the hidden entries that a change could list again.
-    pub(super) fn hidden_before(&self, change: &Change) -> BTreeSet<Tag> {
+    pub(super) fn hidden_before(&self, change: &Change) -> SortedSet<Tag> {
         if let Change::Merge { number, .. } = change
             && let Some(page) = self.pages.get(*number)
         {
             page.all_hidden().map(|(_, tag)| tag).collect()
         } else {
-            BTreeSet::new()
+            SortedSet::new()
         }
     }
 

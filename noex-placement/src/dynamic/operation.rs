@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use noex_core::runtime::{sleep, timeout};
+use noex_core::sorted::sort_by;
 use noex_core::{CallError, ExitReason, LocalNode, Pid, ReplyTo, Wire};
 use noex_gen_server::{GenServer, StartError};
 use noex_registry::{Global, Registry};
@@ -155,7 +156,7 @@ impl Operation {
                 Some(_) | None => self.pause().await?,
             }
         }
-        children.sort_by(|one, other| one.id.cmp(&other.id));
+        sort_by(&mut children, |one, other| one.id.cmp(&other.id));
         Ok(children)
     }
 

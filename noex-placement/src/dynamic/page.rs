@@ -13,6 +13,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use noex_core::sorted::{SortedSet, sort_by_key};
 use serde::{Deserialize, Serialize};
 
 /// How long a page remembers a run after the last of its entries was removed.
@@ -104,8 +105,8 @@ impl Page {
 
     /// Merges another copy. An entry is dropped if either copy has removed it.
     /// Returns the ids of the changed entries.
-    pub(super) fn merge(&mut self, other: &Self, wall: Duration) -> BTreeSet<ChildId> {
-        let mut changed = BTreeSet::new();
+    pub(super) fn merge(&mut self, other: &Self, wall: Duration) -> SortedSet<ChildId> {
+        let mut changed = SortedSet::new();
         for (id, entries) in &mut self.children {
             let before = entries.len();
             entries.retain(|entry| !other.has_removed(id, entry.tag));
@@ -239,17 +240,17 @@ impl Page {
             // A slice would keep the whole message in memory.
             args: Bytes::copy_from_slice(&entry.args),
         });
-        entries.sort_by_key(|entry| entry.tag);
+        sort_by_key(entries, |entry| entry.tag);
     }
 
     fn forget_old_runs(&mut self, wall: Duration) {
         let entries = self.children.values().flatten();
-        let in_use: BTreeSet<u64> = entries.map(|entry| entry.tag.run).collect();
+        let in_use: SortedSet<u64> = entries.map(|entry| entry.tag.run).collect();
         let limit = wall.saturating_sub(RUN_MEMORY).as_secs();
         self.runs
             .retain(|number, run| in_use.contains(number) || run.removed_at >= limit);
 
-        let known: BTreeSet<u64> = self.runs.keys().copied().collect();
+        let known: SortedSet<u64> = self.runs.keys().copied().collect();
         self.retain_hidden(|_, tag| known.contains(&tag.run));
     }
 }

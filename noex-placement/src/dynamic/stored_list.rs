@@ -1,9 +1,9 @@
 //! `StoredList`: the copy of the list in the store, with one row for each page.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use noex_core::codec::{decode_value, encode_value};
+use noex_core::sorted::SortedSet;
 use noex_core::{ExitReason, LocalNode, task};
 use noex_durable::backend::{DYNAMIC_CHILDREN as KIND, Key, Row, Version};
 use noex_durable::{Claim, States, Store, encode_key};
@@ -91,7 +91,7 @@ impl StoredList {
     pub(super) async fn write(
         &mut self,
         list: &List,
-        numbers: BTreeSet<usize>,
+        numbers: SortedSet<usize>,
     ) -> Result<(), ExitReason> {
         let mut rows = Vec::new();
         for number in numbers {

@@ -3,10 +3,10 @@
 //! A new host takes no items until a running one is proven to have the same store. Running hosts can
 //! also meet later, so requests and offers between two hosts wait for their own proof.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use noex_core::sorted::{SortedMap, SortedSet};
 use noex_core::{Creation, EventKind, ExitReason, LocalNode, report};
 use noex_durable::{Conflicts, Eviction, OtherStore};
 use noex_gen_server::Context;
@@ -31,7 +31,7 @@ pub(super) enum Direction {
 
 /// The messages that wait for the proof with one host: the last request in each direction, and the
 /// open offers of this host.
-pub(super) type HeldMoves = BTreeMap<(Direction, Option<ItemId>), Content>;
+pub(super) type HeldMoves = SortedMap<(Direction, Option<ItemId>), Content>;
 
 impl DistributedSupervisor {
     /// Waits a limited time until this host may take items. If it may not, it starts without them.
@@ -177,7 +177,7 @@ impl DistributedSupervisor {
 
 /// Returns the other nodes on which the host `name` accepts items, or still has some.
 fn running_hosts(node: &LocalNode, registry: &Registry, name: &str) -> Vec<Creation> {
-    let mut nodes = BTreeSet::new();
+    let mut nodes = SortedSet::new();
     for host in hosts_named(registry, name) {
         nodes.insert(host.creation());
     }

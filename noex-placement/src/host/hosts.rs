@@ -1,10 +1,10 @@
 //! Pure: `Hosts`, what a host knows about the hosts of the same name on other nodes.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::hash::BuildHasher;
 use std::sync::Arc;
 
 use foldhash::fast::FixedState;
+use noex_core::sorted::{SortedMap, SortedSet};
 use noex_core::{Creation, Pid};
 
 use super::host_store::HostStore;
@@ -20,17 +20,17 @@ pub(super) struct Hosts {
     store_id: Option<u64>,
     /// What this host tells the others about its store. `None` unless it has durable servers.
     pub(super) own_store: Option<HostStore>,
-    pids: BTreeMap<Creation, Pid>,
+    pids: SortedMap<Creation, Pid>,
     /// The items that each host can run. They can arrive before the event that it has joined.
-    items: BTreeMap<Creation, Runnable>,
+    items: SortedMap<Creation, Runnable>,
     /// The stores of the hosts that have durable servers.
-    stores: BTreeMap<Creation, HostStore>,
+    stores: SortedMap<Creation, HostStore>,
     /// The hosts that have a share, each with the number of slots that it covers.
-    pub(super) shares: BTreeMap<Pid, u16>,
+    pub(super) shares: SortedMap<Pid, u16>,
     /// The hosts that have sent a message.
-    heard: BTreeSet<Creation>,
+    heard: SortedSet<Creation>,
     /// The items of this host with a state that no host could load, with its format number.
-    pub(super) unloadable: BTreeMap<ItemId, u32>,
+    pub(super) unloadable: SortedMap<ItemId, u32>,
 }
 
 impl Hosts {
@@ -118,7 +118,7 @@ impl Hosts {
             return Vec::new();
         };
         if self.has_other_store(node) {
-            let items = BTreeSet::new();
+            let items = SortedSet::new();
             return vec![Input::HostItems { node, items }];
         }
 
@@ -265,7 +265,11 @@ mod tests {
         let hosts = hosts(8);
         let is_member = |host: &Creation| *host != node(1);
         let asked = (0..3).flat_map(|turn| hosts.to_ask(turn, is_member));
-        assert!(BTreeSet::from_iter(asked).into_iter().eq((2..=8).map(node)));
+        assert!(
+            SortedSet::from_iter(asked)
+                .into_iter()
+                .eq((2..=8).map(node))
+        );
         assert_eq!(hosts.to_ask(5, |_| false).count(), 0);
     }
 }

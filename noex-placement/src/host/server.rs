@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use noex_core::mailbox::Info;
+use noex_core::sorted::SortedMap;
 use noex_core::{Creation, ExitReason, LocalNode, Pid, ReplyTo};
 use noex_durable::{NewerFormat, UndecodedState, Urgency};
 use noex_gen_server::versions::EncodedState;
@@ -106,9 +107,9 @@ pub struct DistributedSupervisor {
     pub(super) servers: Box<dyn Servers>,
     pub(super) transfers: Transfers,
     /// The decoded states of the items that this host has taken over but not started yet.
-    pub(super) arrived: BTreeMap<ItemId, AnyState>,
+    pub(super) arrived: SortedMap<ItemId, AnyState>,
     pub(super) hosts: Hosts,
-    pub(super) held_moves: BTreeMap<Creation, HeldMoves>,
+    pub(super) held_moves: SortedMap<Creation, HeldMoves>,
     pub(super) tasks: Tasks,
     /// The pending replies to callers that wait until all children of this node are handed over.
     handed_over: Vec<ReplyTo<()>>,
@@ -395,8 +396,8 @@ impl GenServer for DistributedSupervisor {
             timer: MachineTimer::new(cx.node(), cx.pid()),
             servers,
             transfers: Transfers::default(),
-            arrived: BTreeMap::new(),
-            held_moves: BTreeMap::new(),
+            arrived: SortedMap::new(),
+            held_moves: SortedMap::new(),
             tasks: Tasks::default(),
             handed_over: Vec::new(),
             taken_over: Vec::new(),

@@ -1,7 +1,6 @@
 //! `Servers`: the trait through which a host starts and stops its items.
 
 use std::any::Any;
-use std::collections::BTreeSet;
 use std::convert::Infallible;
 use std::fmt::Debug;
 use std::future::ready;
@@ -9,6 +8,7 @@ use std::pin::Pin;
 
 use bytes::Bytes;
 use noex_core::mailbox::Info;
+use noex_core::sorted::SortedSet;
 use noex_core::{CallError, Creation, ExitReason, Pid};
 use noex_durable::{States, Store, Urgency};
 use noex_gen_server::durable::LoadState;
@@ -112,13 +112,13 @@ pub(crate) trait Servers: Debug + Send {
     fn hurry(&mut self) {}
 
     /// Returns the items that would lose state in a move. They are only moved when the host stops.
-    fn pinned(&self) -> BTreeSet<ItemId> {
-        BTreeSet::new()
+    fn pinned(&self) -> SortedSet<ItemId> {
+        SortedSet::new()
     }
 
     /// Returns the items that should only be moved if there are no others.
-    fn busy(&self) -> BTreeSet<ItemId> {
-        BTreeSet::new()
+    fn busy(&self) -> SortedSet<ItemId> {
+        SortedSet::new()
     }
 
     /// Returns how many entities or attempts are still on this node, although their items have left.

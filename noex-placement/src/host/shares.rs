@@ -1,9 +1,9 @@
 //! The share of a node, and how its hosts publish it and follow the shares of other nodes.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use noex_core::process::shielded;
+use noex_core::sorted::SortedMap;
 use noex_core::{Creation, LocalNode, NameError, Pid, Share};
 use noex_gen_server::Context;
 use noex_registry::{Group, Registry, StandbyDelay};
@@ -27,7 +27,7 @@ struct NodeShare(Mutex<Share>);
 
 /// The slots that other nodes cover, or have covered until they went down.
 #[derive(Default)]
-struct PeerShares(Mutex<BTreeMap<Creation, u16>>);
+struct PeerShares(Mutex<SortedMap<Creation, u16>>);
 
 /// Sets the share of `node`, for its present and future hosts. Does not wait for any move.
 pub fn set_share(node: &LocalNode, share: Share) {
@@ -146,7 +146,7 @@ impl DistributedSupervisor {
 
     /// Tells the placement which other hosts have a share now.
     pub(super) fn read_shares(&mut self, cx: &Context<Self>) {
-        let mut shares = BTreeMap::from_iter(Group(share_group(&self.name)).values::<u16>());
+        let mut shares = SortedMap::from_iter(Group(share_group(&self.name)).values::<u16>());
         shares.remove(&cx.pid());
         let before = std::mem::replace(&mut self.hosts.shares, shares.clone());
 

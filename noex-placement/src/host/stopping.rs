@@ -1,10 +1,10 @@
 //! How the hosts of a node that stops are told to give their items away.
 
-use std::collections::BTreeMap;
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
+use noex_core::sorted::SortedMap;
 use noex_core::stop_budget::{LAST_MOVE, TURN_MAX, turns_timeout};
 use noex_core::{LocalNode, report};
 use noex_durable::Residences;
@@ -52,7 +52,7 @@ pub async fn hand_over_by(node: &LocalNode, deadline: Instant) -> bool {
 /// A node's hosts that have workers, each with the attempts that these have left behind. Another host
 /// may be busy, and must not delay them.
 #[derive(Default)]
-pub(crate) struct WorkerHosts(pub(crate) Mutex<BTreeMap<Arc<str>, Residences>>);
+pub(crate) struct WorkerHosts(pub(crate) Mutex<SortedMap<Arc<str>, Residences>>);
 
 /// Asks the workers of `node` to move to other nodes, and waits until their attempts have stored
 /// their next steps.

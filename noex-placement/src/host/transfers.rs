@@ -2,12 +2,12 @@
 //!
 //! A state is sent in chunks before its item is offered, so it can be larger than a message.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use noex_core::log::Escaped;
+use noex_core::sorted::SortedMap;
 use noex_core::{Creation, ExitReason, LocalNode, Pid, task};
 use noex_gen_server::GenServer;
 use noex_supervisor::parts::Tasks;
@@ -53,11 +53,11 @@ pub(crate) enum Progress {
 #[derive(Debug, Default)]
 pub(super) struct Transfers {
     /// The task of each open offer.
-    offers: BTreeMap<ItemId, Tasks>,
+    offers: SortedMap<ItemId, Tasks>,
     /// The send window for each other host: a semaphore with one permit for each byte that may be
     /// in flight.
-    windows: BTreeMap<Pid, Arc<Semaphore>>,
-    received: BTreeMap<ItemId, Vec<u8>>,
+    windows: SortedMap<Pid, Arc<Semaphore>>,
+    received: SortedMap<ItemId, Vec<u8>>,
 }
 
 impl Transfers {

@@ -1,11 +1,11 @@
 //! `Gate`: what the tables of a node share with the task that watches its memory.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Instant;
 
 use noex_core::id::EncodedKey;
+use noex_core::sorted::SortedMap;
 use noex_core::{LocalNode, Pid, task};
 use noex_durable::{Claim, Store};
 use noex_gen_server::durable::OwnWork;
@@ -65,7 +65,7 @@ pub(super) struct State {
     /// The processes that have begun to wait in `init`, since the task last looked.
     pub(super) new_inits: Vec<Pid>,
     /// The entities that were asked to stop, with the time of that.
-    pub(super) stopping: BTreeMap<Pid, Instant>,
+    pub(super) stopping: SortedMap<Pid, Instant>,
     /// The processes that have left their tables, but may still wait for their last commits.
     pub(super) ending: Vec<Pid>,
     /// How many calls have found no room, since the task last looked.

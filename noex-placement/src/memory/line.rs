@@ -5,10 +5,10 @@
 //! probably be answered too late only starts if no other call waits. And a key that an entity has
 //! called starts before those with other calls, because its caller keeps a place until then.
 
-use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use noex_core::call::deadline_after;
+use noex_core::sorted::SortedMap;
 
 /// A call that waits for the start of its entity.
 #[derive(Debug, Clone, Copy)]
@@ -55,10 +55,10 @@ pub(super) struct Ticket(u64);
 pub(super) struct Line<T> {
     last: Ticket,
     /// The entries that could not start yet even with memory.
-    unready: BTreeMap<Ticket, (T, Need)>,
-    nested_calls: BTreeMap<Ticket, (T, Need)>,
-    calls: BTreeMap<Ticket, (T, Need)>,
-    others: BTreeMap<Ticket, (T, Need)>,
+    unready: SortedMap<Ticket, (T, Need)>,
+    nested_calls: SortedMap<Ticket, (T, Need)>,
+    calls: SortedMap<Ticket, (T, Need)>,
+    others: SortedMap<Ticket, (T, Need)>,
     is_turn_of_others: bool,
 }
 
@@ -66,10 +66,10 @@ impl<T> Default for Line<T> {
     fn default() -> Self {
         Self {
             last: Ticket::default(),
-            unready: BTreeMap::new(),
-            nested_calls: BTreeMap::new(),
-            calls: BTreeMap::new(),
-            others: BTreeMap::new(),
+            unready: SortedMap::new(),
+            nested_calls: SortedMap::new(),
+            calls: SortedMap::new(),
+            others: SortedMap::new(),
             is_turn_of_others: false,
         }
     }

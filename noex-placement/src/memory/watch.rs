@@ -2,12 +2,13 @@
 //! entities.
 
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::mem;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
+use noex_core::sorted::{SortedMap, sort_by_key};
 use noex_core::{EventKind, LocalNode, Pid, report, task};
 use noex_durable::backend::{Key, StoredTime};
 use noex_durable::{DueWork, Store, WorkStatus};
@@ -161,7 +162,7 @@ struct Watch {
     /// When the active entities may be counted again.
     next_count: Instant,
     /// The starts that are in flight, each with the time since which it waits in `init`.
-    starts: BTreeMap<Pid, (Start, Option<Instant>)>,
+    starts: SortedMap<Pid, (Start, Option<Instant>)>,
     /// The entries of the latest starts, with the times of these.
     entries: VecDeque<(Instant, LineEntry)>,
     /// When the starts that are kept for the scans are given up.
@@ -184,7 +185,7 @@ impl Watch {
             has_lacked_idle: false,
             active: Active::default(),
             next_count: now(),
-            starts: BTreeMap::new(),
+            starts: SortedMap::new(),
             entries: VecDeque::new(),
             scans_until: now(),
             debts: Vec::new(),
@@ -462,7 +463,7 @@ impl Watch {
                 order.push(index);
             }
         }
-        order.sort_by_key(|index| Reverse(self.debts[*index]));
+        sort_by_key(&mut order, |index| Reverse(self.debts[*index]));
         // A type without idle entities also pays, so that it builds up no debt.
         if let Some(first) = order.first() {
             self.debts[*first] -= total;

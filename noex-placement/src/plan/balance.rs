@@ -1,11 +1,11 @@
 //! Pure: `Balance`, how a host with too few items gets some from the hosts that have the most.
 
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use noex_core::Creation;
+use noex_core::sorted::{SortedMap, SortedSet, sort_by_key};
 
 use super::event::{ItemId, Output, Outputs, Settings};
 use super::hosts::Hosts;
@@ -36,15 +36,15 @@ pub(super) struct Balance {
     paused_until: Option<Instant>,
     /// The items that this host has requested from other hosts, each with the deadline of the
     /// request.
-    pulled: BTreeMap<ItemId, Instant>,
+    pulled: SortedMap<ItemId, Instant>,
 }
 
 /// The request of another host for items. See [`Input::Pulled`](super::Input::Pulled).
 pub(super) struct Pull {
     pub(super) items: Vec<ItemId>,
     pub(super) by: Creation,
-    pub(super) pinned: BTreeSet<ItemId>,
-    pub(super) busy: BTreeSet<ItemId>,
+    pub(super) pinned: SortedSet<ItemId>,
+    pub(super) busy: SortedSet<ItemId>,
 }
 
 impl Balance {
@@ -54,7 +54,7 @@ impl Balance {
             load_min: settings.load_min,
             check_at: None,
             paused_until: None,
-            pulled: BTreeMap::new(),
+            pulled: SortedMap::new(),
         };
         balance.start(now);
         balance
@@ -106,7 +106,7 @@ impl Balance {
         // The items of each holder are sorted by the weight of this host, so that it asks for those
         // for which it is the best choice.
         let seed = hosts.own().seed();
-        let mut candidates: BTreeMap<Creation, BTreeSet<(u64, ItemId)>> = BTreeMap::new();
+        let mut candidates: SortedMap<Creation, SortedSet<(u64, ItemId)>> = SortedMap::new();
         for (id, item) in items.iter() {
             if let Some(holder) = item.holder
                 && balancing.contains(&holder.node)
@@ -119,7 +119,7 @@ impl Balance {
             }
         }
 
-        let mut requests: BTreeMap<Creation, Vec<ItemId>> = BTreeMap::new();
+        let mut requests: SortedMap<Creation, Vec<ItemId>> = SortedMap::new();
         for _ in 0..room {
             let fullest = candidates
                 .iter_mut()
@@ -202,7 +202,7 @@ impl Balance {
         });
 
         // Servers that have stayed when they were asked come last, so that all get asked in turn.
-        chosen.sort_by_key(|id| {
+        sort_by_key(&mut chosen, |id| {
             (
                 pull.busy.contains(id),
                 items[id].asked.map(|asked| asked.at),

@@ -1,11 +1,11 @@
 //! Pure: `Claiming`, which free items this host claims, and when.
 
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use noex_core::Creation;
+use noex_core::sorted::{SortedMap, SortedSet};
 use noex_registry::ItemHolder;
 
 use super::event::{ItemId, Output, Outputs};
@@ -49,9 +49,9 @@ pub(super) struct Claiming {
     min_hosts: usize,
     /// The items without a holder, each with the earliest time at which its first-choice host may
     /// claim it.
-    free: BTreeMap<ItemId, Instant>,
+    free: SortedMap<ItemId, Instant>,
     /// Those of them that are assigned to a host. Their claims don't postpone any turn.
-    assigned: BTreeSet<ItemId>,
+    assigned: SortedSet<ItemId>,
     /// The time of the next check for free items that this host can claim.
     check_at: Option<Instant>,
     view: View,
@@ -70,7 +70,7 @@ impl Claiming {
         Self {
             min_hosts,
             free: items.ids().map(|id| (Arc::clone(id), now)).collect(),
-            assigned: BTreeSet::new(),
+            assigned: SortedSet::new(),
             check_at: Some(now),
             view: View::New,
             has_begun: false,

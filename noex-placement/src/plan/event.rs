@@ -1,9 +1,10 @@
 //! Pure: the settings, inputs and outputs of a [`Placement`](super::Placement).
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
+use noex_core::sorted::SortedSet;
 use noex_core::{Creation, Pid};
 use noex_registry::{ClaimHistory, ItemHolder};
 
@@ -101,14 +102,14 @@ pub(crate) enum Input {
     /// Another host has reported which items it can run.
     HostItems {
         node: Creation,
-        items: BTreeSet<ItemId>,
+        items: SortedSet<ItemId>,
     },
     /// Another host covers this number of slots, or is ordinary.
     HostShare { node: Creation, share: Option<u16> },
     /// The share of this host was set. The items in `pinned` must not be given back.
     OwnShare {
         share: Option<u16>,
-        pinned: BTreeSet<ItemId>,
+        pinned: SortedSet<ItemId>,
     },
     /// Another host has sent a message.
     Heard { node: Creation },
@@ -149,8 +150,8 @@ pub(crate) enum Input {
     Pulled {
         items: Vec<ItemId>,
         by: Creation,
-        pinned: BTreeSet<ItemId>,
-        busy: BTreeSet<ItemId>,
+        pinned: SortedSet<ItemId>,
+        busy: SortedSet<ItemId>,
     },
     /// The server of an item was asked to run empty, and now waits to be moved.
     Vacated { item: ItemId },

@@ -1,11 +1,11 @@
 //! Pure: `Failing`, where an item moves if its server keeps failing on this host.
 
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Instant;
 
 use noex_core::Creation;
+use noex_core::sorted::{SortedMap, SortedSet, sort_by_key};
 use noex_supervisor::parts::STREAK_MEMORY;
 
 use super::event::ItemId;
@@ -16,11 +16,11 @@ use super::items::Items;
 #[derive(Debug, Default)]
 pub(super) struct Failing {
     /// The items that leave when their restart is due.
-    leaving: BTreeSet<ItemId>,
+    leaving: SortedSet<ItemId>,
     /// The host to which each item was last offered, for as long as the item is still here.
-    offered_to: BTreeMap<ItemId, Creation>,
+    offered_to: SortedMap<ItemId, Creation>,
     /// When each item was last given up.
-    given_up: BTreeMap<ItemId, Instant>,
+    given_up: SortedMap<ItemId, Instant>,
 }
 
 impl Failing {
@@ -44,7 +44,9 @@ impl Failing {
         }
 
         let mut ring = Vec::from_iter(hosts.iter());
-        ring.sort_by_key(|(_, host)| Reverse(items[id].seed.weight(host.seed())));
+        sort_by_key(&mut ring, |(_, host)| {
+            Reverse(items[id].seed.weight(host.seed()))
+        });
         // If the last offer has failed, the host after that one is next.
         let previous = match self.offered_to.get(id) {
             Some(node) if hosts.get(*node).is_some() => *node,

@@ -1,8 +1,7 @@
 //! Pure: which host should run an item. A host is the distributed supervisor of one node, and an
 //! item is the cluster-wide name of one of its children.
 
-use std::collections::BTreeMap;
-
+use noex_core::sorted::SortedMap;
 use noex_core::{Creation, NodeId};
 
 /// The hash of an item's name or of a node's id, used for rendezvous hashing. All nodes compute the
@@ -43,7 +42,7 @@ impl Seed {
 
 /// How many items each host has.
 #[derive(Debug, Clone)]
-pub(crate) struct Loads(BTreeMap<Creation, usize>);
+pub(crate) struct Loads(SortedMap<Creation, usize>);
 
 impl Loads {
     pub(crate) fn new(loads: impl Iterator<Item = (Creation, usize)>) -> Self {

@@ -1,11 +1,12 @@
 //! Pure: `Hosts`, what this host knows about the hosts that can run items, including itself.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::VecDeque;
 use std::ops::Index;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use noex_core::Creation;
+use noex_core::sorted::{SortedMap, SortedSet};
 
 use super::event::{ItemId, Output, Outputs};
 use super::host_order::Seed;
@@ -23,7 +24,7 @@ const CRASHED_MAX: usize = 64;
 pub(super) struct Hosts {
     me: Creation,
     /// Always contains `me`.
-    by_node: BTreeMap<Creation, Host>,
+    by_node: SortedMap<Creation, Host>,
     /// Whether this host is stopping.
     is_stopping: bool,
     /// The hosts that have gone down most recently without stopping. Unlike a creation, a seed
@@ -66,7 +67,7 @@ impl Hosts {
     }
 
     /// Records which items a host can run. Returns `true` if the host is known.
-    pub(super) fn set_items(&mut self, node: Creation, items: BTreeSet<ItemId>) -> bool {
+    pub(super) fn set_items(&mut self, node: Creation, items: SortedSet<ItemId>) -> bool {
         let Some(host) = self.by_node.get_mut(&node) else {
             return false;
         };
@@ -180,7 +181,7 @@ impl Hosts {
     }
 
     /// Returns the hosts that balance their items with each other.
-    pub(super) fn balancing(&self) -> BTreeSet<Creation> {
+    pub(super) fn balancing(&self) -> SortedSet<Creation> {
         let first = self.by_node.values().map(Host::tier).min();
         self.iter()
             .filter(|(_, host)| Some(host.tier()) == first)
@@ -250,7 +251,7 @@ pub(super) struct Host {
     /// All items, unless the host has sent a list.
     items: Runnable,
     /// The items for which this host has already reported a state that it can't decode.
-    refused: BTreeSet<ItemId>,
+    refused: SortedSet<ItemId>,
     has_answered: bool,
     /// If its previous run has crashed, the time before which its pulls are ignored.
     trusted_at: Option<Instant>,
@@ -262,7 +263,7 @@ impl Host {
             seed,
             share: None,
             items: Runnable::All,
-            refused: BTreeSet::new(),
+            refused: SortedSet::new(),
             has_answered: false,
             trusted_at: None,
         }

@@ -1,11 +1,11 @@
 //! Pure: `Items`, the items that this host can run: their holders, their states, and when their
 //! servers start, restart and stop.
 
-use std::collections::BTreeMap;
 use std::ops::Index;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use noex_core::sorted::SortedMap;
 use noex_core::{Creation, Pid};
 use noex_registry::ItemHolder;
 use noex_supervisor::parts::Schedule;
@@ -23,9 +23,9 @@ const GOOD_RUN: Duration = Duration::from_secs(5);
 /// the schedule agree with it.
 #[derive(Debug)]
 pub(super) struct Items {
-    by_id: BTreeMap<ItemId, Item>,
+    by_id: SortedMap<ItemId, Item>,
     /// How many of the items each node holds, also if it is no host any more.
-    held: BTreeMap<Creation, usize>,
+    held: SortedMap<Creation, usize>,
     /// When each ended server is restarted, and when each refused item is offered again.
     schedule: Schedule,
 }
@@ -35,7 +35,7 @@ impl Items {
         let with_item = |id: ItemId| (Arc::clone(&id), Item::new(&id, are_slots));
         Self {
             by_id: ids.into_iter().map(with_item).collect(),
-            held: BTreeMap::new(),
+            held: SortedMap::new(),
             schedule: Schedule::default(),
         }
     }

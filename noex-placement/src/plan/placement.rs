@@ -1,10 +1,10 @@
 //! Pure: `Placement`, which decides which items this host runs. It passes inputs and time-outs to
 //! its parts, and has the steps that concern several of them. Those of a move are in `handover.rs`.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Instant;
 
+use noex_core::sorted::SortedSet;
 use noex_core::{Creation, Pid};
 use noex_registry::ItemHolder;
 use noex_supervisor::parts::STREAK_MEMORY;
@@ -274,7 +274,7 @@ impl Placement {
         self.claiming.hosts_changed(now);
     }
 
-    fn host_items(&mut self, node: Creation, items: BTreeSet<ItemId>, now: Instant) {
+    fn host_items(&mut self, node: Creation, items: SortedSet<ItemId>, now: Instant) {
         if self.hosts.set_items(node, items) {
             self.claiming.hosts_changed(now);
             self.hand_over_vacated(now);
@@ -425,7 +425,7 @@ impl Placement {
         }
     }
 
-    fn set_share(&mut self, share: Option<u16>, pinned: BTreeSet<ItemId>, now: Instant) {
+    fn set_share(&mut self, share: Option<u16>, pinned: SortedSet<ItemId>, now: Instant) {
         self.shares.set_pinned(pinned);
         // These were decided under the previous share.
         self.balance.forget_requests();

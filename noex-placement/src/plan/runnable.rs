@@ -1,6 +1,6 @@
 //! Pure: `Runnable`, the items that a host can run.
 
-use std::collections::BTreeSet;
+use noex_core::sorted::SortedSet;
 
 use super::event::ItemId;
 
@@ -8,7 +8,7 @@ use super::event::ItemId;
 #[derive(Debug)]
 pub(crate) enum Runnable {
     All,
-    Listed(BTreeSet<ItemId>),
+    Listed(SortedSet<ItemId>),
 }
 
 impl Runnable {

@@ -1,11 +1,11 @@
 //! Pure: `Shares`, which items a host with a share asks for and gives back.
 //! `docs/design/shares.md` has the rules.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use noex_core::Creation;
+use noex_core::sorted::{SortedMap, SortedSet, sort_by_key};
 use serde::{Deserialize, Serialize};
 
 use super::balance::{BALANCE_INTERVAL, PULL_MAX, PULL_TIMEOUT, Pull};
@@ -52,7 +52,7 @@ pub(super) struct Shares {
     /// The time of the next check for items beyond the share.
     give_back_at: Option<Instant>,
     /// The items that stay in spite of a share.
-    pinned: BTreeSet<ItemId>,
+    pinned: SortedSet<ItemId>,
 }
 
 impl Shares {
@@ -61,11 +61,11 @@ impl Shares {
             batch_size: settings.batch_size,
             has_slots: settings.has_slots,
             give_back_at: None,
-            pinned: BTreeSet::new(),
+            pinned: SortedSet::new(),
         }
     }
 
-    pub(super) fn set_pinned(&mut self, pinned: BTreeSet<ItemId>) {
+    pub(super) fn set_pinned(&mut self, pinned: SortedSet<ItemId>) {
         self.pinned = pinned;
     }
 
@@ -188,7 +188,7 @@ impl Shares {
 /// Asks for the slots that belong to this host. Holders and slots take turns, so that those that
 /// never answer or never move don't block the others.
 pub(super) fn pull_covered(hosts: &Hosts, items: &mut Items, now: Instant, outputs: &mut Outputs) {
-    let mut missing = BTreeMap::<Creation, Vec<ItemId>>::new();
+    let mut missing = SortedMap::<Creation, Vec<ItemId>>::new();
     for (id, item) in items.iter() {
         if let Some(holder) = item.holder
             && is_missing(id, item, hosts)
@@ -203,7 +203,7 @@ pub(super) fn pull_covered(hosts: &Hosts, items: &mut Items, now: Instant, outpu
         let count = ids.len();
         ids.retain(|id| pulled_at(id).is_none_or(|at| at + PULL_TIMEOUT <= now));
         let unanswered = count - ids.len();
-        ids.sort_by_key(pulled_at);
+        sort_by_key(&mut ids, pulled_at);
         ids.truncate(limit.saturating_sub(unanswered));
 
         for id in &ids {

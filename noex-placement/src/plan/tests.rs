@@ -1,8 +1,8 @@
 //! Tests that pass inputs to the placement of one host, and check its outputs.
 
-use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
+use noex_core::sorted::SortedSet;
 use noex_core::{Creation, Pid};
 use noex_registry::{ClaimHistory, ItemHolder};
 
@@ -141,7 +141,7 @@ impl Rig {
         self.put(Input::Pulled {
             items: items.to_vec(),
             by: node(2),
-            pinned: BTreeSet::new(),
+            pinned: SortedSet::new(),
             busy: busy.iter().cloned().collect(),
         })
     }
@@ -263,7 +263,7 @@ fn a_host_that_has_its_share_claims_after_the_others() {
 fn a_host_does_not_wait_for_those_that_can_not_run_the_item() {
     let items = items(2, 1, 2);
     let mut rig = Rig::new(2, &items, SETTINGS);
-    let theirs = BTreeSet::from([items[1].clone()]);
+    let theirs = SortedSet::from([items[1].clone()]);
     rig.put(Input::HostItems {
         node: node(2),
         items: theirs,

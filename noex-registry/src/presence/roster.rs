@@ -1,15 +1,16 @@
 //! Pure: `Roster`, the values of one group's members, and which of them have changed last.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 
 use bytes::Bytes;
 use noex_core::Pid;
+use noex_core::sorted::SortedMap;
 
 /// The members of a group that have values. It does not know its watchers, so a slow one costs
 /// nothing here.
 #[derive(Debug, Default)]
 pub(crate) struct Roster {
-    pub(crate) values: BTreeMap<Pid, Bytes>,
+    pub(crate) values: SortedMap<Pid, Bytes>,
     /// The latest changes with their numbers, at most as many as there are members. To compare all
     /// members costs no more than to read a longer list.
     changes: VecDeque<(u64, Pid)>,
@@ -39,7 +40,7 @@ impl Roster {
     pub(super) fn changed_since(
         &self,
         seen: Option<u64>,
-        known: &BTreeMap<Pid, Bytes>,
+        known: &SortedMap<Pid, Bytes>,
     ) -> Vec<(Pid, Option<Bytes>)> {
         let current = |pid: &Pid| (*pid, self.values.get(pid).cloned());
         let changes = &self.changes;

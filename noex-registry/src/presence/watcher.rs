@@ -1,6 +1,5 @@
 //! `PresenceWatcher`: the values of a group's members, as a stream of changes.
 
-use std::collections::BTreeMap;
 use std::fmt;
 use std::future::poll_fn;
 use std::marker::PhantomData;
@@ -13,6 +12,7 @@ use futures_core::Stream;
 use noex_core::codec::{decode_state, text_of};
 use noex_core::explorer::tell_of_group;
 use noex_core::node::Ended;
+use noex_core::sorted::SortedMap;
 use noex_core::{Pid, Wire, report};
 
 use super::member::registry_for;
@@ -52,7 +52,7 @@ impl<N: AsRef<str>> Group<N> {
         Ok(PresenceWatcher {
             registry,
             group: self.0.as_ref().into(),
-            known: BTreeMap::new(),
+            known: SortedMap::new(),
             seen: None,
             changed: None,
             ended: Some(registry_ended(&node)),
@@ -72,7 +72,7 @@ pub struct PresenceWatcher<T> {
     registry: Arc<Registry>,
     group: Arc<str>,
     /// The sum of all items so far, and the number of the last change in it.
-    known: BTreeMap<Pid, Bytes>,
+    known: SortedMap<Pid, Bytes>,
     seen: Option<u64>,
     /// Completes after the next change. `None` before the first item.
     changed: Option<Pin<Box<dyn Future<Output = ()> + Send + Sync>>>,
@@ -102,7 +102,7 @@ impl<T: Wire> PresenceWatcher<T> {
         self.seen = seen;
 
         let mut changes = Vec::new();
-        for (pid, bytes) in BTreeMap::from_iter(current) {
+        for (pid, bytes) in SortedMap::from_iter(current) {
             if self.known.get(&pid) == bytes.as_ref() {
                 continue;
             }

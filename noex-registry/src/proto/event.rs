@@ -1,10 +1,10 @@
 //! Pure: the inputs and outputs of the machine.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use noex_core::sorted::SortedSet;
 use noex_core::{Creation, Pid};
 
 use super::claim::ClaimHistory;
@@ -50,7 +50,7 @@ pub(crate) enum Input {
     },
     /// The nodes in `asked` have to confirm the members of this node, unless they are late.
     AnnounceMembers {
-        asked: BTreeSet<Creation>,
+        asked: SortedSet<Creation>,
         request: u64,
     },
     /// The nodes that have not confirmed this request are late.
@@ -60,7 +60,7 @@ pub(crate) enum Input {
     /// This node is stopping: offer the names of its processes to other nodes, and remove the
     /// processes from all groups. The nodes in `asked` have to confirm these changes.
     Drain {
-        asked: BTreeSet<Creation>,
+        asked: SortedSet<Creation>,
         request: u64,
     },
     /// A host of this node claims an item that either has no holder or is being handed over by
@@ -113,7 +113,7 @@ pub(crate) enum Input {
     /// announcement.
     AnnounceHandover {
         items: Vec<Arc<str>>,
-        asked: BTreeSet<Creation>,
+        asked: SortedSet<Creation>,
         request: u64,
     },
     /// Start reporting changes of items to a host of this node.
@@ -148,7 +148,7 @@ pub(crate) enum Input {
     /// The set of neighbours has changed. Updates of entries are forwarded to the neighbours, in
     /// messages of at most `message_size_max` bytes.
     Neighbours {
-        nodes: BTreeSet<Creation>,
+        nodes: SortedSet<Creation>,
         message_size_max: usize,
         /// How long this node can be silent before other nodes consider it down.
         silence_max: Duration,

@@ -1,10 +1,10 @@
 //! Pure: `Items`, which tracks the holders of all items, and the servers of the items of this
 //! node.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 use std::sync::Arc;
 
+use noex_core::sorted::{SortedMap, SortedSet};
 use noex_core::{Creation, Pid};
 
 use super::claim::ClaimHistory;
@@ -107,12 +107,12 @@ pub(crate) enum Interest {
 /// The holders of all items in the cluster, and details of the items of this node.
 #[derive(Debug, Default)]
 pub(crate) struct Items {
-    holders: BTreeMap<Arc<str>, ItemHolder>,
-    local: BTreeMap<Arc<str>, LocalItem>,
+    holders: SortedMap<Arc<str>, ItemHolder>,
+    local: SortedMap<Arc<str>, LocalItem>,
     /// The item that each server runs.
-    by_process: BTreeMap<Pid, Arc<str>>,
+    by_process: SortedMap<Pid, Arc<str>>,
     /// The distributed supervisors (hosts) of this node.
-    hosts: BTreeMap<Pid, Interest>,
+    hosts: SortedMap<Pid, Interest>,
     /// The changes of holders that the hosts have not been told of yet.
     changes: Vec<(Arc<str>, Option<ItemHolder>)>,
 }
@@ -122,7 +122,7 @@ pub(crate) struct Items {
 pub(super) struct LocalItem {
     pub process: Option<Pid>,
     /// Other names of the item's server.
-    pub aliases: BTreeSet<Arc<str>>,
+    pub aliases: SortedSet<Arc<str>>,
 }
 
 impl Items {

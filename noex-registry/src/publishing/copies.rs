@@ -4,12 +4,12 @@
 //! a listener that is far behind decodes its values again. The clones of a local publisher can hold
 //! more than their bytes, so each topic has some room in which they are *spared*.
 
-use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Weak};
 
 use dashmap::DashMap;
 use noex_core::cores::{Counter, Padded, PerThread, Sharding, ThreadIndex};
+use noex_core::sorted::SortedMap;
 use parking_lot::Mutex;
 
 use super::shared_value::SharedValue;
@@ -34,7 +34,7 @@ struct State {
 #[derive(Default)]
 struct List {
     /// The value and the estimated size of each copy, the oldest first.
-    copies: BTreeMap<u64, (Weak<SharedValue>, usize)>,
+    copies: SortedMap<u64, (Weak<SharedValue>, usize)>,
     last_key: u64,
 }
 

@@ -4,9 +4,11 @@
 //!   notices ─► queue ─► unanswered ── sent, and sent again if a probe shows a loss ──►
 //! ```
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::VecDeque;
 use std::mem;
 use std::time::{Duration, Instant};
+
+use noex_core::sorted::SortedSet;
 
 use super::limits::Limits;
 use super::message::{
@@ -23,7 +25,7 @@ const IDLE_CAPACITY: usize = 256;
 #[derive(Debug, Default)]
 pub(super) struct Outbox {
     /// The notices that follow the queue. As a set, they stay bounded while the outbox is full.
-    notices: BTreeSet<StreamNotice>,
+    notices: SortedSet<StreamNotice>,
     queue: VecDeque<Item>,
     unanswered: VecDeque<Batch>,
     /// For the first of the unanswered batches, the value of the counter when they were sent.

@@ -1,11 +1,12 @@
 //! Pure: `Peers`, which decides what each other node gets, and when listeners have a gap.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::VecDeque;
 use std::mem;
 use std::sync::Arc;
 use std::time::Instant;
 
 use bytes::Bytes;
+use noex_core::sorted::{SortedMap, SortedSet, inserted};
 use noex_core::{CallError, Creation, Pid};
 
 use super::bucket::Bucket;
@@ -35,17 +36,17 @@ pub(super) enum Output {
 /// The other nodes that are up and have a relay.
 #[derive(Debug, Default)]
 pub(super) struct Peers {
-    peers: BTreeMap<Creation, Peer>,
+    peers: SortedMap<Creation, Peer>,
     /// A node that was down may not have noticed that, and can then repeat its batches.
     former: VecDeque<(Creation, Inbox)>,
     /// The buckets that this node has ever published to.
-    published: BTreeSet<Bucket>,
+    published: SortedSet<Bucket>,
     /// Those that it has published to after its farewell.
-    late: BTreeSet<Bucket>,
+    late: SortedSet<Bucket>,
     /// Those for which [`publish`](Self::publish) has nothing to do, unless there is an audience.
     pub(super) local: Arc<LocalBuckets>,
     /// For each [`StreamNotice::Ask`], the nodes that have not confirmed it yet.
-    asked: BTreeMap<Option<Bucket>, BTreeSet<Creation>>,
+    asked: SortedMap<Option<Bucket>, SortedSet<Creation>>,
     /// All outboxes share it, so the numbers still rise when an outbox is replaced.
     counter: u64,
     is_closed: bool,
@@ -56,9 +57,9 @@ struct Peer {
     outbox: Outbox,
     inbox: Inbox,
     /// The buckets in which it has listeners.
-    buckets: BTreeSet<Bucket>,
+    buckets: SortedSet<Bucket>,
     /// The buckets that it has published to after its farewell.
-    late: BTreeSet<Bucket>,
+    late: SortedSet<Bucket>,
     /// A listener has waited for it in vain, and it has confirmed nothing since.
     is_overdue: bool,
     has_said_farewell: bool,
@@ -66,7 +67,7 @@ struct Peer {
 }
 
 impl Peer {
-    fn say_farewell(&mut self, published: &BTreeSet<Bucket>, late: &BTreeSet<Bucket>) {
+    fn say_farewell(&mut self, published: &SortedSet<Bucket>, late: &SortedSet<Bucket>) {
         if mem::replace(&mut self.has_got_farewell, true) {
             return;
         }
@@ -173,7 +174,7 @@ impl Peers {
         &mut self,
         group: &Arc<str>,
         bytes: Option<&Bytes>,
-        mut audiences: BTreeMap<Creation, Audience>,
+        mut audiences: SortedMap<Creation, Audience>,
         limits: Limits,
     ) -> Vec<Creation> {
         let bucket = Bucket::of(group);
@@ -283,7 +284,7 @@ impl Peers {
         let behind = outbox.behind().named.iter();
         Some(Ok(Audience {
             last: last.serial(),
-            except: behind.take(BEHIND_MAX).copied().collect(),
+            except: inserted(behind.take(BEHIND_MAX).copied()),
         }))
     }
 

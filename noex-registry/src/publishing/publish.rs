@@ -4,7 +4,6 @@
 //! a durable server, the commit lies between them.
 
 use std::borrow::Cow;
-use std::collections::BTreeMap;
 use std::mem;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -12,6 +11,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use bytes::Bytes;
 use noex_core::cores::ThreadIndex;
 use noex_core::explorer::{self, Sent};
+use noex_core::sorted::SortedMap;
 use noex_core::{CallError, Creation, EventKind, LocalNode, Pid, Wire, effects, log, report};
 use noex_gen_server::{CastError, GenServer};
 use tokio::runtime::Handle;
@@ -98,7 +98,7 @@ fn publish_any(group: &str, value: &dyn AnyValue) -> Rest {
         node: node.clone(),
         group: Cow::Borrowed(group),
         encoded: None,
-        audiences: BTreeMap::new(),
+        audiences: SortedMap::new(),
     };
 
     let has_room = !effects::are_held() || effects::has_room();
@@ -151,7 +151,7 @@ struct Publication<'a> {
     group: Cow<'a, str>,
     /// `None` until another node needs the value.
     encoded: Option<Result<Bytes, CallError>>,
-    audiences: BTreeMap<Creation, Audience>,
+    audiences: SortedMap<Creation, Audience>,
 }
 
 impl Publication<'_> {

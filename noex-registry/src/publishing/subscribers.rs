@@ -1,10 +1,10 @@
 //! `Subscribers`: the subscriptions of this node, and the values from other nodes that they have
 //! not read yet.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
+use noex_core::sorted::{SortedMap, SortedSet, inserted};
 use noex_core::{Creation, Pid};
 
 use super::bucket::Bucket;
@@ -21,10 +21,10 @@ const BACKLOG_COUNT_MIN: usize = 1_024;
 
 #[derive(Default)]
 pub(super) struct Subscribers {
-    backlogs: BTreeMap<Pid, Arc<Backlog>>,
-    by_group: BTreeSet<(Arc<str>, Pid)>,
+    backlogs: SortedMap<Pid, Arc<Backlog>>,
+    by_group: SortedSet<(Arc<str>, Pid)>,
     /// The subscriptions that were far behind when they got their last values.
-    behind: BTreeMap<Pid, Bucket>,
+    behind: SortedMap<Pid, Bucket>,
     /// The size of all parcels and their runs.
     unread: Arc<AtomicUsize>,
 }
@@ -102,8 +102,8 @@ impl Subscribers {
             .retain(|pid, _| self.backlogs[pid].is_over(room));
         let serials = self.behind.keys().map(|pid| pid.serial());
         Behind {
-            named: serials.take(BEHIND_MAX).collect(),
-            buckets: self.behind.values().skip(BEHIND_MAX).copied().collect(),
+            named: inserted(serials.take(BEHIND_MAX)),
+            buckets: inserted(self.behind.values().skip(BEHIND_MAX).copied()),
         }
     }
 

@@ -1,9 +1,9 @@
 //! Two `Peers` with a link that the test controls.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::Bytes;
+use noex_core::sorted::SortedMap;
 use noex_core::{Creation, Pid, codec};
 
 use super::bucket::Bucket;
@@ -41,7 +41,7 @@ impl Pair {
     fn publish(&mut self, group: &str, size: usize) {
         let bytes = Bytes::from(vec![0; size]);
         self.sender
-            .publish(&group.into(), Some(&bytes), BTreeMap::new(), LIMITS);
+            .publish(&group.into(), Some(&bytes), SortedMap::new(), LIMITS);
     }
 
     /// Returns what the sender sends a second later.

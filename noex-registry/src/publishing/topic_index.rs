@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use dashmap::DashMap;
 use noex_core::cores::Sharding;
+use noex_core::sorted::sort;
 
 use super::bucket::{Bucket, hash_of};
 use super::topic::Topic;
@@ -66,7 +67,7 @@ impl TopicIndex {
     /// Returns all topics in the order of their buckets, so that a seeded run can be repeated.
     pub(super) fn all(&self) -> Vec<Arc<Topic>> {
         let mut buckets = Vec::from_iter(self.0.iter().map(|entries| *entries.key()));
-        buckets.sort_unstable();
+        sort(&mut buckets);
         buckets
             .into_iter()
             .flat_map(|bucket| self.of_bucket(bucket))

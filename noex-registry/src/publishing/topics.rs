@@ -1,9 +1,10 @@
 //! `Topics`: the groups that have listeners on this node, by their buckets.
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
+use noex_core::sorted::SortedSet;
 use tokio::sync::Notify;
 use tokio::sync::futures::OwnedNotified;
 use tokio::time::Instant;
@@ -25,7 +26,7 @@ pub(super) struct Topics {
     /// When the new buckets count as confirmed. A node that learns of one later reports a gap.
     deadlines: VecDeque<(Instant, Bucket)>,
     /// When the buckets without topics are left.
-    idle: BTreeSet<(Instant, Bucket)>,
+    idle: SortedSet<(Instant, Bucket)>,
     pub(super) listeners: usize,
     pub(super) is_closed: bool,
 }
@@ -54,7 +55,7 @@ impl Topics {
             index,
             buckets: Vec::new(),
             deadlines: VecDeque::new(),
-            idle: BTreeSet::new(),
+            idle: SortedSet::new(),
             listeners: 0,
             is_closed: false,
         }

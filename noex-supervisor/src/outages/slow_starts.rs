@@ -1,11 +1,11 @@
 //! `SlowStart`: a child whose `init` has been running for some time, in a table of its supervisor's
 //! node.
 
-use std::collections::BTreeMap;
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
+use noex_core::sorted::SortedMap;
 use noex_core::{LocalNode, Pid};
 use parking_lot::Mutex;
 use tokio::time::{Instant, timeout};
@@ -85,7 +85,7 @@ struct Table(Mutex<Rows>);
 #[derive(Debug, Default)]
 struct Rows {
     /// Each start as it was when it was listed.
-    starts: BTreeMap<u64, (Instant, SlowStart)>,
+    starts: SortedMap<u64, (Instant, SlowStart)>,
     next_number: u64,
 }
 

@@ -1,10 +1,10 @@
 //! `Outages`: the failing children of one supervisor, in a table of its node.
 
-use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use noex_core::sorted::SortedMap;
 use noex_core::{LocalNode, Pid};
 use parking_lot::Mutex;
 
@@ -93,7 +93,7 @@ pub struct Outages {
 
 /// An extension of a node.
 #[derive(Debug, Default)]
-struct Table(Mutex<BTreeMap<Pid, Entry>>);
+struct Table(Mutex<SortedMap<Pid, Entry>>);
 
 #[derive(Debug)]
 struct Entry {
@@ -101,7 +101,7 @@ struct Entry {
     streaks: Streaks,
 }
 
-type Streaks = BTreeMap<Arc<str>, Streak>;
+type Streaks = SortedMap<Arc<str>, Streak>;
 
 impl Outages {
     /// Returns an empty record. Only a distributed supervisor has a `name`.

@@ -4,13 +4,13 @@
 //! The link alone is not enough. A child that traps exits only reads the signal after its `init`
 //! and its backlog, and may hang in `terminate`.
 
-use std::collections::BTreeMap;
 use std::future::poll_fn;
 use std::panic::RefUnwindSafe;
 use std::sync::Arc;
 use std::time::Duration;
 
 use noex_core::process::catch;
+use noex_core::sorted::SortedMap;
 use noex_core::{ExitReason, LocalNode, Pid, ReplyTo};
 use noex_gen_server::StartError;
 use noex_registry::Registry;
@@ -31,11 +31,11 @@ const NAME_TIMEOUT: Duration = Duration::from_secs(1);
 const CALLER_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The running processes with one type and child id, each with its supervisor.
-type Copies = BTreeMap<Pid, Pid>;
+type Copies = SortedMap<Pid, Pid>;
 
 /// The remote children that run on a node, by their type and id.
 #[derive(Debug, Default)]
-pub(super) struct HostedChildren(Mutex<BTreeMap<(String, ChildId), Copies>>);
+pub(super) struct HostedChildren(Mutex<SortedMap<(String, ChildId), Copies>>);
 
 /// `Spawner` is released as unwind safe. No code of the user runs under the lock.
 impl RefUnwindSafe for HostedChildren {}

@@ -1,10 +1,10 @@
 //! `Spawner`: starts servers on its own node at the request of other nodes.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use noex_core::runtime::sleep;
+use noex_core::sorted::SortedMap;
 use noex_core::{
     CallError, Creation, ExitReason, LocalNode, NodeId, Pid, ReplyTo, Target, Wire, report, task,
 };
@@ -57,7 +57,7 @@ const FULL_DELAY: Duration = Duration::from_millis(100);
 /// ```
 #[derive(Debug)]
 pub struct Spawner {
-    server_types: BTreeMap<&'static str, &'static ServerType>,
+    server_types: SortedMap<&'static str, &'static ServerType>,
     starts: Tasks,
     children: Arc<HostedChildren>,
 }
@@ -181,7 +181,7 @@ impl GenServer for Spawner {
 
     async fn init(_args: (), cx: &mut Context<Self>) -> Result<Self, ExitReason> {
         cx.node().vitals().guard_process("spawner", cx.pid());
-        let mut server_types = BTreeMap::new();
+        let mut server_types = SortedMap::new();
         for server_type in inventory::iter::<ServerType> {
             let protocol = (server_type.protocol)();
             if server_types.insert(protocol, server_type).is_some() {

@@ -1,8 +1,8 @@
 //! `Branch`: the place of a process in the tree below a distributed child.
 
-use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock, Weak};
 
+use noex_core::sorted::SortedMap;
 use noex_core::{EventKind, LocalNode, NameError, Pid, report};
 use noex_gen_server::Name;
 use noex_registry::NameKeeper;
@@ -27,7 +27,7 @@ pub(crate) struct Branch {
 
 /// An extension of a node: its branches by process.
 #[derive(Debug, Default)]
-struct Branches(RwLock<BTreeMap<Pid, Weak<Branch>>>);
+struct Branches(RwLock<SortedMap<Pid, Weak<Branch>>>);
 
 impl Branch {
     /// Adds the branch of a starting supervisor. Returns `None` outside of a distributed child.

@@ -1,10 +1,11 @@
 //! `Subtree`: the global names below a distributed child, and the messages that wait for them.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::mem;
 use std::sync::Arc;
 use std::time::Duration;
 
+use noex_core::sorted::{SortedMap, SortedSet};
 use noex_core::{ExitReason, LocalNode, Pid};
 use noex_gen_server::ending::Seat;
 use noex_gen_server::mail::Mail;
@@ -24,9 +25,9 @@ pub struct Subtree(pub(super) Arc<Mutex<State>>);
 
 #[derive(Debug, Default)]
 pub(super) struct State {
-    names: BTreeMap<Arc<str>, KeptName>,
+    names: SortedMap<Arc<str>, KeptName>,
     /// The names for which no running supervisor has a child.
-    unused: BTreeSet<Arc<str>>,
+    unused: SortedSet<Arc<str>>,
     /// The first global name of a worker whose supervisor does not keep names.
     plain_name: Option<Arc<str>>,
     is_leaving: bool,

@@ -12,9 +12,9 @@
 //! The cause may be the same on all nodes, such as a database that is down. So until its tour is
 //! over, a tree starts without the workers that fail, and keeps the others running.
 
-use std::collections::BTreeSet;
 use std::time::Instant;
 
+use noex_core::sorted::SortedSet;
 use noex_core::{Creation, Pid};
 
 use crate::outages::{GOOD_RUN, STREAK_MEMORY};
@@ -30,7 +30,7 @@ pub(super) struct Tour {
     is_starting: bool,
     has_excused_start: bool,
     /// The supervisors that have yet to restart a child.
-    incomplete: BTreeSet<Pid>,
+    incomplete: SortedSet<Pid>,
     /// Since when the tree has been running with all its workers.
     complete_since: Option<Instant>,
 }

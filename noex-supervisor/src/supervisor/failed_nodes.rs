@@ -3,10 +3,10 @@
 //! If the child has no other node, avoiding them would only keep it down. So it stands by, and
 //! retries them with a backoff.
 
-use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use noex_core::Pid;
+use noex_core::sorted::SortedMap;
 
 /// The time between a failure on all nodes and the first retry.
 const RETRY_DELAY_MIN: Duration = Duration::from_secs(1);
@@ -15,7 +15,7 @@ const RETRY_DELAY_MIN: Duration = Duration::from_secs(1);
 #[derive(Debug)]
 pub(super) struct FailedNodes {
     pub(super) period: Duration,
-    failed_at: BTreeMap<Pid, Instant>,
+    failed_at: SortedMap<Pid, Instant>,
     last_error: String,
     /// `Some` from when the child has had to stand by until it runs again.
     standby: Option<Standby>,
@@ -32,7 +32,7 @@ impl FailedNodes {
     pub(super) const fn new(period: Duration) -> Self {
         Self {
             period,
-            failed_at: BTreeMap::new(),
+            failed_at: SortedMap::new(),
             last_error: String::new(),
             standby: None,
         }

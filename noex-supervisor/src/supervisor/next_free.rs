@@ -1,13 +1,13 @@
 //! `NextFree`: the address of the next free worker of a pool.
 
 use std::any::TypeId;
-use std::collections::BTreeMap;
 use std::future::ready;
 use std::num::NonZeroUsize;
 use std::sync::Arc;
 use std::time::Duration;
 
 use noex_core::process::SpawnOptions;
+use noex_core::sorted::SortedMap;
 use noex_core::{CallError, ExitReason, LocalNode, NodeLocal, Pid, effects, trace};
 use noex_gen_server::detailed::Addressee;
 use noex_gen_server::{Address, Dest, GenServer, QueuedCall, Whereis};
@@ -25,7 +25,7 @@ static STARTING: Mutex<()> = Mutex::new(());
 /// Functions that start a queue, one for each type of workers that may accept a protocol. A
 /// protocol's reference doesn't know this type, so it tries all of them. They depend only on the
 /// types in the program, so all nodes share them, and none is ever removed.
-static STARTERS: Mutex<BTreeMap<TypeId, Starter>> = Mutex::new(BTreeMap::new());
+static STARTERS: Mutex<SortedMap<TypeId, Starter>> = Mutex::new(SortedMap::new());
 
 /// Returns the pid of the queue. Fails with `WrongServer` if the workers have another type.
 type Starter = fn(&NextFree) -> Result<Pid, CallError>;

@@ -329,8 +329,8 @@ impl<S: GenServer> Dest<S> for Partition {
 
 #[cfg(test)]
 mod tests {
-    use std::collections::BTreeSet;
 
+    use noex_core::sorted::SortedSet;
     use serde::Serializer;
 
     use super::*;
@@ -355,7 +355,7 @@ mod tests {
         let partitions = four();
         let name = |key: u32| partitions.of(&key).name().unwrap().to_owned();
         let names: Vec<String> = (0..1000).map(name).collect();
-        let used: BTreeSet<&String> = names.iter().collect();
+        let used: SortedSet<&String> = names.iter().collect();
         assert_eq!(used.len(), partitions.iter().len());
         for one in used {
             let keys = names.iter().filter(|name| *name == one).count();

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
+use noex_core::sorted::SortedMap;
 use noex_core::{LocalNode, Pid};
 use parking_lot::Mutex;
 
@@ -78,7 +79,7 @@ impl Drop for BacklogGauge {
 
 /// The running queues of a node.
 #[derive(Default)]
-struct Queues(Mutex<BTreeMap<Pid, Arc<Queue>>>);
+struct Queues(Mutex<SortedMap<Pid, Arc<Queue>>>);
 
 struct Queue {
     worker: &'static str,

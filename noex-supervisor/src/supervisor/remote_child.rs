@@ -1,7 +1,6 @@
 //! `RemoteChild`: chooses the node of a child, and asks that node's spawner to start it.
 
 use std::any::TypeId;
-use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::future::ready;
 use std::sync::Arc;
@@ -9,6 +8,7 @@ use std::time::Duration;
 
 use noex_core::log::Escaped;
 use noex_core::process::{Contained, catch};
+use noex_core::sorted::{SortedMap, SortedSet};
 use noex_core::{CallError, EventKind, ExitReason, LocalNode, NodeId, Pid, report, task};
 use noex_gen_server::{HolderChange, StartError};
 use noex_registry::{Global, Registry};
@@ -225,7 +225,7 @@ impl RemoteChild {
             shutdown,
         };
 
-        let mut excluded = BTreeSet::new();
+        let mut excluded = SortedSet::new();
         let mut failures = Vec::new();
         let mut turn = Turn::First;
         while let Some(spawner) = self.choose_spawner(&node, &excluded, &mut turn)? {
@@ -354,7 +354,7 @@ impl RemoteChild {
     fn choose_spawner(
         &self,
         node: &LocalNode,
-        excluded: &BTreeSet<Pid>,
+        excluded: &SortedSet<Pid>,
         turn: &mut Turn,
     ) -> Result<Option<Pid>, FailedStart> {
         let mut spawners = self.spawners(node);
@@ -385,7 +385,7 @@ impl RemoteChild {
 
     fn choose_among(
         &self,
-        mut spawners: BTreeMap<NodeId, Pid>,
+        mut spawners: SortedMap<NodeId, Pid>,
     ) -> Result<Option<Pid>, FailedStart> {
         if spawners.is_empty() {
             return Ok(None);
@@ -399,9 +399,9 @@ impl RemoteChild {
         }
     }
 
-    fn spawners(&self, node: &LocalNode) -> BTreeMap<NodeId, Pid> {
+    fn spawners(&self, node: &LocalNode) -> SortedMap<NodeId, Pid> {
         let Some(registry) = Registry::of(node) else {
-            return BTreeMap::new();
+            return SortedMap::new();
         };
         registry
             .members(&group_of(self.protocol))
@@ -427,7 +427,7 @@ impl RemoteChild {
         node: LocalNode,
         supervisor: Pid,
         child: ChildId,
-        mut excluded: BTreeSet<Pid>,
+        mut excluded: SortedSet<Pid>,
     ) {
         let began = Instant::now();
         let mut has_warned = false;

@@ -8,7 +8,6 @@
 //! A *kept* child has a mailbox that outlives its processes. To *drain* it is to let the child
 //! handle the messages in that mailbox before it stops.
 
-use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::future::{Future, pending, poll_fn};
 use std::pin::Pin;
@@ -18,6 +17,7 @@ use std::task::Poll;
 use noex_core::log::Escaped;
 use noex_core::mailbox::Info;
 use noex_core::process::KeptMailbox;
+use noex_core::sorted::SortedMap;
 use noex_core::{EventKind, ExitReason, LocalNode, Pid, report};
 use noex_gen_server::{Context, Flow, GenServer, HolderChange, StartError};
 use tokio::time::{Instant, sleep_until, timeout};
@@ -48,10 +48,10 @@ pub(super) struct Shell {
     outages: Outages,
     /// The children that are waiting for another process to release their name, each with the task
     /// that watches the name.
-    standbys: BTreeMap<ChildId, Tasks>,
+    standbys: SortedMap<ChildId, Tasks>,
     notices: Notices,
     /// The mailboxes of the children. Empty unless the supervisor keeps mailboxes.
-    kept: BTreeMap<ChildId, KeptChild>,
+    kept: SortedMap<ChildId, KeptChild>,
     /// Whether the exits of children become notices.
     watches_exits: bool,
     /// `None` outside of a distributed child.
@@ -104,9 +104,9 @@ impl Shell {
             machine,
             timer: MachineTimer::new(cx.node(), cx.pid()),
             outages: Outages::new(cx.pid(), None),
-            standbys: BTreeMap::new(),
+            standbys: SortedMap::new(),
             notices: Notices::default(),
-            kept: BTreeMap::new(),
+            kept: SortedMap::new(),
             watches_exits: false,
             branch,
             has_reported_states: false,
@@ -437,8 +437,8 @@ impl Shell {
     }
 
     /// Returns the kept mailboxes of the running children.
-    fn kept_by_pid(&self) -> BTreeMap<Pid, KeptMailbox> {
-        let mut by_pid = BTreeMap::new();
+    fn kept_by_pid(&self) -> SortedMap<Pid, KeptMailbox> {
+        let mut by_pid = SortedMap::new();
         for (child, kept) in &self.kept {
             if let Some(ChildState::Running(pid)) = self.machine.state(child) {
                 by_pid.insert(pid, kept.mailbox().clone());

@@ -3,10 +3,10 @@
 //! A plain server can have an interval, or a handler that never returns. Nothing but waiting tells
 //! these from slow work. So `quiet` waits long once, and the search remembers what has not ended.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use noex_core::Pid;
+use noex_core::sorted::{SortedMap, SortedSet};
 
 /// The run is quiet when nothing has happened for this long. By then, casts have arrived.
 pub(super) const SILENCE: Duration = Duration::from_millis(60);
@@ -23,8 +23,8 @@ pub(super) type Action = (String, String);
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct Endless {
-    recurring: BTreeSet<Action>,
-    hanging: BTreeSet<Action>,
+    recurring: SortedSet<Action>,
+    hanging: SortedSet<Action>,
 }
 
 #[derive(Debug, Default)]
@@ -33,16 +33,16 @@ pub(super) struct Activity {
     /// When the last action has happened that is not recurring.
     active_at: Duration,
     /// The plain servers that are in a handler, and since when.
-    running: BTreeMap<Pid, (Action, Duration)>,
+    running: SortedMap<Pid, (Action, Duration)>,
     /// The requests of mocks and of `on_host` that are on their way, and since when.
-    requests: BTreeMap<usize, (Action, Duration)>,
+    requests: SortedMap<usize, (Action, Duration)>,
     /// How many casts of the scenario have not begun.
-    asked: BTreeMap<Action, usize>,
+    asked: SortedMap<Action, usize>,
     /// For how long `quiet` has waited for nothing else, and when it has last looked.
     waited: Duration,
     looked_at: Duration,
     /// How often each action has happened while `quiet` waits, and when last.
-    seen: BTreeMap<Action, (usize, Duration)>,
+    seen: SortedMap<Action, (usize, Duration)>,
 }
 
 impl Activity {

@@ -6,9 +6,10 @@
 //! `quiet` or outside of the simulation passes whether it is correct or not. The hooks of a run
 //! tell its `Sight` what happens, and the search reports the spots at its end.
 
-use std::collections::BTreeSet;
 use std::fmt;
 use std::time::Duration;
+
+use noex_core::sorted::SortedSet;
 
 use super::activity::Action;
 use super::fault::Reach;
@@ -57,19 +58,19 @@ pub(super) enum Used {
 /// What one run has shown about the reach of its faults.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Sight {
-    spots: BTreeSet<BlindSpot>,
-    used: BTreeSet<Used>,
+    spots: SortedSet<BlindSpot>,
+    used: SortedSet<Used>,
     /// The type of a plain server that has handled a message on the node of the scenario.
     on_client: Option<String>,
     /// The earliest timer that is years ahead: when it is due, and the real time at which it was set.
     far_timer: Option<(Duration, Duration)>,
     /// The handlers that have changed something before the latest `quiet`, so under faults.
-    disturbed: BTreeSet<Action>,
+    disturbed: SortedSet<Action>,
     /// The handlers that have changed something since then.
-    recent: BTreeSet<Action>,
+    recent: SortedSet<Action>,
     /// The messages that the scenario has sent since the latest `quiet`, and those that their
     /// handlers have sent. `None` before the first `quiet`.
-    sent: Option<BTreeSet<String>>,
+    sent: Option<SortedSet<String>>,
     /// The first handler of these that was more than a check.
     late_work: Option<Action>,
 }
@@ -114,7 +115,7 @@ impl Sight {
     /// Handles a `quiet`. The work before it was not late after all.
     pub(super) fn handle_quiet(&mut self) {
         self.disturbed.append(&mut self.recent);
-        self.sent = Some(BTreeSet::new());
+        self.sent = Some(SortedSet::new());
         self.late_work = None;
     }
 
@@ -165,7 +166,7 @@ impl Sight {
         self.used.contains(&used)
     }
 
-    pub(super) const fn spots(&self) -> &BTreeSet<BlindSpot> {
+    pub(super) const fn spots(&self) -> &SortedSet<BlindSpot> {
         &self.spots
     }
 

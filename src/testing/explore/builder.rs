@@ -1,7 +1,6 @@
 //! `explore`, and `Explore`, which has the options of a search, and performs it.
 
 use std::any::{Any, TypeId, type_name};
-use std::collections::BTreeSet;
 use std::fmt;
 use std::future::{Ready, ready};
 use std::io::{Write, stderr};
@@ -11,6 +10,7 @@ use std::thread;
 use std::time::Duration;
 
 use noex_core::setting::{clean, variable};
+use noex_core::sorted::SortedSet;
 
 use super::activity::Endless;
 use super::blind::{BlindSpot, Used};
@@ -381,7 +381,7 @@ impl Explore<'_> {
 
     /// Fails or warns if the search was blind.
     fn check_sight(&self, all: &[Series<'_>], explored: &Explored, versions: &Versions) {
-        let mut spots = BTreeSet::from_iter(all.iter().flat_map(Series::blind_spots));
+        let mut spots = SortedSet::from_iter(all.iter().flat_map(Series::blind_spots));
         if explored.single_faults.1 == 0 {
             spots.insert(BlindSpot::NoFaultFits);
         }

@@ -1,9 +1,9 @@
 //! Pure: `DurableWork`, the handlers and steps of a run, from their start to their commit.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use noex_core::Pid;
+use noex_core::sorted::{SortedMap, SortedSet};
 
 use super::plan::Harm;
 use super::story::{Line, Weight, Who};
@@ -14,14 +14,14 @@ pub(super) struct DurableWork {
     origin: Option<String>,
     /// The hash of the id that the next handler gets, if `once` has made it.
     pub(super) once_id: Option<[u8; 16]>,
-    pub(super) handlers: BTreeMap<Pid, RunningHandler>,
+    pub(super) handlers: SortedMap<Pid, RunningHandler>,
     /// What the next commit of a server or a function stores.
-    unstored: BTreeMap<String, Unstored>,
-    deleted: BTreeSet<String>,
+    unstored: SortedMap<String, Unstored>,
+    deleted: SortedSet<String>,
     /// Each step that has done its work, as the id of its job and its own name.
-    done_steps: BTreeSet<(String, String)>,
+    done_steps: SortedSet<(String, String)>,
     /// The running steps that will lose their replies, by their actors and actions.
-    lost_steps: BTreeMap<(String, String), Harm>,
+    lost_steps: SortedMap<(String, String), Harm>,
 }
 
 pub(super) struct RunningHandler {

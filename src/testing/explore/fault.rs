@@ -1,7 +1,8 @@
 //! Pure: `Fault`, the kinds of faults that a search can have, and `Scope`, those that it has.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
+
+use noex_core::sorted::SortedMap;
 
 use super::rules::Version;
 
@@ -134,9 +135,9 @@ impl Scope {
     }
 
     /// Returns the version of each host, if there are two.
-    pub(super) fn versions(&self) -> BTreeMap<String, Version> {
+    pub(super) fn versions(&self) -> SortedMap<String, Version> {
         let Layout::Mixed(first) = self.layout else {
-            return BTreeMap::new();
+            return SortedMap::new();
         };
         let versions = [first, first.other()].into_iter().cycle();
         self.host_names().into_iter().zip(versions).collect()

@@ -1,8 +1,7 @@
 //! `Hosts`: the nodes of a run that get the faults, and their open requests.
 
-use std::collections::BTreeMap;
-
 use noex_core::LocalNode;
+use noex_core::sorted::SortedMap;
 use tokio::sync::watch;
 
 #[derive(Default)]
@@ -11,7 +10,7 @@ pub(super) struct Hosts {
     /// Whether `host` runs. A start may fail in production, but a test unwraps it.
     pub(super) is_starting: bool,
     /// Those that take requests. Each open request has a receiver, and ends with the sender.
-    ready: BTreeMap<String, (LocalNode, watch::Sender<()>)>,
+    ready: SortedMap<String, (LocalNode, watch::Sender<()>)>,
     /// Chooses the host of the next request.
     turn: usize,
 }

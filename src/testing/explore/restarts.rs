@@ -3,16 +3,17 @@
 //! serde does not reveal a skipped field. It shows when a server replies differently after a restart
 //! than in the run without faults, although it has handled the same messages.
 
-use std::collections::BTreeMap;
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::mem;
 use std::time::Duration;
+
+use noex_core::sorted::SortedMap;
 
 use super::story::Who;
 use super::words::without_ids;
 
 #[derive(Debug, Clone, Default)]
-pub(super) struct Restarts(BTreeMap<String, Memory>);
+pub(super) struct Restarts(SortedMap<String, Memory>);
 
 /// What is known of the processes that have had one name.
 #[derive(Debug, Clone, Default)]
@@ -27,9 +28,9 @@ struct Memory {
     message: String,
     has_resumed: bool,
     /// The last reply for each history and message, and whether it came after a restart.
-    replies: BTreeMap<(u64, String), (String, bool)>,
+    replies: SortedMap<(u64, String), (String, bool)>,
     /// What the process has set up, such as a monitor, and until when that lasts.
-    set_up: BTreeMap<&'static str, Duration>,
+    set_up: SortedMap<&'static str, Duration>,
     /// What earlier processes had set up at their end.
     lost: Vec<&'static str>,
 }

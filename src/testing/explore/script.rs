@@ -1,7 +1,8 @@
 //! Pure: `Script`, which numbers the sites of a run, and decides which fault strikes at each.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
+
+use noex_core::sorted::SortedMap;
 
 use super::fault::Reach;
 use super::plan::{Burst, Failing, Harm, Point, Strike};
@@ -35,10 +36,10 @@ pub(super) struct Script {
     sites: Vec<Site>,
     /// How many of these there were at the end of the last `quiet`.
     sites_before_quiet: Option<usize>,
-    counts: BTreeMap<u32, u32>,
+    counts: SortedMap<u32, u32>,
     bursts: Vec<OpenBurst>,
     /// The delay of the next attempt, for each job that has one.
-    late_retries: BTreeMap<String, Duration>,
+    late_retries: SortedMap<String, Duration>,
     has_ended: bool,
     reach: Reach,
 }

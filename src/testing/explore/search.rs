@@ -4,9 +4,9 @@
 //! sorted into classes, such as "lose the reply of the step `charge`", and the class that was tried
 //! least is next. So a rare site gets as many runs as one that a loop meets a thousand times.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use noex_core::sorted::{SortedMap, SortedSet};
 use noex_core::testing::Rng;
 
 use super::fault::{Fault, Layout, Scope};
@@ -35,9 +35,9 @@ pub(super) struct Search {
     scope: Scope,
     /// Longer faults are left out, because a run with one has taken too much work.
     length_max: Duration,
-    classes: BTreeMap<Class, Candidates>,
+    classes: SortedMap<Class, Candidates>,
     /// The points of the run without faults.
-    usual: BTreeSet<Point>,
+    usual: SortedSet<Point>,
     /// How many plans were chosen.
     count: usize,
     /// Whether the last plan has one fault.
@@ -81,8 +81,8 @@ impl Search {
             runs,
             scope,
             length_max: Duration::MAX,
-            classes: BTreeMap::new(),
-            usual: BTreeSet::new(),
+            classes: SortedMap::new(),
+            usual: SortedSet::new(),
             count: 0,
             is_single: false,
             passed_singles: 0,

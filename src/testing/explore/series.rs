@@ -1,6 +1,6 @@
 //! `Series`: the runs of a search that have the same hosts.
 
-use std::collections::BTreeSet;
+use noex_core::sorted::SortedSet;
 
 use super::blind::BlindSpot;
 use super::fault::Fault;
@@ -13,7 +13,7 @@ pub(super) struct Series<'a> {
     pub(super) search: Search,
     /// The run without faults, once it has passed.
     usual: Option<Run>,
-    spots: BTreeSet<BlindSpot>,
+    spots: SortedSet<BlindSpot>,
     runs_left: usize,
 }
 
@@ -23,7 +23,7 @@ impl<'a> Series<'a> {
             search: Search::new(seed, runs, stage.scope.clone()),
             stage,
             usual: None,
-            spots: BTreeSet::new(),
+            spots: SortedSet::new(),
             runs_left: runs,
         }
     }
@@ -67,7 +67,7 @@ impl<'a> Series<'a> {
         Some(run)
     }
 
-    pub(super) fn blind_spots(&self) -> BTreeSet<BlindSpot> {
+    pub(super) fn blind_spots(&self) -> SortedSet<BlindSpot> {
         let mut spots = self.spots.clone();
         if self.search.misses_its_sites() {
             spots.insert(BlindSpot::FaultsMiss);
@@ -105,8 +105,8 @@ fn shrink(stage: &Stage<'_>, run: &mut Run) -> bool {
 fn blind_spots(
     stage: &Stage<'_>,
     usual: &Run,
-    mut spots: BTreeSet<BlindSpot>,
-) -> BTreeSet<BlindSpot> {
+    mut spots: SortedSet<BlindSpot>,
+) -> SortedSet<BlindSpot> {
     let ends_nodes = stage
         .scope
         .faults
@@ -123,7 +123,7 @@ fn blind_spots(
     spots
 }
 
-pub(super) fn list_of(spots: &BTreeSet<BlindSpot>) -> String {
+pub(super) fn list_of(spots: &SortedSet<BlindSpot>) -> String {
     if spots.is_empty() {
         return String::new();
     }

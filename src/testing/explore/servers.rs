@@ -1,6 +1,5 @@
 //! `Servers`: the servers that run, and their lines and sites.
 
-use std::collections::BTreeMap;
 use std::mem;
 use std::pin::Pin;
 use std::task::Context;
@@ -11,6 +10,7 @@ use noex_core::explorer::{self, Callback};
 use noex_core::mailbox::Info;
 use noex_core::node::PeerEvent;
 use noex_core::process::current_pid;
+use noex_core::sorted::SortedMap;
 use noex_core::{ExitReason, LocalNode, Pid};
 use tokio::time::{Sleep, sleep};
 
@@ -33,20 +33,20 @@ const NAMED_MAX: usize = 64;
 #[derive(Default)]
 pub(super) struct Servers {
     /// Those that have ended stay, for the lines that name them.
-    known: BTreeMap<Pid, Server>,
+    known: SortedMap<Pid, Server>,
     /// The servers of the user that run on hosts, by their types and in the order of their starts.
-    targets: BTreeMap<String, Vec<(Pid, LocalNode)>>,
+    targets: SortedMap<String, Vec<(Pid, LocalNode)>>,
     /// The supervisors on hosts. Those with a parent among them can give up.
     supervisors: Vec<Supervisor>,
     /// The exit signals of faults, with their senders and receivers. They are sent when the state is no
     /// longer locked.
     exits: Vec<(LocalNode, Pid, Pid, ExitReason)>,
     /// The longest time-out of the calls of each name.
-    timeouts: BTreeMap<String, Duration>,
+    timeouts: SortedMap<String, Duration>,
     /// The shortest time-out of a call that may still wait, and when it ends.
     shortest: (Duration, Duration),
     /// The server of each task that reads an attached stream.
-    streams: BTreeMap<Pid, Pid>,
+    streams: SortedMap<Pid, Pid>,
 }
 
 struct Server {

@@ -1,11 +1,11 @@
 //! Pure: `Story`, what has happened in a run, and the part of it that a failure shows.
 
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
 use std::fmt::{self, Write};
 use std::time::Duration;
 
 use noex_core::log::Escaped;
+use noex_core::sorted::SortedMap;
 
 use super::activity::Action;
 use super::fault::Scope;
@@ -35,13 +35,13 @@ pub(super) struct Story {
     /// How many lines there were at the end of each `quiet`.
     quiets: Vec<usize>,
     /// The number of each id, for each name that processes or jobs share.
-    numbers: BTreeMap<String, BTreeMap<String, usize>>,
+    numbers: SortedMap<String, SortedMap<String, usize>>,
     /// The text of each request id that the program has given, by its hash.
-    ids: BTreeMap<[u8; 16], String>,
+    ids: SortedMap<[u8; 16], String>,
     /// The number of each id that `once` has made, by its hash.
-    once_ids: BTreeMap<[u8; 16], usize>,
+    once_ids: SortedMap<[u8; 16], usize>,
     shows_nodes: bool,
-    versions: BTreeMap<String, Version>,
+    versions: SortedMap<String, Version>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -248,8 +248,8 @@ impl Story {
         self.lines.iter().filter(is_same).count() > 1
     }
 
-    fn counts(&self) -> BTreeMap<Action, usize> {
-        let mut counts = BTreeMap::new();
+    fn counts(&self) -> SortedMap<Action, usize> {
+        let mut counts = SortedMap::new();
         for line in self.visible() {
             *counts.entry(line.name()).or_default() += 1;
         }
@@ -360,7 +360,7 @@ impl Told<'_> {
     }
 }
 
-fn take_one(counts: &mut BTreeMap<Action, usize>, line: &Line) -> bool {
+fn take_one(counts: &mut SortedMap<Action, usize>, line: &Line) -> bool {
     match counts.get_mut(&line.name()) {
         Some(count @ 1..) => {
             *count -= 1;
@@ -391,7 +391,7 @@ fn select(all: &[Told<'_>]) -> Vec<usize> {
     shown.sort_by_cached_key(rank);
 
     // The lines of an interval would leave no room for others.
-    let mut counts = BTreeMap::<Action, (usize, usize)>::new();
+    let mut counts = SortedMap::<Action, (usize, usize)>::new();
     for Told { line, count, .. } in all {
         counts.entry(line.name()).or_default().0 += count;
     }

@@ -1,7 +1,8 @@
 //! Pure: `Timeline`, when and how often things have happened in a run.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
+
+use noex_core::sorted::{SortedMap, SortedSet};
 
 use super::activity::Action;
 
@@ -13,10 +14,10 @@ pub(super) struct Timeline {
     /// The lines of the story that count for the limits of a run, and the polls of the scenario.
     events: usize,
     /// When something has happened, or is due.
-    moments: BTreeSet<Duration>,
+    moments: SortedSet<Duration>,
     changed_at: Duration,
     /// How often each action of plain servers has happened since the last fault or `quiet`.
-    repeats: BTreeMap<Action, usize>,
+    repeats: SortedMap<Action, usize>,
 }
 
 impl Timeline {
@@ -47,7 +48,7 @@ impl Timeline {
         self.events
     }
 
-    pub(super) const fn moments(&self) -> &BTreeSet<Duration> {
+    pub(super) const fn moments(&self) -> &SortedSet<Duration> {
         &self.moments
     }
 

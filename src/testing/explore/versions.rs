@@ -1,9 +1,8 @@
 //! Pure: `Versions`, what has passed between the old and the new program, and which rules that breaks.
 
-use std::collections::{BTreeMap, BTreeSet};
-
 use noex_core::CallError;
 use noex_core::explorer::Data;
+use noex_core::sorted::{SortedMap, SortedSet};
 
 use super::rules::{self, Version};
 use super::story::Who;
@@ -12,24 +11,24 @@ use super::warnings::Warnings;
 #[derive(Debug, Clone, Default)]
 pub(super) struct Versions {
     /// Empty in a search of one version.
-    hosts: BTreeMap<String, Version>,
+    hosts: SortedMap<String, Version>,
     /// The protocols and job functions that have worked in each version.
-    servers: BTreeSet<(String, Version)>,
+    servers: SortedSet<(String, Version)>,
     /// The groups that each version has used.
-    groups: BTreeSet<(String, Version)>,
+    groups: SortedSet<(String, Version)>,
     /// The names of the steps that each job has reached in each version.
-    steps: BTreeMap<(String, Version), BTreeSet<String>>,
+    steps: SortedMap<(String, Version), SortedSet<String>>,
     has_state_crossed: bool,
     /// The values that a version has dropped.
     dropped: Warnings,
     /// The rules that the last error of a decoder points to.
     broken: Vec<&'static str>,
     /// Those that a dropped value points to, which can be intended.
-    suspected: BTreeSet<&'static str>,
+    suspected: SortedSet<&'static str>,
 }
 
 impl Versions {
-    pub(super) fn new(hosts: BTreeMap<String, Version>) -> Self {
+    pub(super) fn new(hosts: SortedMap<String, Version>) -> Self {
         Self {
             hosts,
             ..Self::default()

@@ -1,15 +1,15 @@
 //! Pure: `Warnings`, the differences between two versions that fail no run, but may be mistakes.
 
-use std::collections::BTreeMap;
 use std::fmt;
 
+use noex_core::sorted::SortedMap;
 use noex_gen_server::versions::DroppedFields;
 
 use super::rules::Version;
 
 /// Each difference has the path or the error with which it was first seen.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Warnings(BTreeMap<Difference, String>);
+pub(super) struct Warnings(SortedMap<Difference, String>);
 
 /// Its text is the name by which a test allows it. That has the version, so that an allowance for an
 /// added field does not hide the renaming of this field in a later release.
@@ -85,7 +85,7 @@ impl Warnings {
     }
 
     pub(super) fn texts(&self) -> Vec<String> {
-        let mut fields = BTreeMap::<&str, Vec<Dropped<'_>>>::new();
+        let mut fields = SortedMap::<&str, Vec<Dropped<'_>>>::new();
         let mut others = Vec::new();
         for (difference, detail) in &self.0 {
             let text = match difference {

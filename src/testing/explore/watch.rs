@@ -1,9 +1,9 @@
 //! `quiet`, and `Watch`, which decides when all work is done, and when it never will be.
 
-use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use noex_core::sorted::SortedMap;
 use noex_durable::MessageSource;
 use noex_durable::backend::Key;
 use noex_durable::backend::auxiliary::{Message, MessageId};
@@ -99,7 +99,7 @@ pub(super) struct Watch<'a> {
     /// The cost of the run without faults, unless this is that run.
     usual: Option<Cost>,
     /// The first message or timer of each server, with its failures, and since when it is that.
-    fronts: BTreeMap<Key, (Option<(MessageId, u32)>, Duration)>,
+    fronts: SortedMap<Key, (Option<(MessageId, u32)>, Duration)>,
     /// The events during faults, which count towards no limit.
     excused: usize,
     events: usize,
@@ -119,7 +119,7 @@ impl<'a> Watch<'a> {
             director,
             net,
             usual,
-            fronts: BTreeMap::new(),
+            fronts: SortedMap::new(),
             excused: 0,
             events: 0,
             ticks: 0,
@@ -214,7 +214,7 @@ impl<'a> Watch<'a> {
             }
         }
 
-        let mut fronts = BTreeMap::new();
+        let mut fronts = SortedMap::new();
         let mut delayed_lane = None;
         for work in work {
             let row = work.row.as_ref();

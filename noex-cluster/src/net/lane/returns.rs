@@ -1,6 +1,5 @@
 //! `Returns`: the flow control credit that the processes of this node return to one peer.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::{AcqRel, Acquire, Relaxed, Release};
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, AtomicUsize};
@@ -10,6 +9,7 @@ use bytes::BytesMut;
 use noex_core::flow::Account;
 use noex_core::mailbox::CAPACITY_DEFAULT;
 use noex_core::process::wake;
+use noex_core::sorted::SortedMap;
 use noex_core::{Creation, Target};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
@@ -56,7 +56,7 @@ struct State {
     /// The wakers of the processes that wait until the lane is no longer congested, keyed by the
     /// waker's address. Each has its place in the order of waking, because addresses differ from
     /// run to run.
-    waiting: BTreeMap<usize, (usize, Waker)>,
+    waiting: SortedMap<usize, (usize, Waker)>,
     /// The credit that was in use when the lane was closed.
     left_over: usize,
 }
@@ -172,7 +172,7 @@ impl Returns {
         if self.is_congested.load(Relaxed) != is_congested {
             self.is_congested.store(is_congested, Release);
             let waiting = std::mem::take(&mut self.state.lock().waiting);
-            let waiting: BTreeMap<usize, Waker> = waiting.into_values().collect();
+            let waiting: SortedMap<usize, Waker> = waiting.into_values().collect();
             waiting.into_values().for_each(wake);
         }
     }

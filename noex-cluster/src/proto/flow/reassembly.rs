@@ -1,8 +1,7 @@
 //! Pure: `Reassembly`, puts the chunks of large signals together.
 
-use std::collections::BTreeMap;
-
 use bytes::BytesMut;
+use noex_core::sorted::SortedMap;
 use noex_core::{Signal, Target};
 
 use super::rules::{CHUNK_SIZE, FlowError, UNFINISHED_MAX};
@@ -15,7 +14,7 @@ pub(crate) struct Reassembly {
     frame_size_max: usize,
     /// For each unfinished transfer (the chunks of one signal), the bytes received so far and the
     /// full size.
-    transfers: BTreeMap<u64, (BytesMut, usize)>,
+    transfers: SortedMap<u64, (BytesMut, usize)>,
     /// The sum of the full sizes of all unfinished transfers.
     unfinished: usize,
 }
@@ -25,7 +24,7 @@ impl Reassembly {
         Self {
             ends,
             frame_size_max,
-            transfers: BTreeMap::new(),
+            transfers: SortedMap::new(),
             unfinished: 0,
         }
     }

@@ -1,12 +1,13 @@
 //! Pure: `Scheduler`, the order in which the queued signals of a session are written.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Instant;
 
 use bytes::{Bytes, BytesMut};
 use noex_core::flow::{Deferred, Order};
 use noex_core::node::EntityCall;
+use noex_core::sorted::{SortedMap, SortedSet};
 use noex_core::trace::BAGGAGE_QUEUED_MAX;
 use noex_core::{Encoded, ReplyAddress, Signal, Target, TraceContext};
 
@@ -133,9 +134,9 @@ pub(crate) struct Scheduler {
     /// Small signals whose streams have no earlier signals queued. They are written first. As long
     /// as the connection keeps up, all small signals take this path.
     ready: Segment,
-    streams: BTreeMap<Stream, VecDeque<Segment>>,
+    streams: SortedMap<Stream, VecDeque<Segment>>,
     /// The streams, ordered by how many bytes each will have sent after its next turn.
-    turns: BTreeSet<(u64, Stream)>,
+    turns: SortedSet<(u64, Stream)>,
     /// The virtual clock: the number of bytes that a stream would have sent if it had always been
     /// busy. A new stream starts counting from this value.
     clock: u64,
@@ -158,8 +159,8 @@ impl Scheduler {
         Self {
             ends,
             ready: Segment::default(),
-            streams: BTreeMap::new(),
-            turns: BTreeSet::new(),
+            streams: SortedMap::new(),
+            turns: SortedSet::new(),
             clock: 0,
             postponed: Vec::new(),
             unfinished: 0,

@@ -1,9 +1,10 @@
 //! Pure: `Window` divides the flow control credit of a session among the receivers.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::VecDeque;
 
 use noex_core::Target;
 use noex_core::mailbox::CAPACITY_DEFAULT;
+use noex_core::sorted::{SortedMap, SortedSet};
 
 use super::rules::{Control, FlowError, RESERVE, WINDOW_MAX, WINDOW_MIN};
 use crate::proto::wire::Returned;
@@ -20,9 +21,9 @@ pub(crate) struct Window<W> {
     used: usize,
     /// The part of `used` that each [`Control`] holds.
     used_by_control: [usize; 2],
-    accounts: BTreeMap<Target, Account<W>>,
+    accounts: SortedMap<Target, Account<W>>,
     /// The receivers whose waiting messages only need credit, because there is room in the mailbox.
-    next: BTreeSet<(Demand, Target)>,
+    next: SortedSet<(Demand, Target)>,
 }
 
 /// A receiver's request for credit. A greater one needs more of the window to be free.
@@ -109,8 +110,8 @@ impl<W> Window<W> {
             size: WINDOW_MIN,
             used: 0,
             used_by_control: [0; 2],
-            accounts: BTreeMap::new(),
-            next: BTreeSet::new(),
+            accounts: SortedMap::new(),
+            next: SortedSet::new(),
         }
     }
 

@@ -1,6 +1,8 @@
 //! Pure: `FirstMessages`, which detects replays of the first handshake message.
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::VecDeque;
+
+use noex_core::sorted::SortedSet;
 
 /// The maximum number of first messages that are remembered. Members dial rarely, so this covers a
 /// long time. A replay of a forgotten message is answered, but its sender still can't complete the
@@ -17,7 +19,7 @@ const MARK_SIZE: usize = 16;
 /// curve, and one more for each secret that was tried.
 #[derive(Debug, Default)]
 pub(crate) struct FirstMessages {
-    marks: BTreeSet<[u8; MARK_SIZE]>,
+    marks: SortedSet<[u8; MARK_SIZE]>,
     in_order: VecDeque<[u8; MARK_SIZE]>,
 }
 

@@ -1,8 +1,9 @@
 //! Pure: `Failures`, the recent handshake failures of each network, and the delay that follows from
 //! them.
 
-use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
+
+use noex_core::sorted::SortedMap;
 
 use super::network::Network;
 
@@ -26,7 +27,7 @@ const NETWORKS_MAX: usize = 1_024;
 /// The recent handshake failures of each network.
 #[derive(Debug, Default)]
 pub(crate) struct Failures {
-    networks: BTreeMap<Network, Failed>,
+    networks: SortedMap<Network, Failed>,
 }
 
 #[derive(Debug, Clone, Copy)]

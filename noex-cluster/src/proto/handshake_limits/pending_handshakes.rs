@@ -1,7 +1,8 @@
 //! Pure: `PendingHandshakes`, the connections that have not authenticated yet.
 
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, BTreeSet};
+
+use noex_core::sorted::{SortedMap, SortedSet};
 
 use super::network::Network;
 
@@ -20,7 +21,7 @@ pub(crate) struct HandshakeId(u64);
 /// connections, and a handshake that finishes quickly is not affected.
 #[derive(Debug, Default)]
 pub(crate) struct PendingHandshakes {
-    by_network: BTreeMap<Network, BTreeSet<HandshakeId>>,
+    by_network: SortedMap<Network, SortedSet<HandshakeId>>,
     count: usize,
     last: u64,
 }
@@ -57,7 +58,7 @@ impl PendingHandshakes {
     }
 
     fn displace(&mut self) -> Option<HandshakeId> {
-        let most_and_oldest = |(_, pending): &(&Network, &BTreeSet<HandshakeId>)| {
+        let most_and_oldest = |(_, pending): &(&Network, &SortedSet<HandshakeId>)| {
             (pending.len(), Reverse(pending.first().copied()))
         };
         let (&network, pending) = self.by_network.iter().max_by_key(most_and_oldest)?;

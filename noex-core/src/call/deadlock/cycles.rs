@@ -1,6 +1,6 @@
 //! Pure: finds cycles of calls that wait for each other.
 
-use std::collections::BTreeMap;
+use crate::sorted::{SortedMap, sort};
 
 /// A waiting call, as an edge from its caller to its callee in a graph of processes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -17,8 +17,8 @@ pub(super) type Cycle<C> = Vec<Edge<C>>;
 /// Finds cycles in `edges`: at least one in each set of processes that wait for each other.
 pub(super) fn find<C: Copy + Ord>(mut edges: Vec<Edge<C>>) -> Vec<Cycle<C>> {
     prune(&mut edges);
-    let mut graph: BTreeMap<usize, Vec<Edge<C>>> = BTreeMap::new();
-    edges.sort_unstable();
+    let mut graph: SortedMap<usize, Vec<Edge<C>>> = SortedMap::new();
+    sort(&mut edges);
     for edge in edges {
         graph.entry(edge.caller).or_default().push(edge);
     }
@@ -26,9 +26,9 @@ pub(super) fn find<C: Copy + Ord>(mut edges: Vec<Edge<C>>) -> Vec<Cycle<C>> {
 }
 
 /// Searches depth first along the calls, which `graph` lists for each caller.
-fn search<C: Copy + Ord>(graph: &BTreeMap<usize, Vec<Edge<C>>>) -> Vec<Cycle<C>> {
+fn search<C: Copy + Ord>(graph: &SortedMap<usize, Vec<Edge<C>>>) -> Vec<Cycle<C>> {
     // For each process that the search has reached, how many of its calls have been followed.
-    let mut seen: BTreeMap<usize, usize> = BTreeMap::new();
+    let mut seen: SortedMap<usize, usize> = SortedMap::new();
     // The calls from the start to the current process.
     let mut path: Vec<Edge<C>> = Vec::new();
     let mut cycles = Vec::new();
@@ -71,10 +71,10 @@ fn prune<C>(edges: &mut Vec<Edge<C>>) {
     loop {
         let before = edges.len();
         let mut callers: Vec<usize> = edges.iter().map(|edge| edge.caller).collect();
-        callers.sort_unstable();
+        sort(&mut callers);
         edges.retain(|edge| callers.binary_search(&edge.callee).is_ok());
         let mut callees: Vec<usize> = edges.iter().map(|edge| edge.callee).collect();
-        callees.sort_unstable();
+        sort(&mut callees);
         edges.retain(|edge| callees.binary_search(&edge.caller).is_ok());
         // Repeat as long as a round removes at least half of the edges. The depth-first search
         // handles the rest.

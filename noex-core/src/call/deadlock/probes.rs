@@ -5,12 +5,13 @@
 //! time out, so a probe that returns proves nothing. A second pass around the cycle confirms that the
 //! same calls still wait. It begins at the same call for each probe, so only one node reports a cycle.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
 use serde::{Deserialize, Serialize};
 
 use crate::id::{CallRef, Creation};
+use crate::sorted::{SortedMap, SortedSet, sort_by_key};
 
 /// How long a call waits before it starts a probe. Most calls end earlier, and cause no traffic.
 const DELAY: Duration = Duration::from_millis(500);
@@ -67,10 +68,10 @@ pub(super) enum Output {
 pub(super) struct Probes<C> {
     node: Creation,
     /// The waiting calls, by their numbers.
-    known: BTreeMap<u64, Known<C>>,
-    numbers_by_caller: BTreeMap<usize, Vec<u64>>,
+    known: SortedMap<u64, Known<C>>,
+    numbers_by_caller: SortedMap<usize, Vec<u64>>,
     /// The first hop of a probe, and a process that it has passed. It passes none twice.
-    visits: BTreeSet<(Hop, usize)>,
+    visits: SortedSet<(Hop, usize)>,
     last_number: u64,
     outputs: VecDeque<Output>,
 }
@@ -87,9 +88,9 @@ impl<C: Copy + Ord> Probes<C> {
     pub(super) const fn new(node: Creation) -> Self {
         Self {
             node,
-            known: BTreeMap::new(),
-            numbers_by_caller: BTreeMap::new(),
-            visits: BTreeSet::new(),
+            known: SortedMap::new(),
+            numbers_by_caller: SortedMap::new(),
+            visits: SortedSet::new(),
             last_number: 0,
             outputs: VecDeque::new(),
         }
@@ -99,10 +100,10 @@ impl<C: Copy + Ord> Probes<C> {
     pub(super) fn handle_waits(
         &mut self,
         waits: &[Wait<C>],
-        called: BTreeSet<usize>,
+        called: SortedSet<usize>,
         now: Instant,
     ) {
-        let mut earlier = BTreeMap::new();
+        let mut earlier = SortedMap::new();
         for (number, known) in std::mem::take(&mut self.known) {
             earlier.insert(known.wait.call, (number, known));
         }
@@ -227,12 +228,12 @@ impl<C: Copy + Ord> Probes<C> {
 
 /// Returns the calls for which the `called` processes wait, directly or through other processes. No
 /// other call can be part of a cycle that enters this node.
-fn reachable<C: Copy>(waits: &[Wait<C>], mut called: BTreeSet<usize>) -> Vec<Wait<C>> {
+fn reachable<C: Copy>(waits: &[Wait<C>], mut called: SortedSet<usize>) -> Vec<Wait<C>> {
     let mut found = Vec::new();
     if called.is_empty() {
         return found;
     }
-    let mut by_caller: BTreeMap<usize, Vec<Wait<C>>> = BTreeMap::new();
+    let mut by_caller: SortedMap<usize, Vec<Wait<C>>> = SortedMap::new();
     for wait in waits {
         by_caller.entry(wait.caller).or_default().push(*wait);
     }
@@ -245,7 +246,7 @@ fn reachable<C: Copy>(waits: &[Wait<C>], mut called: BTreeSet<usize>) -> Vec<Wai
         }
     }
     // The order of addresses differs between the runs of a simulation.
-    found.sort_by_key(|wait| match wait.callee {
+    sort_by_key(&mut found, |wait| match wait.callee {
         Callee::Process(_) => None,
         Callee::Remote(_, call) => Some(call),
     });

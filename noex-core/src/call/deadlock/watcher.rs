@@ -1,7 +1,6 @@
 //! `DeadlockWatcher`: checks the waiting calls of a node for deadlocks, and reports them.
 
 use std::cell::OnceCell;
-use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use tokio::time::Instant;
@@ -16,6 +15,7 @@ use crate::call::ReplyAddress;
 use crate::id::Pid;
 use crate::node::{LocalNode, WeakNode};
 use crate::process::AnyProcess;
+use crate::sorted::{SortedMap, SortedSet};
 use crate::{EventKind, report};
 
 const WAIT_HINT: &str = "a process that starts or stops another one, as a supervisor does, answers \
@@ -83,7 +83,7 @@ struct Check<'a> {
     node: &'a LocalNode,
     waits: Vec<Wait<WaitingCall>>,
     /// The pids of the callers, by their addresses. Finding them takes a scan of all processes.
-    pids: OnceCell<BTreeMap<usize, Pid>>,
+    pids: OnceCell<SortedMap<usize, Pid>>,
 }
 
 impl Check<'_> {
@@ -185,7 +185,7 @@ impl Check<'_> {
         let called = if self.waits.iter().any(is_remote) {
             inbound.receivers_of_others(self.node.creation())
         } else {
-            BTreeSet::new()
+            SortedSet::new()
         };
         probes.handle_waits(&self.waits, called, now);
         probes.handle_timeout(now);
@@ -275,8 +275,8 @@ impl Check<'_> {
         self.node.process(pid)
     }
 
-    fn find_pids(&self) -> BTreeMap<usize, Pid> {
-        let callers: BTreeSet<usize> = self.waits.iter().map(|wait| wait.caller).collect();
+    fn find_pids(&self) -> SortedMap<usize, Pid> {
+        let callers: SortedSet<usize> = self.waits.iter().map(|wait| wait.caller).collect();
         self.node.pids_at(&callers)
     }
 }

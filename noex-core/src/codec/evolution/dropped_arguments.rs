@@ -1,11 +1,10 @@
 //! Logs the arguments for which a handler has no parameter, each one once.
 
-use std::collections::BTreeSet;
-
 use parking_lot::Mutex;
 
 use crate::explorer::{self, Seen};
 use crate::report;
+use crate::sorted::SortedSet;
 
 /// The log target that users filter on.
 const LOG: &str = "noex_core::codec::dropped_arguments";
@@ -17,7 +16,7 @@ const REPORTS_MAX: usize = 1_024;
 const NAME_SIZE_MAX: usize = 100;
 
 /// During a deployment, each message can have such an argument.
-static REPORTED: Mutex<BTreeSet<[String; 2]>> = Mutex::new(BTreeSet::new());
+static REPORTED: Mutex<SortedSet<[String; 2]>> = Mutex::new(SortedSet::new());
 
 pub(super) fn report(message: &[u8], argument: &[u8]) {
     let names = [message, argument].map(|name| {

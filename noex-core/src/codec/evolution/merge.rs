@@ -1,10 +1,9 @@
 //! Pure: `Merge`, one pass over an earlier encoding of a state and that of the loaded state.
 
-use std::collections::BTreeSet;
-
 use super::partners::{Search, fits, partners_by_key, without_partner};
 use crate::codec::msgpack::token::{NIL, Token};
 use crate::codec::tree::{Entry, Lists, Shape, Tree, list_header, map_header, mark_of};
+use crate::sorted::SortedSet;
 
 /// A field, by its depth and its encoded name. It stands for this field in all elements of a list.
 pub(in crate::codec) type Field = (usize, Vec<u8>);
@@ -15,11 +14,11 @@ pub(in crate::codec) struct Rules {
     /// Whether new fields with empty values are left out.
     pub(in crate::codec) skips_empty: bool,
     /// If this is set, other new fields are left out.
-    pub(in crate::codec) only: Option<BTreeSet<Field>>,
+    pub(in crate::codec) only: Option<SortedSet<Field>>,
     /// The new fields that are other names for earlier ones.
-    pub(in crate::codec) aliases: BTreeSet<Field>,
+    pub(in crate::codec) aliases: SortedSet<Field>,
     /// The addresses of loaded values that replace the earlier ones, if they differ.
-    pub(in crate::codec) replaced: BTreeSet<usize>,
+    pub(in crate::codec) replaced: SortedSet<usize>,
 }
 
 impl Rules {
@@ -37,11 +36,11 @@ impl Rules {
 pub(in crate::codec) struct Merge<'s> {
     pub(in crate::codec) bytes: Vec<u8>,
     /// The paths of the earlier values that the loaded state lacks, or has with other contents.
-    pub(in crate::codec) dropped: BTreeSet<String>,
+    pub(in crate::codec) dropped: SortedSet<String>,
     /// The addresses of these values.
-    pub(in crate::codec) dropped_at: BTreeSet<usize>,
+    pub(in crate::codec) dropped_at: SortedSet<usize>,
     /// The fields that only the loaded state has, including those that were left out.
-    pub(in crate::codec) new: BTreeSet<Field>,
+    pub(in crate::codec) new: SortedSet<Field>,
     /// Whether the loaded state lacks an earlier value. Unlike `dropped`, this includes `None`.
     pub(in crate::codec) has_unknown: bool,
     /// Whether the loaded state has an earlier value in another encoding, such as `3.0` for `3`.
@@ -62,9 +61,9 @@ impl<'s> Merge<'s> {
     ) -> Self {
         let mut merge = Self {
             bytes: mark_of(like).to_vec(),
-            dropped: BTreeSet::new(),
-            dropped_at: BTreeSet::new(),
-            new: BTreeSet::new(),
+            dropped: SortedSet::new(),
+            dropped_at: SortedSet::new(),
+            new: SortedSet::new(),
             has_unknown: false,
             has_converted: false,
             search,

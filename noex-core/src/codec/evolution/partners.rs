@@ -2,9 +2,10 @@
 
 use std::borrow::Cow;
 use std::cell::Cell;
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::VecDeque;
 
 use crate::codec::tree::{Entry, Lists, Shape, Tree};
+use crate::sorted::{SortedMap, SortedSet};
 
 /// The total size of the elements that are compared in vain for one state. After that, the rest are
 /// matched by their position.
@@ -49,7 +50,7 @@ impl Search {
             self.match_by(earlier, loaded, &mut partners, |item| {
                 plain_fields(item)
                     .filter(|(name, _)| names.contains(name))
-                    .collect::<BTreeSet<_>>()
+                    .collect::<SortedSet<_>>()
             });
             self.match_by(earlier, loaded, &mut partners, |_| ());
         }
@@ -73,7 +74,7 @@ impl Search {
         partners: &mut Partners,
         key: impl Fn(&Tree<'a>) -> K,
     ) {
-        let mut free: BTreeMap<K, VecDeque<usize>> = BTreeMap::new();
+        let mut free: SortedMap<K, VecDeque<usize>> = SortedMap::new();
         for index in without_partner(partners, loaded.len()) {
             free.entry(key(&loaded[index]))
                 .or_default()
@@ -105,7 +106,7 @@ impl Search {
 }
 
 pub(super) fn partners_by_key<'a>(earlier: &[Entry<'a>], loaded: &[Entry<'a>]) -> Partners {
-    let mut indexes: BTreeMap<_, _> = loaded.iter().map(key_of).zip(0..).collect();
+    let mut indexes: SortedMap<_, _> = loaded.iter().map(key_of).zip(0..).collect();
     earlier
         .iter()
         .map(|entry| indexes.remove(&key_of(entry)))
@@ -157,14 +158,14 @@ fn key_of<'a>(entry: &Entry<'a>) -> Cow<'a, [u8]> {
 }
 
 /// Returns the names of the [plain fields](plain_fields) that all of the `items` have.
-fn shared_names<'t, 'a: 't>(items: impl Iterator<Item = &'t Tree<'a>>) -> BTreeSet<&'a [u8]> {
+fn shared_names<'t, 'a: 't>(items: impl Iterator<Item = &'t Tree<'a>>) -> SortedSet<&'a [u8]> {
     items
         .map(|item| {
             plain_fields(item)
                 .map(|(name, _)| name)
-                .collect::<BTreeSet<_>>()
+                .collect::<SortedSet<_>>()
         })
-        .reduce(|all, own| &all & &own)
+        .reduce(|all, own| all.intersection(&own).copied().collect())
         .unwrap_or_default()
 }
 

@@ -9,7 +9,7 @@
 
 use std::cell::RefCell;
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
+use std::collections::BinaryHeap;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, SocketAddrV4, SocketAddrV6};
 
 use serde::de::DeserializeOwned;
@@ -22,6 +22,7 @@ use crate::codec::msgpack::token::{Position, Reader, Token};
 use crate::codec::parts::Payload;
 use crate::codec::round_trip::loss::lost_tokens;
 use crate::codec::round_trip::trial::{Write, make_copy, write_as};
+use crate::sorted::{SortedMap, SortedSet};
 
 /// The search decodes about this many bytes, but tries between 16 and 512 readings.
 const WORK_MAX: usize = 16 << 20;
@@ -42,7 +43,7 @@ pub(in crate::codec) enum Replacement<'de> {
 /// The values of a state that have a second reading.
 pub(in crate::codec) struct Sites<'de> {
     bytes: &'de [u8],
-    sites: BTreeMap<Position, Site<'de>>,
+    sites: SortedMap<Position, Site<'de>>,
 }
 
 struct Site<'de> {
@@ -75,7 +76,7 @@ type Switch<'de> = (Kind, Option<&'de [u8]>);
 /// A decision for each site.
 pub(in crate::codec) struct Reading<'de> {
     sites: &'de Sites<'de>,
-    switches: BTreeSet<Switch<'de>>,
+    switches: SortedSet<Switch<'de>>,
     /// The sites that the decoder has read without a type.
     reached: RefCell<Vec<Position>>,
 }
@@ -101,7 +102,7 @@ impl<'de> Sites<'de> {
 
         let mut input = Reader::new(bytes);
         let mut fields = Vec::new();
-        let mut sites = BTreeMap::new();
+        let mut sites = SortedMap::new();
         while sites.len() < SITES_MAX && fields.len() <= DEPTH_MAX {
             let start = input;
             let Ok(token) = input.token() else {
@@ -144,8 +145,8 @@ impl<'de> Sites<'de> {
         let mut best_switches = None;
 
         // The readings that are next to the most successful ones come first.
-        let mut queue = BinaryHeap::from([((Reverse(0), None), Reverse((0, 0)), BTreeSet::new())]);
-        let mut known = BTreeSet::from([BTreeSet::new()]);
+        let mut queue = BinaryHeap::from([((Reverse(0), None), Reverse((0, 0)), SortedSet::new())]);
+        let mut known = SortedSet::from([SortedSet::new()]);
         for _ in 0..(WORK_MAX / self.bytes.len()).clamp(16, 512) {
             if best_loss == 0 {
                 break;
@@ -175,7 +176,7 @@ impl<'de> Sites<'de> {
         best_switches.map(|switches| self.reading(switches))
     }
 
-    fn reading(&'de self, switches: BTreeSet<Switch<'de>>) -> Reading<'de> {
+    fn reading(&'de self, switches: SortedSet<Switch<'de>>) -> Reading<'de> {
         Reading {
             sites: self,
             switches,
@@ -230,7 +231,7 @@ impl<'de> Reading<'de> {
 
     /// Returns `true` if `again` has the original form of all values that were replaced.
     fn comes_back_in(&self, again: &Payload) -> bool {
-        let reached: BTreeSet<_> = self.reached.borrow().iter().copied().collect();
+        let reached: SortedSet<_> = self.reached.borrow().iter().copied().collect();
         let mut original = Vec::new();
         for position in &reached {
             let site = &self.sites.sites[position];
@@ -253,8 +254,8 @@ impl<'de> Reading<'de> {
             .iter()
             .map(|position| &self.sites.sites[position])
             .collect();
-        let kinds: BTreeSet<_> = reached.iter().map(|site| (site.kind, None)).collect();
-        let mut seen = BTreeSet::new();
+        let kinds: SortedSet<_> = reached.iter().map(|site| (site.kind, None)).collect();
+        let mut seen = SortedSet::new();
         let fields = reached
             .iter()
             .rev()

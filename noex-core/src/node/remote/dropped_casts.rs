@@ -1,9 +1,8 @@
 //! Pure: `DroppedCasts` counts the casts from other nodes that found a full mailbox.
 
-use std::collections::BTreeMap;
-
 use crate::id::Creation;
 use crate::signal::Target;
+use crate::sorted::SortedMap;
 
 /// The maximum number of counters between two reports. Once it is reached, dropped casts that would
 /// need a new counter are only counted in `LocalNode::dead_letters`.
@@ -14,7 +13,7 @@ const COUNTERS_MAX: usize = 1_024;
 #[derive(Debug, Default)]
 pub(in crate::node) struct DroppedCasts {
     /// The casts since the last report, by their target and the node of their sender.
-    counters: BTreeMap<(Target, Creation), u64>,
+    counters: SortedMap<(Target, Creation), u64>,
     is_reporting: bool,
 }
 
@@ -31,7 +30,7 @@ impl DroppedCasts {
 
     /// Returns the counts since the last report. Returns `None` if no cast was dropped since then,
     /// which ends the reports.
-    pub(in crate::node) fn report(&mut self) -> Option<BTreeMap<(Target, Creation), u64>> {
+    pub(in crate::node) fn report(&mut self) -> Option<SortedMap<(Target, Creation), u64>> {
         self.is_reporting = !self.counters.is_empty();
         if self.is_reporting {
             Some(std::mem::take(&mut self.counters))

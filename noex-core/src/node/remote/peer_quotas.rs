@@ -1,8 +1,7 @@
 //! Pure: `PeerQuotas` limits the monitors and links that each other node sets on this one.
 
-use std::collections::BTreeMap;
-
 use crate::id::Creation;
+use crate::sorted::SortedMap;
 
 /// The maximum number of monitors and links that the processes of one other node may set on
 /// processes of this node.
@@ -20,7 +19,7 @@ const REFUSALS: usize = 1_024;
 #[derive(Debug)]
 pub(in crate::node) struct PeerQuotas {
     limit: usize,
-    nodes: BTreeMap<Creation, PeerQuota>,
+    nodes: SortedMap<Creation, PeerQuota>,
 }
 
 #[derive(Debug)]
@@ -53,7 +52,7 @@ impl PeerQuotas {
     pub(in crate::node) const fn new(limit: usize) -> Self {
         Self {
             limit,
-            nodes: BTreeMap::new(),
+            nodes: SortedMap::new(),
         }
     }
 

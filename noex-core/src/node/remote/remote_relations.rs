@@ -3,18 +3,17 @@
 //! With it, the work for a lost session depends on the relations with that node, and not on the
 //! number of all processes.
 
-use std::collections::btree_map::Entry;
-use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use crate::id::{Creation, Pid};
 use crate::node::LocalNode;
 use crate::process::{AnyProcess, Relations};
+use crate::sorted::{Entry, SortedMap, SortedSet};
 
 /// For each other node, the number of relations that each process has with it. The numbers are
 /// never zero. They only change while the relations of the process are locked.
 #[derive(Debug, Default)]
-pub(in crate::node) struct RemoteRelations(BTreeMap<Creation, BTreeMap<u64, usize>>);
+pub(in crate::node) struct RemoteRelations(SortedMap<Creation, SortedMap<u64, usize>>);
 
 impl RemoteRelations {
     fn add(&mut self, peer: Creation, process: Pid, count: usize) {
@@ -94,7 +93,7 @@ impl LocalNode {
     }
 
     /// Returns the nodes with which any process has a relation.
-    pub(in crate::node) fn related_peers(&self) -> BTreeSet<Creation> {
+    pub(in crate::node) fn related_peers(&self) -> SortedSet<Creation> {
         let index = self.inner().remote_relations.lock();
         index.0.keys().copied().collect()
     }
@@ -111,6 +110,7 @@ impl LocalNode {
 
 #[cfg(all(test, not(noex_loom)))]
 mod tests {
+    use std::collections::BTreeSet;
     use std::future::pending;
 
     use super::*;
@@ -170,7 +170,7 @@ mod tests {
     }
 
     /// Returns what a scan of all processes finds.
-    fn scanned(node: &LocalNode) -> BTreeMap<Creation, BTreeMap<u64, usize>> {
+    fn scanned(node: &LocalNode) -> SortedMap<Creation, SortedMap<u64, usize>> {
         let mut index = RemoteRelations::default();
         for process in node.live_processes() {
             let relations = process.relations().lock().snapshot();

@@ -3,10 +3,10 @@
 //! A stopping node waits for orphans in several steps. The watch lasts for all of them, so that a
 //! handler doesn't get its time again in each step.
 
-use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use crate::id::Pid;
+use crate::sorted::SortedMap;
 
 /// How often a node that waits for linked servers looks at them.
 pub(super) const LOOK_INTERVAL: Duration = Duration::from_millis(100);
@@ -35,7 +35,7 @@ pub(in crate::node) enum Activity {
 /// The linked servers, as of the last look.
 #[derive(Debug, Default)]
 pub(in crate::node) struct HangWatch {
-    servers: BTreeMap<Pid, Watched>,
+    servers: SortedMap<Pid, Watched>,
     last_look: Option<Instant>,
     /// Whether an orphan has spent all of its time in one handler.
     has_seen_hang: bool,

@@ -1,6 +1,5 @@
 //! Waits for linked servers while a node stops, and shows their progress to its `HangWatch`.
 
-use std::collections::BTreeSet;
 use std::time::Duration;
 
 use tokio::time::Instant;
@@ -10,6 +9,7 @@ use super::orphans::is_server;
 use crate::id::Pid;
 use crate::node::LocalNode;
 use crate::process::AnyProcess;
+use crate::sorted::SortedSet;
 
 /// The crates whose servers wait for their children in `terminate`, each with its own limit.
 const SUPERVISOR_CRATES: [&str; 2] = ["noex_supervisor::", "noex_placement::"];
@@ -48,7 +48,7 @@ impl LocalNode {
     /// later ones add those that are `awaited`.
     pub(super) fn look_for_hangs(&self, awaited: &[Pid], each: Duration) {
         let watched = self.inner().hang_watch.lock().servers();
-        let mut pids = BTreeSet::from_iter(awaited.iter().copied());
+        let mut pids = SortedSet::from_iter(awaited.iter().copied());
         match watched {
             Some(watched) => pids.extend(watched),
             None => {

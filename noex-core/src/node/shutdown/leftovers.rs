@@ -4,7 +4,6 @@
 //! They can hold a port or a file, which the successor of the process needs. So the process only
 //! counts as ended after them. It keeps its names until then, but its mailbox is closed.
 
-use std::collections::BTreeMap;
 use std::future::poll_fn;
 use std::pin::Pin;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -17,6 +16,7 @@ use crate::exit::ExitReason;
 use crate::id::{EncodedKey, Pid};
 use crate::node::LocalNode;
 use crate::process::{AnyProcess, DroppedReplies};
+use crate::sorted::SortedMap;
 use crate::{EventKind, report};
 
 /// The log target that users filter on.
@@ -42,10 +42,10 @@ pub(in crate::node) struct Leftovers {
 
 #[derive(Default)]
 struct Table {
-    by_owner: BTreeMap<Pid, Leftover>,
+    by_owner: SortedMap<Pid, Leftover>,
     /// The next process of an entity does not wait for the end of the previous one, so it looks up
     /// what that has left here.
-    owners: BTreeMap<Entity, Pid>,
+    owners: SortedMap<Entity, Pid>,
 }
 
 #[derive(Default)]

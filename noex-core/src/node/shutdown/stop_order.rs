@@ -4,10 +4,10 @@
 //! rest, a slow process no longer stops alone: all others of its type are asked too. An older
 //! server of another type, which they may need, still outlives them.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crate::id::Pid;
+use crate::sorted::SortedMap;
 
 /// The type of a server. All processes that are not servers count as one type.
 pub(in crate::node) type ServerType = Option<&'static str>;
@@ -25,7 +25,7 @@ pub(in crate::node) struct StopOrder {
     /// The oldest first.
     left: Vec<Root>,
     /// How many of each type are left.
-    counts: BTreeMap<ServerType, u32>,
+    counts: SortedMap<ServerType, u32>,
     /// The time for all processes.
     total: Duration,
     /// The longest time that a process, or a type that stopped together, has taken so far.
@@ -37,7 +37,7 @@ pub(in crate::node) struct StopOrder {
 impl StopOrder {
     /// `roots` has the oldest first.
     pub(in crate::node) fn new(roots: Vec<Root>, total: Duration) -> Self {
-        let mut counts = BTreeMap::new();
+        let mut counts = SortedMap::new();
         for root in &roots {
             *counts.entry(root.server).or_default() += 1;
         }

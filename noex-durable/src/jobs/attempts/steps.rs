@@ -1,9 +1,9 @@
 //! Pure: `Steps`, what an attempt knows about its steps, and which of them may begin.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use bytes::Bytes;
+use noex_core::sorted::{SortedMap, SortedSet};
 
 use crate::backend::auxiliary::VALUE_BYTES_MAX;
 use crate::jobs::Failure;
@@ -19,11 +19,11 @@ pub(super) type Number = usize;
 #[derive(Debug, Default)]
 pub(super) struct Steps {
     /// The values from earlier attempts.
-    stored: BTreeMap<String, Bytes>,
+    stored: SortedMap<String, Bytes>,
     /// The names that this attempt has used.
-    used: BTreeSet<String>,
+    used: SortedSet<String>,
     /// The steps that have begun, and are neither stored nor dropped, and have not failed.
-    open: BTreeMap<Number, String>,
+    open: SortedMap<Number, String>,
     /// A failed step waits for the other steps. This lists the steps that enclose it, once for each
     /// waiting step.
     enclosing: Vec<Number>,

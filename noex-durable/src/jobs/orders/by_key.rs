@@ -3,10 +3,10 @@
 //! A job that can't begin when it is read is *filed*: later pages leave it out, and it gets a
 //! ticket under its key. Only some keys are in memory. Each other one has a stored *turn*.
 
-use std::collections::BTreeMap;
 use std::mem;
 use std::time::Duration;
 
+use noex_core::sorted::{SortedMap, sort};
 use noex_gen_server::durable::{JobId, Per};
 
 use super::audit::Audit;
@@ -47,12 +47,12 @@ pub(super) struct ByKey {
     /// The setting of each key, and the keys that have one of their own. These have to stay in
     /// memory while they wait, because the stored turns are sorted for one rate.
     usual: Setting,
-    unusual: BTreeMap<KeyHash, Setting>,
-    keys: BTreeMap<KeyHash, KeyLines>,
+    unusual: SortedMap<KeyHash, Setting>,
+    keys: SortedMap<KeyHash, KeyLines>,
     /// No turn of another key sorts before this lane. `None` if there is no such turn.
     unread: Option<RowLane>,
     /// The new jobs of the keys that may have a head.
-    arrivals: BTreeMap<KeyHash, Vec<StoredJob>>,
+    arrivals: SortedMap<KeyHash, Vec<StoredJob>>,
     reading: Reading,
     audit: Audit,
     /// Whether more jobs may follow those of the last page.
@@ -60,14 +60,14 @@ pub(super) struct ByKey {
     front_read_at: StoredTime,
     /// The key of the job that was popped last, and those of the running attempts.
     popped: KeyHash,
-    attempts: BTreeMap<JobId, KeyHash>,
+    attempts: SortedMap<JobId, KeyHash>,
     /// The attempts of an earlier queue, until the heads of their keys are read.
-    adopted: BTreeMap<JobId, (KeyHash, LineKind)>,
+    adopted: SortedMap<JobId, (KeyHash, LineKind)>,
     /// The time since 1970.
     now: Duration,
     /// The turns, heads and tickets for the next commit, and the jobs that get another `due`.
     writes: Vec<Write>,
-    moved: BTreeMap<MessageId, StoredJob>,
+    moved: SortedMap<MessageId, StoredJob>,
 }
 
 /// The reads of a round, in their order. Each needs the answer to the one before it.
@@ -278,20 +278,20 @@ impl ByKey {
             key_of,
             give_up_after,
             usual: Setting::new(per.limit, per.rate),
-            unusual: BTreeMap::new(),
-            keys: BTreeMap::new(),
+            unusual: SortedMap::new(),
+            keys: SortedMap::new(),
             unread: may_have_turns.then(|| KeyHash::MIN.turn(Duration::ZERO)),
-            arrivals: BTreeMap::new(),
+            arrivals: SortedMap::new(),
             reading: Reading::Audit,
             audit: Audit::default(),
             has_more: false,
             front_read_at: StoredTime::ZERO,
             popped: KeyHash::MIN,
-            attempts: BTreeMap::new(),
-            adopted: BTreeMap::new(),
+            attempts: SortedMap::new(),
+            adopted: SortedMap::new(),
             now: Duration::ZERO,
             writes: Vec::new(),
-            moved: BTreeMap::new(),
+            moved: SortedMap::new(),
         }
     }
 
@@ -444,7 +444,7 @@ impl ByKey {
     fn seek_tickets(&mut self, count: usize, share: Share) -> Vec<Sought> {
         let count = count.min(PAGE_ROWS);
         let mut next = Vec::from_iter(self.candidates(share, self.must_retries_wait(share)));
-        next.sort_unstable();
+        sort(&mut next);
         next.truncate(count);
 
         // The next keys divide the places evenly.
@@ -551,7 +551,7 @@ impl ByKey {
             idle.select_nth_unstable(IDLE_KEYS_MAX);
             let (kept, rest) = idle.split_at_mut(IDLE_KEYS_MAX);
             let mut with_new_jobs = kept.iter().filter(|(.., has_new)| *has_new).count();
-            rest.sort_unstable();
+            sort(rest);
             for (pace, key, has_new) in rest {
                 // New jobs can only pass the retries of other keys from memory.
                 if *has_new && with_new_jobs < NEW_KEYS_MIN {

@@ -1,5 +1,7 @@
 //! Tests of `ByKey`.
 
+use noex_core::sorted::SortedMap;
+
 use super::*;
 use crate::backend::auxiliary::Message;
 use crate::jobs::JobRow;
@@ -16,7 +18,7 @@ const PER: Per = Per {
 struct Rig {
     order: ByKey,
     places: usize,
-    rows: BTreeMap<RowLane, Message>,
+    rows: SortedMap<RowLane, Message>,
     running: Vec<JobRow>,
     now: StoredTime,
     last_id: u128,
@@ -28,7 +30,7 @@ impl Rig {
         Self {
             order: ByKey::new(per, KEY, None, false),
             places,
-            rows: BTreeMap::new(),
+            rows: SortedMap::new(),
             running: Vec::new(),
             now: StoredTime::from_millis(1 << 40),
             last_id: 0,

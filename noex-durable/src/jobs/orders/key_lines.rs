@@ -1,8 +1,9 @@
 //! Pure: `KeyLines`, the waiting jobs and the running attempts of one key.
 
-use std::collections::BTreeMap;
 use std::mem;
 use std::time::Duration;
+
+use noex_core::sorted::SortedMap;
 
 use super::pace::Pace;
 use super::share::Share;
@@ -32,7 +33,7 @@ pub(super) struct KeyLines {
 #[derive(Debug, Default)]
 struct Line {
     /// The jobs that were read for this commit, by the lanes of their tickets.
-    at_hand: BTreeMap<RowLane, Waiting>,
+    at_hand: SortedMap<RowLane, Waiting>,
     /// The lane from which the next read of tickets begins. `None` if all tickets were read.
     unread: Option<RowLane>,
 }

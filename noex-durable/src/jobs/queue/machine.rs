@@ -3,10 +3,11 @@
 //! It works in *rounds* of some reads and one commit. These never overlap, so the only changes of
 //! the queue that a read lacks are those in its [`NextCommit`].
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::VecDeque;
 use std::mem;
 
 use noex_core::Creation;
+use noex_core::sorted::{SortedMap, SortedSet};
 use noex_gen_server::durable::{JobId, JobOptions};
 
 use super::interface::{Answer, Input, NewStep, Outcome, Output, Request};
@@ -34,7 +35,7 @@ pub(crate) struct Queue {
     limits: Limits,
     order: Box<dyn Order>,
     /// The attempts that take a place.
-    running: BTreeMap<JobId, Running>,
+    running: SortedMap<JobId, Running>,
     /// Those of them that this queue does not run itself, and any that have lost their rows.
     residents: Residents,
     commit: NextCommit,
@@ -91,7 +92,7 @@ struct Chores {
     needs_takeover: bool,
     /// Whether a release with `per` may have left its turns, heads and tickets.
     needs_sweep: bool,
-    purges: BTreeSet<MessageId>,
+    purges: SortedSet<MessageId>,
 }
 
 impl Queue {
@@ -104,10 +105,10 @@ impl Queue {
             chores: Chores {
                 needs_takeover: setup.has_commits,
                 needs_sweep: setup.has_commits && setup.number == 0 && !order.files_jobs(),
-                purges: BTreeSet::new(),
+                purges: SortedSet::new(),
             },
             order,
-            running: BTreeMap::new(),
+            running: SortedMap::new(),
             residents: Residents::default(),
             commit: NextCommit::default(),
             may_miss_requests: false,

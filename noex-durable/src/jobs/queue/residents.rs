@@ -2,11 +2,11 @@
 //!
 //! `docs/design/moving-queues.md` has the rules.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::mem;
 use std::time::Duration;
 
 use bytes::Bytes;
+use noex_core::sorted::{SortedMap, SortedSet};
 use noex_gen_server::durable::JobId;
 
 use crate::backend::StoredTime;
@@ -17,7 +17,7 @@ pub(crate) const RESIDENTS_INTERVAL: Duration = Duration::from_millis(250);
 
 #[derive(Debug, Default)]
 pub(crate) struct Residents {
-    by_job: BTreeMap<JobId, Resident>,
+    by_job: SortedMap<JobId, Resident>,
     /// Whether the list must be stored, even if no row changes.
     is_changed: bool,
     /// When the last read has begun. `None` if the next one is due at once.
@@ -72,7 +72,7 @@ impl Residents {
             return None;
         }
         self.read_at = Some(now);
-        let residences = BTreeSet::from_iter(self.iter().map(|resident| resident.residence));
+        let residences = SortedSet::from_iter(self.iter().map(|resident| resident.residence));
         Some(Vec::from_iter(residences))
     }
 

@@ -2,10 +2,11 @@
 //! a problem.
 
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
+use noex_core::sorted::{SortedMap, sort_by_key};
 use noex_gen_server::durable::JobId;
 
 use super::ends::{Ends, GivenUp, RecentEnds};
@@ -46,7 +47,7 @@ pub(crate) struct Activity {
     ends: RecentEnds,
     periods: VecDeque<(u64, Counts)>,
     /// The jobs that have failed, and have had no success since.
-    failed: BTreeMap<JobId, Failed>,
+    failed: SortedMap<JobId, Failed>,
     /// Counts the jobs that are done, and the failed ones that have stored a step.
     successes: u64,
     /// The jobs that have failed since the last success.
@@ -279,7 +280,7 @@ impl Activity {
     /// Jobs that have given up or were discarded stay in `failed`, so this takes the latest ones.
     fn most_common_error(&self) -> Failing {
         let mut latest = Vec::from_iter(self.failed.values());
-        latest.sort_by_key(|job| Reverse(job.counted_at));
+        sort_by_key(&mut latest, |job| Reverse(job.counted_at));
         let newest = latest
             .first()
             .and_then(|job| job.counted_at)
@@ -289,7 +290,7 @@ impl Activity {
                 .is_some_and(|time| newest < time + SAMPLE_TIME)
         });
 
-        let mut groups = BTreeMap::<String, Vec<&RowLane>>::new();
+        let mut groups = SortedMap::<String, Vec<&RowLane>>::new();
         for job in latest.into_iter().take(SAMPLE_MAX) {
             groups
                 .entry(error_group(&job.error))
@@ -330,7 +331,8 @@ impl Counts {
 
 #[cfg(test)]
 mod tests {
-    use std::collections::BTreeSet;
+
+    use noex_core::sorted::SortedSet;
 
     use super::*;
     use crate::backend::auxiliary::NextAttempt;
@@ -344,7 +346,7 @@ mod tests {
             queues: 1,
             ..Activity::default()
         };
-        let mut waiting = BTreeSet::new();
+        let mut waiting = SortedSet::new();
         let mut failing = Vec::new();
         for second in 0..3_600 {
             if second % interval == 0 {

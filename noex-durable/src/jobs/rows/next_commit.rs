@@ -1,7 +1,8 @@
 //! Pure: `NextCommit`, which collects what a queue stores at the end of its round.
 
-use std::collections::BTreeMap;
 use std::mem;
+
+use noex_core::sorted::SortedMap;
 
 use super::changes::{Change, Effect, Reason};
 use super::row::JobRow;
@@ -16,9 +17,9 @@ use crate::messages::stored_cause;
 #[derive(Debug, Default)]
 pub(crate) struct NextCommit {
     /// The effects, by the row that each one replaces.
-    pub(crate) effects: BTreeMap<MessageId, Effect>,
+    pub(crate) effects: SortedMap<MessageId, Effect>,
     /// The rows of series. They are only stored if the effect of the same row is.
-    steps: BTreeMap<MessageId, Vec<Write>>,
+    steps: SortedMap<MessageId, Vec<Write>>,
     /// The rows of the order and the removal of an update, which are stored in any case.
     pub(crate) order_writes: Vec<Write>,
 }

@@ -2,6 +2,8 @@
 
 use std::ops::RangeInclusive;
 
+use noex_core::sorted::sort_by;
+
 use super::queue_row::QueueRow;
 use super::stored_job::StoredJob;
 use super::write::Write;
@@ -72,8 +74,9 @@ impl Page {
                 other => page.others.push(other),
             }
         }
-        page.jobs
-            .sort_by(|one, other| (one.due, &one.row_id).cmp(&(other.due, &other.row_id)));
+        sort_by(&mut page.jobs, |one, other| {
+            (one.due, &one.row_id).cmp(&(other.due, &other.row_id))
+        });
         Some(page)
     }
 

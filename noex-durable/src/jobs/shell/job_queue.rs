@@ -1,6 +1,5 @@
 //! `JobQueue`: a task that performs what a [`Queue`] decides.
 
-use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::future::pending;
 use std::mem;
@@ -8,6 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use noex_core::inspect::Status;
+use noex_core::sorted::SortedMap;
 use noex_core::stop_budget::{JOB_GRACE_TIME, JOB_INTERRUPT_TIME};
 use noex_core::{Creation, ExitReason, LocalNode, Pid, task};
 use noex_gen_server::durable::JobId;
@@ -59,12 +59,12 @@ struct Shell {
     function: JobFunction,
     queue: Queue,
     rows: QueueRows,
-    tasks: BTreeMap<JobId, AttemptTask>,
+    tasks: SortedMap<JobId, AttemptTask>,
     places: Places,
     vacating: Vacating,
     quarantine: Arc<Quarantine>,
     /// The permits of the jobs that run in isolation.
-    permits: BTreeMap<JobId, Arc<Permit>>,
+    permits: SortedMap<JobId, Arc<Permit>>,
     /// The steps that wait for the next commit, each with its job and its attempt.
     storing: Vec<(JobId, u32, oneshot::Sender<()>)>,
     events: mpsc::UnboundedReceiver<Event>,
@@ -138,11 +138,11 @@ impl JobQueue {
                 queue: Queue::new(setup, order),
                 function,
                 rows,
-                tasks: BTreeMap::new(),
+                tasks: SortedMap::new(),
                 places: Places::new(places),
                 vacating: Vacating::Open { tried: None },
                 quarantine: jobs.quarantine,
-                permits: BTreeMap::new(),
+                permits: SortedMap::new(),
                 storing: Vec::new(),
                 events,
                 events_tx,
@@ -265,7 +265,7 @@ impl Shell {
             return Ok(());
         };
 
-        let mut attempts = BTreeMap::new();
+        let mut attempts = SortedMap::new();
         for (job, task) in mem::take(&mut self.tasks) {
             let resident = ResidentTask {
                 attempt: task.attempt.number(),
@@ -465,7 +465,7 @@ impl Shell {
                 jobs.push(*id);
             }
         }
-        let mut rows = BTreeMap::new();
+        let mut rows = SortedMap::new();
         for id in jobs {
             if let Some(job) = self.queue.running_job(id) {
                 rows.insert(job.row_id(), id);

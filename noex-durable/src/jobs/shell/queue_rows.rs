@@ -1,10 +1,10 @@
 //! `QueueRows`: the reads and the commits of one queue.
 
-use std::collections::BTreeMap;
 use std::pin::pin;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use noex_core::sorted::SortedMap;
 use noex_core::{ExitReason, Pid};
 use noex_gen_server::durable::{JobId, WakeUp, encode_if_exists};
 use parking_lot::Mutex;
@@ -33,7 +33,7 @@ use crate::leases::{Lease, Load, OpenKey, TaskClaim, Writer};
 const DECLARATIONS_MAX: usize = 5;
 
 /// The activity of each kind of jobs on a node.
-pub(crate) type Activities = Arc<Mutex<BTreeMap<Arc<str>, Activity>>>;
+pub(crate) type Activities = Arc<Mutex<SortedMap<Arc<str>, Activity>>>;
 
 pub(super) struct QueueRows {
     activities: Activities,
@@ -356,8 +356,8 @@ impl QueueRows {
     pub(super) async fn try_look_up(
         &self,
         rows: Vec<MessageId>,
-    ) -> Result<BTreeMap<MessageId, NextAttempt>, BackendError> {
-        let mut found = BTreeMap::new();
+    ) -> Result<SortedMap<MessageId, NextAttempt>, BackendError> {
+        let mut found = SortedMap::new();
         if rows.is_empty() {
             return Ok(found);
         }
@@ -415,7 +415,7 @@ impl QueueRows {
     /// Parks the jobs that an operator has parked during their attempts. The store does not,
     /// because they get other rows. These are not reported: a deletion parks its jobs first too.
     async fn keep_parked(&self, changes: &mut [Change]) {
-        let mut kept = BTreeMap::new();
+        let mut kept = SortedMap::new();
         for Change { old, effect, .. } in changes {
             if let Effect::Keep { job, reason } = effect
                 && (*reason != Reason::None || old.stage() == Some(Stage::Running))
@@ -454,7 +454,7 @@ impl QueueRows {
         state: &Bytes,
     ) -> Result<Result<(), String>, BackendError> {
         let mut sent = Vec::new();
-        let mut wake_ups = BTreeMap::new();
+        let mut wake_ups = SortedMap::new();
         for Sent { to, row, wake_up } in changes.iter().filter_map(|change| self.sent_by(change)) {
             wake_ups.insert(to.key.clone(), wake_up);
             sent.push((to, row));

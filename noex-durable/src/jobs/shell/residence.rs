@@ -3,12 +3,12 @@
 //! It stores their steps and ends as updates, and obeys the list in the state of the queue.
 //! `docs/design/moving-queues.md` has the rules.
 
-use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::future::pending;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use noex_core::sorted::SortedMap;
 use noex_core::task;
 use noex_gen_server::durable::JobId;
 use parking_lot::Mutex;
@@ -36,7 +36,7 @@ pub(super) struct Residence {
     queue: Receiver,
     residences: Residences,
     /// The attempts that have not ended.
-    attempts: Mutex<BTreeMap<JobId, ResidentTask>>,
+    attempts: Mutex<SortedMap<JobId, ResidentTask>>,
     /// Whether nothing more is stored. The jobs then begin again when the claim is released.
     is_abandoned: AtomicBool,
 }
@@ -65,7 +65,7 @@ impl Residence {
         lease: Arc<Lease>,
         queue: Receiver,
         residences: Residences,
-        attempts: BTreeMap<JobId, ResidentTask>,
+        attempts: SortedMap<JobId, ResidentTask>,
     ) -> Self {
         Self {
             id,

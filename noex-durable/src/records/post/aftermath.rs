@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use noex_core::sorted::inserted;
 use noex_core::{EventKind, LocalNode, report, task};
 use noex_gen_server::durable::{Home, WakeUp, trace_of};
 
@@ -107,7 +108,7 @@ impl Aftermath {
             own.insert(message.id.clone(), Some(message.clone()));
         }
         let auxiliary = Some(Arc::new(AuxiliaryRows {
-            expected: own.keys().cloned().collect(),
+            expected: inserted(own.keys().cloned()),
             own,
             slot: slot_of(self.home),
             ..AuxiliaryRows::default()

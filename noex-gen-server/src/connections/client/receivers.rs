@@ -3,6 +3,7 @@
 use std::cmp::Reverse;
 use std::sync::{Arc, OnceLock};
 
+use noex_core::sorted::sort_by_key;
 use noex_core::{CallError, LocalNode};
 
 use super::batch::Usage;
@@ -48,7 +49,7 @@ impl Receivers {
                 backlogs.push((weight, receiver, number));
             }
         }
-        backlogs.sort_by_key(|(weight, ..)| Reverse(*weight));
+        sort_by_key(&mut backlogs, |(weight, ..)| Reverse(*weight));
 
         // With some room, the next search is not due at once.
         let wanted = limit - limit / 8;

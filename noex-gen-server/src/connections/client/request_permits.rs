@@ -1,12 +1,13 @@
 //! `RequestPermits`: limits the requests that one node has on their way to one server, so that the
 //! server's other messages pass between the snapshots of many clients.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::future::poll_fn;
 use std::sync::{Arc, Weak};
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
+use noex_core::sorted::SortedMap;
 use noex_core::{CallError, LocalNode, task};
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
@@ -52,7 +53,7 @@ pub(super) struct RequestPermit {
 
 /// The permits that are in use on a node, by the hash of their server's address.
 #[derive(Default)]
-struct AllPermits(Mutex<BTreeMap<u64, Weak<RequestPermits>>>);
+struct AllPermits(Mutex<SortedMap<u64, Weak<RequestPermits>>>);
 
 impl RequestPermits {
     pub(super) fn of(node: &LocalNode, hash: u64) -> Arc<Self> {

@@ -9,11 +9,11 @@
 //! A client never goes back: a reconnect is a new one, with another number. It stays in `clients`
 //! after its end, so that the limit on unread values can still drop its backlog.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use noex_core::mailbox::{Down, Exit, Info};
+use noex_core::sorted::SortedMap;
 use noex_core::{ExitReason, LocalNode, MonitorRef, Pid};
 
 use super::backlog::{Backlog, Phase};
@@ -33,7 +33,7 @@ pub(super) struct Routes {
     /// How many clients it has had.
     count: u64,
     /// By their numbers.
-    clients: BTreeMap<u64, Client>,
+    clients: SortedMap<u64, Client>,
     sources: Sources,
     collected: Option<Collected>,
 }
@@ -59,7 +59,7 @@ impl Routes {
             receiver,
             usage,
             count: 0,
-            clients: BTreeMap::new(),
+            clients: SortedMap::new(),
             sources: Sources::default(),
             collected: None,
         }

@@ -1,8 +1,8 @@
 //! Pure: `Sources`, the open connections of one receiver, by their servers.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use noex_core::sorted::SortedMap;
 use noex_core::{MonitorRef, Pid};
 
 use super::backlog::Backlog;
@@ -11,9 +11,9 @@ use super::backlog::Backlog;
 /// of its entry, because most servers have only one on a node, and a map for each would be large.
 #[derive(Default)]
 pub(super) struct Sources {
-    servers: BTreeMap<Pid, Source>,
+    servers: SortedMap<Pid, Source>,
     /// By the server, and the number of the client.
-    open: BTreeMap<(Pid, u64), OpenClient>,
+    open: SortedMap<(Pid, u64), OpenClient>,
 }
 
 struct Source {

@@ -1,34 +1,33 @@
 //! `List`: the connections of one server, by their monitors, their labels and their receivers.
 
 use std::borrow::Borrow;
-use std::collections::btree_map::Entry;
-use std::collections::{BTreeMap, BTreeSet};
 use std::mem;
 use std::sync::Arc;
 
 use noex_core::mailbox::Down;
+use noex_core::sorted::{Entry, SortedMap, SortedSet};
 use noex_core::{ExitReason, MonitorRef, Pid, effects};
 
 use super::outlet::Outlet;
 use crate::connections::ClientId;
 
 /// The numbers of some clients, by their receivers.
-pub(super) type Addressed = BTreeMap<Pid, (Arc<Outlet>, Vec<u64>)>;
+pub(super) type Addressed = SortedMap<Pid, (Arc<Outlet>, Vec<u64>)>;
 
 /// Each client has a monitor on its receiver, which ends when the client leaves.
 pub(super) struct List<L> {
-    listed: BTreeMap<MonitorRef, Box<(L, ClientId)>>,
+    listed: SortedMap<MonitorRef, Box<(L, ClientId)>>,
     /// The monitors of closed connections. Their `Down` must not reach a handler.
-    closed: BTreeSet<MonitorRef>,
-    by_label: BTreeMap<L, Monitors>,
+    closed: SortedSet<MonitorRef>,
+    by_label: SortedMap<L, Monitors>,
     /// With the number of monitors on each receiver, in `listed` and in `closed`.
-    outlets: BTreeMap<Pid, (Arc<Outlet>, usize)>,
+    outlets: SortedMap<Pid, (Arc<Outlet>, usize)>,
 }
 
 /// The connections with one label. Most labels have one, and a set would need far more memory for it.
 enum Monitors {
     One(MonitorRef),
-    Many(BTreeSet<MonitorRef>),
+    Many(SortedSet<MonitorRef>),
 }
 
 /// What the end of a client's monitor has changed.
@@ -42,10 +41,10 @@ pub(super) enum Removal {
 impl<L> Default for List<L> {
     fn default() -> Self {
         Self {
-            listed: BTreeMap::new(),
-            closed: BTreeSet::new(),
-            by_label: BTreeMap::new(),
-            outlets: BTreeMap::new(),
+            listed: SortedMap::new(),
+            closed: SortedSet::new(),
+            by_label: SortedMap::new(),
+            outlets: SortedMap::new(),
         }
     }
 }

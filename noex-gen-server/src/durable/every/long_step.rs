@@ -1,7 +1,6 @@
 //! Warns of a cron expression such as `*/90 * * * *`, which does not ring every 90 minutes.
 
-use std::collections::BTreeSet;
-
+use noex_core::sorted::SortedSet;
 use noex_core::{EventKind, LocalNode, report};
 use parking_lot::Mutex;
 
@@ -20,7 +19,7 @@ const FIELDS: [(u32, &str); 5] = [
 const REPORTS_MAX: usize = 1_024;
 
 /// Each start of each entity may set the same schedule.
-static REPORTED: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
+static REPORTED: Mutex<SortedSet<String>> = Mutex::new(SortedSet::new());
 
 pub(in super::super) fn warn_of_long_step(node: &LocalNode, kind: &str, every: &Every) {
     let Schedule::Cron { expression, .. } = &every.0 else {

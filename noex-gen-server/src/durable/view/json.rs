@@ -3,6 +3,7 @@
 
 use std::sync::Arc;
 
+use noex_core::sorted::sort;
 use serde::Serialize;
 
 /// The limits of a view. A store may have its own limit of the depth, which is higher.
@@ -103,7 +104,7 @@ fn scan(json: &[u8]) -> Result<(Vec<u8>, Vec<usize>), String> {
 /// Sorts the entries of the map at the end of `json`. Each ends one byte before the next bound.
 fn sort_entries(json: &mut Vec<u8>, bounds: &[usize]) {
     let mut entries = Vec::from_iter(bounds.windows(2).map(|pair| &json[pair[0]..pair[1] - 1]));
-    entries.sort_unstable();
+    sort(&mut entries);
     let entries = entries.join(&b',');
     json.truncate(bounds[0]);
     json.extend(entries);

@@ -1,9 +1,10 @@
 //! Pure: `AlarmPacer`, which decides when the entities with due alarms are started.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
 use noex_core::id::EncodedKey;
+use noex_core::sorted::{SortedMap, SortedSet};
 
 /// How many entities load their states at a time. The load for a call waits behind no more.
 const LOADING_MAX: usize = 128;
@@ -65,13 +66,13 @@ pub(super) struct AlarmPacer<P> {
     waiting: VecDeque<Alarm>,
     /// The alarms that have fallen due during a long scan. They get every other start, the latest
     /// one first.
-    recent: BTreeSet<Alarm>,
+    recent: SortedSet<Alarm>,
     turn: Queue,
-    loading: BTreeMap<EncodedKey, Started<P>>,
-    loaded: BTreeMap<EncodedKey, Started<P>>,
+    loading: SortedMap<EncodedKey, Started<P>>,
+    loaded: SortedMap<EncodedKey, Started<P>>,
     /// How many of `loaded` were slow at the last look.
     slow: usize,
-    failed: BTreeMap<EncodedKey, Failure>,
+    failed: SortedMap<EncodedKey, Failure>,
     pause: Duration,
     /// Since when alarms wait without any start.
     blocked_since: Option<Instant>,
@@ -110,12 +111,12 @@ impl<P> AlarmPacer<P> {
             reserve: 0,
             others: 0,
             waiting: VecDeque::new(),
-            recent: BTreeSet::new(),
+            recent: SortedSet::new(),
             turn: Queue::Recent,
-            loading: BTreeMap::new(),
-            loaded: BTreeMap::new(),
+            loading: SortedMap::new(),
+            loaded: SortedMap::new(),
             slow: 0,
-            failed: BTreeMap::new(),
+            failed: SortedMap::new(),
             pause: PAUSE_MIN,
             blocked_since: None,
         };

@@ -1,11 +1,11 @@
 //! Runs the queues of the jobs of an entity type, as the children of a distributed supervisor. So a
 //! queue only runs on a node that has its function.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use noex_core::mailbox::Info;
+use noex_core::sorted::SortedMap;
 use noex_core::{EventKind, ExitReason, LocalNode, Pid, Signal, Target, report, task};
 use noex_durable::{
     JobFunction, JobQueue, Store, VACATE_TIME, Vacate, job_host_name, job_queue_name,
@@ -43,8 +43,8 @@ pub(crate) fn start_queues(
     owner: &'static str,
     functions: &'static [JobFunction],
 ) {
-    let mut places = BTreeMap::new();
-    let mut supervisors = BTreeMap::<(String, bool), Vec<ChildSpec>>::new();
+    let mut places = SortedMap::new();
+    let mut supervisors = SortedMap::<(String, bool), Vec<ChildSpec>>::new();
     for function in functions {
         let options = function.options;
         let places = options.limit_per_node.map(|limit| {

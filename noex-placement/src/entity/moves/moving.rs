@@ -1,12 +1,12 @@
 //! How a slot is closed and opened when it changes its holder, and how a table ends.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use bytes::Bytes;
 use noex_core::codec::encode_value;
 use noex_core::id::EncodedKey;
 use noex_core::mailbox::Info;
+use noex_core::sorted::{SortedMap, SortedSet};
 use noex_core::{Creation, EventKind, ExitReason, LocalNode, Pid, report};
 use tokio::time::sleep;
 
@@ -97,7 +97,7 @@ fn is_at_rest(slot: &Slot) -> bool {
 }
 
 /// Returns the nodes of the residents to which messages were forwarded.
-fn forwarded_to(slot: &Slot) -> BTreeSet<Creation> {
+fn forwarded_to(slot: &Slot) -> SortedSet<Creation> {
     slot.away
         .values()
         .filter(|away| away.is_used)
@@ -107,7 +107,7 @@ fn forwarded_to(slot: &Slot) -> BTreeSet<Creation> {
 
 /// Returns the keys that are in use, on this node, `me`, and on others.
 fn keys_by_node(slot: &Slot, me: Creation) -> Residents {
-    let mut by_node = BTreeMap::<Creation, Vec<Bytes>>::new();
+    let mut by_node = SortedMap::<Creation, Vec<Bytes>>::new();
     for key in slot.keys() {
         by_node
             .entry(me)

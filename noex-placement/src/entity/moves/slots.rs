@@ -1,6 +1,5 @@
 //! `Slots`: opens and closes the slots that the host of this node owns.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -10,6 +9,7 @@ use bytes::Bytes;
 use noex_core::codec::decode_value;
 use noex_core::id::EncodedKey;
 use noex_core::mailbox::Info;
+use noex_core::sorted::{SortedMap, SortedSet};
 use noex_core::stop_budget::HOST_BACKLOG_TIMEOUT;
 use noex_core::{Creation, EventKind, ExitReason, LocalNode, Pid, report, task};
 use noex_durable::{States, Store};
@@ -48,7 +48,7 @@ pub(crate) struct Slots {
     table: TableRef,
     host: Pid,
     /// The slots that were started, and not stopped since then.
-    started: BTreeSet<u16>,
+    started: SortedSet<u16>,
     asking: Arc<Mutex<Asking>>,
     /// The slots that were stopped since the last batch began.
     last_batch: Vec<u16>,
@@ -65,7 +65,7 @@ pub(crate) struct Slots {
 struct Asking {
     is_running: bool,
     /// The slots for its next round.
-    next: BTreeSet<u16>,
+    next: SortedSet<u16>,
 }
 
 /// A test can add this to its nodes, so that their hosts place only these slots. This makes the start
@@ -93,7 +93,7 @@ impl Slots {
         Self {
             table,
             host,
-            started: BTreeSet::new(),
+            started: SortedSet::new(),
             asking: Arc::default(),
             last_batch: Vec::new(),
             handed_over: 0,
@@ -140,7 +140,7 @@ async fn ask_and_open(table: TableRef, asking: Arc<Mutex<Asking>>) {
             std::mem::take(&mut asking.next).into_iter().collect()
         };
 
-        let mut residents = BTreeMap::<u16, Vec<(EncodedKey, Creation)>>::new();
+        let mut residents = SortedMap::<u16, Vec<(EncodedKey, Creation)>>::new();
         for (Key { slot, key }, node) in ask(entities.courier, entities.node, &slots).await {
             residents.entry(slot).or_default().push((key, node));
         }
@@ -321,9 +321,9 @@ impl Servers for Slots {
         })
     }
 
-    fn busy(&self) -> BTreeSet<ItemId> {
+    fn busy(&self) -> SortedSet<ItemId> {
         let entities = self.table.entities();
-        let mut busy = BTreeSet::new();
+        let mut busy = SortedSet::new();
         if entities.common.is_movable() {
             return busy;
         }

@@ -1,10 +1,10 @@
 //! `Common`: the data of a table that all of its slots share.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::time::Instant;
 
+use noex_core::sorted::SortedSet;
 use noex_core::{CallError, Creation, LocalNode, Pid};
 use noex_durable::Store;
 use parking_lot::{Mutex, RwLock};
@@ -45,7 +45,7 @@ pub(crate) struct Common {
     /// yet.
     pub(crate) unhosted: AtomicU64,
     /// The holders that seemed to have no store, and were asked again.
-    asked_again: Mutex<BTreeSet<Creation>>,
+    asked_again: Mutex<SortedSet<Creation>>,
 }
 
 impl Common {

@@ -15,11 +15,11 @@
 //! These times only decide on which node a message is handled. What is left in a mailbox goes with
 //! its key.
 
-use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use noex_core::Creation;
 use noex_core::id::EncodedKey;
+use noex_core::sorted::SortedSet;
 use noex_core::stop_budget::ENTITY_BACKLOG_MAX;
 
 /// How long a resident that takes its state along works off its mailbox.
@@ -82,7 +82,7 @@ pub(crate) struct Departure {
     /// The most urgent request so far.
     pub(crate) urgency: Urgency,
     /// The movable residents that continue here, because their states could not go to the heir.
-    pub(crate) staying: BTreeSet<EncodedKey>,
+    pub(crate) staying: SortedSet<EncodedKey>,
     check: Check,
 }
 

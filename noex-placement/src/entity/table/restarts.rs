@@ -12,10 +12,10 @@
 //!
 //! A restart that is due holds back no message: any message starts the entity at once.
 
-use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use noex_core::id::EncodedKey;
+use noex_core::sorted::SortedMap;
 
 use crate::start_limits::{FAILED_STARTS_MAX, restart_delay};
 
@@ -28,7 +28,7 @@ const HEALTHY_TIME: Duration = Duration::from_secs(30);
 const DISTURBED_DOUBLINGS_MAX: u32 = 4;
 
 #[derive(Debug, Default)]
-pub(crate) struct Restarts(BTreeMap<EncodedKey, Restart>);
+pub(crate) struct Restarts(SortedMap<EncodedKey, Restart>);
 
 /// How the process of an entity has ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -16,6 +16,7 @@ use std::collections::BTreeMap;
 use std::time::Instant;
 
 use noex_core::id::EncodedKey;
+use noex_core::sorted::SortedMap;
 use noex_core::{Creation, Pid};
 use noex_gen_server::moving::State;
 
@@ -34,10 +35,10 @@ use crate::named_children::NamedChildren;
 pub(crate) struct Slot {
     pub(crate) number: u16,
     phase: SlotPhase,
-    pub(crate) away: BTreeMap<EncodedKey, Away>,
+    pub(crate) away: SortedMap<EncodedKey, Away>,
     pub(crate) waiting: BTreeMap<EncodedKey, WaitingKey>,
     /// The keys that were started again, because they have not handled a message yet.
-    pub(crate) failures: BTreeMap<EncodedKey, Failures>,
+    pub(crate) failures: SortedMap<EncodedKey, Failures>,
     pub(crate) restarts: Restarts,
     pub(crate) departure: Departure,
     /// The entities that were added under the lock. Their tasks are spawned after it is released.

@@ -1,7 +1,6 @@
 //! Pure: the entries of this node's processes, and the deltas that announce their changes.
 
-use std::collections::BTreeMap;
-
+use noex_core::sorted::SortedMap;
 use noex_core::{Creation, Pid};
 
 use super::entry::{Entry, Key};
@@ -17,7 +16,7 @@ pub(crate) struct LocalEntries {
     /// The version of the entries. It is incremented with each delta.
     version: u64,
     /// The entries of each process, with a count, because a group can be joined more than once.
-    entries: BTreeMap<Pid, BTreeMap<Key, u64>>,
+    entries: SortedMap<Pid, SortedMap<Key, u64>>,
     /// The changes that have not been sent in a delta yet.
     changes: Vec<Change>,
     /// The total size of these changes, and the highest urgency among them.
@@ -38,7 +37,7 @@ impl LocalEntries {
         Self {
             me,
             version: 0,
-            entries: BTreeMap::new(),
+            entries: SortedMap::new(),
             changes: Vec::new(),
             size: 0,
             urgency: None,
@@ -140,7 +139,7 @@ impl LocalEntries {
         self.entries
             .get(&pid)
             .into_iter()
-            .flat_map(BTreeMap::keys)
+            .flat_map(SortedMap::keys)
             .cloned()
             .collect()
     }

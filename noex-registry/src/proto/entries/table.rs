@@ -5,6 +5,7 @@ use std::ops::Bound;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use noex_core::sorted::{SortedMap, SortedSet};
 use noex_core::{Creation, Pid};
 
 use super::entry::{Entry, Key};
@@ -17,18 +18,18 @@ use crate::proto::names::rank::RANK_MAX;
 pub(crate) struct Table {
     names: BTreeMap<Arc<str>, Vec<Claim>>,
     /// The names with more than one claim.
-    contested: BTreeSet<Arc<str>>,
+    contested: SortedSet<Arc<str>>,
     /// For each node that has any, the number of its tentative claims to contested names.
-    disputed: BTreeMap<Creation, isize>,
+    disputed: SortedMap<Creation, isize>,
     /// The keys of each node's entries. Group memberships are stored only here, because the key of
     /// a membership already contains its group and its pid.
-    origins: BTreeMap<Creation, BTreeSet<Key>>,
+    origins: SortedMap<Creation, BTreeSet<Key>>,
     /// The values of the members that have one.
     values: BTreeMap<Key, Bytes>,
     /// The keys of the entries that lead to each process.
     processes: BTreeSet<(Pid, Key)>,
     /// The rank of each node. Nodes with the rank `RANK_MAX` are omitted.
-    ranks: BTreeMap<Creation, u32>,
+    ranks: SortedMap<Creation, u32>,
 }
 
 /// The claims to a name that matter to one node.
@@ -243,7 +244,7 @@ impl Table {
 
 /// Adds `step` to the count of each node that has a tentative one among the claims to a name, if
 /// there are several. A claim that a stopping node offers does not count.
-fn count_disputed(counts: &mut BTreeMap<Creation, isize>, claims: &[Claim], step: isize) {
+fn count_disputed(counts: &mut SortedMap<Creation, isize>, claims: &[Claim], step: isize) {
     if claims.len() < 2 || claims.iter().filter(|claim| !claim.is_offered()).count() < 2 {
         return;
     }

@@ -1,15 +1,15 @@
 //! Pure: the processes of this node that watch groups.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use noex_core::Pid;
+use noex_core::sorted::{SortedMap, SortedSet};
 
 /// The processes of this node that watch groups.
 #[derive(Debug, Default)]
 pub(crate) struct Watchers {
-    groups: BTreeMap<Arc<str>, BTreeSet<Pid>>,
-    watching: BTreeMap<Pid, BTreeSet<Arc<str>>>,
+    groups: SortedMap<Arc<str>, SortedSet<Pid>>,
+    watching: SortedMap<Pid, SortedSet<Arc<str>>>,
 }
 
 impl Watchers {

@@ -4,10 +4,10 @@
 //! server, and keeps the claim while it restarts the server. Other names of this server share the
 //! item's claim: their claims have the same age, so that the same node wins all of them.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Instant;
 
+use noex_core::sorted::SortedSet;
 use noex_core::{Creation, Pid};
 
 use super::item_name::SlotName;
@@ -190,7 +190,7 @@ impl Machine {
     pub(in crate::proto) fn announce_handover(
         &mut self,
         items: &[Arc<str>],
-        asked: BTreeSet<Creation>,
+        asked: SortedSet<Creation>,
         request: u64,
     ) {
         for item in items {
@@ -299,10 +299,10 @@ impl Machine {
     }
 
     /// Forgets an item of this node. Returns the other names of its server.
-    fn forget_item(&mut self, item: &str) -> BTreeSet<Arc<str>> {
+    fn forget_item(&mut self, item: &str) -> SortedSet<Arc<str>> {
         self.release_kept_names(item, None);
         let Some(local) = self.items.remove_local(item) else {
-            return BTreeSet::new();
+            return SortedSet::new();
         };
         if let Some(process) = local.process {
             self.unwatch(process);

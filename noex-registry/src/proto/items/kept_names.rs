@@ -3,10 +3,10 @@
 //! A kept name shares the history of its item's claim, but has a process of its own. It is never
 //! marked as draining, because the workers of a stopping tree still call each other.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use noex_core::Pid;
+use noex_core::sorted::{SortedMap, SortedSet};
 
 use crate::proto::claim::{Claim, ClaimHistory};
 use crate::proto::entries::entry::{Entry, Key};
@@ -31,9 +31,9 @@ pub(crate) enum KeptChange {
 /// The kept names of this node.
 #[derive(Debug, Default)]
 pub(crate) struct KeptNames {
-    item_by_name: BTreeMap<Arc<str>, Arc<str>>,
-    names_by_item: BTreeMap<Arc<str>, BTreeSet<Arc<str>>>,
-    workers: BTreeMap<Pid, Worker>,
+    item_by_name: SortedMap<Arc<str>, Arc<str>>,
+    names_by_item: SortedMap<Arc<str>, SortedSet<Arc<str>>>,
+    workers: SortedMap<Pid, Worker>,
 }
 
 /// A running process whose names an item keeps.

@@ -3,10 +3,10 @@
 //! A record is only an encoding. It is made when a message is sent, and expanded to single claims
 //! when a new message arrives, so the rules for claims are the same for slots and for other items.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use noex_core::sorted::SortedMap;
 use serde::{Deserialize, Serialize};
 
 use super::item_name::{SLOTS, SlotName};
@@ -31,8 +31,8 @@ pub(crate) struct SlotRecord {
 /// Collects slots into records.
 #[derive(Default)]
 struct Records<'a> {
-    seen: BTreeMap<&'a str, Bitmap>,
-    records: BTreeMap<(&'a str, Option<Claim>), Bitmap>,
+    seen: SortedMap<&'a str, Bitmap>,
+    records: SortedMap<(&'a str, Option<Claim>), Bitmap>,
 }
 
 impl<'a> Records<'a> {

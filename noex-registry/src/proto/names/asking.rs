@@ -5,10 +5,10 @@
 //! claim is *granted* when all have answered, and this node knows their entries up to their answers.
 //! If there is another claim, one of the two loses and is released, so no answer is ever negative.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Instant;
 
+use noex_core::sorted::SortedMap;
 use noex_core::{Creation, Pid};
 
 use super::round::Round;
@@ -25,12 +25,12 @@ pub(crate) struct Asking {
     /// The round in progress. There is at most one, for all names.
     pub(in crate::proto) round: Option<Round>,
     /// The tentative claims that wait for the next round.
-    next: BTreeMap<Arc<str>, ClaimHistory>,
+    next: SortedMap<Arc<str>, ClaimHistory>,
     /// The hosts that wait for the next round, without a claim.
     next_hosts: Vec<Pid>,
     rounds: u64,
     /// The last question of each node that waits for an answer.
-    askers: BTreeMap<Creation, Question>,
+    askers: SortedMap<Creation, Question>,
 }
 
 /// A question of another node. A later one is greater.
@@ -168,7 +168,7 @@ impl Machine {
     fn grant(&mut self, round: Round) {
         self.outputs.push_back(Output::RoundEnded);
 
-        let mut granted: BTreeMap<Pid, Vec<Arc<str>>> = BTreeMap::new();
+        let mut granted: SortedMap<Pid, Vec<Arc<str>>> = SortedMap::new();
         for (name, history) in round.claims {
             let claim = match self.table.claim(&name, self.me) {
                 Some(claim) if claim.history == history => *claim,

@@ -1,9 +1,10 @@
 //! Pure: names that have no holder but are expected to get one, for example because the last
 //! holder's node is stopping.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
+
+use noex_core::sorted::{SortedMap, SortedSet};
 
 /// How long a new holder is awaited after the previous holder is gone. This equals the default
 /// time-out of a call.
@@ -13,11 +14,11 @@ const TIMEOUT: Duration = Duration::from_secs(5);
 /// every input never iterate over all of them.
 #[derive(Debug, Default)]
 pub(crate) struct NameHandoff {
-    names: BTreeMap<Arc<str>, Handoff>,
+    names: SortedMap<Arc<str>, Handoff>,
     /// The names that became [`Handoff::Gone`] since deadlines were last set. Some of them may have
     /// changed their state again.
     gone: Vec<Arc<str>>,
-    deadlines: BTreeSet<(Instant, Arc<str>)>,
+    deadlines: SortedSet<(Instant, Arc<str>)>,
 }
 
 /// The state of a name for which a new holder is awaited.

@@ -1,8 +1,8 @@
 //! Pure: the rank of this node, which decides which claims survive a network partition or a pause.
 
-use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
+use noex_core::sorted::SortedMap;
 use noex_core::{Creation, NodeId, Peer};
 
 use super::counting::Counting;
@@ -29,10 +29,10 @@ const LOST_TIMEOUT: Duration = Duration::from_hours(1);
 pub(crate) struct Rank {
     rank: u32,
     own: Counting,
-    up: BTreeMap<Creation, Counting>,
+    up: SortedMap<Creation, Counting>,
     /// The nodes that went down without leaving the cluster. A node is removed from this map when
     /// it comes back or restarts.
-    lost: BTreeMap<Creation, Lost>,
+    lost: SortedMap<Creation, Lost>,
     /// Kept up to date, because the rank is updated for each input of the registry.
     sizes: Sizes,
     /// Whether this node is running without having found its cluster. The cluster may be running
@@ -67,8 +67,8 @@ impl Rank {
         Self {
             rank: RANK_MAX,
             own: Counting::Unaware,
-            up: BTreeMap::new(),
-            lost: BTreeMap::new(),
+            up: SortedMap::new(),
+            lost: SortedMap::new(),
             sizes: Sizes { seen: 1, lost: 0 },
             is_alone: false,
             is_first: false,

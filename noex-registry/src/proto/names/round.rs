@@ -1,9 +1,9 @@
 //! Pure: `Round`, one question of this node to all members about its tentative claims.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use noex_core::sorted::SortedMap;
 use noex_core::{Creation, Pid};
 
 use crate::proto::claim::ClaimHistory;
@@ -17,12 +17,12 @@ const RETRY_MAX: Duration = Duration::from_secs(4);
 #[derive(Debug)]
 pub(crate) struct Round {
     pub(in crate::proto) number: u64,
-    pub(in crate::proto) claims: BTreeMap<Arc<str>, ClaimHistory>,
+    pub(in crate::proto) claims: SortedMap<Arc<str>, ClaimHistory>,
     /// The hosts that only wait for the entries of the members.
     pub(in crate::proto) hosts: Vec<Pid>,
     /// The members that the round still waits for. If one has answered, the value is the version of its
     /// entries that this node has to know.
-    missing: BTreeMap<Creation, Option<u64>>,
+    missing: SortedMap<Creation, Option<u64>>,
     retry_at: Option<Instant>,
     retry_delay: Duration,
 }
@@ -30,14 +30,14 @@ pub(crate) struct Round {
 impl Round {
     pub(in crate::proto) const fn new(
         number: u64,
-        claims: BTreeMap<Arc<str>, ClaimHistory>,
+        claims: SortedMap<Arc<str>, ClaimHistory>,
         hosts: Vec<Pid>,
     ) -> Self {
         Self {
             number,
             claims,
             hosts,
-            missing: BTreeMap::new(),
+            missing: SortedMap::new(),
             retry_at: None,
             retry_delay: RETRY_MIN,
         }

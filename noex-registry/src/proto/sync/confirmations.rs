@@ -1,10 +1,10 @@
 //! Pure: `Confirmations`, the requests that other nodes have not confirmed yet.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::mem;
 use std::time::{Duration, Instant};
 
 use noex_core::Creation;
+use noex_core::sorted::{SortedMap, SortedSet};
 
 /// How often a question is repeated. It or its answer can be lost with a session, and a node
 /// ignores it until it considers the sender up.
@@ -15,22 +15,22 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 #[derive(Debug, Default)]
 pub(crate) struct Confirmations {
     /// The requests that were not sent yet, with their nodes.
-    unasked: BTreeMap<u64, BTreeSet<Creation>>,
+    unasked: SortedMap<u64, SortedSet<Creation>>,
     /// For each node, the requests that it has not confirmed, with the version that it has to know.
-    asked: BTreeMap<Creation, BTreeMap<u64, u64>>,
+    asked: SortedMap<Creation, SortedMap<u64, u64>>,
     /// For each of these requests, the number of its nodes.
-    missing: BTreeMap<u64, usize>,
+    missing: SortedMap<u64, usize>,
     complete: Vec<u64>,
     /// The nodes that have let a request time out, and have not answered since.
-    late: BTreeSet<Creation>,
+    late: SortedSet<Creation>,
     /// The late nodes that get the next question, although no request waits for them.
-    unawaited: BTreeSet<Creation>,
+    unawaited: SortedSet<Creation>,
     retry_at: Option<Instant>,
 }
 
 impl Confirmations {
     /// Adds a request. The nodes are asked when the changes are sent.
-    pub(in crate::proto) fn add(&mut self, request: u64, nodes: BTreeSet<Creation>) {
+    pub(in crate::proto) fn add(&mut self, request: u64, nodes: SortedSet<Creation>) {
         self.unasked.insert(request, nodes);
     }
 
@@ -39,7 +39,7 @@ impl Confirmations {
     pub(in crate::proto) fn add_without_late(
         &mut self,
         request: u64,
-        mut nodes: BTreeSet<Creation>,
+        mut nodes: SortedSet<Creation>,
     ) {
         self.unawaited.extend(nodes.intersection(&self.late));
         nodes.retain(|node| !self.late.contains(node));
@@ -126,7 +126,7 @@ impl Confirmations {
     }
 
     /// Returns the nodes of the requests that were not sent yet.
-    pub(super) fn to_ask(&self) -> BTreeSet<Creation> {
+    pub(super) fn to_ask(&self) -> SortedSet<Creation> {
         let awaited = self.unasked.values().flatten();
         awaited.chain(&self.unawaited).copied().collect()
     }

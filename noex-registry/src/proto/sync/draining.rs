@@ -1,8 +1,7 @@
 //! Pure: how a stopping node gives up its entries, and waits until other nodes confirm this.
 
-use std::collections::BTreeSet;
-
 use noex_core::Creation;
+use noex_core::sorted::SortedSet;
 
 use super::message::{Confirm, Message};
 use crate::proto::entries::entry::{Entry, Key};
@@ -13,7 +12,7 @@ impl Machine {
     /// Lets other nodes take over the names of this node's processes, and removes the processes
     /// from their groups. Requests a confirmation of these changes from the nodes in `asked`, which
     /// may still be sending calls to this node.
-    pub(in crate::proto) fn drain(&mut self, asked: BTreeSet<Creation>, request: u64) {
+    pub(in crate::proto) fn drain(&mut self, asked: SortedSet<Creation>, request: u64) {
         self.is_draining = true;
         let keys: Vec<Key> = self
             .local

@@ -1,8 +1,8 @@
 //! Pure: how the machine handles messages from other registries, and fetches what it missed.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use noex_core::sorted::{SortedMap, SortedSet};
 use noex_core::{Creation, Pid};
 
 use super::message::{
@@ -191,7 +191,7 @@ impl Machine {
         }
 
         if is_all {
-            let theirs: BTreeMap<Creation, u64> = versions.into_iter().collect();
+            let theirs: SortedMap<Creation, u64> = versions.into_iter().collect();
             let is_newer = |(origin, version): &(Creation, u64)| {
                 *version > theirs.get(origin).copied().unwrap_or(0)
             };
@@ -217,7 +217,7 @@ impl Machine {
         let State {
             origin, entries, ..
         } = state;
-        let stay: BTreeSet<Key> = entries.iter().map(Entry::key).collect();
+        let stay: SortedSet<Key> = entries.iter().map(Entry::key).collect();
         let mut gone = self.table.keys_of(origin);
         gone.retain(|key| !stay.contains(key));
         for key in gone {

@@ -1,9 +1,9 @@
 //! Pure: the neighbours to which this node forwards changes, and the versions to announce to them.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use noex_core::Creation;
+use noex_core::sorted::{SortedMap, SortedSet};
 
 /// The delay between receiving all entries of another node and announcing their version to the
 /// neighbours. All versions received during this delay are announced in one message.
@@ -13,18 +13,18 @@ const ANNOUNCE_DELAY: Duration = Duration::from_millis(20);
 /// nodes.
 #[derive(Debug, Default)]
 pub(crate) struct Neighbours {
-    nodes: BTreeSet<Creation>,
+    nodes: SortedSet<Creation>,
     /// The neighbour with which versions were compared last.
     last: Option<Creation>,
     /// The versions of received snapshots that have not been announced to the neighbours yet. The
     /// key is the node that owns the entries. The value is the version and the snapshot's sender.
-    unannounced: BTreeMap<Creation, (u64, Creation)>,
+    unannounced: SortedMap<Creation, (u64, Creation)>,
     announce_at: Option<Instant>,
 }
 
 impl Neighbours {
     /// Replaces the neighbours. Returns those that are new.
-    pub(crate) fn replace(&mut self, nodes: BTreeSet<Creation>) -> Vec<Creation> {
+    pub(crate) fn replace(&mut self, nodes: SortedSet<Creation>) -> Vec<Creation> {
         let added = nodes.difference(&self.nodes).copied().collect();
         self.nodes = nodes;
         added

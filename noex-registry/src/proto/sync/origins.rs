@@ -1,8 +1,8 @@
 //! Pure: the known versions of other nodes' entries, and the fetches in progress.
 
-use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
+use noex_core::sorted::SortedMap;
 use noex_core::{Creation, Pid};
 
 use super::message::{Delta, State};
@@ -30,10 +30,10 @@ const ARRIVAL_MAX: Duration = Duration::from_millis(500);
 /// The known versions of the entries of the other nodes that are up.
 #[derive(Debug, Default)]
 pub(crate) struct Origins {
-    known: BTreeMap<Creation, Origin>,
+    known: SortedMap<Creation, Origin>,
     /// The nodes whose entries must be fetched in full. The request is sent at the fetch's
     /// deadline, unless the entries or the missing delta arrive first.
-    fetches: BTreeMap<Creation, PendingFetch>,
+    fetches: SortedMap<Creation, PendingFetch>,
 }
 
 #[derive(Debug)]
@@ -42,7 +42,7 @@ struct Origin {
     version: u64,
     /// Deltas that arrived out of order and can't be applied yet, by the version to which they
     /// apply.
-    ahead: BTreeMap<u64, Delta>,
+    ahead: SortedMap<u64, Delta>,
     /// The entries received so far, while the origin's state is being fetched in several parts.
     parts: Option<State>,
     /// The version for which the origin has requested a confirmation, until that confirmation is
@@ -50,7 +50,7 @@ struct Origin {
     unconfirmed: Option<u64>,
     /// Processes that are known to have ended, each with a version in which it has no entries. The
     /// earlier versions can still arrive, and must not bring the entries back.
-    ended: BTreeMap<Pid, u64>,
+    ended: SortedMap<Pid, u64>,
 }
 
 /// The result of adding one part of a node's state to the parts received earlier.
@@ -77,10 +77,10 @@ impl Origins {
         self.known.entry(origin).or_insert_with(|| Origin {
             up_since: now,
             version: 0,
-            ahead: BTreeMap::new(),
+            ahead: SortedMap::new(),
             parts: None,
             unconfirmed: None,
-            ended: BTreeMap::new(),
+            ended: SortedMap::new(),
         });
     }
 

@@ -4,8 +4,9 @@
 //! holders one by one, and by the thousand. So their changes are collected for a moment. So
 //! are changes of members and questions, but only in a *streak*: when many follow each other closely.
 
-use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
+
+use noex_core::sorted::SortedSet;
 
 use super::message::{Confirm, Message};
 use crate::proto::entries::local_entries::Urgency;
@@ -65,7 +66,7 @@ impl Machine {
         let asked = self.confirmations.to_ask();
         while let Some(delta) = self.local.poll_delta(self.budget) {
             let neighbours = self.neighbours.except(None).into_iter();
-            let to: BTreeSet<_> = neighbours.chain(asked.iter().copied()).collect();
+            let to: SortedSet<_> = neighbours.chain(asked.iter().copied()).collect();
             self.send_delta(to.into_iter().collect(), &delta);
         }
         let version = self.local.version();

@@ -1,8 +1,7 @@
 //! Pure: `SyncProgress`, which decides when an initial synchronisation is complete.
 
-use std::collections::BTreeMap;
-
 use noex_core::Creation;
+use noex_core::sorted::SortedMap;
 
 use super::message::Versions;
 use super::origins::Origins;
@@ -15,7 +14,7 @@ pub(crate) struct SyncProgress {
     pub(in crate::proto) is_connected: bool,
     /// Whether this synchronisation follows a pause instead of the start of the node.
     was_paused: bool,
-    answers: BTreeMap<Creation, Answer>,
+    answers: SortedMap<Creation, Answer>,
 }
 
 /// A neighbour's reply to a comparison of versions.

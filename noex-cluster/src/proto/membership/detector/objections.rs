@@ -1,9 +1,10 @@
 //! Pure: `Objections`, the members that were suspected wrongly, and the delayed votes against them.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
 use noex_core::Creation;
+use noex_core::sorted::SortedMap;
 
 use crate::proto::membership::context::Context;
 use crate::proto::membership::message::{Cause, Update, Vote};
@@ -19,7 +20,7 @@ const DELAYED_VOTES_TIME: Duration = Duration::from_mins(5);
 pub(super) struct Objections {
     /// For each wrongly suspected member, the time until which votes about its silence are ignored.
     /// An entry is kept for [`DELAYED_VOTES_TIME`] after that.
-    alive_until: BTreeMap<Creation, Instant>,
+    alive_until: SortedMap<Creation, Instant>,
     /// The delayed votes in the order in which they are due, each with the session that it came
     /// from.
     delayed: VecDeque<(Instant, Vote, Option<SessionId>)>,

@@ -8,9 +8,9 @@
 //! member that does not announce itself, the fault is in this node's connection, and no member is
 //! considered unreachable.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
+use noex_core::sorted::{SortedMap, SortedSet};
 use noex_core::{Creation, Peer};
 use rand::seq::IteratorRandom;
 
@@ -39,7 +39,7 @@ pub(super) struct PartitionCheck {
     running: Option<Running>,
     /// The members that recently announced themselves while this node was not running a check, each
     /// with the time of its announcement.
-    early: BTreeMap<Creation, Instant>,
+    early: SortedMap<Creation, Instant>,
 }
 
 #[derive(Debug)]
@@ -55,9 +55,9 @@ struct Running {
     /// Whether members that have not announced themselves count as unreachable.
     is_valid: bool,
     /// The members that have announced themselves as reachable during this check.
-    present: BTreeSet<Creation>,
+    present: SortedSet<Creation>,
     /// The members that have answered a dial of this check.
-    answered: BTreeSet<Creation>,
+    answered: SortedSet<Creation>,
 }
 
 impl PartitionCheck {
@@ -70,8 +70,8 @@ impl PartitionCheck {
             round_at: Some(cx.now),
             evaluate_at: cx.now + cx.rules.heartbeat_interval,
             is_valid: false,
-            present: BTreeSet::from([own]),
-            answered: BTreeSet::new(),
+            present: SortedSet::from([own]),
+            answered: SortedSet::new(),
         });
         cx.gossip(Update::Present(own), None);
         self.forget_early(cx);

@@ -2,10 +2,10 @@
 //!
 //! A vote is *mature* when the silence that it reports has lasted for the detection time.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use noex_core::Creation;
+use noex_core::sorted::{SortedMap, SortedSet};
 
 use crate::proto::membership::context::Context;
 use crate::proto::membership::members::MemberSlot;
@@ -47,8 +47,8 @@ pub(super) struct Suspicion {
 /// All suspicions.
 #[derive(Debug, Default)]
 pub(super) struct SuspicionTable {
-    suspicions: BTreeMap<Creation, Suspicion>,
-    maturities: BTreeSet<(Instant, Creation)>,
+    suspicions: SortedMap<Creation, Suspicion>,
+    maturities: SortedSet<(Instant, Creation)>,
     shared: usize,
 }
 

@@ -1,10 +1,10 @@
 //! Pure: `Watches`, which monitors the subjects of this node (the members that send it their
 //! heartbeats), and decides when to vote against one.
 
-use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use noex_core::Peer;
+use noex_core::sorted::SortedMap;
 use rand::seq::SliceRandom;
 
 use super::penalty::Penalty;
@@ -26,7 +26,7 @@ type Doublings = Penalty<3, 30>;
 /// The monitoring state of each subject (a member that sends its heartbeats to this node).
 #[derive(Debug, Default)]
 pub(super) struct Watches {
-    watches: BTreeMap<MemberSlot, Watch>,
+    watches: SortedMap<MemberSlot, Watch>,
     /// The time of the next check. It is cached, because it is needed after every input.
     due: Option<Instant>,
     is_due_outdated: bool,

@@ -1,7 +1,8 @@
 //! Pure: `DialSchedule`, the members to dial and the time of each next attempt.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::time::Instant;
+
+use noex_core::sorted::{SortedMap, SortedSet};
 
 use crate::proto::backoff::{Backoff, BackoffPolicy};
 use crate::proto::membership::members::MemberSlot;
@@ -21,8 +22,8 @@ pub(super) struct ScheduledDial {
 /// The members to dial, ordered by the time of the next attempt.
 #[derive(Debug, Default)]
 pub(super) struct DialSchedule {
-    dials: BTreeMap<MemberSlot, ScheduledDial>,
-    by_time: BTreeSet<(Instant, MemberSlot)>,
+    dials: SortedMap<MemberSlot, ScheduledDial>,
+    by_time: SortedSet<(Instant, MemberSlot)>,
 }
 
 impl ScheduledDial {

@@ -1,9 +1,9 @@
 //! Pure: `DialTable`, the dials in progress.
 
-use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::Instant;
 
+use noex_core::sorted::SortedMap;
 use noex_core::{Creation, Peer};
 
 use crate::proto::membership::context::Context;
@@ -39,7 +39,7 @@ pub(crate) struct Dial {
 /// The dials in progress.
 #[derive(Debug, Default)]
 pub(super) struct DialTable {
-    dials: BTreeMap<DialId, Dial>,
+    dials: SortedMap<DialId, Dial>,
     last: u64,
 }
 

@@ -1,9 +1,9 @@
 //! Pure: `Discovery`, the seeds, their addresses, and when to try each.
 
-use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
+use noex_core::sorted::{SortedMap, sort};
 use noex_core::{Creation, Peer};
 use rand::RngExt;
 use rand::seq::SliceRandom;
@@ -22,7 +22,7 @@ const POSTPONE_DELAY: Duration = Duration::from_millis(200);
 #[derive(Debug)]
 pub(super) struct Discovery {
     seeds: Vec<Seed>,
-    addresses: BTreeMap<SocketAddr, Address>,
+    addresses: SortedMap<SocketAddr, Address>,
     interval: Duration,
     policy: BackoffPolicy,
 }
@@ -64,7 +64,7 @@ impl Discovery {
         let seeds = names.into_iter().map(seed).collect();
         Self {
             seeds,
-            addresses: BTreeMap::new(),
+            addresses: SortedMap::new(),
             interval,
             policy,
         }
@@ -132,7 +132,7 @@ impl Discovery {
         let room = ADDRESSES_MAX.saturating_sub(known.count());
         let is_new = |at: &&SocketAddr| !self.addresses.contains_key(at);
         let mut new: Vec<SocketAddr> = found.iter().filter(is_new).copied().collect();
-        new.sort_unstable();
+        sort(&mut new);
         new.dedup();
         if new.len() > room {
             // Keep a random subset of the addresses. Nodes that keep different subsets still find

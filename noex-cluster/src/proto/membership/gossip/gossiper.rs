@@ -1,9 +1,9 @@
 //! Pure: `Gossiper`, which sends updates, digests and whole views.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use noex_core::Peer;
+use noex_core::sorted::{SortedMap, SortedSet, sort};
 use rand::RngExt;
 
 use super::stats_gossip::StatsGossip;
@@ -54,9 +54,9 @@ pub(crate) struct Gossiper {
     /// until then.
     merging_until: Instant,
     /// New sessions, and until when they carry gossip even if the peer is not a neighbour.
-    new_sessions: BTreeMap<SessionId, Instant>,
+    new_sessions: SortedMap<SessionId, Instant>,
     /// When the whole view was last sent on each session.
-    view_sent_at: BTreeMap<SessionId, Instant>,
+    view_sent_at: SortedMap<SessionId, Instant>,
     stats: StatsGossip,
 }
 
@@ -67,8 +67,8 @@ impl Gossiper {
             batch_at: now,
             digest_at: now,
             merging_until: now,
-            new_sessions: BTreeMap::new(),
-            view_sent_at: BTreeMap::new(),
+            new_sessions: SortedMap::new(),
+            view_sent_at: SortedMap::new(),
             stats: StatsGossip::default(),
         }
     }
@@ -102,13 +102,13 @@ impl Gossiper {
         }
         self.batch_at = cx.now + BATCH;
         let batch = std::mem::take(&mut self.outbox);
-        let sources: BTreeSet<SessionId> = batch.iter().filter_map(|queued| queued.from).collect();
+        let sources: SortedSet<SessionId> = batch.iter().filter_map(|queued| queued.from).collect();
         let all: Vec<Update> = batch.iter().map(|queued| queued.update.clone()).collect();
         let all: Vec<Message> = Update::messages(&all).collect();
 
         let new = self.new_sessions.iter().filter(|(_, at)| **at > cx.now);
         let sessions = tables.neighbour_sessions().chain(new.map(|(id, _)| *id));
-        for session in sessions.collect::<BTreeSet<_>>() {
+        for session in sessions.collect::<SortedSet<_>>() {
             if sources.contains(&session) {
                 let others: Vec<Update> = batch
                     .iter()
@@ -133,7 +133,7 @@ impl Gossiper {
         self.digest_at = cx.now + if is_merging { MERGE_INTERVAL } else { INTERVAL };
         let new = self.new_sessions.keys().copied();
         let mut sessions: Vec<SessionId> = tables.neighbour_sessions().chain(new).collect();
-        sessions.sort_unstable();
+        sort(&mut sessions);
         sessions.dedup();
         if sessions.is_empty() {
             return;

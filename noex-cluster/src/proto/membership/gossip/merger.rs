@@ -1,9 +1,9 @@
 //! Pure: `Merger`, which compares the statements of other nodes with the member table.
 
-use std::collections::BTreeMap;
 use std::time::Instant;
 
 use noex_core::Creation;
+use noex_core::sorted::SortedMap;
 
 use crate::proto::membership::context::Context;
 use crate::proto::membership::injected_fault::InjectedFault;
@@ -20,10 +20,10 @@ const INCARNATION_STEP_MAX: u64 = 1 << 48;
 #[derive(Debug, Default)]
 pub(crate) struct Merger {
     /// Members that others reported as down, and until when each can refute it.
-    reports: BTreeMap<Creation, Instant>,
+    reports: SortedMap<Creation, Instant>,
     /// The records of restarted nodes, keyed by the creation of the previous run, which is still
     /// considered up. Each record is merged once that run is down.
-    successors: BTreeMap<Creation, MemberRecord>,
+    successors: SortedMap<Creation, MemberRecord>,
     /// Gossip can mention other runs of this node. This is the creation of the last one seen. This
     /// node has already raised its incarnation above that run's.
     outranked_life: Option<Creation>,

@@ -1,9 +1,9 @@
 //! Pure: `MemberTable`, the members and every change of their states.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use noex_core::sorted::{SortedMap, SortedSet};
 use noex_core::{Creation, NodeDownReason, NodeId, Peer};
 
 use super::member::{Member, MemberSlot, ReportedState, RingMember};
@@ -45,10 +45,10 @@ pub(crate) struct MemberTable {
     own: MemberRecord,
     slots: Vec<Option<Member>>,
     free: Vec<MemberSlot>,
-    by_id: BTreeMap<NodeId, MemberSlot>,
-    by_life: BTreeMap<Creation, MemberSlot>,
+    by_id: SortedMap<NodeId, MemberSlot>,
+    by_life: SortedMap<Creation, MemberSlot>,
     /// Members that are down and did not leave.
-    lost: BTreeSet<MemberSlot>,
+    lost: SortedSet<MemberSlot>,
     view: View,
     /// The earliest deadline of the members that are leaving.
     leave_at: Option<Instant>,
@@ -76,9 +76,9 @@ impl MemberTable {
             own,
             slots: Vec::new(),
             free: Vec::new(),
-            by_id: BTreeMap::new(),
-            by_life: BTreeMap::new(),
-            lost: BTreeSet::new(),
+            by_id: SortedMap::new(),
+            by_life: SortedMap::new(),
+            lost: SortedSet::new(),
             view,
             leave_at: None,
             forget_at: now,
@@ -431,7 +431,7 @@ impl MemberTable {
     }
 
     /// The members that are down and did not leave.
-    pub(crate) const fn lost(&self) -> &BTreeSet<MemberSlot> {
+    pub(crate) const fn lost(&self) -> &SortedSet<MemberSlot> {
         &self.lost
     }
 

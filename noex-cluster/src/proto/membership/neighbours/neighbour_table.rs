@@ -1,10 +1,11 @@
 //! Pure: `NeighbourTable`, which keeps the rings in sync with the member table, and computes this
 //! node's neighbours from them.
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
 use noex_core::Creation;
+use noex_core::sorted::SortedSet;
 
 use super::rings::Rings;
 use crate::proto::membership::context::Context;
@@ -23,9 +24,9 @@ pub(crate) struct NeighbourTable {
     rings: Rings,
     /// Members that went down recently, and when they are removed from the rings.
     recently_down: VecDeque<(Instant, RingMember)>,
-    watchers: BTreeSet<MemberSlot>,
+    watchers: SortedSet<MemberSlot>,
     /// All neighbours: the members that monitor this node, and the members that it monitors.
-    all: BTreeSet<MemberSlot>,
+    all: SortedSet<MemberSlot>,
     /// When to recompute the neighbours.
     update_at: Option<Instant>,
     /// The neighbours with a session, as last reported to the driver.
@@ -37,7 +38,7 @@ pub(crate) struct NeighbourTable {
 #[derive(Debug)]
 pub(crate) struct NewNeighbours {
     /// All members that send their heartbeats to this node.
-    pub subjects: BTreeSet<MemberSlot>,
+    pub subjects: SortedSet<MemberSlot>,
     /// The members that have just become neighbours.
     pub added: Vec<MemberSlot>,
     /// Whether members went down recently. If so, a new subject may have lost all its former
@@ -55,8 +56,8 @@ impl NeighbourTable {
             own,
             rings,
             recently_down: VecDeque::new(),
-            watchers: BTreeSet::new(),
-            all: BTreeSet::new(),
+            watchers: SortedSet::new(),
+            all: SortedSet::new(),
             update_at: None,
             reported: Vec::new(),
             is_report_due: false,
@@ -111,9 +112,10 @@ impl NeighbourTable {
             place.is_some_and(|place| watchers(place).contains(&MemberSlot::OWN))
         };
         let candidates = self.rings.candidates(self.own, is_live);
-        let subjects: BTreeSet<MemberSlot> = candidates.into_iter().filter(is_subject).collect();
+        let subjects: SortedSet<MemberSlot> = candidates.into_iter().filter(is_subject).collect();
         self.watchers = watchers(self.own).into_iter().collect();
-        let before = std::mem::replace(&mut self.all, &self.watchers | &subjects);
+        let all = self.watchers.iter().chain(&subjects).copied().collect();
+        let before = std::mem::replace(&mut self.all, all);
         self.is_report_due = true;
         Some(NewNeighbours {
             subjects,

@@ -1,9 +1,9 @@
 //! Pure: `SessionTable`, the sessions from their acceptance to their end.
 
-use std::collections::BTreeMap;
 use std::time::Instant;
 
 use noex_core::Creation;
+use noex_core::sorted::SortedMap;
 
 use crate::proto::membership::context::Context;
 use crate::proto::membership::input::{Stream, Via};
@@ -14,9 +14,9 @@ use crate::proto::membership::output::{Output, SessionId};
 /// The open sessions, and the accepted ones that are not open yet.
 #[derive(Debug, Default)]
 pub(crate) struct SessionTable {
-    open: BTreeMap<SessionId, Session>,
-    by_slot: BTreeMap<MemberSlot, SessionId>,
-    accepting: BTreeMap<SessionId, Creation>,
+    open: SortedMap<SessionId, Session>,
+    by_slot: SortedMap<MemberSlot, SessionId>,
+    accepting: SortedMap<SessionId, Creation>,
 }
 
 /// Why the session with a member has to be closed.
