@@ -15,7 +15,7 @@ use super::layout::{self, Change, Layout, Place};
 
 /// The result of a search.
 pub(super) struct Found {
-    /// The place of the first entry whose key is not less than the searched one.
+    /// Where the key is, or where to insert it if the map does not have it.
     pub(super) place: Place,
     pub(super) is_equal: bool,
 }
@@ -70,7 +70,7 @@ impl<K, V> Chunks<K, V> {
         K: Borrow<Q>,
         Q: Ord + ?Sized,
     {
-        // Find the first chunk whose last key is not less than `key`.
+        // Find the chunk that `key` belongs in, by comparing it with the last key of each chunk.
         let count = self.list.as_slice().len();
         let mut chunk = 0;
         let mut end = count;
