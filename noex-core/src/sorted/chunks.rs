@@ -30,7 +30,8 @@ impl Found {
     }
 }
 
-/// No chunk is empty.
+/// No chunk is empty, except that an empty map can keep one. Many maps empty and refill with each
+/// message, and would otherwise allocate each time.
 #[derive(Clone)]
 pub(super) struct Chunks<K, V> {
     pub(super) list: Vec<Vec<(K, V)>>,
@@ -40,7 +41,10 @@ pub(super) struct Chunks<K, V> {
 impl<K, V> Chunks<K, V> {
     /// Inserts an entry in front of the one at `place`, and returns its value.
     pub(super) fn insert(&mut self, place: Place, entry: (K, V)) -> &mut V {
-        let place = layout::make_room(self, place);
+        let place = match self.list.as_slice() {
+            [_kept] if self.len == 0 => place,
+            _ => layout::make_room(self, place),
+        };
         self.len += 1;
         &mut self.chunk_mut(place.chunk).insert_mut(place.index, entry).1
     }
@@ -49,8 +53,19 @@ impl<K, V> Chunks<K, V> {
     pub(super) fn remove(&mut self, place: &mut Place) -> (K, V) {
         let entry = self.chunk_mut(place.chunk).remove(place.index);
         self.len -= 1;
-        *place = layout::close_gap(self, *place);
+        if self.len > 0 {
+            *place = layout::close_gap(self, *place);
+        }
         entry
+    }
+
+    /// The number of chunks that have entries.
+    pub(super) const fn count(&self) -> usize {
+        if self.len == 0 {
+            0
+        } else {
+            self.list.as_slice().len()
+        }
     }
 
     pub(super) fn at_mut(&mut self, place: Place) -> &mut (K, V) {
@@ -71,7 +86,7 @@ impl<K, V> Chunks<K, V> {
         Q: Ord + ?Sized,
     {
         // Find the chunk that `key` belongs in, by comparing it with the last key of each chunk.
-        let count = self.list.as_slice().len();
+        let count = self.count();
         let mut chunk = 0;
         let mut end = count;
         while chunk < end {

@@ -28,7 +28,7 @@ impl<'a, K, V> Iterator for Iter<'a, K, V> {
 
     /// Exact for a whole map, so that `collect` allocates once.
     fn size_hint(&self) -> (usize, Option<usize>) {
-        if self.front == Place::FIRST && self.end.chunk == self.chunks.list.as_slice().len() {
+        if self.front == Place::FIRST && self.end.chunk == self.chunks.count() {
             (self.chunks.len, Some(self.chunks.len))
         } else {
             (0, Some(self.chunks.len))

@@ -39,7 +39,7 @@ impl<K, V> SortedMap<K, V> {
         if self.0.len == 0 {
             return None;
         }
-        let mut place = layout::before(&self.0, Place::new(self.0.list.as_slice().len(), 0));
+        let mut place = layout::before(&self.0, Place::new(self.0.count(), 0));
         Some(self.0.remove(&mut place))
     }
 
@@ -96,7 +96,7 @@ impl<K, V> SortedMap<K, V> {
         Iter {
             chunks: &self.0,
             front: Place::FIRST,
-            end: Place::new(self.0.list.as_slice().len(), 0),
+            end: Place::new(self.0.count(), 0),
         }
     }
 

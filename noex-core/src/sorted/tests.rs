@@ -137,7 +137,7 @@ fn chunk_lengths<K, V>(map: &SortedMap<K, V>) -> Vec<usize> {
 /// The chunks are within their limits, and there are not many more of them than needed.
 fn assert_tidy<K, V>(map: &SortedMap<K, V>) {
     let lengths = chunk_lengths(map);
-    assert!(lengths.iter().all(|len| (1..=CHUNK_MAX).contains(len)));
+    assert!(lengths == [0] || lengths.iter().all(|len| (1..=CHUNK_MAX).contains(len)));
     assert_eq!(lengths.iter().sum::<usize>(), map.len());
     for chunk in &map.0.list {
         assert!(chunk.capacity() <= SMALL_CAPACITY.max(4 * chunk.len()));
@@ -218,6 +218,25 @@ fn maps_with_the_same_entries_are_equal_whatever_their_chunks() {
 fn ascending_keys_fill_their_chunks() {
     let map = SortedMap::from_iter((0..3 * CHUNK_MAX).map(|key| (key, ())));
     assert_eq!(chunk_lengths(&map), [CHUNK_MAX; 3]);
+}
+
+#[test]
+fn a_map_that_empties_and_refills_keeps_one_small_chunk() {
+    let mut map = SortedMap::from_iter((0..50).map(|key| (key, ())));
+    map.retain(|_, ()| false);
+    let memory = map.0.list[0].as_ptr();
+    for key in 0..3 {
+        assert_tidy(&map);
+        assert_eq!(map.iter().next_back(), None);
+        assert_eq!(map.range(key..).next(), None);
+        let mut clone = map.clone();
+        clone.insert(key, ());
+        map.insert(key, ());
+        assert_eq!(map, clone);
+        assert_tidy(&clone);
+        assert_eq!(map.remove(&key), Some(()));
+        assert_eq!(map.0.list[0].as_ptr(), memory);
+    }
 }
 
 #[test]

@@ -1,14 +1,13 @@
 //! `PendingWork`: work that a server has scheduled for itself.
 
 use std::any::{Any, TypeId, type_name};
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use noex_core::mailbox::Info;
 use noex_core::process::Contained;
-use noex_core::sorted::SortedMap;
 use noex_core::trace::Step;
 use noex_core::{ExitReason, LocalNode, Pid, TimerRef, TraceContext};
 use once_cell::race::OnceBox;
@@ -44,7 +43,7 @@ pub(crate) struct PendingWork {
 
 #[derive(Default)]
 struct State {
-    timers: SortedMap<TimerRef, Contained<Entry>>,
+    timers: BTreeMap<TimerRef, Contained<Entry>>,
     continuations: VecDeque<Contained<Continuation>>,
     idle: Option<Idle>,
     hibernate: bool,
