@@ -1,4 +1,7 @@
 //! `Cluster`: nodes that run `tests/releases/node/load.rs`, and what they have printed.
+//!
+//! Their load takes most of two cores, and no call may time out. So each test with a `Cluster` says
+//! that it needs "an idle machine", and `.ci/run` runs it alone.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -51,13 +51,13 @@ async fn assert_drill_withdraws(production: &Program, drill: &Program) {
 }
 
 #[tokio::test]
-#[ignore = "needs PostgreSQL and the node of the latest release"]
+#[ignore = "needs PostgreSQL, an idle machine, and the node of the latest release"]
 async fn contract_c95_a_node_on_a_copy_withdraws_from_a_cluster_of_the_latest_release() {
     assert_drill_withdraws(&Release::latest().program(), &Program::current()).await;
 }
 
 #[tokio::test]
-#[ignore = "needs PostgreSQL and the node of the latest release"]
+#[ignore = "needs PostgreSQL, an idle machine, and the node of the latest release"]
 async fn a_node_of_the_latest_release_on_a_copy_withdraws_from_a_current_cluster() {
     assert_drill_withdraws(&Program::current(), &Release::latest().program()).await;
 }

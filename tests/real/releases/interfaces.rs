@@ -81,49 +81,102 @@ fn check_keys_and_variables(releases: Vec<Release>) {
 }
 
 #[tokio::test]
-#[ignore = "needs PostgreSQL, and the latest release: `scripts/releases.sh node`"]
+#[ignore = "needs PostgreSQL, an idle machine, and the latest release: `scripts/releases.sh node`"]
 async fn contract_c80_the_routes_metrics_and_flags_of_the_latest_release_stay() {
     check_routes_metrics_and_flags(vec![Release::latest()]).await;
 }
 
 #[tokio::test]
-#[ignore = "needs PostgreSQL, and an older release: `scripts/releases.sh node`"]
+#[ignore = "needs PostgreSQL, an idle machine, and an older release: `scripts/releases.sh node`"]
 async fn contract_c80_the_routes_metrics_and_flags_of_older_releases_stay() {
     check_routes_metrics_and_flags(Release::older()).await;
 }
 
+/// Only one cluster runs at a time, because its load takes most of a small machine.
 async fn check_routes_metrics_and_flags(releases: Vec<Release>) {
-    let current = start_with_dashboard(&Program::current()).await;
-    let new_port = current.runs[0].http_port;
+    let mut released = Vec::new();
     for release in releases {
-        let released = start_with_dashboard(&release.program()).await;
-        let old_port = released.runs[0].http_port;
-
         let routes = fs::read_to_string(release.fixture("routes.txt")).unwrap();
+        let cluster = start_with_dashboard(&release.program()).await;
+        let old = Interface::read(cluster.runs[0].http_port, &routes);
+        assert!(old.metrics.len() > 30, "{:?}", old.metrics);
+        for (route, status) in &old.statuses {
+            assert!(!status.contains(" 404 "), "{route}");
+        }
+        released.push((routes, old));
+    }
+
+    let cluster = start_with_dashboard(&Program::current()).await;
+    let port = cluster.runs[0].http_port;
+    // Labels can only be compared once a metric has samples, and these are collected periodically.
+    for sample in [
+        "\nnoex_processes{",
+        "\nnoex_session_round_trip_seconds{",
+        "\nnoex_store_backlog_known 1",
+    ] {
+        eventually(sample, async || body(port, "GET /metrics").contains(sample)).await;
+    }
+    for (routes, old) in released {
+        // Some keys only appear once the node has something to report.
+        eventually("the node has all keys, metrics and labels", async || {
+            let new = Interface::read(port, &routes);
+            assert_eq!(new.statuses, old.statuses);
+            let missing = old.missing_in(&new);
+            println!("missing: {missing:?}");
+            missing.is_empty()
+        })
+        .await;
+    }
+}
+
+/// What a node answers over HTTP.
+struct Interface {
+    /// The status line of each route.
+    statuses: BTreeMap<String, String>,
+    /// Each route with each of the [`keys`] of its body.
+    keys: BTreeSet<String>,
+    metrics: BTreeMap<String, Option<BTreeSet<String>>>,
+}
+
+impl Interface {
+    fn read(port: u16, routes: &str) -> Self {
+        let mut statuses = BTreeMap::new();
+        let mut route_keys = BTreeSet::new();
         for route in routes.lines() {
-            let (old_status, _rest) = send(old_port, route);
-            let (new_status, _rest) = send(new_port, route);
-            assert!(!old_status.contains(" 404 "), "{route}");
-            assert_eq!(new_status, old_status, "{route}");
+            let (status, _rest) = send(port, route);
+            statuses.insert(route.into(), status);
             // This is a stream.
             if route != "GET /api/live" {
-                let old = keys(&body(old_port, route));
-                let new = keys(&body(new_port, route));
-                assert!(old.is_subset(&new), "{route}: {old:?}\n{new:?}");
+                for key in keys(&body(port, route)) {
+                    route_keys.insert(format!("{route}: {key}"));
+                }
             }
         }
+        Self {
+            statuses,
+            keys: route_keys,
+            metrics: metrics(port),
+        }
+    }
 
-        let old_metrics = metrics(old_port);
-        let new_metrics = metrics(new_port);
-        assert!(old_metrics.len() > 30, "{old_metrics:?}");
-        for (metric, old_labels) in old_metrics {
-            let new_labels = new_metrics.get(&metric).expect(&metric);
+    /// Returns the keys, metrics and labels that `new` lacks.
+    fn missing_in(&self, new: &Self) -> Vec<String> {
+        let mut missing: Vec<_> = self.keys.difference(&new.keys).cloned().collect();
+        for (metric, old_labels) in &self.metrics {
+            let Some(new_labels) = new.metrics.get(metric) else {
+                missing.push(metric.clone());
+                continue;
+            };
             if let Some(old) = old_labels
                 && let Some(new) = new_labels
             {
-                assert!(old.is_subset(new), "{metric}: {old:?}\n{new:?}");
+                missing.extend(
+                    old.difference(new)
+                        .map(|label| format!("{metric}: {label}")),
+                );
             }
         }
+        missing
     }
 }
 

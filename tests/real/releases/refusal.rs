@@ -21,7 +21,7 @@ async fn assert_refuses(cluster: &Cluster, run: usize) {
 }
 
 #[tokio::test]
-#[ignore = "needs PostgreSQL, and an older release: `scripts/releases.sh node`"]
+#[ignore = "needs PostgreSQL, an idle machine, and an older release: `scripts/releases.sh node`"]
 async fn a_node_of_an_older_release_is_refused_no_matter_which_node_dials_and_disturbs_no_call() {
     for releases in Release::older().chunks(3) {
         check_refusals(releases).await;

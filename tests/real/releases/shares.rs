@@ -7,7 +7,7 @@ use super::program::{Program, Release};
 use crate::shares::operator::Operator;
 
 #[tokio::test]
-#[ignore = "needs PostgreSQL, and the latest release: `scripts/releases.sh node`"]
+#[ignore = "needs PostgreSQL, an idle machine, and the latest release: `scripts/releases.sh node`"]
 async fn contract_c92_the_latest_release_and_the_current_code_follow_the_shares_of_each_other() {
     let old = Release::latest().program();
     let cluster = Cluster::start([&old, &old, &Program::current()]).await;

@@ -9,7 +9,7 @@ use super::cluster::{Cluster, Outcome};
 use super::program::{Program, Release};
 
 #[tokio::test]
-#[ignore = "needs PostgreSQL, and the latest release: `scripts/releases.sh node`"]
+#[ignore = "needs PostgreSQL, an idle machine, and the latest release: `scripts/releases.sh node`"]
 async fn contract_c80_an_upgrade_and_the_way_back_fail_no_call_and_lose_no_state() {
     let old = Release::latest().program();
     let new = Program::current();
