@@ -61,7 +61,11 @@ fail() {
 
 # `cross TARGET SUBCOMMAND OPTION…` runs cargo for another system.
 cross() {
-    CARGO_TARGET_DIR=$built CARGO_INCREMENTAL=0 cargo --quiet "$2" --target "$1" "${@:3}"
+    local options=()
+    # Under QEMU, three unoptimized nodes need more than two cores, so their calls time out.
+    [[ $1 != "$arm" ]] || options=(--config profile.dev.opt-level=1)
+    CARGO_TARGET_DIR=$built CARGO_INCREMENTAL=0 \
+        cargo --quiet "${options[@]}" "$2" --target "$1" "${@:3}"
 }
 
 build_windows() {
