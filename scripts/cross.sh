@@ -62,7 +62,7 @@ fail() {
 # `cross TARGET SUBCOMMAND OPTION…` runs cargo for another system.
 cross() {
     local options=()
-    # Under QEMU, three unoptimized nodes need more than two cores, so their calls time out.
+    # Under QEMU, three unoptimized nodes need more than two cores, so their handovers time out.
     [[ $1 != "$arm" ]] || options=(--config profile.dev.opt-level=1)
     CARGO_TARGET_DIR=$built CARGO_INCREMENTAL=0 \
         cargo --quiet "${options[@]}" "$2" --target "$1" "${@:3}"
