@@ -20,7 +20,6 @@
 //! depend on each other.
 
 mod clock;
-mod log_target;
 mod exit_causes;
 mod start_limits;
 mod named_children;

@@ -17,8 +17,6 @@ use noex_registry::Registry;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until};
 
-use crate::log_target::PROBLEMS as LOG;
-
 /// How long the handover of one server waits for all of its named children.
 const EXIT_TIMEOUT: Duration = Duration::from_secs(3);
 
@@ -96,7 +94,7 @@ impl NamedChildren {
             if is_late && let Some(name) = name_of(node, pid) {
                 // As a `key`, the name does not keep repeats from being merged.
                 report!(
-                    target: LOG, warn, node, EventKind::SlowEnd,
+                    warn, node, EventKind::SlowEnd,
                     %pid, key = %Escaped(&name), limit = ?EXIT_TIMEOUT,
                     "child with a global name has not stopped in time: its parent moves anyway, and \
                      may find the name taken; look for a slow handler or `terminate`, or for a call \

@@ -92,7 +92,7 @@ impl Standby {
             && timeout(END_TIMEOUT, ended).await.is_err()
         {
             report!(
-                target: "noex_registry::registry", warn, EventKind::UncleanStop,
+                warn, EventKind::UncleanStop,
                 name, %holder, timeout = ?END_TIMEOUT,
                 "timed out waiting for the previous holder of the name to end"
             );

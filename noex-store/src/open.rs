@@ -281,7 +281,8 @@ mod postgres {
             match open(written).await {
                 Ok(store) => {
                     report!(
-                        target: LOG, warn, EventKind::BadSetting,
+                        warn,
+                        EventKind::BadSetting,
                         other_store = opened.is_ok_and(|other| id(&other) != id(&store)),
                         "the URL of the store ends with blanks, and works with them: using it as it \
                          is; before you remove them, check that they are not a part of a name"
@@ -290,16 +291,14 @@ mod postgres {
                 }
                 Err(_) if opened.is_err() => {}
                 Err(_) => report!(
-                    target: LOG, warn, EventKind::BadSetting,
+                    warn,
+                    EventKind::BadSetting,
                     "the URL of the store ends with blanks: ignoring them"
                 ),
             }
         }
         opened
     }
-
-    /// The released log target, on which users filter.
-    const LOG: &str = "noex_store::open";
 }
 
 #[cfg(not(feature = "postgres"))]

@@ -109,31 +109,3 @@ fn every_crate_takes_the_lints_of_the_workspace() {
         }
     }
 }
-
-#[test]
-fn each_log_line_of_code_that_has_moved_has_a_released_target() {
-    let files = Files::read();
-    let moved = [
-        "noex-placement/",
-        "noex-durable/",
-        "noex-observe/src/dashboard/",
-        "noex-core/src/hooks/",
-        "noex-core/src/os/",
-        "noex-core/src/node/remote/",
-        "noex-core/src/node/shutdown/",
-        "noex-core/src/codec/display/",
-        "noex-core/src/codec/evolution/",
-        "noex-core/src/codec/msgpack/",
-        "noex-core/src/codec/round_trip/",
-        "noex-registry/src/proto/",
-    ];
-    let has_moved = |path: &str| moved.iter().any(|folder| path.starts_with(folder));
-    for (path, text) in files.rust().filter(|(path, _)| has_moved(path)) {
-        for name in ["report", "error", "warn", "info", "debug", "trace"] {
-            for arguments in text.split(&format!("{name}!(")).skip(1) {
-                let has_target = arguments.trim_start().starts_with("target: ");
-                assert!(has_target, "{path}: name the target that users filter on");
-            }
-        }
-    }
-}

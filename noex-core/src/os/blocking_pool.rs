@@ -19,9 +19,6 @@ use crate::process::catch;
 use crate::report;
 use crate::task::{is_clock_paused, run_blocking_on};
 
-/// The log target that users filter on.
-const LOG: &str = "noex_core::blocking_pool";
-
 /// The limit is high, so that lookups at a silent name server don't delay other work.
 const THREADS_MAX: usize = 512;
 
@@ -88,7 +85,6 @@ async fn submit(mut work: Work) {
     while let Err((refused, error)) = try_submit(work) {
         work = refused;
         report!(
-            target: LOG,
             warn, EventKind::LimitReached, %error,
             "can't start a thread: retrying; raise the thread limit, or run fewer blocking tasks"
         );

@@ -19,9 +19,6 @@ use std::path::Path;
 
 use crate::report;
 
-/// The log target that users filter on.
-const LOG: &str = "noex_core::setting";
-
 /// The quotes that [`clean`] removes, as opening and closing character.
 const QUOTES: [(char, char); 5] = [('"', '"'), ('\'', '\''), ('“', '”'), ('„', '“'), ('‘', '’')];
 
@@ -80,14 +77,12 @@ pub fn path<'a>(written: &'a str, cleaned: &'a str) -> &'a Path {
     }
     if cleaned.symlink_metadata().is_ok() {
         report!(
-            target: LOG,
             warn, EventKind::BadSetting, used = ?written, ignored = ?cleaned,
             "two files differ only in blanks or quotes around their name: using the one that the \
              setting names exactly; check which one is right, and correct the setting"
         );
     } else {
         report!(
-            target: LOG,
             warn, EventKind::BadSetting, path = ?written,
             "the name of this file has blanks or quotes around it: using it; to remove them, \
              rename the file before you correct the setting"

@@ -19,9 +19,6 @@ use super::standing::Refusal;
 use super::subjects::{NameStatus, States, Subject, Subjects};
 use crate::backend::{Backend, BackendError, Key, Row, encode_key, is_state, read_row};
 
-/// The released log target, on which users filter.
-pub(super) const LOG: &str = "noex_gen_server::store::comparison";
-
 /// How long a start waits for a comparison. The comparison continues after that, and calls to the
 /// other node wait for it.
 const START_DELAY_MAX: Duration = Duration::from_secs(2);

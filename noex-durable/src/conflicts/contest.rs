@@ -9,7 +9,7 @@ use tokio::task::JoinHandle;
 use tokio::time::sleep;
 
 use super::Conflicts;
-use super::comparison::{LOG, has_any, key_of};
+use super::comparison::{has_any, key_of};
 use super::other_stores::OtherStore;
 use super::standing::{Refusal, Standing};
 use super::subjects::{States, Subject};
@@ -201,18 +201,18 @@ impl Contest {
         let (Subject::Host(name) | Subject::Name(name)) = &self.subject;
         match refusal {
             None => report!(
-                target: LOG, error, node, EventKind::WrongStore, %name, other?,
+                error, node, EventKind::WrongStore, %name, other?,
                 "another node runs the same durable servers with another store: that node stops \
                  running them; give all nodes the same PostgreSQL database"
             ),
             Some(Refusal::Lost) => report!(
-                target: LOG, error, node, EventKind::WrongStore, %name, other?,
+                error, node, EventKind::WrongStore, %name, other?,
                 "another node runs the same durable servers with another store: this node neither \
                  runs nor calls them any more; give all nodes the same PostgreSQL database, and \
                  restart this one"
             ),
             Some(Refusal::Disputed) => report!(
-                target: LOG, error, node, EventKind::WrongStore, %name, other?,
+                error, node, EventKind::WrongStore, %name, other?,
                 "another node runs the same durable servers with another store, and both stores \
                  have states of them: this node neither runs nor calls them any more; stop the \
                  nodes with the wrong store, and then restart the others"

@@ -2,7 +2,6 @@
 
 use noex_core::{Creation, EventKind, LocalNode, report};
 
-use super::comparison::LOG;
 use super::contest::Contest;
 use super::other_stores::OtherStore;
 use super::standing::{CopyStanding, Refusal, Standing};
@@ -104,19 +103,19 @@ impl Contest {
         let (Subject::Host(name) | Subject::Name(name)) = &self.subject;
         match refusal {
             None => report!(
-                target: LOG, error, node, EventKind::WrongStore, %name, other?,
+                error, node, EventKind::WrongStore, %name, other?,
                 "another node has joined with a copy of this store: it gets none of these durable \
                  servers; stop that node, and give nodes on a copy their own NOEX_SECRET and \
                  NOEX_CLUSTER_NAME"
             ),
             Some(Refusal::Lost) => report!(
-                target: LOG, error, node, EventKind::WrongStore, %name, other?,
+                error, node, EventKind::WrongStore, %name, other?,
                 "this node and the running cluster use two copies of one store: this node neither \
                  runs nor calls these durable servers; correct its NOEX_STORE, or give it its own \
                  NOEX_SECRET and NOEX_CLUSTER_NAME, and restart it"
             ),
             Some(Refusal::Disputed) => report!(
-                target: LOG, error, node, EventKind::WrongStore, %name, other?,
+                error, node, EventKind::WrongStore, %name, other?,
                 "this node and another one have both served from their own copy of one store: \
                  neither runs nor calls these durable servers any more; stop the nodes with the \
                  wrong copy, and then restart the others"

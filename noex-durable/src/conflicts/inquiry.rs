@@ -8,7 +8,6 @@ use noex_core::{CallError, Creation, EventKind, LocalNode, report};
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep};
 
-use super::comparison::LOG;
 use super::other_stores::{OtherNode, OtherStore};
 use super::proof::{LeasePair, LeaseReport, Proof, Verdict};
 use super::{Conflicts, lockout, roster};
@@ -203,7 +202,10 @@ impl Inquiry {
             self.has_explained = true;
             let other = self.node.node_of(self.other);
             report!(
-                target: LOG, warn, self.node, EventKind::ClaimTaken, other?,
+                warn,
+                self.node,
+                EventKind::ClaimTaken,
+                other?,
                 "durable servers wait for a node that has this database address, but does not use \
                  the server that is there now; a running node refuses a former primary, an older \
                  snapshot, or the old side of a blue/green switch; if this server is meant to be \

@@ -25,9 +25,6 @@ use super::subjects::States;
 use crate::backend::{BackendError, Key, LeaseId};
 use crate::leases::Lease;
 
-/// The released log target, on which users filter.
-const LOG: &str = "noex_gen_server::store::roster";
-
 /// How often the roster is read and the rivals are dialled. This needs no request while the leases
 /// stay the same, and none of them belongs to a stranger.
 const ROUND_INTERVAL: Duration = Duration::from_secs(1);
@@ -339,7 +336,7 @@ fn report_unreachable(node: &LocalNode, other: &ListedNode) {
         return;
     }
     report!(
-        target: LOG, warn, node, EventKind::SeedUnreachable, own = %node.id(), other = other.id,
+        warn, node, EventKind::SeedUnreachable, own = %node.id(), other = other.id,
         "can't connect to a node that uses the same store: trying again; give both the same \
          NOEX_SECRET, without which a node only uses loopback, and check that each can reach the \
          address of the other (firewall, NOEX_ADVERTISE)"

@@ -27,9 +27,6 @@ use crate::backend::{BackendError, Key, LeaseId, Row, Version};
 use crate::blame::Eviction;
 use crate::leases::Lease;
 
-/// The released log target, on which users filter.
-const LOG: &str = "noex_gen_server::store::partition";
-
 /// How often the sides are compared. This needs no request while all nodes with a lease are up.
 const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 
@@ -186,7 +183,7 @@ impl Partition {
         }
         for (host, _) in before.difference(&now) {
             noex_core::info!(
-                target: LOG, host = %Escaped(&host), "no other side runs the servers of this host: resuming them"
+                host = %Escaped(&host), "no other side runs the servers of this host: resuming them"
             );
         }
         if before != now {
@@ -202,14 +199,14 @@ impl Partition {
 fn report_yielding(node: &LocalNode, host: &str, winner: &Entry) {
     if node.last_id_of(winner.creation).is_some() {
         report!(
-            target: LOG, warn, node, EventKind::ClaimTaken, %host,
+            warn, node, EventKind::ClaimTaken, %host,
             "network partition: ending the servers of this host, because a larger or older side \
              runs them; messages on this side wait; repair the network, or give each cluster its \
              own database or schema"
         );
     } else {
         report!(
-            target: LOG, warn, node, EventKind::ClaimTaken, %host, own = %node.id(),
+            warn, node, EventKind::ClaimTaken, %host, own = %node.id(),
             other = winner.node,
             "a node that has never connected to this one runs the servers of this host: messages \
              to them wait, and this node is not ready; compare the secrets and seeds of both, and \

@@ -7,9 +7,6 @@ use super::roster::{Relation, Renewals};
 use crate::backend::{BackendError, LeaseId, StoreError};
 use crate::leases::{Lease, Rivalry};
 
-/// The released log target, on which users filter.
-const LOG: &str = "noex_gen_server::store::claim";
-
 #[derive(Debug, Default)]
 pub(super) struct Rival {
     renewals: Renewals,
@@ -40,7 +37,7 @@ impl Rivalry for Rival {
         let holder = String::from_utf8_lossy(owner);
         if matches!(self.relation, Relation::Stranger(_)) {
             report!(
-                target: LOG, warn, lease.node, EventKind::ClaimTaken, %item, %holder,
+                warn, lease.node, EventKind::ClaimTaken, %item, %holder,
                 "server not started yet: a node outside of this cluster runs this item, with the \
                  same cluster name; if it should be a member, check its seeds, its secret and the \
                  network; otherwise give each cluster its own database or schema"
@@ -53,7 +50,7 @@ impl Rivalry for Rival {
                  store"
             };
             report!(
-                target: LOG, warn, lease.node, EventKind::ClaimTaken, %item, %holder,
+                warn, lease.node, EventKind::ClaimTaken, %item, %holder,
                 "server not started yet: another node still runs this item; {advice}"
             );
         }

@@ -28,9 +28,6 @@ use crate::backend::{
 };
 use crate::leases::{Lease, ROSTER, reserved_key};
 
-/// The released log target, on which users filter.
-const LOG: &str = "noex_gen_server::store::roster";
-
 /// How often a starting host checks whether the lease of another cluster is renewed or has expired.
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
@@ -275,7 +272,7 @@ async fn watch(lease: &Lease, own: &Entry) -> Result<Infallible, BackendError> {
                 Relation::Stranger(_) if *count + 1 < SIGHTINGS_MAX => *count + 1,
                 Relation::Stranger(entry) => {
                     report!(
-                        target: LOG, error,
+                        error,
                         EventKind::StoreShared,
                         own = own.node,
                         other = entry.node,
@@ -289,7 +286,7 @@ async fn watch(lease: &Lease, own: &Entry) -> Result<Infallible, BackendError> {
                 }
                 Relation::OtherCluster(entry) => {
                     report!(
-                        target: LOG, warn,
+                        warn,
                         EventKind::StoreShared,
                         other = entry.node,
                         other_cluster = entry.cluster,

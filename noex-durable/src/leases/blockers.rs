@@ -11,9 +11,6 @@ use tokio::time::{Instant, sleep};
 use super::lease::Lease;
 use crate::backend::Blocker;
 
-/// The log target, beside the released ones.
-const LOG: &str = "noex_gen_server::store::blockers";
-
 /// Each request that waits for a lock is sent at least once in this time.
 const ROUND: Duration = Duration::from_secs(1);
 
@@ -64,9 +61,16 @@ fn report_blocker(lease: &Lease, blocker: &Blocker) {
     let kind = first.as_ref().map(|first| &*first.kind);
     let key = first.as_ref().map(|first| format!("{:?}", first.key));
     report!(
-        target: LOG, warn, lease.node, EventKind::StoreLocked, #[unfolded]
-        blocker_pid = blocker.pid, user = blocker.user, application = blocker.application,
-        commits, kind, key?,
+        warn,
+        lease.node,
+        EventKind::StoreLocked,
+        #[unfolded]
+        blocker_pid = blocker.pid,
+        user = blocker.user,
+        application = blocker.application,
+        commits,
+        kind,
+        key?,
         "another client of the database holds a lock: the servers that need it wait until its \
          transaction ends"
     );

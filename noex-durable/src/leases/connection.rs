@@ -18,9 +18,6 @@ use super::renewed_leases::RenewedLeases;
 use super::stored_time::stored_time;
 use crate::backend::{Answer, Answered, Backend, BackendError, Pace};
 
-/// The released log target, on which users filter.
-const LOG: &str = "noex_gen_server::store::connection";
-
 const RETRY_DELAY: Duration = Duration::from_millis(100);
 
 /// The minimum time between two log lines about the same cause of an outage, or about a slow store.
@@ -139,7 +136,7 @@ impl Connection {
         drop(retrying);
 
         if self.is_available() && !std::mem::take(&mut *self.reported.lock()).is_empty() {
-            noex_core::info!(target: LOG, "store available again");
+            noex_core::info!("store available again");
         }
         outcome
     }
@@ -187,7 +184,11 @@ impl Connection {
             && self.warned_kinds.lock().insert(kind)
         {
             report!(
-                target: LOG, warn, node, EventKind::UnsafeSetting, kind, encoding,
+                warn,
+                node,
+                EventKind::UnsafeSetting,
+                kind,
+                encoding,
                 "the database is not UTF-8: a change is refused if its view has a character that \
                  the encoding lacks; copy the store to a database with the encoding UTF8"
             );
@@ -224,7 +225,11 @@ impl Connection {
             let rows = answered.work;
             let took = answered.time;
             report!(
-                target: LOG, warn, node, EventKind::StoreSlow, rows, ?took,
+                warn,
+                node,
+                EventKind::StoreSlow,
+                rows,
+                ?took,
                 "store slow: sending it less work at a time; calls to durable servers wait longer, \
                  and some may fail; check the load of the database; if PostgreSQL has spare \
                  capacity, raise NOEX_STORE_CONNECTIONS"
@@ -238,7 +243,7 @@ impl Connection {
         if reported.len() < CAUSES_MAX && !reported.contains_key(error) {
             reported.insert(error.into(), Instant::now());
             report!(
-                target: LOG, error,
+                error,
                 node,
                 EventKind::StoreUnavailable,
                 error,

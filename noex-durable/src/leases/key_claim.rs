@@ -22,9 +22,6 @@ use super::claim_wait::ClaimWait;
 use super::lease::Lease;
 use crate::backend::{Key, LeaseId, Row, StoredRow, Version};
 
-/// The released log target, on which users filter.
-const LOG: &str = "noex_gen_server::store::key_claim";
-
 /// The format numbers of the row.
 pub(super) const FREE: u32 = 0;
 pub(super) const CLAIMED: u32 = 1;
@@ -72,7 +69,7 @@ impl TakenKey {
             if wait.handle_taken(other, self.lease.beats().as_ref()) {
                 let Key { kind, key } = &self.key;
                 report!(
-                    target: LOG, warn, self.lease.node, EventKind::ClaimTaken, %kind, ?key,
+                    warn, self.lease.node, EventKind::ClaimTaken, %kind, ?key,
                     "server not started yet: another node still runs this key; check for a long \
                      handler, or a network partition"
                 );

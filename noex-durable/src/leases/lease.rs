@@ -33,9 +33,6 @@ use crate::backend::auxiliary::Message;
 use crate::backend::auxiliary_tables::AuxiliaryTables;
 use crate::backend::{Backend, BackendError, Commit, Key, LeaseId, Pace, Row, StoredTime, Version};
 
-/// The released log target, on which users filter.
-const LOG: &str = "noex_gen_server::store::lease";
-
 /// For how long the lease is renewed while the application's runtime runs no tasks. It then expires
 /// after 15 s in all, when other nodes consider this one down by default.
 const BLOCKED_TIME_MAX: Duration = Duration::from_secs(12);
@@ -555,7 +552,7 @@ impl Lease {
         }
         for (kind, casts) in lost.into_iter().filter(|(_, casts)| *casts > 0) {
             report!(
-                target: LOG, warn, self.node, EventKind::CastDropped, #[unfolded] %kind, casts,
+                warn, self.node, EventKind::CastDropped, #[unfolded] %kind, casts,
                 "casts lost with the lease: their servers have handled them, but the store has \
                  not confirmed the changes"
             );
@@ -587,7 +584,7 @@ impl Lease {
         let waited = progress.borrow_and_update().elapsed();
         if self.backend().lease_runtime().is_some() && waited > BLOCKED_TIME_MAX {
             report!(
-                target: LOG, warn,
+                warn,
                 self.node,
                 EventKind::RuntimeBlocked,
                 ?waited,

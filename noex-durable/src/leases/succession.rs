@@ -18,9 +18,6 @@ use crate::backend::auxiliary_tables::{LogPage, LogRead};
 use crate::backend::{Backend, BackendError, Key, LeaseId, StoreError};
 use crate::blame::Eviction;
 
-/// The released log target, on which users filter.
-const LOG: &str = "noex_gen_server::store::handle";
-
 /// The delay before a failed probe is repeated.
 const RETRY_DELAY: Duration = Duration::from_millis(500);
 
@@ -226,7 +223,7 @@ impl Leases {
             && !self.close_lease(&lease, limit).await
         {
             report!(
-                target: LOG, warn,
+                warn,
                 EventKind::UncleanStop,
                 "store not closed gracefully: changes that were not answered yet may be missing"
             );
@@ -341,9 +338,7 @@ impl Leases {
         }
         let left = left.min(LEASE_REMOVAL_TIMEOUT);
         if !matches!(timeout(left, removed).await, Ok(Ok(()))) {
-            noex_core::info!(
-                target: LOG, "lease not removed from the store: it expires; nothing is lost"
-            );
+            noex_core::info!("lease not removed from the store: it expires; nothing is lost");
         }
         true
     }
@@ -374,7 +369,7 @@ impl Leases {
 fn report_loss(lease: &Lease) {
     if lease.backend().has_gone_back(lease.number) {
         report!(
-            target: LOG, error,
+            error,
             lease.node,
             EventKind::StoreWentBack,
             "the store has gone back in time, as after a restore or a fail-over, and may lack \
@@ -383,7 +378,7 @@ fn report_loss(lease: &Lease) {
         );
     } else {
         report!(
-            target: LOG, warn,
+            warn,
             lease.node,
             EventKind::LeaseLost,
             "lease in the store lost, because this node was paused or could not use the \

@@ -12,9 +12,6 @@ use crate::backend::auxiliary_tables::{LogPage, LogRead};
 use crate::backend::{BackendError, Key, Replaced, Replacement, Row, StartRows};
 use crate::log::group_of;
 
-/// The released log target, on which users filter.
-const LOG: &str = "noex_gen_server::durable::history_start";
-
 /// The pause before a view is written again that another client has locked.
 const LOCKED_PAUSE: Duration = Duration::from_millis(250);
 
@@ -142,7 +139,7 @@ async fn open_view(
 
 fn report_bad_view(Key { kind, key }: &Key, cause: &str) {
     report!(
-        target: LOG, warn, EventKind::ViewFailed, %kind, ?key, cause,
+        warn, EventKind::ViewFailed, %kind, ?key, cause,
         "bad view of a stored state: starting the server with the view `null`, so queries miss \
          it until a change gives it a good view"
     );

@@ -40,9 +40,6 @@ use crate::leases::{Lease, OpenKey, Writer};
 use crate::log::News;
 use crate::messages::Intake;
 
-/// The released log target, on which users filter.
-const LOG: &str = "noex_gen_server::store::record";
-
 /// How often an alarm that is far in the future is checked against the clock, which can jump.
 const ALARM_CHECK_INTERVAL: Duration = Duration::from_mins(1);
 
@@ -283,7 +280,7 @@ impl Record {
         let Key { kind, key } = self.key();
         if ActiveServers::of(self.node()).own_work(self.node(), self.pid()) != OwnWork::None {
             report!(
-                target: LOG, warn, self.node(), EventKind::LimitReached, %kind, ?key,
+                warn, self.node(), EventKind::LimitReached, %kind, ?key,
                 "active entity stopped to make room: its timers, tasks and streams stay stopped \
                  until a message starts it; raise the limit of the host or NOEX_MEMORY_LIMIT, or \
                  add nodes"
@@ -294,7 +291,7 @@ impl Record {
         {
             waiters.dismiss();
             report!(
-                target: LOG, warn, self.node(), EventKind::LimitReached, %kind, ?key,
+                warn, self.node(), EventKind::LimitReached, %kind, ?key,
                 "entity stopped to make room while a caller waits with `until`: the caller starts \
                  it again after a pause; raise the limit of the host or NOEX_MEMORY_LIMIT, or add \
                  nodes"
@@ -381,7 +378,7 @@ impl Record {
     fn not_stored(&self, reason: &str) -> ExitReason {
         let Key { kind, key } = self.key();
         report!(
-            target: LOG, error, self.node(), EventKind::StateNotStored, %kind, ?key, reason,
+            error, self.node(), EventKind::StateNotStored, %kind, ?key, reason,
             "commit not stored: ending the server; the store keeps the previous state"
         );
         ExitReason::error(self.describe_refusal(reason))

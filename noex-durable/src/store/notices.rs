@@ -18,9 +18,6 @@ use crate::blame::Eviction;
 use crate::leases::{Lease, NOTICE};
 use crate::scans::{Scanner, Sought};
 
-/// The log target, beside the released ones.
-const LOG: &str = "noex_gen_server::store::notices";
-
 /// For how long the notice of a deletion stays. A node that has not read the store for this long
 /// has lost its lease, or can't start or change a server either.
 const DELETION_TIME: Duration = Duration::from_mins(1);
@@ -143,7 +140,11 @@ async fn handle_all(
         if let Some(change) = &change {
             let user = notice.user.as_deref();
             report!(
-                target: LOG, info, lease.node, EventKind::OperatorAction, change, user,
+                info,
+                lease.node,
+                EventKind::OperatorAction,
+                change,
+                user,
                 "action requested through `noex store`"
             );
         }

@@ -20,9 +20,6 @@ use crate::leases::Lease;
 use crate::messages::{MessageSource, cast_name};
 use crate::scans::Scanner;
 
-/// The log target, beside the released ones.
-const LOG: &str = "noex_gen_server::durable::messages::patrol";
-
 const INTERVAL: Duration = Duration::from_secs(15);
 
 /// A large backlog takes long to count. The pause after it is this many times as long, up to a limit.
@@ -254,7 +251,11 @@ impl Patrol<'_> {
             None => "node",
         };
         report!(
-            target: LOG, warn, self.lease.node, EventKind::ClockSkew, clock, ?setback,
+            warn,
+            self.lease.node,
+            EventKind::ClockSkew,
+            clock,
+            ?setback,
             "the clock of the store was set back: timers that were set or have fired before that \
              are silent until it catches up; set them again with `repeat` or `schedule`, and \
              check NTP"
@@ -268,7 +269,7 @@ impl Patrol<'_> {
             .insert(Arc::clone(kind), reported.unwrap_or(*waiting));
         if reported.is_none() {
             report!(
-                target: LOG, warn, self.lease.node, EventKind::MessageBacklog, %kind, waiting,
+                warn, self.lease.node, EventKind::MessageBacklog, %kind, waiting,
                 "many durable messages wait: this type has a backlog of messages or timers; after \
                  a burst, it drains by itself; if it keeps growing, the receivers are too slow, or \
                  a failed message holds them back"
@@ -283,12 +284,12 @@ impl Patrol<'_> {
         let age = Duration::from_secs(now.duration_since(row.since).as_secs());
         if job_function_of(kind).is_some() {
             return report!(
-                target: LOG, warn, self.lease.node, EventKind::MessageWaits, %kind, %from, ?age,
+                warn, self.lease.node, EventKind::MessageWaits, %kind, %from, ?age,
                 "job not run yet: no node has its function; deploy a program that has it"
             );
         }
         report!(
-            target: LOG, warn, self.lease.node, EventKind::MessageWaits, %kind, ?key, %from, cast, ?age,
+            warn, self.lease.node, EventKind::MessageWaits, %kind, ?key, %from, cast, ?age,
             "durable message not handled yet: check that its receiver exists and starts, and that \
              no handler of it hangs; you can park or discard the message"
         );

@@ -16,9 +16,6 @@ use crate::backend::auxiliary_tables::{PAGE_ROWS, ViewList};
 use crate::backend::pages::Rows;
 use crate::backend::{Key, StoreError};
 
-/// The released log target, on which users filter.
-const LOG: &str = "noex_gen_server::store::view::reading";
-
 /// The maximum number of states in one request.
 const STATES_MAX: usize = 16;
 
@@ -83,7 +80,7 @@ impl Store {
                     }
                     Ok(None) => {}
                     Err(error) => {
-                        report!(target: LOG, warn, EventKind::ViewFailed, %error, "view left out");
+                        report!(warn, EventKind::ViewFailed, %error, "view left out");
                     }
                 }
             }

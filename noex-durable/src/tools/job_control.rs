@@ -10,9 +10,6 @@ use crate::backend::{BackendError, Key, Row, StoreError, StoredTime};
 use crate::jobs::{Controls, Setting, job_function_of, job_kind};
 use crate::store::Store;
 
-/// The log target of the other lines about jobs.
-const LOG: &str = "noex_gen_server::durable::jobs";
-
 /// A handle for controlling how the jobs of one `#[job]` function run across all nodes. Created by
 /// [`Store::job_control`].
 ///
@@ -99,7 +96,7 @@ impl Store {
             .await?;
         let change = Escaped(&change.to_string()).to_string();
         report!(
-            target: LOG, info, lease.node, EventKind::OperatorAction, %change,
+            info, lease.node, EventKind::OperatorAction, %change,
             "settings of jobs changed"
         );
         Ok(())

@@ -23,9 +23,6 @@ use crate::leases::Lease;
 use crate::log::first_after_deletion;
 use crate::store::{Hold, OperatorNotice, Store, end_deleted};
 
-/// The log target of the other changes to states.
-const LOG: &str = "noex_gen_server::store::repair";
-
 /// For how long a deletion is tried while the state keeps changing.
 const BUSY_TIME: Duration = Duration::from_secs(20);
 const BUSY_PAUSE: Duration = Duration::from_millis(50);
@@ -119,7 +116,10 @@ impl<'a> Operator<'a> {
     pub async fn announce(&mut self, change: String) -> Result<(), StoreError> {
         match &self.means {
             Means::Node(lease) => report!(
-                target: LOG, info, lease.node, EventKind::OperatorAction, change,
+                info,
+                lease.node,
+                EventKind::OperatorAction,
+                change,
                 "action requested through the dashboard"
             ),
             Means::Tool { user, .. } => {

@@ -12,9 +12,6 @@ use crate::backend::pages::{PAGE_BYTES, Pages, Rows};
 use crate::backend::{Key, Replaced, Replacement, Row, StoreError, replace_all};
 use crate::store::Store;
 
-/// The released log target, on which users filter.
-const LOG: &str = "noex_gen_server::store::refresh";
-
 /// How often a row is tried that another program keeps writing.
 const ATTEMPTS: usize = 5;
 
@@ -157,7 +154,7 @@ impl Refresh<'_> {
                 Replaced::WithoutView(cause) => {
                     let Key { kind, key } = old.key;
                     report!(
-                        target: LOG, warn, EventKind::ViewFailed,
+                        warn, EventKind::ViewFailed,
                         #[unfolded] %kind, ?key, cause, "view refused by the store: storing `null`"
                     );
                     true
@@ -165,7 +162,7 @@ impl Refresh<'_> {
                 Replaced::Refused(cause) => {
                     let Key { kind, key } = old.key;
                     report!(
-                        target: LOG, warn, EventKind::ViewFailed,
+                        warn, EventKind::ViewFailed,
                         #[unfolded] %kind, ?key, cause, "state not refreshed: the store refuses it"
                     );
                     self.report.failed += 1;

@@ -20,9 +20,6 @@ use crate::backend::{BackendError, Key, Replacement, Row, StoreError};
 use crate::log::first_after_deletion;
 use crate::store::{StateKey, Store, contained};
 
-/// The released log target, on which users filter.
-const LOG: &str = "noex_gen_server::store::repair";
-
 /// The result of [`Store::repair`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
@@ -156,7 +153,7 @@ impl Store {
             Err(error) => return Err(error.into()),
         }
 
-        noex_core::info!(target: LOG, kind, key = ?keys[0].key, outcome = ?done, "state repaired");
+        noex_core::info!(kind, key = ?keys[0].key, outcome = ?done, "state repaired");
         Ok(done)
     }
 

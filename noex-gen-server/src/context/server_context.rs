@@ -17,9 +17,6 @@ use crate::lifecycle::ending::Seat;
 use crate::run::warnings;
 use crate::{Flow, GenServer, Request, ServerRef};
 
-/// The released log target, on which users filter.
-const LOG: &str = "noex_gen_server::context";
-
 /// Gives a server access to process operations, such as monitors, links and timers. Every callback
 /// receives a context.
 ///
@@ -539,7 +536,7 @@ impl<S: GenServer> Context<S> {
         let exit = move || {
             if let Err(error) = node.exit(from, pid, reason) {
                 noex_core::debug!(
-                    target: LOG, process = %pid, %error, "could not send an exit signal"
+                    process = %pid, %error, "could not send an exit signal"
                 );
             }
         };

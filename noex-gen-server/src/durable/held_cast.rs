@@ -11,9 +11,6 @@ use super::durability::Installed;
 use crate::CastError;
 use crate::casts::{AnyCast, Mode, Place, Queueing, TIMEOUT_DEFAULT};
 
-/// The released log target, on which users filter.
-const LOG: &str = "noex_gen_server::store::held_cast";
-
 /// Holds a cast until the sender's state is stored. Fails at once if the cast would be refused now.
 #[cold]
 pub(crate) fn hold_cast(
@@ -117,7 +114,7 @@ fn report_dropped(to: &str, error: &CastError<()>) {
         let trace_id = trace.trace_id();
         let baggage = trace.baggage_text();
         report!(
-            target: LOG, warn, node, EventKind::CastDropped, to, %error, trace_id, baggage,
+            warn, node, EventKind::CastDropped, to, %error, trace_id, baggage,
             "cast of a durable server dropped: it could not be sent after the state was stored"
         );
     }

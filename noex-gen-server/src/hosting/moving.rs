@@ -14,9 +14,6 @@ use noex_core::{CallError, EventKind, ExitReason, LocalNode, Pid, report};
 use crate::versions::{self, DroppedFields, EncodedState, decode_known};
 use crate::{Context, GenServer};
 
-/// The released log target, on which users filter.
-const LOG: &str = "noex_gen_server::moving";
-
 /// Starts a moving state that has another format than 0, and is followed by this number. It reads as
 /// a string of 4 GiB, so that the releases without such formats refuse it.
 const FORMAT_HEADER: &[u8] = &[0xc1, 0xdb, 0xff, 0xff, 0xff, 0xff];
@@ -200,7 +197,7 @@ impl State {
 fn report_lost(node: &LocalNode, server: &'static str, pid: Pid, error: &CallError) {
     explorer::cannot_decode(Data::State, &cause_of(error));
     report!(
-        target: LOG, error, node, EventKind::StateLost, server, %pid, %error,
+        error, node, EventKind::StateLost, server, %pid, %error,
         "state can't be decoded: the server starts again without it"
     );
 }

@@ -24,9 +24,6 @@ use crate::{Context, GenServer, Request};
 
 pub use noex_core::is_internal;
 
-/// The released log target, on which users filter.
-const LOG: &str = "noex_gen_server::ending";
-
 /// A hook that is called within the process of a server.
 pub trait ExitHook: Interrupt + Send + 'static {
     /// The server stops when it has handled no message for this long.
@@ -215,20 +212,30 @@ impl<'a> Ending<'a> {
         let failure = self.reason.filter(|reason| !reason.is_orderly()).cloned();
         if let Some(reason) = failure.or_else(current_failure) {
             report!(
-                target: LOG, warn, self.node, EventKind::CastsUnhandled,
+                warn, self.node, EventKind::CastsUnhandled,
                 pid?, server?, dropped, %reason,
                 "server ended with casts in its mailbox: dropping them, because a failure has ended \
                  the server"
             );
         } else if pid.is_some_and(|pid| self.node.parent_of(pid).is_none()) {
             report!(
-                target: LOG, warn, self.node, EventKind::CastsUnhandled, pid?, server?, dropped,
+                warn,
+                self.node,
+                EventKind::CastsUnhandled,
+                pid?,
+                server?,
+                dropped,
                 "server ended with casts in its mailbox: dropping them; only `stop` lets a server \
                  handle the casts that were queued before it"
             );
         } else {
             report!(
-                target: LOG, warn, self.node, EventKind::CastsUnhandled, pid?, server?, dropped,
+                warn,
+                self.node,
+                EventKind::CastsUnhandled,
+                pid?,
+                server?,
+                dropped,
                 "server ended with casts in its mailbox: dropping them; if it has moved with a \
                  distributed child above it, `keep_global_names` would keep them"
             );

@@ -23,9 +23,6 @@ use crate::run::server_loop::{StartArgs, spawn_server};
 use crate::run::storage::InitArgs;
 use crate::{GenServer, HolderChange, Request, ServerRef, StartError};
 
-/// The released log target, on which users filter.
-const LOG: &str = "noex_gen_server::start";
-
 /// A name under which a server can be started: a local name such as `"counter"`, or a `Global` or
 /// `Group` name.
 ///
@@ -813,7 +810,7 @@ impl Starting {
         }
         if let Err(error) = node.exit(node.pid(), pid, ExitReason::Killed) {
             noex_core::debug!(
-                target: LOG, %pid, %error, "could not kill a server after its start has failed"
+                %pid, %error, "could not kill a server after its start has failed"
             );
         }
     }

@@ -23,9 +23,6 @@ use crate::run::request::{protocol_id, protocol_of};
 use crate::run::traced::Traced;
 use crate::task::{StreamItem, TaskResult};
 
-/// The released log target, on which users filter.
-const LOG: &str = "noex_gen_server::run";
-
 /// A server that takes a message.
 pub(crate) struct Intake<'a> {
     pub(crate) node: &'a LocalNode,
@@ -419,7 +416,7 @@ fn report_undecodable(pid: Pid, from: Option<Pid>, error: &CallError) {
         node.note_undecodable("calls or casts".into(), Sender::Node(from.creation()));
     }
     report!(
-        target: LOG, warn, EventKind::BadMessage, %pid, ?from, %error,
+        warn, EventKind::BadMessage, %pid, ?from, %error,
         "message dropped: it can't be decoded as a message of this server; check that both nodes \
          use compatible message types"
     );

@@ -10,9 +10,6 @@ use crate::context::pending_work::LazyWork;
 use crate::lifecycle::ending::is_internal;
 use crate::{Context, Flow, GenServer};
 
-/// The released log target, on which users filter.
-const LOG: &str = "noex_gen_server::unnoticed";
-
 /// Warns if the notification that no handler takes is the failure of a linked process, the message
 /// of a timer, or the item of an attached stream.
 pub fn dropped_info<S: GenServer>(cx: &Context<S>, info: &Info) {
@@ -31,7 +28,7 @@ pub fn failed<S: GenServer>(cx: &Context<S>, reason: ExitReason) -> Flow {
 fn report_failure(pid: Pid, server: &str, reason: &ExitReason) {
     note_logged_failure(reason);
     report!(
-        target: LOG, warn, EventKind::ChildFailed, %pid, server, reason = reason.to_string(),
+        warn, EventKind::ChildFailed, %pid, server, reason = reason.to_string(),
         "handler returned an error: the server ends, and has no supervisor to restart it"
     );
 }
@@ -42,7 +39,7 @@ fn report_info(pid: Pid, server: &str, work: &LazyWork, info: &Info) {
         && !is_internal(server)
     {
         report!(
-            target: LOG, warn, EventKind::InfoUnhandled,
+            warn, EventKind::InfoUnhandled,
             %pid, server, from = %exit.from, reason = %exit.reason,
             "a child or another linked process has failed, and this server continues without it: add \
              an #[info] method that takes `Exit`, or implement handle_info"
@@ -54,13 +51,13 @@ fn report_info(pid: Pid, server: &str, work: &LazyWork, info: &Info) {
     };
     if let Some(timer) = work.take_timer_type(info) {
         report!(
-            target: LOG, warn, EventKind::InfoUnhandled, %pid, server, timer,
+            warn, EventKind::InfoUnhandled, %pid, server, timer,
             "the messages of a timer are dropped: add an #[info] method that takes this type, or \
              implement handle_info"
         );
     } else if let Some(item) = work.first_item_type() {
         report!(
-            target: LOG, warn, EventKind::ProgrammingError, %pid, server, item,
+            warn, EventKind::ProgrammingError, %pid, server, item,
             "items of an attached stream are dropped: add an #[info] method that takes this type, \
              or implement handle_info"
         );

@@ -5,7 +5,6 @@ use noex_core::{EventKind, report};
 
 use super::child_servers::Children;
 use crate::host::Change;
-use crate::log_target::CHILDREN as LOG;
 use crate::plan::ItemId;
 
 /// The maximum number of child ids in one log line.
@@ -33,16 +32,16 @@ impl Children {
 
         match change {
             Change::Claimed => report!(
-                target: LOG, info, self.node, EventKind::ChildrenClaimed,
+                info, self.node, EventKind::ChildrenClaimed,
                 %supervisor, count, children,
                 "starting children that no other node runs"
             ),
             Change::Leaving => noex_core::info!(
-                target: LOG, supervisor = %Escaped(&supervisor), count, children,
+                supervisor = %Escaped(&supervisor), count, children,
                 "moving children to other nodes"
             ),
             Change::TakenOver => noex_core::info!(
-                target: LOG, supervisor = %Escaped(&supervisor), count, children,
+                supervisor = %Escaped(&supervisor), count, children,
                 "took over children from another node"
             ),
             Change::Lost(winner) => {
@@ -52,7 +51,7 @@ impl Children {
                 let child = children;
                 let winner_node = self.node.node_of(winner.creation());
                 report!(
-                    target: LOG, warn, self.node, EventKind::NameConflict,
+                    warn, self.node, EventKind::NameConflict,
                     %supervisor, child, %winner, winner_node?,
                     "child also runs on another node: stopping it here"
                 );

@@ -28,7 +28,6 @@ use crate::dynamic::{Update, item_of, states_of};
 use crate::host::{
     AnyState, Change, Decoded, Done, End, Fate, Leaving, Packed, Posted, Prepared, Servers,
 };
-use crate::log_target::CHILDREN as LOG;
 use crate::plan::{self, ItemId};
 
 /// The children of a distributed supervisor.
@@ -270,14 +269,14 @@ impl Servers for Children {
             Ok(state) => state,
             Err(error) if self.is_stopping => {
                 report!(
-                    target: LOG, error, self.node, EventKind::StateLost, %item, %error,
+                    error, self.node, EventKind::StateLost, %item, %error,
                     "state can't be encoded: the child starts without it on the next node"
                 );
                 None
             }
             Err(error) => {
                 report!(
-                    target: LOG, warn, self.node, EventKind::StateRefused, %item, %error,
+                    warn, self.node, EventKind::StateRefused, %item, %error,
                     "state can't be encoded: the child stays on this node"
                 );
                 return Box::pin(ready(None));

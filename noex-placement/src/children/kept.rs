@@ -14,7 +14,6 @@ use tokio::time::sleep;
 
 use super::table::{courier_of, kept_on};
 use crate::courier::{Answer, Contact, Control, Courier, Key, KeyMessage, Request, SLOTS, ask};
-use crate::log_target::CHILDREN as LOG;
 
 /// How soon a holder is checked again if it was not found to be running.
 const RECHECK_DELAY: Duration = Duration::from_millis(200);
@@ -127,7 +126,10 @@ impl Kept {
 pub(super) fn report_dropped(node: &LocalNode, children: usize) {
     if children > 0 {
         report!(
-            target: LOG, warn, node, EventKind::StateLost, children,
+            warn,
+            node,
+            EventKind::StateLost,
+            children,
             "states and casts of children dropped: no node that stays has taken them"
         );
     }
@@ -154,7 +156,7 @@ async fn drop_if_outdated(node: &LocalNode, child: Key, parcel: Bytes) {
         if registry.is_finished(name) {
             if kept.discard(&child, &parcel) {
                 report!(
-                    target: LOG, warn, node, EventKind::StateLost, %name,
+                    warn, node, EventKind::StateLost, %name,
                     "state and casts dropped: their child has finished or was terminated"
                 );
             }
@@ -177,7 +179,7 @@ async fn drop_if_outdated(node: &LocalNode, child: Key, parcel: Bytes) {
             && kept.discard(&child, &parcel)
         {
             report!(
-                target: LOG, warn, node, EventKind::StateLost, %name,
+                warn, node, EventKind::StateLost, %name,
                 "state and casts dropped: their child has started again without them"
             );
             return;

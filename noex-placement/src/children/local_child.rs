@@ -19,7 +19,6 @@ use tokio::time::Instant;
 use super::table::{courier_of, forward, forward_calls, id_of, kept_on};
 use crate::courier::{Carried, Key, Problem};
 use crate::host::Fate;
-use crate::log_target::CHILDREN as LOG;
 use crate::named_children::NamedChildren;
 use crate::start_limits::FAILED_STARTS_MAX;
 
@@ -155,7 +154,7 @@ impl LocalChild {
         match decode_state(movable, &state) {
             Ok(state) => self.seat.lock().state = Some(state),
             Err(error) => report!(
-                target: LOG, error, node, EventKind::StateLost, item, %error,
+                error, node, EventKind::StateLost, item, %error,
                 "state can't be decoded: the child starts again without it"
             ),
         }
@@ -339,7 +338,10 @@ impl LocalChild {
     fn report_lost_state(&self, node: &LocalNode, item: &str) {
         if self.seat.lock().state.is_some() {
             report!(
-                target: LOG, warn, node, EventKind::StateLost, item,
+                warn,
+                node,
+                EventKind::StateLost,
+                item,
                 "state dropped: no other node has taken it"
             );
         }

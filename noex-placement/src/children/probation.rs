@@ -21,7 +21,6 @@ use super::listed::listed_mut;
 use super::residents::has_other_host;
 use crate::dynamic::PROBATION_TIME;
 use crate::host::{hosts_named, local_name};
-use crate::log_target::CHILDREN as LOG;
 use crate::plan::{self, ItemId};
 
 /// A probation ends up to this much earlier, so that one update of the registry ends many.
@@ -145,14 +144,14 @@ impl Children {
         let child = self.children[item].spec.id();
         if is_named {
             report!(
-                target: LOG, warn, self.node, EventKind::ChildBacksOff, %supervisor, child, %crashes,
+                warn, self.node, EventKind::ChildBacksOff, %supervisor, child, %crashes,
                 ?delay,
                 "child probably aborts its node: delaying the next start; no other child has run on \
                  all of the lost nodes, so terminate it or fix it"
             );
         } else {
             report!(
-                target: LOG, warn, self.node, EventKind::ChildBacksOff, %supervisor, child, %crashes,
+                warn, self.node, EventKind::ChildBacksOff, %supervisor, child, %crashes,
                 ?delay,
                 "child's node was lost shortly after its start: delaying the next start; if this \
                  repeats, the child may be the cause, so terminate it"

@@ -17,7 +17,6 @@ use super::event::{Exit, Input, Outcome, Output};
 use super::starting::StartOutcome;
 use crate::dynamic::LocalState;
 use crate::host::{Cause, Fate, ItemEnded, Posted, Servers};
-use crate::log_target::CHILDREN as LOG;
 use crate::named_children::NamedChildren;
 use crate::plan::{self, ItemId};
 
@@ -131,7 +130,7 @@ impl Children {
             Output::CountFailure(failure, error) => self.count_failure(item, failure, &error),
             Output::AskToMove { worker, failures } => {
                 noex_core::info!(
-                    target: LOG, supervisor = %Escaped(&self.supervisor), child = child.spec.id(),
+                    supervisor = %Escaped(&self.supervisor), child = child.spec.id(),
                     worker, failures,
                     "worker keeps failing to start: its tree moves to another node, if one can run it"
                 );
@@ -208,7 +207,7 @@ impl Children {
         let failures = self.outages.failed(&self.node, child, failure, &error);
         if self.move_after.is_some_and(|limit| failures >= limit) {
             noex_core::info!(
-                target: LOG, supervisor = %Escaped(&self.supervisor), child, failures,
+                supervisor = %Escaped(&self.supervisor), child, failures,
                 "child keeps failing: its restart is left to another node, if one can run it"
             );
             let item = Arc::clone(item);
@@ -226,7 +225,7 @@ impl Children {
         let child = child.spec.id();
         let name = format!("{taken:?}");
         report!(
-            target: LOG, warn, self.node, EventKind::ChildFailed, %supervisor, child, name,
+            warn, self.node, EventKind::ChildFailed, %supervisor, child, name,
             "child stands by: another process has its name"
         );
         self.outages.forget(child);

@@ -24,7 +24,6 @@ use super::local_child::Arrival;
 use super::table::id_of;
 use crate::courier::Key;
 use crate::host::local_name;
-use crate::log_target::CHILDREN as LOG;
 use crate::plan::{self, ItemId};
 use crate::start_limits::init_timeout;
 
@@ -120,7 +119,7 @@ impl Children {
             return;
         };
         noex_core::debug!(
-            target: LOG, supervisor = %Escaped(&self.supervisor), child = child.spec.id(),
+            supervisor = %Escaped(&self.supervisor), child = child.spec.id(),
             "starting child on this node"
         );
 
@@ -262,7 +261,7 @@ impl Starting {
         let (arrival, errors) = Arrival::decode(node, self.spec.movable(), &parcel);
         for error in errors {
             report!(
-                target: LOG, error, node, EventKind::StateLost, %item, %error,
+                error, node, EventKind::StateLost, %item, %error,
                 "state can't be decoded: the child starts again without it"
             );
         }
@@ -306,7 +305,7 @@ impl Starting {
             node.ended(pid).await;
             if had_state && seat.lock().state.is_none() {
                 report!(
-                    target: LOG, error, node, EventKind::StateLost, %item,
+                    error, node, EventKind::StateLost, %item,
                     "child failed to start after a move: its state is dropped"
                 );
             }
@@ -344,7 +343,7 @@ impl Starting {
             }
             let child = &*self.item;
             report!(
-                target: LOG, warn, self.node, EventKind::SlowHandler, child, waited = ?SLOW_INIT,
+                warn, self.node, EventKind::SlowHandler, child, waited = ?SLOW_INIT,
                 "child is slow to start: it is killed if its `init` times out; move slow work from \
                  `init` to a #[continue_] method"
             );

@@ -16,7 +16,6 @@ use tokio::time::sleep;
 use super::child_servers::Children;
 use super::kept::report_dropped;
 use crate::host::Done;
-use crate::log_target::CHILDREN as LOG;
 use crate::named_children::NamedChildren;
 use crate::plan::ItemId;
 
@@ -35,7 +34,7 @@ impl Children {
         let child = &self.children[item];
         if child.machine.is_once() {
             noex_core::info!(
-                target: LOG, item = %Escaped(item),
+                item = %Escaped(item),
                 "child runs at most once: removing it instead of moving it, even if its work is \
                  unfinished"
             );
@@ -44,14 +43,14 @@ impl Children {
             local.subtree.leave(Some(BACKLOG_NESTED));
             if local.subtree.is_setting_out() {
                 noex_core::info!(
-                    target: LOG, item = %Escaped(item),
+                    item = %Escaped(item),
                     "tree tries other nodes because a worker is down: each move restarts its other \
                      workers, which lose their state; `ignore_nested_workers` prevents these moves"
                 );
             }
             if let Some(name) = local.subtree.plain_name() {
                 noex_core::info!(
-                    target: LOG, item = %Escaped(item), name = %Escaped(&name),
+                    item = %Escaped(item), name = %Escaped(&name),
                     "tree moves without the names and mailboxes of its workers: messages to them can \
                      fail or be dropped; add `keep_global_names` to its supervisor"
                 );
@@ -87,7 +86,7 @@ impl Children {
 
     pub(super) fn kill(&mut self, item: &ItemId, pid: Pid) {
         report!(
-            target: LOG, warn, self.node, EventKind::ChildFailed, %item, %pid,
+            warn, self.node, EventKind::ChildFailed, %item, %pid,
             "child did not stop in time: killing it; it loses its current message and a \
              state that is not stored"
         );

@@ -15,7 +15,6 @@ use parking_lot::Mutex;
 
 use super::kept::Kept;
 use crate::courier::{Courier, Held, Key, KeyMessage, Left, Refused, RouteState, SLOTS, Seats};
-use crate::log_target::CHILDREN as LOG;
 
 /// The names of all distributed children. An item of its courier is one name.
 pub(super) struct Names {
@@ -101,7 +100,11 @@ pub(super) fn forward_calls(node: &LocalNode, name: &str, mut mail: Vec<Mail>) {
     }
     if dropped > 0 {
         report!(
-            target: LOG, warn, node, EventKind::CastsUnhandled, name, dropped,
+            warn,
+            node,
+            EventKind::CastsUnhandled,
+            name,
+            dropped,
             "child runs on another node, which may have handled later casts: dropping the casts in \
              its mailbox here"
         );

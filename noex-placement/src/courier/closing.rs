@@ -16,7 +16,6 @@ use tokio::time::{sleep, sleep_until};
 use super::item_route::ItemRoute;
 use super::{Answer, Contact, Courier, Key, Left, Request, SLOTS};
 use crate::clock::now;
-use crate::log_target::COURIER as LOG;
 
 /// How often a closing courier checks what is left.
 const CHECK_INTERVAL: Duration = Duration::from_millis(10);
@@ -141,7 +140,11 @@ impl Courier {
         if casts > 0 {
             let entity = self.name;
             report!(
-                target: LOG, warn, node, EventKind::EntityUnavailable, entity, casts,
+                warn,
+                node,
+                EventKind::EntityUnavailable,
+                entity,
+                casts,
                 "casts dropped: no node took them before this node stopped"
             );
         }
@@ -153,7 +156,10 @@ impl Courier {
         let bytes = self.channels.lock().unsent_data_bytes();
         if bytes > 0 && node.is_draining() {
             report!(
-                target: LOG, warn, EventKind::UncleanStop, entity, bytes,
+                warn,
+                EventKind::UncleanStop,
+                entity,
+                bytes,
                 "data for other nodes not sent before this node stopped: it may contain states and \
                  casts; check the links to these nodes"
             );

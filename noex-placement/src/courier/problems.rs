@@ -8,8 +8,6 @@ use noex_core::{CallError, EventKind, LocalNode, report, task};
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep_until};
 
-use crate::log_target::PROBLEMS as LOG;
-
 /// The delay before a problem is first logged, so that one log line covers a whole burst.
 const REPORT_DELAY: Duration = Duration::from_millis(100);
 
@@ -97,21 +95,37 @@ impl Problems {
         match problem {
             _ if count == 0 => {}
             Problem::LimitReached => report!(
-                target: LOG, warn, node, unavailable, entity, count,
+                warn,
+                node,
+                unavailable,
+                entity,
+                count,
                 "entities not started: this node has reached its limit; raise the limit, add \
                  nodes, or set an idle time-out"
             ),
             Problem::WorkStalled => report!(
-                target: LOG, warn, node, unavailable, entity,
+                warn,
+                node,
+                unavailable,
+                entity,
                 "entities not started for their timers, alarms or durable messages: busy entities \
                  take up the limit of this node; end the handlers that hang, or raise the limit"
             ),
             Problem::DroppedCast(reason) => report!(
-                target: LOG, warn, node, unavailable, entity, count, reason,
+                warn,
+                node,
+                unavailable,
+                entity,
+                count,
+                reason,
                 "casts to entities dropped"
             ),
             Problem::Conflict => report!(
-                target: LOG, warn, node, EventKind::NameConflict, entity, count,
+                warn,
+                node,
+                EventKind::NameConflict,
+                entity,
+                count,
                 "entities belong to another node after a partition or a pause: stopping them \
                  here, and dropping their states unless they are durable"
             ),

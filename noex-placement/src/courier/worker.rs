@@ -18,7 +18,6 @@ use super::item_route::ItemRoute;
 use super::queue::CREDIT_DELAY;
 use super::{Answer, Contact, Control, Courier, Held, Key, Request, Way};
 use crate::clock::{earliest, now};
-use crate::log_target::COURIER as LOG;
 
 /// What the worker has to do.
 #[derive(Default)]
@@ -180,7 +179,7 @@ impl Courier {
             match decode_value(&message) {
                 Ok(control) => self.handle_control(node, from, control),
                 Err(error) => report!(
-                    target: LOG, warn, EventKind::IncompatibleNode,
+                    warn, EventKind::IncompatibleNode,
                     entity = self.name, node = %from, %error,
                     "message about entities dropped: it can't be decoded; check that both nodes use \
                      compatible versions of noex"

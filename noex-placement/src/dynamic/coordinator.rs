@@ -32,7 +32,6 @@ use super::replica::RETRY_DELAY;
 use super::stored_list::StoredList;
 use crate::clock::now;
 use crate::host::local_name;
-use crate::log_target::CHILDREN as LOG;
 
 /// How long a replica can be out of reach before that is logged.
 const STALL_LOG_DELAY: Duration = Duration::from_secs(10);
@@ -261,7 +260,7 @@ impl Coordinator {
             return true;
         }
         noex_core::info!(
-            target: LOG, supervisor = %Escaped(&self.supervisor), child = %Escaped(id), limit,
+            supervisor = %Escaped(&self.supervisor), child = %Escaped(id), limit,
             "child is not added: its page of the list is full; each page gets a quarter of \
              message_size_max, up to 512 KiB"
         );
@@ -411,7 +410,7 @@ impl Coordinator {
         for replica in self.followers.outdated() {
             let host = self.node.node_of(replica.creation());
             report!(
-                target: LOG, warn, self.node, EventKind::ChildFailed, %supervisor, host?,
+                warn, self.node, EventKind::ChildFailed, %supervisor, host?,
                 "a host does not confirm the list of children: starts and terminations wait; \
                  repair the connection to that node, or stop it"
             );

@@ -17,7 +17,6 @@ use super::message::Content;
 use super::server::{DistributedSupervisor, Posted, Role};
 use super::shares::hosts_named;
 use crate::clock::now;
-use crate::log_target::HOST as LOG;
 use crate::plan::{Input, ItemId};
 
 /// How long the start of a host waits for the proof. After that, the host waits in the background.
@@ -65,7 +64,7 @@ impl DistributedSupervisor {
             return Ok(());
         }
         report!(
-            target: LOG, warn, node, EventKind::ClaimTaken, host = %name,
+            warn, node, EventKind::ClaimTaken, host = %name,
             "servers not started yet: the running nodes have not confirmed that they use the same \
              database, and not a copy; check that they can reach theirs, and compare NOEX_STORE"
         );

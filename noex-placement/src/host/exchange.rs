@@ -12,7 +12,6 @@ use super::host_store::HostStore;
 use super::message::{AllSlots, Content, HostMessage};
 use super::server::{DistributedSupervisor, local_name};
 use crate::clock::now;
-use crate::log_target::HOST as LOG;
 use crate::plan::{Input, Offer, Seed};
 
 impl DistributedSupervisor {
@@ -212,7 +211,7 @@ impl DistributedSupervisor {
             }
             Err(error) => {
                 noex_core::debug!(
-                    target: LOG, supervisor = %Escaped(&self.name), %host, %error,
+                    supervisor = %Escaped(&self.name), %host, %error,
                     "message not sent"
                 );
             }

@@ -14,7 +14,6 @@ use super::server::{DistributedSupervisor, Posted};
 use super::servers::{Change, Decoded, Fate};
 use super::transfers::Progress;
 use crate::clock::now;
-use crate::log_target::HOST as LOG;
 use crate::plan::{Input, ItemId, Offer, OwnOffer};
 
 /// How long a handover waits for the connected nodes to confirm that they are holding back calls to
@@ -38,7 +37,7 @@ impl DistributedSupervisor {
             let announced = registry.announce_handover(items.clone());
             if timeout(ANNOUNCE_TIMEOUT, announced).await.is_err() {
                 noex_core::debug!(
-                    target: LOG, supervisor = %Escaped(&supervisor),
+                    supervisor = %Escaped(&supervisor),
                     "handover not confirmed by all nodes: their late messages are sent back"
                 );
             }
@@ -121,7 +120,7 @@ impl DistributedSupervisor {
         {
             let from = cx.node().node_of(offer.from);
             report!(
-                target: LOG, warn, cx.node(), EventKind::StateRefused, %item, from?, %error,
+                warn, cx.node(), EventKind::StateRefused, %item, from?, %error,
                 "state can't be decoded: leaving it to other nodes; check that both nodes use \
                  compatible versions of the server"
             );
@@ -170,7 +169,7 @@ impl DistributedSupervisor {
         if let Some(error) = decoded.errors.first() {
             let servers = decoded.errors.len();
             report!(
-                target: LOG, error, cx.node(), EventKind::StateLost, %item, servers, %error,
+                error, cx.node(), EventKind::StateLost, %item, servers, %error,
                 "state can't be decoded: the servers start again without it"
             );
         }
@@ -184,7 +183,7 @@ impl DistributedSupervisor {
         let supervisor = &self.name;
         let child = self.child_id(item);
         report!(
-            target: LOG, debug, cx.node(), EventKind::ChildMoved, %supervisor, child,
+            debug, cx.node(), EventKind::ChildMoved, %supervisor, child,
             "took over a child"
         );
         if self.taken_over.is_empty() {

@@ -12,7 +12,6 @@ use super::client::DistributedChildInfo;
 use super::server::{DistributedSupervisor, Role};
 use super::servers::{Cause, Change, Fate, ItemEnded};
 use crate::clock::now;
-use crate::log_target::HOST as LOG;
 use crate::plan::{Input, ItemId};
 
 impl DistributedSupervisor {
@@ -130,7 +129,7 @@ impl DistributedSupervisor {
 
     pub(super) fn finish(&self, item: ItemId) {
         noex_core::info!(
-            target: LOG, supervisor = %Escaped(&self.name), child = self.child_id(&item),
+            supervisor = %Escaped(&self.name), child = self.child_id(&item),
             "child has ended and is not restarted: calls to it fail"
         );
         self.registry.finish_item(item);
@@ -200,7 +199,7 @@ impl DistributedSupervisor {
                     .filter(|_| !self.servers.is_dynamic())
                     .map(|time| format!("{time:?}"));
                 report!(
-                    target: LOG, warn, cx.node(), EventKind::ChildFailed,
+                    warn, cx.node(), EventKind::ChildFailed,
                     %supervisor, child, error, restart_in?,
                     "child failed to start"
                 );
@@ -216,7 +215,7 @@ impl DistributedSupervisor {
             (Cause::Exited(pid, reason), Some(restart_in)) => {
                 let reason = reason.to_string();
                 report!(
-                    target: LOG, warn, cx.node(), EventKind::ChildBacksOff,
+                    warn, cx.node(), EventKind::ChildBacksOff,
                     %supervisor, child, %pid, reason, ?restart_in,
                     "child ended: restarting it on this node"
                 );
@@ -225,14 +224,14 @@ impl DistributedSupervisor {
                 if reason.is_orderly() || matches!(reason, ExitReason::NameConflict(_)) =>
             {
                 noex_core::debug!(
-                    target: LOG, supervisor = %Escaped(&supervisor), child, %pid,
+                    supervisor = %Escaped(&supervisor), child, %pid,
                     reason = %Escaped(&reason), "child ended"
                 );
             }
             (Cause::Exited(pid, reason), None) => {
                 let reason = reason.to_string();
                 report!(
-                    target: LOG, warn, cx.node(), EventKind::ChildFailed,
+                    warn, cx.node(), EventKind::ChildFailed,
                     %supervisor, child, %pid, reason,
                     "child ended: not restarting it on this node"
                 );

@@ -13,7 +13,6 @@ use tokio::sync::oneshot;
 use super::server::{DistributedSupervisor, Posted, Role, local_name};
 use super::stopping::post_to_hosts;
 use crate::clock::now;
-use crate::log_target::HOST as LOG;
 use crate::plan::{Holding, Input};
 
 /// The head start of ordinary nodes when the name of a singleton becomes free.
@@ -39,7 +38,7 @@ pub fn set_share(node: &LocalNode, share: Share) {
     drop(current);
 
     if share != Share::OFF || before != Share::OFF {
-        noex_core::info!(target: LOG, node = %node.id(), %share, %before, "share of this node set");
+        noex_core::info!(node = %node.id(), %share, %before, "share of this node set");
         post_to_hosts(node, || Posted::OwnShare);
     }
 }

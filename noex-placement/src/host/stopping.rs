@@ -16,7 +16,6 @@ use tokio::time::{Instant, timeout, timeout_at};
 
 use super::server::Posted;
 use super::{DistributedSupervisor, DistributedSupervisorCall};
-use crate::log_target::HOST as LOG;
 use crate::plan::Input;
 
 /// How many hosts begin to hand over their items together.
@@ -104,7 +103,7 @@ async fn hand_over(node: &LocalNode, limit: Duration) -> bool {
         .failures;
     for (_, error) in &failures {
         report!(
-            target: LOG, warn, EventKind::UncleanStop, node = %node.id(), %error,
+            warn, EventKind::UncleanStop, node = %node.id(), %error,
             "handover not finished in time: the node continues to stop; look for a slow handler, an \
              unavailable store, or a host that does not answer"
         );

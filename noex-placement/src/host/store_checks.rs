@@ -16,7 +16,6 @@ use super::message::Content;
 use super::server::{DistributedSupervisor, Posted, Role};
 use super::servers::Servers;
 use crate::clock::now;
-use crate::log_target::HOST as LOG;
 use crate::plan::{Input, ItemId, Tier};
 
 /// How often a host checks whether its node can still reach the store.
@@ -210,7 +209,7 @@ impl DistributedSupervisor {
             return false;
         };
         noex_core::debug!(
-            target: LOG, item = %Escaped(&item), format, "state has a newer format: passing it on"
+            item = %Escaped(&item), format, "state has a newer format: passing it on"
         );
         self.handle(Input::Unloadable { item, to }, cx);
         true

@@ -15,7 +15,6 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::Semaphore;
 
 use super::{DistributedSupervisor, DistributedSupervisorCall, Packed};
-use crate::log_target::TRANSFERS as LOG;
 use crate::plan::ItemId;
 
 /// The maximum number of unconfirmed bytes in flight to one host.
@@ -150,7 +149,7 @@ async fn send_chunks(
             .await;
         if reply != Ok(true) {
             noex_core::debug!(
-                target: LOG, item = %Escaped(&item), host = %to, ?reply, "state not accepted"
+                item = %Escaped(&item), host = %to, ?reply, "state not accepted"
             );
             return None;
         }

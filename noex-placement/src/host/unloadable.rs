@@ -13,7 +13,6 @@ use noex_gen_server::{Context, GenServer};
 use super::client::DistributedSupervisorCall;
 use super::server::{DistributedSupervisor, Posted};
 use super::shares::share_of;
-use crate::log_target::HOST as LOG;
 use crate::plan::Input;
 
 /// How long a host with a share has for its answer. The next start of the entity asks again.
@@ -66,7 +65,7 @@ async fn ask_in_turn(node: LocalNode, host: Pid, canaries: Vec<Pid>, request: Un
         let to = canary.creation();
         let canary = node.node_of(to).map(|id| id.name().to_owned());
         report!(
-            target: LOG, warn, node, EventKind::StateNeedsCanary, %item, canary?, reason,
+            warn, node, EventKind::StateNeedsCanary, %item, canary?, reason,
             "a state can only be loaded by a node with a share: giving it the slot; its release has \
              changed the state without raising `format`, so keep that node until another release \
              can load the state"

@@ -23,7 +23,6 @@ use super::gauge::{MemoryGauge, SystemGauge};
 use super::limit::MemoryLimit;
 use super::shortage::{Shortage, Shortages};
 use crate::clock::now;
-use crate::log_target::MEMORY as LOG;
 
 /// The limits of the pause while keys wait. It grows while nothing changes.
 const PAUSE_MIN: Duration = Duration::from_millis(1);
@@ -76,7 +75,7 @@ pub fn set_memory_limit(node: &LocalNode, limit: MemoryLimit) {
     }
     let Some(gauge) = setting.gauge.clone() else {
         if limit != MemoryLimit::OFF {
-            noex_core::info!(target: LOG, %limit, "memory limit ignored: nothing measures it here");
+            noex_core::info!(%limit, "memory limit ignored: nothing measures it here");
         }
         return;
     };
@@ -95,7 +94,7 @@ pub fn set_memory_limit(node: &LocalNode, limit: MemoryLimit) {
 
     if limit.in_bytes(total).is_some_and(|bytes| bytes > total) {
         report!(
-            target: LOG, warn, node, EventKind::BadSetting, %limit, total_mib = total >> 20,
+            warn, node, EventKind::BadSetting, %limit, total_mib = total >> 20,
             "the memory limit is above the memory of the container or machine: using that instead; \
              set NOEX_MEMORY_LIMIT to 80%"
         );
@@ -487,12 +486,12 @@ impl Watch {
         let total_mib = total >> 20;
         if limit.is_percentage() && self.gauge.is_whole_machine() {
             noex_core::info!(
-                target: LOG, %limit, limit_mib, total_mib,
+                %limit, limit_mib, total_mib,
                 "memory limit set from the whole machine: no container limit is visible; if there \
                  is one, set NOEX_MEMORY_LIMIT to a size such as 400MiB"
             );
         } else {
-            noex_core::info!(target: LOG, %limit, limit_mib, total_mib, "memory limit set");
+            noex_core::info!(%limit, limit_mib, total_mib, "memory limit set");
         }
     }
 
@@ -502,22 +501,38 @@ impl Watch {
         let limit_mib = available >> 20;
         match shortage {
             Shortage::NoLimit => report!(
-                target: LOG, warn, self.node, EventKind::MemoryLow, used_mib, total_mib = limit_mib,
+                warn,
+                self.node,
+                EventKind::MemoryLow,
+                used_mib,
+                total_mib = limit_mib,
                 "memory is nearly full: the node may be killed; set NOEX_MEMORY_LIMIT=80% to stop \
                  idle durable entities in time, or add memory"
             ),
             Shortage::AboveLimit => report!(
-                target: LOG, warn, self.node, EventKind::MemoryLow, used_mib, limit_mib,
+                warn,
+                self.node,
+                EventKind::MemoryLow,
+                used_mib,
+                limit_mib,
                 "memory stays above NOEX_MEMORY_LIMIT: stopping idle durable entities has not \
                  lowered it; look for other memory that grows, or add memory"
             ),
             Shortage::Unmeasured => report!(
-                target: LOG, warn, self.node, EventKind::MemoryLow, used_mib,
+                warn,
+                self.node,
+                EventKind::MemoryLow,
+                used_mib,
                 "memory can't be measured: NOEX_MEMORY_LIMIT uses the last known size, and may be \
                  exceeded; check that /proc/self/status is readable"
             ),
             Shortage::Refused(count) => report!(
-                target: LOG, warn, self.node, EventKind::MemoryLow, count, used_mib, limit_mib,
+                warn,
+                self.node,
+                EventKind::MemoryLow,
+                count,
+                used_mib,
+                limit_mib,
                 "calls refused: their entities found no room under NOEX_MEMORY_LIMIT in time; add \
                  memory or nodes"
             ),

@@ -18,7 +18,6 @@ mod held;
 mod destructors;
 mod user_panics;
 mod init_errors;
-mod released_names;
 mod log_lines;
 mod mistakes;
 mod deadlocks;

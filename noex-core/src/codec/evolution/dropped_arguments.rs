@@ -6,9 +6,6 @@ use crate::explorer::{self, Seen};
 use crate::report;
 use crate::sorted::SortedSet;
 
-/// The log target that users filter on.
-const LOG: &str = "noex_core::codec::dropped_arguments";
-
 /// The maximum number of arguments that a program reports.
 const REPORTS_MAX: usize = 1_024;
 
@@ -31,7 +28,6 @@ pub(super) fn report(message: &[u8], argument: &[u8]) {
     if is_new {
         let [handler, argument] = names;
         report!(
-            target: LOG,
             warn, EventKind::ArgumentDropped, %handler, %argument,
             "argument dropped: the handler has no such parameter, and runs without it; if the \
              parameter was renamed, keep its old name with #[serde(rename)]"

@@ -14,9 +14,6 @@ use crate::node::{LocalNode, WeakNode};
 use crate::router::RouteError;
 use crate::signal::{Calls, Encoded, Signal, Target};
 
-/// The log target that users filter on.
-const LOG: &str = "noex_core::node::calls";
-
 /// How often the receiver of a forwarded reply handle is probed after the forwarding node has left.
 /// If the receiver has not confirmed the handle by then, the call fails. The pauses add up to more
 /// than the time for which a node reads from a peer that has left.
@@ -252,7 +249,6 @@ impl LocalNode {
         };
         if let Err(error) = self.send(&Target::Node(address.node), failed) {
             crate::debug!(
-                target: LOG,
                 node = %address.node, %error,
                 "call error not sent: the caller's node fails the call when it notices that the \
                  connection is lost"
@@ -284,7 +280,7 @@ impl LocalNode {
                 self.inner().forwarded.lock().remove(call);
             }
             other => {
-                crate::debug!(target: LOG, node = %from, ?other, "unexpected signal: ignoring it");
+                crate::debug!(node = %from, ?other, "unexpected signal: ignoring it");
             }
         }
     }
@@ -341,7 +337,6 @@ impl LocalNode {
         let to = Target::Node(holder);
         if let Err(error) = self.send(&to, Signal::CallCancelled { call }) {
             crate::debug!(
-                target: LOG,
                 node = %holder, %error,
                 "cancellation of a call not sent: the server may still handle the call"
             );
@@ -378,7 +373,6 @@ async fn fail_unless_arrived(
     }
     if !calls.is_empty() {
         crate::info!(
-            target: LOG,
             node = %sender, to = %holder, calls = calls.len(),
             "calls that a stopping node has forwarded did not arrive: failing them"
         );

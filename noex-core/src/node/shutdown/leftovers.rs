@@ -19,9 +19,6 @@ use crate::process::{AnyProcess, DroppedReplies};
 use crate::sorted::SortedMap;
 use crate::{EventKind, report};
 
-/// The log target that users filter on.
-const LOG: &str = "noex_core::node::leftovers";
-
 /// How long the end of a process waits for its tasks. They end as soon as they are polled, so only
 /// code that blocks its thread takes this long.
 const TASKS_TIMEOUT: Duration = Duration::from_secs(3);
@@ -150,7 +147,6 @@ impl LocalNode {
         if let Some(task) = self.first_overdue(tasks).await {
             let server = owner.origin().process_type().server_type();
             report!(
-                target: LOG,
                 warn, self, EventKind::SlowEnd, %pid, server?, %task,
                 "a task of an ended server blocks its thread, for example in `Drop`: no longer \
                  waiting for it, so its ports and files may still be in use"

@@ -14,9 +14,6 @@ use crate::node::LocalNode;
 use crate::process::{AnyProcess, current_pid};
 use crate::report;
 
-/// The log target that users filter on.
-const LOG: &str = "noex_core::node::orphans";
-
 impl LocalNode {
     /// Waits for the servers that stop because their parent has exited, and then for their children.
     /// Kills those of a generation that have not ended after `each`, and all that are left after
@@ -145,7 +142,6 @@ impl LocalNode {
         let server = process.origin().process_type().server_type();
         let unhandled = process.mailbox().info().len;
         report!(
-            target: LOG,
             warn, self, EventKind::UncleanStop, %pid, server?, unhandled,
             "server did not stop in time after its parent: killing it"
         );

@@ -15,9 +15,6 @@ use crate::node::{Ended, LocalNode, runtimes};
 use crate::process::{StopLimit, current_pid};
 use crate::report;
 
-/// The log target that users filter on.
-const LOG: &str = "noex_core::node::shutdown";
-
 impl LocalNode {
     /// How long [`stop_processes`](Self::stop_processes) waits for processes that it has killed. A
     /// killed process ends as soon as its handler yields.
@@ -164,7 +161,6 @@ impl LocalNode {
                 if timeout_at(asked.stop_by, &mut asked.ended).await.is_err() {
                     let Root { pid, server } = asked.root;
                     report!(
-                        target: LOG,
                         warn, self, EventKind::UncleanStop, %pid, server?,
                         "process did not stop in time: killing it"
                     );
@@ -188,7 +184,6 @@ impl LocalNode {
         if !left.is_empty() {
             let processes = left.len();
             report!(
-                target: LOG,
                 warn,
                 self,
                 EventKind::UncleanStop,
@@ -210,7 +205,6 @@ impl LocalNode {
         for (pid, ended) in killed {
             if timeout_at(deadline, ended).await.is_err() {
                 report!(
-                    target: LOG,
                     warn, self, EventKind::UncleanStop,
                     %pid, "killed process does not yield: no longer waiting for it"
                 );
@@ -273,7 +267,6 @@ impl LocalNode {
 
     fn ask_together(&self, roots: Vec<Root>, stop_by: Instant) -> Vec<Asked> {
         crate::info!(
-            target: LOG,
             node = %self.id(), server = roots.first().and_then(|root| root.server),
             processes = roots.len(),
             "too little time to stop servers one by one: stopping the rest of this type together"

@@ -10,14 +10,11 @@ use crate::jobs::rows::{Change, Effect, Reason};
 use crate::jobs::{JobError, job_function_of};
 use crate::messages::MessageSource;
 
-/// The log target, beside the released ones.
-pub(crate) const LOG: &str = "noex_gen_server::durable::jobs";
-
 pub(crate) fn report_dropped_result(node: &LocalNode, owner: &Key, result: &Message) {
     let Key { kind, key } = owner;
     let from = MessageSource::of(&result.id);
     report!(
-        target: LOG, warn, node, EventKind::JobResultDropped, %kind, ?key, %from,
+        warn, node, EventKind::JobResultDropped, %kind, ?key, %from,
         "result of a job dropped: its owner was deleted before the job ended"
     );
 }
@@ -32,7 +29,7 @@ pub(crate) fn report_blocking(
     let kind = &queue.kind;
     let owner = MessageSource::new(owner.source());
     report!(
-        target: LOG, warn, node, EventKind::JobBlocks, %kind, %job, %owner, step?,
+        warn, node, EventKind::JobBlocks, %kind, %job, %owner, step?,
         "job blocks its thread: other tasks of this node wait, and its `timeout` can't end it; \
          move the blocking code into `spawn_blocking`"
     );
@@ -41,7 +38,7 @@ pub(crate) fn report_blocking(
 pub(crate) fn report_other_keys(node: &LocalNode, queue: &Key) {
     let kind = &queue.kind;
     report!(
-        target: LOG, warn, node, EventKind::BadSetting, %kind,
+        warn, node, EventKind::BadSetting, %kind,
         "`per` of a job has changed: the pauses and limits of its old keys don't hold back their \
          jobs; check `noex store settings`"
     );
@@ -50,7 +47,7 @@ pub(crate) fn report_other_keys(node: &LocalNode, queue: &Key) {
 pub(crate) fn report_unfit_key(node: &LocalNode, queue: &Key, key: &str) {
     let kind = &queue.kind;
     report!(
-        target: LOG, warn, node, EventKind::BadSetting, %kind, %key,
+        warn, node, EventKind::BadSetting, %kind, %key,
         "key does not fit the type of `per`: its pause or limit holds back no job; check \
          `noex store settings`"
     );
@@ -59,7 +56,7 @@ pub(crate) fn report_unfit_key(node: &LocalNode, queue: &Key, key: &str) {
 pub(crate) fn report_one_node(node: &LocalNode, queue: &Key, limit_per_node: usize) {
     let kind = &queue.kind;
     report!(
-        target: LOG, warn, node, EventKind::BadSetting, %kind, limit_per_node,
+        warn, node, EventKind::BadSetting, %kind, limit_per_node,
         "`limit_per_node` limits the whole cluster: a function with `limit`, `rate` or `per` runs \
          on one node; remove these to use all nodes, or write only `limit`"
     );
@@ -67,7 +64,7 @@ pub(crate) fn report_one_node(node: &LocalNode, queue: &Key, limit_per_node: usi
 
 pub(crate) fn report_interrupted(queue: &Key, count: usize) {
     noex_core::info!(
-        target: LOG, kind = %Escaped(&queue.kind), count,
+        kind = %Escaped(&queue.kind), count,
         "interrupting jobs: their running steps begin again; to let them finish, set \
          NOEX_JOB_STOP_TIMEOUT"
     );
@@ -75,7 +72,7 @@ pub(crate) fn report_interrupted(queue: &Key, count: usize) {
 
 pub(crate) fn report_abandoned(queue: &Key, count: usize) {
     noex_core::info!(
-        target: LOG, kind = %Escaped(&queue.kind), count,
+        kind = %Escaped(&queue.kind), count,
         "interrupting jobs that have stayed on this node, because their steps can no longer be \
          stored: they begin again on the node of their queue"
     );
@@ -93,7 +90,7 @@ pub(crate) fn report_changes(node: &LocalNode, queue: &Key, changes: &[Change]) 
                 let kind = &queue.kind;
                 let owner = MessageSource::of(&change.old);
                 report!(
-                    target: LOG, info, node, EventKind::JobNotCancelled, %kind, %job, %owner,
+                    info, node, EventKind::JobNotCancelled, %kind, %job, %owner,
                     "job not cancelled: it has begun, and is not `abortable`; it goes on"
                 );
             }
@@ -107,7 +104,7 @@ pub(crate) fn report_changes(node: &LocalNode, queue: &Key, changes: &[Change]) 
         let count = crashed.len();
         let reason = job.error.as_deref().unwrap_or_default();
         report!(
-            target: LOG, warn, node, EventKind::JobFailed, %kind, count, reason,
+            warn, node, EventKind::JobFailed, %kind, count, reason,
             "jobs interrupted by a crash: they continue after their last stored step"
         );
         node.count_events(EventKind::JobFailed, count as u64 - 1);
@@ -161,25 +158,25 @@ fn report_change(node: &LocalNode, queue: &Key, change: &Change) {
 
     match what {
         What::Retried { failures } => report!(
-            target: LOG, warn, node, EventKind::JobFailed, kind, %job, %owner, failures, reason,
+            warn, node, EventKind::JobFailed, kind, %job, %owner, failures, reason,
             trace_id, baggage,
             "job failed: trying it again; its stored steps are not repeated"
         ),
         What::Undecodable => {
             node.count_events(EventKind::JobFailed, 1);
             report!(
-                target: LOG, error, node, EventKind::BadMessage, kind, %job, %owner, reason,
+                error, node, EventKind::BadMessage, kind, %job, %owner, reason,
                 trace_id, baggage,
                 "job can't be decoded: it waits, and continues after a roll-back or a fix"
             );
         }
         What::GaveUp => report!(
-            target: LOG, warn, node, EventKind::JobFailed, kind, %job, %owner, reason, trace_id,
+            warn, node, EventKind::JobFailed, kind, %job, %owner, reason, trace_id,
             baggage,
             "job failed for the last time: giving up; its steps are not undone"
         ),
         What::Parked => report!(
-            target: LOG, error, node, EventKind::JobParked, kind, %job, %owner, reason, trace_id,
+            error, node, EventKind::JobParked, kind, %job, %owner, reason, trace_id,
             baggage,
             "job parked: its owner gets no result yet; fix the cause, then retry or discard it"
         ),

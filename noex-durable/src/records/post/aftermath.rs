@@ -14,9 +14,6 @@ use crate::leases::OpenKey;
 use crate::messages::{MessageSource, after_failure, cast_name, slot_of};
 use crate::records::Remains;
 
-/// The released log target, on which users filter.
-const LOG: &str = "noex_gen_server::durable::messages::aftermath";
-
 /// The cause of a failure if the server had no chance to name one.
 const INTERRUPTED: &str = "its server was killed before the commit, or its state has panicked";
 
@@ -141,14 +138,14 @@ pub(super) fn report_failure(node: &LocalNode, receiver: &Key, row: &Message) {
     let baggage = trace.baggage_text();
     if row.due.is_parked() {
         report!(
-            target: LOG, error, node, EventKind::MessageParked, %kind, ?key, %from, cast, failures,
+            error, node, EventKind::MessageParked, %kind, ?key, %from, cast, failures,
             reason, trace_id, baggage,
             "durable message parked: it has failed too often, and later messages of its sender \
              wait; fix the cause, then retry or discard it"
         );
     } else {
         report!(
-            target: LOG, warn, node, EventKind::MessageFailed, %kind, ?key, %from, cast, failures,
+            warn, node, EventKind::MessageFailed, %kind, ?key, %from, cast, failures,
             reason, trace_id, baggage,
             "durable message failed: retrying it after a delay; later messages of its sender wait"
         );

@@ -20,9 +20,6 @@ use super::receiver::Reader;
 use super::{Connect, ConnectionEnd};
 use crate::connections::message::Occasion;
 
-/// The released log target, on which users filter.
-const LOG: &str = "noex_gen_server::connections::connection";
-
 /// After a connection that has lasted less than this, the pause before the next one doubles.
 const SHORT_LIFE: Duration = Duration::from_secs(1);
 const PAUSE_MIN: Duration = Duration::from_millis(10);
@@ -195,7 +192,7 @@ impl<T: Wire + Clone> Connection<T> {
                     }
                     Front::Undecodable(error) => {
                         report!(
-                            target: LOG, warn, self.opening.node, EventKind::BadMessage, %error,
+                            warn, self.opening.node, EventKind::BadMessage, %error,
                             "pushed value can't be decoded: asking for a new snapshot"
                         );
                         self.reconnect(Occasion::Replacement);

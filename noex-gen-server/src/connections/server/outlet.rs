@@ -14,9 +14,6 @@ use crate::connections::client_monitor::end_monitor;
 use crate::connections::local_push::LocalPush;
 use crate::connections::message::{PROTOCOL, Push, UNSENT};
 
-/// The released log target, on which users filter.
-const LOG: &str = "noex_gen_server::connections::outlet";
-
 pub(super) struct Outlet {
     node: LocalNode,
     server: Pid,
@@ -83,7 +80,7 @@ impl Outlet {
             }
         }
         let Err(error) = sent else { return };
-        noex_core::debug!(target: LOG, pid = %self.server, %error, "value not pushed");
+        noex_core::debug!(pid = %self.server, %error, "value not pushed");
 
         state.is_cut = true;
         state.next_number = state.next_number.wrapping_add(1);
@@ -121,7 +118,7 @@ impl Outlet {
 
 pub(super) fn report_unsent(node: &LocalNode, pid: Pid, error: &CallError) {
     report!(
-        target: LOG, warn, node, EventKind::BadMessage, %pid, %error,
+        warn, node, EventKind::BadMessage, %pid, %error,
         "pushed value can't be sent: its clients get a new snapshot instead"
     );
 }
@@ -129,7 +126,7 @@ pub(super) fn report_unsent(node: &LocalNode, pid: Pid, error: &CallError) {
 /// Logs a snapshot or a value that works in a test with one node, and would fail in a cluster.
 pub(super) fn report_only_local(node: &LocalNode, pid: Pid, size: usize, limit: usize) {
     report!(
-        target: LOG, warn, node, EventKind::BadMessage, %pid, size, limit,
+        warn, node, EventKind::BadMessage, %pid, size, limit,
         "snapshot or pushed value is over message_size_max: only clients on the server's own node \
          can get it; send less, or raise the limit"
     );

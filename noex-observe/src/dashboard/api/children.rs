@@ -70,7 +70,6 @@ pub(super) async fn terminate(node: &LocalNode, child: Child) -> Result<Terminat
     let Child { supervisor, id } = child;
     let children = children_of(node, &supervisor)?;
     report!(
-        target: "noex_observe::dashboard::children",
         info, node, EventKind::OperatorAction, #[unfolded] %supervisor, child = id.as_str(),
         "termination of a dynamic child requested through the dashboard"
     );

@@ -98,7 +98,6 @@ pub(super) async fn settle(
     let server = kind.escape_debug();
     let id = id.as_deref().unwrap_or("all");
     report!(
-        target: "noex_observe::dashboard::messages",
         info, node, EventKind::OperatorAction, ?action, %server, %id,
         "action on parked messages requested through the dashboard"
     );

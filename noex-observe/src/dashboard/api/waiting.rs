@@ -139,7 +139,6 @@ pub(super) async fn change(
     // A key is shown as it was entered.
     let messages = filter.to_string().replace(char::is_control, "?");
     report!(
-        target: "noex_observe::dashboard::waiting",
         info, node, EventKind::OperatorAction, ?action, %messages,
         "action on messages requested through the dashboard"
     );

@@ -54,7 +54,6 @@ pub(crate) async fn perform(node: LocalNode, pid: Pid, action: Action) -> Result
 
     let server = info.server;
     report!(
-        target: "noex_observe::dashboard::action",
         info, node, EventKind::OperatorAction, ?action, %pid, server?,
         "action requested through the dashboard"
     );

@@ -39,7 +39,6 @@ pub(crate) fn apply(
     if let Some(share) = share {
         let change = format!("share {share}");
         report!(
-            target: "noex_observe::dashboard::shares",
             info, node, EventKind::OperatorAction, %change,
             "share requested by an operator"
         );

@@ -20,7 +20,6 @@ use super::erasure::kind_of;
 use crate::entity::address::{AsKey, key};
 use crate::entity::table::{EntityProcess, Found, Kind, Table};
 use crate::key_slot::slots_in_use;
-use crate::log_target::PROBLEMS as LOG;
 
 /// The timeout of [`EntityRef::locate`]. It equals the default timeout of a call.
 const LOCATE_TIMEOUT: Duration = Duration::from_secs(5);
@@ -323,7 +322,10 @@ fn warn_of_private_host(node: &LocalNode, protocol: u64) {
             && let Some(table) = private.existing_entity_table(protocol)
         {
             report!(
-                target: LOG, warn, node, EventKind::WrongNode, entity = table.name(),
+                warn,
+                node,
+                EventKind::WrongNode,
+                entity = table.name(),
                 "message to an entity is sent outside of the private node that has its type: use \
                  `node.within`, and `noex::spawn` instead of `tokio::spawn`"
             );

@@ -8,7 +8,6 @@ use tokio::time::sleep;
 
 use crate::entity::address::host_name;
 use crate::host::{hosts_named, local_name};
-use crate::log_target::PROBLEMS as LOG;
 
 /// The pauses before the checks, in seconds. A node that finds its cluster in the store only joins it
 /// after its hosts have started.
@@ -27,7 +26,11 @@ pub(super) fn warn_if_renamed(node: &LocalNode, path: &'static str) {
                 && let Some(other) = other_path(&node, path)
             {
                 return report!(
-                    target: LOG, warn, node, EventKind::ProgrammingError, entity = path, other,
+                    warn,
+                    node,
+                    EventKind::ProgrammingError,
+                    entity = path,
+                    other,
                     "entity type has another path on other nodes: it shares no keys and no states \
                      with them; if the type has moved to another module, set its `protocol` to \
                      the older of the two paths, and otherwise to a name of its own"

@@ -12,7 +12,6 @@ use crate::clock::now;
 use crate::courier::SLOTS;
 use crate::entity::table::Common;
 use crate::host::hosts_named;
-use crate::log_target::PROBLEMS as LOG;
 
 /// How long a type may have no host without a warning. A program starts its hosts one after the
 /// other, and a deployment can replace the only one.
@@ -45,7 +44,11 @@ pub(super) async fn report_unless_hosted_soon(node: &LocalNode, common: &Common,
         return;
     }
     report!(
-        target: LOG, warn, node, EventKind::EntityUnavailable, entity, count,
+        warn,
+        node,
+        EventKind::EntityUnavailable,
+        entity,
+        count,
         "durable messages wait in the store: no node hosts their entity type; they are handled \
          when one does"
     );

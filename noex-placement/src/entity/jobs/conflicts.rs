@@ -6,8 +6,6 @@ use std::time::Duration;
 use noex_core::{EventKind, LocalNode, Pid, report};
 use parking_lot::Mutex;
 
-use crate::log_target::CHILDREN as LOG;
-
 /// The conflicts of this long a time have one cause.
 const INTERVAL: Duration = Duration::from_secs(10);
 
@@ -27,7 +25,10 @@ pub(super) fn report_conflict(node: &LocalNode, winner: Pid) {
 
     let winner_node = node.node_of(winner.creation());
     report!(
-        target: LOG, warn, node, EventKind::NameConflict, winner_node?,
+        warn,
+        node,
+        EventKind::NameConflict,
+        winner_node?,
         "another node has taken over jobs of this one, as after a partition or a pause: they \
          continue there"
     );

@@ -18,7 +18,6 @@ use tokio::time::sleep;
 
 use super::conflicts::report_conflict;
 use crate::children::Workers;
-use crate::log_target::CHILDREN;
 use crate::plan::MoveNotice;
 use crate::{DistributedSupervisor, DistributedSupervisorBuilder};
 
@@ -114,7 +113,7 @@ async fn supervise(
                 failures += 1;
                 if failures == REPORTED_FAILURE {
                     report!(
-                        target: CHILDREN, error, node, EventKind::ChildFailed, kind = owner, %error,
+                        error, node, EventKind::ChildFailed, kind = owner, %error,
                         "job queues failed to start: retrying; this node runs no jobs of this type"
                     );
                 }

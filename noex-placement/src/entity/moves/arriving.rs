@@ -15,7 +15,6 @@ use crate::entity::address::slot_name;
 use crate::entity::table::phase::Input;
 use crate::entity::table::{Entities, Later, Slot, Step, WaitingKey};
 use crate::host::{Posted, hosts_named};
-use crate::log_target::entity::SLOTS as LOG;
 use crate::plan;
 
 /// What happens to the messages for a key that is away, once they are encoded.
@@ -317,7 +316,7 @@ fn take_state(
             Err(error) => {
                 let from = entities.node.node_of(from);
                 report!(
-                    target: LOG, warn, entities.node, EventKind::StateRefused,
+                    warn, entities.node, EventKind::StateRefused,
                     entity, ?key, from?, %error,
                     "state can't be decoded: leaving it to other nodes; check that both nodes \
                      use compatible versions of the server"
@@ -332,7 +331,11 @@ fn take_state(
         return Err(StateRefused);
     }
     report!(
-        target: LOG, error, entities.node, EventKind::StateLost, entity, ?key,
+        error,
+        entities.node,
+        EventKind::StateLost,
+        entity,
+        ?key,
         "no host can decode the state of an entity that can't stay on its node: it starts \
          again without it"
     );

@@ -27,7 +27,6 @@ use crate::entity::address::slot_name;
 use crate::entity::table::departure::{Check, Leaving, Urgency};
 use crate::entity::table::phase::{Claim, Holder};
 use crate::entity::table::{Entities, Later, Slot, Step, WaitingKey, starting};
-use crate::log_target::entity::SLOTS as LOG;
 
 /// How long a key that can't stay waits for the next holder, after one has refused its state.
 const REFUSED_DELAY: Duration = Duration::from_millis(50);
@@ -399,13 +398,13 @@ fn report_unencodable(entities: Entities<'_>, key: &EncodedKey, error: &CallErro
     let entity = entities.common.name;
     if is_lost {
         report!(
-            target: LOG, error, entities.node, EventKind::StateLost, entity, ?key, %error,
+            error, entities.node, EventKind::StateLost, entity, ?key, %error,
             "state can't be encoded, and its node stops: the entity starts again without it; \
              change the field, or mark it with #[serde(skip)]"
         );
     } else {
         report!(
-            target: LOG, warn, entities.node, EventKind::StateRefused, entity, ?key, %error,
+            warn, entities.node, EventKind::StateRefused, entity, ?key, %error,
             "state can't be encoded: the entity stays on this node; change the field, or mark \
              it with #[serde(skip)]"
         );

@@ -14,7 +14,6 @@ use crate::clock::now;
 use crate::courier::{Held, Key, Left, Request, SLOTS};
 use crate::entity::table::phase::Input;
 use crate::entity::table::{Away, Entities, Keys, Slot, Step, WaitingKey};
-use crate::log_target::entity::SLOTS as LOG;
 
 /// How often a slot that is about to move checks whether its keys have come to rest.
 pub(super) const REST_INTERVAL: Duration = Duration::from_millis(2);
@@ -176,7 +175,12 @@ pub(super) fn kill(table: &Keys, node: &LocalNode) {
     let entity = table.common.name;
     if let Some(key) = first_key {
         report!(
-            target: LOG, warn, node, EventKind::EntityFailed, entity, count, ?key,
+            warn,
+            node,
+            EventKind::EntityFailed,
+            entity,
+            count,
+            ?key,
             "entities did not stop in time: killing them; they lose their current messages and \
              the states that are not stored"
         );
@@ -207,7 +211,11 @@ pub(super) fn abandon(table: &Keys, node: &LocalNode) -> Vec<Held> {
     let count = states.len();
     if count > 0 {
         report!(
-            target: LOG, warn, node, EventKind::StateLost, entity, count,
+            warn,
+            node,
+            EventKind::StateLost,
+            entity,
+            count,
             "states dropped: no node that stays has taken them"
         );
     }

@@ -28,7 +28,6 @@ use crate::entity::table::phase::Input;
 use crate::entity::table::{Entities, Step, TableRef};
 use crate::host::{AnyState, Change, Decoded, Done, End, ItemEnded, Packed, Posted, Servers};
 use crate::key_slot::slots_in_use;
-use crate::log_target::entity::SLOTS as LOG;
 use crate::plan::ItemId;
 
 /// How long a host that ends waits for handlers after the backlog, if its node continues.
@@ -355,15 +354,23 @@ impl Servers for Slots {
 
         match change {
             Change::Claimed => report!(
-                target: LOG, info, self.table.node, EventKind::ChildrenClaimed, entity, slots,
+                info,
+                self.table.node,
+                EventKind::ChildrenClaimed,
+                entity,
+                slots,
                 "taking slots that are new or have lost their node: their entities start here with \
                  {states} states, unless another node still has them"
             ),
             Change::Leaving => {
-                noex_core::debug!(target: LOG, entity, slots, "moving slots to other nodes");
+                noex_core::debug!(entity, slots, "moving slots to other nodes");
             }
             Change::TakenOver => report!(
-                target: LOG, info, self.table.node, EventKind::SlotsMoved, entity, slots,
+                info,
+                self.table.node,
+                EventKind::SlotsMoved,
+                entity,
+                slots,
                 "took over slots from another node"
             ),
             // Nothing to log here: the table logs how many entities it has stopped.
@@ -394,7 +401,9 @@ impl Servers for Slots {
             if is_news {
                 let entity = entities.common.name;
                 noex_core::info!(
-                    target: LOG, entity, moved_since_start, "all entities have left this node"
+                    entity,
+                    moved_since_start,
+                    "all entities have left this node"
                 );
             }
         })

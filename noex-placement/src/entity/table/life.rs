@@ -25,7 +25,6 @@ use super::slot::{Slot, Step, WaitingKey};
 use super::starting;
 use crate::clock::now;
 use crate::courier::{Held, Queue};
-use crate::log_target::entity::LIFE as LOG;
 use crate::named_children::NamedChildren;
 use crate::start_limits::FAILED_STARTS_MAX;
 
@@ -249,8 +248,12 @@ fn has_lost_lease(node: &LocalNode) -> bool {
 fn report_given_up(entities: Entities<'_>, key: &EncodedKey) {
     let entity = entities.common.name;
     report!(
-        target: LOG, warn, entities.node, EventKind::EntityNotRestarted,
-        entity, ?key, failures = FAILED_STARTS_MAX,
+        warn,
+        entities.node,
+        EventKind::EntityNotRestarted,
+        entity,
+        ?key,
+        failures = FAILED_STARTS_MAX,
         "entity not restarted: it has failed too often in a row; its timers, tasks and streams stay \
          stopped until a message starts it"
     );
@@ -326,8 +329,13 @@ fn report_end(
             "state"
         };
         report!(
-            target: LOG, warn, entities.node, EventKind::EntityFailed,
-            entity, ?key, reason, dropped,
+            warn,
+            entities.node,
+            EventKind::EntityFailed,
+            entity,
+            ?key,
+            reason,
+            dropped,
             "entity failed: dropping its {state}; its other messages wait for its next start"
         );
     }

@@ -22,8 +22,6 @@ use crate::postgres::endpoint::address::Address;
 use crate::postgres::endpoint::login::{Cause, LoginError};
 use crate::postgres::statements::sql;
 
-const LOG_TARGET: &str = "noex_store::postgres::database";
-
 /// How long a new connection for states waits until its server has renewed the lease.
 const PRIMARY_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -243,7 +241,7 @@ impl Database {
             && !self.has_warned_of_lineage.swap(true, Ordering::Relaxed)
         {
             report!(
-                target: LOG_TARGET, warn, EventKind::UnsafeSetting,
+                warn, EventKind::UnsafeSetting,
                 host = %self.address.host_name(connection.server.host), %error,
                 "the database does not tell its timeline, so the protection against a former \
                  primary is off; after a failover, keep the former primary from starting, or let \

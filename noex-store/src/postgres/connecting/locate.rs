@@ -15,8 +15,6 @@ use crate::postgres::endpoint::first_release;
 use crate::postgres::endpoint::tls::Tls;
 use crate::postgres::libpq::Keywords;
 
-const LOG_TARGET: &str = "noex_store::postgres::locate";
-
 /// The time-out for opening a socket at the earlier place, before a store is created elsewhere.
 const LAST_CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -43,7 +41,6 @@ pub(crate) async fn locate(text: &str) -> Result<Address, StoreError> {
                 return Err(StoreError::Invalid(error));
             }
             report!(
-                target: LOG_TARGET,
                 warn, EventKind::BadSetting, %error, used = %earlier.place(),
                 "a setting for PostgreSQL can't be used, but a store exists where the URL leads \
                  without it: using this store; correct or remove the setting"
@@ -71,7 +68,6 @@ async fn choose(current: Address, earlier: Address) -> Result<Address, StoreErro
         (Found::Store(_), Found::Store(_)) | (_, Found::Nothing) => Ok(current),
         (_, Found::Store(_)) => {
             report!(
-                target: LOG_TARGET,
                 warn, EventKind::BadSetting, used = %there, ignored = %here,
                 "no store found where psql would connect, but one is where earlier releases of \
                  noex connected: using this store; write its place into the address"
@@ -108,7 +104,6 @@ async fn examine_both(current: &Address, earlier: &Address) -> (Found, Found) {
 
 fn warn_of_unexamined(current: &Address, earlier: &str, error: &str) {
     report!(
-        target: LOG_TARGET,
         warn, EventKind::BadSetting, used = %current.place(), earlier, error,
         "the place where earlier releases of noex connected can't be examined: connecting where \
          psql would; if a store is at the earlier place, stop this node; write the right place \

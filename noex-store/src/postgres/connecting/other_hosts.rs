@@ -17,8 +17,6 @@ use super::lease_activity::LeaseActivity;
 use super::timeouts::LOGIN_TIME_MAX;
 use crate::postgres::endpoint::login::{Cause, LoginError};
 
-const LOG_TARGET: &str = "noex_store::postgres::other_hosts";
-
 /// The pause after a check that has not reached its host. After other errors, it doubles.
 const RETRY_DELAY: Duration = Duration::from_secs(1);
 
@@ -121,7 +119,9 @@ impl Host {
             self.leases.move_to(other).await;
             self.is_ruled_out = true;
             report!(
-                target: LOG_TARGET, error, EventKind::WrongStore, servers,
+                error,
+                EventKind::WrongStore,
+                servers,
                 "this node has started on a former primary, because the current one did not \
                  answer: moving to the current primary; the changes that this node has stored \
                  since its start stay on the former one"
@@ -157,7 +157,9 @@ impl Host {
         }
         self.reported_successor = Some(Instant::now());
         report!(
-            target: LOG_TARGET, error, EventKind::NewerPrimary, servers,
+            error,
+            EventKind::NewerPrimary,
+            servers,
             "another database server was promoted, but this node still writes to the earlier \
              primary, whose changes are lost if it is rewound; {REMEDY}"
         );
@@ -186,19 +188,25 @@ impl Host {
 fn report_conflict(servers: &str, is_used: bool, may_have_missed_it: bool) {
     if is_used {
         report!(
-            target: LOG_TARGET, error, EventKind::WrongStore, servers,
+            error,
+            EventKind::WrongStore,
+            servers,
             "nodes write to two primaries of this store, and each lacks the other's changes; \
              {REMEDY}"
         );
     } else if may_have_missed_it {
         report!(
-            target: LOG_TARGET, error, EventKind::WrongStore, servers,
+            error,
+            EventKind::WrongStore,
+            servers,
             "this node may be writing to a former primary, because a server that was promoted \
              later did not answer when the node started; {REMEDY}"
         );
     } else {
         report!(
-            target: LOG_TARGET, warn, EventKind::UnsafeSetting, servers,
+            warn,
+            EventKind::UnsafeSetting,
+            servers,
             "a second server accepts writes to this store: no node can start unless another one \
              is running; {REMEDY}"
         );

@@ -19,8 +19,6 @@ use super::database::Database;
 use super::pool_limit::PoolLimit;
 use crate::postgres::endpoint::tuning::CONNECTIONS_MIN;
 
-const LOG_TARGET: &str = "noex_store::postgres::pool";
-
 const IDLE_TIMEOUT: Duration = Duration::from_secs(10);
 const IDLE_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -237,7 +235,8 @@ impl State {
         if self.reported.is_none_or(|at| now - at >= REPORT_INTERVAL) {
             self.reported = Some(now);
             noex_core::info!(
-                target: LOG_TARGET, cause, extra,
+                cause,
+                extra,
                 "using fewer connections for a while; if this repeats, check that the database or \
                  its pooler has room for NOEX_STORE_CONNECTIONS from each node"
             );

@@ -15,8 +15,6 @@ use crate::postgres::endpoint::address::Address;
 use crate::postgres::endpoint::login::{Cause, LoginError};
 use crate::postgres::statements::sql;
 
-const LOG_TARGET: &str = "noex_store::postgres::primary";
-
 /// The outcome of a search for the primary.
 #[derive(Debug)]
 pub(crate) enum Primary {
@@ -209,7 +207,7 @@ fn warn_of_unexamined(address: &Address, chosen: &Server, failures: &[Option<Log
             && host != chosen.host
         {
             report!(
-                target: LOG_TARGET, warn, EventKind::UnsafeSetting,
+                warn, EventKind::UnsafeSetting,
                 host = %address.host_name(host), error = %text,
                 used = %address.host_name(chosen.host),
                 "a database host can't be examined: using another one, which accepts writes; \

@@ -17,8 +17,6 @@ use tokio_postgres::config::{SslMode, SslNegotiation};
 use super::verifier::{Check, Roots, Verifier};
 use crate::postgres::libpq::{self, Keywords};
 
-const LOG_TARGET: &str = "noex_store::postgres::tls";
-
 /// The value of `sslrootcert` for the authorities of the operating system.
 const SYSTEM: &str = "system";
 
@@ -286,7 +284,6 @@ impl Attempt {
     pub(crate) fn warn_after(self, errors: &[String], host: &str) {
         match self {
             Self::Plain if !errors.is_empty() => report!(
-                target: LOG_TARGET,
                 warn,
                 EventKind::UnsafeSetting,
                 ?host,
@@ -295,7 +292,6 @@ impl Attempt {
                  sslmode=require forbids that"
             ),
             Self::WithoutHome => report!(
-                target: LOG_TARGET,
                 warn,
                 EventKind::UnsafeSetting,
                 ?host,

@@ -8,8 +8,6 @@ use super::policy::{Batch, KEYS_MIN, PrefetchPolicy};
 use crate::postgres::connecting::channel::{Channel, LostPrefetch};
 use crate::postgres::statements::columns::column;
 
-const LOG_TARGET: &str = "noex_store::postgres::prefetcher";
-
 #[derive(Debug, Default)]
 pub(crate) struct Prefetcher {
     policy: Mutex<PrefetchPolicy>,
@@ -68,7 +66,7 @@ impl Prefetcher {
     async fn prefetch(&self, channel: &Channel, keys: &[&Key]) -> Result<(), BackendError> {
         let answer = channel.prefetch(keys).await;
         if let Err(error) | Ok(Err(error)) = &answer {
-            noex_core::debug!(target: LOG_TARGET, %error, "pages not prefetched");
+            noex_core::debug!(%error, "pages not prefetched");
             self.policy.lock().handle_failure();
         }
         answer.map(drop)

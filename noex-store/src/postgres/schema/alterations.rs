@@ -5,8 +5,6 @@ use noex_durable::backend::BackendError;
 
 use crate::postgres::connecting::connection::Connection;
 
-const LOG_TARGET: &str = "noex_store::postgres::alterations";
-
 const ALTERATIONS: &str = include_str!("alterations.sql");
 
 /// Fails if an alteration would damage data, and warns of the others.
@@ -25,7 +23,6 @@ pub(crate) async fn check(connection: &Connection, namespace: &str) -> Result<()
     if !others.is_empty() {
         let cause = others.join("; ");
         report!(
-            target: LOG_TARGET,
             warn,
             EventKind::UnsafeSetting,
             cause,

@@ -11,8 +11,6 @@ use crate::postgres::statements::session::{Parameters, Session};
 use crate::postgres::statements::sql::Statement;
 use crate::postgres::statements::{auxiliary_sql, row_security};
 
-const LOG_TARGET: &str = "noex_store::postgres::auxiliary_access";
-
 const MISSING: &str = "the store has no tables for request ids, durable messages, logs and views; \
     start a node as the owner of the store's tables, or have the owner run the `sql` that each node \
     logs at its start; running nodes need no restart";
@@ -87,7 +85,6 @@ impl AuxiliaryAccess {
         let was_granted = self.was_granted.load(Relaxed);
         if was_granted {
             report!(
-                target: LOG_TARGET,
                 warn,
                 EventKind::StoreNotMigrated,
                 error = remedy,

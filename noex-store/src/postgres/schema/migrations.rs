@@ -17,8 +17,6 @@ use crate::postgres::endpoint::address::Address;
 use crate::postgres::statements::{row_security, sql};
 use crate::schema::Schema;
 
-const LOG_TARGET: &str = "noex_store::postgres::migrations";
-
 /// The tables of [`Schema::FIRST`].
 const TABLES: &str = include_str!("schema.sql");
 
@@ -159,7 +157,6 @@ pub(crate) async fn keep_trying(database: Arc<Database>, mut schema: Schema) {
 pub(crate) fn warn_of(obstacle: &Obstacle, tables: &Tables, schema: Schema) {
     if !obstacle.is_missing {
         report!(
-            target: LOG_TARGET,
             warn,
             EventKind::StoreNotMigrated,
             error = obstacle.remedy,
@@ -170,7 +167,6 @@ pub(crate) fn warn_of(obstacle: &Obstacle, tables: &Tables, schema: Schema) {
         let script = script_after(WITHOUT_AUXILIARY, &tables.namespace);
         let sql = format!("BEGIN; {script} COMMIT;");
         report!(
-            target: LOG_TARGET,
             warn, EventKind::StoreNotMigrated,
             "tables of the store are gone: this node works without request ids, durable messages, \
              logs and views; restore them, or have the owner run `sql` to begin with empty ones";
@@ -194,7 +190,6 @@ pub(crate) async fn warn_of_exposed(
         let sql =
             format!("BEGIN; SET LOCAL search_path = {namespace}; {LOCK_TIMEOUT} {protect} COMMIT;");
         report!(
-            target: LOG_TARGET,
             warn, EventKind::UnsafeSetting, tables,
             "tables of the store lack row security: roles that are shut out of the states, or the \
              public roles of an API, can use them; have their owner run `sql`";
@@ -214,7 +209,7 @@ async fn create(
     let outcome = connection.run_script(&format!("{script} {mark}")).await;
     match (outcome, connection.location().await?) {
         (Ok(()), (database, schema)) => {
-            noex_core::info!(target: LOG_TARGET, ?address, database, schema, "store created");
+            noex_core::info!(?address, database, schema, "store created");
         }
         (Err(_created_by_another_node), (_, Some(_))) => {}
         (Err(error), (_, None)) => {
@@ -255,7 +250,6 @@ async fn migrate(
             "request ids, durable messages, logs and views"
         };
         report!(
-            target: LOG_TARGET,
             warn, EventKind::StoreNotMigrated, %error, lacking,
             "store not migrated: this node works without that, except for what is `lacking`, and \
              tries again later; if its user may not change the tables, have their owner run `sql`, \
@@ -273,7 +267,7 @@ pub(crate) async fn run(
 ) -> Result<(), BackendError> {
     let script = format!("{ONE_AT_A_TIME} {}", script_after(from, namespace));
     connection.alter_tables(namespace, &script).await?;
-    noex_core::info!(target: LOG_TARGET, %from, to = %Schema::CURRENT, "store migrated");
+    noex_core::info!(%from, to = %Schema::CURRENT, "store migrated");
     Ok(())
 }
 

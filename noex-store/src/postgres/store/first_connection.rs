@@ -13,8 +13,6 @@ use crate::postgres::connecting::primary::{Primary, find_primary};
 use crate::postgres::connecting::timeouts::OPEN_TIMEOUT;
 use crate::postgres::endpoint::address::Address;
 
-const LOG_TARGET: &str = "noex_store::postgres::first_connection";
-
 const RETRY_DELAY: Duration = Duration::from_millis(500);
 
 /// How often a node that waits repeats the same explanation.
@@ -58,7 +56,9 @@ pub(super) async fn first_connection(
             |(last, at): &(String, Instant)| *last == error && at.elapsed() < REPORT_INTERVAL;
         if !reported.as_ref().is_some_and(is_known) {
             report!(
-                target: LOG_TARGET, error, EventKind::StoreUnavailable, error,
+                error,
+                EventKind::StoreUnavailable,
+                error,
                 "store not opened, because it is unclear which server is the primary: retrying"
             );
             reported = Some((error, Instant::now()));

@@ -50,8 +50,6 @@ use crate::postgres::writing::patches::Patches;
 use crate::postgres::writing::writes::Writer;
 use crate::schema::NewerSchema;
 
-const LOG_TARGET: &str = "noex_store::postgres::postgres_store";
-
 /// The time-out of lease statements. It is short, so that a failed renewal can be retried on a new
 /// connection before the lease expires.
 const RENEWAL_TIMEOUT: Duration = Duration::from_secs(2);
@@ -100,7 +98,7 @@ impl PostgresStore {
         opener: Opener,
     ) -> Result<Self, StoreError> {
         let address = Box::pin(locate(url)).await?;
-        noex_core::info!(target: LOG_TARGET, ?address, "opening the store");
+        noex_core::info!(?address, "opening the store");
         let open = async {
             let lease_thread = LeaseThread::start()
                 .await
@@ -133,7 +131,6 @@ impl PostgresStore {
         alterations::check(&writes, &tables.namespace).await?;
         for cause in writes.list(settings::HAZARDS, &tables.namespace).await? {
             report!(
-                target: LOG_TARGET,
                 warn,
                 EventKind::UnsafeSetting,
                 cause,
@@ -484,7 +481,6 @@ async fn purge(channel: &Channel) {
             Ok(true) => continue,
             Ok(false) => {}
             Err(error) => report!(
-                target: LOG_TARGET,
                 warn, EventKind::StoreNotPurged,
                 %error, "deleted states not purged: trying again later"
             ),
