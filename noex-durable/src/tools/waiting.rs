@@ -195,8 +195,7 @@ impl Store {
     /// which takes a few seconds.
     ///
     /// Returns the number of removed messages. None of the removed messages has changed its
-    /// receiver's state. A message that is handled in the meantime is not counted. If you call this
-    /// method while upgrading noex, see "Upgrading to 0.1.2" in `noex::guide`.
+    /// receiver's state. A message that is handled in the meantime is not counted.
     ///
     /// # Errors
     /// Fails with the same errors as [`messages`](Self::messages). Some of the messages may have
