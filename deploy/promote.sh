@@ -30,10 +30,6 @@ main() {
     command -v jq >/dev/null || give_up 'This script needs jq.'
     trap 'give_up "Interrupted. The share stays as it is. To take the keys back, run: noex share 0% --version $version --wait"' INT TERM
 
-    if [[ $(status 'all(.releases[]; has("is_judged")) and all(.nodes[]; .versions.noex != "0.1.5")') == false ]]; then
-        give_up 'This script needs noex 0.1.6 or later, on all nodes and as the program noex.'
-    fi
-
     local step
     for step in "${steps[@]}"; do
         echo "== $step"

@@ -9,6 +9,3 @@ spec:
   unhealthyPodEvictionPolicy: AlwaysAllow
   selector:
     matchLabels: { app: counters }
-    # The canary of release 0.1.5 has this `app` too, and must not use up the budget.
-    matchExpressions:
-      - { key: track, operator: NotIn, values: [canary] }

@@ -103,8 +103,7 @@ spec:
             failureThreshold: 3
           lifecycle:
             # A deleted pod gets requests until all proxies have removed it, so it sleeps. Then it is
-            # drained. That needs a limit, because some entities never end. The /noex of release 0.1.5
-            # refuses `--unless-last`, so the hook looks for it in the help.
+            # drained. That needs a limit, because some entities never end.
             preStop:
               exec:
                 command:
@@ -112,8 +111,7 @@ spec:
                   - -c
                   - |
                     sleep 5
-                    case $(/noex share --help) in *--unless-last*) last=--unless-last ;; *) last= ;; esac
-                    /noex share 0% --node "$NOEX_NAME" --wait $last --timeout 60s
+                    /noex share 0% --node "$NOEX_NAME" --wait --unless-last --timeout 60s
           # There is no CPU limit, because a throttled node sends its heartbeats late.
           resources:
             requests: { cpu: 250m, memory: 256Mi }

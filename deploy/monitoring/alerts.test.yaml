@@ -371,28 +371,6 @@ tests:
       - { eval_time: 10m, expr: 'count(ALERTS{alertname="NoexBacklogUnknown"})', exp_samples: [] }
       - { eval_time: 25m, expr: 'count(ALERTS{alertname="NoexBacklogUnknown",alertstate="firing"})', exp_samples: [{ value: 1 }] }
 
-  # Version 1 is ordinary, and fails in 1 % of its messages, like the canary 2. The canary 3 begins to
-  # fail after minute 10, and is taken back after minute 15. The job `mail` has no share.
-  - interval: 1m
-    input_series:
-      - { series: 'noex_handled_messages_total{job="shop",instance="a",program_version="1"}', values: 0+10000x20 }
-      - { series: 'noex_failures_total{job="shop",instance="a",program_version="1"}', values: 0+100x20 }
-      - { series: 'noex_handled_messages_total{job="shop",instance="b",program_version="2"}', values: 0+1000x20 }
-      - { series: 'noex_failures_total{job="shop",instance="b",program_version="2"}', values: 0+10x20 }
-      - { series: 'noex_share{job="shop",instance="b",program_version="2"}', values: 0.1x20 }
-      - { series: 'noex_handled_messages_total{job="shop",instance="c",program_version="3"}', values: 0+100x20 }
-      - { series: 'noex_failures_total{job="shop",instance="c",program_version="3"}', values: 0x10 20+20x4 100x4 }
-      - { series: 'noex_share{job="shop",instance="c",program_version="3"}', values: 0.01x15 0x4 }
-      - { series: 'noex_handled_messages_total{job="mail",instance="d",program_version="1"}', values: 0+100x20 }
-      - { series: 'noex_failures_total{job="mail",instance="d",program_version="1"}', values: 0x20 }
-      - { series: 'noex_handled_messages_total{job="mail",instance="e",program_version="2"}', values: 0+100x20 }
-      - { series: 'noex_failures_total{job="mail",instance="e",program_version="2"}', values: 0+100x20 }
-    promql_expr_test:
-      - { eval_time: 10m, expr: 'count(ALERTS{alertname="NoexCanaryFails"})', exp_samples: [] }
-      - { eval_time: 12m, expr: 'count(ALERTS{alertname="NoexCanaryFails",alertstate="firing"})', exp_samples: [{ value: 1 }] }
-      - { eval_time: 15m, expr: 'count(ALERTS{program_version="3"})', exp_samples: [{ value: 1 }] }
-      - { eval_time: 16m, expr: 'count(ALERTS{alertname="NoexCanaryFails"})', exp_samples: [] }
-
   # The verdict of the nodes counts instead of the totals. The canary 2 has failures, and is not worse.
   # The canary 3 has none, and has crashed in minute 5.
   - interval: 1m
@@ -406,7 +384,7 @@ tests:
       - { series: 'noex_canary_worse{job="shop",instance="a",program_version="3",reason="crash"}', values: _x5 1x2 stale }
     promql_expr_test:
       - { eval_time: 4m, expr: 'count(ALERTS{alertname="NoexCanaryFails"})', exp_samples: [] }
-      - { eval_time: 6m, expr: 'count(ALERTS{program_version="3",reason="crash"})', exp_samples: [{ value: 1 }] }
+      - { eval_time: 6m, expr: 'count(ALERTS{alertname="NoexCanaryFails",alertstate="firing",program_version="3",reason="crash"})', exp_samples: [{ value: 1 }] }
       - { eval_time: 9m, expr: 'count(ALERTS{alertname="NoexCanaryFails"})', exp_samples: [] }
 
   # The warnings of an overload raise no alert by themselves, also on a node that has stopped since.

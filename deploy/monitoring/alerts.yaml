@@ -349,22 +349,9 @@ groups:
           summary: 'Jobs of {{ $labels.function }} wait, and none runs; does a node have this function?'
           runbook: docs/guide/troubleshooting.md#jobs-do-not-end
 
-      # The verdict of `noex status`, with its reason. Nodes of 0.1.5 have none in their metrics. For
-      # them, it is more than twice the failures that the ordinary nodes would have had with as many
-      # messages, plus 3, and the canary must be a target of the same job.
+      # The verdict of `noex status`, with its reason.
       - alert: NoexCanaryFails
-        expr: |
-          max by (job, program_version, reason) (noex_canary_worse)
-          or
-          sum by (job, program_version) (increase(noex_failures_total[5m]) and noex_share > 0)
-            > 3 + 2 * (
-              sum by (job, program_version) (increase(noex_handled_messages_total[5m]) and noex_share > 0)
-              * on (job) group_left () (
-                (1 + sum by (job) (increase(noex_failures_total[5m]) unless last_over_time(noex_share[5m])))
-                / (10 + sum by (job) (increase(noex_handled_messages_total[5m]) unless last_over_time(noex_share[5m])))
-              )
-            )
-            unless on (job, program_version) noex_canary_judged
+        expr: max by (job, program_version, reason) (noex_canary_worse)
         for: 15s
         labels: { severity: critical }
         annotations:

@@ -51,7 +51,6 @@ fn contract_c73_the_commands_of_the_readme_keep_the_pods_and_open_the_dashboard(
     server.run("kubectl apply -k deploy/kubernetes");
     assert_eq!(deployed(&server), "5 c:2");
     the_canary_is_like_the_other_pods_but_gets_no_requests(&server);
-    a_canary_of_the_earlier_files_is_replaced(&server);
 
     // The manifest of an earlier release has `replicas`.
     server.run(
@@ -135,19 +134,6 @@ fn the_canary_is_like_the_other_pods_but_gets_no_requests(server: &ApiServer) {
     );
 }
 
-/// The selector of a Deployment is immutable, and that of release 0.1.5 had the `app` of all pods.
-fn a_canary_of_the_earlier_files_is_replaced(server: &ApiServer) {
-    server.run(
-        "cp -R deploy/canary deploy/earlier-canary
-         sed -i.old 's/app: counters-canary/app: counters/' deploy/earlier-canary/deployment.yaml
-         kubectl apply -k deploy/earlier-canary
-         kubectl apply --force -k deploy/canary",
-    );
-    let app = "kubectl get deployment/counters-canary -o jsonpath={.spec.selector.matchLabels.app}";
-    assert_eq!(server.run(app), "counters-canary");
-    server.run(&script("Promote or remove a canary"));
-}
-
 /// Kubernetes keeps this order for an init container that always restarts, and for no other one.
 fn the_proxy_starts_before_the_node_and_stops_after_it(server: &ApiServer) {
     let pod = server.run("kubectl get sts counters -o jsonpath={.spec.template.spec}");
@@ -204,7 +190,7 @@ fn a_drain_evicts_pods_that_crash_but_not_the_last_one_that_is_ready(server: &Ap
     assert!(answer.contains("Success"), "{answer}");
 
     // A canary is outside the budget.
-    server.run("kubectl label pod ready track=canary");
+    server.run("kubectl label --overwrite pod ready app=counters-canary");
     let answer = evict("ready");
     assert!(answer.contains("Success"), "{answer}");
 }

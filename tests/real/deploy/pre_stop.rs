@@ -1,4 +1,4 @@
-//! The `preStop` hook of a pod that has no other pods, or an older image.
+//! The `preStop` hook of a pod that has no other pods.
 
 use std::process::Command;
 
@@ -8,14 +8,14 @@ use crate::deploy::manifest::pre_stop_command;
 
 const TOKEN: &str = "a-token-for-tests-only";
 
-/// Returns the hook of the pod `a`, without its sleep. The shell code `noex` replaces the program.
-fn hook(noex: &str) -> Command {
+/// Returns the hook of the pod `a`, without its sleep.
+fn hook() -> Command {
     let words = pre_stop_command();
-    let script = words[2].replace("/noex ", "noex ");
+    let script = words[2].replace("/noex ", r#""$CLI" "#);
     let mut command = Command::new(&words[0]);
     command
         .arg(&words[1])
-        .arg(format!("sleep() {{ :; }}\nnoex() {{ {noex}; }}\n{script}"))
+        .arg(format!("sleep() {{ :; }}\n{script}"))
         .env("NOEX_NAME", "a");
     command
 }
@@ -32,7 +32,7 @@ fn the_hook_of_the_only_pod_does_not_wait_for_another_one() {
     let node = group.spawn(node);
     assert_eq!(node.read_line(TIMEOUT).as_deref(), Some("running"));
 
-    let output = hook(r#""$CLI" "$@""#)
+    let output = hook()
         .env("CLI", cli().get_program())
         .env("NOEX_HTTP", port.to_string())
         .env("NOEX_HTTP_TOKEN", TOKEN)
@@ -43,11 +43,4 @@ fn the_hook_of_the_only_pod_does_not_wait_for_another_one() {
         output.status.success() && text.ends_with("done\n"),
         "{output:?}"
     );
-}
-
-#[test]
-fn the_hook_gives_an_older_image_only_the_flags_that_it_knows() {
-    let output = hook(r#"echo "$@""#).output().unwrap();
-    let arguments = String::from_utf8_lossy(&output.stdout);
-    assert_eq!(arguments, "share 0% --node a --wait --timeout 60s\n");
 }
