@@ -1,6 +1,7 @@
 //! `StoredNames`: the names under which the jobs of a function are stored.
 
 use proc_macro2::Ident;
+use syn::Error;
 use syn::ext::IdentExt;
 
 use super::handler::Handler;
@@ -15,29 +16,14 @@ pub(super) struct StoredNames {
 impl StoredNames {
     /// Returns the names of each of the functions of a block, from their `#[serde(…)]`.
     pub(super) fn of_all(functions: &[&Handler]) -> Vec<Self> {
-        let own = Vec::from_iter(functions.iter().map(|one| one.name.unraw().to_string()));
-        let renamed = Vec::from_iter(functions.iter().zip(&own).map(|(function, own)| {
-            let written = function.serde.written_rename.as_deref();
-            let name = written.and_then(as_function_name);
-            name.unwrap_or_else(|| own.clone())
-        }));
-
-        // Released programs can have a `rename` that clashes, because it only named the arguments.
-        let is_own = |(index, name): (usize, &String)| {
-            let is_of_other = own.contains(name) && own[index] != *name;
-            !is_of_other && !renamed[..index].contains(name)
-        };
-        let are_distinct = renamed.iter().enumerate().all(is_own);
-        let mains = if are_distinct { renamed } else { own.clone() };
-
-        // A program that had a `rename` all along has stored its jobs under the function's own
-        // name.
-        let mut taken = mains.clone();
+        // The function's own name is an alias, because its jobs may be older than its `rename`.
+        let mut taken = Vec::from_iter(functions.iter().map(|function| main_name(function)));
         let mut all = Vec::new();
-        for ((function, own), main) in functions.iter().zip(own).zip(mains) {
+        for function in functions {
+            let main = main_name(function);
             let written = function.serde.written_aliases.iter().map(String::as_str);
             let mut aliases = Vec::new();
-            for name in [own]
+            for name in [own_name(function)]
                 .into_iter()
                 .chain(written.filter_map(as_function_name))
             {
@@ -50,6 +36,38 @@ impl StoredNames {
         }
         all
     }
+}
+
+/// Rejects a `rename` to a name that another function has: both would run each other's jobs.
+pub(super) fn check_distinct(functions: &[&Handler], errors: &mut Vec<Error>) {
+    for (index, function) in functions.iter().enumerate() {
+        let name = main_name(function);
+        if name == own_name(function) {
+            continue;
+        }
+        let is_of_other = functions.iter().any(|other| own_name(other) == name);
+        let is_repeated = functions[..index]
+            .iter()
+            .any(|other| main_name(other) == name);
+        if is_of_other || is_repeated {
+            let hint = format!(
+                "another job function has the name `{name}`: change or remove this `rename`"
+            );
+            let rename = &function.serde.names(&function.name)[0];
+            errors.push(Error::new(rename.span(), hint));
+        }
+    }
+}
+
+fn own_name(function: &Handler) -> String {
+    function.name.unraw().to_string()
+}
+
+fn main_name(function: &Handler) -> String {
+    let written = function.serde.written_rename.as_deref();
+    written
+        .and_then(as_function_name)
+        .unwrap_or_else(|| own_name(function))
 }
 
 /// Accepts `send_mail` and `SendMail`, like the name of a cast.

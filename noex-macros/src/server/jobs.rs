@@ -13,7 +13,7 @@ use syn::{
 use super::arguments::Arguments;
 use super::block::{Server, functions};
 use super::handler::{Handler, Kind};
-use super::job_names::StoredNames;
+use super::job_names::{self, StoredNames};
 use super::job_options::{Options, Per};
 use super::message_serde::MessageSerde;
 use super::owned_type::{is_context, last_segment, replace_self_type};
@@ -98,6 +98,7 @@ pub(super) fn read_all(
             Err(error) => errors.push(error),
         }
     }
+    job_names::check_distinct(&Vec::from_iter(jobs.iter().map(|job| &job.call)), errors);
     jobs
 }
 
