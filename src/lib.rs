@@ -263,8 +263,6 @@ mod no_cluster;
 mod node;
 #[cfg(feature = "observe")]
 pub mod observe;
-#[doc(hidden)]
-mod old_names;
 mod failure;
 mod init_error;
 mod private;
@@ -726,8 +724,6 @@ pub use noex_placement::DistributedSupervisor;
 pub use noex_placement::{MemoryLimit, MemoryLimitError};
 pub use noex_registry::{Global, Group};
 pub use noex_supervisor::{ChildSpec, DynamicSupervisor, Restart, Supervisor, TaskSupervisor};
-#[doc(hidden)]
-pub use old_names::*;
 pub use run::spawn;
 pub use shutdown_request::request_shutdown;
 pub use stopping::shutdown_signal;
@@ -784,7 +780,7 @@ pub mod entity {
 /// Supporting types for calls, casts, server addresses and protocols.
 pub mod gen_server {
     pub use crate::cast_wait_dest::CastWaitDest;
-    pub use crate::local_call::{LocalCall, LocalProtocolCall};
+    pub use crate::local_call::LocalCall;
     pub use crate::local_reply_to::{CallLocal, LocalReplyTo};
     pub use noex_core::call::{Deadlock, DeadlockedProcess, Deadlocks, SkippedCalls};
     pub use noex_core::codec::{NodeLocal, Wire};
@@ -880,15 +876,13 @@ pub mod process {
 pub mod registry {
     pub use noex_registry::{
         Global, Group, GroupEvent, Listener, Missed, Presence, PresenceError, PresenceWatcher,
-        PublishingStats, Registry, Stats, Subscription,
+        PublishingStats, Registry, Stats,
     };
 }
 
 /// Supervisors, child specifications, and applications.
 pub mod supervisor {
     pub use crate::application::{ApplicationError, run_application};
-    #[doc(hidden)]
-    pub use crate::old_names::in_supervisor::*;
     pub use noex_placement::{
         DistributedChildInfo, DistributedSupervisor, DistributedSupervisorBuilder,
         DistributedSupervisorClient, DynamicChildInfo, DynamicChildState, DynamicChildren,

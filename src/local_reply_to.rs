@@ -3,7 +3,7 @@
 use std::fmt;
 
 use noex_core::codec::NodeLocal;
-use noex_gen_server::{CallError, Dest, GenServer, ReplyTo};
+use noex_gen_server::{Call, CallError, Dest, GenServer, ReplyTo};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::local_call::LocalCall;
@@ -122,7 +122,7 @@ pub trait CallLocal<S: GenServer>: Dest<S> {
     fn call_local<R, F>(
         &self,
         make: F,
-    ) -> LocalCall<S, R, &Self, impl FnOnce(ReplyTo<NodeLocal<R>>) -> S::Call + Send>
+    ) -> LocalCall<Call<S, NodeLocal<R>, &Self, impl FnOnce(ReplyTo<NodeLocal<R>>) -> S::Call + Send>>
     where
         R: Send + 'static,
         F: FnOnce(LocalReplyTo<R>) -> S::Call + Send,

@@ -276,22 +276,6 @@ impl Cluster {
         Self::new(node, view, Handle::current(), now(), Some(thread), None)
     }
 
-    /// Returns the cluster of a node without a network, and a handle through which a test reports
-    /// changes to it.
-    ///
-    /// # Panics
-    /// If this is called outside a tokio runtime.
-    #[doc(hidden)]
-    #[cfg(feature = "testing")]
-    #[deprecated = "use `noex::testing::cluster`"]
-    #[must_use]
-    pub fn simulated(node: &LocalNode) -> (Self, crate::testing::TestMembership) {
-        let view = Self::view_without_network(node);
-        let membership = crate::testing::TestMembership::new(node, Arc::clone(&view));
-        let cluster = Self::new(node, view, Handle::current(), now(), None, None);
-        (cluster, membership)
-    }
-
     /// Makes this node ignore the flow control windows that `peer` has granted it. Used to test how
     /// `peer` handles a node that sends too much.
     #[cfg(feature = "testing")]

@@ -82,7 +82,6 @@ pub mod testing;
 #[cfg(not(feature = "testing"))]
 #[path = "no_testing.rs"]
 mod testing;
-mod old_names;
 
 pub use call::ReplyTo;
 pub use call::{CallError, ReplyAddress, Retry};

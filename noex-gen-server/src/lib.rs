@@ -40,7 +40,6 @@ mod error;
 mod http_status;
 mod inspect;
 mod agent;
-mod old_names;
 
 mod lifecycle;
 mod run;

@@ -41,22 +41,9 @@ impl Registry {
         self.item_holders(prefix)
     }
 
-    /// Claims items for `host`, a process of this node. Returns, for each item, whether this node
-    /// now owns it. A claim fails if another node owns the item, or if this node's view of the
-    /// cluster's names is currently incomplete. The claims are announced to other nodes together.
-    #[doc(hidden)]
-    pub fn claim_items(&self, items: &[Arc<str>], host: Pid) -> Vec<bool> {
-        let claimed = items.to_vec();
-        self.handle_now(Input::ClaimItems {
-            items: claimed,
-            host,
-        });
-        let is_claimed = |item: &Arc<str>| self.local_claim(item).is_some();
-        items.iter().map(is_claimed).collect()
-    }
-
-    /// Claims free items tentatively, and asks all members about them. Returns, for each item,
-    /// whether this node has a claim now; see [`claim_items`](Self::claim_items).
+    /// Claims free items tentatively for `host`, a process of this node, and asks all members about
+    /// them. Returns, for each item, whether this node has a claim now. A claim fails if another
+    /// node owns the item, or if this node's view of the cluster's names is currently incomplete.
     ///
     /// `host` must not use an item before it gets [`ItemEvent::Granted`](crate::ItemEvent) for it.
     /// By then, every member that this node can reach shows it as the holder. If the claim loses,

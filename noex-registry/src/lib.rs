@@ -45,7 +45,6 @@ mod global;
 mod group;
 mod publishing;
 mod presence;
-mod old_names;
 
 pub use global::Global;
 pub use group::Group;
@@ -66,7 +65,7 @@ pub use proto::{Losses, Probation};
 #[doc(hidden)]
 pub use published::SPAWNER_GROUPS;
 pub use published::Stats;
-pub use publishing::{Listener, Missed, PublishingStats, Subscription};
+pub use publishing::{Listener, Missed, PublishingStats};
 pub use registry::Registry;
 #[doc(hidden)]
 pub use standby::StandbyDelay;

@@ -17,7 +17,6 @@ mod like_derived;
 mod local;
 mod local_replies;
 mod must_use;
-mod old_names;
 mod own_methods;
 mod own_names;
 mod pair;

@@ -74,7 +74,6 @@ fn users_get_only_the_known_features_of_crates_that_they_share_with_noex() {
     let crates = crates(&["--package=noex", "--edges=normal,no-proc-macro", all]);
     for (name, features) in [
         ("jiff", "[alloc,std,tzdb-bundle-always]"),
-        // Released programs can rely on `ring`: without a provider, `ClientConfig::builder` panics.
         ("rustls", "[ring,std,tls12]"),
         ("serde", "[alloc,default,derive,rc,serde_derive,std]"),
         ("serde_json", "[default,raw_value,std]"),

@@ -15,10 +15,7 @@
 mod topology;
 mod lane;
 mod network;
-mod old_names;
 #[cfg(test)]
 mod tests;
 
 pub use network::Network;
-#[doc(hidden)]
-pub use old_names::TestMembership;

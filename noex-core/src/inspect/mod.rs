@@ -9,9 +9,6 @@ mod control;
 mod traced_message;
 
 pub use crate::call::Awaited;
-#[expect(deprecated, reason = "this defines the old name")]
-#[doc(hidden)]
-pub use crate::old_names::Nature;
 pub use message_kind::MessageKind;
 pub use process_info::ProcessState;
 pub use process_info::ProcessType;

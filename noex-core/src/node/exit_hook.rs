@@ -3,8 +3,6 @@
 //! Changes of names spread by other routes than a `Down`, an exit signal or a failed call, and can
 //! arrive later. So these signals follow an *end notice*, for which the receiver calls its hook.
 
-use std::sync::Arc;
-
 use super::LocalNode;
 use crate::exit::ExitReason;
 use crate::id::{Creation, EncodedKey, MonitorRef, Pid};
@@ -29,32 +27,7 @@ pub trait ExitHook: Send + Sync + 'static {
 pub(super) type EndCounter =
     Box<dyn Fn(Option<&str>, Option<&EncodedKey>, u64, &ExitReason) + Send + Sync>;
 
-/// The function of [`LocalNode::set_exit_hook`].
-struct AfterEnd<F>(F);
-
-impl<F: Fn(&LocalNode, Pid) + Send + Sync + 'static> ExitHook for AfterEnd<F> {
-    fn process_ended(&self, node: &LocalNode, pid: Pid) {
-        if !node.is_alive(pid) {
-            self.0(node, pid);
-        }
-    }
-
-    fn version(&self) -> u64 {
-        0
-    }
-
-    fn remote_process_ended(&self, _node: &LocalNode, _pid: Pid, _version: u64) {}
-}
-
 impl LocalNode {
-    /// Calls `hook` for each process of this node that no longer runs, before its links and monitors
-    /// learn of that. It must not block. This has no effect if the node has a hook, such as its
-    /// registry. Programs for 0.1.0 use it.
-    #[doc(hidden)]
-    pub fn set_exit_hook(&self, hook: impl Fn(&Self, Pid) + Send + Sync + 'static) {
-        self.install_exit_hook(Arc::new(AfterEnd(hook)));
-    }
-
     /// Calls `count` for each process that no longer runs, with the type of its server, its key, the
     /// number of its messages and its exit reason. It must not block. Later calls have no effect.
     #[doc(hidden)]

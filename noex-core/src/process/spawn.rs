@@ -134,38 +134,7 @@ impl LocalNode {
     /// [`SpawnOptions::link`] receives no exit signal. The initialization has to report its failure
     /// itself.
     ///
-    /// # Examples
-    /// ```
-    /// use noex::prelude::*;
-    /// use noex::process::SpawnOptions;
-    ///
-    /// # #[tokio::main(flavor = "current_thread")] async fn main() {
-    /// let node = Node::start_local().await;
-    /// let local = node.local();
-    /// let options = SpawnOptions::default();
-    /// let process = local.spawn_with_init::<(), _, _, _>(options, |mut mailbox| async {
-    ///     println!("first");
-    ///     Ok(async move {
-    ///         mailbox.recv().await;
-    ///         ExitReason::Normal
-    ///     })
-    /// });
-    /// process.mailbox().push(()).unwrap();
-    /// assert_eq!(process.ended().await, ExitReason::Normal);
-    /// # }
-    /// ```
-    #[doc(hidden)]
-    pub fn spawn_with_init<M, I, L, B>(&self, options: SpawnOptions, body: B) -> Arc<Process<M>>
-    where
-        M: Send + 'static,
-        I: Future<Output = Result<L, ExitReason>> + Send + 'static,
-        L: Future<Output = ExitReason> + Send + 'static,
-        B: FnOnce(Receiver<M>) -> I,
-    {
-        self.spawn_with_launch(options, None, body)
-    }
-
-    /// Like [`spawn_with_init`](Self::spawn_with_init), but `launch` decides how the task begins.
+    /// `launch` decides how the task begins.
     #[doc(hidden)]
     pub fn spawn_with_launch<M, I, L, B>(
         &self,
@@ -190,12 +159,7 @@ impl LocalNode {
     ///
     /// The process [requires a lease](Self::require_lease). [`SpawnOptions::link`] only sets its
     /// parent, which is responsible for stopping it. There is no link, which saves memory.
-    #[doc(hidden)]
-    pub fn create_leased<M: Send + 'static>(&self, options: SpawnOptions) -> Unstarted<M> {
-        self.create_keyed(options, None)
-    }
-
-    /// Like [`create_leased`](Self::create_leased), with the key that its log lines show.
+    /// Its log lines show `key`.
     #[doc(hidden)]
     pub fn create_keyed<M: Send + 'static>(
         &self,
@@ -293,7 +257,7 @@ impl LocalNode {
     }
 }
 
-/// A process without a task. Created by `LocalNode::create_leased`.
+/// A process without a task. Created by `LocalNode::create_keyed`.
 #[derive(Debug)]
 #[must_use = "the process never ends unless it is started"]
 pub struct Unstarted<M>(Arc<Process<M>>);
@@ -305,7 +269,7 @@ impl<M: Send + 'static> Unstarted<M> {
         &self.0
     }
 
-    /// Like `LocalNode::spawn_with_init`, but the initialization is only polled by the new task,
+    /// Like `LocalNode::spawn_with_launch`, but the initialization is only polled by the new task,
     /// never by this method.
     pub fn start<I, L>(self, body: impl FnOnce(Receiver<M>) -> I)
     where

@@ -96,10 +96,11 @@ fn method(declaration: &Declaration, handler: &Handler) -> TokenStream {
         impl ::core::ops::FnOnce(__noex::ReplyTo<#reply>) -> #calls #types + ::core::marker::Send
     };
     if has_wrapped_reply(handler, declaration.local) {
-        let unwrapped = handler.outcome.reply();
         return quote! {
-            #head -> __noex::gen_server::LocalProtocolCall<'_, #protocol, #unwrapped, #make> {
-                __noex::gen_server::LocalProtocolCall::from(#call)
+            #head -> __noex::gen_server::LocalCall<
+                __noex::gen_server::ProtocolCall<'_, #protocol, #reply, #make>,
+            > {
+                ::core::convert::From::from(#call)
             }
         };
     }

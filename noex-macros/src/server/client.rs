@@ -86,15 +86,15 @@ fn method(server: &Server, handler: &Handler) -> TokenStream {
                     move |#handle| #message,
                 )
             };
-            match handler.outcome.reply() {
-                Some(reply) if has_wrapped_reply(handler, server.arguments.local) => quote! {
-                    #head -> __noex::gen_server::LocalCall<#ty, #reply, &Self, #make> {
+            let future = quote! { __noex::gen_server::Call<#ty, #reply, &Self, #make> };
+            if has_wrapped_reply(handler, server.arguments.local) {
+                quote! {
+                    #head -> __noex::gen_server::LocalCall<#future> {
                         ::core::convert::From::from(#call)
                     }
-                },
-                Some(_) | None => {
-                    quote! { #head -> __noex::gen_server::Call<#ty, #reply, &Self, #make> { #call } }
                 }
+            } else {
+                quote! { #head -> #future { #call } }
             }
         }
         (Kind::Cast, _) => quote! {

@@ -71,9 +71,7 @@ pub(crate) enum Input {
         handed_over: Option<HandedOver>,
     },
     /// A host of this node claims several items that have no holder. The claims are announced to
-    /// other nodes together.
-    ClaimItems { items: Vec<Arc<str>>, host: Pid },
-    /// Like `ClaimItems`, but the claims are tentative until all members have granted them.
+    /// other nodes together, and are tentative until all members have granted them.
     AskForItems { items: Vec<Arc<str>>, host: Pid },
     /// A host of this node wants to be told when the entries of all members are known.
     CatchUp { host: Pid },

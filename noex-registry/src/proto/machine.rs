@@ -140,11 +140,6 @@ impl Machine {
                 host,
                 handed_over,
             } => self.claim_item(item, host, handed_over, now),
-            Input::ClaimItems { items, host } => {
-                for item in items {
-                    self.claim_item(item, host, None, now);
-                }
-            }
             Input::AskForItems { items, host } => self.ask_for_items(items, host, now),
             Input::CatchUp { host } => self.asking.add_host(host),
             Input::Reserve { name } => self.reserve(name, now),

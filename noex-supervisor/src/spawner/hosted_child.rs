@@ -37,7 +37,7 @@ type Copies = SortedMap<Pid, Pid>;
 #[derive(Debug, Default)]
 pub(super) struct HostedChildren(Mutex<SortedMap<(String, ChildId), Copies>>);
 
-/// `Spawner` is released as unwind safe. No code of the user runs under the lock.
+/// Keeps `Spawner` unwind safe. No code of the user runs under the lock.
 impl RefUnwindSafe for HostedChildren {}
 
 pub(super) struct HostedChild {

@@ -75,8 +75,7 @@ fn the_types_of_noex_keep_their_released_paths() {
     assert_paths! {
         "noex":
         ApplicationError => "application::ApplicationError",
-        gen_server::LocalCall<Counter, (), Pid, ()> => "local_call::LocalCall",
-        gen_server::LocalProtocolCall<'_, dyn Sink, (), ()> => "local_call::LocalProtocolCall",
+        gen_server::LocalCall<()> => "local_call::LocalCall",
         gen_server::LocalReplyTo<()> => "local_reply_to::LocalReplyTo",
         Node => "node::Node",
         testing::Explore<'_> => "testing::explore::builder::Explore",
@@ -304,9 +303,11 @@ fn the_types_of_noex_placement_keep_their_released_paths() {
         entity::Host<Cart> => "entity::api::host::Host",
         job::Job<Cart> => "entity::api::job::Job",
         supervisor::DistributedChildInfo => "host::client::DistributedChildInfo",
-        noex::distributed::DistributedSupervisorCall => "host::client::DistributedSupervisorCall",
+        <DistributedSupervisor as GenServer>::Call =>
+            "host::client::DistributedSupervisorCall",
         DistributedSupervisor => "host::server::DistributedSupervisor",
-        noex::distributed::DistributedSupervisorArgs => "host::server::DistributedSupervisorArgs",
+        <DistributedSupervisor as GenServer>::Args =>
+            "host::server::DistributedSupervisorArgs",
         noex::MemoryLimit => "memory::limit::MemoryLimit",
         noex::MemoryLimitError => "memory::limit::MemoryLimitError",
     }
@@ -326,7 +327,6 @@ fn the_types_of_noex_registry_keep_their_released_paths() {
         registry::Listener<()> => "publishing::listener::Listener",
         registry::Missed => "publishing::listener::Missed",
         registry::PublishingStats => "publishing::stats::PublishingStats",
-        registry::Subscription<()> => "publishing::subscription::Subscription",
         registry::Registry => "registry::Registry",
     }
 }
@@ -348,9 +348,9 @@ fn the_types_of_noex_supervisor_keep_their_released_paths() {
         supervisor::ChildInfo => "supervisor::children::ChildInfo",
         supervisor::ChildState => "supervisor::children::ChildState",
         DynamicSupervisor => "supervisor::dynamic::DynamicSupervisor",
-        supervisor::DynamicSupervisorArgs => "supervisor::dynamic::DynamicSupervisorArgs",
+        <DynamicSupervisor as GenServer>::Args => "supervisor::dynamic::DynamicSupervisorArgs",
         supervisor::DynamicSupervisorBuilder => "supervisor::dynamic::DynamicSupervisorBuilder",
-        supervisor::DynamicSupervisorCall => "supervisor::dynamic::DynamicSupervisorCall",
+        <DynamicSupervisor as GenServer>::Call => "supervisor::dynamic::DynamicSupervisorCall",
         supervisor::DeleteChildError => "supervisor::error::DeleteChildError",
         supervisor::RestartChildError => "supervisor::error::RestartChildError",
         supervisor::StartChildError => "supervisor::error::StartChildError",
@@ -359,9 +359,9 @@ fn the_types_of_noex_supervisor_keep_their_released_paths() {
         supervisor::Partition => "supervisor::partition::Partition",
         supervisor::PartitionSupervisor => "supervisor::partition::PartitionSupervisor",
         Supervisor => "supervisor::server::Supervisor",
-        supervisor::SupervisorArgs => "supervisor::server::SupervisorArgs",
+        <Supervisor as GenServer>::Args => "supervisor::server::SupervisorArgs",
         supervisor::SupervisorBuilder => "supervisor::server::SupervisorBuilder",
-        supervisor::SupervisorCall => "supervisor::server::SupervisorCall",
+        <Supervisor as GenServer>::Call => "supervisor::server::SupervisorCall",
         supervisor::SpawnTask<'_, ()> => "supervisor::task_supervisor::SpawnTask",
         TaskSupervisor => "supervisor::task_supervisor::TaskSupervisor",
     }

@@ -4,9 +4,10 @@ use std::future::pending;
 use std::sync::Arc;
 
 use noex::prelude::*;
+use noex::process::LocalNode;
 use noex::supervisor::{DynamicChildState, StartChildError, TerminateChildError};
 use noex::testing::{TestCluster, cluster};
-use noex::{CallError, ExitReason, LocalNode, Pid, StartError};
+use noex::{CallError, ExitReason, Pid, StartError};
 use noex_durable::{ClusterName, Store};
 use test_servers::lists::{millis, secs};
 use test_servers::log::Log;

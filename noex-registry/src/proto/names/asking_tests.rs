@@ -144,9 +144,12 @@ impl Net {
     }
 
     fn claim_without_asking(&mut self, at: u64) {
-        let items = vec![ITEM.into()];
-        let host = host(at);
-        self.input(at, Input::ClaimItems { items, host });
+        let input = Input::ClaimItem {
+            item: ITEM.into(),
+            host: host(at),
+            handed_over: None,
+        };
+        self.input(at, input);
     }
 
     fn hand_over(&mut self, from: u64, to: u64) {
@@ -276,9 +279,10 @@ fn changes_of_slots_share_a_delta_and_a_request_to_confirm_it() {
     let mut net = Net::new(3);
     for (request, item) in (0..).zip([ITEM, "entity:room/1"]) {
         let items = vec![Arc::<str>::from(item)];
-        let claim = Input::ClaimItems {
-            items: items.clone(),
+        let claim = Input::ClaimItem {
+            item: item.into(),
             host: host(1),
+            handed_over: None,
         };
         net.input(1, claim);
         let announce = Input::AnnounceHandover {
