@@ -4,8 +4,7 @@ metadata:
   name: counters
   labels: { app: counters }
 spec:
-  # There is no `replicas`, because each `kubectl apply` would undo `kubectl scale`. If you have
-  # applied this file with `replicas`, follow "Upgrade" in ../README.md, or only one pod is left.
+  # There is no `replicas`, because each `kubectl apply` would undo `kubectl scale`.
   serviceName: counters-headless
   # A first pod that starts alone would wait for the others until its join time-out. Updates still
   # replace one pod at a time.

@@ -60,16 +60,13 @@ tests:
         exp_samples:
           - { labels: '{alertname="NoexBacklogUnknown"}', value: 1 }
 
-  # Jobs wait for their limit. From minute 21 on, none runs, and one is parked. Node b is of a release
-  # without jobs.
+  # Jobs wait for their limit. From minute 21 on, none runs, and one is parked.
   - interval: 1m
     input_series:
       - { series: 'noex_store_jobs{job="shop",instance="a",function="order.pay",status="waiting"}', values: 900x30 }
       - { series: 'noex_store_jobs{job="shop",instance="a",function="order.pay",status="running"}', values: 5x20 0x9 }
       - { series: 'noex_store_jobs{job="shop",instance="a",function="order.pay",status="parked"}', values: 0x20 1x9 }
       - { series: 'noex_store_oldest_job_seconds{job="shop",instance="a",function="order.pay"}', values: 4000x30 }
-      - { series: 'noex_store_oldest_message_seconds{job="shop",instance="b",kind="noex.job:order.pay"}', values: 4000x30 }
-      - { series: 'noex_store_parked_messages{job="shop",instance="b",kind="noex.job:order.pay"}', values: 0x20 1x9 }
     promql_expr_test:
       - { eval_time: 20m, expr: 'count(ALERTS{alertname="NoexJobsParked"})', exp_samples: [] }
       - { eval_time: 21m, expr: 'count(ALERTS{alertname="NoexJobsParked",alertstate="firing"})', exp_samples: [] }
@@ -207,20 +204,15 @@ tests:
       - { eval_time: 19m, expr: 'count(ALERTS{alertname="NoexNodeUnreachable"})', exp_samples: [] }
       - { eval_time: 27m, expr: 'count(ALERTS{alertname="NoexNodeUnreachable",alertstate="firing"})', exp_samples: [{ value: 1 }] }
 
-  # A deployment restarts a and b. From minute 20, each scrape of a finds a new run. From minute 40,
-  # c restarts, which runs an earlier release.
+  # A deployment restarts a and b. From minute 20, each scrape of a finds a new run.
   - interval: 1m
     input_series:
       - { series: 'noex_start_time_seconds{job="shop",instance="a"}', values: 1x4 2x14 3 4 5x30 }
-      - { series: 'noex_uptime_seconds{job="shop",instance="a"}', values: 900+60x4 5+60x14 5 5 5+60x30 }
       - { series: 'noex_start_time_seconds{job="shop",instance="b"}', values: 1x5 2x45 }
-      - { series: 'noex_uptime_seconds{job="shop",instance="b"}', values: 900+60x5 5+60x45 }
-      - { series: 'noex_uptime_seconds{job="shop",instance="c"}', values: 900+60x39 5 65 5 65 }
     promql_expr_test:
       - { eval_time: 8m, expr: 'count(ALERTS{alertname="NoexNodeRestarts"})', exp_samples: [] }
       - { eval_time: 21m, expr: 'count(ALERTS{alertname="NoexNodeRestarts",alertstate="firing"})', exp_samples: [{ value: 1 }] }
       - { eval_time: 38m, expr: 'count(ALERTS{alertname="NoexNodeRestarts"})', exp_samples: [] }
-      - { eval_time: 43m, expr: 'count(ALERTS{alertname="NoexNodeRestarts",alertstate="firing"})', exp_samples: [{ value: 1 }] }
 
   # a has lost a state long ago. The new pod b loses one before its first scrape, and ends. c loses
   # one as it stops, which a and d report. Then a loses another one.

@@ -55,9 +55,9 @@ groups:
           summary: '{{ $labels.instance }} does not answer scrapes'
           runbook: docs/guide/troubleshooting.md#a-node-does-not-answer-scrapes
 
-      # A deployment restarts each node once. Nodes of earlier releases only report their uptime.
+      # A deployment restarts each node once.
       - alert: NoexNodeRestarts
-        expr: changes(noex_start_time_seconds[10m]) >= 2 or resets(noex_uptime_seconds[10m]) >= 2
+        expr: changes(noex_start_time_seconds[10m]) >= 2
         labels: { severity: critical }
         annotations:
           summary: '{{ $labels.instance }} restarts again and again'
@@ -287,10 +287,9 @@ groups:
           runbook: docs/guide/troubleshooting.md#another-server-was-promoted
 
       # Each node reports the messages of the whole store, so these rules take the maximum, not the sum.
-      # A node of a release without jobs reports jobs as messages.
       # `noex store delete` and `discard` park what they remove, for some seconds.
       - alert: NoexMessagesParked
-        expr: max by (job, kind) (noex_store_parked_messages{kind!~"noex.job:.*"}) > 0
+        expr: max by (job, kind) (noex_store_parked_messages) > 0
         for: 1m
         labels: { severity: critical }
         annotations:
@@ -298,7 +297,7 @@ groups:
           runbook: docs/guide/troubleshooting.md#a-message-is-parked
 
       - alert: NoexBacklogOld
-        expr: max by (job, kind) (noex_store_oldest_message_seconds{kind!~"noex.job:.*"}) > 300
+        expr: max by (job, kind) (noex_store_oldest_message_seconds) > 300
         for: 5m
         labels: { severity: warning }
         annotations:

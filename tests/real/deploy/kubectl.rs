@@ -48,21 +48,7 @@ fn contract_c73_the_commands_of_the_readme_keep_the_pods_and_open_the_dashboard(
     assert_eq!(deployed(&server), "3 counters:1");
     server.run(&script("Scale"));
     assert_eq!(upgrade(&server, "deploy/kubernetes", "c:2"), "5 c:2");
-    server.run("kubectl apply -k deploy/kubernetes");
-    assert_eq!(deployed(&server), "5 c:2");
     the_canary_is_like_the_other_pods_but_gets_no_requests(&server);
-
-    // The manifest of an earlier release has `replicas`.
-    server.run(
-        "cp -R deploy/kubernetes earlier
-         awk '{ print } /^spec:/ { print \"  replicas: 3\" }' \
-             deploy/kubernetes/stateful-set.yaml >earlier/stateful-set.yaml
-         kubectl apply -k earlier",
-    );
-    assert_eq!(upgrade(&server, "deploy/kubernetes", "c:3"), "3 c:3");
-    server.run("kubectl apply -k earlier");
-    server.run(&script("Scale"));
-    assert_eq!(upgrade(&server, "deploy/kubernetes", "c:4"), "5 c:4");
 
     server.run("kubectl delete -k deploy/kubernetes; echo certificate >ca.crt");
     server.run(&script("With a database"));
