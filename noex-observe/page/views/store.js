@@ -37,11 +37,9 @@ export function Store() {
     ...(sort !== 'timers' && { alarms: sort === 'alarm', after, due }),
   };
   const list = useRefreshed('states', isAllowed && listing);
+  // Keep the kind when its last message is gone, so that no other one takes its place.
   useEffect(() => {
-    // The links of earlier releases open jobs in this view.
-    if (isOfJobs(chosen) || route.of === 'jobs') adjust({ view: 'jobs', of: null });
-    // Keep the kind when its last message is gone, so that no other one takes its place.
-    else if (chosen && !route.kind) adjust({ kind: chosen });
+    if (chosen && !route.kind) adjust({ kind: chosen });
   }, [chosen, route.kind]);
 
   const counts = backlog.length > 0 && html`<${Backlog} rows=${backlog} />`;

@@ -142,7 +142,7 @@ async fn contract_c83_the_dashboard_pauses_a_function_and_changes_the_limit_of_a
     let (node, address) = start(&file_url(&folder, "data"), true).await;
     let browser = Browser::start();
     browser.open(&format!(
-        "http://localhost:{}/#/store?kind={KIND}",
+        "http://localhost:{}/#/jobs?kind={KIND}",
         address.port()
     ));
     browser.click(".stored button", "Sign in");
