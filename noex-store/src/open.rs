@@ -150,8 +150,8 @@ pub fn show_progress() {
 }
 
 fn not_shared() -> StoreError {
-    let reason = "the node does not share its file: it is still starting, is of an earlier release, \
-                  or does not run on Linux; try again, or stop it first";
+    let reason = "the node does not share its file: it is still starting, or does not run on \
+                  Linux; try again, or stop it first";
     StoreError::Unavailable(reason.into())
 }
 

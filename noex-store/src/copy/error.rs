@@ -21,8 +21,8 @@ pub enum CopyError {
     SourceInUse,
     /// The node of the source does not let other processes read its file.
     #[error(
-        "the node does not share its file: it is still starting, is of an earlier release, or \
-         does not run on Linux; try again, or stop it for the backup"
+        "the node does not share its file: it is still starting, or does not run on Linux; try \
+         again, or stop it for the backup"
     )]
     SourceNotShared,
     /// A node or another copy uses the target.
@@ -40,12 +40,6 @@ pub enum CopyError {
     /// The target has a part of the states of another store.
     #[error("the target is an unfinished copy of another store: finish that copy, or remove it")]
     OtherSource,
-    /// A node of a release that does not recognize an unfinished copy has written to the target.
-    #[error(
-        "a node of an earlier release has changed states in the unfinished target, and they were \
-         not overwritten: stop that node, and choose a new file or schema"
-    )]
-    TargetChanged,
     /// The disk of the target is nearly full. A node may need the rest.
     #[error(
         "target: gave up before its disk is full: free some space and run the command again, or \

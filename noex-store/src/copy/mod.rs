@@ -1,7 +1,7 @@
 //! Copies the states and the auxiliary rows of one store to another, for `noex store copy` and `noex store backup`.
 //!
 //! The target has a *mark* until it is compared with the source. Nodes refuse a store with a mark,
-//! and a second run continues in it, unless a node of the first release has changed its states.
+//! and a second run continues in it.
 
 mod transfer;
 mod error;

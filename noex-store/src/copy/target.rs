@@ -5,11 +5,11 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use noex_durable::backend::pages::Rows;
-use noex_durable::backend::{Key, Origin, Row, StoreError, Version, is_state};
+use noex_durable::backend::{Key, Origin, Row, StoreError, Version};
 
 use super::auxiliary_rows::AuxiliaryPages;
 use super::error::CopyError;
-use super::mark::{Mark, sum_of};
+use super::mark::Mark;
 use super::reader::{Reader, keys_of};
 use super::sole_lease::SoleLease;
 use crate::file::{FileStore, disk};
@@ -19,18 +19,18 @@ use crate::portable::{AuxiliaryRow, Portable};
 pub(super) struct Target {
     lease: SoleLease,
     path: Option<PathBuf>,
-    source_id: u64,
+    mark: Mark,
 }
 
 impl Target {
     pub(super) async fn open(url: &str, source_id: u64) -> Result<Self, CopyError> {
         let path = file_of(url);
-        let mark = Mark::new(source_id).row();
+        let mark = Mark { source: source_id };
         let backend = match path.clone() {
-            Some(path) => FileStore::open_target(path, mark)
+            Some(path) => FileStore::open_target(path, mark.row())
                 .await
                 .map(|store| Arc::new(store) as Arc<dyn Portable>),
-            None => open_database(url, IfMissing::CreateWith(&mark)).await,
+            None => open_database(url, IfMissing::CreateWith(&mark.row())).await,
         };
         let backend = backend.map_err(CopyError::Target)?;
         if backend.id() == source_id {
@@ -42,7 +42,7 @@ impl Target {
         Ok(Self {
             lease: lease.ok_or(CopyError::TargetInUse)?,
             path,
-            source_id,
+            mark,
         })
     }
 
@@ -60,31 +60,20 @@ impl Target {
     /// Marks the target, or checks the mark of an earlier run. Returns `false`, and changes nothing,
     /// if the target has auxiliary rows, or other states than the controls of jobs, but no mark.
     pub(super) async fn mark(&self) -> Result<bool, CopyError> {
-        let mut states = self.reader().states().await?;
         match self.stored_mark().await? {
             None if self.auxiliary_rows().next().await?.is_some() => return Ok(false),
             None => {
                 // A node stores these at its start, so they don't show that the store was used.
-                let mut mark = Mark::new(self.source_id);
+                let mut states = self.reader().states().await?;
                 while let Some(rows) = states.next().await? {
                     if !rows.iter().all(|row| row.key.is_job_controls()) {
                         return Ok(false);
                     }
-                    mark.sum = mark.sum.wrapping_add(sum_of(&rows));
                 }
-                self.put(vec![mark.row()]).await?;
+                self.put(vec![self.mark.row()]).await?;
             }
-            Some(mark) if mark.source != self.source_id => return Err(CopyError::OtherSource),
-            Some(mark) => {
-                let mut sum = 0_u64;
-                while let Some(rows) = states.next().await? {
-                    self.check_is_unused().await?;
-                    sum = sum.wrapping_add(sum_of(&rows));
-                }
-                if sum != mark.sum {
-                    return Err(CopyError::TargetChanged);
-                }
-            }
+            Some(mark) if mark.source != self.mark.source => return Err(CopyError::OtherSource),
+            Some(_) => {}
         }
         if let Some(path) = &self.path {
             FileStore::make_private(path).map_err(CopyError::Target)?;
@@ -93,8 +82,7 @@ impl Target {
     }
 
     pub(super) async fn unmark(&self) -> Result<(), CopyError> {
-        let mark = Mark::new(self.source_id).row();
-        self.put(vec![deleted(mark)]).await
+        self.put(vec![deleted(self.mark.row())]).await
     }
 
     /// Makes all later epochs higher than `highest`, and records the `origin` of the source.
@@ -124,9 +112,7 @@ impl Target {
         let stored = self.reader().read(&keys_of(&rows)).await?;
 
         let mut first = Vec::new();
-        let mut first_old = Vec::new();
         let mut second = Vec::new();
-        let mut second_old = Vec::new();
         for (row, stored) in rows.into_iter().zip(stored) {
             match stored {
                 None => first.push(row),
@@ -140,16 +126,14 @@ impl Target {
                     };
                     if row.version > version {
                         second.push(row);
-                        second_old.push(next.clone());
                     }
                     first.push(next);
-                    first_old.push(stored);
                 }
             }
         }
 
-        self.replace(&first_old, first).await?;
-        self.replace(&second_old, second).await
+        self.write(first).await?;
+        self.write(second).await
     }
 
     /// Removes the auxiliary rows that an earlier run has copied.
@@ -183,28 +167,16 @@ impl Target {
     }
 
     pub(super) async fn close(self) {
-        if !self.lease.backend.is_shared() {
-            // A release that does not know the floor of the epochs continues from the last lease.
-            let _the_floor_is_stored = self.lease.backend.begin_lease().await;
-        }
         self.lease.end().await;
     }
 
-    /// Writes `rows`, which replace `old`. If they are states, the mark changes with them.
-    async fn replace(&self, old: &[Row], mut rows: Vec<Row>) -> Result<(), CopyError> {
-        let Some(first) = rows.first() else {
+    async fn write(&self, rows: Vec<Row>) -> Result<(), CopyError> {
+        if rows.is_empty() {
             return Ok(());
-        };
+        }
 
         let data = rows.iter().filter_map(|row| row.data.as_ref());
         self.check_has_room(data.map(|data| data.len()).sum())?;
-
-        if is_state(&first.key.kind) {
-            let mut mark = self.stored_mark().await?.ok_or(CopyError::TargetInUse)?;
-            mark.handle_write(old, &rows);
-            rows.push(mark.row());
-            rows.sort_by(|a, b| a.key.cmp(&b.key));
-        }
 
         let refused = self
             .lease

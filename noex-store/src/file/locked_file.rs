@@ -1,7 +1,7 @@
 //! `LockedFile`: creates, locks and opens the database file, and reopens it after an error.
 
 use std::fs::{self, File, OpenOptions, TryLockError};
-use std::io::{self, ErrorKind, Seek, Write};
+use std::io::{self, ErrorKind};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -133,12 +133,7 @@ impl LockedFile {
             return Ok(finished?);
         }
 
-        let old = std::mem::replace(self, draft);
-        if self.rename == Rename::Synced
-            && let Err(error) = old.invalidate()
-        {
-            noex_core::debug!(%error, "the old file of the store was not invalidated");
-        }
+        *self = draft;
         Ok(())
     }
 
@@ -255,17 +250,6 @@ impl LockedFile {
         if self.rename == Rename::Unsynced {
             sync_name(&self.file, &self.path)?;
             self.rename = Rename::Synced;
-        }
-        Ok(())
-    }
-
-    /// Destroys the header of a file that was replaced. A node of an earlier release that waits for
-    /// its lock would otherwise run on it.
-    fn invalidate(mut self) -> io::Result<()> {
-        self.tables = None;
-        if !access::has_name(&self.file)? {
-            self.file.rewind()?;
-            self.file.write_all(b"replaced")?;
         }
         Ok(())
     }

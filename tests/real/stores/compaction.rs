@@ -108,12 +108,6 @@ async fn contract_c65_the_keys_the_data_and_the_space_of_deleted_states_leave_th
     assert_eq!(fs::read_dir(&folder).unwrap().count(), 2);
     let error = noex_store::open(&url).await.unwrap_err();
     assert!(error.to_string().contains("another node"), "{error}");
-    // A node that has waited for the lock of the old file can't use it.
-    assert!(
-        redb::Builder::new()
-            .open_read_only_with_backend(redb::backends::FileBackend::new(old))
-            .is_err()
-    );
 
     assert_eq!(store.write(lease, [].into()).await, Ok(vec![]));
     store.close(lease).await.unwrap();
