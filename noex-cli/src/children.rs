@@ -8,7 +8,7 @@ use clap::{Arg, Command};
 use hyper::Method;
 use serde::{Deserialize, Serialize};
 
-use crate::client::{Client, FetchError, escape};
+use crate::client::{Client, escape};
 use crate::json;
 use crate::output::print_line;
 
@@ -67,7 +67,7 @@ pub(crate) fn command(address: &Arg) -> Command {
 pub(crate) fn list(client: &Client, supervisor: &str) -> Result<ExitCode, Box<dyn Error>> {
     let route = format!("children?supervisor={}", escape(supervisor));
     // An id must stay exact, so that it can be terminated. JSON escapes make it safe to print.
-    let children: Vec<Child> = client.fetch_verbatim(&route).map_err(explain)?;
+    let children: Vec<Child> = client.fetch_verbatim(&route)?;
     for child in children {
         print_json(&child)?;
     }
@@ -84,7 +84,7 @@ pub(crate) fn terminate(
         escape(supervisor),
         escape(id)
     );
-    match client.send(&Method::POST, &route).map_err(explain)? {
+    match client.send(&Method::POST, &route)? {
         Termination::Terminated => {
             print_line(&format!("{id:?} is terminated"))?;
             Ok(ExitCode::SUCCESS)
@@ -106,11 +106,4 @@ pub(crate) fn print_json(child: &impl Serialize) -> Result<(), Box<dyn Error>> {
     let mut line = Vec::new();
     json::write_line(&mut line, child)?;
     Ok(print_line(String::from_utf8(line)?.trim_end())?)
-}
-
-fn explain(error: FetchError) -> Box<dyn Error> {
-    if matches!(error, FetchError::Status(_, 404)) {
-        return format!("{error}; the node needs noex 0.1.7 or later").into();
-    }
-    error.into()
 }

@@ -7,6 +7,7 @@ use hyper::body::Bytes;
 use hyper::header::{AUTHORIZATION, CONNECTION, CONTENT_LENGTH, HOST, WWW_AUTHENTICATE};
 use hyper::{Method, Request, Response};
 use noex_core::setting::{clean, is_blank};
+use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 use tokio_rustls::TlsConnector;
@@ -143,7 +144,6 @@ impl Client {
             .header(CONNECTION, "close");
         let request = match (&address.credentials, token) {
             (None, None) => request,
-            // Nodes of earlier releases only know this header.
             (None, Some(token)) => request.header(AUTHORIZATION, format!("Bearer {token}")),
             (Some(user), None) => request.header(AUTHORIZATION, format!("Basic {user}")),
             (Some(user), Some(token)) => request
@@ -156,7 +156,7 @@ impl Client {
 
 /// Percent-encodes a value for a query string.
 pub(crate) fn escape(text: &str) -> String {
-    text.bytes().map(|byte| format!("%{byte:02x}")).collect()
+    utf8_percent_encode(text, NON_ALPHANUMERIC).to_string()
 }
 
 /// Returns the header that says how to authenticate, in lower case. It is empty if there is none.

@@ -89,7 +89,7 @@ pub(crate) struct Node {
     pub(crate) level: Option<Level>,
     pub(crate) processes: u64,
     pub(crate) figures: Option<Figures>,
-    /// `None` if the node runs an earlier release, or was not asked.
+    /// `None` if the node was not asked.
     pub(crate) versions: Option<Versions>,
     pub(crate) share: Option<Share>,
     #[serde(skip_serializing)]

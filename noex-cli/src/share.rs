@@ -246,9 +246,6 @@ fn conclude(
                 Some("not every node of this version has the share".to_owned())
             }
         }
-        Some(Err(FetchError::Status(address, 404))) => Some(format!(
-            "{address} can't look for frozen nodes; ask a node with noex 0.1.6 or later"
-        )),
         Some(Err(error)) => Some(format!("a node may be frozen; {error}")),
     };
 
@@ -298,14 +295,7 @@ fn is_unanswered(answer: &Result<Vec<Outcome>, FetchError>) -> bool {
 }
 
 fn print_changes(answer: Result<Vec<Outcome>, FetchError>) -> Result<Vec<Outcome>, Box<dyn Error>> {
-    let nodes = match answer {
-        Err(FetchError::Status(address, 404)) => {
-            let advice = "ask a node with noex 0.1.5 or later, and check the port and the path";
-            return Err(format!("{address} has no route for shares: {advice}").into());
-        }
-        result => result?,
-    };
-
+    let nodes = answer?;
     let mut errors = Vec::new();
     let mut notes = BTreeSet::new();
     for Outcome { name, answer, .. } in &nodes {

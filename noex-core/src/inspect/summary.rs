@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 use std::time::Duration;
 
-use serde::{Deserialize, Serialize, Serializer};
+use serde::{Deserialize, Serialize};
 
 use super::{MailboxInfo, MessageKind, Status};
 use crate::id::Pid;
@@ -20,7 +20,6 @@ pub struct ProcessSummary {
     /// What the process is doing.
     pub status: Status,
     /// The kind of the message that the process is handling, or that it handled last.
-    #[serde(serialize_with = "without_events")]
     pub last_message: Option<MessageKind>,
     /// The state of the mailbox.
     pub mailbox: MailboxInfo,
@@ -62,17 +61,4 @@ impl LocalNode {
         self.process(pid)
             .is_some_and(|process| process.mailbox().header.mark_handler())
     }
-}
-
-/// A node of 0.1.8 could not decode [`MessageKind::Event`], and so would show none of the processes.
-#[expect(
-    clippy::ref_option,
-    clippy::trivially_copy_pass_by_ref,
-    reason = "serde passes a reference to the field"
-)]
-fn without_events<S: Serializer>(kind: &Option<MessageKind>, to: S) -> Result<S::Ok, S::Error> {
-    if *kind == Some(MessageKind::Event) {
-        return Some(MessageKind::Other).serialize(to);
-    }
-    kind.serialize(to)
 }

@@ -18,7 +18,7 @@ const PATIENCE: Duration = Duration::from_secs(5);
 const RETRY_INTERVAL: Duration = Duration::from_millis(20);
 
 const UNKNOWN: &str = "no node has hosted such a function; check its name, and the protocol name \
-                       of its owner. A node of noex 0.1.2 does not count";
+                       of its owner";
 const REMAINS: &str = "keeps its setting; if that is the same key, give that form too";
 const NOT_GRADUAL: &str = "only a whole function can be resumed gradually; a key can get a rate";
 const NO_KEYS: &str = "it has no keys; add `per(…)` to its `#[job]`";

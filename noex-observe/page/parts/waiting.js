@@ -226,5 +226,4 @@ export async function change(selected, action, route = 'messages') {
   return answer.count;
 }
 
-export const describe = ({ cause, message }) =>
-  cause === 404 ? 'A node of an earlier release has answered.' : `${capital(message)}.`;
+export const describe = ({ message }) => `${capital(message)}.`;

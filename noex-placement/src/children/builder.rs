@@ -246,8 +246,7 @@ impl DistributedSupervisorBuilder {
     ///   `Node::set_share`). After such an error, the child may have run.
     /// - During a network partition, nodes that can't reach the child remove it instead of starting
     ///   it again. Without a store, the child keeps running, and is listed again when the partition
-    ///   heals. It is stopped then if either side has terminated it or reused its ID, and can be
-    ///   stopped if a node with noex 0.1.8 runs the supervisor.
+    ///   heals. It is stopped then if either side has terminated it or reused its ID.
     /// - A node that doesn't have this option set starts the child again. Only rely on the option
     ///   once it is set on every node that runs the supervisor.
     ///

@@ -32,7 +32,7 @@ pub(crate) enum Change {
         tag: Tag,
         /// The time since the Unix epoch.
         at: Duration,
-        /// Whether the entry is only hidden. Release 0.1.8 ignores this, and removes it.
+        /// Whether the entry is only hidden.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         hides: bool,
     },

@@ -66,7 +66,7 @@ pub(crate) struct Note {
     pub(crate) tag: Tag,
     pub(crate) subject: Subject,
     /// Whether the host only presumes that the child has ended: the child runs at most once, and
-    /// its own host is out of reach. Release 0.1.8 ignores this.
+    /// its own host is out of reach.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) is_presumed: bool,
 }
@@ -109,9 +109,6 @@ pub(crate) struct Pages {
     pub(super) pages: Vec<Page>,
     /// Whether the replica has followed another coordinator until now.
     pub(super) has_switched: bool,
-    /// Always `true`. Only release 0.1.8 reads it, and otherwise asks for no errors or slow starts.
-    #[serde(default)]
-    pub(super) reports_trouble: bool,
 }
 
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]

@@ -57,8 +57,7 @@ pub(crate) struct Page {
     /// their tags, and the first one runs.
     children: BTreeMap<ChildId, Vec<Entry>>,
     runs: BTreeMap<u64, Run>,
-    /// The children that run at most once, and may still run on a host that is cut off. Release
-    /// 0.1.8 ignores this field, and so takes them for removed.
+    /// The children that run at most once, and may still run on a host that is cut off.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     hidden: BTreeMap<ChildId, BTreeSet<Tag>>,
 }

@@ -172,7 +172,6 @@ impl GenServer for Replica {
                 reply.send(Pages {
                     pages,
                     has_switched,
-                    reports_trouble: true,
                 });
             }
             ReplicaCall::Apply(None, changes, reply) => {

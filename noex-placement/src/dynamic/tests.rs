@@ -1,11 +1,9 @@
 //! Tests of the list, and of the backoff after a crash.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use noex_core::codec::{decode_value, encode_value};
 use noex_registry::Probation;
-use serde::{Deserialize, Serialize};
 
 use super::list::{Change, List, PAGES};
 use super::page::{Entry, Page, Tag};
@@ -136,42 +134,6 @@ fn a_hidden_entry_is_forgotten_with_its_run() {
     assert_eq!(list.all_hidden().len(), 1);
     list.merge(pages(&List::new()), NOW + 31 * DAY);
     assert_eq!(list, List::new());
-}
-
-#[test]
-fn release_0_1_8_takes_a_hidden_entry_for_removed() {
-    #[derive(Serialize, Deserialize)]
-    struct OldPage {
-        children: BTreeMap<String, Vec<Entry>>,
-        runs: BTreeMap<u64, BTreeMap<String, u64>>,
-    }
-
-    #[derive(Serialize, Deserialize)]
-    enum OldChange {
-        Remove { id: String, tag: Tag, at: Duration },
-    }
-
-    let mut listed = List::new();
-    let number = add(&mut listed, "a", entry(1, 1, 0));
-    let hiding = Change::Remove {
-        id: "a".into(),
-        tag: Tag { run: 1, count: 1 },
-        at: NOW,
-        hides: true,
-    };
-    let mut hidden = listed.clone();
-    hidden.apply(&hiding, NOW);
-
-    let old: OldPage = decode_value(&encode_value(hidden.page(number)).unwrap()).unwrap();
-    let page = decode_value(&encode_value(&old).unwrap()).unwrap();
-    let merge = Change::Merge { number, page };
-    let old: OldChange = decode_value(&encode_value(&hiding).unwrap()).unwrap();
-    let removal = decode_value(&encode_value(&old).unwrap()).unwrap();
-    for change in [merge, removal] {
-        let mut list = listed.clone();
-        list.apply(&change, NOW);
-        assert_eq!(list.tags("a"), []);
-    }
 }
 
 #[test]

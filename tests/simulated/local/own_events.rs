@@ -436,7 +436,7 @@ async fn a_reply_handle_that_an_event_drops_fails_its_call_before_the_next_event
 }
 
 #[tokio::test(start_paused = true)]
-async fn inspection_shows_an_event_and_nodes_of_0_1_8_can_decode_it() {
+async fn inspection_shows_an_event() {
     let node = Node::start_local().await;
     let (server, orders, _journal) = worker().await;
     node.local().trace(server.pid(), true);
@@ -451,7 +451,7 @@ async fn inspection_shows_an_event_and_nodes_of_0_1_8_can_decode_it() {
     }
     let summary = node.local().process_summary(server.pid());
     let summary = serde_json::to_value(summary).unwrap();
-    assert_eq!(summary["last_message"], "Other");
+    assert_eq!(summary["last_message"], "Event");
 }
 
 /// Has calls in flight while it answers others later. It is written without the macro.

@@ -41,7 +41,7 @@ pub(crate) struct Inspection {
     connections: usize,
     messages: Vec<Message>,
     state: Option<String>,
-    /// Whether the state is of a type that can't be stored. Nodes of earlier releases don't tell.
+    /// Whether the state is of a type that can't be stored.
     #[serde(default)]
     is_never_stored: bool,
     /// Whether the state was left out, because the request lacks the token.
