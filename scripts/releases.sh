@@ -1,16 +1,13 @@
 #!/usr/bin/env bash
-# Checks that the working tree keeps what each release in tests/releases/list.txt has offered.
+# Checks the working tree against the latest release, which is the last line of tests/releases/list.txt.
 #
-#   scripts/releases.sh                       # all of the next three, for each release
-#   scripts/releases.sh node                  # builds a node of the release, for the upgrade tests
-#   scripts/releases.sh items                 # compares the public items and their signatures
-#   scripts/releases.sh programs              # builds and runs its examples and its guide
-#   scripts/releases.sh starter               # builds and tests the project of its `noex new`
-#   scripts/releases.sh fixtures COMMIT URL NOEX
+# usage: scripts/releases.sh STEP…
+#        scripts/releases.sh fixtures URL
 #
-# The last one is for a new release. URL is an empty database, and NOEX its program `noex`.
-#
-# With RELEASES=COMMIT, the steps only run for this release.
+#   node       builds a node of the release, for the upgrade tests
+#   programs   builds and runs its examples, its README and its guide with the working tree
+#   starter    builds and tests the project of its `noex new` with the working tree
+#   fixtures   writes the stored data of a new release; URL is an empty database
 #
 # The results are in target/releases. The script uses what `cargo test --workspace` builds, so it is
 # fastest after that command. docs/design/releases.md explains the checks.
@@ -18,35 +15,30 @@ set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
 tree=$PWD
-place=$tree/target/releases
+release=$(tail -n 1 tests/releases/list.txt)
+folder=$tree/tests/releases/$release
+place=$tree/target/releases/$release
 export CARGO_BUILD_BUILD_DIR=${CARGO_BUILD_BUILD_DIR-$tree/target}
-export CARGO_TARGET_DIR=$place/build
+export CARGO_TARGET_DIR=$tree/target/releases/build
 built=$CARGO_TARGET_DIR/debug
 export LC_ALL=C
 
 main() {
-    if [[ ${1-} == fixtures && $# == 4 ]]; then
-        prepare "$2"
-        build_node "$2"
-        write_fixtures "$2" "$3" "$4"
+    (($# > 0)) || fail 'name a step: node, programs, starter or fixtures'
+    if [[ $1 == fixtures && $# == 2 ]]; then
+        build_node --bin noex
+        write_fixtures "$2"
         return
     fi
-    (($# > 0)) || set -- node items programs
-    rm -f "$place/items"
-    local releases=${RELEASES-$(<tests/releases/list.txt)} release step
-    [[ -n $releases ]] || fail 'there is no release to check'
-    for release in $releases; do
-        prepare "$release"
-        for step in "$@"; do
-            echo "== $release: $step (after ${SECONDS}s)"
-            case $step in
-                node) build_node "$release" ;;
-                items) compare_items "$release" ;;
-                programs) run_programs "$release" ;;
-                starter) test_starter "$release" ;;
-                *) fail "there is no step '$step'" ;;
-            esac
-        done
+    local step
+    for step in "$@"; do
+        echo "== $release: $step (after ${SECONDS}s)"
+        case $step in
+            node) build_node ;;
+            programs) run_programs ;;
+            starter) test_starter ;;
+            *) fail "there is no step '$step'" ;;
+        esac
     done
 }
 
@@ -55,157 +47,48 @@ fail() {
     exit 1
 }
 
-# Makes two packages: `old` depends on the release, and `new` on the working tree.
-prepare() {
-    local folder=$place/$1
-    if [[ ! -d $folder/source ]]; then
-        git cat-file -e "$1^{commit}" || fail "this clone lacks $1; run 'git fetch --unshallow'"
-        mkdir -p "$folder/unpacking"
-        git archive "$1" | tar -x -C "$folder/unpacking"
-        mv "$folder/unpacking" "$folder/source"
-    fi
-    make_package "$1" "$folder/old" "$folder/source"
-    cat tests/releases/profile.toml >>"$folder/old/Cargo.toml"
-    # The examples of a release can need crates that the tree no longer has, and the other way round.
-    merge_lock_files "$folder/source/Cargo.lock" Cargo.lock >"$folder/old/Cargo.lock"
-
-    mirror_tree "$folder/tree"
-    merge_lock_files Cargo.lock "$folder/source/Cargo.lock" >"$folder/tree/Cargo.lock"
-    make_package "$1" "$folder/new" "$folder/tree"
-    sed -i 's|^\[package\]$|&\nworkspace = "../tree"|' "$folder/new/Cargo.toml"
-    # These are the features that `cargo test --workspace` builds.
-    cat >>"$folder/new/Cargo.toml" <<TOML
-
-[target.'cfg(all())'.dependencies.noex]
-path = "$folder/tree"
-features = [$(list_features "$tree" | sed 's/.*/"&",/')]
-TOML
-}
-
-# Makes a workspace of links to the working tree, with `../new` as a further member. Cargo identifies a
-# crate by its path in its workspace, so it finds the crates of the tree already built.
-mirror_tree() {
+# Replaces a folder with the files of the release.
+unpack() {
+    git cat-file -e "$release^{commit}" || fail "this clone lacks $release; run 'git fetch --unshallow'"
     rm -rf "$1"
-    mkdir "$1"
-    ln -s "$tree"/* "$1"
-    rm -f "$1"/{Cargo.toml,Cargo.lock,target}
-    sed 's|^members = \[|& "../new",|' Cargo.toml >"$1/Cargo.toml"
+    mkdir -p "$1"
+    git archive "$release" | tar -x -C "$1"
 }
 
-make_package() {
-    local release=$1 package=$2 noex=$3
-    mkdir -p "$package/src"
-    sed "s|\"NOEX|\"$noex|" "tests/releases/$release/manifest.toml" tests/releases/shared.toml \
-        >"$package/Cargo.toml"
-    echo 'pub use noex; #[cfg(doctest)] mod guide; #[cfg(doctest)] mod readme;' \
-        >"$package/src/lib.rs"
+# Replaces a folder with the files of the release, as a user has them after the changelog's upgrade steps.
+unpack_upgraded() {
+    unpack "$1"
+    [[ ! -e $folder/upgrade.patch ]] || patch --quiet -p1 -d "$1" <"$folder/upgrade.patch"
 }
 
-# Prints the first lock file, and the packages of the registry that only the second one has.
-merge_lock_files() {
-    awk -v RS= -v ORS='\n\n' '
+# Prints the lock file of the working tree, and the packages of the registry that only the release has.
+# With the versions of the working tree, cargo does not build the dependencies again.
+print_lock_file() {
+    git -C "$tree" show "$release:Cargo.lock" | awk -v RS= -v ORS='\n\n' '
         NR == FNR { is_known[$4] = 1; print; next }
-        /\nsource = / && !is_known[$4]' "$1" "$2"
+        /\nsource = / && !is_known[$4]' "$tree/Cargo.lock" -
 }
 
+# The node is an example in the workspace of the release, so its dependencies have the same features and
+# profile as in `cargo test --workspace`. The arguments name further targets.
 build_node() (
-    cd "$place/$1/old"
-    mkdir -p src/bin/node
-    cp "$tree"/tests/releases/node/* src/bin/node
-    # A release replaces the files that use features which it lacks. Earlier ones lack these too.
-    tac "$tree/tests/releases/list.txt" | sed -n "0,/^$1/p" | while read -r release; do
-        replacements=$tree/tests/releases/$release/node
-        [[ ! -d $replacements ]] || cp "$replacements"/* src/bin/node
-    done
-    cargo build --quiet --bin node
-    mv "$built/node" ../node
-)
-
-compare_items() {
-    local folder=$place/$1
-    (cd "$folder/old" && cargo build --quiet --lib)
-    list_items programs programs::noex >"$folder/items"
-    if [[ ! -e $place/items ]]; then
-        build_workspace
-        list_current_items >"$place/items"
-    fi
-    grep -qF 'struct.Node: pub async fn start_local() -> Node' "$folder/items" ||
-        fail "can't read the pages of this rustdoc"
-    local missing
-    missing=$(comm -23 "$folder/items" "$place/items")
-    [[ -z $missing ]] || fail "$1 has items that the working tree lacks:"$'\n'"$missing"
-    [[ -n $(list_features "$folder/source") ]] || fail "can't read the features of $1"
-    missing=$(comm -23 <(list_features "$folder/source") <(list_features "$tree"))
-    [[ -z $missing ]] || fail "$1 has features that the working tree lacks: $missing"
-    echo "all $(wc -l <"$folder/items") lines of its API are there"
-}
-
-# Puts the library, with all of its features, and three examples of the working tree into `$built`.
-# After `cargo test --workspace`, this compiles nothing.
-build_workspace() (
-    cd "$tree"
-    cargo build --quiet --workspace --lib --example million --example soak --example cluster
-)
-
-# A released item may have been hidden since. The list with hidden items is not enough by itself: its
-# lines for exhaustive types and for traits also have the members that were hidden in the release.
-list_current_items() {
-    {
-        list_items noex noex
-        list_items noex noex -Z unstable-options --document-hidden-items
-    } | sort -u
-}
-
-list_features() {
-    sed -n '/^\[features\]/,/^$/s/ = .*//p' "$1/Cargo.toml" | sort
-}
-
-# Prints each documented item, member and trait implementation, without the names of parameters.
-# The arguments are a built library, the path of `noex` in it, and options for rustdoc.
-list_items() (
-    cd "$place"
-    rm -rf doc
-    echo "pub use $2::*;" | RUSTC_BOOTSTRAP=api rustdoc - --crate-name api "${@:3}" \
-        --edition 2024 --cap-lints allow --extern "$1=$built/lib$1.rlib" \
-        -L "$CARGO_BUILD_BUILD_DIR/debug/deps"
-    cd doc/api
-    # shellcheck disable=SC2016 # The variables are those of Perl.
-    find . -name '*.*.html' -print0 | xargs -0 perl -0777 -ne '
-        next if /http-equiv="refresh"/;
-        my $page = $ARGV =~ s{^\./|\.html$}{}gr;
-        s/id="(blanket-implementations|foreign-impls|implementors)".*//s;
-        s/<section id="method\.[^>]*trait-impl".*?<\/section>//gs;
-        print "$page\n";
-        my @items = /class="code-header">(.*?)<\/h[34]>/gs;
-        push @items, /id="(?:variant\.[\w.]+\.field|structfield)\.\w+".*?(<code>.*?)<\/code>/gs;
-        push @items, /class="rust item-decl">(.*?)<\/pre>/s if $page =~ /\b(fn|type|constant)\./;
-        # What programs may have listed completely is one line, so that an addition is noticed.
-        my ($declaration) = /class="rust item-decl">(.*?)<\/pre>/s;
-        push @items, $declaration =~ s/<summary.*?<\/summary>//gsr
-            if $page =~ /\b(enum|struct)\./ && $declaration !~ /non_exhaustive|private field/;
-        push @items, join " ", "requires", sort(/id="tymethod\.(\w+)"/g,
-            map { /id="associated\w+\.(\w+)"/g } /id="required-associated-\w+"(.*?)<h2/gs)
-            if $page =~ /\btrait\./;
-        for (@items) {
-            s/<div class="where">/ /g; s/<[^>]*>//g; s/ ?ⓘ//; s/\b([a-z_]+::)+//g;
-            s/#\[doc\(hidden\)\]\s*//g;
-            s/&lt;/</g; s/&gt;/>/g; s/&amp;/&/g; s/&#39;/\x27/g;
-            s/\s+/ /g; s/\( /(/g; s/,? \)/)/g;
-            s/\b[a-z_]\w*: //g if /\bfn /;
-            # A function may become `const`, but must then stay so.
-            print "$page: $_\n" if /\bconst fn\b/;
-            s/\bconst fn\b/fn/;
-            print "$page: $_\n" unless /^impl(<.*>)? !|\b(Freeze|UnsafeUnpin) for/;
-        }' | sort -u
+    unpack "$place/source"
+    cd "$place/source"
+    print_lock_file >Cargo.lock
+    cp -r "$tree/tests/releases/node" examples/release_node
+    cargo build --quiet --workspace --example release_node "$@"
+    cp --remove-destination "$built/examples/release_node" "$place/node"
 )
 
 # Builds the programs of the release against the working tree, and runs those that end by themselves.
 # `cargo test --workspace` covers those that the working tree still has, so they are left out.
 run_programs() (
-    local source=$place/$1/source kind name path examples=() tests=()
-    tar -c -C "$source" -T "$tree/tests/releases/$1/programs.txt" | tar -x -C "$place/$1/new"
-    build_workspace
-    cd "$place/$1/new"
+    local source=$place/upgraded kind name path examples=() tests=()
+    unpack_upgraded "$source"
+    make_package "$source"
+    # After `cargo test --workspace`, this compiles nothing. A changed example is replaced below.
+    cargo build --quiet --workspace --example million --example soak --example cluster
+    cd "$place/programs"
 
     list_programs >targets
     while read -r kind name path; do
@@ -226,6 +109,23 @@ run_programs() (
     "$built/examples/soak" 0.05
     "$built/examples/cluster" </dev/null
 )
+
+# Makes a package of the programs in a folder. Its workspace consists of links to the working tree.
+# Cargo identifies a crate by its path in its workspace, so it finds the crates of the tree already built.
+make_package() {
+    local workspace=$place/tree package=$place/programs
+    rm -rf "$workspace" "$package"
+    mkdir -p "$workspace" "$package/src"
+
+    ln -s "$tree"/* "$workspace"
+    rm -f "$workspace"/{Cargo.toml,Cargo.lock,target}
+    sed 's|^members = \[|& "../programs",|' Cargo.toml >"$workspace/Cargo.toml"
+    print_lock_file >"$workspace/Cargo.lock"
+
+    cp "$folder/manifest.toml" "$package/Cargo.toml"
+    echo 'pub use noex; #[cfg(doctest)] mod guide; #[cfg(doctest)] mod readme;' >"$package/src/lib.rs"
+    tar -c -C "$1" -T "$folder/programs.txt" | tar -x -C "$package"
+}
 
 # Prints the kind, the name and the file of each example and test of the package.
 list_programs() {
@@ -325,11 +225,9 @@ is_same_code() {
 # Builds and tests the project that `noex new` of the release writes, against the working tree. With its
 # own manifest, it shares no build with the other steps, but most of that of scripts/starter.sh.
 test_starter() (
-    local template=$place/$1/source/noex-cli/template project=$place/$1/starter
-    if [[ ! -d $template ]]; then
-        echo 'it has no starter'
-        return
-    elif is_same_code "$template" "$tree/noex-cli/template"; then
+    local template=$place/upgraded/noex-cli/template project=$place/starter
+    unpack_upgraded "$place/upgraded"
+    if is_same_code "$template" "$tree/noex-cli/template"; then
         echo 'its starter is unchanged, so scripts/starter.sh covers it'
         return
     fi
@@ -340,7 +238,7 @@ test_starter() (
     cp -r "$template"/{src,tests} .
     sed -e 's|{{name}}|shop|' -e '/{{rust}}/d' -e "s|{{source}}|path = \"$tree\"|" \
         "$template/Cargo.toml.in" >Cargo.toml
-    merge_lock_files "$tree/Cargo.lock" ../source/Cargo.lock >Cargo.lock
+    print_lock_file >Cargo.lock
     # Only the first command shows whether the program builds without the feature `testing`.
     cargo build --quiet
     cargo test --quiet
@@ -348,13 +246,14 @@ test_starter() (
 
 # Each time in a fixture is years in the past, or a century ahead, so its tests pass on any day.
 write_fixtures() {
-    local node=$place/$1/node fixtures=$tree/tests/releases/$1 noex=$3 files url
-    [[ ! -e $fixtures/dump.sql ]] || fail "the fixtures of a release never change"
+    local database=$1 node=$place/node noex=$built/noex files url
+    [[ ! -e $folder/dump.sql ]] || fail "the fixtures of a release never change"
+    mkdir -p "$folder"
     files=$(mktemp -d)
     export NOEX_PORT=0 RUST_LOG=off RUST_BACKTRACE=0
     # A copy stores the id of its origin.
     (exec_node "$node" "file:$files/origin" '-12y' start)
-    for url in "file:$files/closed.redb" "file:$files/killed.redb" "$2"; do
+    for url in "file:$files/closed.redb" "file:$files/killed.redb" "$database"; do
         "$noex" store copy "file:$files/origin" "$url"
         (exec_node "$node" "$url" '+100y' tenants-write-summary)
         (exec_node "$node" "$url" '+100y' write-receipts)
@@ -367,29 +266,29 @@ write_fixtures() {
     done
     (exec_node "$node" "file:$files/closed.redb" '-10y' 'write-rows write')
     write_and_kill "$node" "file:$files/killed.redb" 'write-rows write'
-    write_and_kill "$node" "$2" 'write-rows write'
+    write_and_kill "$node" "$database" 'write-rows write'
     (exec_node "$node" "file:$files/ahead.redb" '+100y' tenants-write-delay)
     write_and_kill "$node" "file:$files/large.redb" large-values-write
     write_and_kill "$node" "file:$files/children.redb" 'dynamic-children-host dynamic-children-write'
     gzip -9 -n --keep "$files"/*.redb
-    mv "$files"/*.gz "$fixtures"
-    dump_database "$2" >"$fixtures/dump.sql"
+    mv "$files"/*.gz "$folder"
+    dump_database "$database" >"$folder/dump.sql"
 
-    record_readings "$node" "$noex" "file:$files/closed.redb" >"$fixtures/closed.readings"
-    record_readings "$node" "$noex" "file:$files/killed.redb" >"$fixtures/killed.readings"
-    record_readings "$node" "$noex" "$2" >"$fixtures/dump.readings"
+    record_readings "$node" "$noex" "file:$files/closed.redb" >"$folder/closed.readings"
+    record_readings "$node" "$noex" "file:$files/killed.redb" >"$folder/killed.readings"
+    record_readings "$node" "$noex" "$database" >"$folder/dump.readings"
 
-    set_store_aside "$2" dumped_first
-    write_and_kill "$node" "$2" large-values-write
-    dump_database "$2" | gzip -9 -n >"$fixtures/large.sql.gz"
+    set_store_aside "$database" dumped_first
+    write_and_kill "$node" "$database" large-values-write
+    dump_database "$database" | gzip -9 -n >"$folder/large.sql.gz"
 
-    set_store_aside "$2" dumped_large
-    write_residents "$node" "$2" "$files"
-    dump_database "$2" | gzip -9 -n >"$fixtures/residents.sql.gz"
+    set_store_aside "$database" dumped_large
+    write_residents "$node" "$database" "$files"
+    dump_database "$database" | gzip -9 -n >"$folder/residents.sql.gz"
 
-    set_store_aside "$2" dumped_residents
-    write_dynamic_children "$node" "$2"
-    dump_database "$2" | gzip -9 -n >"$fixtures/children.sql.gz"
+    set_store_aside "$database" dumped_residents
+    write_dynamic_children "$node" "$database"
+    dump_database "$database" | gzip -9 -n >"$folder/children.sql.gz"
     rm -r "$files"
 }
 

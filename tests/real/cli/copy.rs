@@ -78,7 +78,7 @@ async fn assert_is_finished(from: &str, to: &str, states: &[Row]) {
 }
 
 /// Begins a copy of [`states`]. The operating system kills it when its file grows beyond 5 MiB.
-pub(crate) fn interrupt_copy_to_file(from: &str, to: &str) {
+fn interrupt_copy_to_file(from: &str, to: &str) {
     let limited = Command::new("bash")
         .args(["-c", "ulimit -c 0 -f 5120 && exec \"$@\"", "bash"])
         .arg(command(&[]).get_program())
@@ -90,7 +90,7 @@ pub(crate) fn interrupt_copy_to_file(from: &str, to: &str) {
 }
 
 /// Begins a copy of [`states`] to the existing store of `server`, and kills it.
-pub(crate) async fn interrupt_copy_to_postgres(from: &str, server: &PostgresServer) {
+async fn interrupt_copy_to_postgres(from: &str, server: &PostgresServer) {
     // The copy can't end, because this transaction has locked its last key.
     let lock = "BEGIN; INSERT INTO noex_state (kind, key, version, format, lease) \
                 VALUES ('kind', '\\x02bb', 1, 0, 0)";

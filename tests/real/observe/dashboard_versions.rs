@@ -85,7 +85,7 @@ async fn contract_c72_a_node_of_the_latest_release_shows_its_version_and_reads_t
     .await;
     let lines = status_lines(new.port);
     let has = |lines: &[String], start: &str| lines.iter().any(|it| it.starts_with(start));
-    assert!(has(&lines, "old 0.1.8 programs"), "{lines:#?}");
+    assert!(has(&lines, "old 0.1.9 noex"), "{lines:#?}");
     assert!(has(&lines, &format!("new {VERSION} noex")), "{lines:#?}");
 
     eventually("the old node shows a problem of the new one", async || {

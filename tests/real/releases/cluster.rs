@@ -10,17 +10,16 @@ use serde::Deserialize;
 use test_stores::wait::{TIMEOUT, eventually};
 
 use super::program::Program;
-use crate::cli::program::file_url;
 
 pub(super) const TOKEN: &str = "5d1c8e3fa94b7720";
 
 /// The servers that each node calls: 12 of three kinds, and the named one.
 const SERVERS: usize = 37;
 
-/// The senders and recipients of durable messages, which only a release with auxiliary rows has.
+/// The senders and recipients of durable messages.
 const MESSAGE_SERVERS: usize = 12;
 
-/// The tallies of the steps and the results of jobs, which only a release with jobs has.
+/// The tallies of the steps and the results of jobs.
 const JOB_TALLIES: usize = 8;
 
 /// A line that a node has printed.
@@ -81,22 +80,6 @@ impl Cluster {
         self.served().await;
     }
 
-    /// Starts a further node with the secret of the cluster and a store of its own. Returns its run.
-    pub(super) fn start_outsider(
-        &mut self,
-        name: &str,
-        program: &Program,
-        task: &str,
-        seeds: &[u16],
-    ) -> usize {
-        let store = file_url(self.group.folder(), &format!("{}.redb", self.runs.len()));
-        let command = program
-            .node(name, task)
-            .store(&store)
-            .seed_ports(seeds.iter().copied());
-        self.start_run(program, command, free_port())
-    }
-
     /// Starts a further node that serves from another `store`. Returns its run.
     pub(super) fn start_on_store(
         &mut self,
@@ -135,14 +118,8 @@ impl Cluster {
     /// Waits until each node has new answers from every server, and from the group members and
     /// publishers of every node.
     pub(super) async fn served(&self) {
+        let expected = SERVERS + MESSAGE_SERVERS + JOB_TALLIES + 2 * self.running.len();
         for run in self.running {
-            let mut expected = SERVERS + 2 * self.running.len();
-            if self.runs[run].program.has_auxiliary_rows {
-                expected += MESSAGE_SERVERS;
-            }
-            if self.runs[run].program.has_jobs {
-                expected += JOB_TALLIES;
-            }
             let mut seen = BTreeSet::new();
             self.new_outcomes(run);
             eventually("all servers answer", async || {

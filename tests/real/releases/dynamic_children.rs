@@ -120,10 +120,10 @@ async fn contract_c97_the_children_of_the_latest_release_can_be_looked_up_and_co
 /// Each of two hosts runs a task. The second one is paused until the first has removed its task.
 #[tokio::test]
 #[ignore = "takes long, and needs the latest release: `scripts/releases.sh node`"]
-async fn a_task_outlasts_a_pause_unless_the_latest_release_has_removed_it() {
+async fn a_task_outlasts_a_pause_beside_a_host_of_the_latest_release() {
     let old = Release::latest().program().path;
     let new = Program::current().path;
-    for (first, second, remaining) in [(&new, &new, 2), (&new, &old, 2), (&old, &new, 1)] {
+    for (first, second) in [(&new, &new), (&new, &old), (&old, &new)] {
         let mut arena = Arena::with_interval(&old, Duration::from_secs(1));
         arena.join(first, CAREFUL);
         let paused = arena.join(second, CAREFUL);
@@ -143,7 +143,7 @@ async fn a_task_outlasts_a_pause_unless_the_latest_release_has_removed_it() {
             arena.start(&format!("game{started}")) == paused
         })
         .await;
-        arena.all_run(started + remaining).await;
+        arena.all_run(started + tasks.len()).await;
         assert_eq!(tasks.map(|task| arena.starts_of(task)), [1, 1]);
         assert_eq!(arena.logged("decode"), [""; 0]);
     }

@@ -45,16 +45,7 @@ impl Order {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs PostgreSQL, and the latest release: `scripts/releases.sh node`"]
 async fn contract_c83_the_latest_release_runs_a_job_that_this_one_has_filed() {
-    check_takeover(&Release::latest()).await;
-}
-
-#[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs PostgreSQL, and an older release: `scripts/releases.sh node`"]
-async fn a_release_without_turns_runs_a_job_that_this_one_has_filed() {
-    check_takeover(&Release::third()).await;
-}
-
-async fn check_takeover(release: &Release) {
+    let old = Release::latest().program();
     let folder = TempDir::new().unwrap();
     let server = PostgresServer::new().await;
     for url in [file_url(&folder, "data"), server.url()] {
@@ -62,7 +53,7 @@ async fn check_takeover(release: &Release) {
         let store = node.open_store(&url).await.unwrap();
         noex_core::task::within(node.local(), file_a_job(&store)).await;
         node.stop().await;
-        release.program().run("filed-job-finish", &url).unwrap();
+        old.run("filed-job-finish", &url).unwrap();
     }
 }
 

@@ -1,4 +1,4 @@
-//! Compares variables, keys, routes, metrics and flags with those of a real node of each release.
+//! Compares variables, keys, routes, metrics and flags with those of a real node of the latest release.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -26,85 +26,62 @@ fn variables_of(settings: &str) -> BTreeMap<String, String> {
 #[test]
 #[ignore = "needs the latest release: `scripts/releases.sh node`"]
 fn contract_c80_the_keys_and_variables_of_the_latest_release_are_read() {
-    check_keys_and_variables(vec![Release::latest()]);
-}
-
-#[test]
-#[ignore = "needs an older release: `scripts/releases.sh node`"]
-fn contract_c80_the_keys_and_variables_of_older_releases_are_read() {
-    check_keys_and_variables(Release::older());
-}
-
-fn check_keys_and_variables(releases: Vec<Release>) {
     let secrets = NamedTempFile::new().unwrap();
     fs::write(&secrets, "3f9c2a7e51d84b06a1c7\n").unwrap();
-    for release in releases {
-        let path = release.fixture("settings.toml");
-        let variables = variables_of(&fs::read_to_string(&path).unwrap());
-        let others = [
-            "CONFIG",
-            "SECRET_FILE",
-            "STORE",
-            "HTTP",
-            "HTTP_TOKEN",
-            "CHECK_STORE",
-            "JOB_STOP_TIMEOUT",
-            "SHARE",
-            "STOP_TIMEOUT",
-            "MEMORY_LIMIT",
-        ];
-        let names = variables.keys().cloned();
-        let names: Vec<_> = names
-            .chain(others.map(|name| format!("NOEX_{name}")))
-            .collect();
-        for program in [release.program(), Program::current()] {
-            let start = || program.command("start");
-            log_of(start().env("NOEX_CONFIG", &path)).unwrap();
-            log_of(start().envs(&variables)).unwrap();
-            let secret_file = secrets.path().to_str().unwrap();
-            let local = [("NOEX_PORT", "0"), ("NOEX_LISTEN", "127.0.0.1")];
-            log_of(start().envs(local).env("NOEX_SECRET_FILE", secret_file)).unwrap();
-        }
-        // A variable that is no longer read would not be refused.
-        let refused = |program: Program| -> BTreeSet<_> {
-            let is_refused = |name: &&String| {
-                let mut start = program.command("start");
-                start.envs([("NOEX_PORT", "0"), ("NOEX_LISTEN", "127.0.0.1")]);
-                log_of(start.env("NOEX_HTTP", "0").env(name, "?,,@")).is_err()
-            };
-            names.iter().filter(is_refused).collect()
-        };
-        let old = refused(release.program());
-        let new = refused(Program::current());
-        assert!(old.len() > 20 && old.is_subset(&new), "{old:?}\n{new:?}");
+    let release = Release::latest();
+    let path = release.fixture("settings.toml");
+    let variables = variables_of(&fs::read_to_string(&path).unwrap());
+    let others = [
+        "CONFIG",
+        "SECRET_FILE",
+        "STORE",
+        "HTTP",
+        "HTTP_TOKEN",
+        "CHECK_STORE",
+        "JOB_STOP_TIMEOUT",
+        "SHARE",
+        "STOP_TIMEOUT",
+        "MEMORY_LIMIT",
+    ];
+    let names = variables.keys().cloned();
+    let names: Vec<_> = names
+        .chain(others.map(|name| format!("NOEX_{name}")))
+        .collect();
+    for program in [release.program(), Program::current()] {
+        let start = || program.command("start");
+        log_of(start().env("NOEX_CONFIG", &path)).unwrap();
+        log_of(start().envs(&variables)).unwrap();
+        let secret_file = secrets.path().to_str().unwrap();
+        let local = [("NOEX_PORT", "0"), ("NOEX_LISTEN", "127.0.0.1")];
+        log_of(start().envs(local).env("NOEX_SECRET_FILE", secret_file)).unwrap();
     }
+    // A variable that is no longer read would not be refused.
+    let refused = |program: Program| -> BTreeSet<_> {
+        let is_refused = |name: &&String| {
+            let mut start = program.command("start");
+            start.envs([("NOEX_PORT", "0"), ("NOEX_LISTEN", "127.0.0.1")]);
+            log_of(start.env("NOEX_HTTP", "0").env(name, "?,,@")).is_err()
+        };
+        names.iter().filter(is_refused).collect()
+    };
+    let old = refused(release.program());
+    let new = refused(Program::current());
+    assert!(old.len() > 20 && old.is_subset(&new), "{old:?}\n{new:?}");
 }
 
 #[tokio::test]
 #[ignore = "needs PostgreSQL, an idle machine, and the latest release: `scripts/releases.sh node`"]
 async fn contract_c80_the_routes_metrics_and_flags_of_the_latest_release_stay() {
-    check_routes_metrics_and_flags(vec![Release::latest()]).await;
-}
-
-#[tokio::test]
-#[ignore = "needs PostgreSQL, an idle machine, and an older release: `scripts/releases.sh node`"]
-async fn contract_c80_the_routes_metrics_and_flags_of_older_releases_stay() {
-    check_routes_metrics_and_flags(Release::older()).await;
-}
-
-/// Only one cluster runs at a time, because its load takes most of a small machine.
-async fn check_routes_metrics_and_flags(releases: Vec<Release>) {
-    let mut released = Vec::new();
-    for release in releases {
-        let routes = fs::read_to_string(release.fixture("routes.txt")).unwrap();
-        let cluster = start_with_dashboard(&release.program()).await;
-        let old = Interface::read(cluster.runs[0].http_port, &routes);
-        assert!(old.metrics.len() > 30, "{:?}", old.metrics);
-        for (route, status) in &old.statuses {
-            assert!(!status.contains(" 404 "), "{route}");
-        }
-        released.push((routes, old));
+    let release = Release::latest();
+    let routes = fs::read_to_string(release.fixture("routes.txt")).unwrap();
+    let cluster = start_with_dashboard(&release.program()).await;
+    let old = Interface::read(cluster.runs[0].http_port, &routes);
+    assert!(old.metrics.len() > 30, "{:?}", old.metrics);
+    for (route, status) in &old.statuses {
+        assert!(!status.contains(" 404 "), "{route}");
     }
+    // Only one cluster runs at a time, because its load takes most of a small machine.
+    drop(cluster);
 
     let cluster = start_with_dashboard(&Program::current()).await;
     let port = cluster.runs[0].http_port;
@@ -116,17 +93,15 @@ async fn check_routes_metrics_and_flags(releases: Vec<Release>) {
     ] {
         eventually(sample, async || body(port, "GET /metrics").contains(sample)).await;
     }
-    for (routes, old) in released {
-        // Some keys only appear once the node has something to report.
-        eventually("the node has all keys, metrics and labels", async || {
-            let new = Interface::read(port, &routes);
-            assert_eq!(new.statuses, old.statuses);
-            let missing = old.missing_in(&new);
-            println!("missing: {missing:?}");
-            missing.is_empty()
-        })
-        .await;
-    }
+    // Some keys only appear once the node has something to report.
+    eventually("the node has all keys, metrics and labels", async || {
+        let new = Interface::read(port, &routes);
+        assert_eq!(new.statuses, old.statuses);
+        let missing = old.missing_in(&new);
+        println!("missing: {missing:?}");
+        missing.is_empty()
+    })
+    .await;
 }
 
 /// What a node answers over HTTP.

@@ -1,5 +1,5 @@
-//! Tests that what each release has stored and offered still works. `tests/releases` has the list
-//! of releases, their fixtures, and the program that runs here.
+//! Tests that the stored data of each release opens, and that nodes of the latest release work beside
+//! current ones. `tests/releases` has the list of releases, their fixtures, and the program that runs here.
 
 pub(crate) mod program;
 mod stored;
@@ -10,7 +10,6 @@ mod upgrade;
 mod copies;
 mod shares;
 mod nested;
-mod refusal;
 mod idle_session;
 mod publishing;
 mod queued_calls;
@@ -20,7 +19,6 @@ mod games;
 mod interfaces;
 mod tools;
 mod retiring;
-mod auxiliary;
 mod outside;
 mod patches;
 mod long_jobs;

@@ -1,5 +1,5 @@
-//! `Release`, and the program of `tests/releases/node` as built against a release or the working
-//! tree.
+//! `Release`, and the program of `tests/releases/node` as built against the latest release or the
+//! working tree.
 
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
@@ -54,20 +54,6 @@ impl Release {
         }
     }
 
-    /// Returns release 0.1.1.
-    pub(super) fn second() -> Self {
-        Self {
-            commit: SECOND.into(),
-        }
-    }
-
-    /// Returns release 0.1.2.
-    pub(super) fn third() -> Self {
-        Self {
-            commit: THIRD.into(),
-        }
-    }
-
     /// Returns the releases that store residents and values over 256 KiB.
     pub(super) fn since_seventh() -> Vec<Self> {
         Self::since(SEVENTH)
@@ -82,13 +68,6 @@ impl Release {
         let mut releases = Self::all();
         let first = releases.iter().position(|release| release.commit == commit);
         releases.split_off(first.unwrap())
-    }
-
-    /// Returns all releases but the latest one, the oldest first.
-    pub(super) fn older() -> Vec<Self> {
-        let mut releases = Self::all();
-        releases.pop();
-        releases
     }
 
     pub(crate) fn latest() -> Self {
@@ -141,14 +120,11 @@ impl Release {
         restore(&folder.path().join(name)).await
     }
 
+    /// Only the program of the latest release is built.
     pub(crate) fn program(&self) -> Program {
         let path = repository().join(format!("target/releases/{}/node", self.commit));
         assert!(path.exists(), "run `scripts/releases.sh node` first");
-        Program {
-            path,
-            has_auxiliary_rows: self.has_auxiliary_rows(),
-            has_jobs: self.has_jobs(),
-        }
+        Program { path }
     }
 }
 
@@ -163,16 +139,12 @@ async fn restore(dump: &Path) -> PostgresServer {
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct Program {
     pub(crate) path: PathBuf,
-    pub(super) has_auxiliary_rows: bool,
-    pub(super) has_jobs: bool,
 }
 
 impl Program {
     pub(super) fn current() -> Self {
         Self {
             path: example("test_store_node"),
-            has_auxiliary_rows: true,
-            has_jobs: true,
         }
     }
 

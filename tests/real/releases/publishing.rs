@@ -11,33 +11,30 @@ use crate::nodes::plan::{INTERVAL, THRESHOLD, config};
 
 #[tokio::test]
 #[ignore = "needs the latest release: `scripts/releases.sh node`"]
-async fn contract_c87_a_node_publishes_and_subscribes_before_and_after_its_upgrade_and_back() {
+async fn contract_c87_a_node_publishes_and_listens_before_and_after_its_upgrade_and_back() {
     let node = Node::start(config("t")).await.unwrap();
-    let mut answers = Group("answers").subscribe::<u32>().await.unwrap();
     let mut listener = Group("answers").listen::<u32>().await.unwrap();
+    // A node of 0.1.9 adds an audience to each value for a group with members.
+    let _member = Agent::start(|| ()).name(Group("answers")).await.unwrap();
     let old = Release::latest().program();
 
     for (run, program) in [&old, &Program::current(), &old].into_iter().enumerate() {
         let mut other = join(&node, program, run, "echo");
-        eventually("it subscribes", async || {
-            other.output().text().contains("ready") && Group("questions").members().len() == 1
+        eventually("it listens", async || {
+            other.output().text().contains("ready")
         })
         .await;
 
         for number in 0..1_000_u32 {
-            assert!(Group("questions").publish(&number).is_empty());
+            Group("questions").publish(&number);
         }
-        for number in 0..1_000 {
-            assert_eq!(timeout(TIMEOUT, answers.recv()).await, Ok(Some(number)));
-        }
-        assert!(other.terminate(TIMEOUT).await.success());
-        eventually("it is down", async || node.local().peers().is_empty()).await;
-        assert_eq!(other.log().lines_with(&["incompatible_node"]), [""; 0]);
-
         for number in 0..1_000 {
             let heard = timeout(TIMEOUT, listener.recv()).await;
             assert_eq!(heard, Ok(Some(Ok(number))));
         }
+        assert!(other.terminate(TIMEOUT).await.success());
+        eventually("it is down", async || node.local().peers().is_empty()).await;
+        assert_eq!(other.log().lines_with(&["incompatible_node"]), [""; 0]);
         assert_eq!(listener.recv().now_or_never(), None);
     }
     assert_eq!(node.local().event_count(EventKind::IncompatibleNode), 0);

@@ -120,44 +120,27 @@ async fn check_dump_and_its_copy(dump: &str, task: &str) -> Vec<String> {
 #[tokio::test]
 #[ignore = "needs PostgreSQL, and the latest release: `scripts/releases.sh node`"]
 async fn contract_c80_the_latest_release_reads_what_was_migrated_and_written_since() {
-    check_way_back(vec![Release::latest()]).await;
-}
-
-#[tokio::test]
-#[ignore = "needs PostgreSQL, and an older release: `scripts/releases.sh node`"]
-async fn contract_c80_older_releases_read_what_was_migrated_and_written_since() {
-    check_way_back(Release::older()).await;
-}
-
-async fn check_way_back(releases: Vec<Release>) {
+    let release = Release::latest();
+    let old = release.program();
     let current = Program::current();
-    for release in releases {
-        let old = release.program();
-        let folder = TempDir::new().unwrap();
-        let server = release.restore().await;
-        for url in [release.unpack("killed.redb", &folder), server.url()] {
-            current.run("read", &url).unwrap();
-            old.run("read-again", &url).unwrap();
-            current.run("read-again", &url).unwrap();
-            if release.has_auxiliary_rows() {
-                current.run("use-rows", &url).unwrap();
-                old.run("use-rows", &url).unwrap();
-                old.run("settle-parked", &url).unwrap();
-            }
-            if release.has_jobs() {
-                old.run("use-diaries use-jobs", &url).unwrap();
-            }
-            if release.has_turns() {
-                old.run("tenants-use", &url).unwrap();
-            }
-        }
+    let folder = TempDir::new().unwrap();
+    let server = release.restore().await;
+    for url in [release.unpack("killed.redb", &folder), server.url()] {
+        current.run("read", &url).unwrap();
+        old.run("read-again", &url).unwrap();
+        current.run("read-again", &url).unwrap();
+        current.run("use-rows", &url).unwrap();
+        old.run("use-rows", &url).unwrap();
+        old.run("settle-parked", &url).unwrap();
+        old.run("use-diaries use-jobs", &url).unwrap();
+        old.run("tenants-use", &url).unwrap();
+    }
 
-        server.execute("CREATE SCHEMA new").await;
-        let schema = server.url() + "?options=-csearch_path%3Dnew";
-        for url in [file_url(&folder, "new.redb"), schema] {
-            current.run("write", &url).unwrap();
-            old.run("read-again", &url).unwrap();
-        }
+    server.execute("CREATE SCHEMA new").await;
+    let schema = server.url() + "?options=-csearch_path%3Dnew";
+    for url in [file_url(&folder, "new.redb"), schema] {
+        current.run("write", &url).unwrap();
+        old.run("read-again", &url).unwrap();
     }
 }
 

@@ -46,7 +46,7 @@ async fn contract_c77_a_job_that_overflows_the_stack_is_parked_in_a_file_and_no_
     );
 }
 
-pub(crate) fn start(url: &str, mode: &str) -> Process {
+fn start(url: &str, mode: &str) -> Process {
     NodeCommand::new(example("test_store_node"), "a")
         .store(url)
         .log("warn")
@@ -54,7 +54,7 @@ pub(crate) fn start(url: &str, mode: &str) -> Process {
         .spawn()
 }
 
-pub(crate) fn printed(node: &Process, word: &str) -> Vec<String> {
+fn printed(node: &Process, word: &str) -> Vec<String> {
     let mut lines = node.output().lines_with(&[word]);
     lines.sort();
     lines

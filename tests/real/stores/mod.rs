@@ -38,7 +38,7 @@ mod memory_limit;
 mod large_values;
 mod healthy;
 mod aborting;
-pub(crate) mod crashed_jobs;
+mod crashed_jobs;
 mod versions;
 mod leases;
 mod expiring_claims;

@@ -2,15 +2,20 @@
 
 use std::error::Error;
 
-use futures_util::StreamExt;
 use noex::prelude::*;
 
 pub(crate) async fn serve() -> Result<(), Box<dyn Error>> {
-    let mut questions = Group("questions").subscribe::<u32>().await?;
+    // The test joins this group after it has begun to listen, so its listener is known too.
     Group("answers").wait_for_members(1).await?;
+    let mut questions = Group("questions").listen::<u32>().await?;
+    // `listen` waits only briefly for the other nodes.
+    Group("questions").announced().await;
     println!("ready");
-    while let Some(number) = questions.next().await {
-        assert!(Group("answers").publish(&number).is_empty());
+    while let Some(item) = questions.recv().await {
+        // The test notices a missed value.
+        if let Ok(number) = item {
+            Group("answers").publish(&number);
+        }
     }
     Ok(())
 }

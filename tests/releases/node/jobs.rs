@@ -170,12 +170,6 @@ pub(crate) async fn begin_long() -> Outcome {
     wait_until(async || Ok(!order_of(&store, LONG).await?.charges.is_empty())).await
 }
 
-pub(crate) async fn find_long_parked() -> Outcome {
-    Order::host(()).await?;
-    let store = Store::current()?;
-    wait_until(async || Ok(job_of(&store, LONG).await?.status == MessageStatus::Parked)).await
-}
-
 pub(crate) async fn finish_long() -> Outcome {
     let store = Store::current()?;
     store.retry_messages(&jobs()).await?;

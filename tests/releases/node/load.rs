@@ -6,7 +6,6 @@ use std::error::Error;
 use std::sync::LazyLock;
 use std::time::Duration;
 
-use futures_util::StreamExt;
 use futures_util::future::join_all;
 use noex::prelude::*;
 use serde_json::json;
@@ -105,7 +104,7 @@ pub(crate) async fn serve() -> Result<(), Box<dyn Error>> {
         Supervisor::builder().child(named).start().await?;
     }
     let member = Member::start(()).name(Group("members")).await?;
-    let mut news = Group("news").subscribe::<(u32, Value)>().await?;
+    let mut news = Group("news").listen::<(u32, Value)>().await?;
 
     let name = |number: u32| Global(format!("children/{number}"));
     for number in 0..ITEMS {
@@ -141,7 +140,9 @@ pub(crate) async fn serve() -> Result<(), Box<dyn Error>> {
         Group("members").leave(&member);
     };
     let listen = async {
-        while let Some((by, received)) = news.next().await {
+        while let Some(item) = news.recv().await {
+            // A node that is killed causes `Missed`.
+            let Ok((by, received)) = item else { continue };
             assert_eq!(received, value());
             println!("{}", json!({ "kind": "news", "item": by, "by": by }));
         }

@@ -1,7 +1,5 @@
-//! A program that is built against each release, and against the working tree. It runs the tasks in
-//! `RELEASE_TASK`, one after the other.
-//!
-//! It may only use what 0.1.0 offers, except in the files that the folder of a release replaces.
+//! A program that is built against the latest release, and against the working tree. It runs the tasks in
+//! `RELEASE_TASK`, one after the other. It may only use what the latest release offers.
 
 use std::error::Error;
 
@@ -61,7 +59,6 @@ pub(crate) async fn main() -> Result<(), Box<dyn Error>> {
             "write-jobs" => jobs::write().await?,
             "use-jobs" => jobs::check().await?,
             "long-job-begin" => jobs::begin_long().await?,
-            "long-job-parked" => jobs::find_long_parked().await?,
             "long-job-finish" => jobs::finish_long().await?,
             "filed-job-finish" => jobs::finish_filed().await?,
             "write-diaries" => diaries::write().await?,

@@ -21,7 +21,7 @@ use crate::cli::program::file_url;
 const KIND: &str = "kind";
 const NAMES: [&[u8]; 4] = [b"", b"\0", b"deleted", b"\xff"];
 
-pub(crate) async fn write_all_sorts(url: &str) {
+async fn write_all_sorts(url: &str) {
     with(url, fill).await;
 }
 
@@ -48,7 +48,7 @@ async fn fill(writer: &Writer<'_>) {
 }
 
 /// Returns all that can be read of the rows of [`fill`].
-pub(crate) async fn contents(url: &str) -> Vec<String> {
+async fn contents(url: &str) -> Vec<String> {
     let rows = noex_store::open_to_read(url).await.unwrap();
     let tables = rows.auxiliary();
     let lease = NO_LEASE;

@@ -15,5 +15,4 @@ mod large_file;
 mod copy;
 mod writer;
 
-pub(crate) use copy::{contents, write_all_sorts};
 pub(crate) use suite::conforms;
