@@ -63,7 +63,7 @@ impl LocalNode {
         };
         // Keep the entry locked, so that a new registration of the name can't be undone here.
         if let Some(process) = self.process(*held.get()) {
-            process.relations().lock().remove_name(name);
+            process.relations().lock().remove_name(held.key());
         }
         Some(held.remove())
     }

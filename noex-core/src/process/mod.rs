@@ -11,6 +11,7 @@ mod contained;
 mod waker;
 mod receiver;
 mod relations;
+mod names;
 mod run;
 mod finish;
 mod entered;

@@ -11,6 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use super::names::Names;
 use crate::exit::ExitReason;
 use crate::id::{Creation, MonitorRef, Pid};
 
@@ -36,7 +37,7 @@ struct Inner {
     links: BTreeSet<Pid>,
     watchers: BTreeSet<(Pid, MonitorRef)>,
     monitoring: BTreeMap<MonitorRef, Pid>,
-    names: Vec<Arc<str>>,
+    names: Names,
 }
 
 /// The stages that a process goes through: `Running ─► NamesReleased ─► Ended`.
@@ -185,15 +186,15 @@ impl Relations {
         Ok(())
     }
 
-    pub(crate) fn remove_name(&mut self, name: &str) {
+    pub(crate) fn remove_name(&mut self, name: &Arc<str>) {
         if let Some(inner) = &mut self.inner {
-            inner.names.retain(|held| &**held != name);
+            inner.names.remove(name);
         }
     }
 
     pub(crate) fn names(&self) -> Vec<Arc<str>> {
         let inner = self.inner.as_ref();
-        inner.map_or_else(Vec::new, |inner| inner.names.clone())
+        inner.map_or_else(Vec::new, |inner| inner.names.to_vec())
     }
 
     pub(crate) fn trap_exit(&mut self, trap: bool) {
@@ -225,7 +226,7 @@ impl Relations {
             self.lifecycle = Lifecycle::NamesReleased;
         }
         let inner = self.inner.as_mut();
-        inner.map_or_else(Vec::new, |inner| std::mem::take(&mut inner.names))
+        inner.map_or_else(Vec::new, |inner| inner.names.take())
     }
 
     /// Takes the links and monitors of the process, because it ended and its names are free.
@@ -306,7 +307,7 @@ impl Relations {
             };
         };
         RelationsSnapshot {
-            names: inner.names.clone(),
+            names: inner.names.to_vec(),
             links: inner.links.iter().copied().collect(),
             monitors: inner.monitoring.values().copied().collect(),
             monitored_by: inner.watchers.iter().map(|(watcher, _)| *watcher).collect(),

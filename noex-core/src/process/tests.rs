@@ -11,6 +11,7 @@ use std::sync::Arc;
 use super::{BrokenRelations, Ended, ExitEffect, ExitNotifications, Inner, Lifecycle, Relations};
 use crate::exit::{ExitReason, Panic};
 use crate::id::{Creation, MonitorRef, Pid};
+use crate::process::names::Names;
 use crate::signal::Signal;
 
 /// The only process that can have a relation with the tested one.
@@ -87,7 +88,7 @@ impl State {
             links: self.link.into_iter().collect(),
             watchers: self.watcher.into_iter().collect(),
             monitoring: self.monitor.into_iter().collect(),
-            names: self.name.into_iter().map(Arc::from).collect(),
+            names: Names::Few(self.name.into_iter().map(Arc::from).collect()),
         };
         Relations {
             started: [0; _],
@@ -348,7 +349,7 @@ fn expected(state: State, input: &Input) -> (Outcome, Relations) {
         Input::UnwatchedBy(pid, monitor) => {
             after.inner_mut().watchers.remove(&(*pid, *monitor));
         }
-        Input::Unname(name) => after.inner_mut().names.retain(|held| **held != **name),
+        Input::Unname(name) => after.inner_mut().names.remove(&(*name).into()),
         Input::Demonitor(monitor) => {
             let target = after.inner_mut().monitoring.remove(monitor);
             return (Outcome::Took(target), after);
@@ -394,7 +395,7 @@ fn broken(state: State, lost: Pid) -> (Outcome, Relations) {
 /// Returns the expected result of `EndNames`. A process that has ended stays ended.
 fn names_ended(state: State) -> (Outcome, Relations) {
     let mut after = state.relations();
-    let names = std::mem::take(&mut after.inner_mut().names);
+    let names = after.inner_mut().names.take();
     after.lifecycle = match state.lifecycle {
         Lifecycle::Running | Lifecycle::NamesReleased => Lifecycle::NamesReleased,
         Lifecycle::Ended => Lifecycle::Ended,
@@ -431,7 +432,7 @@ fn apply(relations: &mut Relations, input: &Input) -> Outcome {
         Input::Name(name) => return taken(relations.add_name((*name).into())),
         Input::Unlink(pid) => relations.unlink(*pid),
         Input::UnwatchedBy(pid, monitor) => relations.remove_watcher(*pid, *monitor),
-        Input::Unname(name) => relations.remove_name(name),
+        Input::Unname(name) => relations.remove_name(&(*name).into()),
         Input::Monitor => return taken(relations.monitor(UNSET, STRANGER)),
         Input::TrapExit(trap) => relations.trap_exit(*trap),
         Input::Demonitor(monitor) => return Outcome::Took(relations.take_monitor(*monitor)),

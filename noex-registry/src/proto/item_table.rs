@@ -111,6 +111,8 @@ pub(crate) struct Items {
     local: SortedMap<Arc<str>, LocalItem>,
     /// The item that each server runs.
     by_process: SortedMap<Pid, Arc<str>>,
+    /// The items that have each alias. While a name passes from one item to another, both have it.
+    by_alias: SortedMap<Arc<str>, SortedSet<Arc<str>>>,
     /// The distributed supervisors (hosts) of this node.
     hosts: SortedMap<Pid, Interest>,
     /// The changes of holders that the hosts have not been told of yet.
@@ -144,6 +146,14 @@ impl Items {
         if let Some(process) = local.process {
             self.by_process.remove(&process);
         }
+        for alias in &local.aliases {
+            if let Some(items) = self.by_alias.get_mut(alias) {
+                items.remove(item);
+                if items.is_empty() {
+                    self.by_alias.remove(alias);
+                }
+            }
+        }
         Some(local)
     }
 
@@ -165,15 +175,20 @@ impl Items {
 
     /// Records another name of a process that runs an item.
     pub(super) fn add_alias(&mut self, pid: Pid, name: &Arc<str>) {
-        let item = self.by_process.get(&pid);
-        if let Some(local) = item.and_then(|item| self.local.get_mut(item)) {
+        if let Some(item) = self.by_process.get(&pid)
+            && let Some(local) = self.local.get_mut(item)
+        {
             local.aliases.insert(Arc::clone(name));
+            let items = self.by_alias.entry(Arc::clone(name)).or_default();
+            items.insert(Arc::clone(item));
         }
     }
 
     pub(super) fn remove_alias(&mut self, name: &str) {
-        for item in self.local.values_mut() {
-            item.aliases.remove(name);
+        for item in self.by_alias.remove(name).unwrap_or_default() {
+            if let Some(local) = self.local.get_mut(&item) {
+                local.aliases.remove(name);
+            }
         }
     }
 

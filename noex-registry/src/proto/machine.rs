@@ -329,12 +329,7 @@ impl Machine {
 
     /// Returns one of the names of a process of this node.
     pub(crate) fn name_of(&self, pid: Pid) -> Option<Arc<str>> {
-        for key in self.local.keys_of(pid) {
-            if let Key::Name(name) = key {
-                return Some(name);
-            }
-        }
-        None
+        self.local.first_name(pid)
     }
 
     fn register(&mut self, name: Arc<str>, pid: Pid, now: Now) {

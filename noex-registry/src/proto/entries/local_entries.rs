@@ -1,5 +1,7 @@
 //! Pure: the entries of this node's processes, and the deltas that announce their changes.
 
+use std::sync::Arc;
+
 use noex_core::sorted::SortedMap;
 use noex_core::{Creation, Pid};
 
@@ -132,6 +134,18 @@ impl LocalEntries {
 
     pub(crate) fn has_entries(&self, pid: Pid) -> bool {
         self.entries.contains_key(&pid)
+    }
+
+    /// Returns the first of the process's names. They are sorted before its groups.
+    pub(crate) fn first_name(&self, pid: Pid) -> Option<Arc<str>> {
+        for key in self.entries.get(&pid)?.keys() {
+            match key {
+                Key::Rank => {}
+                Key::Name(name) => return Some(Arc::clone(name)),
+                Key::Member { .. } => break,
+            }
+        }
+        None
     }
 
     /// Returns the keys of the process's entries.
