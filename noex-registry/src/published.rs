@@ -38,10 +38,10 @@ pub(crate) struct Published {
     pub(crate) relay: Arc<Relay>,
 }
 
-/// The members of a group. Those with values are kept apart, so that publishing never visits them.
+/// The members of a group. Those with values are in the roster, and all others are plain.
 #[derive(Default)]
 struct Members {
-    receivers: SortedSet<Pid>,
+    plain: SortedSet<Pid>,
     roster: Option<Box<Roster>>,
 }
 
@@ -52,7 +52,7 @@ impl Members {
     }
 
     fn sorted(&self, range: impl RangeBounds<Pid> + Clone) -> Vec<Pid> {
-        let mut members: Vec<Pid> = self.receivers.range(range.clone()).copied().collect();
+        let mut members: Vec<Pid> = self.plain.range(range.clone()).copied().collect();
         if let Some(roster) = &self.roster {
             members.extend(roster.values.range(range).map(|(pid, _)| *pid));
             sort(&mut members);
@@ -193,7 +193,7 @@ impl Published {
             GroupEvent::Joined { group, pid } => {
                 let mut members = self.groups.entry(Arc::clone(&group)).or_default();
                 if !members.has_value(pid) {
-                    members.receivers.insert(pid);
+                    members.plain.insert(pid);
                 }
                 drop(members);
                 self.group_waiters.notify(&group);
@@ -201,11 +201,11 @@ impl Published {
             GroupEvent::Left { group, pid } => {
                 let mut had_value = false;
                 self.groups.remove_if_mut(&group, |_, members| {
-                    had_value = !members.receivers.remove(&pid);
+                    had_value = !members.plain.remove(&pid);
                     if had_value {
                         self.change_roster(members, pid, None);
                     }
-                    members.receivers.is_empty() && members.roster.is_none()
+                    members.plain.is_empty() && members.roster.is_none()
                 });
                 if had_value {
                     self.value_waiters.notify(&group);
@@ -216,7 +216,7 @@ impl Published {
 
     pub(crate) fn set_value(&self, group: &Arc<str>, pid: Pid, value: Bytes) {
         let mut members = self.groups.entry(Arc::clone(group)).or_default();
-        members.receivers.remove(&pid);
+        members.plain.remove(&pid);
         self.change_roster(&mut members, pid, Some(value));
         drop(members);
         self.value_waiters.notify(group);
@@ -253,7 +253,7 @@ impl Published {
 
     pub(crate) fn is_member(&self, group: &str, pid: Pid) -> bool {
         let members = self.groups.get(group);
-        members.is_some_and(|members| members.receivers.contains(&pid) || members.has_value(pid))
+        members.is_some_and(|members| members.plain.contains(&pid) || members.has_value(pid))
     }
 
     pub(crate) fn members(&self, group: &str) -> Vec<Pid> {
@@ -269,30 +269,6 @@ impl Published {
             return Vec::new();
         };
         members.sorted(pids_of(node))
-    }
-
-    /// Returns the members on `node` that get published values.
-    pub(crate) fn receivers_of(&self, group: &str, node: Creation) -> Vec<Pid> {
-        match self.groups.get(group) {
-            Some(members) => members.receivers.range(pids_of(node)).copied().collect(),
-            None => Vec::new(),
-        }
-    }
-
-    /// Returns the newest of these members on each node, sorted.
-    pub(crate) fn last_receivers(&self, group: &str) -> Vec<Pid> {
-        let Some(members) = self.groups.get(group) else {
-            return Vec::new();
-        };
-        let members = &members.receivers;
-        let mut found = Vec::new();
-        let mut next = members.last();
-        while let Some(last) = next {
-            found.push(*last);
-            next = members.range(..Pid::new(last.creation(), 0)).next_back();
-        }
-        found.reverse();
-        found
     }
 
     pub(crate) fn groups(&self) -> Vec<Arc<str>> {

@@ -244,7 +244,6 @@ impl Registry {
     pub async fn drain(&self) {
         self.confirmed(|asked, request| Input::Drain { asked, request })
             .await;
-        self.published.relay.drain().await;
     }
 
     /// Releases all names of this node's processes, and removes these processes from all groups.

@@ -114,7 +114,7 @@ impl RegistryServer {
                 self.registry.remove_in_slices(node, down).await;
                 self.registry.handle(node, Input::NodeDown { node: down });
                 let relay = &self.registry.published().relay;
-                return relay.handle_down(node, &self.registry, down);
+                return relay.handle_down(node, down);
             }
             Info::Other(other) if other.is::<Input>() => {
                 *other.downcast().expect("the type was checked")

@@ -3,10 +3,10 @@
 #![deny(unfulfilled_lint_expectations)]
 
 use noex::Connection;
-use noex::registry::{Listener, PresenceWatcher, Subscription};
+use noex::registry::{Listener, PresenceWatcher};
 
 #[test]
-fn a_discarded_connection_listener_watcher_or_subscription_is_a_warning() {
+fn a_discarded_connection_listener_or_watcher_is_a_warning() {
     #[expect(unused_must_use, reason = "this warning is tested")]
     let _: fn(fn() -> Connection<u8>) = |open| {
         open();
@@ -17,10 +17,6 @@ fn a_discarded_connection_listener_watcher_or_subscription_is_a_warning() {
     };
     #[expect(unused_must_use, reason = "this warning is tested")]
     let _: fn(fn() -> PresenceWatcher<u8>) = |open| {
-        open();
-    };
-    #[expect(unused_must_use, reason = "this warning is tested")]
-    let _: fn(fn() -> Subscription<u8>) = |open| {
         open();
     };
 }

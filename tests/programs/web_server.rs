@@ -7,7 +7,7 @@ use axum::http::StatusCode;
 use axum::response::sse::{Event, Sse};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{Router, get, post};
-use futures_util::{StreamExt, stream};
+use futures_util::{StreamExt, future, stream};
 use noex::HttpStatus;
 use noex::prelude::*;
 use tokio::net::TcpListener;
@@ -56,7 +56,9 @@ async fn vote(Path(topic): Path<String>) -> Result<String, StatusCode> {
 }
 
 async fn live(Path(topic): Path<String>) -> Result<Response, StatusCode> {
-    let changes = viewers(&topic).subscribe::<u64>().await.map_err(status)?;
+    let changes = viewers(&topic).listen::<u64>().await.map_err(status)?;
+    // After `Missed`, the stream ends. The browser then reconnects, and gets the current count.
+    let changes = changes.scan((), |(), votes| future::ready(votes.ok()));
     let current = Topic::of(topic).votes().detailed().await;
     let counts = stream::iter([current.map_err(status)?]).chain(changes);
     let events = counts.map(|votes| Event::default().json_data(votes));

@@ -19,7 +19,7 @@ use crate::durable::{Alarm, Change, Keeper, Prompted, WokenUp, is_wake_up};
 use crate::hosting::entity::{AnyEntity, answer_locate};
 use crate::hosting::moving::{StopRequest, cause_of};
 use crate::run::admission::Taker;
-use crate::run::request::{protocol_id, protocol_of};
+use crate::run::request::protocol_of;
 use crate::run::traced::Traced;
 use crate::task::{StreamItem, TaskResult};
 
@@ -389,8 +389,7 @@ fn wait_for_commit(call: Inbound, keeper: &dyn Keeper) {
 #[cold]
 fn handle_other_protocol(inbound: Inbound, pid: Pid) -> Option<ExitReason> {
     if inbound.protocol() != protocol_of::<AnyEntity>() {
-        // Each member of a group can get the casts for its subscriptions.
-        if inbound.protocol() != protocol_id("noex.subscriber") && !is_wake_up(inbound.protocol()) {
+        if !is_wake_up(inbound.protocol()) {
             announce_undecodable(inbound.is_call(), &CallError::WrongServer);
         }
         inbound.fail(&CallError::WrongServer);

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 /// The hidden group of the nodes that have a relay. Its name sorts before all others, so a node
-/// that fetches entries learns of the relay before any subscription.
+/// that fetches entries learns of the relay before any of its buckets.
 pub(super) const RELAYS: &str = "\0";
 
 /// Begins the name of a bucket's hidden group.

@@ -11,7 +11,7 @@ pub(super) struct Limits {
     pub(super) value: usize,
     /// The bytes in the outbox for one node.
     pub(super) outbox: usize,
-    /// The unread bytes of all listeners, and again those of all subscriptions.
+    /// The unread bytes of all listeners.
     pub(super) unread: usize,
     /// The batches on their way to one node. They need no credit, so this is their only limit.
     pub(super) batches: usize,

@@ -12,7 +12,7 @@ use noex_core::sorted::SortedSet;
 
 use super::limits::Limits;
 use super::message::{
-    Answer, BATCH_SIZE_MAX, Batch, Behind, Item, Message, PART_SIZE_MAX, StreamNotice, Value,
+    Answer, BATCH_SIZE_MAX, Batch, Item, Message, PART_SIZE_MAX, StreamNotice, Value,
 };
 
 /// How long the outbox waits for an answer before it asks. Only the answer to a probe makes it
@@ -33,7 +33,6 @@ pub(super) struct Outbox {
     /// The size of the queue and the unanswered batches.
     size: usize,
     probe_at: Option<Instant>,
-    behind: Behind,
 }
 
 impl Outbox {
@@ -59,7 +58,7 @@ impl Outbox {
         self.push(Item::Value { offset, value });
     }
 
-    pub(super) fn handle_answer(&mut self, answer: Answer) {
+    pub(super) fn handle_answer(&mut self, answer: &Answer) {
         let is_answered = |batch: &mut Batch| batch.number <= answer.batch;
         while let Some(batch) = self.unanswered.pop_front_if(is_answered) {
             self.size -= batch.items.iter().map(Item::size).sum::<usize>();
@@ -71,7 +70,6 @@ impl Outbox {
         if self.sent_at.front().is_some_and(|at| *at < answer.probe) {
             self.sent_at.clear();
         }
-        self.behind = answer.behind;
     }
 
     /// Returns the next batch or probe. `counter` is the last number that this node has used.
@@ -90,8 +88,7 @@ impl Outbox {
             return Some(Message::Batch(batch.clone()));
         }
 
-        // Probes also find out when subscriptions have caught up.
-        if self.unanswered.is_empty() && self.behind.named.is_empty() {
+        if self.unanswered.is_empty() {
             self.probe_at = None;
             return None;
         }
@@ -109,10 +106,6 @@ impl Outbox {
 
     pub(super) const fn size(&self) -> usize {
         self.size
-    }
-
-    pub(super) const fn behind(&self) -> &Behind {
-        &self.behind
     }
 
     pub(super) fn can_add_batch(&self, limits: Limits) -> bool {

@@ -6,14 +6,14 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use bytes::Bytes;
-use noex_core::sorted::{SortedMap, SortedSet, inserted};
-use noex_core::{CallError, Creation, Pid};
+use noex_core::Creation;
+use noex_core::sorted::{SortedMap, SortedSet};
 
 use super::bucket::Bucket;
 use super::inbox::Inbox;
 use super::limits::Limits;
 use super::local_buckets::LocalBuckets;
-use super::message::{Audience, BEHIND_MAX, Item, Message, StreamNotice, Value};
+use super::message::{Item, Message, StreamNotice, Value};
 use super::outbox::Outbox;
 
 /// For how many nodes that are down the inbox is kept.
@@ -30,7 +30,7 @@ pub(super) enum Output {
     GapInAll,
     /// To be passed to [`Peers::confirm`] when the earlier outputs have taken effect. Otherwise the
     /// confirmation of a third node could overtake them.
-    Confirm(Creation, Option<Bucket>),
+    Confirm(Creation, Bucket),
 }
 
 /// The other nodes that are up and have a relay.
@@ -43,10 +43,10 @@ pub(super) struct Peers {
     published: SortedSet<Bucket>,
     /// Those that it has published to after its farewell.
     late: SortedSet<Bucket>,
-    /// Those for which [`publish`](Self::publish) has nothing to do, unless there is an audience.
+    /// Those for which [`publish`](Self::publish) has nothing to do.
     pub(super) local: Arc<LocalBuckets>,
     /// For each [`StreamNotice::Ask`], the nodes that have not confirmed it yet.
-    asked: SortedMap<Option<Bucket>, SortedSet<Creation>>,
+    asked: SortedMap<Bucket, SortedSet<Creation>>,
     /// All outboxes share it, so the numbers still rise when an outbox is replaced.
     counter: u64,
     is_closed: bool,
@@ -128,24 +128,23 @@ impl Peers {
     }
 
     /// Sends [`StreamNotice::Ask`] to these nodes. Returns `false` if there is none to wait for.
-    pub(super) fn ask(&mut self, nodes: &[Creation], bucket: Option<Bucket>) -> bool {
+    pub(super) fn ask(&mut self, nodes: &[Creation], bucket: Bucket) -> bool {
         for node in nodes {
             if let Some(peer) = self.peers.get_mut(node)
                 && !peer.has_said_farewell
             {
                 peer.outbox.push_notice(StreamNotice::Ask(bucket));
-                // Without the wait, a listener still gets `Missed`, but a subscription does not.
-                if bucket.is_none() || !peer.is_overdue {
+                if !peer.is_overdue {
                     self.asked.entry(bucket).or_default().insert(*node);
                 }
             }
         }
-        self.is_asking(bucket)
+        self.asked.contains_key(&bucket)
     }
 
     /// Stops waiting for the nodes that have not confirmed a bucket, also for the next buckets.
     pub(super) fn give_up(&mut self, bucket: Bucket) {
-        for node in self.asked.remove(&Some(bucket)).unwrap_or_default() {
+        for node in self.asked.remove(&bucket).unwrap_or_default() {
             if let Some(peer) = self.peers.get_mut(&node) {
                 peer.is_overdue = true;
             }
@@ -153,7 +152,7 @@ impl Peers {
     }
 
     /// Returns `true` if this was the last confirmation that was missing.
-    pub(super) fn confirm(&mut self, node: Creation, bucket: Option<Bucket>) -> bool {
+    pub(super) fn confirm(&mut self, node: Creation, bucket: Bucket) -> bool {
         if let Some(peer) = self.peers.get_mut(&node) {
             peer.is_overdue = false;
         }
@@ -168,13 +167,12 @@ impl Peers {
         true
     }
 
-    /// Queues a value for the nodes with an audience or with listeners. Without `bytes`, the
-    /// listeners get a gap. Returns the nodes that get a gap because their outbox is full.
+    /// Queues a value for the nodes with listeners. Without `bytes`, the listeners get a gap.
+    /// Returns the nodes that get a gap because their outbox is full.
     pub(super) fn publish(
         &mut self,
         group: &Arc<str>,
         bytes: Option<&Bytes>,
-        mut audiences: SortedMap<Creation, Audience>,
         limits: Limits,
     ) -> Vec<Creation> {
         let bucket = Bucket::of(group);
@@ -189,18 +187,15 @@ impl Peers {
             if is_first_late && peer.has_got_farewell {
                 peer.outbox.push_notice(StreamNotice::Gap(bucket));
             }
-            let audience = audiences.remove(node);
-            if audience.is_none() && (self.is_closed || !peer.buckets.contains(&bucket)) {
+            if self.is_closed || !peer.buckets.contains(&bucket) {
                 continue;
             }
 
-            // A value that was admitted for subscriptions is not dropped any more.
-            let has_room = audience.is_some() || peer.outbox.size() < limits.outbox;
+            let has_room = peer.outbox.size() < limits.outbox;
             match bytes {
                 Some(bytes) if has_room => peer.outbox.push_value(Value {
                     group: Arc::clone(group),
                     bytes: bytes.clone(),
-                    audience,
                 }),
                 Some(_) | None => peer.outbox.push_notice(StreamNotice::Gap(bucket)),
             }
@@ -232,7 +227,7 @@ impl Peers {
         let peer = self.peer(from);
         match message {
             Message::Probe(number) => peer.inbox.handle_probe(number),
-            Message::Answer(answer) => peer.outbox.handle_answer(answer),
+            Message::Answer(answer) => peer.outbox.handle_answer(&answer),
             Message::Batch(batch) => {
                 if peer.inbox.accept(&batch) {
                     for item in batch.items.iter().cloned() {
@@ -264,32 +259,6 @@ impl Peers {
     pub(super) fn poll_timeout(&self) -> Option<Instant> {
         let peers = self.peers.values();
         peers.filter_map(|peer| peer.outbox.poll_timeout()).min()
-    }
-
-    /// Decides which subscriptions of a node get a value. `last` is the group's newest member
-    /// there. Returns `None` if that node has no outbox here.
-    pub(super) fn admit(
-        &self,
-        group: &str,
-        last: Pid,
-        limits: Limits,
-    ) -> Option<Result<Audience, CallError>> {
-        let outbox = &self.peers.get(&last.creation())?.outbox;
-        if self.is_closed {
-            return Some(Err(CallError::NoNode));
-        }
-        if outbox.size() >= limits.outbox || outbox.behind().buckets.contains(&Bucket::of(group)) {
-            return Some(Err(CallError::Full));
-        }
-        let behind = outbox.behind().named.iter();
-        Some(Ok(Audience {
-            last: last.serial(),
-            except: inserted(behind.take(BEHIND_MAX).copied()),
-        }))
-    }
-
-    pub(super) fn is_asking(&self, bucket: Option<Bucket>) -> bool {
-        self.asked.contains_key(&bucket)
     }
 
     pub(super) const fn is_closed(&self) -> bool {
@@ -340,9 +309,7 @@ impl Peers {
             }
             Item::Notice(StreamNotice::Ask(bucket)) => {
                 // The confirmation follows the gap, so the new listener does not see that.
-                if let Some(bucket) = bucket {
-                    self.add_bucket(from, bucket);
-                }
+                self.add_bucket(from, bucket);
                 self.peer(from)
                     .outbox
                     .push_notice(StreamNotice::Confirm(bucket));

@@ -2,10 +2,9 @@
 
 use std::cell::Cell;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use std::sync::atomic::AtomicU64;
 
 use noex_core::cores::{Counter, Padded};
-use noex_core::mailbox::Info;
 use noex_core::node::FloodHandler;
 use noex_core::stop_budget::HELD_TIMEOUT;
 use noex_core::{Creation, EventKind, LocalNode, WeakNode, codec, report};
@@ -17,10 +16,9 @@ use super::bucket::{Bucket, RELAYS};
 use super::copies::Copies;
 use super::limits::{Limits, UNREAD_MIN};
 use super::local_buckets::LocalBuckets;
-use super::message::{Message, Value};
+use super::message::Value;
 use super::peers::{Output, Peers};
 use super::shared_value::SharedValue;
-use super::subscribers::Subscribers;
 use super::topic::{Topic, Usage};
 use super::topic_index::TopicIndex;
 use super::topics::Topics;
@@ -42,13 +40,8 @@ pub(crate) struct Relay {
     pub(super) topics: Padded<Mutex<Topics>>,
     /// The part of `topics` that can be read without its lock.
     pub(super) index: Arc<TopicIndex>,
-    pub(super) subscribers: Mutex<Subscribers>,
     pub(super) usage: Usage,
     pub(super) copies: Copies,
-    /// [`Usage::appended`] when old values were last dropped.
-    swept_at: AtomicU64,
-    /// The size of the small topics that were spared then. They don't count towards the limit.
-    spared: AtomicUsize,
     /// Whether [`run`](Self::run) runs. Otherwise, this lock keeps the messages in order. It is
     /// reentrant, because sending can log, and a subscriber of the log can publish.
     has_task: ReentrantMutex<Cell<bool>>,
@@ -72,11 +65,8 @@ impl Relay {
             peers: Padded::new(Mutex::new(peers)),
             topics: Padded::new(Mutex::new(Topics::new(Arc::clone(&index)))),
             index,
-            subscribers: Mutex::default(),
             usage: Usage::new(sharding),
             copies: Copies::new(sharding),
-            swept_at: AtomicU64::new(0),
-            spared: AtomicUsize::new(0),
             has_task: ReentrantMutex::default(),
             has_work: Notify::new(),
             has_worked: Notify::new(),
@@ -135,20 +125,13 @@ impl Relay {
             self.peers.lock().say_farewell(&connected);
             self.has_work.notify_one();
         }
-        self.wait_until(|peers| peers.are_served(limits_of(node)))
-            .await;
-    }
-
-    /// Waits for the values that other nodes have accepted for the subscriptions of this one.
-    pub(crate) async fn drain(&self) {
-        if !self.subscribers.lock().is_empty()
-            && let Some(node) = self.node.upgrade()
-        {
-            let connected = node.router().connected();
-            self.peers.lock().ask(&connected, None);
-            self.has_work.notify_one();
+        loop {
+            let worked = self.has_worked.notified();
+            if self.peers.lock().are_served(limits_of(node)) {
+                return;
+            }
+            worked.await;
         }
-        self.wait_until(|peers| !peers.is_asking(None)).await;
     }
 
     /// Handles a change of a hidden group, whose members are nodes.
@@ -171,9 +154,9 @@ impl Relay {
         self.has_work.notify_one();
     }
 
-    pub(crate) fn handle_down(&self, node: &LocalNode, registry: &Registry, other: Creation) {
+    pub(crate) fn handle_down(&self, node: &LocalNode, other: Creation) {
         let outputs = self.peers.lock().remove(other);
-        self.perform(node, registry, outputs);
+        self.perform(node, outputs);
     }
 
     /// Tells all listeners that a publisher may have come and gone while this node was away.
@@ -199,7 +182,7 @@ impl Relay {
         registry.handle(node, Input::Join { group, pid });
 
         let others = Vec::from_iter(node.peers().iter().map(|peer| peer.creation));
-        if !self.peers.lock().ask(&others, Some(bucket)) {
+        if !self.peers.lock().ask(&others, bucket) {
             self.topics.lock().confirm(bucket);
         }
         self.has_work.notify_one();
@@ -209,34 +192,13 @@ impl Relay {
     pub(super) fn append(
         &self,
         node: &LocalNode,
-        topic: &Topic,
+        topic: &Arc<Topic>,
         values: impl IntoIterator<Item = Arc<SharedValue>>,
     ) {
         topic.append(values, &self.usage);
         let limit = limits_of(node).unread;
         self.drop_old_copies(limit);
-
-        // A sweep visits each topic, so it waits until it can free an eighth of the limit.
-        let appended = self.usage.appended.estimate();
-        let next_sweep = self.swept_at.load(Ordering::Relaxed) + limit as u64 / 8;
-        let allowed = limit + self.spared.load(Ordering::Relaxed);
-        if appended < next_sweep || !self.usage.unread.exceeds(allowed) {
-            return;
-        }
-        self.swept_at.store(appended, Ordering::Relaxed);
-
-        let mut topics = self.index.all();
-        topics.sort_by_cached_key(|topic| topic.size());
-        let mut spared = 0;
-        for topic in topics {
-            let size = topic.size();
-            if size < limit / 100 && spared + size <= limit / 2 {
-                spared += size;
-            } else if topic.drop_until(appended.saturating_sub(limit as u64), &self.usage) {
-                noex_core::debug!(group = ?topic.group, "a listener is too slow, and gets Missed");
-            }
-        }
-        self.spared.store(spared, Ordering::Relaxed);
+        self.usage.drop_old_values(limit);
     }
 
     /// Leaves the decoded copies what is free of the limit, but at least a quarter of it.
@@ -256,16 +218,6 @@ impl Relay {
         }
     }
 
-    async fn wait_until(&self, is_done: impl Fn(&Peers) -> bool) {
-        loop {
-            let worked = self.has_worked.notified();
-            if is_done(&self.peers.lock()) {
-                return;
-            }
-            worked.await;
-        }
-    }
-
     /// Returns when the next probe is due.
     fn send(&self, node: &LocalNode) -> Option<Instant> {
         let mut peers = self.peers.lock();
@@ -273,10 +225,7 @@ impl Relay {
         let probe_at = peers.poll_timeout();
         drop(peers);
 
-        for (to, mut message) in messages {
-            if let Message::Answer(answer) = &mut message {
-                answer.behind = self.subscribers.lock().behind(limits_of(node).unread);
-            }
+        for (to, message) in messages {
             let payload = rmp_serde::to_vec_named(&message).expect("plain data can be encoded");
             node.flood(&[to], NAME, &payload.into());
         }
@@ -302,10 +251,10 @@ impl Relay {
         self.topics.lock().poll_timeout()
     }
 
-    fn perform(&self, node: &LocalNode, registry: &Registry, outputs: Vec<Output>) {
+    fn perform(&self, node: &LocalNode, outputs: Vec<Output>) {
         for output in outputs {
             match output {
-                Output::Values(values) => self.deliver(node, registry, values),
+                Output::Values(values) => self.deliver(node, &values),
                 Output::Dropped(group) => {
                     report!(
                         warn, node, EventKind::LimitReached, %group,
@@ -322,7 +271,7 @@ impl Relay {
                 Output::GapInAll => self.append_gaps(node, self.index.all()),
                 Output::Confirm(from, bucket) => {
                     let is_confirmed = self.peers.lock().confirm(from, bucket);
-                    if is_confirmed && let Some(bucket) = bucket {
+                    if is_confirmed {
                         self.topics.lock().confirm(bucket);
                     }
                 }
@@ -331,30 +280,13 @@ impl Relay {
         self.send_soon(node);
     }
 
-    /// Passes values of one group to its listeners and subscriptions.
-    fn deliver(&self, node: &LocalNode, registry: &Registry, values: Vec<Value>) {
-        let group = &values[0].group;
-        let topic = self.index.find(group);
-        if let Some(topic) = topic {
+    /// Passes values of one group to its listeners.
+    fn deliver(&self, node: &LocalNode, values: &[Value]) {
+        if let Some(topic) = self.index.find(&values[0].group) {
             let shared = |value: &Value| SharedValue::encoded(value.bytes.clone());
             // The values are built before the topic is locked.
             let values = Vec::from_iter(values.iter().map(shared));
             self.append(node, &topic, values);
-        }
-        if values.iter().all(|value| value.audience.is_none()) {
-            return;
-        }
-
-        let mut members = registry.published().receivers_of(group, node.creation());
-        let mut subscribers = self.subscribers.lock();
-        if members.is_empty() {
-            // A node that stops empties its groups, but still delivers what was accepted before.
-            members = subscribers.of_group(group, node.creation());
-        }
-        let parcels = subscribers.share(values, members, limits_of(node).unread);
-        drop(subscribers);
-        for (pid, parcel) in parcels {
-            node.post(pid, Info::Other(Box::new(parcel)));
         }
     }
 }
@@ -381,7 +313,7 @@ fn receive(node: &LocalNode, from: Creation, payload: &[u8]) {
     if peers.contains(from) || node.node_of(from).is_some() {
         let outputs = peers.handle_message(from, message, limits_of(node));
         drop(peers);
-        relay.perform(node, &registry, outputs);
+        relay.perform(node, outputs);
     }
 }
 

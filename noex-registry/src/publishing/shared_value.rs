@@ -27,7 +27,8 @@ const SHARES: usize = 1_024;
 
 /// A published value, for code that is compiled once for all types.
 pub(super) trait AnyValue: Any + Send {
-    fn encode(&self, node: &LocalNode) -> Result<Bytes, CallError>;
+    /// Stops if the value is far over `limit`.
+    fn encode(&self, node: &LocalNode, limit: usize) -> Result<Bytes, CallError>;
     fn boxed(&self) -> BoxedValue;
     fn text(&self) -> String;
 }
@@ -35,9 +36,9 @@ pub(super) trait AnyValue: Any + Send {
 pub(super) type BoxedValue = Contained<Box<dyn AnyValue>>;
 
 impl<T: Wire + Clone> AnyValue for T {
-    fn encode(&self, node: &LocalNode) -> Result<Bytes, CallError> {
+    fn encode(&self, node: &LocalNode, limit: usize) -> Result<Bytes, CallError> {
         // Only reply handles depend on the receiving node, and these can't be cloned.
-        let (payload, _handles) = codec::encode(node, node.creation(), self)?;
+        let (payload, _handles) = codec::encode_within(node, self, limit)?;
         // The buffer of a large value can be twice as long as its content.
         Ok(Vec::from(payload.into_bytes()).into_boxed_slice().into())
     }
@@ -204,7 +205,7 @@ impl SharedValue {
         // A listener can read its last values after its node is gone.
         let node = relay.node.upgrade();
         let bytes = match (original, &node) {
-            (Some(value), Some(node)) => value.encode(node),
+            (Some(value), Some(node)) => value.encode(node, usize::MAX),
             _ => bytes.ok_or(CallError::NoNode),
         };
         let size = bytes.as_deref().map_or(0, codec::decoded_size);
@@ -286,7 +287,7 @@ fn decode<T: Wire + Clone>(bytes: &[u8]) -> Result<BoxedValue, CallError> {
     Ok(Contained::new(Box::new(codec::decode_value::<T>(bytes)?)))
 }
 
-pub(super) fn report_undecodable(node: &LocalNode, group: &str, error: &CallError) {
+fn report_undecodable(node: &LocalNode, group: &str, error: &CallError) {
     report!(
         warn, node, noex_core::EventKind::BadMessage, group, %error,
         "published value skipped: it is not of the type that its reader expects"

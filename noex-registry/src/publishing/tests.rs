@@ -1,16 +1,17 @@
 //! Two `Peers` with a link that the test controls.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use bytes::Bytes;
-use noex_core::sorted::SortedMap;
-use noex_core::{Creation, Pid, codec};
+use noex_core::{Creation, codec};
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
 
 use super::bucket::Bucket;
 use super::limits::Limits;
-use super::message::{Answer, Audience, BEHIND_MAX, Message, PART_SIZE_MAX, Value};
+use super::message::{Message, PART_SIZE_MAX};
 use super::peers::{Output, Peers};
-use super::subscribers::Subscribers;
 
 const SENDER: Creation = Creation::from_bits(1);
 const RECEIVER: Creation = Creation::from_bits(2);
@@ -40,8 +41,7 @@ impl Pair {
 
     fn publish(&mut self, group: &str, size: usize) {
         let bytes = Bytes::from(vec![0; size]);
-        self.sender
-            .publish(&group.into(), Some(&bytes), SortedMap::new(), LIMITS);
+        self.sender.publish(&group.into(), Some(&bytes), LIMITS);
     }
 
     /// Returns what the sender sends a second later.
@@ -140,14 +140,9 @@ fn a_value_over_the_limit_of_its_receiver_blocks_no_later_one() {
 #[test]
 fn the_largest_item_fits_into_the_smallest_message() {
     let mut pair = Pair::new();
-    let audience = Audience {
-        last: u64::MAX,
-        except: (0..u64::MAX).rev().take(BEHIND_MAX).collect(),
-    };
-    let bytes = Bytes::from(vec![0; PART_SIZE_MAX]);
-    let group = "x".repeat(255).into();
-    pair.sender
-        .publish(&group, Some(&bytes), [(RECEIVER, audience)].into(), LIMITS);
+    let group = "x".repeat(255);
+    pair.sender.add_bucket(RECEIVER, Bucket::of(&group));
+    pair.publish(&group, PART_SIZE_MAX);
     assert_eq!(pair.exchange(), [Some(PART_SIZE_MAX)]);
 }
 
@@ -185,39 +180,77 @@ fn a_node_that_begins_to_listen_after_the_farewell_gets_it_too() {
 }
 
 #[test]
-fn more_slow_subscriptions_than_an_answer_can_name_leave_other_groups_alone() {
-    let mut subscribers = Subscribers::default();
-    let slow = Vec::from_iter((1..2_000).map(|serial| Pid::new(RECEIVER, serial)));
-    for pid in &slow {
-        subscribers.add("news".into(), *pid);
+fn the_messages_of_0_1_9_are_read_and_it_can_read_an_answer() {
+    #[derive(Serialize, Deserialize)]
+    enum Released {
+        Batch {
+            number: u64,
+            after: u64,
+            items: Vec<Item>,
+        },
+        Answer {
+            batch: u64,
+            probe: u64,
+            behind: Behind,
+        },
     }
+    #[derive(Serialize, Deserialize)]
+    enum Item {
+        Value { offset: usize, value: Value },
+        Notice(Notice),
+    }
+    #[derive(Serialize, Deserialize)]
+    enum Notice {
+        Ask(Option<Bucket>),
+        Confirm(Option<Bucket>),
+    }
+    /// It has an audience if its group has members.
+    #[derive(Serialize, Deserialize)]
+    struct Value {
+        group: String,
+        bytes: Bytes,
+        audience: Audience,
+    }
+    #[derive(Serialize, Deserialize)]
+    struct Audience {
+        last: u64,
+        except: BTreeSet<u64>,
+    }
+    #[derive(Serialize, Deserialize)]
+    struct Behind {
+        named: BTreeSet<u64>,
+        buckets: BTreeSet<Bucket>,
+    }
+    fn convert<T: DeserializeOwned>(message: &impl Serialize) -> T {
+        codec::decode_value(&rmp_serde::to_vec_named(message).unwrap()).unwrap()
+    }
+
     let value = Value {
         group: "news".into(),
-        bytes: vec![0; 3 << 20].into(),
-        audience: Some(Audience {
-            last: 2_000,
+        bytes: Bytes::from_static(b"1"),
+        audience: Audience {
+            last: 7,
             except: [].into(),
-        }),
+        },
     };
-    let parcels = subscribers.share(vec![value], slow, LIMITS.unread);
-
+    let ask = Item::Notice(Notice::Ask(Some(Bucket::of("news"))));
+    let items = vec![Item::Value { offset: 0, value }, ask];
+    let batch = Released::Batch {
+        number: 1,
+        after: 0,
+        items,
+    };
     let mut pair = Pair::new();
-    let answer = Answer {
-        batch: 0,
-        probe: 0,
-        behind: subscribers.behind(LIMITS.unread),
-    };
-    pair.sender
-        .handle_message(RECEIVER, Message::Answer(answer), LIMITS);
-    let admit = |group| {
-        pair.sender
-            .admit(group, Pid::new(RECEIVER, 2_000), LIMITS)
-            .unwrap()
-    };
-    assert!(admit("news").is_err() && admit("other").is_ok());
+    let outputs = pair
+        .receiver
+        .handle_message(SENDER, convert(&batch), LIMITS);
+    assert!(matches!(outputs[..], [Output::Values(_)]));
 
-    drop(parcels);
-    assert!(subscribers.behind(LIMITS.unread).named.is_empty());
+    let replies = pair.receiver.poll_messages(LIMITS, pair.now);
+    let answer: Released = convert(&replies[0].1);
+    assert!(matches!(answer, Released::Answer { batch: 1, .. }));
+    assert!(matches!(convert(&answer), Message::Answer(_)));
+    assert!(matches!(convert(&replies[1].1), Released::Batch { .. }));
 }
 
 #[test]

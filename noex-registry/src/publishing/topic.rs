@@ -4,18 +4,22 @@
 //! the values before the first mark are dropped. So no step takes longer with more listeners,
 //! except for waking them.
 
+#[cfg(test)]
+use std::cell::Cell;
 use std::collections::VecDeque;
 use std::mem;
 use std::num::NonZero;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::task::{Poll, Waker};
 
-use noex_core::cores::{Counter, Sharding, ThreadIndex};
+use noex_core::cores::{Counter, Padded, Sharding, ThreadIndex};
 use noex_core::process::wake;
 use parking_lot::{Mutex, MutexGuard};
 use slab::Slab;
 use smallvec::SmallVec;
 
+use super::backlogs::{Backlog, Backlogs};
 use super::shared_value::SharedValue;
 
 /// The size up to which a value counts as small.
@@ -24,13 +28,23 @@ const SMALL_SIZE_MAX: usize = 16 << 10;
 /// How far the estimates of [`Usage`] can be off.
 const USAGE_ERROR_MAX: u64 = 2 << 20;
 
+#[cfg(test)]
+thread_local! {
+    /// How often this thread has locked a topic.
+    pub(super) static LOCKS: Cell<usize> = const { Cell::new(0) };
+}
+
 /// The sizes of the values in all topics of a node.
-#[derive(Debug)]
 pub(super) struct Usage {
     /// Of all values so far. It is the clock by which a value gets old.
     pub(super) appended: Counter,
     /// A value counts for the thread that has appended it.
     pub(super) unread: Counter,
+    pub(super) backlogs: Padded<Backlogs>,
+    /// `appended` when old values were last dropped.
+    swept_at: AtomicU64,
+    /// The size of the small topics that were spared then. They don't count towards the limit.
+    spared: AtomicUsize,
 }
 
 impl Usage {
@@ -38,11 +52,37 @@ impl Usage {
         Self {
             appended: Counter::new(sharding, USAGE_ERROR_MAX),
             unread: Counter::new(sharding, USAGE_ERROR_MAX),
+            backlogs: Padded::default(),
+            swept_at: AtomicU64::new(0),
+            spared: AtomicUsize::new(0),
+        }
+    }
+
+    /// If more than `limit` bytes are unread, drops the old values of the topics that aren't spared.
+    pub(super) fn drop_old_values(&self, limit: usize) {
+        // A sweep takes a lock that all topics share, so it waits for an eighth of the limit.
+        let appended = self.appended.estimate();
+        let next_sweep = self.swept_at.load(Ordering::Relaxed) + limit as u64 / 8;
+        let allowed = limit + self.spared.load(Ordering::Relaxed);
+        if appended < next_sweep || !self.unread.exceeds(allowed) {
+            return;
+        }
+        self.swept_at.store(appended, Ordering::Relaxed);
+
+        let old = appended.saturating_sub(limit as u64);
+        let sweep = self.backlogs.sweep(old, limit);
+        self.spared.store(sweep.spared, Ordering::Relaxed);
+        for topic in sweep.too_slow {
+            if topic.trim(topic.lock(), old, self) {
+                noex_core::debug!(group = ?topic.group, "a listener is too slow, and gets Missed");
+            }
         }
     }
 }
 
 pub(super) struct Topic {
+    /// Unique on its node, and the same in each run with one seed.
+    pub(super) id: u64,
     pub(super) group: Box<str>,
     queue: Mutex<Queue>,
 }
@@ -59,6 +99,8 @@ struct Queue {
     entries: Option<Box<VecDeque<Entry>>>,
     marks_at_end: u32,
     is_closed: bool,
+    /// Whether [`Backlogs`] knows that it must measure this topic again.
+    is_changed: bool,
     /// Whether the last value with a known size was small.
     has_small_values: bool,
     /// The listeners that wait at the end. Each new entry takes all of them.
@@ -90,15 +132,16 @@ impl Cursor {
 }
 
 impl Topic {
-    pub(super) fn new(group: &str) -> Arc<Self> {
+    pub(super) fn new(id: u64, group: &str) -> Arc<Self> {
         Arc::new(Self {
+            id,
             group: group.into(),
             queue: Mutex::default(),
         })
     }
 
     pub(super) fn add_listener(&self) -> Cursor {
-        let mut queue = self.queue.lock();
+        let mut queue = self.lock();
         queue.marks_at_end += 1;
         Cursor {
             mark: queue.end(),
@@ -107,20 +150,22 @@ impl Topic {
         }
     }
 
-    pub(super) fn remove_listener(&self, cursor: &mut Cursor, usage: &Usage) {
-        let mut queue = self.queue.lock();
+    pub(super) fn remove_listener(self: &Arc<Self>, cursor: &mut Cursor, usage: &Usage) {
+        let mut queue = self.lock();
         let _waker = queue.remove_mark(cursor);
-        trim(queue, 0, usage);
+        self.trim(queue, 0, usage);
+        if !self.has_listeners() {
+            usage.backlogs.forget_if_empty(self);
+        }
     }
 
     pub(super) fn has_listeners(&self) -> bool {
-        let queue = self.queue.lock();
-        queue.marks_at_end > 0 || queue.entries.is_some()
+        self.lock().has_listeners()
     }
 
     /// Returns the index of the next value that is appended.
     pub(super) fn end(&self) -> u64 {
-        self.queue.lock().end()
+        self.lock().end()
     }
 
     /// Returns `true` if the next value may be appended without encoding it to learn its size.
@@ -129,19 +174,27 @@ impl Topic {
             return false;
         }
         // The sum reads a cache line of each thread, which is too slow for small values.
-        let queue = self.queue.lock();
+        let queue = self.lock();
         queue.entries.is_none() && (queue.has_small_values || usage.unread.sum() == 0)
     }
 
-    /// Returns the size of the unread values.
-    pub(super) fn size(&self) -> usize {
-        let queue = self.queue.lock();
-        let entries = queue.entries.iter().flat_map(|entries| entries.iter());
-        entries.map(|entry| entry.value.size).sum()
+    /// Returns the unread values, if there are any. [`Backlogs`] is told of the next change.
+    pub(super) fn take_change(&self) -> Option<Backlog> {
+        let mut queue = self.lock();
+        queue.is_changed = false;
+        let entries = queue.entries.as_ref()?;
+        Some(Backlog {
+            size: entries.iter().map(|entry| entry.value.size).sum(),
+            oldest: entries.front()?.appended,
+        })
     }
 
-    pub(super) fn append(&self, values: impl IntoIterator<Item = Arc<SharedValue>>, usage: &Usage) {
-        let mut queue = self.queue.lock();
+    pub(super) fn append(
+        self: &Arc<Self>,
+        values: impl IntoIterator<Item = Arc<SharedValue>>,
+        usage: &Usage,
+    ) {
+        let mut queue = self.lock();
         if queue.is_closed {
             return;
         }
@@ -167,7 +220,7 @@ impl Topic {
         }
 
         let wakers = mem::take(&mut queue.wakers);
-        trim(queue, 0, usage);
+        self.trim(queue, 0, usage);
         for (_, waker) in wakers {
             wake(waker);
         }
@@ -175,7 +228,7 @@ impl Topic {
 
     /// Lets the listeners end when they have read all values.
     pub(super) fn close(&self) {
-        let mut queue = self.queue.lock();
+        let mut queue = self.lock();
         queue.is_closed = true;
         let wakers = mem::take(&mut queue.wakers);
         drop(queue);
@@ -184,20 +237,14 @@ impl Topic {
         }
     }
 
-    /// Drops the values up to this reading of [`Usage::appended`], although they are unread.
-    /// Returns `false` if there was none.
-    pub(super) fn drop_until(&self, appended: u64, usage: &Usage) -> bool {
-        trim(self.queue.lock(), appended, usage)
-    }
-
     /// Advances the cursor and its mark. Dropped values and gaps in a row count as one gap.
     pub(super) fn poll_next(
-        &self,
+        self: &Arc<Self>,
         cursor: &mut Cursor,
         waker: &Waker,
         usage: &Usage,
     ) -> Poll<Option<Arc<SharedValue>>> {
-        let mut queue = self.queue.lock();
+        let mut queue = self.lock();
         let _waker = queue.remove_mark(cursor);
 
         let wanted = cursor.next();
@@ -225,8 +272,48 @@ impl Topic {
         };
 
         *queue.marks_at(cursor.mark) += 1;
-        trim(queue, 0, usage);
+        self.trim(queue, 0, usage);
         polled
+    }
+
+    /// Ends each change. Drops the values that are read, and those up to `appended`, a reading of
+    /// [`Usage::appended`]. Returns `false` if there was none.
+    fn trim(
+        self: &Arc<Self>,
+        mut queue: MutexGuard<'_, Queue>,
+        appended: u64,
+        usage: &Usage,
+    ) -> bool {
+        let can_go = |entry: &mut Entry| entry.marks == 0 || entry.appended <= appended;
+        let mut dropped = SmallVec::<[_; 32]>::new();
+        while let Some(entries) = &mut queue.entries
+            && let Some(entry) = entries.pop_front_if(can_go)
+        {
+            queue.first += 1;
+            *queue.marks_at(0) += entry.marks;
+            usage.unread.subtract(entry.thread, entry.value.size);
+            dropped.push(entry.value);
+        }
+        match &mut queue.entries {
+            Some(entries) if entries.is_empty() => queue.entries = None,
+            Some(entries) if entries.len() <= entries.capacity() / 8 => entries.shrink_to_fit(),
+            Some(_) | None => {}
+        }
+        let is_idle = queue.entries.is_none() && dropped.is_empty();
+        if !queue.is_changed && !is_idle && queue.has_listeners() {
+            queue.is_changed = true;
+            usage.backlogs.set_changed(self);
+        }
+
+        // The destructors of users' values run without the lock.
+        drop(queue);
+        !dropped.is_empty()
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Queue> {
+        #[cfg(test)]
+        LOCKS.set(LOCKS.get() + 1);
+        self.queue.lock()
     }
 }
 
@@ -255,30 +342,11 @@ impl Queue {
         self.entries.as_ref()?.get((index - self.first) as usize)
     }
 
+    const fn has_listeners(&self) -> bool {
+        self.marks_at_end > 0 || self.entries.is_some()
+    }
+
     fn end(&self) -> u64 {
         self.first + self.entries.as_ref().map_or(0, |entries| entries.len()) as u64
     }
-}
-
-/// Drops the values that are read, and those up to `appended`. Returns `false` if there was none.
-fn trim(mut queue: MutexGuard<'_, Queue>, appended: u64, usage: &Usage) -> bool {
-    let can_go = |entry: &mut Entry| entry.marks == 0 || entry.appended <= appended;
-    let mut dropped = SmallVec::<[_; 32]>::new();
-    while let Some(entries) = &mut queue.entries
-        && let Some(entry) = entries.pop_front_if(can_go)
-    {
-        queue.first += 1;
-        *queue.marks_at(0) += entry.marks;
-        usage.unread.subtract(entry.thread, entry.value.size);
-        dropped.push(entry.value);
-    }
-    match &mut queue.entries {
-        Some(entries) if entries.is_empty() => queue.entries = None,
-        Some(entries) if entries.len() <= entries.capacity() / 8 => entries.shrink_to_fit(),
-        Some(_) | None => {}
-    }
-
-    // The destructors of users' values run without the lock.
-    drop(queue);
-    !dropped.is_empty()
 }

@@ -13,7 +13,7 @@ use super::bucket::Bucket;
 use super::topic::{Cursor, Topic};
 use super::topic_index::TopicIndex;
 
-/// How long `listen`, `subscribe` and `enter` wait at most for the other nodes.
+/// How long `listen` and `enter` wait at most for the other nodes.
 pub(crate) const ANNOUNCE_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// How long a bucket without listeners stays announced, so that a reconnect changes no entry.

@@ -1,7 +1,7 @@
-//! The two ways to read a group of noex, with its defaults.
+//! The listeners of a group of noex, with its defaults.
 
 use noex::prelude::*;
-use noex::registry::{Listener, Subscription};
+use noex::registry::Listener;
 
 use crate::node;
 use crate::peer::{Peer, Role, Value};
@@ -21,7 +21,7 @@ impl Peer for Listen {
     }
 
     fn publish(&self, topic: &str, value: &Value) {
-        let _counted_as_lost = Group(topic).publish(value);
+        Group(topic).publish(value);
     }
 
     async fn reader(&self, topic: &str) -> Self::Reader {
@@ -35,32 +35,5 @@ impl Peer for Listen {
                 return Some(value);
             }
         }
-    }
-}
-
-pub struct Subscribe(Node);
-
-impl Peer for Subscribe {
-    const NAME: &'static str = "noex:subscribe";
-    type Reader = Subscription<Value>;
-
-    async fn start(role: Role) -> Self {
-        Self(node::start(node::config(role)).await)
-    }
-
-    async fn settled(&self) {
-        node::settled(&self.0, 1).await;
-    }
-
-    fn publish(&self, topic: &str, value: &Value) {
-        let _counted_as_lost = Group(topic).publish(value);
-    }
-
-    async fn reader(&self, topic: &str) -> Self::Reader {
-        Group(topic).subscribe().await.expect("the node runs")
-    }
-
-    async fn recv(reader: &mut Self::Reader) -> Option<Value> {
-        reader.recv().await
     }
 }

@@ -1,5 +1,5 @@
-//! The Rust peers of `peers/run fanout`. `--variant` is `listen`, `subscribe`, `connect` or
-//! `floor`, and `--only` names one figure.
+//! The Rust peers of `peers/run fanout`. `--variant` is `listen`, `connect` or `floor`, and
+//! `--only` names one figure.
 
 mod peer;
 mod floor;
@@ -15,14 +15,13 @@ use harness::{arg, emit, scaled};
 
 use crate::connections::Connect;
 use crate::floor::Floor;
-use crate::groups::{Listen, Subscribe};
+use crate::groups::Listen;
 use crate::peer::{Peer, Role};
 
 fn main() {
     let runtime = node::runtime();
     let task = match arg("--variant").as_deref().unwrap_or("listen") {
         "listen" => runtime.spawn(measure::<Listen>()),
-        "subscribe" => runtime.spawn(measure::<Subscribe>()),
         "connect" => runtime.spawn(measure::<Connect>()),
         "floor" => runtime.spawn(measure::<Floor>()),
         other => panic!("unknown variant: {other}"),

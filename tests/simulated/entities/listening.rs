@@ -80,6 +80,6 @@ async fn an_entity_that_loads_after_it_listens_has_the_latest_value_after_a_move
     assert_eq!(net.run_on("b", stored_version()).await, 1);
 
     let publish = async { Group("prices").publish(&Price { version: 2 }) };
-    assert!(net.run_on("b", publish).await.is_empty());
+    net.run_on("b", publish).await;
     assert_eq!(net.run_on("b", stored_version()).await, 2);
 }

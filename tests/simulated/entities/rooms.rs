@@ -96,7 +96,7 @@ impl Rooms {
             self.with(*key, |record| record.ticks = 0);
         }
         let publish = async { Group("rooms").publish(&News) };
-        assert!(net.run_on(node, publish).await.is_empty());
+        net.run_on(node, publish).await;
         sleep(4 * PERIOD).await;
         let is_silent = |key: &Key| self.with(*key, |record| record.ticks == 0);
         keys.iter().copied().filter(is_silent).collect()

@@ -416,16 +416,3 @@ async fn an_exit_signal_counts_the_casts_that_it_drops_and_a_clean_stop_logs_not
     server.ended().await;
     assert_eq!(dropped_casts(&log), [Some(3)]);
 }
-
-#[tokio::test(start_paused = true)]
-async fn the_unread_values_of_a_dropped_subscription_are_not_reported() {
-    let (log, _guard) = Log::start();
-    let _node = Node::start_local().await;
-    let subscription = Group("news").subscribe::<u8>().await.unwrap();
-    for value in 0..9_u8 {
-        assert!(Group("news").publish(&value).is_empty());
-    }
-    drop(subscription);
-    sleep(Duration::from_secs(1)).await;
-    assert_eq!(dropped_casts(&log), []);
-}

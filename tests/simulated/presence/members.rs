@@ -104,14 +104,14 @@ async fn contract_c87_a_slow_watcher_gets_only_what_differs_from_its_last_item()
 }
 
 #[tokio::test(start_paused = true)]
-async fn contract_c87_publish_skips_members_with_values() {
+async fn contract_c87_one_group_has_both_listeners_and_members_with_values() {
     let net = cluster(2).await;
     let member = enter(&net, "a", 0).await;
-    let mut lines = net.run_on("a", ROOM.subscribe::<u32>()).await.unwrap();
+    let mut lines = net.run_on("a", ROOM.listen::<u32>()).await.unwrap();
     for node in ["a", "b"] {
-        assert_eq!(net.run_on(node, async { ROOM.publish(&7_u32) }).await, []);
-        assert_eq!(lines.recv().await, Some(7));
-        assert_eq!(net.node(node).registry().members("room").len(), 2);
+        net.run_on(node, async { ROOM.publish(&7_u32) }).await;
+        assert_eq!(lines.recv().await, Some(Ok(7)));
+        assert_eq!(net.node(node).registry().members("room"), [member.pid()]);
         assert_eq!(values(&net, node).await, [(member.pid(), 0)]);
     }
 }
@@ -211,8 +211,6 @@ async fn a_frozen_node_delays_only_the_first_member_until_it_has_answered() {
     for value in 0..12 {
         members.push(enter(&net, "a", value).await);
         assert_eq!(values(&net, "c").await.len(), members.len());
-        let subscribed = net.run_on("a", Group("news").subscribe::<u32>()).await;
-        drop(subscribed.unwrap());
     }
     assert!(began.elapsed() < Duration::from_secs(1));
 

@@ -213,8 +213,6 @@ impl Run {
             known.retain(|pid, _| pid.creation() == own.local().creation());
             assert_eq!(known, self.members_of(&[node]), "on {}", peer.id);
         }
-        let refused = self.net.run_on(node, async { ROOM.publish(&0) }).await;
-        assert_eq!(refused, []);
     }
 
     fn members_of(&self, nodes: &[&str]) -> BTreeMap<Pid, u32> {

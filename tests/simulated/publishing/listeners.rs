@@ -48,13 +48,25 @@ async fn contract_c87_a_value_is_encoded_once_and_decoded_once_on_each_node() {
     for on in ["b", "c"].repeat(50) {
         listeners.push(listen(&net, on).await);
     }
-    let mut subscription = net.run_on("b", NEWS.subscribe::<u32>()).await.unwrap();
     publish(&net, "a", &Counted(2));
     for listener in &mut listeners {
         assert_eq!(listener.recv().await, Some(Ok(Counted(2))));
     }
-    assert_eq!(subscription.recv().await, Some(2));
     assert_eq!((ENCODED.get(), DECODED.get()), (1, 2));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_burst_reaches_hundreds_of_listeners() {
+    let net = cluster(2).await;
+    let all = futures_util::future::join_all((0..600).map(|_| listen::<Large>(&net, "b"))).await;
+    for number in 0..5 {
+        publish(&net, "a", &large(number, 60_000));
+    }
+    for mut listener in all {
+        for number in 0..5 {
+            assert_eq!(listener.recv().await.unwrap().unwrap().0, number);
+        }
+    }
 }
 
 #[tokio::test(start_paused = true)]

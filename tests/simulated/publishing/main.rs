@@ -7,6 +7,5 @@ mod listeners;
 mod gaps;
 mod memory;
 mod threads;
-mod subscriptions;
 mod servers;
 mod schedules;

@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use futures_util::{Stream, StreamExt};
-use noex::gen_server::CastError;
 use noex::prelude::*;
 use noex::registry::Listener;
 use noex::testing::TestCluster;
@@ -25,13 +24,9 @@ pub(crate) async fn listen<T: Wire + Clone>(net: &TestCluster, on: &str) -> List
     net.run_on(on, NEWS.listen()).await.unwrap()
 }
 
-pub(crate) fn publish<T: Wire + Clone>(
-    net: &TestCluster,
-    on: &str,
-    value: &T,
-) -> Vec<(Pid, CastError<T>)> {
+pub(crate) fn publish<T: Wire + Clone>(net: &TestCluster, on: &str, value: &T) {
     let _current = net.node(on).enter();
-    NEWS.publish(value)
+    NEWS.publish(value);
 }
 
 /// Reads until the stream ends, or has been silent for two seconds.

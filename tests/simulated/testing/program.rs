@@ -258,25 +258,6 @@ async fn the_same_seed_gives_the_same_run() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_subscription_gets_all_later_values_until_it_is_dropped_or_not_read() {
-    let net = testing::cluster(2).await;
-    let news = Group("news");
-    let mut unread = net.run_on("a", news.subscribe::<u32>()).await.unwrap();
-    let mut read = net.run_on("a", news.subscribe::<u32>()).await.unwrap();
-    let publish = async { (0..1_000_u32).all(|value| news.publish(&value).is_empty()) };
-    assert!(net.run_on("b", publish).await);
-    for value in 0..1_000 {
-        assert_eq!(read.recv().await, Some(value));
-    }
-    drop(read);
-    sleep(Duration::from_secs(2)).await;
-    assert_eq!(net.node("b").registry().members("news"), []);
-    for value in (0..256).map(Some).chain([None]) {
-        assert_eq!(unread.recv().await, value);
-    }
-}
-
-#[tokio::test(start_paused = true)]
 async fn a_clock_offset_applies_to_every_node_with_the_name() {
     let net = testing::cluster(2).await;
     let clock = |name| net.node(name).local().wall_clock();

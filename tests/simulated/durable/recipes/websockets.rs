@@ -241,7 +241,7 @@ async fn crash(net: &TestCluster) {
 }
 
 async fn publish(net: &TestCluster, text: String) {
-    net.run_on("c", async { _ = Group("news").publish(&text) })
+    net.run_on("c", async { Group("news").publish(&text) })
         .await;
 }
 

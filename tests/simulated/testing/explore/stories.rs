@@ -112,7 +112,7 @@ fn report_of(seed: u64, scenario: impl AsyncFn(()) + Sync) -> String {
 #[test]
 fn a_story_shows_values_presence_replies_and_ids() {
     let report = report_of(1, async |()| {
-        let _counts = Group("counts").subscribe::<u32>().await.unwrap();
+        let mut counts = Group("counts").listen::<u32>().await.unwrap();
         let ann = Group("hall").enter(&"ann".to_owned()).await.unwrap();
         for _ in 0..2 {
             Turnstile::of(1)
@@ -122,6 +122,7 @@ fn a_story_shows_values_presence_replies_and_ids() {
                 .unwrap()
                 .unwrap();
         }
+        assert_eq!(counts.recv().await, Some(Ok(1)));
         ann.set(&"ann, seated".into()).unwrap();
         sleep(Duration::from_secs(1)).await;
         drop(ann);

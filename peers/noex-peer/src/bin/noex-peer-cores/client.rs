@@ -3,12 +3,12 @@
 use std::error::Error;
 
 use noex::prelude::*;
-use noex::registry::{Listener, Subscription};
+use noex::registry::Listener;
 use tokio::sync::{mpsc, oneshot};
 
 use crate::servers::*;
 
-pub const ROWS: [&str; 12] = [
+pub const ROWS: [&str; 11] = [
     "tokio",
     "call",
     "cast",
@@ -19,7 +19,6 @@ pub const ROWS: [&str; 12] = [
     "group",
     "timer",
     "publish",
-    "subscribe",
     "remote",
 ];
 
@@ -36,7 +35,6 @@ pub enum Client {
     Group(ServerRef<Worker>, String),
     Timer(ServerRef<Worker>),
     Publish(ServerRef<Worker>, Listener<u64>),
-    Subscribe(ServerRef<Worker>, Subscription<u64>),
 }
 
 impl Client {
@@ -58,7 +56,6 @@ impl Client {
             "group" => Self::Group(worker.name(Group(name.clone())).await?, name),
             "timer" => Self::Timer(worker.await?),
             "publish" => Self::Publish(worker.await?, Group(name).listen().await?),
-            "subscribe" => Self::Subscribe(worker.await?, Group(name).subscribe().await?),
             "remote" => Self::Call(ServerRef::from_pid(Global(name).wait_for_holder().await?)),
             other => return Err(format!("no such row: {other}").into()),
         })
@@ -75,11 +72,6 @@ impl Client {
             Self::Publish(_, listener) => {
                 for value in 0..BATCH {
                     assert_eq!(listener.recv().await, Some(Ok(value)));
-                }
-            }
-            Self::Subscribe(_, subscription) => {
-                for value in 0..BATCH {
-                    assert_eq!(subscription.recv().await, Some(value));
                 }
             }
             Self::Tokio(_) | Self::Call(_) | Self::Entity(_) | Self::Name(_) | Self::Global(_) => {}
@@ -111,7 +103,7 @@ impl Client {
             }
             Self::Cast(worker) => worker.increment()?,
             Self::Timer(worker) => worker.reset_timer()?,
-            Self::Publish(worker, _) | Self::Subscribe(worker, _) => worker.announce(value)?,
+            Self::Publish(worker, _) => worker.announce(value)?,
         }
         Ok(())
     }
