@@ -23,6 +23,7 @@ speed=$PWD/target/cross/speed
 auctions=(--example auction --example durable_auction)
 # With these packages, the tests share the build of the examples.
 packages=(--no-default-features --package={noex,noex-example-traces,noex-tests})
+crate_tests=(--package=noex-{core,gen-server,registry,supervisor,cluster} --test it --test cluster)
 unset "${!NOEX_@}"
 export RUST_BACKTRACE=0
 
@@ -72,6 +73,7 @@ build_windows() {
     prepare "$windows"
     cross "$windows" build --example cluster --example supervision_tree
     cross "$windows" short-test --no-run
+    cross "$windows" test "${packages[@]}" "${crate_tests[@]}" --no-run
     cross "$windows" build --package noex-cli
 }
 
@@ -85,6 +87,8 @@ run_windows() {
     cross "$windows" run --example supervision_tree
     echo '== Windows: the short tests'
     cross "$windows" short-test
+    echo '== Windows: processes, servers, names, supervisors and membership'
+    cross "$windows" test "${packages[@]}" "${crate_tests[@]}"
     echo '== Windows: ports'
     cross "$windows" test "${packages[@]}" --test systems -- --ignored --skip two_systems
     echo '== Windows: noex new'

@@ -2,7 +2,7 @@
 # Follows README.md as a new user does: runs its first command, checks the pages of the cluster, and
 # runs its short test command. They run in a copy of the repository, with an empty build folder, and
 # with only Rust, a C compiler and a shell in PATH. The script prints the processor times of the two
-# commands; the second should be at most 1.5 times the first. tutorial.sh runs README's programs.
+# commands; the second should be at most 1.3 times the first. tutorial.sh runs README's programs.
 #
 # usage: scripts/first_run.sh [FOLDER]
 #

@@ -216,7 +216,7 @@ mod programs {
 ///
 ///     /// Waits for a reply from the node `name`. Returns the count, and the id of that node.
 ///     fn visit_on(&mut self, name: &str) -> (u64, String) {
-///         let mut lines = (&mut self.1).lines().take(20).map(Result::unwrap);
+///         let mut lines = (&mut self.1).lines().take(120).map(Result::unwrap);
 ///         let visit = lines.find_map(|line| {
 ///             let (count, id) = line.strip_prefix("visit ")?.split_once(" on ")?;
 ///             id.starts_with(name).then(|| (count.parse().unwrap(), id.to_owned()))

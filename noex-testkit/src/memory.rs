@@ -12,8 +12,8 @@ use noex_core::{
 };
 use parking_lot::Mutex;
 
-/// Longer than any wait in these tests, so that a lost wake-up fails a test instead of blocking it.
-const TIMEOUT: Duration = Duration::from_secs(10);
+/// Only bounds a hang, such as that of a lost wake-up. A busy machine must not reach it.
+const TIMEOUT: Duration = Duration::from_mins(2);
 
 #[derive(Debug, Default)]
 struct Wires {

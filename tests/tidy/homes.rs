@@ -108,3 +108,21 @@ fn each_module_that_the_short_tests_select_has_contract_tests() {
         assert!(has_tests, "no test matches `{module}::contract_`");
     }
 }
+
+/// README's commands must pass on a slow or busy machine.
+#[test]
+fn the_short_tests_assert_no_limit_in_real_time() {
+    let files = Files::read();
+    let program = &files.0["tests/support/short/src/main.rs"];
+    for rest in program.split("--test ").skip(1) {
+        let target = rest.split([' ', '"']).next().expect("a split has a part");
+        let folder = format!("tests/simulated/{target}/");
+        let file = format!("tests/real/examples/{target}.rs");
+        let mut sources = Vec::from_iter(&files.0);
+        sources.retain(|(path, _)| path.starts_with(&folder) || **path == file);
+        assert!(!sources.is_empty(), "`{target}` runs in real time");
+        for (path, text) in sources {
+            assert!(!text.contains("assert_in_time"), "{path}");
+        }
+    }
+}

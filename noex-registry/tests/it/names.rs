@@ -313,8 +313,10 @@ async fn the_names_of_a_large_lost_node_go_in_slices_and_can_be_taken_meanwhile(
         let name = format!("name {number:05}");
         registry(&nodes[1]).register(&name, holder).unwrap();
     }
+    let has_last = || registry(&nodes[0]).whereis("name 09999").is_some();
+    until("the names have arrived", has_last).await;
     let count = || registry(&nodes[0]).stats().registrations;
-    until("the names have arrived", || count() == NAMES).await;
+    assert_eq!(count(), NAMES);
 
     network.lose(&nodes[1]);
     while count() == NAMES {

@@ -2,6 +2,9 @@
 //! time. It needs only Rust and a C compiler, and builds nothing again that
 //! `cargo run --example cluster` has built.
 //!
+//! It must pass on a slow or busy machine. So its tests run on a paused clock, or only have timeouts
+//! that bound a hang. That rules out the targets `it` and `cluster` of the single crates.
+//!
 //! Options such as `--target` are passed on to cargo. With `--no-run`, the tests are only built.
 
 use std::env;
@@ -10,8 +13,7 @@ use std::process::{Command, ExitCode};
 
 /// Cargo unifies the features of the selected packages. This selection has those of the example, and
 /// `tests/tidy` checks that. `--workspace` would add `postgres`, and so build noex again.
-const SELECTION: &str = "--no-default-features -p noex -p noex-example-traces -p noex-tests \
-    -p noex-core -p noex-gen-server -p noex-registry -p noex-supervisor -p noex-cluster";
+const SELECTION: &str = "--no-default-features -p noex -p noex-example-traces -p noex-tests";
 
 /// The examples that the tests start.
 const EXAMPLES: &str = "--example auction --example durable_auction";
@@ -20,16 +22,11 @@ const EXAMPLES: &str = "--example auction --example durable_auction";
 struct Part {
     title: &'static str,
     targets: &'static str,
-    /// Selects tests by their names. Without a filter, all tests of the targets run.
+    /// Selects and skips tests by their names.
     filters: &'static str,
 }
 
-const PARTS: [Part; 4] = [
-    Part {
-        title: "processes, servers, names, supervisors and membership",
-        targets: "--test it --test cluster",
-        filters: "",
-    },
+const PARTS: [Part; 3] = [
     Part {
         title: "the promises of placement and of real time, on simulated nodes",
         targets: "--test placement --test publishing --test presence --test connections",
@@ -46,7 +43,8 @@ const PARTS: [Part; 4] = [
     Part {
         title: "a deployment and crashes of real processes, and a store in a file",
         targets: "--test auction --test systems",
-        filters: "",
+        // The skipped test has only two seconds for its requests.
+        filters: "--skip a_stopping_node_ends_its_streams",
     },
 ];
 
