@@ -4,6 +4,8 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use noex_core::setting::clean;
+
 use super::valid_config::BackoffSettings;
 use super::{ConfigError, Jitter, Preset, ValidConfig};
 use crate::discovery::{Discovery, DynDiscovery, GuardedDiscovery};
@@ -272,7 +274,7 @@ impl ClusterConfig {
     }
 
     /// Reads the secrets from a file that contains one secret per line. The current secret comes
-    /// first, followed by any older secrets.
+    /// first, followed by any older secrets. Blank lines and lines that begin with `#` are ignored.
     ///
     /// While the node is in its cluster, the file is read again every 2 s, and changes take effect
     /// as if you had called [`Cluster::set_secrets`](crate::Cluster::set_secrets). If the file
@@ -286,10 +288,10 @@ impl ClusterConfig {
     }
 
     /// Sets the name of the cluster. Nodes with a different cluster name are rejected. Default:
-    /// `noex`.
+    /// `noex`. Whitespace and quotes around the name are removed.
     #[must_use]
     pub fn cluster_name(mut self, name: impl Into<String>) -> Self {
-        self.cluster_name = name.into();
+        clean(&name.into()).clone_into(&mut self.cluster_name);
         self
     }
 

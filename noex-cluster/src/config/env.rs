@@ -129,7 +129,6 @@ impl ClusterConfig {
                     }
                     // An empty secret must not result in a node without a secret.
                     _ if field.is_secret && !has_secret_file => true,
-                    "cluster_name" => !value.is_empty(),
                     _ => !clean(&value).is_empty(),
                 };
                 if is_set {
@@ -301,7 +300,7 @@ mod tests {
         let path = file.path().to_str().unwrap();
         let config = from([("NOEX_SECRET_FILE", path)]).unwrap();
         let secrets = config.secret_file.unwrap();
-        assert_eq!(secrets.current().expose(), "from-a-file");
+        assert_eq!(secrets.lines()[0].secret.expose(), "from-a-file");
         for other in ["NOEX_SECRET", "NOEX_PREVIOUS_SECRETS"] {
             let both = from([("NOEX_SECRET_FILE", path), (other, "x")]).unwrap_err();
             let expected = format!("NOEX_SECRET_FILE and {other}: only one of them may be set");

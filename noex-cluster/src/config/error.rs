@@ -8,7 +8,7 @@ use noex_core::ShareError;
 use thiserror::Error;
 
 use super::SeedError;
-use crate::secret::SecretError;
+use crate::secret::{COMMENT, GENERATE, SecretError};
 
 /// An error returned when a configuration is invalid.
 ///
@@ -92,10 +92,13 @@ pub enum ConfigError {
         message: usize,
     },
     /// A secret is empty.
-    #[error("{0}: is empty; leave it out, or generate a secret of 32 bytes")]
+    #[error("{0}: is empty; leave it out, or {GENERATE}")]
     EmptySecret(&'static str),
+    /// A secret looks like a comment, such as `# set by Vault`, or like the header of a PEM file.
+    #[error("{0}: {COMMENT}; {GENERATE}")]
+    CommentAsSecret(&'static str),
     /// A secret is too short, given that the listen address is reachable from other machines.
-    #[error("{field}: has fewer than 16 bytes, too few to listen on `{listen}`")]
+    #[error("{field}: has fewer than 16 bytes, too few to listen on `{listen}`; {GENERATE}")]
     ShortSecret {
         /// The name of the field that contains the secret.
         field: &'static str,

@@ -2,7 +2,6 @@
 
 use std::net::Ipv6Addr;
 
-use noex_core::report;
 use noex_core::setting::{self, clean, is_blank};
 use noex_core::units::{parse_duration, parse_size};
 
@@ -112,7 +111,7 @@ pub(super) static FIELDS: [Field; 25] = [
         Ok(())
     }),
     field("cluster_name", TEXT, |config, value| {
-        config.cluster_name = cluster_name(value)?;
+        config.cluster_name = text(value)?;
         Ok(())
     }),
     field("insecure", FLAG, |config, value| {
@@ -301,22 +300,6 @@ fn parsed<T>(value: &Value<'_>, parse: impl Fn(&str) -> Option<T>) -> Result<T, 
     }
 }
 
-/// The name of the cluster is not cleaned, because it is an input to the keys: a node with the
-/// cleaned name could not join a cluster that runs with the written one.
-fn cluster_name(value: &Value<'_>) -> Result<String, FieldError> {
-    let name = written(value)?;
-    if name != clean(name) {
-        report!(
-            warn,
-            EventKind::BadSetting,
-            cluster = name,
-            "cluster name has blanks or quotes around it: using it as it is; nodes with the name \
-             without them are refused"
-        );
-    }
-    Ok(name.to_owned())
-}
-
 /// In a single string, seeds are separated by commas, semicolons or blanks. The string may have
 /// the brackets of a list around it.
 fn seeds(value: &Value<'_>) -> Result<Vec<String>, FieldError> {
@@ -341,8 +324,7 @@ fn seeds(value: &Value<'_>) -> Result<Vec<String>, FieldError> {
     Ok(seeds.map(str::to_owned).collect())
 }
 
-/// In a single string, secrets are separated by commas. They stay as they are written, because
-/// `SecretRules` derives a key from both spellings.
+/// In a single string, secrets are separated by commas. `SecretRules` trims them.
 fn secrets(value: &Value<'_>) -> Result<Vec<Secret>, FieldError> {
     match value {
         Value::Text(text) => {

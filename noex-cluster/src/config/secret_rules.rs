@@ -4,14 +4,18 @@ use noex_core::NodeId;
 
 use super::valid_config::is_loopback;
 use super::{ConfigError, Seed};
-use crate::secret::{Concern, Keyring, LinkKey, Secret, is_weak};
+use crate::secret::{COMMENT, Concern, Keyring, Secret, SecretFile, is_weak};
 
 /// The minimum size of a secret, in bytes, if other machines can reach the node.
 const ROUTABLE_SIZE_MIN: usize = 16;
 
 /// The maximum number of secrets besides the current one. The node tries all of them for each
-/// incoming connection, some in two spellings.
+/// incoming connection.
 const PREVIOUS_MAX: usize = 7;
+
+/// The likely cause if a file has a short further line, or too many lines.
+const WRAPPED: &str =
+    "each line is a secret of its own, so a long secret, such as base64, must not be wrapped";
 
 /// The rules for a node's secrets, which apply at its start and whenever the secrets are replaced.
 #[derive(Debug, Clone)]
@@ -41,16 +45,15 @@ impl SecretRules {
         }
     }
 
-    /// Checks the secrets, and derives the keys from them.
-    ///
-    /// A secret with blanks or quotes around it has two keys, because other nodes may have the
-    /// secret with or without them.
+    /// Trims and checks the secrets, and derives the keys from them.
     pub(crate) fn keyring(
         &self,
         current: Option<&Secret>,
         previous: &[Secret],
     ) -> Result<Keyring, ConfigError> {
-        match (current, &self.routable) {
+        let current = current.map(Secret::cleaned);
+        let previous = Vec::from_iter(previous.iter().map(Secret::cleaned));
+        match (&current, &self.routable) {
             (Some(current), _) => self.check("secret", current)?,
             (None, _) if !previous.is_empty() => return Err(ConfigError::PreviousWithoutCurrent),
             (None, Some(listen)) if !self.insecure => {
@@ -61,44 +64,75 @@ impl SecretRules {
         if previous.len() > PREVIOUS_MAX {
             return Err(ConfigError::TooManySecrets(previous.len()));
         }
-        for secret in previous {
+        for secret in &previous {
             self.check("previous_secret", secret)?;
         }
 
-        let mut keys = Keyring::new(&self.cluster_name, current, previous);
-        for (index, written) in current.into_iter().chain(previous).enumerate() {
-            let cleaned = written.cleaned();
-            let is_padded = cleaned.expose() != written.expose();
-            let has_second_key = is_padded && self.check("secret", &cleaned).is_ok();
-            if has_second_key {
-                let key = LinkKey::new(&self.cluster_name, &cleaned);
-                keys.cleaned.push((index, key));
+        let mut keys = Keyring::new(&self.cluster_name, current.as_ref(), &previous);
+        for (index, secret) in current.iter().chain(&previous).enumerate() {
+            if secret.expose().contains(['\r', '\n']) {
+                keys.concerns.push((index, Concern::SeveralLines));
             }
-
-            let text = cleaned.expose();
-            let is_misplaced = text.starts_with('#') || text.contains(['\r', '\n']);
-            if is_padded {
-                keys.concerns.push((index, Concern::Padded));
-            }
-            if is_misplaced {
-                keys.concerns.push((index, Concern::Misplaced));
-            }
-            if self.routable.is_some() && is_weak(&cleaned) {
+            if self.routable.is_some() && is_weak(secret) {
                 keys.concerns.push((index, Concern::Weak));
             }
         }
-
         Ok(keys)
     }
 
+    /// Like [`keyring`](Self::keyring), but an error names the file and the line.
+    pub(crate) fn keyring_of_file(&self, file: &SecretFile) -> Result<Keyring, ConfigError> {
+        let mut secrets = Vec::new();
+        for (index, line) in file.lines().iter().enumerate() {
+            let problem = match self.flaw(&line.secret) {
+                Some(Flaw::Empty) => "has only quotes".to_owned(),
+                Some(Flaw::Comment) => format!("{COMMENT}; begin a comment with `#`"),
+                Some(Flaw::Short { listen }) => {
+                    let short = format!("has fewer than 16 bytes, too few to listen on `{listen}`");
+                    if index == 0 {
+                        short
+                    } else {
+                        format!("{short}; {WRAPPED}")
+                    }
+                }
+                None if index > PREVIOUS_MAX => {
+                    format!("a file can have at most 8 secrets; {WRAPPED}")
+                }
+                None => {
+                    secrets.push(line.secret.clone());
+                    continue;
+                }
+            };
+            return Err(file.error_at(line, problem).into());
+        }
+        self.keyring(secrets.first(), &secrets[1..])
+    }
+
     fn check(&self, field: &'static str, secret: &Secret) -> Result<(), ConfigError> {
-        match &self.routable {
-            _ if secret.expose().is_empty() => Err(ConfigError::EmptySecret(field)),
-            Some(listen) if secret.expose().len() < ROUTABLE_SIZE_MIN => {
-                let listen = listen.clone();
-                Err(ConfigError::ShortSecret { field, listen })
-            }
-            Some(_) | None => Ok(()),
+        match self.flaw(secret) {
+            Some(Flaw::Empty) => Err(ConfigError::EmptySecret(field)),
+            Some(Flaw::Comment) => Err(ConfigError::CommentAsSecret(field)),
+            Some(Flaw::Short { listen }) => Err(ConfigError::ShortSecret { field, listen }),
+            None => Ok(()),
         }
     }
+
+    fn flaw(&self, secret: &Secret) -> Option<Flaw> {
+        match &self.routable {
+            _ if secret.expose().is_empty() => Some(Flaw::Empty),
+            _ if secret.is_comment() => Some(Flaw::Comment),
+            Some(listen) if secret.expose().len() < ROUTABLE_SIZE_MIN => {
+                let listen = listen.clone();
+                Some(Flaw::Short { listen })
+            }
+            Some(_) | None => None,
+        }
+    }
+}
+
+/// A reason to refuse a secret.
+enum Flaw {
+    Empty,
+    Comment,
+    Short { listen: String },
 }

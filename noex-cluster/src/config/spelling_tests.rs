@@ -25,9 +25,26 @@ fn valid<const N: usize>(vars: [(&str, &str); N]) -> ValidConfig {
     from_vars(vars).unwrap().validate().unwrap()
 }
 
-fn has_key(keys: &Keyring, secret: &str) -> bool {
-    let key = LinkKey::new("noex", &Secret::new(secret));
-    keys.marks().contains(&key.mark())
+fn refusal<const N: usize>(vars: [(&str, &str); N]) -> String {
+    from_vars(vars).unwrap().validate().unwrap_err().to_string()
+}
+
+/// Returns the keys of a secret file with this text, or the error, with `PATH` for the file.
+fn keys_of_file(text: impl AsRef<[u8]>) -> Result<Keyring, String> {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    fs::write(file.path(), text).unwrap();
+    let config = ClusterConfig::new("a").secret_file(file.path());
+    match config.and_then(ClusterConfig::validate) {
+        Ok(config) => Ok(config.keys),
+        Err(error) => Err(error
+            .to_string()
+            .replace(file.path().to_str().unwrap(), "PATH")),
+    }
+}
+
+fn has_only(keys: &Keyring, secrets: &[&str]) -> bool {
+    let mark = |secret: &&str| LinkKey::new("noex", &Secret::new(*secret)).mark();
+    keys.marks() == Vec::from_iter(secrets.iter().map(mark))
 }
 
 /// The text in the encodings that editors and shells write.
@@ -116,23 +133,26 @@ fn the_variables_of_a_service_link_count_as_unset() {
 }
 
 #[test]
-fn the_cluster_name_stays_as_it_is_written() {
-    for name in ["shop\r", "\"shop\"", " "] {
-        assert_eq!(valid([("NOEX_CLUSTER_NAME", name)]).cluster_name, name);
+fn the_cluster_name_is_trimmed() {
+    for (before, after) in PADDINGS {
+        let name = format!("{before}shop{after}");
+        assert_eq!(valid([("NOEX_CLUSTER_NAME", &name)]).cluster_name, "shop");
+        assert_eq!(
+            ClusterConfig::new("a").cluster_name(name).cluster_name,
+            "shop"
+        );
     }
+    assert_eq!(valid([("NOEX_CLUSTER_NAME", " ")]).cluster_name, "noex");
 }
 
+/// Release 0.1.9 has this key too, beside that of the padded secret.
 #[test]
-fn a_padded_secret_has_the_keys_of_both_spellings_and_dials_with_the_written_one() {
+fn a_padded_secret_has_only_the_key_of_the_trimmed_one() {
     for (before, after) in PADDINGS {
         let written = format!("{before}{SECRET}{after}");
-        let keys = valid([("NOEX_SECRET", &written), ("NOEX_PREVIOUS_SECRETS", OLDER)]).keys;
-        let key = LinkKey::new("noex", &Secret::new(written));
-        assert_eq!(keys.current.mark(), key.mark());
-        assert!(has_key(&keys, SECRET));
-        assert_eq!([0, 1, 2].map(|key| keys.secret_index(key)), [0, 1, 0]);
-        assert_eq!(keys.secret_count(), 2);
-        assert_eq!(keys.concerns, [(0, Concern::Padded)]);
+        let keys = valid([("NOEX_SECRET", &written)]).keys;
+        assert!(has_only(&keys, &[SECRET]), "{written:?}");
+        assert!(has_only(&keys_of_file(&written).unwrap(), &[SECRET]));
     }
 }
 
@@ -142,19 +162,37 @@ fn previous_secrets_are_read_in_the_usual_forms_of_a_list() {
         let list = list.replace('A', SECRET).replace('B', OLDER);
         let current = ("NOEX_SECRET", "93d0a7c1e65b48f2");
         let keys = valid([current, ("NOEX_PREVIOUS_SECRETS", &list)]).keys;
-        assert!(has_key(&keys, SECRET) && has_key(&keys, OLDER), "{list}");
-        assert!(
-            list.split_terminator(',')
-                .all(|secret| has_key(&keys, secret))
-        );
+        assert!(has_only(&keys, &[current.1, SECRET, OLDER]), "{list}");
     }
 }
 
 #[test]
-fn cleaning_never_makes_a_short_or_empty_secret_valid() {
-    for (written, cleaned) in [("short           ", "short"), ("                ", "")] {
-        let keys = valid([("NOEX_SECRET", written)]).keys;
-        assert!(has_key(&keys, written) && !has_key(&keys, cleaned));
+fn padding_does_not_count_for_the_length_of_a_secret() {
+    let short = refusal([("NOEX_SECRET", "short           ")]);
+    assert!(short.starts_with("secret: has fewer than 16"), "{short}");
+    let empty = refusal([("NOEX_SECRET", "                ")]);
+    assert!(empty.starts_with("secret: is empty"), "{empty}");
+}
+
+#[test]
+fn a_comment_in_a_variable_is_not_a_secret() {
+    let error = refusal([("NOEX_SECRET", " # Managed by Ansible")]);
+    assert!(error.starts_with("secret: looks like a comment"), "{error}");
+    let list = format!("# Managed by Ansible, do not edit\n{OLDER}");
+    let error = refusal([("NOEX_SECRET", SECRET), ("NOEX_PREVIOUS_SECRETS", &list)]);
+    assert!(error.starts_with("previous_secret: looks like"), "{error}");
+}
+
+#[test]
+fn a_generated_secret_may_begin_like_a_comment() {
+    for mark in ["#", "//", ";", "--"] {
+        let secret = format!("{mark}{SECRET}");
+        assert!(has_only(
+            &valid([("NOEX_SECRET", &secret)]).keys,
+            &[&secret]
+        ));
+        let keys = keys_of_file(format!("'{secret}'")).unwrap();
+        assert!(has_only(&keys, &[&secret]));
     }
 }
 
@@ -167,32 +205,82 @@ fn a_weak_secret_is_a_concern_unless_the_node_listens_on_loopback() {
     assert_eq!(concerns("passwordpassword", "::"), [(0, Concern::Weak)]);
     assert_eq!(concerns("passwordpassword", "::1"), []);
     assert_eq!(concerns(SECRET, "::"), []);
-    assert_eq!(concerns("# of the shop", "::1"), [(0, Concern::Misplaced)]);
+    assert_eq!(concerns("# a b\nc", "::1"), [(0, Concern::SeveralLines)]);
 }
 
 #[test]
 fn a_secret_file_is_read_in_each_encoding() {
     let file = tempfile::NamedTempFile::new().unwrap();
     let path = format!("{} ", file.path().display());
-    for start in ["", "\r\n"] {
+    for start in ["", "\r\n", "# Managed by Ansible\r\n", "\t #\n"] {
         let text = format!("{start}{SECRET} \r\n{OLDER}\r\n");
         let unmarked = text.encode_utf16().flat_map(u16::to_le_bytes).collect();
         for bytes in encodings(&text).into_iter().chain([unmarked]) {
             fs::write(file.path(), bytes).unwrap();
             let keys = valid([("NOEX_SECRET_FILE", &path), ("NOEX_SECRET", "")]).keys;
-            assert!(has_key(&keys, SECRET) && has_key(&keys, OLDER));
-            assert_eq!(keys.secret_count(), 2);
+            assert!(has_only(&keys, &[SECRET, OLDER]), "{start:?}");
         }
     }
 }
 
 #[test]
-fn a_byte_order_mark_in_a_secret_file_is_still_a_part_of_one_key() {
+fn files_with_the_same_comment_and_different_secrets_share_no_key() {
+    for secret in [SECRET, OLDER] {
+        let keys = keys_of_file(format!("# Managed by Ansible\n{secret}\n")).unwrap();
+        assert!(has_only(&keys, &[secret]));
+    }
+}
+
+#[test]
+fn an_error_in_a_secret_file_names_the_file_and_the_line_but_no_secret() {
+    let wrapped = "must not be wrapped";
+    let comment = "looks like a comment or a header";
+    for (text, place, problem) in [
+        ("#hunter2\n".to_owned(), " is empty", "begin with `#`"),
+        ("# a\n\nhunter2".to_owned(), ", line 3:", "fewer than 16"),
+        (format!("# a\n{SECRET}\nhunter2=\n"), ", line 3:", wrapped),
+        (format!("{SECRET}\n").repeat(9), ", line 9:", wrapped),
+        (format!("{SECRET}\n''"), ", line 2:", "only quotes"),
+        (
+            format!("// hunter2 manages this\n{SECRET}"),
+            ", line 1:",
+            comment,
+        ),
+        (
+            format!("{SECRET}\n\"# hunter2 manages this\""),
+            ", line 2:",
+            comment,
+        ),
+        (
+            format!("-----BEGIN PRIVATE KEY-----\n{SECRET}"),
+            ", line 1:",
+            comment,
+        ),
+    ] {
+        let error = keys_of_file(text).unwrap_err();
+        assert!(
+            error.starts_with(&format!("secret: file PATH{place}")),
+            "{error}"
+        );
+        assert!(error.contains(problem), "{error}");
+        assert!(error.ends_with("`openssl rand -hex 32`"), "{error}");
+        assert!(
+            !error.contains("hunter2") && !error.contains(SECRET),
+            "{error}"
+        );
+    }
+}
+
+#[test]
+fn a_single_secret_is_not_read_from_a_header() {
     let file = tempfile::NamedTempFile::new().unwrap();
-    let marked = format!("\u{feff}{SECRET}");
-    fs::write(file.path(), &marked).unwrap();
-    let config = ClusterConfig::new("a").secret_file(file.path()).unwrap();
-    assert!(has_key(&config.validate().unwrap().keys, &marked));
+    fs::write(
+        file.path(),
+        format!("-----BEGIN PRIVATE KEY-----\n{SECRET}"),
+    )
+    .unwrap();
+    let error = Secret::from_file(file.path()).unwrap_err().to_string();
+    assert!(error.contains("line 1: looks like a comment"), "{error}");
 }
 
 #[test]

@@ -130,7 +130,8 @@ fn a_short_secret_is_for_loopback_only() {
     assert!(config().listen("127.0.0.1").validate().is_ok());
     assert_eq!(
         error(config()),
-        "secret: has fewer than 16 bytes, too few to listen on `0.0.0.0`"
+        "secret: has fewer than 16 bytes, too few to listen on `0.0.0.0`; generate a secret with \
+         `openssl rand -hex 32`"
     );
     let previous = ClusterConfig::new("a")
         .secret(long_secret())
@@ -174,7 +175,7 @@ fn contract_c13_secrets_come_from_the_lines_of_a_file() {
     let twice = error(config().secret(long_secret()));
     assert!(twice.starts_with("secret_file and secret: only one"));
     std::fs::write(file.path(), "short").unwrap();
-    assert!(error(config()).starts_with("secret: has fewer than 16 bytes"));
+    assert!(error(config()).contains("line 1: has fewer than 16 bytes"));
 }
 
 #[test]

@@ -3,7 +3,7 @@
 use zeroize::Zeroizing;
 
 /// Decodes UTF-8, or UTF-16 with a byte order mark, which Windows PowerShell writes. The mark of
-/// UTF-8 stays in the text, because it can be a part of a secret that is in use.
+/// UTF-8 stays in the text, because both readers skip it.
 ///
 /// The text may contain a secret, so its memory is cleared on drop.
 pub(crate) fn decode(bytes: &[u8]) -> Option<Zeroizing<String>> {

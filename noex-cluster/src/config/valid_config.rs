@@ -241,7 +241,7 @@ fn keys_of(config: &ClusterConfig, rules: &SecretRules) -> Result<Keyring, Confi
         (Some(_), None) if !config.previous_secrets.is_empty() => {
             Err(secret_twice("previous_secret"))
         }
-        (Some(file), None) => rules.keyring(Some(file.current()), file.previous()),
+        (Some(file), None) => rules.keyring_of_file(file),
         (None, secret) => rules.keyring(secret.as_ref(), &config.previous_secrets),
     }
 }

@@ -88,6 +88,5 @@ impl SecretWatch {
 }
 
 fn read(path: &Path, rules: &SecretRules) -> Result<Keyring, ConfigError> {
-    let file = SecretFile::read(path)?;
-    rules.keyring(Some(file.current()), file.previous())
+    rules.keyring_of_file(&SecretFile::read(path)?)
 }

@@ -5,10 +5,8 @@ use noex_core::{NodeId, report};
 /// A reason to warn about a secret that is accepted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Concern {
-    /// It has blanks, quotes or a byte order mark around it.
-    Padded,
-    /// It has several lines, or looks like a comment.
-    Misplaced,
+    /// It has several lines.
+    SeveralLines,
     /// It can be guessed, and other machines can reach the node.
     Weak,
 }
@@ -17,13 +15,9 @@ impl Concern {
     /// Logs the concern about the secret with this index. The current secret has index 0.
     pub(crate) fn log(self, node: &NodeId, index: usize) {
         let message = match self {
-            Self::Padded => {
-                "cluster secret has blanks, quotes or a byte order mark around it: also accepting \
-                 it without them, if it is still long enough; remove them on all nodes"
-            }
-            Self::Misplaced => {
-                "cluster secret begins with `#` or contains a line break: using all of it as one \
-                 secret; a secret file has no comments, and a list is separated by commas"
+            Self::SeveralLines => {
+                "cluster secret contains a line break: using all of it as one secret; separate a \
+                 list by commas, and end the lines of a secret file with LF or CRLF"
             }
             Self::Weak => {
                 "cluster secret is weak: one recorded handshake is enough to guess it offline; \

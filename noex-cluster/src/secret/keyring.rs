@@ -76,8 +76,6 @@ pub(crate) struct Keyring {
     pub(crate) current: LinkKey,
     /// Older keys that are still accepted.
     pub(crate) previous: Vec<LinkKey>,
-    /// The keys of secrets without the blanks and quotes around them, with the index of the secret.
-    pub(crate) cleaned: Vec<(usize, LinkKey)>,
     /// The reasons to warn, with the index of the secret.
     pub(crate) concerns: Vec<(usize, Concern)>,
     /// Whether the keys are derived from a secret. Without one, the key is public.
@@ -97,7 +95,6 @@ impl Keyring {
                 .iter()
                 .map(|secret| LinkKey::new(cluster_name, secret))
                 .collect(),
-            cleaned: Vec::new(),
             concerns: Vec::new(),
             secure: secret.is_some(),
         }
@@ -110,15 +107,6 @@ impl Keyring {
         } else {
             0
         }
-    }
-
-    /// The index of the secret from which the key with this index is derived. 0 is the current one.
-    pub(crate) fn secret_index(&self, key_index: usize) -> usize {
-        let Some(cleaned_index) = key_index.checked_sub(1 + self.previous.len()) else {
-            return key_index;
-        };
-        let (secret_index, _key) = &self.cleaned[cleaned_index];
-        *secret_index
     }
 
     /// Logs a warning for each concern.
@@ -135,8 +123,7 @@ impl Keyring {
 
     /// All keys, the current one first.
     pub(crate) fn iter(&self) -> impl Iterator<Item = &LinkKey> {
-        let written = iter::once(&self.current).chain(&self.previous);
-        written.chain(self.cleaned.iter().map(|(_, key)| key))
+        iter::once(&self.current).chain(&self.previous)
     }
 }
 
@@ -151,8 +138,8 @@ mod tests {
         assert_eq!(format!("{secret:?}"), "Secret(***)");
         assert_eq!(
             format!("{keys:?}"),
-            "Keyring { current: LinkKey(***), previous: [LinkKey(***)], cleaned: [], \
-             concerns: [], secure: true }"
+            "Keyring { current: LinkKey(***), previous: [LinkKey(***)], concerns: [], \
+             secure: true }"
         );
     }
 

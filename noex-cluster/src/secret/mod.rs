@@ -16,6 +16,7 @@ pub use secret::SecretError;
 
 pub(crate) use concern::Concern;
 pub(crate) use keyring::{KeyMark, Keyring, LinkKey};
+pub(crate) use secret::{COMMENT, GENERATE};
 pub(crate) use secret_file::SecretFile;
 pub(crate) use static_key::StaticKey;
 pub(crate) use strength::is_weak;

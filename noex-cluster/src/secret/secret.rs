@@ -11,14 +11,22 @@ use zeroize::Zeroizing;
 
 use super::SecretFile;
 
+/// The advice at the end of an error about a secret.
+pub(crate) const GENERATE: &str = "generate a secret with `openssl rand -hex 32`";
+
+/// The problem of a secret for which [`Secret::is_comment`] is true.
+pub(crate) const COMMENT: &str = "looks like a comment or a header, which others can know";
+
+/// The beginnings of comments in common formats. The header of a PEM file begins with `--`.
+const COMMENT_MARKS: [&str; 6] = ["#", "//", "/*", ";", "--", "<!--"];
+
 /// The shared secret that the nodes of a cluster use to authenticate each other.
 ///
 /// <span class="stab portability">Requires the `cluster` feature (on by default)</span>
 ///
 /// The secret is hidden in `Debug` output, and its memory is cleared on drop.
 ///
-/// If the secret is surrounded by whitespace, quotes or a byte order mark, the node logs a warning,
-/// and accepts the secret both with and without those characters.
+/// A node ignores whitespace, quotes and a byte order mark around the secret.
 ///
 /// # Examples
 /// ```
@@ -61,7 +69,8 @@ impl Secret {
         }
     }
 
-    /// Reads the current secret from the first non-blank line of a file.
+    /// Reads the current secret from a file: its first line that is neither blank nor a comment.
+    /// A comment begins with `#`.
     ///
     /// The file is read only once. To pick up later changes to the file, use
     /// [`ClusterConfig::secret_file`](crate::ClusterConfig::secret_file).
@@ -70,7 +79,11 @@ impl Secret {
     /// Returns [`SecretError`] if the file can't be read, or contains no secret.
     pub fn from_file(path: impl AsRef<Path>) -> Result<Self, SecretError> {
         let file = SecretFile::read(path.as_ref())?;
-        Ok(file.current().clone())
+        let current = &file.lines()[0];
+        if current.secret.is_comment() {
+            return Err(file.error_at(current, COMMENT.to_owned()));
+        }
+        Ok(current.secret.clone())
     }
 
     /// Generates a secret from 32 random bytes, encoded as hexadecimal.
@@ -110,6 +123,16 @@ impl Secret {
         cleaned.0.retain(|symbol| symbol != '\0');
         cleaned
     }
+
+    /// Returns `true` if the text consists of comments. A generated secret can begin like a
+    /// comment, but has no spaces.
+    pub(crate) fn is_comment(&self) -> bool {
+        let is_marked = |line: &str| {
+            let line = line.trim_start();
+            line.is_empty() || COMMENT_MARKS.iter().any(|mark| line.starts_with(mark))
+        };
+        self.0.contains([' ', '\t']) && self.0.lines().all(is_marked)
+    }
 }
 
 impl fmt::Debug for Secret {
@@ -137,11 +160,25 @@ pub enum SecretError {
         source: io::Error,
     },
     /// The file is neither UTF-8 nor UTF-16, or is larger than 4 KiB.
-    #[error("file {} is not UTF-8 text of at most 4 KiB", .0.display())]
+    #[error("file {} is not UTF-8 text of at most 4 KiB; {GENERATE}", .0.display())]
     FileNotText(PathBuf),
-    /// The file contains only blank lines.
-    #[error("file {} is empty; write the secret on its first line", .0.display())]
+    /// The file contains only blank lines and comments.
+    #[error(
+        "file {} is empty, or has only lines that begin with `#`; {GENERATE}",
+        .0.display()
+    )]
     FileEmpty(PathBuf),
+    /// A line of the file can't be used as a secret.
+    #[error("file {}, line {line}: {problem}; {GENERATE}", path.display())]
+    #[non_exhaustive]
+    FileLine {
+        /// The path of the file.
+        path: PathBuf,
+        /// The number of the line, counted from 1.
+        line: usize,
+        /// What is wrong with the line.
+        problem: String,
+    },
 }
 
 noex_core::exit_reason_from!(SecretError);

@@ -14,13 +14,20 @@ use crate::config::text_file::decode;
 /// The maximum size of a secret file, in bytes. A longer file is probably the wrong file.
 const FILE_SIZE_MAX: u16 = 4096;
 
-/// The secrets in a file: one on each line, the current one first, then older ones. Blank lines are
-/// ignored.
+/// The secrets in a file: one on each line, the current one first, then older ones. Blank lines and
+/// lines that begin with `#` are ignored.
 #[derive(Clone)]
 pub(crate) struct SecretFile {
     path: PathBuf,
-    current: Secret,
-    previous: Vec<Secret>,
+    lines: Vec<Line>,
+}
+
+/// A line that has a secret.
+#[derive(Clone)]
+pub(crate) struct Line {
+    /// Counted from 1, including the lines that are ignored.
+    number: usize,
+    pub(crate) secret: Secret,
 }
 
 impl SecretFile {
@@ -32,16 +39,19 @@ impl SecretFile {
         }
         let text = decode(&bytes).ok_or_else(|| SecretError::FileNotText(path.to_owned()))?;
 
-        let mut secrets = text
-            .lines()
-            .filter(|line| !line.chars().all(is_blank))
-            .map(Secret::new);
-        let current = secrets.next();
-        Ok(Self {
-            path: path.to_owned(),
-            current: current.ok_or_else(|| SecretError::FileEmpty(path.to_owned()))?,
-            previous: secrets.collect(),
-        })
+        let mut lines = Vec::new();
+        for (number, line) in (1..).zip(text.lines()) {
+            let line = line.trim_matches(is_blank);
+            if !line.is_empty() && !line.starts_with('#') {
+                let secret = Secret::new(line).cleaned();
+                lines.push(Line { number, secret });
+            }
+        }
+        let path = path.to_owned();
+        if lines.is_empty() {
+            return Err(SecretError::FileEmpty(path));
+        }
+        Ok(Self { path, lines })
     }
 
     /// The path of the file. The secrets are dropped.
@@ -49,14 +59,18 @@ impl SecretFile {
         self.path
     }
 
-    /// The secret on the first line.
-    pub(crate) const fn current(&self) -> &Secret {
-        &self.current
+    /// The lines with secrets. There is at least one.
+    pub(crate) fn lines(&self) -> &[Line] {
+        &self.lines
     }
 
-    /// The secrets on the other lines.
-    pub(crate) fn previous(&self) -> &[Secret] {
-        &self.previous
+    /// Returns an error that names this file and `line`.
+    pub(crate) fn error_at(&self, line: &Line, problem: String) -> SecretError {
+        SecretError::FileLine {
+            path: self.path.clone(),
+            line: line.number,
+            problem,
+        }
     }
 }
 
@@ -104,13 +118,16 @@ mod tests {
             ("\na\n\n", "a", &[]),
             (" \na\r\n  \r\n", "a", &[]),
             ("new\nold\nolder", "new", &["old", "older"]),
-            (" a b \n", " a b ", &[]),
+            (" a b \n", "a b", &[]),
+            ("# one\nnew\n \t#two\nold\n#", "new", &["old"]),
+            ("a#b # c", "a#b # c", &[]),
+            ("\"#a\"", "#a", &[]),
         ] {
             let file = write(content);
             let read = SecretFile::read(file.path()).unwrap();
-            assert_eq!(read.current().expose(), current);
-            let older: Vec<&str> = read.previous().iter().map(Secret::expose).collect();
-            assert_eq!(older, previous);
+            let secrets = Vec::from_iter(read.lines().iter().map(|line| line.secret.expose()));
+            assert_eq!(secrets[0], current);
+            assert_eq!(secrets[1..], *previous);
             assert_eq!(Secret::from_file(file.path()).unwrap().expose(), current);
         }
     }
@@ -129,7 +146,7 @@ mod tests {
             let refused = SecretFile::read(write(content).path());
             assert!(matches!(refused, Err(SecretError::FileNotText(_))));
         }
-        for content in ["", "\n\r\n"] {
+        for content in ["", "\n\r\n", "# Managed by Ansible\n", "\u{feff} #a\r\n"] {
             let refused = SecretFile::read(write(content).path());
             assert!(matches!(refused, Err(SecretError::FileEmpty(_))));
         }

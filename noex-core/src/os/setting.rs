@@ -3,13 +3,9 @@
 //! Editors, shells and env files add characters that are invisible or unintended: blanks, `\r`, a
 //! byte order mark, and quotes that `docker run --env-file` does not remove.
 //!
-//! Such characters can be a part of a value that is in use, so two kinds are not simply cleaned:
-//!
-//! - A secret or a token has a key for each spelling, because all nodes of a cluster may have the
-//!   same padded one. A node accepts both, and dials with the written one first. That costs a
-//!   failed handshake with each node that lacks the padding.
-//! - A path or the URL of a store can name the only copy of the data. If both files exist, the node
-//!   logs both names, because a refusal would stop a node that has always used one of them.
+//! Such characters can be a part of a path or of the URL of a store, which can name the only copy
+//! of the data. So these are not simply cleaned. If both files exist, the node logs both names,
+//! because a refusal would stop a node that has always used one of them.
 //!
 //! Secrets are not rated with zxcvbn: its dictionaries would be in every program, for one warning.
 

@@ -8,7 +8,7 @@ use crate::nodes::plan::Plan;
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn nodes_join_whichever_of_them_has_padding_around_the_secret() {
     let file = tempfile::NamedTempFile::new().unwrap();
-    std::fs::write(file.path(), format!("\u{feff}{SECRET}\r\n")).unwrap();
+    std::fs::write(file.path(), format!("\u{feff}# A comment\r\n{SECRET} \r\n")).unwrap();
     let marked = Plan::new("a").secret_file(file.path()).log("info").start();
     let plain = Plan::new("b").seed(&marked.id).start();
     let quoted = Plan::new("c").secret(Some(&format!("\"{SECRET}\"")));
@@ -20,7 +20,6 @@ async fn nodes_join_whichever_of_them_has_padding_around_the_secret() {
         marked.wait_events_of(&node.id, &["up"]).await;
     }
     for node in [&marked, &quoted, &rotated] {
-        node.logged(&["WARN", "cluster secret has blanks"]).await;
         assert_eq!(node.logged_times(&[SECRET]), 0);
     }
     assert_eq!(marked.logged_times(&["with a previous secret"]), 0);
@@ -52,12 +51,10 @@ async fn a_setting_that_is_probably_a_mistake_is_named_in_a_warning() {
         .log("shop=loud")
         .variable("NOEX_LOG", "debug")
         .variable("NOEX_STOER", "file:data.redb")
-        .variable("NOEX_CLUSTER_NAME", "shop\r")
         .start();
     node.logged(&["WARN", "RUST_LOG is not", "shop=loud"]).await;
     node.logged(&["WARN", "NOEX_LOG is neither"]).await;
     node.logged(&["WARN", "NOEX_STOER", "NOEX_STORE"]).await;
-    node.logged(&["WARN", "cluster name has", "shop\\r"]).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -54,7 +54,6 @@ impl Accepting {
         check_size(first.message.len())?;
         let prologue = noise::prologue(first.handshake, cluster_name);
         for (key_index, key) in keys.iter().enumerate() {
-            let key_index = keys.secret_index(key_index);
             // A failed read leaves its cipher key in the Noise state, so each key is tried with a
             // new state.
             let mut state = noise::fresh_state(Side::Acceptor, key, own, &prologue);
