@@ -2,83 +2,45 @@
 
 use std::time::Duration;
 
-const SECOND: u128 = 1_000_000_000;
+use bytesize::ByteSize;
 
-/// Parses numbers with units, the largest unit first: `500ms`, `1.5s`, `1m30s`, `2 minutes`.
+/// The limits for the length of a duration and of each of its numbers. They keep the sum far below
+/// `Duration::MAX`, at which humantime can panic.
+const DURATION_SIZE_MAX: usize = 48;
+const NUMBER_SIZE_MAX: usize = 11;
+
+/// Parses numbers with units: `500ms`, `1.5s`, `1m30s`, `2 minutes`.
 #[must_use]
 pub fn parse_duration(text: &str) -> Option<Duration> {
-    if text == "0" {
-        return Some(Duration::ZERO);
+    // humantime would read `1 5s` as 15 s.
+    let is_plain =
+        |number: &str| number.len() <= NUMBER_SIZE_MAX && !number.contains(char::is_whitespace);
+    let mut numbers = text.split(char::is_alphabetic).map(str::trim);
+    if text.len() > DURATION_SIZE_MAX || !numbers.all(is_plain) {
+        return None;
     }
-
-    let mut rest = text;
-    let mut nanos = 0_u128;
-    let mut unit_before = u128::MAX;
-    loop {
-        let (number, name, after) = split_quantity(rest);
-        let unit = match name.to_lowercase().as_str() {
-            "ns" => 1,
-            "us" | "µs" | "μs" => 1_000,
-            "ms" | "msec" | "millisecond" | "milliseconds" => 1_000_000,
-            "s" | "sec" | "secs" | "second" | "seconds" => SECOND,
-            "m" | "min" | "mins" | "minute" | "minutes" => 60 * SECOND,
-            "h" | "hr" | "hrs" | "hour" | "hours" => 3_600 * SECOND,
-            "d" | "day" | "days" => 86_400 * SECOND,
-            _ => return None,
-        };
-        if unit >= unit_before {
-            return None;
-        }
-
-        nanos = nanos.checked_add(multiply(number, unit)?)?;
-        if nanos > Duration::MAX.as_nanos() {
-            return None;
-        }
-        if after.is_empty() {
-            return Some(Duration::from_nanos_u128(nanos));
-        }
-        rest = after;
-        unit_before = unit;
-    }
+    // In upper case, `M` would mean months.
+    humantime::parse_duration(&text.to_lowercase()).ok()
 }
 
-/// Parses a number of bytes, or a number with a binary unit: `64KiB`, `512Mi`, `1.5 GiB`.
+/// Parses a whole number of bytes, or a number with a binary unit: `64KiB`, `512Mi`, `1.5 GiB`.
 ///
 /// `MB` and `M` are refused: they are 1,000,000 bytes in Kubernetes, and 1,048,576 in Docker.
 #[must_use]
 pub fn parse_size(text: &str) -> Option<usize> {
-    let (number, name, "") = split_quantity(text) else {
+    let is_binary = text.contains(['i', 'I']);
+    let is_bytes = text
+        .trim_end_matches([' ', 'b', 'B'])
+        .parse::<u64>()
+        .is_ok();
+    if !is_binary && !is_bytes {
         return None;
-    };
-    let shift = match name.to_lowercase().as_str() {
-        "" | "b" if !number.contains('.') => 0,
-        "ki" | "kib" => 10,
-        "mi" | "mib" => 20,
-        "gi" | "gib" => 30,
-        "ti" | "tib" => 40,
-        _ => return None,
-    };
-    multiply(number, 1 << shift)?.try_into().ok()
-}
-
-/// Splits a text into its first number, the word after it, and the rest.
-fn split_quantity(text: &str) -> (&str, &str, &str) {
-    fn split(text: &str, is_part: fn(char) -> bool) -> (&str, &str) {
-        let (part, rest) =
-            text.split_at(text.find(|symbol| !is_part(symbol)).unwrap_or(text.len()));
-        (part, rest.trim_start())
     }
-    let (number, rest) = split(text, |symbol| symbol.is_ascii_digit() || symbol == '.');
-    let (unit, rest) = split(rest, char::is_alphabetic);
-    (number, unit, rest)
-}
-
-/// Multiplies a decimal number by `unit` without floating point, and rounds down.
-fn multiply(number: &str, unit: u128) -> Option<u128> {
-    let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
-    let digits: u128 = format!("{whole}{fraction}").parse().ok()?;
-    let divisor = 10_u128.checked_pow(fraction.len().try_into().ok()?)?;
-    Some(digits.checked_mul(unit)? / divisor)
+    match text.parse::<ByteSize>().ok()?.as_u64() {
+        // bytesize saturates if a size is too large.
+        u64::MAX => None,
+        bytes => bytes.try_into().ok(),
+    }
 }
 
 #[cfg(test)]
@@ -95,7 +57,12 @@ mod tests {
             ("1h", 3_600_000),
             ("1d", 86_400_000),
             ("1.5s", 1_500),
-            (".1s", 100),
+            ("0.1s", 100),
+            ("1.5h", 5_400_000),
+            ("2M", 120_000),
+            ("1H30M", 5_400_000),
+            ("1 hour 30 minutes", 5_400_000),
+            ("5000µs", 5),
             ("1m30s", 90_000),
             ("1h 0m 0.25s", 3_600_250),
             ("5 Seconds", 5_000),
@@ -118,15 +85,28 @@ mod tests {
             "1.2.3s",
             "1 5s",
             "1m30",
-            "1s1s",
-            "1s1m",
+            "1.5 5s",
+            "1m 3 0s",
+            "1\u{a0}000ms",
             "1e3s",
             "5š",
             "99999999999999999999s",
             "18446744073709551615h",
+            "18446744073709551615s 1000ms",
         ] {
             assert_eq!(parse_duration(text), None, "{text}");
         }
+    }
+
+    #[test]
+    fn no_sum_of_long_durations_panics() {
+        // These add up to `u64::MAX` seconds, and the last part carries into them.
+        let years = u64::MAX / 31_557_600;
+        let seconds = u64::MAX % 31_557_600;
+        let part = 90_000_000_000;
+        let parts = format!("{part}y").repeat(6);
+        let text = format!("{parts}{}y{seconds}s1000ms", years - 6 * part);
+        assert_eq!(parse_duration(&text), None);
     }
 
     #[test]
@@ -155,10 +135,17 @@ mod tests {
             "65,536",
             "1 024KiB",
             "1MB",
+            "1 kB",
+            "1G",
+            "1.5B",
+            "1Mibit",
+            "1Mi5",
+            "512M",
             "512m",
             "1š",
             "99999999999999999999",
             "18446744073709551615GiB",
+            "16777216TiB",
         ] {
             assert_eq!(parse_size(text), None, "{text}");
         }
