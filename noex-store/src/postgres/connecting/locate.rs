@@ -12,7 +12,6 @@ use super::probe::{Found, examine, is_ruled_out};
 use super::timeouts::CONNECT_TIMEOUT;
 use crate::postgres::endpoint::address::Address;
 use crate::postgres::endpoint::first_release;
-use crate::postgres::endpoint::tls::Tls;
 use crate::postgres::libpq::Keywords;
 
 /// The time-out for opening a socket at the earlier place, before a store is created elsewhere.
@@ -22,13 +21,11 @@ const LAST_CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 pub(crate) async fn locate(text: &str) -> Result<Address, StoreError> {
     let written = Keywords::parse(text).map_err(StoreError::Invalid)?;
     let mut keywords = written.clone();
-    let completed = keywords.complete();
+    let current = keywords.complete().and_then(|()| Address::new(&keywords));
     let Some(url) = first_release::parse(text) else {
-        let current = completed.and_then(|()| Address::new(&keywords, Tls::new(&keywords)?));
         return current.map_err(StoreError::Invalid);
     };
 
-    let current = completed.and_then(|()| first_release::of_url(&keywords));
     match (current, first_release::address(&url, &written, &keywords)) {
         (Ok(current), Ok(earlier)) if current.is_same_place(&earlier) => Ok(current),
         (Ok(current), Ok(earlier)) => Box::pin(choose(current, earlier)).await,

@@ -58,7 +58,8 @@ struct Host {
 }
 
 impl Address {
-    pub(crate) fn new(keywords: &Keywords, tls: Tls) -> Result<Self, String> {
+    pub(crate) fn new(keywords: &Keywords) -> Result<Self, String> {
+        let tls = Tls::new(keywords)?;
         for (keyword, supported) in LIMITED {
             keywords.allow_only(keyword, supported)?;
         }

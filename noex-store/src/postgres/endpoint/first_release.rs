@@ -6,7 +6,6 @@ use tokio_postgres::Config;
 use tokio_postgres::config::Host;
 
 use super::address::Address;
-use super::tls::Tls;
 use crate::postgres::libpq::Keywords;
 
 /// The keywords for TLS that the first release has read too. They are never left out.
@@ -51,7 +50,7 @@ pub(crate) fn address(
         set_place(keywords, url);
         keywords.set("password", own.get("password").unwrap_or_default());
     }
-    if let Ok(address) = of_url(&wanted) {
+    if let Ok(address) = Address::new(&wanted) {
         return Ok(address);
     }
 
@@ -62,16 +61,11 @@ pub(crate) fn address(
     for (keyword, value) in wanted.iter().chain(wanted.iter()) {
         let mut more = kept.clone();
         more.set(keyword, value);
-        if of_url(&more).is_ok() {
+        if Address::new(&more).is_ok() {
             kept = more;
         }
     }
-    of_url(&kept)
-}
-
-/// The first release did not read `~/.postgresql`, so files there must not stop one of its URLs.
-pub(crate) fn of_url(keywords: &Keywords) -> Result<Address, String> {
-    Address::new(keywords, Tls::new(keywords)?.with_fallback_without_home())
+    Address::new(&kept)
 }
 
 fn set_place(keywords: &mut Keywords, url: &Config) {

@@ -58,7 +58,6 @@ pub(crate) enum Cause {
 #[derive(Clone)]
 struct Handshake {
     tls: Arc<Tls>,
-    attempt: Attempt,
     host: String,
     /// This is set if the connection gets a [`Rewriter`].
     negotiation: Option<Negotiation>,
@@ -137,7 +136,7 @@ pub(crate) async fn log_in(
 ) -> Result<(Client, Transport), LoginError> {
     let mut cause = Cause::Unreachable;
     let mut errors = Vec::new();
-    for attempt in tls.attempts() {
+    for &attempt in tls.attempts() {
         let mut config = config.clone();
         tls.configure(&mut config, attempt);
         let negotiation = if rewrites {
@@ -147,7 +146,6 @@ pub(crate) async fn log_in(
         };
         let handshake = Handshake {
             tls: Arc::clone(tls),
-            attempt,
             host: host.into(),
             negotiation,
             has_socket: Arc::default(),
@@ -163,7 +161,7 @@ pub(crate) async fn log_in(
 
         let mut text = describe(&error);
         if let Some(rustls::Error::InvalidCertificate(refusal)) = tls_cause(&error)
-            && let Some(advice) = tls.advice(attempt, refusal)
+            && let Some(advice) = tls.advice(refusal)
         {
             text = format!("{text}: {advice}");
         }
@@ -247,8 +245,7 @@ impl TlsConnect<Socket> for Handshake {
 
             self.has_begun.store(true, Ordering::Relaxed);
             let tls = self.tls;
-            let attempt = self.attempt;
-            let config = task::unblock(move || tls.load(attempt));
+            let config = task::unblock(move || tls.load());
             let mut rustls = MakeRustlsConnect::new(config.await.map_err(io::Error::other)?);
             let connector = MakeTlsConnect::<Socket>::make_tls_connect(&mut rustls, &self.host);
             let socket = connector.map_err(io::Error::other)?.connect(socket).await?;

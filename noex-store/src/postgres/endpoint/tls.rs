@@ -26,7 +26,8 @@ pub(crate) struct Tls {
     mode: Mode,
     keywords: Keywords,
     versions: Vec<&'static SupportedProtocolVersion>,
-    has_fallback_without_home: bool,
+    /// Whether the user has a file of trusted authorities, named or in `~/.postgresql`.
+    has_root_file: bool,
 }
 
 /// One way to log in.
@@ -34,8 +35,6 @@ pub(crate) struct Tls {
 pub(crate) enum Attempt {
     Plain,
     Encrypted,
-    /// Encrypted, as if `~/.postgresql` were empty.
-    WithoutHome,
 }
 
 #[derive(Clone, Copy, Default, PartialEq, PartialOrd)]
@@ -74,24 +73,17 @@ impl Tls {
 
         keywords.allow_only("sslcertmode", &["disable", "allow"])?;
         keywords.allow_only("sslnegotiation", &["postgres", "direct"])?;
-        let tls = Self {
+        let mut tls = Self {
             mode,
             keywords: keywords.clone(),
             versions: versions(keywords)?,
-            has_fallback_without_home: false,
+            has_root_file: false,
         };
+        tls.has_root_file = tls.root_file().is_some();
         if tls.is("sslnegotiation", "direct") && matches!(mode, Mode::Allow | Mode::Prefer) {
             return Err("sslnegotiation=direct needs sslmode=require or stronger".into());
         }
         Ok(tls)
-    }
-
-    /// Lets a login that fails with the files in `~/.postgresql` try again without them.
-    pub(crate) fn with_fallback_without_home(mut self) -> Self {
-        self.has_fallback_without_home = ["root.crt", "root.crl", "postgresql.crt"]
-            .iter()
-            .any(|name| libpq::tls_file(name).is_some_and(|path| path.exists()));
-        self
     }
 
     /// Fails if TLS is required and its files can't be used now, or if `sslrootcert` is missing.
@@ -99,36 +91,27 @@ impl Tls {
         if self.mode < Mode::Require && !self.is_missing("sslrootcert") {
             return Ok(());
         }
-        match self.load(Attempt::Encrypted) {
-            Err(_) if self.has_fallback_without_home => self.load(Attempt::WithoutHome).map(drop),
-            loaded => loaded.map(drop),
-        }
+        self.load().map(drop)
     }
 
     /// Returns the ways to log in, in their order.
-    pub(crate) fn attempts(&self) -> Vec<Attempt> {
-        let mut attempts = vec![Attempt::Encrypted];
-        if self.has_fallback_without_home {
-            attempts.push(Attempt::WithoutHome);
-        }
+    pub(crate) const fn attempts(&self) -> &'static [Attempt] {
         match self.mode {
-            Mode::Disable => attempts = vec![Attempt::Plain],
-            Mode::Allow => attempts.insert(0, Attempt::Plain),
-            // A certificate that the named authorities reject must not lead to plain text.
-            Mode::Prefer if self.keywords.get("sslrootcert").is_some() => {}
-            Mode::Prefer => attempts.push(Attempt::Plain),
-            Mode::Require | Mode::VerifyCa | Mode::VerifyFull => {}
+            Mode::Disable => &[Attempt::Plain],
+            Mode::Allow => &[Attempt::Plain, Attempt::Encrypted],
+            // A certificate that the user's authorities reject must not lead to plain text.
+            Mode::Prefer if !self.has_root_file => &[Attempt::Encrypted, Attempt::Plain],
+            Mode::Prefer | Mode::Require | Mode::VerifyCa | Mode::VerifyFull => {
+                &[Attempt::Encrypted]
+            }
         }
-        attempts
     }
 
     pub(crate) fn configure(&self, config: &mut Config, attempt: Attempt) {
         config.ssl_mode(match attempt {
             Attempt::Plain => SslMode::Disable,
-            Attempt::Encrypted | Attempt::WithoutHome if self.mode == Mode::Prefer => {
-                SslMode::Prefer
-            }
-            Attempt::Encrypted | Attempt::WithoutHome => SslMode::Require,
+            Attempt::Encrypted if self.mode == Mode::Prefer => SslMode::Prefer,
+            Attempt::Encrypted => SslMode::Require,
         });
         if self.is("sslnegotiation", "direct") {
             config.ssl_negotiation(SslNegotiation::Direct);
@@ -136,14 +119,14 @@ impl Tls {
     }
 
     /// Reads the files for one handshake, so that they can be replaced while the node runs.
-    pub(crate) fn load(&self, attempt: Attempt) -> Result<ClientConfig, String> {
+    pub(crate) fn load(&self) -> Result<ClientConfig, String> {
         #[expect(
             deprecated,
             reason = "ring has no post-quantum algorithms, but the cluster already builds it"
         )]
         let provider = Arc::new(ring::default_provider());
         let verifier = Verifier {
-            check: self.server_check(attempt)?,
+            check: self.server_check()?,
             algorithms: provider.signature_verification_algorithms,
         };
 
@@ -152,7 +135,7 @@ impl Tls {
             .map_err(|error| error.to_string())?
             .dangerous()
             .with_custom_certificate_verifier(Arc::new(verifier));
-        let mut config = match self.identity(attempt, &provider)? {
+        let mut config = match self.identity(&provider)? {
             Some(key) => builder.with_client_cert_resolver(Arc::new(SingleCertAndKey::from(key))),
             None => builder.with_no_client_auth(),
         };
@@ -166,12 +149,12 @@ impl Tls {
     }
 
     /// Returns what to do if `error` means that the server's certificate has no trusted issuer.
-    pub(crate) fn advice(&self, attempt: Attempt, error: &CertificateError) -> Option<String> {
+    pub(crate) fn advice(&self, error: &CertificateError) -> Option<String> {
         let is_unknown = *error == CertificateError::UnknownIssuer;
         // Public authorities don't issue the forms that rustls refuses, such as X.509 version 1.
         let is_private =
             self.mode == Mode::VerifyFull && matches!(error, CertificateError::Other(_));
-        match self.root_file(attempt) {
+        match self.root_file() {
             Some(file) if is_unknown => Some(format!(
                 "no authority in {} has signed the database's certificate; add the right one",
                 file.display()
@@ -187,9 +170,9 @@ impl Tls {
     }
 
     /// Returns the file with the trusted authorities, if there is one.
-    fn root_file(&self, attempt: Attempt) -> Option<PathBuf> {
+    fn root_file(&self) -> Option<PathBuf> {
         let named = self.keywords.get("sslrootcert");
-        let file = self.path("sslrootcert", "root.crt", attempt);
+        let file = self.path("sslrootcert", "root.crt");
         // Unlike in libpq, a named file that is missing never turns the check off.
         let is_required = named.is_some() && self.mode != Mode::Disable;
         match file {
@@ -198,8 +181,8 @@ impl Tls {
         }
     }
 
-    fn server_check(&self, attempt: Attempt) -> Result<Check, String> {
-        let roots = match (self.root_file(attempt), self.mode) {
+    fn server_check(&self) -> Result<Check, String> {
+        let roots = match (self.root_file(), self.mode) {
             (Some(file), _) => Roots::File(
                 certificates(&file).map_err(|error| format!("sslrootcert={file:?}: {error}"))?,
             ),
@@ -217,7 +200,7 @@ impl Tls {
         };
 
         self.keywords.allow_only("sslcrldir", &[])?;
-        if let Some(list) = self.path("sslcrl", "root.crl", attempt)
+        if let Some(list) = self.path("sslcrl", "root.crl")
             && list.exists()
         {
             return Err(format!(
@@ -233,12 +216,8 @@ impl Tls {
     }
 
     /// Returns the client certificate and its key. As in libpq, a missing certificate is no error.
-    fn identity(
-        &self,
-        attempt: Attempt,
-        provider: &CryptoProvider,
-    ) -> Result<Option<CertifiedKey>, String> {
-        let Some(file) = self.path("sslcert", "postgresql.crt", attempt) else {
+    fn identity(&self, provider: &CryptoProvider) -> Result<Option<CertifiedKey>, String> {
+        let Some(file) = self.path("sslcert", "postgresql.crt") else {
             return Ok(None);
         };
         if !file.exists() || self.is("sslcertmode", "disable") {
@@ -246,7 +225,7 @@ impl Tls {
         }
         let chain = certificates(&file).map_err(|error| format!("sslcert={file:?}: {error}"))?;
         let file = self
-            .path("sslkey", "postgresql.key", Attempt::Encrypted)
+            .path("sslkey", "postgresql.key")
             .ok_or("sslcert needs sslkey")?;
         let key = private_key(&file)
             .and_then(|key| Ok(provider.key_provider.load_private_key(key)?))
@@ -256,10 +235,9 @@ impl Tls {
     }
 
     /// Returns the path that `keyword` has, or else that of `default` in `~/.postgresql`.
-    fn path(&self, keyword: &str, default: &str, attempt: Attempt) -> Option<PathBuf> {
+    fn path(&self, keyword: &str, default: &str) -> Option<PathBuf> {
         match self.keywords.get(keyword) {
             Some(named) => Some(named.into()),
-            None if attempt == Attempt::WithoutHome => None,
             None => libpq::tls_file(default),
         }
     }
@@ -282,24 +260,15 @@ impl Tls {
 impl Attempt {
     /// Logs that this attempt has succeeded, if a safer one has failed before it with `errors`.
     pub(crate) fn warn_after(self, errors: &[String], host: &str) {
-        match self {
-            Self::Plain if !errors.is_empty() => report!(
+        if self == Self::Plain && !errors.is_empty() {
+            report!(
                 warn,
                 EventKind::UnsafeSetting,
                 ?host,
                 ?errors,
                 "the login with TLS failed: connected to the database without encryption; \
                  sslmode=require forbids that"
-            ),
-            Self::WithoutHome => report!(
-                warn,
-                EventKind::UnsafeSetting,
-                ?host,
-                ?errors,
-                "the login with the files in ~/.postgresql failed: connected to the database \
-                 without them; to enforce them, name them with sslrootcert and sslcert"
-            ),
-            Self::Plain | Self::Encrypted => {}
+            );
         }
     }
 }

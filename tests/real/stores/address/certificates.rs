@@ -66,7 +66,10 @@ const MODES: &str = "
     HOME={folder}/good | {at} user=carl sslmode=verify-full | {tls carl}
     HOME={folder}/good | postgres://carl@localhost:{a}/shop?sslmode=verify-ca | {tls carl}
     HOME={folder}/bad | {at} user=admin sslmode=require | !UnknownIssuer
-    HOME={folder}/bad | postgres://admin@localhost:{a}/shop?sslmode=require | {tls admin} | psql: !
+    HOME={folder}/bad | postgres://admin@localhost:{a}/shop?sslmode=require | !UnknownIssuer
+    HOME={folder}/bad | postgres://admin@localhost:{a}/shop | !UnknownIssuer | psql: a shop.public admin plain
+    HOME={folder}/bad | {at} user=admin | !UnknownIssuer | psql: a shop.public admin plain
+    HOME={folder}/good | postgres://admin@localhost:{a}/shop | {tls admin}
     PGSSLCERT={data}/carl.crt PGSSLKEY={data}/carl.key | postgres://carl@localhost:{a}/shop | {tls carl}
     | {at} user=carl sslmode=require | !valid client certificate
     | {at} user=carl sslmode=require sslcert={data}/carl.crt sslkey={folder}/public.key | !chmod 600
