@@ -94,7 +94,7 @@ async fn an_unknown_required_frame_ends_the_connection_and_both_versions_are_log
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_without_flow_control_is_refused_no_matter_which_node_dials() {
+async fn a_node_that_is_too_old_is_refused_no_matter_which_node_dials() {
     let mesh = Mesh::start(["b"]).await;
     let _inside = mesh.enter();
     let [b] = &mesh.others;

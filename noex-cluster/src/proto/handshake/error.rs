@@ -58,8 +58,8 @@ pub(crate) enum HandshakeError {
     /// The peer is older than the previous release, although it announces the same version of the
     /// wire format.
     #[error(
-        "the peer runs noex 0.1.7 or older, which is too old for this node; upgrade all nodes to \
-         0.1.8 first, one release at a time"
+        "the peer runs noex 0.1.8 or older, which is too old for this node; upgrade all nodes to \
+         0.1.9 first, one release at a time"
     )]
     TooOld,
 }

@@ -117,7 +117,7 @@ mod tests {
             purpose: Purpose::Lane { session: 3 },
             versions,
             handshakes: (1, 1),
-            capabilities: 255,
+            capabilities: REQUIRED,
             uptime: Duration::from_millis(1500),
             process_count: 7,
             keep_alive: Some(Duration::from_secs(5)),
@@ -163,14 +163,10 @@ mod tests {
             };
             hello((1, 1)).agree(&peer, 1)
         };
+        // These are the capabilities of 0.1.0, 0.1.8 and 0.1.9.
         assert_eq!(agree(1), Err(HandshakeError::TooOld));
-        assert_eq!(agree(3), Err(HandshakeError::TooOld));
-        assert_eq!(agree(7), Err(HandshakeError::TooOld));
-        assert_eq!(agree(15), Err(HandshakeError::TooOld));
-        assert_eq!(agree(31), Err(HandshakeError::TooOld));
-        assert_eq!(agree(63), Err(HandshakeError::TooOld));
-        assert_eq!(agree(127), Err(HandshakeError::TooOld));
-        assert_eq!(agree(255), Ok(1));
+        assert_eq!(agree(255), Err(HandshakeError::TooOld));
+        assert_eq!(agree(511), Ok(1));
     }
 
     #[test]

@@ -10,42 +10,11 @@ const HANDSHAKES: (u8, u8) = (1, 1);
 /// The lowest and the highest version of the wire format that this code supports.
 const WIRES: (u16, u16) = (1, 1);
 
-/// The capability bit for flow control: the node uses credit, and sends large signals in chunks.
-const FLOW_CONTROL: u64 = 1;
-
-/// The capability bit of release 0.1.2 and later ones.
-const SINCE_0_1_2: u64 = 2;
-
-/// The capability bit of release 0.1.3 and later ones.
-const SINCE_0_1_3: u64 = 4;
-
-/// The capability bit of release 0.1.4 and later ones.
-const SINCE_0_1_4: u64 = 8;
-
-/// The capability bit of release 0.1.5 and later ones.
-const SINCE_0_1_5: u64 = 16;
-
-/// The capability bit of release 0.1.6 and later ones.
-const SINCE_0_1_6: u64 = 32;
-
-/// The capability bit of release 0.1.7 and later ones.
-const SINCE_0_1_7: u64 = 64;
-
-/// The capability bit of release 0.1.8 and later ones.
-const SINCE_0_1_8: u64 = 128;
-
-/// The capability bit of release 0.1.9 and later ones, by which the next release can refuse 0.1.8.
-const SINCE_0_1_9: u64 = 256;
-
 /// The capabilities of the previous release. A peer that lacks one is refused.
-pub(super) const REQUIRED: u64 = FLOW_CONTROL
-    | SINCE_0_1_2
-    | SINCE_0_1_3
-    | SINCE_0_1_4
-    | SINCE_0_1_5
-    | SINCE_0_1_6
-    | SINCE_0_1_7
-    | SINCE_0_1_8;
+pub(super) const REQUIRED: u64 = 0x1ff;
+
+/// The capability bit that this release adds, so that the next one can require it.
+const THIS_RELEASE: u64 = 0x200;
 
 /// The protocol versions and features that a node supports. A range consists of its lowest and its
 /// highest version.
@@ -75,8 +44,7 @@ pub enum NextVersion {
     Alone,
     /// The node supports the current handshake, but not the current wire format.
     AloneByWire,
-    /// The node supports the current version, but announces no capabilities. Its hello is that of
-    /// a node from before flow control.
+    /// The node supports the current version, but announces no capabilities, so it is too old.
     WithoutCapabilities,
 }
 
@@ -85,7 +53,7 @@ impl SupportedVersions {
     pub(crate) const CURRENT: Self = Self {
         handshakes: HANDSHAKES,
         wires: WIRES,
-        capabilities: REQUIRED | SINCE_0_1_9,
+        capabilities: REQUIRED | THIS_RELEASE,
         unknown_frame_kind: None,
     };
 

@@ -60,7 +60,8 @@ fn hello(node: &str, creation: Creation) -> Hello {
         purpose: Purpose::Lane { session: 7 },
         versions: (1, 1),
         handshakes: (1, 1),
-        capabilities: 255,
+        // With all bits, the recording stays valid when a release requires another one.
+        capabilities: u64::MAX,
         uptime: Duration::from_millis(1_500),
         process_count: 3,
         keep_alive: None,
