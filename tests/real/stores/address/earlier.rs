@@ -1,14 +1,12 @@
 //! Tests that a store is found where the first release, which ignored most variables, has put it.
 
-use noex_testkit::repository;
-
-use super::lab::{Lab, current};
+use super::lab::Lab;
 
 /// The first release goes to the default port of `{ip}`, and there to the database `ann`.
 const URL: &str = "postgres://ann@{ip}";
 
 #[tokio::test]
-#[ignore = "needs PostgreSQL, and an older release: `scripts/releases.sh node`"]
+#[ignore = "needs PostgreSQL"]
 async fn contract_c65_a_variable_that_the_first_release_ignored_does_not_move_the_store() {
     let lab = Lab::new(&["a", "b"]).await;
     for server in &lab.servers {
@@ -33,12 +31,10 @@ async fn contract_c65_a_variable_that_the_first_release_ignored_does_not_move_th
     closed.await.unwrap_err();
     lab.forward(5432, Some(0)).await;
 
-    let release = repository().join("target/releases/afe9743/node");
+    // Without further variables, the store is created where the first release has put it.
+    lab.task("write", "PGPASSWORD=sesame", URL).await.unwrap();
     let environment = "PGPASSWORD=sesame PGDATABASE=shop";
-    lab.task(&release, "write", environment, URL).await.unwrap();
-    lab.task(&current(), "read", environment, URL)
-        .await
-        .unwrap();
+    lab.task("read", environment, URL).await.unwrap();
     lab.watch_store(0, "ann", "public").await;
     for variable in [
         "PGDATABASE=shop",

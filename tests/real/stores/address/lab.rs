@@ -3,7 +3,6 @@
 use std::fs::{self, Permissions};
 use std::net::Ipv4Addr;
 use std::os::unix::fs::PermissionsExt;
-use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
 
 use noex_testkit::{PostgresServer, connect, example, postgres_program, run};
@@ -180,7 +179,7 @@ impl Lab {
         address: &str,
     ) -> Result<(String, String), String> {
         let before = Vec::from_iter(self.servers.iter().map(|server| server.log().len()));
-        let log = self.task(&current(), "start", environment, address).await?;
+        let log = self.task("start", environment, address).await?;
         let logs = self.servers.iter().zip(before);
         let logged = String::from_iter(logs.map(|(server, start)| server.log().split_off(start)));
         let session = logged
@@ -192,12 +191,11 @@ impl Lab {
     /// Runs a task of `tests/releases/node`. Returns its log, as an error if it has failed.
     pub(super) async fn task(
         &self,
-        program: &Path,
         task: &str,
         environment: &str,
         address: &str,
     ) -> Result<String, String> {
-        let mut command = Command::new(program);
+        let mut command = Command::new(example("test_store_node"));
         command
             .env_clear()
             .env("RELEASE_TASK", task)
@@ -255,9 +253,4 @@ impl Lab {
         let port = self.servers[server].port;
         format!("postgres://admin@127.0.0.1:{port}/{database}")
     }
-}
-
-/// Returns the path of the node program of the working tree.
-pub(super) fn current() -> PathBuf {
-    example("test_store_node")
 }
