@@ -1,14 +1,12 @@
-//! How long work lets other tasks run. All of it depends on tokio's clock, so nothing yields while
-//! that clock is paused, and seeded tests keep their order. See `docs/design/pauses.md`.
+//! How long work lets other tasks run. Time slices depend on tokio's clock, so none ends while that
+//! clock is paused, and seeded tests keep their order. See `docs/design/pauses.md`.
 
-use std::pin::pin;
-use std::sync::atomic::{AtomicUsize, Ordering};
-use std::task::{Context, Waker};
+use std::future::poll_fn;
+use std::task::Poll;
 use std::time::Duration;
 
 use tokio::runtime::Handle;
-use tokio::task::yield_now;
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep};
 
 use crate::task::is_clock_paused;
 
@@ -18,42 +16,28 @@ const SLICE_MIN: Duration = Duration::from_micros(200);
 /// How long it runs at most on a busy one.
 const SLICE_MAX: Duration = Duration::from_millis(4);
 
-/// A loop waits for the tasks that a slice has woken at most this many times as long as the slice.
-const BACKLOG_WAIT_FACTOR: u32 = 8;
+/// How often a loop checks whether the tasks that it has woken have run.
+const BACKLOG_CHECK_INTERVAL: Duration = Duration::from_millis(1);
 
-/// The address of the vtable that the wakers of all tokio tasks share, once a process has run.
-static TASK_VTABLE: AtomicUsize = AtomicUsize::new(0);
-
-/// Remembers what the waker of a tokio task looks like.
-#[inline]
-pub(crate) fn note_task_waker(waker: &Waker) {
-    if TASK_VTABLE.load(Ordering::Relaxed) == 0 {
-        TASK_VTABLE.store(vtable_of(waker), Ordering::Relaxed);
-    }
-}
-
-/// Wakes a task that yields. If possible, that happens after the worker has polled its sockets and
-/// timers. After `wake_by_ref`, a worker with other work would only do so after 61 further tasks.
-#[cold]
-pub fn wake_after_driver(cx: &Context<'_>) {
-    // Another waker may be that of a nested `block_on`, which keeps the worker from ever waking it.
-    let is_task = vtable_of(cx.waker()) == TASK_VTABLE.load(Ordering::Relaxed);
-    if !is_task || is_clock_paused() {
-        return cx.waker().wake_by_ref();
-    }
-    // tokio offers this only through the first poll of `yield_now`.
-    let _pending = pin!(yield_now()).poll(&mut Context::from_waker(cx.waker()));
-}
-
-fn vtable_of(waker: &Waker) -> usize {
-    std::ptr::from_ref(waker.vtable()).addr()
+/// Puts the task at the end of its run queue, where any idle worker can steal it. With `yield_now`,
+/// the task would wait for its own worker, however long that is busy or blocked.
+pub(crate) async fn let_others_run() {
+    let mut has_yielded = false;
+    poll_fn(|cx| {
+        if has_yielded {
+            return Poll::Ready(());
+        }
+        has_yielded = true;
+        cx.waker().wake_by_ref();
+        Poll::Pending
+    })
+    .await;
 }
 
 /// Divides a long loop into time slices.
 #[derive(Debug)]
 pub struct Slices {
     end: Instant,
-    length: Duration,
     /// How many tasks were waiting for any worker when the slice began.
     backlog: usize,
 }
@@ -62,7 +46,7 @@ impl Slices {
     /// Begins the first slice.
     #[must_use]
     pub fn new(now: Instant) -> Self {
-        Self::with_length(now, SLICE_MIN)
+        Self::until(now + SLICE_MIN)
     }
 
     /// Yields if the slice is over. The next slice is as long as the other tasks have taken, within
@@ -72,23 +56,24 @@ impl Slices {
         if paused_at < self.end || is_clock_paused() {
             return;
         }
-        yield_now().await;
+        let_others_run().await;
         let others_took = paused_at.elapsed();
-
-        // A loop can wake tasks faster than they run. All later work would queue behind them.
-        let wait_max = self.length * BACKLOG_WAIT_FACTOR;
-        while backlog() > self.backlog && paused_at.elapsed() < wait_max {
-            yield_now().await;
-        }
-        *self = Self::with_length(Instant::now(), others_took.clamp(SLICE_MIN, SLICE_MAX));
+        wait_for_backlog(self.backlog, paused_at + SLICE_MAX).await;
+        *self = Self::until(Instant::now() + others_took.clamp(SLICE_MIN, SLICE_MAX));
     }
 
-    fn with_length(now: Instant, length: Duration) -> Self {
-        Self {
-            end: now + length,
-            length,
-            backlog: backlog(),
-        }
+    fn until(end: Instant) -> Self {
+        let backlog = backlog();
+        Self { end, backlog }
+    }
+}
+
+/// Waits until the backlog is back to its `earlier` length. A loop can wake tasks faster than they
+/// run, and all later work would queue behind them.
+async fn wait_for_backlog(earlier: usize, deadline: Instant) {
+    while backlog() > earlier && Instant::now() < deadline {
+        // While its own queue has a task, a worker rarely looks at the shared one.
+        sleep(BACKLOG_CHECK_INTERVAL).await;
     }
 }
 
@@ -99,20 +84,42 @@ fn backlog() -> usize {
 
 #[cfg(all(test, not(noex_loom)))]
 mod tests {
+    use std::sync::Arc;
+    use std::sync::atomic::{AtomicUsize, Ordering};
+
     use tokio::task::JoinSet;
 
     use super::*;
 
     #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
-    async fn the_next_slice_waits_for_the_tasks_that_the_last_one_has_woken() {
+    async fn a_busy_task_gets_one_turn_between_two_slices() {
         let mut on_worker = JoinSet::new();
         on_worker.spawn(async {
-            // The slice is over, and was so long that the wait can't reach its limit.
-            let mut slices = Slices::with_length(Instant::now(), Duration::from_mins(1));
-            slices.end = Instant::now();
+            let turns = Arc::new(AtomicUsize::new(0));
+            let counted = Arc::clone(&turns);
+            let mut busy = JoinSet::new();
+            busy.spawn(async move {
+                loop {
+                    counted.fetch_add(1, Ordering::Relaxed);
+                    let_others_run().await;
+                }
+            });
+            for _ in 0..100 {
+                Slices::until(Instant::now()).yield_if_over().await;
+            }
+            turns.load(Ordering::Relaxed)
+        });
+        let turns = on_worker.join_all().await[0];
+        assert!((100..=200).contains(&turns), "{turns}");
+    }
+
+    #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+    async fn a_loop_waits_for_the_tasks_that_it_has_woken() {
+        let mut on_worker = JoinSet::new();
+        on_worker.spawn(async {
             let _woken: JoinSet<()> = (0..10_000).map(|_| async {}).collect();
             assert!(backlog() > 9_000);
-            slices.yield_if_over().await;
+            wait_for_backlog(0, Instant::now() + Duration::from_mins(1)).await;
             backlog()
         });
         assert_eq!(on_worker.join_all().await, [0]);

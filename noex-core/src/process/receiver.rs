@@ -19,7 +19,6 @@ use crate::mailbox::{
     AnyMailbox, Batch, EXIT, Incoming, Info, LEASED, MARKED, SUSPENDED, UNANSWERED, URGENT,
 };
 use crate::node::LocalNode;
-use crate::yielding::wake_after_driver;
 
 /// Receives the messages of a process.
 ///
@@ -456,7 +455,7 @@ fn is_time_slice_over(slice: &mut TimeSlice, node: &LocalNode, cx: &Context<'_>)
         // Begin a new time slice here. The process's own task does so at each poll, but the
         // receiver may be polled by another task.
         begin_time_slice();
-        wake_after_driver(cx);
+        cx.waker().wake_by_ref();
     }
     over
 }

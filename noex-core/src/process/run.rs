@@ -17,7 +17,6 @@ use crate::call::CallError;
 use crate::exit::{ExitReason, Panic};
 use crate::mailbox::{EXIT, LEASED, UNBOUND};
 use crate::report;
-use crate::yielding::note_task_waker;
 
 pin_project! {
     /// Runs the body of a process within its scope. Catches panics, handles exit requests, and
@@ -161,7 +160,6 @@ fn before_poll(
         && let Some(waker) = waker
     {
         mailbox.bind_task(waker);
-        note_task_waker(waker);
         flags = mailbox.header.control_flags();
     }
 

@@ -3,13 +3,13 @@
 use std::fmt;
 use std::future::Future;
 use std::pin::Pin;
-use std::task::{Context, Poll, ready};
+use std::task::{Context, Poll};
 use std::time::Duration;
 
 use noex_core::{effects, explorer};
 
 use super::any_cast::Outgoing;
-use super::{Mode, Queueing, TIMEOUT_DEFAULT, Turn};
+use super::{Mode, Queueing, TIMEOUT_DEFAULT};
 use crate::hosting::entity::EntityDest;
 use crate::run::explorer_hooks::announce_sent_cast;
 use crate::{CastError, Dest, GenServer};
@@ -17,11 +17,8 @@ use crate::{CastError, Dest, GenServer};
 /// A cast that waits while the server's mailbox is full. Created by [`GenServer::cast_wait`]. The
 /// message is sent when the future is first polled, or later if the mailbox is full.
 ///
-/// There is one exception, so that a loop of casts does not block its thread. If a task has sent
-/// more than a hundred of these casts for 2 ms without ever yielding, the next one yields before it
-/// sends. Later `cast_wait`s of the task stay behind it. As with a cast that waits for room, a plain
-/// cast or a call in another branch of a `join!` is queued first. No cast yields while tokio's clock
-/// is paused, or within `tokio::task::coop::unconstrained`.
+/// Casts and calls that wait for the same mailbox get room in the order in which they began to wait.
+/// A cast that finds room does not yield to other tasks.
 ///
 /// # Errors
 /// Fails with a [`CastError`], which contains the message, if the message was not queued. The error
@@ -37,7 +34,6 @@ pub struct CastWait<S: GenServer, D> {
     to: D,
     outgoing: Outgoing<S>,
     queueing: Queueing,
-    turn: Turn,
 }
 
 /// No field is ever pinned.
@@ -49,7 +45,6 @@ impl<S: GenServer, D: Dest<S>> CastWait<S, D> {
             to,
             outgoing: Outgoing::new(message),
             queueing: Queueing::new(Mode::Direct, TIMEOUT_DEFAULT),
-            turn: Turn::new(),
         }
     }
 
@@ -76,7 +71,6 @@ impl<S: GenServer, D: Dest<S>> Future for CastWait<S, D> {
 
     fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
         let this = self.get_mut();
-        ready!(this.turn.poll(cx));
         if explorer::is_installed() && !this.queueing.has_waited() {
             announce_sent_cast::<S>(this.outgoing.message());
         }

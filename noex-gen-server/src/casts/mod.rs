@@ -5,7 +5,6 @@
 
 mod send;
 mod cast_wait;
-mod streak;
 mod queueing;
 mod any_cast;
 
@@ -14,4 +13,3 @@ pub use cast_wait::CastWait;
 pub(crate) use any_cast::{AnyCast, Place, into_cast};
 pub(crate) use queueing::{Mode, Queueing, TIMEOUT_DEFAULT};
 pub(crate) use send::{push, send, send_routed, try_push};
-pub(crate) use streak::Turn;

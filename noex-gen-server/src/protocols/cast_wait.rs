@@ -2,13 +2,12 @@
 
 use std::fmt;
 use std::pin::Pin;
-use std::task::{Context, Poll, ready};
+use std::task::{Context, Poll};
 use std::time::Duration;
 
 use super::protocol_ref::{ProtocolAddress, Remote};
 use super::protocol_target::WaitingCast;
 use super::{Protocol, ProtocolRef};
-use crate::casts::Turn;
 use crate::{CastError, GenServer};
 
 /// Like [`CastWait`](crate::CastWait), for a server that accepts the protocol `P`. Created by
@@ -21,8 +20,6 @@ pub struct ProtocolCastWait<'a, P: Protocol + ?Sized, C = <P as Protocol>::Cast>
     /// The first poll moves it to `waiting`.
     pub(super) message: Option<C>,
     pub(super) waiting: Option<WaitingCast<C>>,
-    /// A cast to a pool passes through no `CastWait`.
-    pub(super) turn: Turn,
 }
 
 /// No field is ever pinned.
@@ -40,7 +37,6 @@ impl<P: Protocol + ?Sized> Future for ProtocolCastWait<'_, P> {
     type Output = Result<(), CastError<P::Cast>>;
 
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
-        ready!(self.turn.poll(cx));
         if let Some(message) = self.message.take() {
             self.waiting = Some(match self.to.resolve() {
                 Ok(ProtocolAddress::Local(target)) => {

@@ -17,7 +17,7 @@ use super::pool::PoolTarget;
 use super::protocol_target::{FoundBy, ProtocolTarget};
 use super::{Accepts, Protocol, ProtocolCall, ProtocolCastWait, protocol_target};
 use crate::calls::stats::count_refused_cast;
-use crate::casts::{TIMEOUT_DEFAULT, Turn, send_routed};
+use crate::casts::{TIMEOUT_DEFAULT, send_routed};
 use crate::run::request::protocol_id;
 use crate::{CastError, Context, Flow, GenServer, ServerRef, Whereis};
 
@@ -227,7 +227,6 @@ impl<P: Protocol + ?Sized> ProtocolRef<P> {
             timeout: TIMEOUT_DEFAULT,
             message: Some(message),
             waiting: None,
-            turn: Turn::new(),
         }
     }
 

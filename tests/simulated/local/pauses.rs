@@ -3,24 +3,18 @@
 
 #![expect(clippy::disallowed_methods, reason = "the work takes real time")]
 
-use std::future::poll_fn;
+use std::future::ready;
 use std::num::NonZeroUsize;
-use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::task::{Context as TaskContext, Poll};
 use std::time::{Duration, Instant};
 
+use futures_util::FutureExt;
 use futures_util::future::join_all;
-use futures_util::{FutureExt, StreamExt, stream};
-use noex::gen_server::Adapted;
 use noex::prelude::*;
-use noex::supervisor::PartitionSupervisor;
+use noex_testkit::TIMEOUT;
+use parking_lot::{Condvar, Mutex};
 use tokio::sync::oneshot;
-use tokio::task::yield_now;
-
-/// With 10 µs between them, a streak of casts yields after this many at the latest.
-const STREAK_MAX: usize = 6 * 65 + 2;
 
 fn work(micros: u64) {
     let begin = Instant::now();
@@ -60,223 +54,228 @@ async fn numbers() -> (Node, ServerRef<Numbers>) {
     (node, server)
 }
 
-async fn count_polls(future: impl Future<Output = ()>) -> usize {
-    let mut future = pin!(future);
-    let mut polls = 0;
-    poll_fn(|cx| {
-        polls += 1;
-        future.as_mut().poll(cx)
-    })
-    .await;
-    polls
-}
-
-async fn send_slowly(count: usize, send: impl AsyncFn(usize)) -> usize {
-    count_polls(async {
-        for number in 0..count {
-            work(10);
-            send(number).await;
-        }
-    })
-    .await
-}
-
 #[tokio::test]
-async fn a_loop_of_casts_yields_but_only_after_many_of_them() {
+async fn a_cast_wait_that_finds_room_is_sent_at_its_first_poll() {
     let (_node, server) = numbers().await;
-    let adapted = Adapted::new(server.clone(), add);
-    let by_reference = async |number| server.cast_wait(add(number)).await.unwrap();
-    let by_name = async |number| Numbers::cast_wait("numbers", add(number)).await.unwrap();
-    let by_adapter = async |number| adapted.cast_wait(number).await.unwrap();
-    for polls in [
-        send_slowly(4_000, by_reference).await,
-        send_slowly(4_000, by_name).await,
-        send_slowly(4_000, by_adapter).await,
-    ] {
-        assert!(
-            (4_000 / STREAK_MAX..4_000 / 100).contains(&polls),
-            "{polls}"
-        );
-    }
-    let expected = Vec::from_iter((0..3).flat_map(|_| 0..4_000));
-    assert!(server.take().await.unwrap() == expected);
-}
-
-#[tokio::test(start_paused = true)]
-async fn a_loop_of_casts_never_yields_while_the_clock_is_paused() {
-    let (_node, server) = numbers().await;
-    for _ in 0..3 {
-        let send = async |number| server.cast_wait(add(number)).await.unwrap();
-        assert_eq!(send_slowly(1_000, send).await, 1);
-        tokio::time::sleep(Duration::from_secs(1)).await;
-    }
-}
-
-#[tokio::test]
-async fn a_task_that_yields_by_itself_sends_each_cast_at_its_first_poll() {
-    let (_node, server) = numbers().await;
-    for number in 0..3_000 {
-        work(10);
-        let send = async { server.cast_wait(add(number)).await.unwrap() };
-        assert_eq!(count_polls(send).await, 1, "{number}");
-        if number % 50 == 0 {
-            yield_now().await;
+    for number in 0..20_000 {
+        work(1);
+        tokio::select! {
+            biased;
+            sent = server.cast_wait(add(number)) => sent.unwrap(),
+            () = ready(()) => {}
         }
     }
-}
-
-#[noex::protocol]
-trait Sink {
-    #[cast]
-    fn put(&mut self, number: usize);
-}
-
-struct Drain;
-
-#[noex::server(implements(Sink))]
-impl Drain {
-    const fn init() -> Self {
-        Self
-    }
-
-    #[cast]
-    const fn put(&mut self, number: usize) {
-        _ = number;
-    }
+    assert!(server.take().await.unwrap() == Vec::from_iter(0..20_000));
 }
 
 #[tokio::test]
-async fn a_loop_of_casts_to_a_pool_yields() {
-    let _node = Node::start_local().await;
-    let pool = PartitionSupervisor::new("drains");
-    pool.builder(|_index| Drain::start(()))
-        .start()
-        .await
-        .unwrap();
-    let sink = SinkRef::at(pool.any());
-    let send = async |number| noex::cast_wait(&sink).put(number).await.unwrap();
-    let polls = send_slowly(4_000, send).await;
-    assert!(polls >= 4_000 / STREAK_MAX, "{polls}");
+async fn casts_that_find_room_and_are_awaited_together_keep_their_order() {
+    let (_node, server) = numbers().await;
+    let expected = Vec::from_iter(0..20_000);
+    for size in [20, 40, 20_000] {
+        for batch in expected.chunks(size) {
+            let send = async |number: &usize| {
+                work(1);
+                Numbers::cast_wait("numbers", add(*number)).await.unwrap();
+            };
+            join_all(batch.iter().map(send)).await;
+        }
+        assert!(server.take().await.unwrap() == expected, "{size}");
+    }
 }
 
 #[tokio::test]
 async fn casts_leave_the_budget_of_a_task_to_its_other_futures() {
     let (_node, server) = numbers().await;
-    let lock = tokio::sync::Mutex::new(());
     for number in 0..3_000 {
-        work(10);
         server.cast_wait(add(number)).await.unwrap();
-        assert!(lock.lock().now_or_never().is_some(), "{number}");
-        yield_now().await;
+    }
+    assert!(tokio::sync::Mutex::new(()).lock().now_or_never().is_some());
+}
+
+/// A count for which a handler can wait, and so block its worker.
+#[derive(Default)]
+struct Progress {
+    count: Mutex<usize>,
+    changed: Condvar,
+}
+
+impl Progress {
+    fn advance(&self) {
+        *self.count.lock() += 1;
+        self.changed.notify_all();
+    }
+
+    /// Returns the count, which is only below `goal` if the others are stuck.
+    fn block_until(&self, goal: usize) -> usize {
+        let mut count = self.count.lock();
+        let is_early = |count: &mut usize| *count < goal;
+        self.changed.wait_while_for(&mut count, is_early, TIMEOUT);
+        *count
     }
 }
 
-#[tokio::test]
-async fn a_loop_of_casts_in_a_nested_executor_does_not_hang() {
-    let (_node, server) = numbers().await;
-    let sender = server.clone();
-    let task = Task::spawn_unlinked(async move {
-        for number in 0..2_000 {
-            work(10);
-            noex_testkit::block_on(sender.cast_wait(add(number))).unwrap();
-        }
-        noex_testkit::block_on(async {
-            for number in 2_000..4_000 {
-                work(10);
-                sender.cast_wait(add(number)).await.unwrap();
-            }
-        });
-    });
-    task.await.unwrap();
-    assert!(server.take().await.unwrap() == Vec::from_iter(0..4_000));
+type Handler = Box<dyn FnMut() + Send>;
+
+/// Runs a closure for each message, and passes each cast on to the next stage.
+struct Stage {
+    handler: Handler,
+    next: Option<ServerRef<Self>>,
 }
 
-#[tokio::test]
-async fn casts_that_are_awaited_together_keep_their_order() {
-    let (_node, server) = numbers().await;
-    let cast = |number| server.cast_wait(add(number));
-    let send = async |number| {
-        work(10);
-        cast(number).await.unwrap();
-    };
-    let expected = Vec::from_iter(0..3_000);
-    let assert_order = async |way| assert!(server.take().await.unwrap() == expected, "{way}");
-
-    // tokio's `join!` begins with another branch at each poll.
-    for first in (0..3_000).step_by(3) {
-        tokio::join!(send(first), send(first + 1), send(first + 2));
-    }
-    assert_order("join!").await;
-    for chunk in expected.chunks(20) {
-        join_all(chunk.iter().copied().map(&send)).await;
-    }
-    assert_order("a short join_all").await;
-    join_all((0..3_000).map(&send)).await;
-    assert_order("a long join_all").await;
-    for width in [1, 2, 8] {
-        let casts = stream::iter(0..3_000).map(&send).buffered(width);
-        casts.count().await;
-        assert_order("buffered").await;
-    }
-}
-
-#[tokio::test]
-async fn a_cast_that_is_dropped_while_it_yields_is_not_sent() {
-    let (_node, server) = numbers().await;
-    let mut sent = Vec::new();
-    poll_fn(|cx: &mut TaskContext<'_>| {
-        for number in 0..2_000 {
-            work(10);
-            if pin!(server.cast_wait(add(number))).poll(cx).is_ready() {
-                sent.push(number);
-            }
-        }
-        Poll::Ready(())
-    })
-    .await;
-    assert!((1_980..2_000).contains(&sent.len()), "{}", sent.len());
-    assert!(server.take().await.unwrap() == sent);
-}
-
-#[tokio::test]
-async fn now_or_never_always_sends() {
-    let (_node, server) = numbers().await;
-    for number in 0..2_000 {
-        work(10);
-        assert!(server.cast_wait(add(number)).now_or_never().is_some());
-    }
-}
-
-/// Counts its messages, each of which takes a whole time slice.
-struct Slow(Arc<AtomicUsize>);
-
-#[noex::server]
-impl Slow {
-    const fn init(handled: Arc<AtomicUsize>) -> Self {
-        Self(handled)
+#[noex::server(local)]
+impl Stage {
+    const fn init(handler: Handler, next: Option<ServerRef<Stage>>) -> Self {
+        Self { handler, next }
     }
 
     #[cast]
-    fn compute(&self) {
-        work(1_000);
-        self.0.fetch_add(1, Ordering::Relaxed);
+    fn item(&mut self) {
+        (self.handler)();
+        if let Some(next) = &self.next {
+            next.item().unwrap();
+        }
+    }
+
+    #[call]
+    fn request(&mut self) {
+        (self.handler)();
+    }
+
+    /// Gives this server a backlog at once.
+    #[cast]
+    fn fill(&self, items: usize, cx: &mut Context<Self>) {
+        let this = ServerRef::<Self>::from_pid(cx.pid());
+        for _ in 0..items {
+            this.item().unwrap();
+        }
+    }
+
+    #[cast]
+    fn item_at(&self, due: Instant, cx: &mut Context<Self>) {
+        let delay = due.saturating_duration_since(Instant::now());
+        cx.cast_after(delay, StageCast::Item);
     }
 }
 
-#[tokio::test]
-async fn a_worker_polls_its_timers_after_each_time_slice_of_a_busy_server() {
+async fn stage(
+    handler: impl FnMut() + Send + 'static,
+    next: Option<ServerRef<Stage>>,
+) -> ServerRef<Stage> {
+    let handler: Handler = Box::new(handler);
+    Stage::start((handler, next)).await.unwrap()
+}
+
+/// Starts a server whose first handler blocks until `progress` reaches `goal`. The receiver gets the
+/// count at which it has continued.
+async fn blocker(
+    progress: &Arc<Progress>,
+    goal: usize,
+) -> (ServerRef<Stage>, oneshot::Receiver<usize>) {
+    let progress = Arc::clone(progress);
+    let (tx, rx) = oneshot::channel();
+    let mut tx = Some(tx);
+    let handler = move || {
+        if let Some(tx) = tx.take() {
+            tx.send(progress.block_until(goal)).unwrap();
+        }
+    };
+    (stage(handler, None).await, rx)
+}
+
+/// Starts a server whose handlers advance `progress`, and take `micros` each.
+async fn worker(
+    progress: &Arc<Progress>,
+    micros: u64,
+    next: Option<ServerRef<Stage>>,
+) -> ServerRef<Stage> {
+    let progress = Arc::clone(progress);
+    let handler = move || {
+        work(micros);
+        progress.advance();
+    };
+    stage(handler, next).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 8)]
+async fn the_stages_of_a_pipeline_overlap() {
+    let _node = Node::start_local().await;
+    let progress = Arc::default();
+    let (third, continued_at) = blocker(&progress, 2 * 50).await;
+    let second = worker(&progress, 1_000, Some(third)).await;
+    let first = worker(&progress, 1_000, Some(second)).await;
+    first.fill(50).unwrap();
+    // The first two stages handle all items while the third one is at its first.
+    assert_eq!(continued_at.await.unwrap(), 2 * 50);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn a_server_with_a_backlog_continues_while_its_receiver_blocks() {
+    let _node = Node::start_local().await;
+    let progress = Arc::default();
+    let (receiver, continued_at) = blocker(&progress, 100).await;
+    let sender = worker(&progress, 100, Some(receiver)).await;
+    sender.fill(100).unwrap();
+    assert_eq!(continued_at.await.unwrap(), 100);
+}
+
+/// Returns how many calls of a loop pass while another server handles 200 queued casts.
+async fn calls_beside_a_backlog() -> usize {
     let _node = Node::start_local().await;
     let handled = Arc::new(AtomicUsize::new(0));
-    let server = Slow::start(Arc::clone(&handled)).await.unwrap();
-    for _ in 0..300 {
-        server.compute().unwrap();
+    let counted = Arc::clone(&handled);
+    let count = move || {
+        work(250);
+        counted.fetch_add(1, Ordering::Relaxed);
+    };
+    let behind = stage(count, None).await;
+    let called = stage(|| work(100), None).await;
+
+    let caller = Task::spawn_unlinked(async move {
+        behind.fill(200).unwrap();
+        let mut calls = 0;
+        while handled.load(Ordering::Relaxed) < 200 {
+            called.request().await.unwrap();
+            calls += 1;
+        }
+        calls
+    });
+    caller.await.unwrap()
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn a_backlog_takes_turns_with_a_loop_of_calls_on_one_worker() {
+    let calls = calls_beside_a_backlog().await;
+    assert!((20..=400).contains(&calls), "{calls}");
+}
+
+#[tokio::test]
+async fn a_backlog_takes_turns_with_a_loop_of_calls_on_the_current_thread() {
+    let calls = calls_beside_a_backlog().await;
+    assert!((20..=400).contains(&calls), "{calls}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 8)]
+async fn timers_fire_while_the_handlers_of_other_timers_block() {
+    let _node = Node::start_local().await;
+    let progress = Arc::default();
+    let mut servers = Vec::new();
+    let mut blockers = Vec::new();
+    for _ in 0..4 {
+        let (server, continued_at) = blocker(&progress, 2_000).await;
+        servers.push(server);
+        blockers.push(continued_at);
+        for _ in 0..500 {
+            servers.push(worker(&progress, 0, None).await);
+        }
     }
-    for _ in 0..5 {
-        let before = handled.load(Ordering::Relaxed);
-        tokio::time::sleep(Duration::from_millis(1)).await;
-        // A time slice has two such messages, and tokio alone would run 61 slices.
-        let meanwhile = handled.load(Ordering::Relaxed) - before;
-        assert!(meanwhile <= 10, "{meanwhile}");
+
+    let due = Instant::now() + Duration::from_millis(200);
+    for server in &servers {
+        server.item_at(due).unwrap();
+    }
+    for continued_at in blockers {
+        assert_eq!(continued_at.await.unwrap(), 2_000);
     }
 }
 
